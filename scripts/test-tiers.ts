@@ -44,6 +44,7 @@ const FEW_SEEDS: Record<string, number> = {
   'test/unit/deploy/coordinator/projects.test.ts': 3,
   'test/unit/deploy/plan/simulation.test.ts': 100,
   'test/unit/telemetry/problems/route-verdict.test.ts': 150,
+  'test/unit/telemetry/problems/generated-trials.test.ts': 20,
 }
 
 /** Files that guard against losing data. They run in a sandbox and without a retry. */

@@ -257,6 +257,11 @@ export interface RouteSchemas {
     body: typeof deployIn.ROLLBACK_PROJECT_BODY
     response: typeof projects.PROJECT
   }
+  'GET /api/projects/{project}/undo': {
+    query: typeof deployIn.ROLLBACK_PROJECT_QUERY
+    response: typeof projects.PROJECT_UNDO
+  }
+  'POST /api/projects/{project}/undo': { body: typeof deployIn.UNDO_BODY; response: typeof projects.PROJECT }
   'POST /api/projects/{project}/database-form': {
     body: typeof databases.DATABASE_FORM_REQUEST
     response: typeof databases.DATABASE_FORM

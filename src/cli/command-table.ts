@@ -70,6 +70,12 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/deploy/rollback.ts'),
     },
     {
+      name: 'undo',
+      usage: '[options] <project> [revision]',
+      summary: "Undo one change of a project's code, variables or secrets",
+      load: () => import('./commands/deploy/undo.ts'),
+    },
+    {
       name: 'history',
       usage: '[options] <service>',
       summary: 'Show the history of a service, or the revisions of a project',

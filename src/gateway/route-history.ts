@@ -53,7 +53,7 @@ export class RouteHistory {
       const slot = slots.get(beganMs) ?? new Map<string, RouteTable>()
       slots.set(beganMs, slot)
       for (const [host, routes] of report.filter(([each]) => this.#hosts.has(each))) {
-        const table = slot.get(host) ?? new RouteTable()
+        const table = slot.get(host) ?? new RouteTable({ keepsClients: slots === this.#latest.slots })
         slot.set(host, table)
         table.add(routes)
       }
@@ -89,7 +89,9 @@ export class RouteHistory {
     const slotsOf = (route: string): RouteSlot[] =>
       tables.flatMap(({ table, ...times }) => {
         const traffic = table.get(route)
-        return traffic ? { ...times, requests: traffic.requests, failures: traffic.failures } : []
+        if (!traffic) return []
+        const { requests, failures, failedClients } = traffic
+        return { ...times, requests, failures, ...(failedClients && { failedClients }) }
       })
     return [...weights]
       .sort(([, a], [, b]) => b - a)

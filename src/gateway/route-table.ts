@@ -1,4 +1,5 @@
 import { noRouteTraffic, OTHER_ROUTES, type RouteCounts, type RouteTraffic } from './contract/route-traffic.ts'
+import { addFailedClient } from './failed-clients.ts'
 
 export const ROUTES_MAX = 100
 /** If this many routes differ in only one segment, that segment is taken for a name, as in `/blog/*`. */
@@ -9,6 +10,11 @@ const SHARE_MIN = 0.1
 /** Adds up the routes of one host. Every request stays counted, in its own route or a wider one. */
 export class RouteTable {
   readonly #routes = new Map<string, RouteTraffic>()
+  readonly #keepsClients: boolean
+
+  constructor({ keepsClients = false } = {}) {
+    this.#keepsClients = keepsClients
+  }
 
   get size(): number {
     return this.#routes.size
@@ -61,7 +67,11 @@ export class RouteTable {
   }
 
   #add(route: string, traffic: RouteTraffic): void {
-    this.#routes.set(route, addTo(this.#routes.get(route) ?? noRouteTraffic(), traffic))
+    const sum = addTo(this.#routes.get(route) ?? noRouteTraffic(), traffic)
+    this.#routes.set(route, sum)
+    if (!this.#keepsClients) return
+
+    for (const [client, failures] of traffic.failedClients ?? []) addFailedClient(sum, client, failures)
   }
 }
 

@@ -19,6 +19,7 @@ const TONES: Partial<Record<string, Tone>> = {
   running: 'busy',
   succeeded: 'ok',
   failed: 'bad',
+  'failed its trial': 'bad',
   'needs approval': 'warn',
 }
 
@@ -36,8 +37,14 @@ function isCreatedBy({ number, source, state, at_ms: atMs }: ApiRevision, push: 
   return source?.commit === push.commit && (state === 'running' || atMs >= push.at_ms)
 }
 
+function stateOf(revision: ApiRevision | undefined, push: Push | undefined): string {
+  if (revision?.cancelled_by !== undefined) return 'cancelled'
+  if (revision?.failed_trial) return 'failed its trial'
+  return push ? pushWord(push) : (revision?.state ?? '')
+}
+
 function rowOf(revision: ApiRevision | undefined, push: Push | undefined): DeployRow {
-  const state = revision?.cancelled_by === undefined ? (push ? pushWord(push) : (revision?.state ?? '')) : 'cancelled'
+  const state = stateOf(revision, push)
   return {
     key: push ? `push ${push.commit}` : String(revision?.number),
     revision,

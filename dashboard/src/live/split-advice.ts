@@ -4,6 +4,8 @@ export interface AdvisedCommand {
   /** Empty if the command names nothing. */
   name: string
   flags: Record<string, string>
+  /** Only for `undo`. */
+  revision?: number
 }
 
 const WITH_NAME = [
@@ -12,6 +14,7 @@ const WITH_NAME = [
   'services',
   'history',
   'rollback',
+  'undo',
   'start',
   'backups run',
   'hosts pause',
@@ -37,6 +40,7 @@ const WORD = String.raw`[\w*](?:[\w./-]*\w)?`
 /** A command must end its clause, so that one with further words or flags stays as it is. */
 const COMMAND = new RegExp(
   `(?<run>[Rr]un:? )?p2p (?:(?<named>${WITH_NAME.join('|')}) (?<name>${WORD})|(?<plain>${WITHOUT_NAME.join('|')}))` +
+    String.raw`(?:(?<=undo \S+) (?<revision>\d+))?` +
     `(?<flags>(?: --(?:node|service|host|level|grep) ${WORD})*)(?=$|[.,;](?: |$))`,
   'g',
 )
@@ -46,10 +50,11 @@ export function splitAdvice(text: string): (string | AdvisedCommand)[] {
   const parts: (string | AdvisedCommand)[] = []
   let end = 0
   for (const { 0: whole, index, groups = {} } of text.matchAll(COMMAND)) {
-    const { run, named, plain, name = '', flags = '' } = groups
+    const { run, named, plain, name = '', flags = '', revision } = groups
     parts.push(text.slice(end, index) + (run === undefined ? '' : run.startsWith('R') ? 'Open ' : 'open '), {
       verb: (named ?? plain) as AdvisedCommand['verb'],
       name,
+      ...(revision !== undefined && { revision: Number(revision) }),
       flags: Object.fromEntries([...flags.matchAll(/--(\w+) (\S+)/g)].map(([, flag, value]) => [flag, value])),
     })
     end = index + whole.length

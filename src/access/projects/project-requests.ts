@@ -135,7 +135,7 @@ export function projectRequests(needs: ProjectRequestNeeds) {
     return status
   }
 
-  return { known, requestOf, rollbackOf, planned, shownPlan, deploy }
+  return { known, rightsOf, requestOf, rollbackOf, planned, shownPlan, deploy }
 }
 
 function needsApproval({ isAgent, confinement }: ProjectRequest): boolean {

@@ -228,6 +228,8 @@ export const ACCESS = {
   'GET /api/projects/{project}/migrate': { ...OPERATORS, scope: 'project' },
   'POST /api/projects/{project}/migrate': { ...OPERATORS, scope: 'project' },
   'GET /api/projects/{project}/host-comparison': { ...OPERATORS, scope: 'project' },
+  'GET /api/projects/{project}/undo': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] }, // shows the values of variables
+  'POST /api/projects/{project}/undo': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] },
   'POST /api/projects/{project}/stop': { ...OPERATORS, scope: 'project' },
   'POST /api/projects/{project}/start': { ...OPERATORS, scope: 'project' },
   'POST /api/projects/{project}/restart': { ...OPERATORS, scope: 'project' },

@@ -25,6 +25,7 @@ import { projectRequests } from '../../access/projects/project-requests.ts'
 import { NUMBER_TEXT, ROLLBACK_PROJECT_BODY, ROLLBACK_PROJECT_QUERY } from './requests.ts'
 import { watchDeployments, WATCHED } from './watch-deployments.ts'
 import { REVISION_BUILDS } from '../../builds/contract/build.ts'
+import { registerUndoRoutes } from './undo-routes.ts'
 
 const PARAMS = z.object({ project: PROJECT_NAME })
 const tags = ['deployments']
@@ -238,6 +239,8 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
       return reply.code(202).send(toSnakeCase(await deploy({ rollbackTo: request.rollback.to }, request, incoming)))
     },
   })
+
+  registerUndoRoutes(app, needs)
 
   for (const [kind, summary] of CONTROLS) {
     app.route({

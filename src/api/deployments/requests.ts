@@ -52,6 +52,16 @@ export const ROLLBACK_PREVIEW_QUERY = z.strictObject({ generation: NUMBER_TEXT.o
 
 export const ROLLBACK_PROJECT_QUERY = z.strictObject({ revision: NUMBER_TEXT.optional(), force: FLAG_TEXT })
 
+export const UNDO_BODY = z
+  .strictObject({
+    revision: describe(
+      z.int().min(1).optional(),
+      'Defaults to the latest change, or one that has failed its trial since',
+    ),
+    force: describe(z.boolean().optional(), 'As for a rollback'),
+  })
+  .nullish()
+
 export const ROLLBACK_PROJECT_BODY = z
   .strictObject({
     revision: describe(z.int().min(1).optional(), 'Defaults to the last successful revision before what is running'),

@@ -8,6 +8,7 @@ import { OPERATION, OPERATION_STATE, STEP_STATE } from './operation-schemas.ts'
 import { DEPLOY_PLAN, DEPLOY_REQUEST, PROJECT_NAME, ROLLOUT, SERVICE_NAME, SOURCE } from './deployment-schemas.ts'
 import { BUILD } from '../../builds/contract/build.ts'
 import { PREVIEW_NAME } from '../../pushes/contract/preview-schemas.ts'
+import { FAILED_TRIAL, UNDO_MODE } from './trial.ts'
 
 export const PROJECT_SERVICES_MAX = 128
 
@@ -84,6 +85,7 @@ export const PROJECT_REQUEST = z.strictObject({
     z.array(z.string().max(64)).max(PROJECT_SERVICES_MAX).optional(),
     'The running commits that are not in the history of the new one. The plan says that they are taken back',
   ),
+  undo: describe(UNDO_MODE.optional(), 'With `auto`, the cluster undoes a change that fails its trial'),
   force: DEPLOY_REQUEST.shape.force,
   empty_volumes: DEPLOY_REQUEST.shape.empty_volumes,
   reason: DEPLOY_REQUEST.shape.reason,
@@ -151,6 +153,12 @@ export const REVISION = z
       z.array(z.object({ service: z.string().optional(), message: z.string() })).optional(),
       'Why its deploy failed. Before 3.7, this was kept only for the latest deploy',
     ),
+    undo: PROJECT_REQUEST.shape.undo,
+    on_trial_until_ms: describe(z.number().optional(), 'Set during the ten minutes after its deploy has succeeded'),
+    failed_trial: describe(
+      FAILED_TRIAL.optional(),
+      'Set if it broke something in that time. `state` stays `succeeded`',
+    ),
     is_running: describe(z.boolean(), 'Whether this is the revision that the project runs'),
     based_on: describe(z.int().optional(), 'The revision whose code and file it keeps'),
     rollback_to: describe(z.int().optional(), 'The earlier revision that it repeats'),
@@ -183,6 +191,10 @@ export const PROJECT_ROLLBACK = z.object({
   ),
 })
 
+export const PROJECT_UNDO = PROJECT_ROLLBACK.pick({ plan: true, prunes: true }).extend({
+  revision: describe(REVISION, 'The revision to undo'),
+})
+
 export const PROJECT = z
   .object({
     name: z.string(),
@@ -201,6 +213,8 @@ export const PROJECT = z
       z.array(z.string()).optional(),
       'The services whose data was replaced with some on which their release command has not run',
     ),
+    undo: PROJECT_REQUEST.shape.undo,
+    failed_trials: describe(z.array(z.int()).optional(), 'The revisions in its history that have failed their trial'),
     operation: describe(OPERATION.optional(), 'The operation in progress, or the one that this request has started'),
     deploy: describe(PROJECT_DEPLOY.optional(), 'The latest deploy that changed something'),
   })

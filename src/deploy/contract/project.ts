@@ -10,6 +10,7 @@ import type { RevisionBuild } from '../../builds/contract/build.ts'
 import type { DeployRights } from './rights.ts'
 import type { ProjectLimits } from './project-limits.ts'
 import type { ProjectVariables, StoredVariable } from './project-variables.ts'
+import type { ProjectTrials } from './trial.ts'
 
 export type ProjectPlan = Internal<typeof schemas.PROJECT_PLAN>
 export type ProjectStatus = Internal<typeof schemas.PROJECT>
@@ -70,6 +71,7 @@ export interface RollbackChoice extends Pick<ProjectRequest, 'project' | 'rights
 export interface Projects {
   readonly variables: ProjectVariables
   readonly limits: ProjectLimits
+  readonly trials: ProjectTrials
   list(): ProjectStatus[]
   /** Returns undefined if there is no such project. */
   get(project: string): ProjectStatus | undefined

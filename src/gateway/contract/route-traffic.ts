@@ -7,7 +7,11 @@ export interface RouteTraffic {
   durationMsTotal: number
   /** Histogram of the time to first byte. The buckets are defined by {@link RESPONSE_BOUNDS_MS}. */
   durations: number[]
+  /** Who got the failures, by IPv4 address or IPv6 prefix. It may be incomplete, and is absent before 3.16. */
+  failedClients?: [client: string, failures: number][] | undefined
 }
+
+export const FAILED_CLIENTS_MAX = 16
 
 export type RouteCounts = [route: string, traffic: RouteTraffic][]
 
@@ -24,7 +28,7 @@ export interface HostRoutes {
 }
 
 /** The requests to one route during one interval. */
-export interface RouteSlot extends Pick<RouteTraffic, 'requests' | 'failures'> {
+export interface RouteSlot extends Pick<RouteTraffic, 'requests' | 'failures' | 'failedClients'> {
   fromMs: number
   toMs: number
 }

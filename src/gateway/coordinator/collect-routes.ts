@@ -2,12 +2,21 @@ import { z } from 'zod'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { GatewayAdmin } from '../contract/gateway-admin.ts'
 import { ROUTES_MAX, RouteTable } from '../route-table.ts'
-import { FAILING_ROUTES_MAX, type RouteSlot } from '../contract/route-traffic.ts'
+import { FAILED_CLIENTS_MAX, FAILING_ROUTES_MAX, type RouteSlot } from '../contract/route-traffic.ts'
 
 const COUNT = z.number().min(0)
 const TRAFFIC = z.object({ requests: COUNT.min(1), failures: COUNT, durationMsTotal: COUNT, durations: z.array(COUNT) })
 const RESPONSE = z.object({ spanMs: COUNT, routes: z.array(z.tuple([z.string().max(255), TRAFFIC])).max(ROUTES_MAX) })
-const SLOT = z.object({ fromMs: z.number(), toMs: z.number(), requests: COUNT.min(1), failures: COUNT })
+const SLOT = z.object({
+  fromMs: z.number(),
+  toMs: z.number(),
+  requests: COUNT.min(1),
+  failures: COUNT,
+  failedClients: z
+    .array(z.tuple([z.string().max(64), COUNT]))
+    .max(FAILED_CLIENTS_MAX)
+    .optional(),
+})
 const FAILING = z.object({
   routes: z.array(z.tuple([z.string().max(255), z.array(SLOT).max(200)])).max(FAILING_ROUTES_MAX),
 })

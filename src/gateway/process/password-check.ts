@@ -1,11 +1,12 @@
 import { createHmac } from 'node:crypto'
-import { isIPv6, SocketAddress } from 'node:net'
+import { isIPv6 } from 'node:net'
 import { LRUCache } from 'lru-cache'
 import { RpcError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import { Semaphore } from '../../base/async/semaphore.ts'
 import type { Clock } from '../../base/time.ts'
 import { matchesPassword, type PasswordHash } from '../password-hash.ts'
+import { ipv6Prefix } from '../failed-clients.ts'
 
 /** Limits on concurrent and queued checks. Each check takes 19 MiB and about 25 ms of CPU time. */
 const CHECKS_MAX = 2
@@ -119,10 +120,5 @@ function overloadedError(): RpcError {
 
 /** Groups IPv6 addresses by /64, because a client can use any address in its /64. */
 function networkOf(address: string): string {
-  if (!isIPv6(address)) return address
-  const [head = [], tail = []] = new SocketAddress({ address, family: 'ipv6' }).address
-    .split('::')
-    .map((part) => part.split(':').filter(Boolean))
-  const zeros = Array.from({ length: 8 - head.length - tail.length }, () => '0')
-  return [...head, ...zeros, ...tail].slice(0, 4).join(':')
+  return isIPv6(address) ? ipv6Prefix(address, 4) : address
 }

@@ -4,6 +4,7 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Host } from '../contract/gateway-admin.ts'
 import { RESPONSE_BOUNDS_MS, type GatewayTraffic, type CurrentTraffic, noTraffic } from '../contract/host-traffic.ts'
+import { addFailedClient, clientNetwork } from '../failed-clients.ts'
 import { formatHost } from '../host-name.ts'
 import type { GatewayRequest } from './host-headers.ts'
 import { closeEmitter, isGone, type Response } from './response-page.ts'
@@ -171,6 +172,9 @@ export class Traffic {
     const route = this.routes.of(host, method, url, status, service)
     route.requests++
     if (hasFailed) route.failures++
+    // One client can overload an app, so timeouts and the gateway's refusals are attributed to nobody.
+    const network = isError && (failure === undefined || status <= ABORTED) && clientNetwork(client)
+    if (network) addFailedClient(route, network, 1)
     route.durationMsTotal += durationMs
     add(route.durations, bucket)
     const common = { host, client, service, nodeId, traceId, reason: visit.cut ?? failure }

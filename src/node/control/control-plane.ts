@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
 import type { HttpApiNeeds } from '../../api/index.ts'
-import { projectAudience } from '../../access/coordinator/index.ts'
+import { projectAudience, undoAutomatically } from '../../access/coordinator/index.ts'
 import { isoTime } from '../../base/time.ts'
 import { contextOfNode } from '../../service/index.ts'
 import { isOnline } from '../../base/cluster/member.ts'
@@ -33,6 +33,7 @@ import { createMachineInstaller } from '../upgrade/machine-installer.ts'
 import { builtInServices } from './built-ins.ts'
 import type { ControlPlaneNeeds } from './coordinator-parts.ts'
 import type { FirewallBlock } from '../../base/services/container-ports.ts'
+import { Trials } from '../../telemetry/coordinator/index.ts'
 
 /** The timeout is short because the worker responds as soon as it has scheduled the renewal. */
 const RENEW_TIMEOUT_MS = 10_000
@@ -81,6 +82,24 @@ export async function buildControlPlane(
   const pushes = createRepositories({ ...needs, external }, deployments, gateways, options)
   const templates = createClusterTemplates(needs, deployments, gateways.admin, pushes.repositories)
   const oidc = config.oidc && (await createOidcLogin(config.oidc, log, deployments.secretValue))
+  const undoNeeds = {
+    ...deployments.admin,
+    clock,
+    random,
+    membership: gossip,
+    people: authority.people,
+    repositories: pushes.repositories,
+    gatewayAdmin: gateways.admin,
+    zones: gateways.admin.zones,
+  }
+  const trials: Trials = new Trials({
+    clock,
+    log: log.child('Trials'),
+    sites: gateways.sites,
+    trials: deployments.admin.projects.trials,
+    crashesOf: (service) => timeline.admin.problems.crashesOf(service),
+    undo: (project, revision) => undoAutomatically(undoNeeds, project, revision),
+  })
   const timeline = createTimeline(
     {
       ...coordinator,
@@ -105,7 +124,9 @@ export async function buildControlPlane(
         )
         return ((await services.call('system/check_firewall', {}, context, nodeId)) as { block?: FirewallBlock }).block
       },
+      changeRemedy: (service) => trials.remedyFor(service),
       findings: () => [
+        ...trials.findings(),
         ...coordinator.metrics.findings(),
         ...gateways.findings(),
         ...pushes.findings(),
@@ -173,6 +194,7 @@ export async function buildControlPlane(
         await stack.start(component)
       }
       deployments.startOperations(projectRouter(gateways.admin, clock))
+      gateways.sites.onRound = (statuses) => trials.review(statuses)
       await stack.start(pushes.repositories)
       await stack.start(templates)
     },

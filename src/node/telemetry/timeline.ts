@@ -23,7 +23,7 @@ import {
   createClusterWhy,
   createTimelineSources,
 } from '../../telemetry/coordinator/index.ts'
-import type { Finding, ProblemSource } from '../../telemetry/contract/problem.ts'
+import type { Finding } from '../../telemetry/contract/problem.ts'
 import type { BackupStatus, ScheduledBackups } from '../backup/scheduled-backups.ts'
 import type { HostFinding } from '../../gateway/contract/gateway-admin.ts'
 import type { CoordinatorParts } from '../control/coordinator-parts.ts'
@@ -39,6 +39,7 @@ export interface ClusterTimelineNeeds extends CoordinatorParts, Pick<AlertsNeeds
   serviceBackups: ServiceBackups
   /** Returns the problems that other components have found. */
   findings: () => Finding[]
+  changeRemedy: (service: string) => string | undefined
   backups: ScheduledBackups | undefined
   isRevoked: (nodeId: NodeId) => boolean
   /** Checks each step of a client's route to a host. Resolves to undefined for an unknown host. */
@@ -51,7 +52,7 @@ export interface ClusterTimeline {
   /** Start these after gossip and deployments. */
   components: Component[]
   /** Components used by the coordinator's HTTP API. */
-  admin: { why: WhySource; alerts: AlertsApi; problems: ProblemSource }
+  admin: { why: WhySource; alerts: AlertsApi; problems: ClusterProblems }
 }
 
 /** Creates the alerts, and the components that turn the cluster's changes into timeline events. */
@@ -68,6 +69,7 @@ export function createTimeline(
     serviceBackups,
     metrics,
     findings,
+    changeRemedy,
     isRevoked,
     checkHost,
     checkFirewall,
@@ -94,6 +96,8 @@ export function createTimeline(
     serviceBackups,
     isRevoked,
     findings,
+    logs,
+    changeRemedy,
   })
   const alerts = createAlerts(
     {

@@ -77,6 +77,7 @@ export async function proposeProject(
   const files = nodeVersionFiles(proposal)
   const lines = [
     entry('name', name),
+    'undo: auto # undo a change that breaks the app within ten minutes',
     'services:',
     ...Array.from(databases, ([key, database]) => `  ${key}: { database: ${JSON.stringify(database)} }`),
     ...drafts.flatMap((draft) => linesOf(proposal, draft)),

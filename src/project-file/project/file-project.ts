@@ -114,7 +114,15 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
     if (sticky !== undefined && listOf(hosts).length === 0)
       cli.stderr.write(`warning: "sticky" has no effect until ${key} has "hosts"\n`)
   for (const warning of preview ? [] : inheritanceWarnings(context)) cli.stderr.write(`warning: ${plain(warning)}\n`)
-  return { name: file.name, preview, file: path, folder, isComplete: true, members: async () => members }
+  return {
+    name: file.name,
+    preview,
+    file: path,
+    folder,
+    isComplete: true,
+    undo: file.undo,
+    members: async () => members,
+  }
 }
 
 async function readText(absolute: string, path: string): Promise<string> {

@@ -18,6 +18,7 @@ export interface Project {
   folder: string
   /** Whether the file says everything. A Compose file does not: the project keeps the hosts, grants and labels that it has. */
   isComplete: boolean
+  undo?: ApiProjectRequest['undo']
   /** @param hasOldCoordinator whether the coordinator predates projects, which only a Compose file can cope with */
   members(session: Session, hasOldCoordinator?: boolean): Promise<ProjectFileService[]>
 }

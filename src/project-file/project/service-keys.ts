@@ -13,6 +13,7 @@ import { COPIES_KEY, DATABASE_KEY, SETTINGS_KEY } from './database-keys.ts'
 import { PROJECT_BACKUP, SERVICE_BACKUP_KEYS } from './project-backups.ts'
 import { BUILD_KEY } from './build-key.ts'
 import { CHECK_PATH, CHECK_PATHS } from '../../deploy/contract/page-schemas.ts'
+import { UNDO_MODE } from '../../deploy/contract/trial.ts'
 
 const NAME = z.string().refine(isServiceName, 'must be 1 to 63 letters, digits, "_" or "-", starting with a letter')
 const TEXT = z.string().trim().min(1)
@@ -220,5 +221,7 @@ export const PROJECT_FILE = z.strictObject({
   env: FLAG_KEYS.env.optional(),
   /** [Backup settings](docs/reference/project-file.md#backups) for every service, except `dump` and `load`. */
   backup: PROJECT_BACKUP.optional(),
+  /** With `auto`, the cluster undoes a change that [fails its trial](docs/reference/trials.md). With `manual`, the default, it only reports it. */
+  undo: UNDO_MODE.optional(),
 })
 export type ProjectFile = z.input<typeof PROJECT_FILE>

@@ -16,7 +16,7 @@ import {
   TCP_DEFAULT,
 } from '../../service/definition/manifest.ts'
 import type { InstanceFacts, ServiceSpec } from '../service-spec.ts'
-import { withLastOutput } from '../processes/exit-text.ts'
+import { MEMORY_SHORTAGE, withLastOutput } from '../processes/exit-text.ts'
 import type { RunUsage } from '../processes/spawn-process.ts'
 import {
   type InstanceAction,
@@ -116,6 +116,7 @@ export class InstanceSupervisor {
   /** Why the node is terminating the current run; undefined if the node is not terminating it. */
   #fault: FailureCause | undefined
   #exitCause: FailureCause = 'exit'
+  #lastRun: Pick<ServiceExitFields, 'ran_ms' | 'is_crash'> = {}
   #exitCode: number | undefined
   #isComplete = false
   #portRetries = 0
@@ -430,6 +431,7 @@ export class InstanceSupervisor {
     this.#usage = undefined
     this.#runFacts = undefined
     this.#fault = undefined
+    this.#lastRun = {}
     this.#isCutOff = false
     this.#isComplete = false
     const kept = this.#nextKeptRun()
@@ -461,6 +463,8 @@ export class InstanceSupervisor {
           this.#isComplete = cause === 'done' && this.#machine.state !== 'stopping' && mayComplete(this.#spec)
           this.#isCutOff = false
           this.#exitCause = this.#fault ?? (isOutOfMemory ? 'out-of-memory' : (causeOfOutput(reason) ?? 'exit'))
+          const isCrash = (cause === 'fault' || this.#fault !== undefined) && reason !== MEMORY_SHORTAGE
+          this.#lastRun = { ran_ms: Math.round(clock.nowMs() - beganMs), is_crash: isCrash }
           const isDoneAtOnce = cause === 'done' && clock.nowMs() - beganMs < WORK_MS_MAX
           const hinted = isDoneAtOnce ? withJobHint(reason, this.#spec) : withPortHint(reason, this.#spec.manifest)
           const log = cause === 'fault' || hinted !== reason ? this.#run?.log : undefined
@@ -555,7 +559,7 @@ export class InstanceSupervisor {
     const { reason } = this.#machine
     const end = (outcome: ServiceExitOutcome): ServiceExitFields => {
       const cause = outcome === 'stopping' ? (this.#fault ?? 'exit') : this.#exitCause
-      return { event: 'service-ended', outcome, cause, instance: this.id, reason }
+      return { event: 'service-ended', outcome, cause, instance: this.id, reason, ...this.#lastRun }
     }
     if (state === 'stopping') this.#kept?.note({ isStopping: true })
     if (state === 'running') {

@@ -42,6 +42,7 @@ export const PROBLEM_CAUSE = z
     'page-failing',
     'route-failing',
     'route-regressed',
+    'trial-failed',
     'tasks-dead-lettered',
     'tasks-backlog',
     'tasks-on-drained-node',

@@ -108,6 +108,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   ],
   'route-failing': ['errors', 'Read the log: p2p logs {service}'],
   'route-regressed': ['deploy', 'Go back to the previous version: p2p rollback {service}'],
+  'trial-failed': ['deploy', 'Read the latest logs: p2p logs {service}'],
   'tasks-dead-lettered': [
     'tasks',
     'To see why, run p2p tasks --node {node} --service {service}. Once you have fixed the cause, run p2p tasks retry --all --node {node} --service {service}',

@@ -3,14 +3,14 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline, type Member, type Membership } from '../../base/cluster/member.ts'
 import type { Clock } from '../../base/time.ts'
 import type { ServiceBackups } from '../../backups/contract/service-backups.ts'
-import type { LogLine } from '../contract/log-line.ts'
+import type { LogLine, LogReader } from '../contract/log-line.ts'
 import type { Finding, ProblemCause, ProblemList, ProblemSource } from '../contract/problem.ts'
 import type { DeployedService } from '../timeline/deployment-events.ts'
 import { serviceExitOf } from '../timeline/log-events.ts'
 import { AbsentNodes } from './absent-nodes.ts'
 import { backupProblems, withRestoreRemedy } from './backup-problems.ts'
 import { copyProblems } from './copy-problems.ts'
-import { CrashLoops } from './crash-loops.ts'
+import { type Crash, CRASHES_KEPT_MS, CrashLoops } from './crash-loops.ts'
 import { ErrorSpikes } from './error-spikes.ts'
 import { isExpectedAtFirst, type OperationList } from './first-deploy.ts'
 import { imageAdvisories } from './image-advisories.ts'
@@ -28,6 +28,9 @@ export interface ClusterProblemsNeeds {
     drains(): ReadonlyMap<NodeId, unknown>
   }
   operations?: OperationList
+  logs?: Pick<LogReader, 'query'>
+  /** Returns the step that undoes a service's recent change. The usual advice to roll back is wrong after a change of variables. */
+  changeRemedy?: (service: string) => string | undefined
   serviceBackups?: Pick<ServiceBackups, 'list'>
   /** Whether the node was revoked or removed, so that its absence is expected. */
   isRevoked: (nodeId: NodeId) => boolean
@@ -38,6 +41,7 @@ export interface ClusterProblemsNeeds {
 const NODES = 'alerts/nodes'
 /** Log lines that are already this old when they arrive are not counted. */
 const LATE_MS = 300_000
+const EARLIER_EXITS_MAX = 500
 
 const MACHINE_CAUSES: ReadonlySet<ProblemCause> = new Set([
   'node-down',
@@ -75,6 +79,19 @@ export class ClusterProblems implements ProblemSource {
 
   async load(): Promise<void> {
     this.#absent = new AbsentNodes((await getJson<Record<NodeId, number>>(this.#needs.store, NODES)) ?? {})
+
+    // Every coordinator stores the log, so a new leader knows the earlier crashes. It must also start if its log is damaged.
+    const { logs, clock } = this.#needs
+    const filter = { level: 'WARNING', search: 'service-ended', sinceMs: clock.wallMs() - CRASHES_KEPT_MS } as const
+    const page = await logs?.query(filter, { limit: EARLIER_EXITS_MAX }).catch(() => undefined)
+    for (const line of page?.lines ?? []) {
+      const exit = serviceExitOf(line)
+      if (exit?.hasEnded) this.#crashLoops.addCrash(exit.service, line.timeMs, exit)
+    }
+  }
+
+  crashesOf(service: string): readonly Crash[] {
+    return this.#crashLoops.crashesOf(service)
   }
 
   /** Notes which nodes have left. @returns whether {@link toStore} has changed */
@@ -183,9 +200,15 @@ export class ClusterProblems implements ProblemSource {
     )
     this.#ofPreviews = new Set(all.flatMap((finding) => (finding.is_of_preview ? finding.id : [])))
     return this.#tracker.update(
-      all.map((finding) => withMachineEffect(finding, members, deployed)),
+      all.map((finding) => withMachineEffect(this.#withChangeRemedy(finding), members, deployed)),
       nowMs,
     )
+  }
+
+  #withChangeRemedy(finding: Finding): Finding {
+    const { cause, service, remedy } = finding
+    if (cause !== 'exit' || service === undefined || remedy !== undefined) return finding
+    return { ...finding, remedy: this.#needs.changeRemedy?.(service) }
   }
 }
 

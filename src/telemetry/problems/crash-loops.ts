@@ -1,3 +1,5 @@
+import type { FailureCause } from '../../base/services/failure-cause.ts'
+import { cutText } from '../../base/text/cut-text.ts'
 import type { Finding } from '../contract/problem.ts'
 import type { ServiceExit } from '../timeline/log-events.ts'
 
@@ -9,10 +11,19 @@ const RECOVERY_MS = 15_000
 const SERVICES_MAX = 4_096
 /** Maximum number of exit times retained per service. */
 const TIMES_MAX = 100
+/** Covers a trial, and the hour before it that shows whether crashes are new. */
+export const CRASHES_KEPT_MS = 70 * 60_000
+const REASON_CHARACTERS_MAX = 600
+/** No change of a service causes these. */
+const MACHINE_FAULTS: readonly FailureCause[] = ['lease', 'disk', 'bundle-missing']
+
+export interface Crash extends NonNullable<ServiceExit['crash']>, Pick<ServiceExit, 'cause' | 'reason'> {
+  timeMs: number
+}
 
 interface Exits {
   times: number[]
-  last: Pick<ServiceExit, 'cause' | 'reason'>
+  last: Pick<ServiceExit, 'cause' | 'reason' | 'crash'>
   /** When the service last exited or was last seen failing. */
   downMs: number
   /** The longest time that the service stayed up between two exits. */
@@ -22,8 +33,11 @@ interface Exits {
 /** Detects services that repeatedly exit and are restarted. */
 export class CrashLoops {
   readonly #services = new Map<string, Exits>()
+  readonly #crashes = new Map<string, Crash[]>()
 
   add(service: string, timeMs: number, last: Exits['last']): void {
+    this.addCrash(service, timeMs, last)
+
     let known = this.#services.get(service)
     if (!known) {
       if (this.#services.size >= SERVICES_MAX) return
@@ -35,8 +49,28 @@ export class CrashLoops {
     known.downMs = Math.max(known.downMs, timeMs)
   }
 
+  /** Remembers an exit for {@link crashesOf}, without counting it towards a crash loop. */
+  addCrash(service: string, timeMs: number, { crash, cause, reason }: Exits['last']): void {
+    const isFull = this.#crashes.size >= SERVICES_MAX && !this.#crashes.has(service)
+    if (!crash || isFull || MACHINE_FAULTS.includes(cause)) return
+
+    const added = { ...crash, timeMs, cause, reason: reason && cutText(reason, REASON_CHARACTERS_MAX) }
+    const crashes = [...this.crashesOf(service), added].sort((a, b) => a.timeMs - b.timeMs)
+    this.#crashes.set(service, crashes.slice(-TIMES_MAX))
+  }
+
+  /** Returns the exits in which the program itself has failed, oldest first. */
+  crashesOf(service: string): readonly Crash[] {
+    return this.#crashes.get(service) ?? []
+  }
+
   /** @param isFailing whether a service currently has missing or unhealthy instances */
   findings(nowMs: number, isFailing: (service: string) => boolean): Finding[] {
+    for (const [service, crashes] of this.#crashes) {
+      while (crashes[0] && nowMs - crashes[0].timeMs > CRASHES_KEPT_MS) crashes.shift()
+      if (crashes.length === 0) this.#crashes.delete(service)
+    }
+
     const found: Finding[] = []
     for (const [service, known] of this.#services) {
       known.times = known.times.filter((timeMs) => nowMs - timeMs < WINDOW_MS)

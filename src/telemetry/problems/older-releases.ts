@@ -61,3 +61,8 @@ export function typeOfUntypedEvent(event: { kind: EventKind; severity: EventSeve
   const found = TYPES.find(([ofKind, pattern]) => ofKind === kind && pattern.test(title))
   return found?.[2] ?? (severity === 'error' ? 'deploy-failed' : 'deploy-started')
 }
+
+/** Whether the reason for an exit describes a crash. Nodes before 3.16 do not say so in a field. */
+export function isOldCrash(reason: string): boolean {
+  return !/^exited with code 0|^killed by SIG(?:KILL|TERM|INT|HUP|QUIT)|machine had no memory left/.test(reason)
+}

@@ -23,6 +23,8 @@ const EVIDENCE_MIN = 6.9
 const STREAK_PROBABILITY = 0.02
 /** The counts of the slot in which a rollout ends are nearly all the new version's. */
 const OVERLAP_MS = 5_000
+/** However quick a rollout is, a slot that begins this soon after its start may hold only the old version's counts. */
+const TAKEOVER_MS_MIN = 1_000
 
 export interface RouteCircumstances {
   nowMs: number
@@ -47,7 +49,7 @@ export function judgeRoute(
   context: RouteCircumstances,
 ): RouteVerdict | undefined {
   const { nowMs, change, outageMs } = context
-  const changedMs = change ? change.endedAtMs - OVERLAP_MS : 0
+  const changedMs = change ? Math.max(change.endedAtMs - OVERLAP_MS, change.startedAtMs + TAKEOVER_MS_MIN) : 0
   const after = slots.filter(({ fromMs }) => fromMs >= Math.max(changedMs, outageMs))
   const regression = change && outageMs < change.startedAtMs && regressionOf(slots, after, change, nowMs)
   if (regression) return regression

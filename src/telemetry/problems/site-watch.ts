@@ -2,8 +2,7 @@ import type { Component } from '../../base/component.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { adviceFor, pageFailure } from '../../base/services/pages.ts'
-import { parseUse } from '../../base/services/uses.ts'
-import { type Clock, HOUR_MS, type Timer } from '../../base/time.ts'
+import type { Clock, Timer } from '../../base/time.ts'
 import type { DeploymentStatus } from '../../deploy/contract/deployment.ts'
 import type { Projects } from '../../deploy/contract/project.ts'
 import type { RouteSlot } from '../../gateway/contract/route-traffic.ts'
@@ -11,14 +10,14 @@ import type { LogReader } from '../contract/log-line.ts'
 import type { Finding } from '../contract/problem.ts'
 import type { HostFacts } from './host-problems.ts'
 import { findNewError } from './new-error.ts'
-import { hasRecovered, judgeRoute, type RouteCircumstances, type RouteVerdict } from './route-verdict.ts'
-import { sentence } from './wording.ts'
+import { type RecentChange, neededBy, RecentChanges } from './recent-changes.ts'
+import { affectsSeveralClients, blameRoute, type RouteBlame } from './route-blame.ts'
+import { hasRecovered } from './route-verdict.ts'
+import { alternativeText, sentence } from './wording.ts'
 
 const POLL_MS = 3_000
 /** Hosts whose routes are examined in one round. The others get their turn in the next. */
 const HOSTS_PER_ROUND = 10
-/** A gateway lets requests wait for a while before it fails them, and reports them later still. */
-const OUTAGE_MARGIN_MS = 10_000
 const ROUTES_NAMED_MAX = 3
 
 export interface SiteWatchNeeds {
@@ -30,30 +29,47 @@ export interface SiteWatchNeeds {
   hasFailures(host: string): boolean
   failingRoutes(host: string): Promise<ReadonlyMap<string, readonly RouteSlot[]>>
   deployments: { list(services?: readonly string[]): readonly DeploymentStatus[] }
-  projects: Pick<Projects, 'get'>
+  projects: Pick<Projects, 'get' | 'trials'>
 }
 
-type Change = NonNullable<RouteCircumstances['change']> & Pick<DeploymentStatus, 'deployment'>
+type Statuses = ReadonlyMap<string, DeploymentStatus>
+
+/** A route that has been failing since a change. Its texts omit the app's errors, which may hold visitors' data. */
+export interface Regression {
+  change: RecentChange
+  sinceMs: number
+  host: string
+  service: string
+  /** The host's service, and those that it needs. */
+  behind: readonly string[]
+  title: string
+  detail: string
+  /** Whether it fails for several clients. */
+  isWidespread: boolean
+}
 
 interface FailingHost {
   changedMs: number | undefined
-  verdicts: ReadonlyMap<string, RouteVerdict>
+  verdicts: ReadonlyMap<string, RouteBlame>
+  regressions: Regression[]
   finding: Finding
 }
 
 /** Reports the sites that return errors although their instances are healthy: from the page checks, and from the gateways' counts by route. */
 export class SiteWatch implements Component {
   readonly name = 'site watch'
+  readonly changes: RecentChanges
+  /** Is called after each round, with all services by name. The next round waits for it. */
+  onRound: ((statuses: Statuses) => Promise<void>) | undefined
   readonly #needs: SiteWatchNeeds
   readonly #failing = new Map<string, FailingHost>()
-  /** By service. A change is remembered, because scaling replaces the rollout in a service's status. */
-  readonly #seen = new Map<string, { change?: Change; outageMs: number }>()
   #turn = 0
   #timer: Timer | undefined
   #round: Promise<void> | undefined
 
   constructor(needs: SiteWatchNeeds) {
     this.#needs = needs
+    this.changes = new RecentChanges(needs)
   }
 
   async start(): Promise<void> {
@@ -81,25 +97,34 @@ export class SiteWatch implements Component {
     })
   }
 
-  /** Says how the last deploy of these services has left their site failing. It omits the errors of visitors' requests, which may hold their data. */
+  /** Says how the last deploy of these services has left their pages failing. */
   failureOf(services: readonly string[]): string | undefined {
     const failed = this.#needs.deployments
       .list(services)
       .find((each) => pageFailure(each.rollout?.pages) && pageFailure(each.pages))
-    const findings = this.#failing.values().map(({ finding }) => finding)
-    const regression = findings.find(
-      ({ cause, service = '' }) => cause === 'route-regressed' && services.includes(service),
-    )
-    return pageFailure(failed?.pages) ?? regression?.title
+    return pageFailure(failed?.pages)
+  }
+
+  regressions(): Regression[] {
+    return [...this.#failing.values()].flatMap(({ regressions }) => regressions)
+  }
+
+  /** Returns the counts of all failing routes of these services, or undefined if they have no host. */
+  async failedRequestsTo(services: readonly string[]): Promise<RouteSlot[] | undefined> {
+    const hosts = this.#needs.hosts().filter(({ service = '' }) => services.includes(service))
+    if (hosts.length === 0) return undefined
+
+    const routes = await Promise.all(hosts.map(({ host }) => this.#needs.failingRoutes(host)))
+    return routes.flatMap((ofHost) => [...ofHost.values()].flat())
   }
 
   async #poll(): Promise<void> {
+    const statuses = new Map(this.#needs.deployments.list().map((each) => [each.deployment.service, each]))
+    this.changes.observe(statuses)
+
     const hosts = this.#needs.hosts().filter(({ service }) => service !== undefined)
     for (const host of this.#failing.keys()) if (!hosts.some((each) => each.host === host)) this.#failing.delete(host)
-    if (hosts.length === 0) return
-    const statuses = new Map(this.#needs.deployments.list().map((each) => [each.deployment.service, each]))
-    for (const service of this.#seen.keys()) if (!statuses.has(service)) this.#seen.delete(service)
-    for (const status of statuses.values()) this.#observe(status)
+
     const due = hosts.filter(({ host }) => this.#failing.has(host) || this.#needs.hasFailures(host))
     this.#turn = this.#turn + HOSTS_PER_ROUND < due.length ? this.#turn + HOSTS_PER_ROUND : 0
     const examine = async ({ host, service = '' }: (typeof due)[number]): Promise<void> => {
@@ -109,37 +134,24 @@ export class SiteWatch implements Component {
       else this.#failing.delete(host)
     }
     await Promise.all(due.slice(this.#turn, this.#turn + HOSTS_PER_ROUND).map(examine))
+
+    await this.onRound?.(statuses)
   }
 
-  #observe({ deployment, rollout, healthy, wanted, job, hold, unreachableUses }: DeploymentStatus): void {
-    const seen = this.#seen.get(deployment.service) ?? { outageMs: 0 }
-    this.#seen.set(deployment.service, seen)
-    if (job || !rollout) return
-    const { state, generation, startedAtMs, endedAtMs = 0 } = rollout
-    if (state === 'succeeded' && generation === deployment.processGeneration)
-      seen.change = { deployment, startedAtMs, endedAtMs }
-    const isDown = deployment.isStopped || hold !== undefined || (healthy === 0 && wanted > 0) || !!unreachableUses
-    if (isDown && state !== 'running') seen.outageMs = this.#needs.clock.wallMs() + OUTAGE_MARGIN_MS
-  }
-
-  async #examine(
-    host: string,
-    status: DeploymentStatus,
-    statuses: ReadonlyMap<string, DeploymentStatus>,
-  ): Promise<FailingHost | undefined> {
+  async #examine(host: string, status: DeploymentStatus, statuses: Statuses): Promise<FailingHost | undefined> {
     const { service, project } = status.deployment
     const routes = await this.#needs.failingRoutes(host)
-    const nowMs = this.#needs.clock.wallMs()
     const behind = [service, ...neededBy(status)]
     // Members of this project must not read the log of another.
     const own = behind.filter((name) => statuses.get(name)?.deployment.project === project)
-    const [change] = own.flatMap((name) => this.#seen.get(name)?.change ?? []).sort((a, b) => b.endedAtMs - a.endedAtMs)
-    const outageMs = Math.max(...behind.map((name) => this.#seen.get(name)?.outageMs ?? 0))
+    const changes = this.changes.knowsOutages ? this.changes.of(project, own) : []
     const earlier = this.#failing.get(host)
-    const known = earlier?.changedMs === change?.endedAtMs ? earlier : undefined
-    const isFresh = change !== undefined && nowMs - change.endedAtMs < HOUR_MS
-    const verdicts = [...routes].flatMap(([route, slots]): [string, RouteVerdict][] => {
-      const verdict = judgeRoute(route, slots, { nowMs, change: isFresh ? change : undefined, outageMs })
+    const changedMs = changes.at(-1)?.endedAtMs ?? earlier?.changedMs
+    const known = earlier?.changedMs === changedMs ? earlier : undefined
+
+    const circumstances = { nowMs: this.#needs.clock.wallMs(), changes, outageMs: this.changes.outageMs(behind) }
+    const verdicts = [...routes].flatMap(([route, slots]): [string, RouteBlame][] => {
+      const verdict = blameRoute(route, slots, circumstances)
       // Older counts are too coarse to show again that the failures began with the deploy.
       const last = known?.verdicts.get(route)
       if (verdict?.kind !== 'regressed' && last?.kind === 'regressed')
@@ -150,37 +162,23 @@ export class SiteWatch implements Component {
       ([, a], [, b]) => Number(b.kind === 'regressed') - Number(a.kind === 'regressed') || b.failures - a.failures,
     )
     if (!verdicts[0]) return undefined
-    const [route, { kind, sinceMs }] = verdicts[0]
-    const blamed = kind === 'regressed' ? change : undefined
-    const range = { sinceMs: sinceMs - POLL_MS, untilMs: blamed?.startedAtMs ?? sinceMs - POLL_MS }
+
+    const regressions = verdicts.flatMap(([route, verdict]): Regression[] => {
+      const { change, sinceMs } = verdict
+      if (!change) return []
+      const isWidespread = affectsSeveralClients(routes.get(route) ?? [], verdict)
+      return [{ ...routeTexts(host, route, verdict), change, sinceMs, host, service, behind, isWidespread }]
+    })
+
+    const [route, { change, sinceMs }] = verdicts[0]
+    const range = { sinceMs: sinceMs - POLL_MS, untilMs: change?.startedAtMs ?? sinceMs - POLL_MS }
     const apps = own.filter((name) => !statuses.get(name)?.deployment.database)
     const error = await findNewError(this.#needs.logs, apps, { ...range, path: route.replace(/^\S+ /, '') })
-    const finding = routeProblem(host, status, verdicts, error, blamed && this.#describe(blamed))
-    return { changedMs: change?.endedAtMs, verdicts: new Map(verdicts), finding }
+    // The remedy of a remembered verdict may be out of date.
+    const blamed = changes.find(({ label }) => label === change?.label) ?? change
+    const finding = routeProblem(host, status, verdicts, error, blamed)
+    return { changedMs, verdicts: new Map(verdicts), regressions, finding }
   }
-
-  #describe({ deployment: { service, project, generation, reason } }: Change): Blame {
-    const revision = project === undefined ? undefined : this.#needs.projects.get(project)?.revision
-    if (!revision || revision.differingServices.includes(service))
-      return {
-        change: `generation ${generation} of ${service} (${reason})`,
-        remedy: `Undo it: p2p rollback ${service}`,
-      }
-    const remedy =
-      revision.rollbackTo === undefined
-        ? `Go back to the previous revision: p2p rollback ${project}`
-        : `That was a rollback. To choose another revision: p2p history ${project}`
-    return { change: `revision ${revision.number}`, remedy }
-  }
-}
-
-interface Blame {
-  change: string
-  remedy: string
-}
-
-function neededBy({ deployment: { uses = {}, dependsOn } }: DeploymentStatus): string[] {
-  return [...dependsOn, ...Object.values(uses).map(parseUse)].map(({ service }) => service)
 }
 
 function about(host: string, status: DeploymentStatus): Pick<Finding, 'host' | 'service' | 'brief' | 'causedBy'> {
@@ -215,23 +213,34 @@ function silentWriteAdvice(route: string, { container, deployment }: DeploymentS
   return `One possible cause is that the app's folder is read-only, and ${service} has no volume. If this route saves files there, add "volumes: [data:FOLDER]" to p2p.yaml. Otherwise, read the log: p2p logs ${service}`
 }
 
+function routeTexts(host: string, route: string, verdict: RouteBlame): Pick<Finding, 'title' | 'detail'> {
+  const { requests, failures, shareBefore = 0, change, alternative } = verdict
+  const percent = (share: number): string => `${Math.round(100 * share)} %`
+  const rate = `${route} fails ${percent(failures / requests)} of the time`
+  const counts = `${failures} of ${requests} requests`
+
+  const text = change
+    ? `Since ${change.label}, ${rate} (${counts}; was ${percent(shareBefore)})`
+    : `${rate} (${counts})`
+  const detail = [text, ...alternativeText(alternative)].map(sentence).join(' ')
+  return { title: `${route} is failing on ${host}`, detail }
+}
+
 /** @param verdicts worst first */
 function routeProblem(
   host: string,
   status: DeploymentStatus,
-  verdicts: readonly [string, RouteVerdict][],
+  verdicts: readonly [string, RouteBlame][],
   error: string | undefined,
-  blame: Blame | undefined,
+  blame: RecentChange | undefined,
 ): Finding {
-  const [route, { requests, failures, shareBefore = 0, sinceMs }] = verdicts[0] as [string, RouteVerdict]
-  const percent = (share: number): string => `${Math.round(100 * share)} %`
-  const rate = `${route} fails ${percent(failures / requests)} of the time`
-  const counts = `${failures} of ${requests} requests`
+  const [route, worst] = verdicts[0] as [string, RouteBlame]
+  const texts = routeTexts(host, route, worst)
   const others = verdicts.slice(1, ROUTES_NAMED_MAX).map(([other]) => other)
   const isDown = verdicts.some(([each, verdict]) => each === 'GET /' && verdict.failures >= verdict.requests / 2)
   const advice = error === undefined ? silentWriteAdvice(route, status) : adviceFor(error, status.pages?.hints ?? [])
   const detail = [
-    blame ? `Since ${blame.change}, ${rate} (${counts}; was ${percent(shareBefore)})` : `${rate} (${counts})`,
+    texts.detail,
     others.length > 0 ? `Also failing: ${others.join(', ')}` : [],
     error === undefined ? 'The app logged no error' : `The app logged: ${error}`,
   ]
@@ -241,9 +250,9 @@ function routeProblem(
     cause: blame ? 'route-regressed' : 'route-failing',
     severity: blame || isDown ? 'error' : 'warning',
     impact: isDown ? 'site-down' : 'site-degraded',
-    title: `${route} is failing on ${host}`,
+    title: texts.title,
     detail: detail.flat().map(sentence).join(' '),
     remedy: [advice, blame?.remedy].filter(Boolean).join('. ') || undefined,
-    sinceMs,
+    sinceMs: worst.sinceMs,
   }
 }

@@ -17,3 +17,8 @@ export function spanText(ms: number): string {
           : [Math.round(seconds / 86_400), 'day']
   return `${count} ${unit}${count === 1 ? '' : 's'}`
 }
+
+/** Returns the sentence that names a second suspect, if there is one. */
+export function alternativeText(change: { label: string } | undefined): string[] {
+  return change ? [`The cause may also be ${change.label}, which ran too briefly to tell`] : []
+}

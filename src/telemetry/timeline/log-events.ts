@@ -4,7 +4,7 @@ import { type FailureCause, knownCause } from '../../base/services/failure-cause
 import { EVENT_CAUSES, type NewTimelineEvent } from '../contract/timeline.ts'
 import type { ServiceExitFields } from '../../runtime/index.ts'
 import type { EventRecorder } from './event-store.ts'
-import { causeOfOldReason, SERVICE_EXIT_MESSAGES } from '../problems/older-releases.ts'
+import { causeOfOldReason, isOldCrash, SERVICE_EXIT_MESSAGES } from '../problems/older-releases.ts'
 
 /** Names of the loggers that a node uses to report on its services. Services themselves cannot log under these names. */
 const SUPERVISION = new Set(['Services', 'DeployAgent'])
@@ -29,13 +29,22 @@ export interface ServiceExit {
   cause: FailureCause
   /** The reason that the node reported. */
   reason: string | undefined
+  /** Set if the program itself has failed. */
+  crash?: {
+    /** Unique in the cluster. */
+    instance: string
+    /** Unknown for nodes before 3.16. */
+    ranMs: number | undefined
+    /** Whether it will not be restarted. */
+    isFinal: boolean
+  }
 }
 
 /** Parses a service exit from a node's log line. */
 export function serviceExitOf(line: LogLine): ServiceExit | undefined {
   if (!SUPERVISION.has(line.logger)) return undefined
   const fields = JSON.parse(line.fieldsJson) as Partial<Record<keyof ServiceExitFields, unknown>>
-  const { instance, reason, cause } = fields
+  const { instance, reason, cause, ran_ms: ranMs, is_crash: isCrash = isOldCrash(String(reason)) } = fields
   const outcome = fields.event === 'service-ended' ? fields.outcome : SERVICE_EXIT_MESSAGES.get(line.message)
   const event = OUTCOMES.get(outcome)
   if (!event || typeof instance !== 'string') return undefined
@@ -46,6 +55,13 @@ export function serviceExitOf(line: LogLine): ServiceExit | undefined {
     event,
     cause: knownCause(cause) ?? causeOfOldReason(String(reason)) ?? 'exit',
     reason: typeof reason === 'string' ? reason : undefined,
+    ...(isCrash === true && {
+      crash: {
+        instance: `${line.nodeId}/${instance}`,
+        ranMs: typeof ranMs === 'number' ? ranMs : undefined,
+        isFinal: outcome === 'given-up',
+      },
+    }),
   }
 }
 

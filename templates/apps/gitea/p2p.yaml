@@ -1,4 +1,5 @@
 name: PROJECT
+undo: auto
 services:
   db: { database: "postgres:17" }
   web:

@@ -1,4 +1,5 @@
 name: PROJECT
+undo: auto
 services:
   db: { database: "mariadb:11.8" }
   web:

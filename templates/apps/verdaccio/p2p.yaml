@@ -1,4 +1,5 @@
 name: PROJECT
+undo: auto
 services:
   web:
     path: .

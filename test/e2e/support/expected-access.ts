@@ -80,7 +80,7 @@ export const FOR_AGENTS = [
       ' ',
     ),
     ...['history', 'rollout', 'rollout/events'].map((path) => `deployments/{service}/${path}`),
-    ...['', '/variables', '/revisions', '/revisions/{revision}/builds', '/rollback'].map(
+    ...['', '/variables', '/revisions', '/revisions/{revision}/builds', '/rollback', '/undo'].map(
       (path) => `projects/{project}${path}`,
     ),
     'dashboard/services/{service}/history',
@@ -88,6 +88,7 @@ export const FOR_AGENTS = [
     'hosts/{host}/routes',
   ].map((path) => `GET /api/${path}`),
   'POST /api/projects/{project}/rollback',
+  'POST /api/projects/{project}/undo',
 ]
 
 /** A method whose handler checks the caller comes with valid parameters, because they are validated first. */
@@ -283,6 +284,8 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       'PUT /api/projects/{project}',
       'GET /api/projects/{project}/rollback',
       'POST /api/projects/{project}/rollback',
+      'GET /api/projects/{project}/undo',
+      'POST /api/projects/{project}/undo',
       'POST /api/operations/{id}/cancel',
       'POST /api/deployments/{service}/hosts',
       'PUT /api/hosts',

@@ -6,6 +6,7 @@ import { useMayOperate } from '../../live/use-rights.ts'
 import { RollBackButton } from '../deploy/roll-back.tsx'
 import { useProjects } from '../../live/use-projects.ts'
 import { RollBackProjectButton } from '../projects/roll-back-project.tsx'
+import { UndoButton } from '../projects/undo-revision.tsx'
 import { DeployHeadButton } from '../repositories/push.tsx'
 import { StartButton } from '../services/service-control.tsx'
 import { escapeInvisible } from '../visible-text.ts'
@@ -26,7 +27,7 @@ const FIXED_LINKS = {
 } as const
 
 /** The commands that get a link rather than a button. */
-type LinkedVerb = Exclude<AdvisedCommand['verb'], 'rollback' | 'start' | 'repos deploy'>
+type LinkedVerb = Exclude<AdvisedCommand['verb'], 'rollback' | 'undo' | 'start' | 'repos deploy'>
 
 /** Shows a remedy with links and buttons in place of its commands. Those that need a terminal stay text. */
 export function Advice({ text }: { text: string }) {
@@ -36,18 +37,22 @@ export function Advice({ text }: { text: string }) {
 }
 
 /** Shows a button that does what the command does, or else a link to the matching page. */
-function Command({ verb, name, flags }: AdvisedCommand): ReactNode {
+function Command({ verb, name, flags, revision }: AdvisedCommand): ReactNode {
   const isNode = useCluster(({ nodes }) => nodes.some(({ node_id: id }) => id === name))
   const projects = useProjects().data
   const takesProjectOrService = verb === 'rollback' || verb === 'history'
   const project = takesProjectOrService ? projects?.find((each) => each.name === name) : undefined
-  const isProject = project !== undefined || verb.startsWith('repos')
+  const isProject = project !== undefined || verb === 'undo' || verb.startsWith('repos')
   const mayOperate = useMayOperate(isProject ? { project: name } : { service: name })
 
   if (verb === 'rollback') {
     if (project) return mayOperate ? <RollBackProjectButton project={project} appearance="link" /> : ASK_OPERATOR
     const history = link(`the history of ${name}`, servicePage(name))
     return <RollBackButton service={name} appearance="link" fallback={history} />
+  }
+  if (verb === 'undo') {
+    if (revision === undefined) return link(`the deploys of ${name}`, deploysPage(name))
+    return mayOperate ? <UndoButton project={name} revision={revision} /> : ASK_OPERATOR
   }
   if (verb === 'start') return mayOperate ? <StartButton service={name} appearance="link" /> : ASK_OPERATOR
   if (verb === 'repos deploy') return mayOperate ? <DeployHeadButton text="Deploy again…" name={name} /> : ASK_OPERATOR

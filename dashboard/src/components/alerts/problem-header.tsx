@@ -120,7 +120,10 @@ export function ProblemHeader(props: {
 function useFixes({ service, cause, since, remedy }: Problem, status: ApiDeploymentStatus | undefined): Fixes {
   // Neither a restart nor a rollback fixes a backup, or a project that is over its limit.
   const mayRestartHelp = cause !== 'service-backup' && cause !== 'project-limit'
-  const deploy = useDeployBefore(mayRestartHelp ? status : undefined, since)
+  // If the coordinator has named the change to undo, a rollback of the service may be the wrong step.
+  const knowsChange =
+    cause === 'trial-failed' || splitAdvice(remedy).some((part) => typeof part !== 'string' && part.verb === 'undo')
+  const deploy = useDeployBefore(mayRestartHelp && !knowsChange ? status : undefined, since)
   const isOperator = useMayOperate({ service })
   const owner = useProjects().data?.find(({ services }) => services.includes(service ?? ''))
 
@@ -129,7 +132,7 @@ function useFixes({ service, cause, since, remedy }: Problem, status: ApiDeploym
 
   // The instances of a site that returns errors are healthy, so nothing suggests that a restart helps.
   const returnsErrors = cause === 'route-failing' || cause === 'page-failing'
-  const suggestsRestart = !suggestsRollback && !returnsErrors
+  const suggestsRestart = !suggestsRollback && !returnsErrors && !knowsChange
 
   const hasSuggestion = isOperator && mayRestartHelp && (suggestsRestart || suggestsRollback)
   return { mayRestartHelp, deploy, owner, rollsBackOwner, suggestsRestart, hasSuggestion }

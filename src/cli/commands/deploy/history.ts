@@ -1,5 +1,5 @@
 import { type Command, Option } from '@commander-js/extra-typings'
-import type { ApiDeploymentHistoryEntry, ApiProject } from '../../../api/types.ts'
+import type { ApiDeploymentHistoryEntry, ApiProject, ApiRevision } from '../../../api/types.ts'
 import { versionText } from '../../../deploy/contract/deployment.ts'
 import { commitText } from '../../../deploy/contract/source.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -43,6 +43,7 @@ const historyCommand = (command: Command) =>
 
 /** The newest release command may have changed nothing. */
 const RELEASES_SHOWN = 3
+const TRIALS_SHOWN = 3
 
 const COMMIT_COLUMN = {
   title: 'COMMIT',
@@ -113,10 +114,8 @@ async function showRevisions(
       { title: 'REVISION', value: ({ number }) => number, align: 'right' },
       {
         title: 'STATE',
-        value: ({ state, is_running: isCurrent, cancelled_by: cancelledBy }) =>
-          (state === 'running' ? 'deploying' : cancelledBy === undefined ? state : 'cancelled') +
-          (isCurrent ? ', current' : ''),
-        style: ({ state }) => ROLLOUT_STYLES[state],
+        value: (row) => revisionWord(row) + (row.is_running ? ', current' : ''),
+        style: ({ state, failed_trial: failure }) => ROLLOUT_STYLES[failure ? 'failed' : state],
       },
       { title: 'COMMIT', value: ({ source }) => commitText(source) },
       { title: 'SUBJECT', value: ({ source }) => source?.subject, widthMin: TEXT_WIDTH_MIN },
@@ -127,10 +126,24 @@ async function showRevisions(
     ],
     `${name} has no revisions`,
   )
+  if (flags.output === 'table') explainTrials(cli, listed.revisions)
   await offerUndoServiceRelease(cli, session, name)
   const released = listed.revisions.filter((revision) => revision.undo_release)
   for (const revision of released.slice(0, RELEASES_SHOWN)) offerUndoRelease(cli, revision)
   return 0
+}
+
+function revisionWord({ state, cancelled_by: cancelledBy, failed_trial: failure }: ApiRevision): string {
+  if (state === 'running') return 'deploying'
+  if (failure) return failure.undone_by === undefined ? 'failed its trial' : 'failed its trial, undone'
+  return cancelledBy === undefined ? state : 'cancelled'
+}
+
+function explainTrials(cli: CliContext, revisions: readonly ApiRevision[]): void {
+  const texts = revisions.flatMap(({ number, failed_trial: failure }) =>
+    failure ? `Revision ${number} failed its trial: ${failure.title}. ${failure.detail} ${failure.remedy}` : [],
+  )
+  for (const text of texts.slice(0, TRIALS_SHOWN)) cli.stderr.write(`${plain(text)}\n`)
 }
 
 async function showHistory(

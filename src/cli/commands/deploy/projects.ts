@@ -45,7 +45,9 @@ async function projects(cli: CliContext, flags: FlagsOf<typeof projectsCommand>)
       { title: 'COMMIT', value: ({ source }) => commitText(source) },
       {
         title: 'LAST DEPLOY',
-        value: ({ deploy }) => deploy && `${deploy.state}, ${relativeTime(deploy.at_ms, cli.wallMs())}`,
+        value: ({ deploy, failed_trials: failed = [] }) =>
+          deploy &&
+          `${failed.includes(deploy.number) ? 'failed its trial' : deploy.state}, ${relativeTime(deploy.at_ms, cli.wallMs())}`,
       },
     ],
     'No projects. Create a p2p.yaml with "p2p init --from .", then run "p2p deploy"',

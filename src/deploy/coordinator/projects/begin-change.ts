@@ -15,6 +15,7 @@ import { deploymentIn } from './project-state.ts'
 import { deploySteps, withFirstSteps } from './project-steps.ts'
 import type { Revision } from './project-store.ts'
 import { changesSecrets, isSameRevision, kindOf } from './revisions.ts'
+import { undoModeOf } from '../trials/undo-mode.ts'
 
 export interface ChangeNeeds extends ProjectNeeds {
   random: Random
@@ -90,6 +91,7 @@ function revisionFor(needs: ChangeNeeds, change: AcceptedChange, steps: readonly
     secretVersions: Object.fromEntries(secretValues.map(({ name }) => [name, needs.secrets.nextVersion(name)])),
     content: keepsFile(request) ? undefined : contentOf(needs, change),
   })
+  revision.undo = undoModeOf(request, revision.undo)
   for (const part of planned.parts) Object.assign(revision, part.revision)
   return revision
 }
@@ -119,7 +121,8 @@ function contentOf(needs: ChangeNeeds, { request, planned, hosts }: AcceptedChan
 
 function repeatsLatest({ records }: ChangeNeeds, project: string, revision: Revision): boolean {
   const [latest] = records.revisions(project)
-  return latest?.state === 'succeeded' && !changesSecrets(revision) && isSameRevision(latest, revision)
+  if (latest?.state !== 'succeeded' || latest.undo !== revision.undo) return false
+  return !changesSecrets(revision) && isSameRevision(latest, revision)
 }
 
 /** Claims the services, hosts and secrets that a file names for its project. */

@@ -53,6 +53,7 @@ export function newRevision(needs: RevisionNeeds, change: StateChange): Revision
     proposedBy: change.proposedBy,
     reason,
     undoes,
+    undo: revisions.find(({ state }) => state === 'succeeded')?.undo,
     changedServices,
     replaced: { revision: running?.number, ...replacedValues(needs, change) },
   }

@@ -25,6 +25,7 @@ import { isScheduled, withJobHandover, withShrinkingFirst } from './project-step
 import { type DataNeeds, findEmptyStarts } from './replaced-data.ts'
 import { runningRevision } from './revisions.ts'
 import { needsRollout, rolloutStep } from './rollout-steps.ts'
+import { compareUndoModes } from '../trials/undo-mode.ts'
 
 export interface ProjectNeeds extends DataNeeds, Pick<DeploymentPreviewNeeds, 'clock' | 'secrets' | 'limitChecks'> {
   orchestrator: StoredOrchestrator
@@ -257,6 +258,7 @@ function comparisonOf(
     lacksCommits: request.lacksCommits,
     showsValues: request.undoes === undefined,
   })
+  rows.push(...compareUndoModes(request, needs.records.revisions(request.project)))
 
   for (const { service, changes } of plan.services)
     for (const change of changes)

@@ -7,6 +7,7 @@ import type { ProjectDeploy, ProjectStatus, RevisionStatus, ServiceDefinitions }
 import type { Build, RevisionBuild } from '../../../builds/contract/build.ts'
 import { type ReleaseEvent, releaseEventOf } from '../../plan/data-history.ts'
 import { ReleaseLog } from '../release-log.ts'
+import type { TrialFailure } from '../../contract/trial.ts'
 
 const PROJECTS = 'deploy/project/'
 const REVISIONS = 'deploy/revision/'
@@ -71,6 +72,7 @@ export interface ReplacedValues {
 
 /** One change of a project, with the whole project as its file specified it then. */
 export interface Revision extends Omit<RevisionStatus, 'services' | 'isRunning' | 'undoRelease' | 'builtServices'> {
+  trialFailure?: TrialFailure
   builds?: readonly StoredBuild[]
   /** Absent before 3.16, like `kind`. */
   replaced?: ReplacedValues
@@ -155,9 +157,17 @@ export class ProjectStore {
     const all = [revision, ...this.revisions(name).filter(({ number }) => number !== revision.number)]
     const successful = goodVersions(all).slice(0, SUCCESSFUL_MIN)
     const expired = all.slice(REVISIONS_MAX).filter((each) => !successful.includes(each))
-    const kept = all.filter((each) => !expired.includes(each)).sort((a, b) => b.number - a.number)
     const put: StoreWrite = { type: 'put', key: keyOf(name, revision), value: jsonValue(revision) }
-    return [[put, ...deletesOf(name, expired)], () => void this.#revisions.set(name, kept)]
+    const onStored = (): void => {
+      // Another revision may have been amended in the meantime.
+      const replaced = [revision, ...expired].map(({ number }) => number)
+      const kept = [revision, ...this.revisions(name).filter(({ number }) => !replaced.includes(number))]
+      this.#revisions.set(
+        name,
+        kept.sort((a, b) => b.number - a.number),
+      )
+    }
+    return [[put, ...deletesOf(name, expired)], onStored]
   }
 
   async saveRevision(name: string, revision: Revision): Promise<void> {
@@ -166,10 +176,29 @@ export class ProjectStore {
     onStored()
   }
 
-  async forgetRevisions(name: string): Promise<void> {
-    if (!this.#revisions.has(name)) return
-    await this.#store.transact({ operations: deletesOf(name, this.revisions(name)) })
-    this.#revisions.delete(name)
+  /** Changes a revision that has ended, if it still exists. An operation may be storing a later one at the same time. */
+  amendRevision(name: string, number: number, fields: Partial<Revision>): Promise<void> {
+    return this.#changes.run(async () => {
+      const known = this.revisions(name).find((each) => each.number === number)
+      if (!known) return
+
+      const revision = { ...known, ...fields }
+      await this.#store.transact({
+        operations: [{ type: 'put', key: keyOf(name, revision), value: jsonValue(revision) }],
+      })
+      this.#revisions.set(
+        name,
+        this.revisions(name).map((each) => (each.number === number ? revision : each)),
+      )
+    })
+  }
+
+  forgetRevisions(name: string): Promise<void> {
+    return this.#changes.run(async () => {
+      if (!this.#revisions.has(name)) return
+      await this.#store.transact({ operations: deletesOf(name, this.revisions(name)) })
+      this.#revisions.delete(name)
+    })
   }
 }
 

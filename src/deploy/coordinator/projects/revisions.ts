@@ -5,6 +5,7 @@ import type { RevisionKind } from '../../contract/project.ts'
 import { deploymentOf, diffDeployments, isKeptStopped, type ServicePlan } from '../../plan/index.ts'
 import { isSameApartFromSecretValues } from '../next-deployment.ts'
 import { goodVersions, type Revision, type StoredBuild } from './project-store.ts'
+import { HOUR_MS } from '../../../base/time.ts'
 
 /* Pure questions about a project's revisions, which are always given newest first. */
 
@@ -92,7 +93,7 @@ export function rollbackTarget(revisions: readonly Revision[], plans: readonly S
   const isHalfDeployed = runningRevision([good], plans)?.differing.some((service) =>
     failed.some((revision) => leftBehindBy(revision, service, plans)),
   )
-  if (failed.length > 0 && isHalfDeployed !== false) return good
+  if (failed.length > 0 && isHalfDeployed !== false && !hasFailedCode(good, revisions)) return good
   const current = running?.differing.length === 0 && isGood(running.revision) ? running.revision : good
   // A second rollback goes further back, instead of returning to the revision that the first one withdrew.
   let origin = current.number
@@ -103,9 +104,23 @@ export function rollbackTarget(revisions: readonly Revision[], plans: readonly S
   )
     origin = each?.rollbackTo ?? each?.basedOn ?? origin
   return revisions.find((each) => {
+    if (each.trialFailure || hasFailedCode(each, revisions)) return false
     const later = revisions.filter(({ number }) => number > each.number && number <= origin)
     return isGood(each) && each.number < origin && (!isSameRevision(each, current) || later.some(changesSecrets))
   })
+}
+
+/** Whether a revision's code has failed a trial: its own, or that of the revision which it repeats. */
+export function hasFailedCode(revision: Revision, revisions: readonly Revision[]): boolean {
+  const { number, atMs, rollbackTo, basedOn, trialFailure } = revision
+  if (trialFailure && basedOn === undefined) return true
+
+  // A variable may have been the fix, which is likely if the project then ran unchanged for a while.
+  const next = revisions.findLast((each) => each.number > number)
+  if (next && next.atMs - atMs > HOUR_MS) return false
+
+  const origin = revisions.find((each) => each.number === (rollbackTo ?? basedOn))
+  return origin !== undefined && hasFailedCode(origin, revisions)
 }
 
 /** Whether a service is as a failed deploy has left it: changed, down, or pruned. */

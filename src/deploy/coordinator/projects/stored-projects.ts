@@ -44,6 +44,8 @@ import type { ProjectVariables } from '../../contract/project-variables.ts'
 import { changeVariables } from '../variables/change-variables.ts'
 import { listVariables } from '../variables/list-variables.ts'
 import { undoRequest } from './undo-request.ts'
+import type { ProjectTrials } from '../../contract/trial.ts'
+import { projectTrials, trialStatus, trialSummary } from '../trials/revision-trials.ts'
 
 export interface StoredProjectsNeeds extends ChangeNeeds, Pick<StoredOrchestratorNeeds, 'reviewPlan'> {
   log: Logger
@@ -63,6 +65,7 @@ export class StoredProjects implements Projects {
   readonly #deploys = new SerialQueue()
 
   readonly limits: ProjectLimits
+  readonly trials: ProjectTrials
   readonly variables: ProjectVariables = {
     list: (project) => listVariables(this.#needs, project),
     change: (change, by) =>
@@ -72,6 +75,7 @@ export class StoredProjects implements Projects {
   constructor(needs: StoredProjectsNeeds) {
     this.#needs = needs
     this.limits = needs.limits
+    this.trials = projectTrials(needs.records)
   }
 
   /** Takes over the deploys of earlier releases. A failure is retried by the project's next deploy. */
@@ -128,7 +132,7 @@ export class StoredProjects implements Projects {
   revisions(project: string): RevisionStatus[] {
     const running = revisionOf(this.#needs, project)?.number
     const { deploy } = this.#needs.records.get(project)
-    return this.#needs.records.revisions(project).map((revision) => {
+    return this.#needs.records.revisions(project).map((revision, _, history) => {
       const { number, state, by, atMs, file, source, reason, rollbackTo, changedServices, deployments } = revision
       const undoRelease =
         revision.releasedAtMs === undefined ? [] : this.#needs.restoreCommands(project, revision.releasedAtMs)
@@ -155,6 +159,7 @@ export class StoredProjects implements Projects {
         endedAtMs: revision.endedAtMs,
         services: deployments.map(({ service }) => service),
         isRunning: number === running,
+        ...trialStatus(project, revision, history, this.#needs.clock.wallMs()),
       }
     })
   }
@@ -345,6 +350,7 @@ export class StoredProjects implements Projects {
       return { service, state: result, from, generation, reason, rollout }
     }
     return {
+      ...trialSummary(records.revisions(project)),
       name: project,
       hosts,
       file,

@@ -56,7 +56,7 @@ function reversalOf(needs: ProjectNeeds, caller: Caller, undone: Revision): Proj
 }
 
 /** Whether a later revision has changed the same thing again. */
-function overwrites(later: Revision, earlier: Revision): boolean {
+export function overwrites(later: Revision, earlier: Revision): boolean {
   const kind = kindOf(earlier)
   const isNewVersion = !keepsFile({ kind: kindOf(later) })
   if (!keepsFile({ kind })) return isNewVersion

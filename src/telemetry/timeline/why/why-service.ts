@@ -46,7 +46,9 @@ export function whyService(facts: ServiceWhyFacts): WhyAnswer {
   if (deployment?.hold) return whyHeld(facts, deployment.hold)
   if (deployment?.isStopped) return whyStopped(facts, deployment.by)
 
-  const main = mainProblem(ownProblems(facts))
+  // A failed trial explains the crashes, and names the change to undo.
+  const problems = ownProblems(facts)
+  const main = problems.find(({ id }) => id === `trial/${facts.name}`) ?? mainProblem(problems)
   // Instances that are still starting are not a problem, but the service is not healthy yet either.
   if (main || healthy < desiredInstances(facts)) return whyUnhealthy(facts, main)
   return whyHealthy(facts)
@@ -80,7 +82,7 @@ function whyUnhealthy(facts: ServiceWhyFacts, main: Problem | undefined): WhyAns
 
   // The description of the state, or the cause, already covers these problems.
   const coveredIds = [`service/${name}`, `deploy/${name}`]
-  if (main && SITE_CAUSES.has(main.cause)) coveredIds.push(main.id)
+  if (main && (SITE_CAUSES.has(main.cause) || main.cause === 'trial-failed')) coveredIds.push(main.id)
   const others = problems.filter(({ id, title }) => !coveredIds.includes(id) && title !== cause?.text)
   const sentences = [...describeState(facts, main), ...titlesOf(others)]
 
@@ -187,6 +189,7 @@ function currentState({ name, wanted, running, healthy, nodes, deployment }: Ser
   if (main?.id === `deploy/${name}`) return `${name} is not running: ${deployment?.problems[0] ?? main.detail}`
   if (main?.cause === 'service-missing' && !deployment && wanted === 0) return `${name} is not deployed`
   if (main && SITE_CAUSES.has(main.cause)) return `${name} is running, but ${main.title}`
+  if (main?.cause === 'trial-failed') return main.title
   const { copies = [] } = deployment?.replication ?? {}
   if (copies.length > 1)
     return `${name}: ${copies.map(({ role, nodeId, state }) => `the ${role} on ${nodeId} is ${state}`).join(', ')}`
@@ -210,12 +213,13 @@ function explain(problem: Problem, facts: ServiceWhyFacts): WhyCause {
   const evidence = isAboutErrors ? recentErrors(facts) : isVague ? causeFromHistory(facts) : undefined
   if (evidence) return { ...evidence, code, likely: evidence.code, ...(code !== 'unknown' && { remedy }) }
   const cause = causeOfProblem(problem)
-  if (SITE_CAUSES.has(code)) return { ...cause, text: detail }
+  if (SITE_CAUSES.has(code) || code === 'trial-failed') return { ...cause, text: detail }
   if (id !== `service/${facts.name}`) return cause
   if (nodeId === undefined) return { ...cause, text: detail }
   const event = facts.events.find((one) => isFailure(one, facts.name) && one.nodeId === nodeId)
   const instance = { node_id: nodeId, reason: detail }
-  return { code, text: `On ${nodeId}: ${detail}`, instance, sinceMs: event?.timeMs ?? cause.sinceMs }
+  const sinceMs = event?.timeMs ?? cause.sinceMs
+  return { code, text: `On ${nodeId}: ${detail}`, instance, sinceMs, ...(code === 'exit' && { remedy }) }
 }
 
 /** Looks for a cause in the timeline, and then in the logs. */
@@ -246,7 +250,7 @@ function findTrigger(
   { sinceMs, code, likely = code }: WhyCause,
 ): { event: TimelineEvent; beganMs: number } | undefined {
   // The counts of a route show better than the time alone whether a deploy is to blame.
-  if (likely === 'engine-down' || SITE_CAUSES.has(likely)) return undefined
+  if (likely === 'engine-down' || likely === 'trial-failed' || SITE_CAUSES.has(likely)) return undefined
   if (sinceMs === undefined || likely === 'deploy' || likely === 'node-down' || likely === 'service-missing')
     return undefined
   const { events, elsewhere = [], name, nodes } = facts

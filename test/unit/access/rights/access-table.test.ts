@@ -443,6 +443,12 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     init: jsonBody({}),
     status: 202,
   }),
+  'GET /api/projects/{project}/undo': () => ({ path: '/api/projects/shop/undo?revision=1' }),
+  'POST /api/projects/{project}/undo': () => ({
+    path: '/api/projects/shop/undo',
+    init: jsonBody({ revision: 1 }),
+    status: 202,
+  }),
   'POST /api/projects/{project}/database-form': () => ({
     path: '/api/projects/shop/database-form',
     init: jsonBody({ service: 'db', kind: 'postgres', version: '17', labels: {} }),

@@ -1,0 +1,75 @@
+import { Argument, type Command } from '@commander-js/extra-typings'
+import type { ApiResult } from '../../../api/types.ts'
+import { CliError } from '../../../base/errors.ts'
+import { confirm } from '../../../client/confirm.ts'
+import type { CliContext } from '../../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, wholeNumber, withChange } from '../../../client/options.ts'
+import { connect, type Session } from '../../../client/session/connect.ts'
+import { PREPARATION_MS_MAX } from '../../../client/session/deployment-path.ts'
+import { reportOperation } from '../../../client/session/follow/follow-operation.ts'
+import { unlessMissing } from '../../../client/session/unless-missing.ts'
+import { plain, styler } from '../../../client/terminal/style.ts'
+import { revisionText } from '../../../deploy/contract/source.ts'
+import { confirmPlans } from '../../deploy/confirm-plan.ts'
+import { changesAnything, projectChangesText, remarkLines } from '../../../deploy/contract/text/plan-text.ts'
+
+type Flags = FlagsOf<typeof undoCommand>
+type Preview = ApiResult<'GET /api/projects/{project}/undo'>
+
+export function register(command: Command, wrap: ActionWrapper): void {
+  undoCommand(command).action(wrap(undo))
+}
+
+const undoCommand = (command: Command) =>
+  withChange(command)
+    .argument('<project>')
+    .addArgument(
+      new Argument(
+        '[revision]',
+        'from "p2p history" (default: the latest change, or one that has failed its trial since)',
+      ).argParser(wholeNumber(1, Number.MAX_SAFE_INTEGER)),
+    )
+    .option('--force', 'override the same checks as for a rollback')
+    .option('-y, --yes', 'restore earlier secrets and permissions, and remove later services, without asking')
+    .addHelpText('after', '\nExamples:\n  p2p undo shop\n  p2p history shop && p2p undo shop 7\n')
+
+/** `p2p undo PROJECT [REVISION]` */
+async function undo(cli: CliContext, project: string, chosen: number | undefined, flags: Flags): Promise<number> {
+  const session = await connect(cli, flags)
+  const { force } = flags
+  const request = { params: { project }, timeoutMs: PREPARATION_MS_MAX }
+  const query = { ...(chosen && { revision: String(chosen) }), ...(force && { force: 'true' as const }) }
+  const preview = await session.call('GET /api/projects/{project}/undo', { ...request, query }).catch(unlessMissing)
+  if (!preview) {
+    const message = `The coordinator runs an earlier release, which has no undo. Use p2p rollback for code, or p2p env set for a variable`
+    throw new CliError('P2P_DEPLOY_REFUSED', message)
+  }
+
+  // A refused undo is sent too, so that the coordinator audits the attempt and words the error.
+  const { plan, revision } = preview
+  const isAccepted = [plan, ...plan.services].every(({ refusals }) => refusals.length === 0)
+  if (isAccepted) await review(cli, session, preview, flags)
+
+  const body = { revision: revision.number, force }
+  const { operation } = await session.call('POST /api/projects/{project}/undo', { ...request, body })
+  if (operation) return reportOperation(cli, session, operation, flags)
+
+  cli.stderr.write(`Revision ${revision.number} of ${plain(project)} is undone. No service had to restart\n`)
+  return 0
+}
+
+/** Shows the plan, and asks if it would restore or remove something. */
+async function review(cli: CliContext, session: Session, { revision, plan, prunes }: Preview, flags: Flags) {
+  const { restored = [], unlisted, services, warnings } = plan
+  const style = styler(cli.stderr, cli.environment)
+  const heading = [`Undo ${revisionText(revision)} of ${plan.project}`, revision.reason].filter(Boolean).join(': ')
+  const remarks = remarkLines({ ...plan, incompatible: [], warnings: [...warnings, ...restored] }, style)
+
+  cli.stderr.write(`${plain(heading)}\n`)
+  cli.stderr.write(projectChangesText({ ...plan, services: services.filter(changesAnything) }, style))
+  for (const line of remarks) cli.stderr.write(`${line}\n`)
+
+  await confirmPlans(cli, session, services, flags)
+  const needsConsent = restored.length > 0 || (prunes && unlisted.length > 0)
+  if (needsConsent && cli.input.isTTY && !flags.yes) await confirm(cli, 'Undo it anyway?', '--yes')
+}

@@ -1,0 +1,62 @@
+import { z } from 'zod'
+import type { Internal } from '../../base/json/field-names.ts'
+import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
+import { MINUTE_MS } from '../../base/time.ts'
+
+/* A revision is on trial for a while after its deploy has succeeded. See docs/adr/0075-trials.md. */
+
+export const TRIAL_MS = 10 * MINUTE_MS
+
+export const UNDO_MODE = z.enum(['auto', 'manual'])
+
+export const FAILED_TRIAL = z
+  .object({
+    at_ms: z.number(),
+    service: z.string(),
+    host: describe(z.string().optional(), 'Set if a route failed. Otherwise, the service crashed'),
+    title: describe(z.string(), 'What failed. It quotes nothing that the app has logged'),
+    detail: z.string(),
+    not_undone: describe(z.string().optional(), 'Why the cluster has not undone it despite `undo: auto`'),
+    undone_by: describe(z.int().optional(), 'The revision that has undone it'),
+    remedy: describe(z.string(), 'The step that undoes this change, or what has become of it'),
+  })
+  .register(SCHEMA_DOCS, { id: 'FailedTrial' })
+
+export type FailedTrial = Internal<typeof FAILED_TRIAL>
+
+/** The part of a failed trial that is stored. The rest follows from later revisions. */
+export interface TrialFailure extends Omit<FailedTrial, 'undoneBy' | 'remedy'> {
+  /** `due` until the cluster has tried to undo it. `doubted` while one client may have caused all the evidence. */
+  autoUndo?: 'due' | 'doubted' | undefined
+}
+
+/** A revision, as far as its trial needs it. */
+export interface TrialRevision {
+  project: string
+  number: number
+  /** For example, `revision 7 (set TAX_MODE)`. */
+  label: string
+  hasSucceeded: boolean
+  startedAtMs: number
+  /** Infinite while it is being deployed. */
+  endedAtMs: number
+  /** The services that it has changed, or given a host. */
+  services: readonly string[]
+  /** Whether it has been undone, or has failed and been replaced. */
+  isWithdrawn: boolean
+  withdrawnAtMs: number | undefined
+  /** Whether a later revision has set out to undo it, with whatever result. */
+  hasUndoAttempt: boolean
+  wantsAutoUndo: boolean
+  /** Why only a user may decide to undo it. */
+  undoObstacle: string | undefined
+  remedy: string
+  failure: TrialFailure | undefined
+}
+
+export interface ProjectTrials {
+  /** Newest first. */
+  revisions(project: string): readonly TrialRevision[]
+  /** Stores the failure with its revision, unless that has left the history. */
+  record(project: string, revision: number, failure: TrialFailure): Promise<void>
+}

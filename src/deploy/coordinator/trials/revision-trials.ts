@@ -1,0 +1,197 @@
+import { isDeepStrictEqual } from 'node:util'
+import type { Deployment } from '../../contract/deployment.ts'
+import { keepsFile, type ProjectStatus, type RevisionStatus } from '../../contract/project.ts'
+import { type ProjectTrials, TRIAL_MS, type TrialRevision } from '../../contract/trial.ts'
+import type { ProjectStore, Revision } from '../projects/project-store.ts'
+import { hasFailedCode, kindOf } from '../projects/revisions.ts'
+import { overwrites } from '../projects/undo-request.ts'
+
+/* What a project's history says about the trials of its revisions. A history is always given newest first. */
+
+type History = readonly Revision[]
+
+export function projectTrials(records: Pick<ProjectStore, 'revisions' | 'amendRevision'>): ProjectTrials {
+  // The leader asks about every project every few seconds, and a history is replaced whenever it changes.
+  const cache = new WeakMap<History, TrialRevision[]>()
+  return {
+    revisions(project) {
+      const history = records.revisions(project)
+      const revisions = cache.get(history) ?? history.map((revision) => trialRevision(project, revision, history))
+      cache.set(history, revisions)
+      return revisions
+    },
+    record: (project, number, trialFailure) => records.amendRevision(project, number, { trialFailure }),
+  }
+}
+
+/** Returns the fields of a revision's status that concern its trial. */
+export function trialStatus(
+  project: string,
+  revision: Revision,
+  history: History,
+  nowMs: number,
+): Pick<RevisionStatus, 'undo' | 'onTrialUntilMs' | 'failedTrial'> {
+  const { undo, state, endedAtMs = 0, trialFailure } = revision
+  const mode = undo && { undo }
+  if (trialFailure) {
+    const { autoUndo: _autoUndo, ...failure } = trialFailure
+    const undoneBy = undoOf(revision, history)?.number
+    return { ...mode, failedTrial: { ...failure, undoneBy, remedy: remedyOf(project, revision, history) } }
+  }
+
+  const onTrialUntilMs = endedAtMs + TRIAL_MS
+  const isOnTrial = state === 'succeeded' && nowMs < onTrialUntilMs && !successorOf(revision, history)
+  return { ...mode, ...(isOnTrial && { onTrialUntilMs }) }
+}
+
+/** Returns the fields of a project's status that concern trials. */
+export function trialSummary(history: History): Pick<ProjectStatus, 'undo' | 'failedTrials'> {
+  const undo = history.find(hasSucceeded)?.undo
+  const failedTrials = history.flatMap(({ number, trialFailure }) => (trialFailure ? number : []))
+  return { ...(undo && { undo }), ...(failedTrials.length > 0 && { failedTrials }) }
+}
+
+function trialRevision(project: string, revision: Revision, history: History): TrialRevision {
+  const { number, state, atMs, endedAtMs = atMs, reason, trialFailure } = revision
+  const previous = previousOf(revision, history)
+  const newRoutes = revision.hosts.filter(
+    ({ host, service }) => !previous?.hosts.some((each) => each.host === host && each.service === service),
+  )
+  const withdrawal = trialFailure ? successorOf(revision, history) : undoOf(revision, history)
+
+  return {
+    project,
+    number,
+    label: keepsFile({ kind: kindOf(revision) }) && reason ? `revision ${number} (${reason})` : `revision ${number}`,
+    hasSucceeded: hasSucceeded(revision),
+    startedAtMs: atMs,
+    endedAtMs: state === 'running' ? Infinity : endedAtMs,
+    services: [...new Set([...revision.changedServices, ...newRoutes.flatMap(({ service }) => service ?? [])])],
+    isWithdrawn: withdrawal !== undefined,
+    withdrawnAtMs: withdrawal?.endedAtMs,
+    hasUndoAttempt: history.some(({ undoes }) => undoes === number),
+    wantsAutoUndo: revision.undo === 'auto',
+    undoObstacle: undoObstacle(revision, history),
+    remedy: remedyOf(project, revision, history),
+    failure: trialFailure,
+  }
+}
+
+function remedyOf(project: string, revision: Revision, history: History): string {
+  const undo = undoOf(revision, history)
+  if (undo) return `Revision ${undo.number} has undone it. Fix the cause before you repeat the change`
+
+  const successor = successorOf(revision, history)
+  if (successor)
+    return `Revision ${successor.number} has replaced it. To choose another revision: p2p history ${project}`
+
+  const step = undoStep(project, revision, history)
+  const attempt = history.find(({ undoes }) => undoes === revision.number)
+  if (attempt?.state === 'running') return `Revision ${attempt.number} is undoing it`
+  if (attempt) return `Revision ${attempt.number} failed to undo it. ${step}`
+
+  const reason = revision.trialFailure?.notUndone
+  return reason === undefined ? step : `It was not undone automatically, because ${reason}. ${step}`
+}
+
+function undoStep(project: string, revision: Revision, history: History): string {
+  const command = `p2p undo ${project} ${revision.number}`
+  if (isValueChange(revision)) return `Restore the values from before "${revision.reason}": ${command}`
+  if (revision.rollbackTo !== undefined)
+    return `That was a rollback. To choose another revision: p2p history ${project}`
+  if (revision.kind === 'release') return `It only ran release commands. To see how to restore: p2p history ${project}`
+  if (revision.kind === 'service') return `Undo that change: ${command}`
+
+  const previous = previousOf(revision, history)
+  if (!previous) return 'There is no earlier revision. Fix the cause and deploy again'
+
+  // Without a number, a rollback might withdraw only a later deploy.
+  const number = laterOf(revision, history).every(isValueChange) ? '' : ` ${previous.number}`
+  return `Go back to the previous revision: p2p rollback ${project}${number}`
+}
+
+function undoObstacle(revision: Revision, history: History): string | undefined {
+  if (revision.undoes !== undefined || revision.rollbackTo !== undefined) return 'it has itself undone a change'
+  const previous = previousOf(revision, history)
+  if (!previous) return 'it is the first revision'
+
+  const own = migrationOf(revision, history)
+  if (own !== undefined) return `${own} may have migrated data`
+  if (isValueChange(revision)) return undefined
+  if (hasFailedCode(previous, history)) return 'the code before it has failed its trial too'
+
+  // Earlier code would also meet the data that later deploys have left, even failed ones.
+  const later = history.find((each) => each.number > revision.number && migrationOf(each, history) !== undefined)
+  return later && `revision ${later.number} may have migrated data since`
+}
+
+/** Names the part of a revision after which earlier code may not understand the data. */
+function migrationOf(revision: Revision, history: History): string | undefined {
+  // Releases before 3.16 recorded only that a release command ran.
+  const hasMigrated = revision.kind === undefined ? revision.releasedAtMs !== undefined : revision.hasMigrated
+  if (hasMigrated || revision.kind === 'release') return 'its release command'
+
+  // The revision of a single service holds only what that service was before.
+  const single = revision.replaced?.deployment
+  if (single) return migrationIn(single, { isOtherDatabase: single.database !== undefined, isOtherBundle: true })
+
+  const earlier = previousOf(revision, history)?.deployments ?? []
+  const changed = revision.deployments.filter(({ service }) => revision.changedServices.includes(service))
+  const migrations = changed.flatMap((after) => {
+    const { database, artifact } = earlier.find(({ service }) => service === after.service) ?? after
+    const isOtherDatabase = !isDeepStrictEqual(database, after.database)
+    return migrationIn(after, { isOtherDatabase, isOtherBundle: artifact !== after.artifact }) ?? []
+  })
+  return migrations[0]
+}
+
+function migrationIn(
+  { service, job, volumes = {}, requires = [] }: Deployment,
+  { isOtherDatabase, isOtherBundle }: { isOtherDatabase: boolean; isOtherBundle: boolean },
+): string | undefined {
+  if (job?.kind === 'once') return `the one-off job ${service}`
+  if (isOtherDatabase) return `the change of the database ${service}`
+
+  // A container may be a database too, and many images upgrade their files when they start.
+  const isContainerWithData = requires.includes('containers') && Object.keys(volumes).length > 0
+  return isContainerWithData && isOtherBundle ? `the new container of ${service}` : undefined
+}
+
+/** Returns the revision that has undone this one, or has rolled its code back. */
+function undoOf(revision: Revision, history: History): Revision | undefined {
+  const { number } = revision
+  return laterOf(revision, history).findLast(
+    ({ undoes, rollbackTo = Infinity }) => undoes === number || (!isValueChange(revision) && rollbackTo < number),
+  )
+}
+
+/** Returns the revision since which this one's change is no longer in effect. */
+function successorOf(revision: Revision, history: History): Revision | undefined {
+  const undo = undoOf(revision, history)
+  if (undo) return undo
+
+  // A deploy that leaves these services as they are still has this revision's code in them.
+  const failed = revision.changedServices.filter((service) => service === revision.trialFailure?.service)
+  const services = failed.length > 0 ? failed : revision.changedServices
+  const isComplete = (later: Revision): boolean =>
+    isValueChange(revision) || services.every((service) => later.changedServices.includes(service))
+  return laterOf(revision, history).findLast((later) => overwrites(later, revision) && isComplete(later))
+}
+
+function previousOf({ number }: Revision, history: History): Revision | undefined {
+  return history.find((each) => each.number < number && hasSucceeded(each))
+}
+
+function laterOf({ number }: Revision, history: History): Revision[] {
+  return history.filter((each) => each.number > number && hasSucceeded(each))
+}
+
+/** Whether it has changed only variables or secrets, which a rollback keeps. */
+function isValueChange(revision: Revision): boolean {
+  const kind = kindOf(revision)
+  return kind === 'variables' || kind === 'secrets'
+}
+
+function hasSucceeded({ state }: Revision): boolean {
+  return state === 'succeeded'
+}

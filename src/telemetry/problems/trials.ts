@@ -1,0 +1,231 @@
+import { codeOf, messageOf } from '../../base/errors.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import { cutText } from '../../base/text/cut-text.ts'
+import type { Clock } from '../../base/time.ts'
+import type { DeploymentStatus } from '../../deploy/contract/deployment.ts'
+import { type ProjectTrials, TRIAL_MS, type TrialFailure, type TrialRevision } from '../../deploy/contract/trial.ts'
+import type { Finding } from '../contract/problem.ts'
+import type { Crash } from './crash-loops.ts'
+import { judgeCrashes, mayBeProvoked } from './crash-verdict.ts'
+import { neededBy } from './recent-changes.ts'
+import type { Regression, SiteWatch } from './site-watch.ts'
+import { alternativeText, sentence } from './wording.ts'
+
+const TEXT_CHARACTERS_MAX = 1_000
+const ONE_CLIENT = 'one client may have caused the failures'
+
+export interface TrialsNeeds {
+  clock: Pick<Clock, 'wallMs'>
+  log: Logger
+  sites: Pick<SiteWatch, 'changes' | 'regressions' | 'failedRequestsTo'>
+  trials: ProjectTrials
+  crashesOf(service: string): readonly Crash[]
+  /** Starts the revision that undoes another. @throws {DeployError} P2P_DEPLOY_BUSY, or why it cannot */
+  undo(project: string, revision: number): Promise<void>
+}
+
+interface Evidence extends Pick<TrialFailure, 'service' | 'host' | 'title' | 'detail'> {
+  revision: TrialRevision
+  mayBeOneClient: boolean
+}
+
+/**
+ * Marks the revisions that new crashes or failing routes are blamed on, and undoes them if their project wants that.
+ * Every decision is stored with the revision, so that the next leader continues. See docs/adr/0075-trials.md.
+ */
+export class Trials {
+  readonly #needs: TrialsNeeds
+  #statuses: ReadonlyMap<string, DeploymentStatus> = new Map()
+  /** The services of each project. */
+  #projects = new Map<string, DeploymentStatus[]>()
+
+  constructor(needs: TrialsNeeds) {
+    this.#needs = needs
+  }
+
+  /** Runs after each round of the site watch. @param statuses of all services */
+  async review(statuses: ReadonlyMap<string, DeploymentStatus>): Promise<void> {
+    const { sites, trials, clock } = this.#needs
+    this.#statuses = statuses
+    this.#projects = Map.groupBy(statuses.values(), ({ deployment }) => deployment.project ?? '')
+    this.#projects.delete('')
+    if (!sites.changes.knowsOutages) return
+
+    for (const regression of sites.regressions()) await this.#record(this.#routeEvidence(regression))
+
+    for (const [project, services] of this.#projects) {
+      // Crashes at the end of a trial are judged a little after it.
+      const hasTrial = trials.revisions(project).some(({ endedAtMs }) => clock.wallMs() - endedAtMs < 2 * TRIAL_MS)
+      if (hasTrial) for (const status of services) await this.#record(await this.#crashEvidence(project, status))
+
+      for (const revision of trials.revisions(project)) await this.#undoIfDue(revision)
+    }
+  }
+
+  /** Lists the failed trials that still matter. The site watch reports a route for as long as it fails. */
+  findings(): Finding[] {
+    return [...this.#projects.keys()].flatMap((project) =>
+      this.#needs.trials.revisions(project).flatMap((revision) => this.#findingOf(revision) ?? []),
+    )
+  }
+
+  /** Returns the step that undoes the change which most likely makes a service crash, if it has had one lately. */
+  remedyFor(service: string): string | undefined {
+    const { trials, clock } = this.#needs
+    const project = this.#statuses.get(service)?.deployment.project
+    if (project === undefined) return undefined
+
+    const own = trials.revisions(project).filter((each) => each.hasSucceeded && each.services.includes(service))
+    const failed = own.find((each) => !each.isWithdrawn && this.#findingOf(each)?.service === service)
+    if (failed) return failed.remedy
+
+    const [latest] = own
+    if (!latest || own.length === 1 || clock.wallMs() - latest.endedAtMs > TRIAL_MS) return undefined
+    return `Read the latest logs: p2p logs ${service}. The last change was ${latest.label}. ${latest.remedy}`
+  }
+
+  #routeEvidence({ change, sinceMs, behind, isWidespread, ...facts }: Regression): Evidence | undefined {
+    const { revision } = change
+    if (!revision || sinceMs > revision.endedAtMs + TRIAL_MS) return undefined
+
+    // A client that crashes a service makes everyone's requests fail.
+    const crashes = behind.flatMap((service) => this.#needs.crashesOf(service))
+    const hasCrashed = crashes.some(({ timeMs }) => timeMs > change.endedAtMs)
+    return { ...facts, revision, mayBeOneClient: hasCrashed || !isWidespread }
+  }
+
+  async #crashEvidence(project: string, status: DeploymentStatus): Promise<Evidence | undefined> {
+    const { sites, trials, clock } = this.#needs
+    const { service } = status.deployment
+    const all = this.#needs.crashesOf(service)
+    if (all.length === 0 || status.job) return undefined
+
+    const deployments = (this.#projects.get(project) ?? []).map(({ deployment }) => deployment)
+    const databases = deployments.flatMap((each) => (each.database && !each.isStopped ? each.service : []))
+    const verdict = judgeCrashes(all, {
+      nowMs: clock.wallMs(),
+      changes: sites.changes.of(project, [service]),
+      attempts: trials.revisions(project).filter((each) => !each.hasSucceeded && each.services.includes(service)),
+      outageMs: sites.changes.outageMs([...neededBy(status), ...databases].filter((other) => other !== service)),
+    })
+    const revision = verdict?.change.revision
+    if (!verdict || !revision || revision.failure) return undefined
+
+    const { crashes, alternative } = verdict
+    const failedRequests = await sites.failedRequestsTo(this.#entrancesOf(project))
+    const isReachable = failedRequests !== undefined || deployments.some(({ ports = [] }) => ports.length > 0)
+    const { reason = 'unknown', isFinal } = crashes.at(-1) as Crash
+    const times = crashes.length === 1 ? 'once' : `${crashes.length} times`
+    const detail = [`Since ${revision.label}, it has crashed ${times}`, `Last reason: ${reason}`]
+    return {
+      revision,
+      service,
+      title: `${service} ${isFinal ? 'has crashed and stays down' : 'keeps crashing'}`,
+      detail: [...detail, ...alternativeText(alternative)].map(sentence).join(' '),
+      mayBeOneClient: isReachable && mayBeProvoked(crashes, failedRequests ?? []),
+    }
+  }
+
+  /** Returns the services whose visitors can affect a project: its own, and those that use them. */
+  #entrancesOf(project: string): string[] {
+    const own = (this.#projects.get(project) ?? []).map(({ deployment }) => deployment.service)
+    const users = [...this.#statuses.values()].filter((each) => neededBy(each).some((name) => own.includes(name)))
+    return [...own, ...users.map(({ deployment }) => deployment.service)]
+  }
+
+  async #record(evidence: Evidence | undefined): Promise<void> {
+    if (!evidence) return
+    const { trials, clock, log } = this.#needs
+    const { revision: blamed, mayBeOneClient, detail, ...facts } = evidence
+    const { project, number } = blamed
+    const revision = trials.revisions(project).find((each) => each.number === number)
+    if (!revision || revision.isWithdrawn) return
+
+    // The first failure stands, unless further clients confirm it during the trial.
+    const atMs = clock.wallMs()
+    const isConfirmed = !mayBeOneClient && atMs <= revision.endedAtMs + TRIAL_MS
+    if (revision.failure && !(revision.failure.autoUndo === 'doubted' && isConfirmed)) return
+
+    const decision = undoDecision(revision, mayBeOneClient)
+    await trials.record(project, number, { ...facts, ...decision, atMs, detail: cutText(detail, TEXT_CHARACTERS_MAX) })
+    log.warning('A revision failed its trial', { project, revision: number, reason: facts.title })
+  }
+
+  async #undoIfDue(revision: TrialRevision): Promise<void> {
+    const { trials, clock, log } = this.#needs
+    const { project, number, failure, undoObstacle } = revision
+    if (failure?.autoUndo !== 'due' || revision.hasUndoAttempt || revision.isWithdrawn) return
+
+    const giveUp = (reason: string): Promise<void> =>
+      trials.record(project, number, {
+        ...failure,
+        autoUndo: undefined,
+        notUndone: cutText(reason, TEXT_CHARACTERS_MAX),
+      })
+    if (undoObstacle !== undefined) return giveUp(undoObstacle)
+    if (clock.wallMs() - failure.atMs > TRIAL_MS) return giveUp('the project was busy for ten minutes')
+
+    // The next change may be the fix, and must not be overtaken by an undo that nobody expects any more.
+    const later = trials.revisions(project).find((each) => each.hasSucceeded && each.endedAtMs > failure.atMs)
+    if (later) return giveUp(`revision ${later.number} has changed the project since`)
+
+    try {
+      await this.#needs.undo(project, number)
+      log.warning('Undoing a revision that failed its trial', { project, revision: number })
+    } catch (error) {
+      if (codeOf(error) !== 'P2P_DEPLOY_BUSY') await giveUp(`that was refused: ${messageOf(error)}`)
+    }
+  }
+
+  #findingOf(revision: TrialRevision): Finding | undefined {
+    const { project, number, failure, remedy } = revision
+    if (!failure) return undefined
+
+    const { service, title, detail, atMs } = failure
+    const about = { cause: 'trial-failed', service, remedy, sinceMs: atMs } as const
+    if (this.#wasJustUndone(revision, failure))
+      return {
+        ...about,
+        id: `trial/${service}/undone`,
+        severity: 'warning',
+        title: `Revision ${number} of ${project} failed its trial, and was undone automatically`,
+        brief: 'had a change undone',
+        detail: `${title}. ${detail}`,
+      }
+
+    if (revision.isWithdrawn || failure.host !== undefined || !this.#isStillCrashing(project, service)) return undefined
+    return {
+      ...about,
+      id: `trial/${service}`,
+      severity: 'error',
+      title: `Revision ${number} of ${project} failed its trial: ${title}`,
+      brief: `keeps crashing since revision ${number}`,
+      detail,
+    }
+  }
+
+  /** Nobody may be watching when the cluster undoes a change, so that stays a problem for a while, or until the next change. */
+  #wasJustUndone({ project, hasUndoAttempt, withdrawnAtMs }: TrialRevision, { autoUndo }: TrialFailure): boolean {
+    const { trials, clock } = this.#needs
+    if (autoUndo !== 'due' || !hasUndoAttempt || withdrawnAtMs === undefined) return false
+
+    return trials.revisions(project)[0]?.endedAtMs === withdrawnAtMs && clock.wallMs() - withdrawnAtMs < TRIAL_MS
+  }
+
+  #isStillCrashing(project: string, service: string): boolean {
+    const { trials, clock } = this.#needs
+    const status = this.#statuses.get(service)
+    const last = this.#needs.crashesOf(service).at(-1)
+    if (!status || status.deployment.isStopped || !last) return false
+
+    const own = trials.revisions(project).filter((each) => each.hasSucceeded && each.services.includes(service))
+    const isRecent = clock.wallMs() - last.timeMs < TRIAL_MS || status.healthy < status.wanted
+    return isRecent && own.every(({ endedAtMs }) => endedAtMs < last.timeMs)
+  }
+}
+
+function undoDecision(revision: TrialRevision, mayBeOneClient: boolean): Pick<TrialFailure, 'autoUndo' | 'notUndone'> {
+  if (!revision.wantsAutoUndo) return {}
+  if (revision.undoObstacle !== undefined) return { notUndone: revision.undoObstacle }
+  return mayBeOneClient ? { autoUndo: 'doubted', notUndone: ONE_CLIENT } : { autoUndo: 'due' }
+}

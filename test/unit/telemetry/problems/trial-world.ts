@@ -1,0 +1,164 @@
+/* One project with a site, a worker and a database, as its leader sees it. Only the nodes and the deploys are simulated. */
+import assert from 'node:assert/strict'
+import { setImmediate } from 'node:timers/promises'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
+import type { ControlStore } from '../../../../src/base/store/control-store.ts'
+import type { FailedTrial } from '../../../../src/deploy/contract/trial.ts'
+import { ProjectStore, type Revision } from '../../../../src/deploy/coordinator/projects/project-store.ts'
+import { projectTrials, trialStatus } from '../../../../src/deploy/coordinator/trials/revision-trials.ts'
+import { collectFailingRoutes } from '../../../../src/gateway/coordinator/collect-routes.ts'
+import { addFailedClient, clientNetwork } from '../../../../src/gateway/failed-clients.ts'
+import { RouteCounter } from '../../../../src/gateway/process/route-counter.ts'
+import { RouteHistory } from '../../../../src/gateway/route-history.ts'
+import type { LogLine } from '../../../../src/telemetry/contract/log-line.ts'
+import { ClusterProblems, type ClusterProblemsNeeds } from '../../../../src/telemetry/problems/cluster-problems.ts'
+import { SiteWatch, type SiteWatchNeeds } from '../../../../src/telemetry/problems/site-watch.ts'
+import { Trials } from '../../../../src/telemetry/problems/trials.ts'
+import { ManualClock } from '../../../support/manual-clock.ts'
+
+const HOST = 'shop.example'
+const ROLLOUT_MS = 4_000
+const STORE = { transact: async () => {}, get: async () => undefined } as unknown as ControlStore
+
+export class TrialWorld {
+  readonly clock = new ManualClock()
+  /** The revisions that the cluster has undone. */
+  readonly undone: number[] = []
+  undoError: Error | undefined
+  isDatabaseDown = false
+  sites!: SiteWatch
+  trials!: Trials
+  #problems!: ClusterProblems
+  readonly #records = new ProjectStore(STORE)
+  readonly #counter = new RouteCounter()
+  readonly #routes = new RouteHistory(this.clock)
+  readonly #log: LogLine[] = []
+  #failedMs = -Infinity
+
+  /** Starts with a first revision that has run for an hour. */
+  static async open(): Promise<TrialWorld> {
+    const world = new TrialWorld()
+    world.#routes.setHosts(new Set([HOST]))
+    await world.change()
+    world.clock.advance(3_600_000)
+    await world.electLeader()
+    return world
+  }
+
+  get history(): readonly Revision[] {
+    return this.#records.revisions('shop')
+  }
+
+  get blamed(): number[] {
+    return this.history.flatMap(({ number, trialFailure }) => (trialFailure ? number : []))
+  }
+
+  failureOf(number: number): FailedTrial {
+    const revision = this.history.find((each) => each.number === number) as Revision
+    return trialStatus('shop', revision, this.history, 0).failedTrial ?? assert.fail(`${number} has not failed`)
+  }
+
+  /** Replaces everything that a leader has only in memory. */
+  async electLeader(): Promise<void> {
+    await this.sites?.stop()
+    const { clock } = this
+    const log = {
+      ...silentLogger,
+      warning: (message: string, fields: object) => assert.fail(`${message}: ${JSON.stringify(fields)}`),
+    }
+    const trials = projectTrials(this.#records)
+    const logs = { query: async () => ({ lines: this.#log }) }
+    this.#problems = new ClusterProblems({ clock, logs, store: STORE } as unknown as ClusterProblemsNeeds)
+    await this.#problems.load()
+
+    const askGateway = async () => ({ routes: this.#routes.failing(HOST) })
+    this.sites = new SiteWatch({
+      clock,
+      log,
+      logs,
+      hosts: () => [{ host: HOST, service: 'web' }],
+      hasFailures: () => clock.nowMs() - this.#failedMs < 70_000,
+      failingRoutes: () => collectFailingRoutes(['g'], askGateway, () => clock.wallMs()),
+      deployments: { list: () => ['web', 'worker', 'db'].map((service) => this.#statusOf(service)) },
+      projects: { trials, get: () => undefined },
+    } as unknown as SiteWatchNeeds)
+    this.trials = new Trials({
+      clock,
+      trials,
+      log: silentLogger,
+      sites: this.sites,
+      crashesOf: (service) => this.#problems.crashesOf(service),
+      undo: async (_project, number) => {
+        if (this.undoError) throw this.undoError
+        this.undone.push(number)
+        await this.change({ undoes: number })
+      },
+    })
+    this.sites.onRound = (statuses) => this.trials.review(statuses)
+    await this.sites.start()
+  }
+
+  /** Adds a revision that has just succeeded. */
+  change(fields: Partial<Revision> = {}): Promise<void> {
+    const endedAtMs = this.clock.wallMs()
+    return this.#records.saveRevision('shop', {
+      number: (this.history[0]?.number ?? 0) + 1,
+      kind: 'deploy',
+      state: 'succeeded',
+      undo: 'auto',
+      by: 'ada',
+      atMs: endedAtMs - ROLLOUT_MS,
+      endedAtMs,
+      changedServices: ['web', 'worker'],
+      deployments: [],
+      unlisted: [],
+      hosts: [],
+      secrets: {},
+      definitions: [],
+      ...fields,
+    })
+  }
+
+  request(path: string, status: number, address: string): void {
+    const route = this.#counter.of(HOST, 'GET', path, status)
+    route.requests++
+    if (status < 500) return
+
+    route.failures++
+    this.#failedMs = this.clock.nowMs()
+    const client = clientNetwork(address)
+    if (client) addFailedClient(route, client, 1)
+  }
+
+  crash(service: string, ranMs: number, fields: object = {}): void {
+    const exit = { event: 'service-ended', outcome: 'restarting', cause: 'exit', instance: `${service}#1` }
+    const run = { reason: 'exited with code 1: TypeError: no address', ran_ms: ranMs, is_crash: true }
+    const fieldsJson = JSON.stringify({ ...exit, ...run, ...fields })
+    const line = {
+      logger: 'Services',
+      nodeId: 'w1',
+      level: 'WARNING',
+      timeMs: this.clock.wallMs(),
+      fieldsJson,
+    } as LogLine
+    this.#log.push(line)
+    this.#problems.count(line)
+  }
+
+  /** Lets time pass. @param act is called after each step, with the seconds that have passed */
+  async run(seconds: number, act?: (passedS: number) => void, stepS = 1): Promise<void> {
+    for (let passedS = stepS; passedS <= seconds; passedS += stepS) {
+      this.clock.advance(stepS * 1_000)
+      await setImmediate()
+      act?.(passedS)
+      this.#routes.add(this.#counter.take())
+    }
+  }
+
+  #statusOf(service: string): object {
+    const isDatabase = service === 'db'
+    const deployment = { service, project: 'shop', dependsOn: isDatabase ? [] : [{ service: 'db' }] }
+    const healthy = isDatabase && this.isDatabaseDown ? 0 : 1
+    return { deployment, healthy, wanted: 1, rollout: { state: 'succeeded', generation: 0 } }
+  }
+}

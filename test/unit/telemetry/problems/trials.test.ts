@@ -1,0 +1,188 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { DeployError } from '../../../../src/base/errors.ts'
+import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
+import type { Revision } from '../../../../src/deploy/coordinator/projects/project-store.ts'
+import { hasFailedCode } from '../../../../src/deploy/coordinator/projects/revisions.ts'
+import { TrialWorld } from './trial-world.ts'
+
+const VISITORS = ['192.0.2.1', '192.0.2.2', '192.0.2.3']
+const VARIABLE = { kind: 'variables', reason: 'set TAX_MODE' } as const
+const MANUAL = { undo: 'manual' } as const
+
+function checkOut(world: TrialWorld, seconds: number, status: number, clients = VISITORS): Promise<void> {
+  return world.run(seconds, () => {
+    for (const client of clients) world.request('/checkout', world.undone.length > 0 ? 200 : status, client)
+  })
+}
+
+async function crashEvery20s(world: TrialWorld, times: number, fields?: object): Promise<void> {
+  await world.run(20 * times + 3, (passedS) => {
+    if (passedS % 20 === 0) world.crash('worker', 20_000, fields)
+  })
+}
+
+/** Returns a project whose site has worked, and whose revision 2 has just been deployed. */
+async function afterChange(fields?: Partial<Revision>): Promise<TrialWorld> {
+  const world = await TrialWorld.open()
+  await checkOut(world, 60, 200)
+  await world.change(fields)
+  return world
+}
+
+test('a revision fails at the third crash, and without "undo: auto" is only reported', async () => {
+  const world = await afterChange(MANUAL)
+  await crashEvery20s(world, 2)
+  assert.deepEqual(world.blamed, [])
+
+  await crashEvery20s(world, 1)
+  assert.match(world.failureOf(2).detail, /3 times.*TypeError: no address/)
+  assert.match(world.trials.findings()[0]?.remedy ?? '', /^Go back.*p2p rollback shop$/)
+  assert.deepEqual(world.undone, [])
+
+  await world.change({ kind: 'rollback', rollbackTo: 1 })
+  assert.equal(world.failureOf(2).undoneBy, 3)
+  assert.deepEqual(world.trials.findings(), [])
+})
+
+test('a trial and its undo survive changes of leader, and an undo is never undone', async () => {
+  const world = await afterChange()
+  await crashEvery20s(world, 2)
+  await world.electLeader()
+  world.undoError = new DeployError('P2P_DEPLOY_BUSY', 'busy')
+  await crashEvery20s(world, 1)
+  assert.deepEqual([world.blamed, world.undone], [[2], []])
+
+  await world.electLeader()
+  world.undoError = undefined
+  await world.run(30)
+  assert.match(world.trials.findings()[0]?.title ?? '', /Revision 2 .* was undone automatically/)
+
+  await world.electLeader()
+  await crashEvery20s(world, 4)
+  assert.deepEqual(world.undone, [2])
+  assert.match(world.failureOf(3).remedy, /itself undone a change/)
+})
+
+test('a refused undo says why, and is not tried again', async () => {
+  const world = await afterChange()
+  world.undoError = new DeployError('P2P_DEPLOY_REFUSED', 'its bundle is gone')
+  await crashEvery20s(world, 3)
+  world.undoError = undefined
+  await crashEvery20s(world, 3)
+
+  assert.match(world.failureOf(2).remedy, /not undone automatically.*its bundle is gone/)
+  assert.deepEqual(world.undone, [])
+})
+
+test('a change that may have migrated data is not undone', async () => {
+  const only = (fields: object) => ({ deployments: [{ service: 'web', ...fields } as Deployment] })
+  const container = { requires: ['containers'], volumes: { data: {} } }
+  for (const [before, after] of [
+    [{}, { hasMigrated: true }],
+    [{}, only({ job: { kind: 'once' } })],
+    [only({ database: { version: 16 } }), only({ database: { version: 17 } })],
+    [only({ ...container, artifact: 'a' }), only({ ...container, artifact: 'b' })],
+  ]) {
+    const world = await afterChange(before)
+    await world.run(60)
+    await world.change(after)
+    await crashEvery20s(world, 3)
+
+    assert.match(world.failureOf(3).remedy, /may have migrated data/)
+    assert.deepEqual(world.undone, [])
+  }
+})
+
+test('of two changes in a row, the one with which the failures began is blamed', async () => {
+  const symptoms = [
+    (world: TrialWorld, times: number) => crashEvery20s(world, times),
+    (world: TrialWorld, times: number) => checkOut(world, 20 * times, 500),
+  ]
+  for (const fail of symptoms) {
+    const badCode = await afterChange(MANUAL)
+    await fail(badCode, 1)
+    await badCode.change({ ...VARIABLE, ...MANUAL, basedOn: 2 })
+    await fail(badCode, 40)
+    assert.deepEqual(badCode.blamed, [2])
+    assert.deepEqual(
+      badCode.history.map((each) => hasFailedCode(each, badCode.history)),
+      [true, true, false],
+    )
+
+    const badValue = await afterChange(MANUAL)
+    await checkOut(badValue, 30, 200)
+    await badValue.change({ ...VARIABLE, ...MANUAL, basedOn: 2 })
+    await fail(badValue, 5)
+    assert.deepEqual(badValue.blamed, [3])
+    const reports = JSON.stringify([
+      badValue.trials.findings(),
+      badValue.sites.findings(),
+      badValue.trials.remedyFor('worker'),
+    ])
+    assert.match(reports, /TAX_MODE.*p2p undo shop 3/)
+    assert.doesNotMatch(reports, /rollback|may also be/)
+  }
+})
+
+test('a fix that crashes in the same way fails too', async () => {
+  const world = await afterChange(MANUAL)
+  await crashEvery20s(world, 4)
+  await world.change(MANUAL)
+  await crashEvery20s(world, 3)
+  assert.deepEqual(world.blamed, [3, 2])
+})
+
+test('no revision is blamed for an outage, for exits that are not crashes, or for old or late crashes', async () => {
+  const outage = await afterChange()
+  outage.isDatabaseDown = true
+  await checkOut(outage, 90, 500)
+  await crashEvery20s(outage, 4)
+
+  const killed = await afterChange()
+  await crashEvery20s(killed, 4, { is_crash: false })
+  await crashEvery20s(killed, 4, { is_crash: undefined, reason: 'killed by SIGKILL' })
+
+  const late = await afterChange()
+  await late.run(600)
+  await crashEvery20s(late, 4)
+  await late.change()
+  await crashEvery20s(late, 8)
+
+  assert.deepEqual([outage.blamed, killed.blamed, late.blamed], [[], [], []])
+})
+
+test('one client undoes nothing, with any of its addresses, until others confirm the failure', async () => {
+  const world = await afterChange()
+  const addresses = ['192.0.2.9', '::ffff:192.0.2.9', '2001:db8:1:1::1', '2001:DB8:1:ffff::2', 'forged', 'other']
+  await world.run(120, (passedS) => {
+    for (const address of addresses) world.request('/checkout', 500, address)
+    world.request('/checkout', passedS % 15 === 0 ? 500 : 200, `198.51.100.${passedS}`)
+  })
+  assert.match(world.failureOf(2).remedy, /one client/)
+  assert.deepEqual(world.undone, [])
+
+  await checkOut(world, 60, 500)
+  assert.deepEqual(world.undone, [2])
+})
+
+test('a client that provokes crashes undoes nothing, even if everyone gets errors', async () => {
+  const punctual = await afterChange()
+  await punctual.run(120, (passedS) => {
+    for (const visitor of VISITORS) punctual.request('/checkout', 502, visitor)
+    if (passedS % 20 !== 0) return
+    punctual.request('/boom', 502, '192.0.2.9')
+    punctual.crash('web', 20_000)
+  })
+
+  const throughQueue = await afterChange()
+  for (const ranS of [12, 3, 7, 20]) {
+    await throughQueue.run(ranS)
+    throughQueue.crash('worker', ranS * 1_000)
+  }
+
+  for (const world of [punctual, throughQueue]) {
+    assert.match(world.failureOf(2).remedy, /one client/)
+    assert.deepEqual(world.undone, [])
+  }
+})

@@ -59,7 +59,8 @@ export async function planProject(
   const isPruned = prepared.body.prune === true && plan.unlisted.length > 0
   return {
     isRefused: refusalsOf(plan).length > 0,
-    hasChanges: isPruned || Boolean(plan.backups?.length) || plan.services.some(changesAnything),
+    hasChanges:
+      isPruned || Boolean(plan.backups?.length) || changesProjectSetting(plan) || plan.services.some(changesAnything),
   }
 }
 
@@ -206,6 +207,7 @@ export async function prepareProject(
     body: {
       services,
       is_complete: project.isComplete,
+      undo: project.undo,
       prune,
       force,
       reason,
@@ -233,6 +235,11 @@ async function requestPlan(
 ): Promise<ApiProjectPlan> {
   if (hasOldCoordinator) return planOneByOne(session, project.name, body)
   const plan = await sendForPlan(session, project.name, body)
+  if (project.undo === 'auto' && body.undo === undefined)
+    plan.warnings.push(
+      '"undo: auto" has no effect, because the coordinator runs an earlier release. Run p2p upgrade, then deploy again',
+    )
+
   const worded = (text: string): string => (hasOperations ? text : withKeys(text))
   const located = (each: ApiDeployPlan): ApiDeployPlan => {
     const member = members.find(({ name }) => name === each.service)
@@ -251,7 +258,7 @@ async function requestPlan(
   return { ...plan, services: plan.services.map(located) }
 }
 
-/** Deletes `lacks_commits` from the body if the coordinator predates it, so that the deploy omits it too. */
+/** Deletes `lacks_commits` and `undo` from the body if the coordinator predates them, so that the deploy omits them too. */
 async function sendForPlan(session: Session, project: string, body: ApiProjectRequest): Promise<ApiProjectPlan> {
   try {
     const request = { params: { project }, body, timeoutMs: PREPARATION_MS_MAX }
@@ -260,9 +267,10 @@ async function sendForPlan(session: Session, project: string, body: ApiProjectRe
     // An earlier release names the unknown field only in its message.
     const problem = codeOf(error) === 'P2P_HTTP_BODY_INVALID' ? messageOf(error) : ''
     if (/Unrecognized key.*"generated_secrets"/.test(problem)) throw outdatedCoordinator('generated secrets')
-    if (!body.lacks_commits || !problem.includes('"lacks_commits"')) throw error
+    const unknown = (['lacks_commits', 'undo'] as const).filter((key) => body[key] && problem.includes(`"${key}"`))
+    if (unknown.length === 0) throw error
 
-    delete body.lacks_commits
+    for (const key of unknown) delete body[key]
     return sendForPlan(session, project, body)
   }
 }
@@ -294,4 +302,8 @@ function projectText(
   const { plan, advice } = withGrantCommand(planned, members, cli.argv)
   const text = projectPlanText(plan, styler(stream, cli.environment), { prunes: prune === true, isBrief })
   return advice ? `${text}${plain(advice)}\n` : text
+}
+
+function changesProjectSetting({ comparison = [] }: ApiProjectPlan): boolean {
+  return comparison.some(({ kind, service }) => kind === 'setting' && service === undefined)
 }

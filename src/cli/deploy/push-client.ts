@@ -56,7 +56,13 @@ async function packCheckout(input: PushClientInput): Promise<SentPushResult> {
     return {
       kind: 'request',
       file,
-      request: { services: body.services, is_complete: body.is_complete, file: body.file, source: body.source },
+      request: {
+        services: body.services,
+        is_complete: body.is_complete,
+        undo: body.undo,
+        file: body.file,
+        source: body.source,
+      },
       warnings: warnings.slice(0, RESULT_WARNINGS_MAX),
       places: members.flatMap(placesOf),
     }

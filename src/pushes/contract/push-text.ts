@@ -11,9 +11,11 @@ export const APPROVER_TEXTS = {
 export function pushWord(push: {
   state: string
   is_skipped?: boolean | undefined
+  has_failed_trial?: boolean | undefined
   approval?: object | undefined
 }): string {
   if (push.state === 'failed' && push.approval) return 'needs approval'
+  if (push.has_failed_trial) return 'failed its trial'
   return push.is_skipped ? 'skipped' : push.state
 }
 

@@ -59,6 +59,7 @@ export const PUSH = z
     project: describe(z.string(), "The project that the branch deploys: the repository's, or a preview's"),
     state: z.enum(['waiting', 'running', 'succeeded', 'failed']),
     message: describe(z.string().optional(), 'Why it failed, waits or was skipped'),
+    has_failed_trial: describe(z.boolean().optional(), 'Set with `succeeded` if its revision has failed its trial'),
     is_skipped: describe(z.boolean().optional(), 'Set with `succeeded` if it was not deployed'),
     is_draft: describe(
       z.boolean().optional(),

@@ -36,3 +36,8 @@ test("the remedies for an application's usual problems need no terminal", () => 
     assert.doesNotMatch(parts.filter((part) => typeof part === 'string').join(), /p2p/, cause)
   }
 })
+
+test('only an undo takes the number of a revision', () => {
+  assert.deepEqual(splitAdvice('p2p undo shop 7')[1], { verb: 'undo', name: 'shop', revision: 7, flags: {} })
+  assert.deepEqual(splitAdvice('p2p rollback shop 7'), ['p2p rollback shop 7'])
+})

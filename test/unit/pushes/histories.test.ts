@@ -167,6 +167,7 @@ async function simulate(previewsMax = 100) {
     jobs,
     tokens,
     isBusy,
+    revisions,
     hasRevision: (project: string) => revisions.has(project),
     deploy,
     leader: () => leader,
@@ -497,6 +498,14 @@ test("a deployed commit's status fails while its site does, and stays failed aft
   assert.deepEqual(await after(() => siteFailures.set('shop', failure)), failed)
   await after(() => world.deploy('shop', 'older', 'person:ada'))
   assert.deepEqual(await after(() => siteFailures.clear()), ['failure'])
+
+  // The trial of its revision may fail, and be undone, between two reports.
+  const failedTrial = { title: 'shop-worker keeps crashing', detail: 'private', remedy: 'Fix it', undoneBy: 2 }
+  assert.deepEqual(await after(() => Object.assign(world.revisions.get('shop')?.at(-1) ?? {}, { failedTrial })), [
+    'failure',
+    'Deployed, but not working: shop-worker keeps crashing. The deploy was undone',
+  ])
+  assert.equal(world.leader().list()[0]?.lastPush?.hasFailedTrial, true)
 })
 
 test("a push waits for no other project's deploy, and says what it does wait for", async () => {

@@ -21,7 +21,8 @@ const LOG_EVERY_MS = 2_000
 export function PushState({ push, siteFails, children }: { push: Push; siteFails?: boolean; children?: ReactNode }) {
   const { state, message = '', approval, warnings = [], missing_secrets: secrets, approved_by: approver } = push
   const isHeld = state === 'failed' && approval !== undefined
-  const tone = isInProgress(push) ? 'busy' : isHeld ? 'warn' : push.is_skipped ? 'off' : toneOf(state)
+  const result = push.has_failed_trial ? 'failed' : state
+  const tone = isInProgress(push) ? 'busy' : isHeld ? 'warn' : push.is_skipped ? 'off' : toneOf(result)
   const word = state === 'running' ? (push.is_draft ? 'planning' : 'deploying') : pushWord(push)
   return (
     <div className="wrap">
@@ -34,7 +35,7 @@ export function PushState({ push, siteFails, children }: { push: Push; siteFails
         </span>
         {children}
       </div>
-      <p className={state === 'failed' ? tone : 'muted'}>
+      <p className={result === 'failed' ? tone : 'muted'}>
         {escapeInvisible(secrets ? `Secrets that are not set: ${secrets.join(', ')}` : message)}
       </p>
       {warnings.map((text) => (

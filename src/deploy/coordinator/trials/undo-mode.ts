@@ -16,4 +16,3 @@ export function compareUndoModes(request: ProjectRequest, history: readonly Revi
   const after = undoModeOf(request, latest?.undo) ?? 'manual'
   return latest && current !== after ? [{ kind: 'setting', subject: 'Undo after a failed trial', current, after }] : []
 }
-

@@ -39,6 +39,7 @@ import { parseRepositoryUrl, withoutUser } from './repository-url.ts'
 import { POLL_MS, RepositoryWatcher } from './repository-watcher.ts'
 import type { Turns, WatcherNeeds } from './watcher-needs.ts'
 import { accessOptionProblem, changeProblem, type Connection, probeRepository, refused } from './connection.ts'
+import { withTrial } from '../../plan/push-trial.ts'
 
 const REPOSITORIES_MAX = 200
 /** A new leader spreads its first polls by this much per repository. */
@@ -405,7 +406,7 @@ export class ClusterRepositories implements Repositories, Component {
 
   #statusOf({ record, heads, failure, pushes, statusError, file }: RepositoryWatcher): RepositoryStatus {
     const { name, url, project, branch, environment, path, previews, deployKey, hostKeys, forge, by } = record
-    const all = [...pushes.values()].map(statusOfPush)
+    const all = [...pushes.values()].map((push) => withTrial(statusOfPush(push), this.#needs.projects))
     return {
       name,
       url,

@@ -4,6 +4,7 @@ import type { Push } from '../../plan/pushes.ts'
 import { commitStatusOf } from './commit-status.ts'
 import { remoteOf } from './repository-record.ts'
 import type { Watched } from './watcher-needs.ts'
+import { failedTrialOf } from '../../plan/push-trial.ts'
 
 /** Keeps the commit statuses on a repository's forge up to date. */
 export class ForgeReporter {
@@ -39,8 +40,13 @@ export class ForgeReporter {
   }
 
   /** A commit that was rolled back keeps its last result. */
-  #siteFailureOf({ project, commit, state, siteFailure }: Push): string | undefined {
+  #siteFailureOf(push: Push): string | undefined {
+    const { project, commit, state, siteFailure } = push
     if (state !== 'succeeded') return undefined
+
+    const trial = failedTrialOf(push, this.#watched.needs.projects)
+    if (trial) return trial.undoneBy === undefined ? trial.title : `${trial.title}. The deploy was undone`
+
     const running = this.#watched.needs.projects.get(project)?.revision?.source?.commit
     if (running === undefined || !commit.startsWith(running)) return siteFailure
     const now = this.#watched.needs.siteFailure?.(project)

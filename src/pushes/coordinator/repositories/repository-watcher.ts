@@ -22,6 +22,7 @@ import { type PushChange, PushStore } from './push-store.ts'
 import { remoteOf, type RepositoryRecord } from './repository-record.ts'
 import { ForgeReporter } from './forge-reporter.ts'
 import type { Turns, Watched, WatcherNeeds } from './watcher-needs.ts'
+import { withTrial } from '../../plan/push-trial.ts'
 
 export const POLL_MS = 30_000
 
@@ -214,7 +215,7 @@ export class RepositoryWatcher {
     }
     const push = this.pushes.get(branch)
     if (!push) throw this.#unknown(branch)
-    return { push: statusOfPush(push), log: await this.#runner.readLog(branch) }
+    return { push: withTrial(statusOfPush(push), this.#needs.projects), log: await this.#runner.readLog(branch) }
   }
 
   #unknown(branch: string): DeployError {

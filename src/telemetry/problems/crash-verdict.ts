@@ -14,7 +14,7 @@ const CHANCE_MAX = 1e-5
 /** Only crashes in quicker succession than this suggest a fault by their number alone. */
 const QUICK_GAP_MS = 60_000
 const SLOW_CRASHES_MIN = 5
-/** A first run has worked if it lasted this long, and this many times as long as each later one. */
+/** A run has worked if it lasted this long, and this many times as long as each later one. */
 const WORKED = { msMin: 30_000, factor: 10 }
 /** Runs count as equally long within this tolerance. Very short ones are also what a client in a loop would cause. */
 const SAME_UPTIME = { toleranceMs: 1_000, toleranceRatio: 0.1, msMin: 2_000 }
@@ -50,7 +50,11 @@ export function judgeCrashes(all: readonly Crash[], circumstances: CrashCircumst
     const crashes = since.filter(({ timeMs }) => timeMs <= change.endedAtMs + TRIAL_MS)
     const [first] = crashes
     if (!first || change.revision?.isWithdrawn || nowMs - first.timeMs < SETTLE_MS) continue
-    if (!hasCrashedThroughout(since, changes.slice(index + 1)) || suggestsOutage(crashes)) continue
+    if (!hasCrashedThroughout(since, changes.slice(index + 1))) continue
+
+    // An outage may last longer than the leader sees it, so its first crashes count here.
+    const withOutages = unexplained.filter(({ timeMs }) => timeMs > change.endedAtMs)
+    if (!hasSameUptimes(crashes) && suggestsOutage(withOutages)) continue
 
     // Crashes of another kind, as while it waited for its database, do not make these old.
     const before = unexplained.filter(({ timeMs, cause }) => timeMs <= change.endedAtMs && cause === first.cause).length
@@ -81,12 +85,12 @@ function hasCrashedThroughout(crashes: readonly Crash[], later: readonly RecentC
 
 /** The leader does not see the outage of a database elsewhere. It shows as a version that ran, and then cannot start. */
 function suggestsOutage(crashes: readonly Crash[]): boolean {
-  if (hasSameUptimes(crashes)) return false
   if (crashes.some(({ cause }) => cause === 'dependency')) return true
 
-  const [first, ...later] = crashes.filter(({ instance }) => instance === crashes[0]?.instance)
-  const firstMs = first?.ranMs ?? 0
-  return firstMs >= WORKED.msMin && later.every(({ ranMs = 0 }) => firstMs > WORKED.factor * ranMs)
+  const uptimesMs = crashes.filter(({ instance }) => instance === crashes[0]?.instance).map(({ ranMs = 0 }) => ranMs)
+  const worked = uptimesMs.findLastIndex((ranMs) => ranMs >= WORKED.msMin)
+  const later = uptimesMs.slice(worked + 1)
+  return later.length > 0 && later.every((ranMs) => (uptimesMs[worked] ?? 0) > WORKED.factor * ranMs)
 }
 
 /** @param before the number of crashes in the hour before. @param changes the suspected one, and those after it */

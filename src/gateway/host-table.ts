@@ -3,6 +3,7 @@ import type { GatewayPlan, Host } from './contract/gateway-admin.ts'
 import { formatHost } from './host-name.ts'
 import { mayBeBelow, readPath } from './path-readings.ts'
 import { KEYS_PATH, LOGOUT_PATH, SIGNED_IN_PATH } from './sign-in-paths.ts'
+import { encodePath, wildcardOf } from '../base/net/web-paths.ts'
 
 /** The conditions that a request must satisfy. They are collected from all hosts that cover the request's path. */
 export interface AccessRules {
@@ -120,11 +121,6 @@ export function withoutPrefix({ path }: Host, target: string): string {
   return rest.startsWith('/') ? rest : `/${rest}`
 }
 
-/** Encodes a host's path as clients send it, with non-ASCII characters percent-encoded. */
-export function encodePath(path: string): string {
-  return path.replace(/[^!-~]+/g, (text) => encodeURIComponent(text.toWellFormed()))
-}
-
 function routeOf(host: Host): Route {
   const prefix = encodePath(host.path)
   return { host, prefix, segments: readPath(prefix).segments ?? [] }
@@ -132,12 +128,6 @@ function routeOf(host: Host): Route {
 
 function hasAccessRules({ pause, login, allow, passwordHash }: Host): boolean {
   return (pause ?? login ?? allow ?? passwordHash) !== undefined
-}
-
-/** The wildcard that matches a name; empty for a name without a dot. */
-function wildcardOf(name: string): string {
-  const dotAt = name.indexOf('.')
-  return dotAt === -1 ? '' : `*${name.slice(dotAt)}`
 }
 
 function isBelow(path: string, top: string): boolean {

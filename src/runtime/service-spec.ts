@@ -8,7 +8,7 @@ import type { Volume } from '../service/contract/volume.ts'
 import type { ContainerImage } from '../service/definition/container.ts'
 import type { ServiceContract } from '../service/definition/descriptor.ts'
 import type { Manifest } from '../service/definition/manifest.ts'
-import type { NodePageReport } from '../base/services/pages.ts'
+import type { CheckedPage, NodePageReport, VisitRequest } from '../base/services/pages.ts'
 import type { ChildExit } from '../platform/os/index.ts'
 
 /** Everything needed to run a service on a node. */
@@ -239,6 +239,10 @@ export interface ServiceHost {
   setHidden(name: string, isHidden: boolean): void
   /** Call this when the sites in the node's plan may have changed. */
   sitesChanged(): void
+  /** Visits pages of a running service. The results do not become part of its state. */
+  visitPages(request: VisitRequest, signal: AbortSignal): Promise<CheckedPage[]>
+  /** Checks a service's own pages again. @returns the `rechecks` of the states that follow */
+  recheckPages(name: string): number
   /** Whether HTTP requests for the service must wait, because a service that it needs is paused. */
   isBlocked(name: string): boolean
   /** Stops and removes a deployed service. If this node has a local service folder with the same name, the service in that folder runs again. */

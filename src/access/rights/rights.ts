@@ -1,7 +1,7 @@
 import { RpcError } from '../../base/errors.ts'
 import { type Grant, grantOf, type Principal, seesOnlyProjects } from '../../base/cluster/identity.ts'
 import type { DeployRights } from '../../deploy/contract/rights.ts'
-import { encodePath, HostTable, parseHost } from '../../gateway/index.ts'
+import { HostTable, parseHost } from '../../gateway/index.ts'
 import type { Audience } from '../../telemetry/contract/audience.ts'
 import { coordinatorOnly } from '../../base/cluster/coordinator-only.ts'
 import { ACCESS, type AccessRule, isAllowed, type RouteKey } from './access-table.ts'
@@ -14,6 +14,7 @@ import type { Previews } from '../../pushes/contract/previews.ts'
 import type { Repositories } from '../../pushes/contract/repository.ts'
 import type { GatewayAdmin } from '../../gateway/contract/gateway-admin.ts'
 import type { ServiceBackups } from '../../backups/contract/service-backups.ts'
+import { encodePath } from '../../base/net/web-paths.ts'
 
 /** The state from which rights are computed. Only the leader has the optional parts. */
 export interface RightsNeeds {

@@ -4,7 +4,13 @@ import { RpcError } from '../../base/errors.ts'
 import { principalLabel } from '../../base/cluster/identity.ts'
 import { parseDefaultDomain } from '../../base/net/default-host.ts'
 import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
-import type { GatewayAdmin, Gateway, CustomCertificate, Host } from '../../gateway/contract/gateway-admin.ts'
+import type {
+  GatewayAdmin,
+  Gateway,
+  CustomCertificate,
+  Host,
+  HostChange,
+} from '../../gateway/contract/gateway-admin.ts'
 import {
   formatHost,
   HostTable,
@@ -21,7 +27,7 @@ import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { registerDomainRoutes } from './domain-routes.ts'
-import { DASHBOARD_NAME, requireKnownPort, inheritedRules } from '../../gateway/hosts/index.ts'
+import { DASHBOARD_NAME, movedRoute, requireKnownPort, inheritedRules } from '../../gateway/hosts/index.ts'
 import { hostScope } from '../../access/hosts/host-rights.ts'
 import {
   DEFAULT_DOMAIN,
@@ -119,14 +125,23 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       body: SET_HOST_BODY,
       response: responses({ 200: HOST }),
     },
-    handler: async ({ body: { service: named, move, ...request }, rights }) => {
+    handler: async ({ body: { service: named, move, force, ...request }, rights }) => {
       const service = named === undefined ? undefined : permittedTarget(needs, rights, named)
       const admin = gatewayAdmin()
-      const change = await permittedChange(
-        { needs, admin, rights, scope: hostScope(needs, rights) },
-        { ...request, service },
-      )
+      const permit = (): Promise<HostChange> =>
+        permittedChange({ needs, admin, rights, scope: hostScope(needs, rights) }, { ...request, service })
+      let change = await permit()
       requireKnownPort(needs, admin.hosts(), change)
+
+      const route = force ? undefined : movedRoute(needs, admin.hosts(), change)
+      if (route) {
+        await admin.setHost(change, { move, dryRun: true })
+        const problem = await needs.operations?.moveProblem(route)
+        if (problem)
+          throw new RpcError('P2P_DEPLOY_REFUSED', `${problem}. To route it anyway, run p2p hosts set with --force`)
+        // The host may have changed hands during the visits.
+        change = await permit()
+      }
 
       const set = await admin.setHost(change, { move })
       return { ...hostView(admin, set, new HostTable(admin.hosts())), dns: dnsViews(needs).get(set.name) }

@@ -19,6 +19,9 @@ export const SET_HOST_BODY = z
       .max(63)
       .optional()
       .register(SCHEMA_DOCS, { description: 'With `redirect`: the project whose owners manage it' }),
+    force: z.boolean().optional().register(SCHEMA_DOCS, {
+      description: "Whether to move a project's working host although its pages would break",
+    }),
     move: z
       .boolean()
       .default(false)

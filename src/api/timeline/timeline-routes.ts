@@ -2,7 +2,7 @@ import { didYouMean } from '../../base/text/did-you-mean.ts'
 import { z } from 'zod'
 import { NetworkError, RpcError } from '../../base/errors.ts'
 import type { TimelineEvent } from '../../telemetry/contract/timeline.ts'
-import { encodePath, formatHost, HostTable, parseHost } from '../../gateway/index.ts'
+import { formatHost, HostTable, parseHost } from '../../gateway/index.ts'
 import { coordinatorOnly, coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { lastEventIdOf, sseStream } from '../server/sse-stream.ts'
@@ -21,6 +21,7 @@ import { FOLLOW_EVENTS_QUERY } from './requests.ts'
 import { sourcesFor } from '../../access/rights/scoped-sources.ts'
 import type { Scope } from '../../access/rights/scope.ts'
 import type { Rights } from '../../access/rights/rights.ts'
+import { encodePath } from '../../base/net/web-paths.ts'
 
 const TAGS = ['events']
 

@@ -1,6 +1,12 @@
 /* The page check: a node requests a service's pages as a visitor would. See docs/adr/0064-page-checks.md. */
 
+import { encodePath, wildcardOf } from '../net/web-paths.ts'
+import type { PageState, PageStates } from './page-state.ts'
+
 export const PAGES_MAX = 24
+export const ROUTES_MAX = 64
+/** A page that takes longer before a rollback counts as broken, so the rollback does not wait for it. */
+export const ROLLBACK_VISIT_MS = 2_000
 export const PAGE_HINTS_MAX = 3
 
 /** A host that routes to a service. */
@@ -14,6 +20,12 @@ export interface SiteHost {
   hasLogin?: true | undefined
 }
 
+/** A host that a visit may come across. */
+export interface SiteRoute extends SiteHost {
+  /** Absent if it is not to be asked: it belongs to another project, speaks gRPC, or is a gateway's redirect. */
+  service?: string | undefined
+}
+
 /** What a node's plan says about the visitors of one service. */
 export interface Site {
   service: string
@@ -21,20 +33,32 @@ export interface Site {
   hostnames: readonly string[]
   /** The hosts whose pages are checked. A leader before 3.13 omits them. */
   hosts?: readonly SiteHost[]
-  /** The process generation that is being rolled out, which gets no visitors until its pages work. Absent in a rollback. */
+  /** The hosts of its project. A leader before 3.16 omits them, and a visit then ends with its first request. */
+  routes?: readonly SiteRoute[]
+  /** The process generation that is being rolled out, which gets no visitors until its pages work. */
   candidate?: number
-  /** The status of each page that works in the previous version, for a node that does not run that version. */
+  isRollback?: boolean
+  /** The services that change together with the candidate, and may not fit it yet. */
+  changing?: readonly string[]
+  /** The pages that work in the previous version, for a node that does not run that version. */
+  states?: PageStates
+  /** Their statuses by URL, from and for nodes before 3.16. */
   baseline?: Readonly<Record<string, number>>
+  /** The hosts that the candidate takes from other services, and the pages that worked there. */
+  takenOver?: { hosts: readonly string[]; states: PageStates }
+  /** The pages that worked before the candidate's release command, and what to say if it has broken both versions. */
+  migration?: { states: PageStates; advice: string }
   /** For a candidate without hosts: the proxy on the same node through which its visitors come. */
   proxy?: string
 }
 
-/** A site with the key `check` of its deployment. */
+/** A site with the key `check` and the generation of its deployment. */
 export interface CheckedSite extends Site {
   check?: false | readonly string[] | undefined
+  generation?: number | undefined
 }
 
-/** One request of the check. */
+/** Where a visit begins. */
 export interface Page extends Pick<SiteHost, 'host' | 'port' | 'hasLogin'> {
   /** As a visitor would type it, without the scheme. */
   url: string
@@ -73,28 +97,98 @@ export interface NodePageReport extends PageReport {
   generation: number
   /** Set until the first results are known. */
   isChecking?: true | undefined
+  /** Like `rechecks`, absent before 3.16. */
+  states?: PageStates | undefined
+  /** How often the node has discarded its results to check again. */
+  rechecks?: number | undefined
 }
 
-/** Lists the pages to request: each host's root, or the listed paths. A service without hosts is asked for those as `localhost`. */
-export function pagesOf({ hosts, check }: Pick<CheckedSite, 'hosts' | 'check'>): Page[] {
+export interface CheckedPage {
+  result: PageResult
+  state: PageState
+  /** Whether the page is broken in a way that it was not before. */
+  isWorse: boolean
+}
+
+/** The leader's request to visit a running service. */
+export interface VisitRequest {
+  service: string
+  pages: readonly Page[]
+  routes: readonly SiteRoute[]
+  /** If given, a page that is worse is visited again until the limit. */
+  before?: PageStates | undefined
+  limitMs: number
+}
+
+/** Lists the pages to visit: each host's root, or the listed paths. A service without hosts is asked for those as `localhost`. */
+export function pagesOf({ hosts, check, routes = [] }: Pick<CheckedSite, 'hosts' | 'check' | 'routes'>): Page[] {
   if (!hosts || check === false) return []
-  const routes = (hosts.length === 0 && check ? [{ host: 'localhost' }] : hosts).map((each: SiteHost) => {
-    const [, name = '', prefix = ''] = /^([^/]*)(.*)$/s.exec(each.host) ?? []
-    return { ...each, hostname: name.replace(/^\*/, 'www'), prefix }
-  })
-  type Route = (typeof routes)[number]
-  const isWithin = (path: string, { prefix }: Route): boolean =>
-    `${path.replace(/\?.*/s, '')}/`.startsWith(`${prefix}/`)
-  const pageOf = (route: Route, path: string): Page => {
-    const { host, hostname, port, prefix, stripPrefix, hasLogin } = route
-    const received = stripPrefix && isWithin(path, route) ? path.slice(prefix.length).replace(/^\/?/, '/') : path
-    return { host, hostname, port, hasLogin, url: hostname + path, path: received, isListed: check !== undefined }
+  if (!check) return hosts.map((route) => pageOf(route, splitHost(route.host).prefix || '/', false))
+
+  const pages: Page[] = []
+  const all: readonly SiteHost[] = hosts.length > 0 ? hosts : [{ host: 'localhost' }]
+  for (const [name, own] of Map.groupBy(all, ({ host }) => splitHost(host).name)) {
+    for (const path of check) {
+      const route = findRoute(own, name, path)
+      const isAnsweredElsewhere = route && (findRoute(routes, name, path) ?? route).host !== route.host
+      // A path outside the service's hosts is one that it has for itself, such as /health.
+      if (!isAnsweredElsewhere) pages.push(pageOf(route ?? (own.sort(longestFirst)[0] as SiteHost), path, true))
+    }
   }
-  if (!check) return routes.map((route) => pageOf(route, route.prefix || '/'))
-  return [...Map.groupBy(routes, ({ hostname }) => hostname).values()]
-    .map((own) => own.sort((a, b) => b.prefix.length - a.prefix.length))
-    .flatMap((own) => check.map((path) => pageOf(own.find((each) => isWithin(path, each)) ?? (own[0] as Route), path)))
-    .slice(0, PAGES_MAX)
+  return pages.slice(0, PAGES_MAX)
+}
+
+function pageOf(route: SiteHost, path: string, isListed: boolean): Page {
+  const { host, port, hasLogin } = route
+  const hostname = splitHost(host).name.replace(/^\*/, 'www')
+  return { host, hostname, port, hasLogin, url: hostname + path, path: receivedPath(route, path), isListed }
+}
+
+/** Two services on one hostname may list the same path, so the URL alone does not identify a page. */
+export function pageKey({ host, url }: Pick<Page, 'host' | 'url'>): string {
+  return `${host} ${url}`
+}
+
+export function statesOf(pages: readonly CheckedPage[]): PageStates {
+  return Object.fromEntries(pages.map(({ result, state }) => [pageKey(result), state]))
+}
+
+/** The prefix is empty for a whole hostname. */
+export function splitHost(host: string): { name: string; prefix: string } {
+  const slashAt = host.indexOf('/')
+  return slashAt === -1 ? { name: host, prefix: '' } : { name: host.slice(0, slashAt), prefix: host.slice(slashAt) }
+}
+
+/** Chooses as a gateway does: an exact hostname before a wildcard, and then the longest path. */
+export function findRoute<Route extends SiteHost>(
+  routes: readonly Route[],
+  hostname: string,
+  path: string,
+): Route | undefined {
+  const findOn = (name: string): Route | undefined =>
+    routes.filter((route) => splitHost(route.host).name === name && isWithin(route, path)).sort(longestFirst)[0]
+  return findOn(hostname) ?? findOn(wildcardOf(hostname))
+}
+
+/** Returns a path, with its query, as a gateway passes it on. */
+export function receivedPath(route: SiteHost, path: string): string {
+  if (!route.stripPrefix || !isWithin(route, path)) return path
+  const prefix = encodePath(splitHost(route.host).prefix)
+  return encodePath(path).slice(prefix.length).replace(/^\/?/, '/')
+}
+
+function isWithin({ host }: SiteHost, path: string): boolean {
+  return encodePath(`${path.replace(/\?.*/s, '')}/`).startsWith(encodePath(`${splitHost(host).prefix}/`))
+}
+
+function longestFirst(a: SiteHost, b: SiteHost): number {
+  return b.host.length - a.host.length
+}
+
+/** Says how to make a change that the check has refused. */
+export function overrideAdvice(isRollback: boolean): string {
+  if (isRollback) return 'To roll back anyway, run p2p rollback with --force'
+  return 'If this is intended, list other pages under "check", or turn it off ("check: false" or --no-check)'
 }
 
 /** Whether a response shows a working app. A login or a missing home page does; 400 is how frameworks reject a hostname. */

@@ -39,7 +39,27 @@ export async function applyDeploy(
     await reportNewBackups(cli, session, service)
   if (exitCode === INTERRUPTED && routing?.operation) return exitCode
   const hostsCode = await reportHosts(cli, session, service, routing, exitCode === 0 ? undefined : rollout)
-  return exitCode || hostsCode
+  if (exitCode !== 0 || hostsCode !== 0 || flags.detach) return exitCode || hostsCode
+  return reportLastCheck(cli, session, rollout)
+}
+
+/** Waits for the step after a rollout, in which the coordinator checks the project's other pages. @returns the exit code */
+export async function reportLastCheck(
+  cli: CliContext,
+  session: Session,
+  { service, generation }: ApiRollout,
+): Promise<number> {
+  const { operations = [] } = (await session.call('GET /api/operations').catch(unlessMissing)) ?? {}
+  const started = operations.find(
+    (each) => each.kind === 'deploy' && each.service === service && each.steps[0]?.rollout?.generation === generation,
+  )
+  if (!started || started.steps.length === 1) return 0
+
+  const ended = await followOperation(cli, session, started, { isQuiet: true })
+  if (!ended) return INTERRUPTED
+  if (ended.state === 'succeeded') return 0
+  cli.stderr.write(`${plain(ended.message ?? 'The deploy has failed')}\n`)
+  return 1
 }
 
 /** Waits for a one-off job to finish, so that build scripts can depend on the result. @returns the exit code */

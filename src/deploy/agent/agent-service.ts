@@ -40,6 +40,7 @@ import type { RejectedPlans } from './current-plan.ts'
 import type { NodeUnusedData } from './node-unused-data.ts'
 import { DUMP_OPTIONS } from '../../databases/contract/database-schemas.ts'
 import type { TransferOptions } from './data-transfers.ts'
+import { RECHECK_RESULT, VISIT_MS_MAX, VISIT_REQUEST, VISIT_RESULT } from '../contract/page-schemas.ts'
 
 /** Maximum number of concurrent user commands per node. */
 const COMMANDS_MAX = 8
@@ -58,7 +59,7 @@ export interface AgentServiceNeeds {
   signedPlan(): SignedPlan | undefined
   control(service: string, action: ControlAction, by: string): Promise<void>
   measure(service: string): Promise<DataSize>
-  host: Pick<ServiceHost, 'measure' | 'reclaimMemory'>
+  host: Pick<ServiceHost, 'measure' | 'reclaimMemory' | 'visitPages' | 'recheckPages'>
   copies: Pick<NodeUnusedData, 'list' | 'restore' | 'delete' | 'erase'>
   engineProblem(): Promise<string | undefined>
   /** Streams a service's data to the node that the service is moving to. */
@@ -245,6 +246,29 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
         async handler(_params, { caller }) {
           requireService(caller, 'deploy_agent/check_engine', 'orchestrator', 'coordinator')
           return { problem: (await needs.engineProblem()) ?? null }
+        },
+      }),
+      visit_pages: method({
+        description: 'Visits pages of a service that runs on this node; called by the leader',
+        public: true,
+        requiredRole: 'admin',
+        timeoutMs: VISIT_MS_MAX,
+        params: VISIT_REQUEST,
+        result: VISIT_RESULT,
+        async handler(request, { caller, signal }) {
+          requireLeader(caller, 'deploy_agent/visit_pages', 'orchestrator', needs.membership)
+          return { pages: await needs.host.visitPages(request, signal) }
+        },
+      }),
+      recheck_pages: method({
+        description: "Discards the results of a service's page check, and repeats it; called by the leader",
+        public: true,
+        requiredRole: 'admin',
+        params: NAMED,
+        result: RECHECK_RESULT,
+        handler({ service_name: service }, { caller }) {
+          requireLeader(caller, 'deploy_agent/recheck_pages', 'orchestrator', needs.membership)
+          return { rechecks: needs.host.recheckPages(service) }
         },
       }),
       ...needs.featureMethods,

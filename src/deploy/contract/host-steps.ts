@@ -36,6 +36,8 @@ export interface ListedHost extends HostRoute, SiteHost {
 export interface HostRouter {
   /** Lists the hosts that route to a service. */
   list(): ListedHost[]
+  /** Lists the hosts that a gateway answers with a redirect. */
+  redirects?(): string[]
   /** Lists the gateways that serve requests. */
   gateways(): NodeId[]
   /** The DNS zones that follow the gateways. */

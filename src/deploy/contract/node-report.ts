@@ -5,7 +5,7 @@ import { FAILURE_CAUSES } from '../../base/services/failure-cause.ts'
 import type { Internal } from '../../base/json/field-names.ts'
 import { RELEASE_STATES } from './deployment-schemas.ts'
 import { REPLICA_REPORT } from '../../databases/contract/replication.ts'
-import { PAGE_REPORT } from './page-schemas.ts'
+import { PAGE_REPORT, PAGE_STATES } from './page-schemas.ts'
 
 /** Maximum number of assignments per node. */
 const ASSIGNMENTS_MAX = 512
@@ -99,7 +99,14 @@ const ASSIGNMENT = z.object({
   /** Set while new instances wait for the check of their pages. */
   waitsForPages: optional(z.boolean()),
   /** The pages of the instances that get visitors. */
-  pages: optional(PAGE_REPORT.extend({ generation: COUNT, isChecking: optional(z.literal(true)) })),
+  pages: optional(
+    PAGE_REPORT.extend({
+      generation: COUNT,
+      isChecking: optional(z.literal(true)),
+      states: optional(PAGE_STATES),
+      rechecks: optional(COUNT),
+    }),
+  ),
   /** Set if the service's data directory on this node contains persistent data. */
   hasData: optional(z.boolean()),
   /** An entry of the program's home on this node that holds more than caches. */

@@ -1,7 +1,7 @@
 import type { Internal } from '../../base/json/field-names.ts'
 import type { Deployment } from './deployment.ts'
 import type * as schemas from './operation-schemas.ts'
-import type { HostSteps } from './host-steps.ts'
+import type { HostSteps, ListedHost } from './host-steps.ts'
 
 /** A change of a project, a service or a node, which the coordinator runs to its end even if the client or the leader fails. */
 export type OperationStatus = Internal<typeof schemas.OPERATION>
@@ -55,6 +55,8 @@ export interface Drains {
 }
 
 export interface ServiceRoutes {
+  /** Visits a host as it is and as it would be with this route. @returns what the route would break, if anything */
+  moveProblem(route: ListedHost): Promise<string | undefined>
   /**
    * Routes the hosts of a single service's deploy. The caller has been authorised for them.
    * @param rollout the rollout for which the hosts in `last` wait, if the deploy has one

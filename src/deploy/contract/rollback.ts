@@ -6,7 +6,7 @@ import type { DeployRights } from './rights.ts'
 export interface RollbackRequest {
   /** By default, a rollout in progress is cancelled, or else the last change is undone. */
   generation?: number | undefined
-  /** Allows a generation that would leave a container's volume unused. */
+  /** Allows a generation that would leave a container's volume unused, and skips the page check. */
   force?: boolean | undefined
   /** Also brings back that generation's count and placement, and whether it was stopped. */
   isExact?: boolean

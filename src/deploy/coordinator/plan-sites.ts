@@ -1,18 +1,19 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
-import { isWorking, type Site, type SiteHost } from '../../base/services/pages.ts'
+import { isUsable, type PageStates } from '../../base/services/page-state.ts'
+import { isWorking, type Site } from '../../base/services/pages.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import type { ListedHost } from '../contract/host-steps.ts'
 import type { Assignment, PlanReport } from '../model.ts'
-import type { ServicePlan } from '../plan/index.ts'
+import { deploymentOf, type ServicePlan } from '../plan/index.ts'
 import type { DesiredState } from './desired-state.ts'
-import { hasEnded, stepsOf, type StoredOperation } from './operations/operation.ts'
+import { firstVisitOf, hasEnded, stepsOf, type StoredOperation } from './operations/operation.ts'
 import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
-
-/** The page check, and a failing health check, try each of them. */
-const HOSTS_MAX = 8
+import { migrationAdvice } from './pages/migration-advice.ts'
+import { eventualHosts, HOSTS_MAX, SiteHosts, wildcardsLast } from './pages/site-hosts.ts'
 
 export interface SiteSources {
   routed: readonly ListedHost[]
+  redirects: readonly string[]
   /** Their hosts count too, because they are routed only once the service is healthy. */
   running: readonly StoredOperation[]
   artifacts: Pick<OrchestratorArtifacts, 'get'>
@@ -22,77 +23,90 @@ export interface SiteSources {
 
 /** Returns a function that computes `NodePlan.sites` for a node's assignments. */
 export function planSites(sources: SiteSources): (assignments: readonly Assignment[]) => Site[] {
-  const { routed, running, artifacts, state, reports } = sources
-  const pending = running
-    .flatMap((each) => stepsOf(each, 'route', 'unroute', 'deploy'))
-    .filter((step) => !hasEnded(step))
+  const { routed, redirects, running, artifacts, state } = sources
+  const pending = running.flatMap((each) => stepsOf(each, 'route', 'deploy')).filter((step) => !hasEnded(step))
   const added = pending.flatMap((step) => (step.action === 'route' ? step.route : []))
   const changing = new Set(pending.flatMap((step) => (step.action === 'deploy' ? step.service : [])))
-  // A new version need not serve the hosts that it is about to lose.
-  const eventual = new Map(routed.map((each) => [each.host, each]))
-  for (const { host, service } of added) eventual.set(host, { ...eventual.get(host), host, service })
-  for (const step of pending) if (step.action === 'unroute') eventual.delete(step.host)
   const named = Map.groupBy([...routed, ...added], ({ service }) => service)
-  const checked = Map.groupBy(
-    eventual.values().filter(({ grpc }) => !grpc),
-    ({ service }) => service,
-  )
-  const baselines = new Map<string, Record<string, number>>()
+  // A new version need not serve the hosts that it is about to lose.
+  const eventual = new SiteHosts(state, eventualHosts(routed, running), redirects)
+  const present = added.length > 0 ? new SiteHosts(state, routed, redirects) : eventual
+  const sites = new Map<string, Site>()
 
   /** A proxy that the same deploy changes may not fit the new version yet. */
   const isProxyOf = (proxy: Deployment, app: Deployment): boolean =>
     proxy.network === app.network &&
-    checked.has(proxy.service) &&
+    eventual.hostsOf(proxy.service).length > 0 &&
     !changing.has(proxy.service) &&
     proxy.dependsOn.some(({ service }) => service === app.service) &&
     !mayBeDatabase(app, proxy, artifacts)
 
+  const siteOf = (service: string): Site => {
+    const names = new Set(named.get(service)?.map(({ host }) => host.replace(/\/.*/s, '')))
+    const hostnames = [...names].sort(wildcardsLast).slice(0, HOSTS_MAX)
+    const hosts = eventual.hostsOf(service)
+    const taken = hosts.flatMap(({ host }) => ((present.holderOf(host)?.service ?? service) === service ? [] : host))
+    return { service, hostnames, hosts, routes: eventual.routesOf(service), ...gateOf(sources, service, taken) }
+  }
+
   return (assignments) =>
     assignments.flatMap(({ service, deployment }): Site | [] => {
-      const own = named.get(service)
-      if (deployment.job || !(own || deployment.check || deployment.network)) return []
-      const plan = state.plan(service)
-      const candidate = plan && candidateOf(plan)
-      if (!own && !deployment.check) {
-        if (candidate === undefined || deployment.check === false) return []
-        const proxy = assignments.find((other) => isProxyOf(other.deployment, deployment))?.service
-        return proxy === undefined ? [] : { service, hostnames: [], candidate, proxy }
+      if (deployment.job) return []
+      if (named.has(service) || deployment.check) {
+        const site = sites.get(service) ?? siteOf(service)
+        sites.set(service, site)
+        return site
       }
-      const hostnames = [...new Set(own?.map(({ host }) => host.replace(/\/.*/s, '')))].sort(wildcardsLast)
-      const hosts = (checked.get(service) ?? [])
-        .sort((a, b) => wildcardsLast(a.host, b.host))
-        .filter(({ host }, index) => index === 0 || !host.startsWith('*'))
-        // A preview has a login whether or not its app knows of one.
-        .map(
-          ({ host, port, stripPrefix, login }): SiteHost => ({
-            host,
-            port,
-            stripPrefix,
-            ...(login && !deployment.callsOnly && { hasLogin: true }),
-          }),
-        )
-      const site = { service, hostnames: hostnames.slice(0, HOSTS_MAX), hosts: hosts.slice(0, HOSTS_MAX) }
-      if (!plan || candidate === undefined) return site
-      if (!baselines.has(service)) baselines.set(service, baselineOf(plan, reports))
-      return { ...site, candidate, baseline: baselines.get(service) }
+
+      const gate = deployment.network && deployment.check !== false && gateOf(sources, service, [])
+      if (!gate) return []
+      const proxy = assignments.find((other) => isProxyOf(other.deployment, deployment))?.service
+      return proxy === undefined ? [] : { service, hostnames: [], ...gate, proxy }
     })
 }
 
-function wildcardsLast(a: string, b: string): number {
-  return Number(a.startsWith('*')) - Number(b.startsWith('*')) || (a < b ? -1 : 1)
+/**
+ * Says which version of a service must pass the check, and what it is compared with.
+ * @param taken the hosts that it is about to take from other services
+ */
+function gateOf(sources: SiteSources, service: string, taken: readonly string[]): Partial<Site> | undefined {
+  const plan = sources.state.plan(service)
+  if (!plan || !startsNewVersion(plan)) return undefined
+
+  const { to, toProcess, fromProcess, isRollback, release } = plan.rollout
+  const operation = sources.running.find((each) =>
+    stepsOf(each, 'deploy').some((step) => step.service === service && step.generation === to),
+  )
+  const states: PageStates = (operation && firstVisitOf(operation)) ?? {}
+  if (fromProcess === undefined && taken.length === 0) return undefined
+
+  const gate: Partial<Site> = { candidate: toProcess, ...reportedPages(plan, sources.reports) }
+  if (isRollback) gate.isRollback = true
+  if (operation) gate.changing = stepsOf(operation, 'deploy', 'renew').map((step) => step.service)
+  if (taken.length > 0) gate.takenOver = { hosts: taken, states }
+  // In a project's deploy, a later rollout may still repair the page, so its last step judges the migration instead.
+  if (release && operation?.service === service)
+    gate.migration = { states, advice: migrationAdvice([deploymentOf(plan)]) }
+  return gate
 }
 
-function candidateOf({ rollout }: ServicePlan): number | undefined {
-  const { state, isReturning, isRollback, fromProcess, toProcess } = rollout
-  const isUpdate = state === 'running' && fromProcess !== undefined && fromProcess !== toProcess
-  return isUpdate && !isReturning && !isRollback ? toProcess : undefined
+function startsNewVersion({ rollout }: ServicePlan): boolean {
+  const { state, isReturning, skipsPageCheck, fromProcess, toProcess } = rollout
+  return state === 'running' && fromProcess !== toProcess && !isReturning && !skipsPageCheck
 }
 
-function baselineOf({ service, nodes, rollout }: ServicePlan, reports: SiteSources['reports']): Record<string, number> {
-  const results = nodes
+/** Collects the pages that work on the nodes that run the previous version. */
+function reportedPages({ service, nodes, rollout }: ServicePlan, reports: SiteSources['reports']): Partial<Site> {
+  const previous = nodes
     .flatMap(({ nodeId }) => reports.get(nodeId)?.assignments.find((each) => each.service === service)?.pages ?? [])
-    .flatMap((pages) => (pages.generation === rollout.toProcess ? [] : pages.results))
-  return Object.fromEntries(results.flatMap(({ url, status }) => (isWorking(status) ? [[url, status]] : [])))
+    .filter(({ generation }) => generation !== rollout.toProcess)
+  const results = previous.flatMap((pages) => pages.results)
+  const states = previous.flatMap((pages) => Object.entries(pages.states ?? {}))
+  return {
+    // A page counts as working if it works on any node.
+    states: Object.fromEntries([...states, ...states.filter(([, each]) => isUsable(each))]),
+    baseline: Object.fromEntries(results.flatMap(({ url, status }) => (isWorking(status) ? [[url, status]] : []))),
+  }
 }
 
 /** A database is not rolled back for its client's errors, because its new version may have converted the data. */

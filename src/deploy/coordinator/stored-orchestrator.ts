@@ -46,6 +46,8 @@ interface ChangeOptions {
   regroup?: Pick<DeployRequest, 'force' | 'emptyVolumes'>
   /** Set if the change was checked against the project's limits as part of a larger one. */
   isProjectStep?: boolean | undefined
+  /** See `Rollout`. */
+  skipsPageCheck?: boolean | undefined
 }
 
 interface Reversal {
@@ -117,6 +119,7 @@ export class StoredOrchestrator
         release: request.rollback ? 'skip' : release?.runs ? 'run' : undefined,
         regroup: request,
         isProjectStep: request.isProjectStep,
+        skipsPageCheck: request.rollback && request.force,
       })
       await removeOldBundles(this.#needs)
       return status
@@ -196,7 +199,8 @@ export class StoredOrchestrator
     }
     refuse(preview, 'rolled back')
     assert(outcome, 'a rollback without a target must be refused')
-    return 'cancelled' in outcome ? this.#save(outcome.cancelled) : this.#change(outcome.deployment, ROLLBACK)
+    if ('cancelled' in outcome) return this.#save(outcome.cancelled)
+    return this.#change(outcome.deployment, { ...ROLLBACK, skipsPageCheck: request.force || request.isExact })
   }
 
   /** Adds the checks that apply to every change. */
@@ -343,6 +347,7 @@ export class StoredOrchestrator
       ...changeTo(state.plan(service), deployment, clock.wallMs(), release),
       ...(place && { data: [place] }),
     }
+    if (options.skipsPageCheck) changed.rollout.skipsPageCheck = true
     const plan = runsJob && changed.job ? { ...changed, job: dueNow(changed.job, clock.wallMs()) } : changed
     this.#sizeLimit.checkChange(plan, `Service ${service} was not changed`)
     return plan

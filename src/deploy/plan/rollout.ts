@@ -57,8 +57,10 @@ export interface Rollout {
   state: RolloutState
   /** Set while a failed or cancelled rollout is being rolled back. */
   isReturning: boolean
-  /** Set if a user returns to an earlier version, which never waits for the check of its pages. */
+  /** Set if a user returns to an earlier version. Only the pages that work now are waited for. */
   isRollback?: true
+  /** Set for a forced rollback, and when an operation undoes its own change. */
+  skipsPageCheck?: true
   /** Set while the first instance of a new service runs alone: how long it must be healthy before the others start. */
   aloneMs?: number
   pages?: PageReport

@@ -6,6 +6,8 @@ import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { Host, HostChange } from '../contract/gateway-admin.ts'
 import { DASHBOARD } from '../dashboard-host.ts'
 import { formatHost } from '../host-name.ts'
+import { HostTable } from '../host-table.ts'
+import type { ListedHost } from '../../deploy/contract/host-steps.ts'
 
 /** The service name that refers to the dashboard. A deployed service with this name takes precedence. */
 export const DASHBOARD_NAME = 'dashboard'
@@ -65,4 +67,25 @@ export function requireKnownPort({ deployments }: HostTargetNeeds, hosts: readon
       ? `its manifest declares no ports. Use: p2p hosts set ${host} --service ${service} --no-port`
       : `its ports are ${names.join(', ')}. Use: p2p hosts set ${host} --service ${service} --port ${didYouMean(port, names) ?? 'NAME'}`
   throw new RpcError('P2P_GATEWAY_HOST_INVALID', `${service} has no port named "${port}": ${fix}`, { host })
+}
+
+/** Returns the route after a change, if the change may send the visitors of a project elsewhere. */
+export function movedRoute(
+  { deployments }: HostTargetNeeds,
+  hosts: readonly Host[],
+  change: HostChange,
+): ListedHost | undefined {
+  const holder = new HostTable(hosts).find(change.name, change.path)?.service
+  if (holder === undefined || change.redirect !== undefined) return undefined
+  if (deployments?.list([holder])[0]?.deployment.project === undefined) return undefined
+
+  const { service = holder } = change
+  const { port, stripPrefix, grpc } = change.settings ?? {}
+  if (service === holder && port === undefined && stripPrefix === undefined) return undefined
+
+  const route: ListedHost = { host: formatHost(change), service }
+  if (port !== undefined) route.port = port ?? undefined
+  if (stripPrefix !== undefined) route.stripPrefix = Boolean(stripPrefix)
+  if (grpc !== undefined) route.grpc = Boolean(grpc)
+  return route
 }

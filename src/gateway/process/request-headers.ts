@@ -1,6 +1,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { type IPVersion, isIP, isIPv6 } from 'node:net'
 import { CLIENT_HEADER, plainAddress } from '../../transport/index.ts'
+import { ownPath } from '../../base/net/web-paths.ts'
 
 /** Hop-by-hop headers, which a proxy does not forward (RFC 9110 section 7.6.1). */
 const HOP_BY_HOP = new Set([
@@ -135,16 +136,6 @@ export function clientHeaders(sent: IncomingHttpHeaders, port?: string): [name: 
     passed.push([name, name === 'location' && port !== undefined ? ownPath(String(value), port) : value])
   }
   return passed
-}
-
-/**
- * Converts a redirect to the instance's own port on localhost into a relative URL, because frameworks build absolute URLs from their listening
- * address. Redirects to other ports are left alone, because CLI tools receive sign-in callbacks on `localhost`.
- */
-function ownPath(location: string, port: string): string {
-  const [, found, path] = /^https?:\/\/(?:localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1?\]):(\d+)(.*)$/.exec(location) ?? []
-  if (found !== port || path === undefined) return location
-  return path.startsWith('/') ? path : `/${path}`
 }
 
 function isPassedOn(name: string): boolean {

@@ -15,6 +15,8 @@ import { DataReplacements } from '../../backups/coordinator/data-replacements.ts
 import { restoreRules, upgradeRules } from '../../backups/coordinator/data-rules.ts'
 import { type DataStepNeeds, dataSteps } from '../../backups/coordinator/data-steps.ts'
 import { createDrains, drainRules } from '../../deploy/coordinator/operations/drains.ts'
+import { OperationGate } from '../../deploy/coordinator/pages/operation-gate.ts'
+import type { SiteVisits } from '../../deploy/coordinator/pages/site-visits.ts'
 import { Holds } from '../../deploy/coordinator/operations/holds.ts'
 import { hostSteps } from '../../deploy/coordinator/operations/host-steps.ts'
 import { Imports } from '../../backups/coordinator/imports.ts'
@@ -37,7 +39,7 @@ import { variableRules } from '../../deploy/coordinator/variables/variable-rules
 import type { SecretStore } from '../../deploy/secrets/secret-store.ts'
 
 export interface OperationsNeeds
-  extends Omit<OperationRunnerNeeds, 'holds' | 'serviceRules' | 'describe' | 'restoreCommands'>,
+  extends Omit<OperationRunnerNeeds, 'holds' | 'serviceRules' | 'describe' | 'restoreCommands' | 'withChecks'>,
     Pick<DataStepNeeds, 'mover' | 'copies'>,
     Pick<ServiceStepNeeds, 'artifacts' | 'releaseLog'> {
   partialChanges: PartialChanges
@@ -47,6 +49,7 @@ export interface OperationsNeeds
   secrets: SecretStore
   backups: ClusterBackups
   router: () => HostRouter
+  visits: SiteVisits
   isPreview: (project: string) => boolean
   build: StepRunner<'build'>
   accounts: StepRunner<'accounts'>
@@ -67,8 +70,10 @@ export function createOperations(needs: OperationsNeeds): {
   const { orchestrator, records, backups, router } = needs
   const holds = new Holds(needs)
   const restoreCommands = (project: string, atMs: number): string[] => backups.restoreCommands(project, atMs)
+  const gate = new OperationGate(needs)
   const runner = new OperationRunner({
     ...needs,
+    withChecks: (operation) => gate.plan(operation),
     holds,
     serviceRules: serviceRules({ ...needs, restoreCommands }),
     describe({ scope, subject }) {
@@ -87,8 +92,14 @@ export function createOperations(needs: OperationsNeeds): {
     afterRollout: (service, context) => untilCopiesSettle(needs, service, context),
   }
   const ofProjects = projectRules({ ...needs, restoreCommands })
+  const ofServices = serviceSteps({ ...needs, holds, rollouts })
   runner.register({
-    steps: { ...serviceSteps({ ...needs, holds, rollouts }), ...moveSteps(needs), ...hostSteps(router, records) },
+    steps: {
+      ...ofServices,
+      ...gate.steps(ofServices),
+      ...moveSteps(needs),
+      ...hostSteps(router, records, needs.visits),
+    },
     rules: {
       ...ofProjects,
       variables: variableRules(needs),
@@ -119,6 +130,7 @@ export function createOperations(needs: OperationsNeeds): {
     ended: (id) => runner.ended(id),
     cancel: (id, cancellation) => runner.cancel(id, cancellation),
     routeAfter: (...request) => changes.routeAfter(...request),
+    moveProblem: (route) => needs.visits.moveProblem(route),
     ...createDrains(needs, runner, handOverSteps),
     ...createRestores(backups, replacements),
     planRepair: (request) =>

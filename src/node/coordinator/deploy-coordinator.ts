@@ -60,6 +60,7 @@ import { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import { RetainedBundles } from '../../deploy/coordinator/retained-versions.ts'
 import { secretsForNode } from '../../deploy/coordinator/secrets-for-node.ts'
 import { ServiceMover } from '../../deploy/coordinator/service-mover.ts'
+import { SiteVisits } from '../../deploy/coordinator/pages/site-visits.ts'
 import { planSites } from '../../deploy/coordinator/plan-sites.ts'
 import { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
 import { createUpdateManagerService } from '../../deploy/coordinator/update-manager-service.ts'
@@ -195,6 +196,7 @@ export function createDeployCoordinator(
       sites: (): ReturnType<typeof planSites> =>
         planSites({
           routed: hosts?.list() ?? [],
+          redirects: hosts?.redirects?.() ?? [],
           running: operationStore.running(),
           artifacts,
           state,
@@ -291,7 +293,8 @@ export function createDeployCoordinator(
     assert(hosts, 'the hosts must be provided before an operation changes them')
     return hosts
   }
-  const shared = { clock, log, state, reconciler, recovery, orchestrator, records, router }
+  const visits = new SiteVisits({ ...moverNeeds, identity, router })
+  const shared = { visits, clock, log, state, reconciler, recovery, orchestrator, records, router }
   const features = [projectBuilds({ ...shared, artifacts }), projectBackups({ ...shared, backups: serviceBackups })]
   const isPreview = (project: string): boolean => previewStore.previews.get(project) !== undefined
   const databaseNeeds = { ...moverNeeds, membership, identity, artifacts, orchestrator, secrets: secretStore }

@@ -18,6 +18,7 @@ export function projectRouter(admin: ReturnType<typeof createGatewayAdmin>, cloc
         .flatMap(({ name, path, service, port, stripPrefix, grpc, login }) =>
           service === undefined ? [] : { host: formatHost({ name, path }), service, port, stripPrefix, grpc, login },
         ),
+    redirects: () => admin.hosts().flatMap((host) => (host.service === undefined ? formatHost(host) : [])),
     gateways: () =>
       admin
         .gateways()

@@ -279,7 +279,8 @@ export async function createDeployments(
     siteOf(service) {
       const { sites, assignments } = agent.plan() ?? {}
       const site = sites?.find((each) => each.service === service)
-      return site && { ...site, check: assignments?.find((each) => each.service === service)?.deployment.check }
+      const { check, generation } = assignments?.find((each) => each.service === service)?.deployment ?? {}
+      return site && { ...site, check, generation }
     },
     ready: () => upgradeAgent.ready(),
     store,

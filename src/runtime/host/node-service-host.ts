@@ -32,6 +32,9 @@ import { PlannedStops } from './planned-stops.ts'
 import { PoolOrder, startInOrder } from './pool-order.ts'
 import { nameTaken, PoolTable } from './pool-table.ts'
 import { sortSurvivors } from './sort-survivors.ts'
+import type { CheckedPage, VisitRequest } from '../../base/services/pages.ts'
+import { visitForLeader } from './pages/check-pages.ts'
+import type { InstanceSupervisor } from './instance-supervisor.ts'
 
 /** Time for in-flight HTTP requests when the node process restarts and its services continue. */
 const HANDOVER_MS_MAX = 8_000
@@ -254,6 +257,18 @@ export class NodeServiceHost implements ServiceHost {
     for (const pool of this.#pools.all()) pool.pages.update()
   }
 
+  visitPages(request: VisitRequest, signal: AbortSignal): Promise<CheckedPage[]> {
+    return visitForLeader({ clock: this.#needs.clock, instanceOf: (name) => this.#serving(name), signal }, request)
+  }
+
+  recheckPages(name: string): number {
+    return this.#pools.get(name)?.pages.recheck() ?? 0
+  }
+
+  #serving(name: string): InstanceSupervisor | undefined {
+    return this.#pools.get(name)?.instances.find(({ isReady }) => isReady)
+  }
+
   isHidden(name: string): boolean {
     return this.#hidden.has(name)
   }
@@ -420,7 +435,7 @@ export class NodeServiceHost implements ServiceHost {
         dispatch,
         stops: this.#stops,
         siteOf: (name) => this.#needs.siteOf?.(name),
-        serving: (name) => this.#pools.get(name)?.instances.find(({ isReady }) => isReady),
+        serving: (name) => this.#serving(name),
         createInstance: (...instance) => this.#factory.create(...instance),
         dataFolder: (onChange) =>
           outside && new DataFolder(files, dataDirectoryOf(outside.stateDirectory, spec.name), onChange),

@@ -31,7 +31,7 @@ test('a version whose pages fail reaches no visitor', async (t) => {
     response.writeHead(backend.status).end()
   }).listen(backendPort, '127.0.0.1')
   t.after(() => server.close().closeAllConnections())
-  const viaBackend = `fetch("http://127.0.0.1:${backendPort}").then(({ status }) => response.writeHead(status).end())`
+  const viaBackend = `fetch("http://127.0.0.1:${backendPort}").then(({ status }) => response.writeHead(status).end('ok'))`
 
   mkdirSync(join(cwd, 'shop'))
   const write = (code: string, keys: object = {}): void => {
@@ -81,8 +81,16 @@ test('a version whose pages fail reaches no visitor', async (t) => {
     assert.match(await attempt('status'), /shop +(project +)?healthy/)
   })
 
-  await t.test('a rollback is not held up', async () => {
-    await run('rollback', 'shop', '--yes')
+  await t.test('a rollback to a broken version needs --force, unless the site is broken too', async () => {
+    assert.match(await refused(['rollback', 'shop', '1', '--yes']), /works in the current version.*--force/)
+    assert.match(await refused(['rollback', 'shop-web', '1', '--yes']), QUOTED)
+    await run('rollback', 'shop-web', '1', '--yes', '--force')
+    assert.equal(await visit(), 500)
+
+    await deploy(`${BROKEN};`)
+    await run('rollback', 'shop', '1', '--yes')
+    await deploy(WORKS)
+    await run('rollback', 'shop', '1', '--yes', '--force')
     assert.equal(await visit(), 500)
     await deploy(WORKS)
   })
@@ -112,19 +120,20 @@ test('a version whose pages fail reaches no visitor', async (t) => {
     assert.doesNotMatch(output, /the-wrong-key/)
   })
 
-  await t.test('unusual pages pass, and the check is bounded and follows no redirect', async () => {
+  await t.test('unusual pages pass, and the check is bounded and asks no other site', async () => {
     const code = `const pour = () => { while (response.write(Buffer.alloc(65536))); }
       switch (request.url) {
         case '/endless': return response.write('.')
         case '/huge': response.on('drain', pour); return pour()
         case '/away': return response.writeHead(302, { location: 'http://127.0.0.1:${backendPort}/away' }).end()
         case '/login': return response.writeHead(401).end()
-        case '/warming': return response.writeHead((globalThis.tries = (globalThis.tries ?? 0) + 1) > 3 ? 200 : 503).end()
-        default: response.writeHead(404).end()
+        case '/warming': return response.writeHead((globalThis.tries = (globalThis.tries ?? 0) + 1) > 3 ? 200 : 503).end('ok')
+        default: response.writeHead(403).end()
       }`
+    await deploy(`if (request.url !== '/away') return ${WORKS}; ${BROKEN}`)
     const output = await deploy(code, { check: ['/', '/endless', '/huge', '/away', '/login', '/warming'] })
     for (const path of ['endless', 'huge', 'warming']) assert.ok(output.includes(`/${path} responds with 200`), output)
-    assert.match(output, /warning: shop\.example\/ responds with 404; the previous version sent 200/)
+    assert.match(output, /warning: shop\.example\/ responds with 403; the previous version sent 200/)
     assert.match(output, /warning: shop\.example\/away .* which visitors cannot reach/)
     assert.deepEqual(backend.paths, [])
   })
@@ -156,7 +165,7 @@ test('a version whose pages fail reaches no visitor', async (t) => {
   })
 
   await t.test('a version may reject the host that it gives up, and the check can be turned off', async () => {
-    const strict = 'response.writeHead(request.headers.host === "store.example" ? 200 : 400).end()'
+    const strict = 'response.writeHead(request.headers.host === "store.example" ? 200 : 400).end("ok")'
     assert.match(await deploy(strict, { hosts: ['store.example'] }), /store\.example\/ responds with 200/)
     assert.doesNotMatch(await deploy(BROKEN, { hosts: ['store.example'], check: false }), /responds with/)
   })

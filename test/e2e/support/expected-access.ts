@@ -544,6 +544,8 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['artifacts/segments', { digest: DIGEST }],
       ['deploy_agent/call_database', { ...NAMED, call: 'facts' }],
       ['deploy_agent/check_engine', {}],
+      ['deploy_agent/visit_pages', { service: 'none', pages: [], routes: [], limitMs: 1 }],
+      ['deploy_agent/recheck_pages', { service_name: 'none' }],
       ['deploy_agent/delete_copy', COPY],
       ['deploy_agent/end_build', { id: 'x' }],
       ['deploy_agent/erase_project', { project: 'x', directories: [] }],

@@ -26,6 +26,7 @@ import { warnOfNextPush } from '../../../client/session/push-note.ts'
 import { VARIABLE_NAME } from '../../../base/text/variables.ts'
 import { changeProjectVariables, findVariables, showVariables } from '../../deploy/project-variables.ts'
 import { secretValueOf } from './secrets.ts'
+import { reportLastCheck } from '../../deploy/apply-deploy.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   listCommand(command).action(wrap(list))
@@ -151,5 +152,8 @@ async function change(
   }
   if (flags.dryRun || !changesAnything(plan)) return 0
   await warnOfNextPush(cli, session, service, 'env')
-  return reportRollout(cli, session, await session.call('PUT /api/deployments/{service}', request), flags)
+
+  const rollout = await session.call('PUT /api/deployments/{service}', request)
+  const exitCode = await reportRollout(cli, session, rollout, flags)
+  return exitCode !== 0 || flags.detach ? exitCode : reportLastCheck(cli, session, rollout)
 }

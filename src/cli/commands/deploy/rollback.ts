@@ -36,7 +36,10 @@ const rollbackCommand = (command: Command) =>
         `a service's generation or a project's revision, from "p2p history" (default: the last successful one)`,
       ).argParser(wholeNumber(1, Number.MAX_SAFE_INTEGER)),
     )
-    .option('--force', "roll back even if a container's volume would be left unused, or a project is being deployed")
+    .option(
+      '--force',
+      "roll back even if a page would break, a container's volume would be left unused, or a project is being deployed",
+    )
     .option('-y, --yes', 'restore earlier secrets and permissions, and remove later services, without asking')
     .addHelpText('after', '\nExamples:\n  p2p rollback shop\n  p2p history shop && p2p rollback shop 4\n')
 

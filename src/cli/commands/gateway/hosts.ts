@@ -169,6 +169,7 @@ const setHostCommand = (command: Command) =>
     .option('--no-compress', 'do not compress responses')
     .option('--grpc', 'connect to the service over HTTP/2, as gRPC requires')
     .option('--no-grpc', 'connect to the service over HTTP/1.1')
+    .option('--force', "move a project's working host even if its pages would break")
     .addHelpText(
       'after',
       '\nExamples:\n  p2p hosts set shop.example --service shop\n  p2p hosts set www.shop.example --redirect https://shop.example\n  p2p hosts set shop.example --timeout 5m --max-body 1GB\n  p2p hosts set grafana.example --login viewer\n  p2p hosts set shop.example/api --service api --strip-prefix --allow 10.0.0.0/8\n',
@@ -202,7 +203,7 @@ async function setHost(cli: CliContext, name: string, flags: FlagsOf<typeof setH
   }
   const session = await connect(cli, flags)
   const password = isPasswordSet ? await passwordOf(cli, flags) : undefined
-  const body = { host: name, move: true, ...changes, password }
+  const body = { host: name, move: true, force: flags.force, ...changes, password }
   const set = await session.call('PUT /api/hosts', { body })
   const coverage = await hostCoverage(session, set)
   cli.stderr.write((await hostAdvice(cli, session, [set])) + coverage)

@@ -1,17 +1,28 @@
 import type { HostRouter } from '../../contract/host-steps.ts'
 import type { ProjectStore } from '../projects/project-store.ts'
 import type { StepRunners } from './operation.ts'
+import { overrideAdvice } from '../../../base/services/pages.ts'
+import type { SiteVisits } from '../pages/site-visits.ts'
 
 /** Bounds the record of a project that keeps changing its hosts. */
 const REMOVED_HOSTS_MAX = 64
 
 /** The steps that add and remove hosts. A project remembers the settings of a removed host, so that a rollback does not publish it without them. */
-export function hostSteps(router: () => HostRouter, records: ProjectStore): Pick<StepRunners, 'route' | 'unroute'> {
+export function hostSteps(
+  router: () => HostRouter,
+  records: ProjectStore,
+  visits: Pick<SiteVisits, 'moveProblem'>,
+): Pick<StepRunners, 'route' | 'unroute'> {
   return {
     route: {
-      async run({ route, owners }, context) {
+      async run({ route, owners, isChecked }, context) {
         const { kind, subject, by } = context.operation()
-        const removed = kind === 'rollback' ? records.get(subject).removedHosts : undefined
+        const isRollback = kind === 'rollback'
+        const target = { host: route.host, service: route.service }
+        const problem = isChecked && (await context.waitFor(visits.moveProblem(target, isRollback)))
+        if (problem) return { state: 'failed', message: `${problem}. ${overrideAdvice(isRollback)}` }
+
+        const removed = isRollback ? records.get(subject).removedHosts : undefined
         await router().route(route, owners, by, removed?.find(({ host }) => host === route.host)?.settings)
         if (route.sticky !== undefined)
           await records.update(subject, ({ hosts, stickyHosts = [] }) => ({

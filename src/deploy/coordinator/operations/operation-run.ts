@@ -19,6 +19,7 @@ import {
   type StoredOperation,
   WAIT_MS_MAX,
 } from './operation.ts'
+import { undoBrokenPages } from '../pages/undo-broken-pages.ts'
 
 const RETRY_MS = 2_000
 /** A step fails after this many unexpected errors. Those of the store do not count, because the failure could not be stored either. */
@@ -148,7 +149,7 @@ export class OperationRun {
     const operation = this.#operation
     const { cancellation, isUndoing, steps } = operation
     if (isUndoing || cancellation?.isForced || this.#abandonment !== undefined || !this.#hasFailed()) return false
-    const planned = (cancellation && rules.cancel?.(operation)) ?? rules.undo?.(operation)
+    const planned = (cancellation && rules.cancel?.(operation)) ?? rules.undo?.(operation) ?? undoBrokenPages(operation)
     if (!planned) return false
     const added = planned.map((step): Step => ({ ...step, state: 'waiting', isUndo: true }))
     store.remember({ ...operation, isUndoing: true, steps: [...steps, ...added] })

@@ -43,12 +43,16 @@ export interface OperationRunnerNeeds
   recovery: Recovery
   /** For the changes of one service, and for the kinds without rules of their own. */
   serviceRules: OperationRules
+  /** Returns the steps of a new operation together with its page checks. */
+  withChecks: (operation: NewOperation) => NewOperation['steps']
   /** Returns the commands that return a project's databases to a time. */
   restoreCommands: (project: string, atMs: number) => string[]
 }
 
 export interface NewOperation extends OperationTarget, Pick<StoredOperation, 'kind' | 'by' | 'revision' | 'service'> {
   steps: readonly (PlannedStep & Partial<Pick<Step, 'state' | 'message'>>)[]
+  /** Set for a forced rollback. */
+  skipsPageCheck?: boolean | undefined
 }
 
 /** Stores operations, runs them, and resumes those of an earlier leader. See docs/adr/0037-operations.md. */
@@ -134,7 +138,7 @@ export class OperationRunner implements Operations {
    * @returns its status once the first steps have begun
    */
   async begin(
-    planned: NewOperation,
+    { skipsPageCheck, ...planned }: NewOperation,
     writes: readonly StoreWrite[] = [],
     onStored = () => {},
   ): Promise<OperationStatus> {
@@ -145,7 +149,8 @@ export class OperationRunner implements Operations {
     if (other) throw busyError(other)
     for (const { action } of planned.steps)
       assert(action in this.#handlers.steps, `the step ${action} is not registered`)
-    const steps = planned.steps.map((step): Step => ({ state: 'waiting', ...step }))
+    const checked = skipsPageCheck ? planned.steps : this.#needs.withChecks(planned)
+    const steps = checked.map((step): Step => ({ state: 'waiting', ...step }))
     const fields = { ...planned, steps, state: 'running', atMs: clock.wallMs(), recovery: recovery.number } as const
     const { id } = await store.add(fields, writes)
     onStored()

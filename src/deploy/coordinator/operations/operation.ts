@@ -9,6 +9,7 @@ import type {
 } from '../../contract/operation.ts'
 import type { HostRoute } from '../../contract/host-steps.ts'
 import type { BuildLog } from '../../../builds/contract/build.ts'
+import type { PageStates } from '../../../base/services/page-state.ts'
 
 /* The stored form of operations. A step records whatever it needs to be repeated after a change of leader. */
 
@@ -54,7 +55,11 @@ export type StepAction =
       back?: DeployRequest
       /** The nodes that will probably run it. Set if it waits for other steps and has a new bundle. */
       prefetchOn?: readonly NodeId[]
+      /** The project's pages that worked before the operation. Only the rollout that began first has this. */
+      firstVisit?: PageStates
     }
+  /** Compares the project's pages with the first visit. It sets `isReversible` if one has broken, and the rollouts are safe to undo. */
+  | { action: 'check-pages'; isReversible?: true }
   | { action: 'start' | 'restart'; service: string; generation?: number }
   | { action: 'stop'; service: string; wasRunning?: boolean }
   /** Rolls out the latest value of a secret, and of the `others` that were set with it. */
@@ -67,13 +72,14 @@ export type StepAction =
       generation?: number
       /** The version of `secret` that was set. */
       version?: number | undefined
+      firstVisit?: PageStates
     }
   /** Cancels the rollout of the generation `undone`. If that has already succeeded, returns to the generation `to`. */
   | { action: 'revert'; service: string; undone: number; to?: number | undefined }
   | { action: 'undrain'; nodeId: NodeId }
   | { action: 'remove'; service: string; isPruned: boolean }
-  /** `owners` are the services from which the host may be taken. */
-  | { action: 'route'; route: HostRoute; owners: readonly string[] }
+  /** `owners` are the services from which the host may be taken. With `isChecked`, a working host does not move to a broken service. */
+  | { action: 'route'; route: HostRoute; owners: readonly string[]; isChecked?: boolean }
   | { action: 'unroute'; host: string; owners: readonly string[] }
   | {
       action: 'move'
@@ -182,6 +188,10 @@ export function stepsOf<Name extends StepAction['action']>(
   ...names: Name[]
 ): Step<Name>[] {
   return steps.filter((step): step is Step & Step<Name> => names.includes(step.action as Name))
+}
+
+export function firstVisitOf(operation: StoredOperation): PageStates | undefined {
+  return stepsOf(operation, 'deploy', 'renew').find(({ firstVisit }) => firstVisit)?.firstVisit
 }
 
 export function secretsOf({ secret, others = [] }: Step<'renew'>): string[] {

@@ -61,7 +61,8 @@ export async function beginChange(needs: ChangeNeeds, change: AcceptedChange): P
   if (!keepsFile(request)) await storeFile(needs, change, revision, isIdle)
   if (secretValues) await reconciler.inTurn(() => secrets.setAll(secretValues, by))
 
-  const operation = { ...projectTarget(project), kind: OPERATION_KINDS[kindOf(revision)], by, steps }
+  const skipsPageCheck = request.rollback && request.force
+  const operation = { ...projectTarget(project), kind: OPERATION_KINDS[kindOf(revision)], by, steps, skipsPageCheck }
   if (!isIdle)
     return operations.begin({ ...operation, revision: revision.number }, ...records.prepareRevision(project, revision))
 

@@ -46,12 +46,14 @@ import { listVariables } from '../variables/list-variables.ts'
 import { undoRequest } from './undo-request.ts'
 import type { ProjectTrials } from '../../contract/trial.ts'
 import { projectTrials, trialStatus, trialSummary } from '../trials/revision-trials.ts'
+import type { SiteVisits } from '../pages/site-visits.ts'
 
 export interface StoredProjectsNeeds extends ChangeNeeds, Pick<StoredOrchestratorNeeds, 'reviewPlan'> {
   log: Logger
   recovery: Pick<Recovery, 'number'>
   partialChanges: PartialChanges
   limits: ProjectLimits
+  visits: Pick<SiteVisits, 'recheck'>
   /** Has the last word on a deploy, before it changes anything. */
   admit: (request: ProjectRequest, by: string) => Promise<void>
   /** Returns the commands that return a project's databases to a time. */
@@ -211,14 +213,18 @@ export class StoredProjects implements Projects {
     return { ...plan, services: await this.#needs.reviewPlan(plan.services, plans) }
   }
 
-  deploy(request: ProjectRequest, hosts: HostSteps, by: string): Promise<ProjectStatus> {
-    const { operations } = this.#needs
-    return operations.enter(
+  async deploy(request: ProjectRequest, hosts: HostSteps, by: string): Promise<ProjectStatus> {
+    const { operations, visits } = this.#needs
+    const status = await operations.enter(
       projectTarget(request.project),
       () => this.#deploys.run(() => this.#deploy(withDatabaseSecrets(this.#needs, request), hosts, by)),
       // The plan words the refusal, together with any others.
       (running) => !isWaitedFor(running) || (request.force === true && REPLACEABLE.includes(running.kind)),
     )
+
+    // Even a deploy that changes nothing reports the pages, and their data may have changed.
+    if (!status.operation) await visits.recheck(status.services)
+    return status
   }
 
   async #deploy(request: ProjectRequest, hosts: HostSteps, by: string): Promise<ProjectStatus> {

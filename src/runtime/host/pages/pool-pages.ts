@@ -1,62 +1,66 @@
 import { backoffMs } from '../../../base/async/backoff.ts'
 import { RpcError } from '../../../base/errors.ts'
-import { errorLines, plainLines } from '../../../base/services/error-lines.ts'
 import {
   adviceFor,
+  type CheckedPage,
   type CheckedSite,
-  isWorking,
   type LogHint,
   type NodePageReport,
+  overrideAdvice,
   type Page,
-  PAGE_HINTS_MAX,
+  pageKey,
   type PageResult,
   pagesOf,
+  statesOf,
 } from '../../../base/services/pages.ts'
-import { type Clock, delay } from '../../../base/time.ts'
+import { delay } from '../../../base/time.ts'
 import type { ServiceSpec } from '../../service-spec.ts'
 import { appAdvice } from '../../processes/app-advice.ts'
 import type { ReadyOptions } from '../all-ready.ts'
 import type { InstanceSupervisor } from '../instance-supervisor.ts'
-import { checkPage, type PageCheck } from './check-page.ts'
-import { pageResult } from './page-result.ts'
-import { type PageResponse, requestPage } from './request-page.ts'
+import type { PageCheck } from './check-page.ts'
+import { checkPages, hintsOf, type PreviousState, type VisitedSite } from './check-pages.ts'
+import { type PageComparisonNeeds, planComparisons } from './plan-comparisons.ts'
 
 /** Time for a first page, which the deployment's deadline can extend. Visitors wait a minute for a service that has stopped first. */
 const START_MS = { min: 45_000, max: 600_000 }
 /** An app may listen before it has connected to its database. A refusal needs more certainty than a report, which corrects itself. */
 const ERROR_MS = { refusal: 8_000, report: 3_000 }
-const PREVIOUS_MS_MAX = 10_000
+/** A service that has been running needs no time to start. */
+const RUNNING_LIMITS = { startMs: 1_000, errorMs: 0, requestMs: 10_000 }
 const RECHECK = { minMs: 2_000, maxMs: 20_000 }
-/** An app may log its error after it has responded, and a stack trace is held until it is complete. */
-const LOG_DELAY_MS = 400
 /** A program does not say when it has reloaded, and answers with its old settings until then. */
 const RELOAD_MS = 2_000
-const LINES_MAX = 100
 
-export interface PoolPagesNeeds {
-  clock: Clock
-  siteOf(service: string): CheckedSite | undefined
-  /** Returns an instance of a service that gets visitors. */
-  serving(service: string): InstanceSupervisor | undefined
+export interface PoolPagesNeeds extends PageComparisonNeeds {
   onChange(): void
 }
 
 /** Checks a new instance. @throws {RpcError} P2P_SERVICE_START_FAILED if it is broken where the previous version works */
 export type PageGate = (instance: InstanceSupervisor) => Promise<void>
 
-type Previous = (page: Page) => Promise<number | undefined>
-type CheckOptions = Pick<PageCheck, 'limits' | 'signal'> & { previous?: Previous; proxy?: string | undefined }
+/** The check of the running version. */
+interface Watch {
+  /** Says what the check covers. */
+  key: string
+  pages: readonly Page[]
+  checked: readonly CheckedPage[] | undefined
+  /** What is reported until `checked` is known, so that a problem does not end just because it is checked again. */
+  failing?: readonly CheckedPage[]
+  abort: AbortController
+}
 
 /** Checks the pages of one service: those of a new version before it gets visitors, and those of the running one until they work. */
 export class PoolPages {
   readonly #needs: PoolPagesNeeds
   readonly #pool: { readonly name: string; readonly spec: ServiceSpec }
-  /** The check of the running version. `key` says what it covers. */
-  #current: { key: string; results: readonly PageResult[] | undefined; abort: AbortController } | undefined
-  /** The results of the last gate, which need no second request. */
-  #passed: { key: string; results: readonly PageResult[] } | undefined
+  #current: Watch | undefined
+  /** The results of the last gate, which need no second visit. */
+  #passed: Pick<Watch, 'key' | 'checked'> | undefined
   #refusal: { generation: number | undefined; error: RpcError } | undefined
   #startMs = START_MS.min
+  #plannedGeneration: number | undefined
+  #rechecks = 0
 
   constructor(needs: PoolPagesNeeds, pool: { readonly name: string; readonly spec: ServiceSpec }) {
     this.#needs = needs
@@ -66,9 +70,16 @@ export class PoolPages {
   report(): NodePageReport | undefined {
     const instance = this.#needs.serving(this.#pool.name)
     if (!this.#current || !instance) return undefined
-    const { results } = this.#current
-    const { generation = 0 } = this.#pool.spec
-    return { generation, results: results ?? [], hints: hintsOf(instance), ...(!results && { isChecking: true }) }
+
+    const { checked, failing = [] } = this.#current
+    return {
+      generation: this.#pool.spec.generation ?? 0,
+      results: (checked ?? failing).map(({ result }) => result),
+      states: statesOf(checked ?? []),
+      hints: hintsOf(instance),
+      rechecks: this.#rechecks,
+      ...(!checked && { isChecking: true }),
+    }
   }
 
   /**
@@ -80,39 +91,34 @@ export class PoolPages {
   async gate(spec: ServiceSpec, isReplacedFirst: boolean, options: ReadyOptions): Promise<PageGate | undefined> {
     const { signal = new AbortController().signal, readyTimeoutMs = 0 } = options
     this.#startMs = Math.min(START_MS.max, Math.max(START_MS.min, readyTimeoutMs))
-    const { candidate, proxy } = this.#needs.siteOf(spec.name) ?? {}
+    const site = this.#needs.siteOf(spec.name)
+    if (site?.candidate === undefined || site.candidate !== spec.generation) return undefined
     // A proxy would spread the requests over both versions.
-    if (candidate === undefined || candidate !== spec.generation || (proxy && !isReplacedFirst)) return undefined
-    if (this.#refusal?.generation === candidate) throw this.#refusal.error
-    const all = pagesOf(this.#needs.siteOf(proxy ?? spec.name) ?? {})
-    let previous = this.#previousVersion(proxy ?? spec.name, signal)
-    let pages = all
-    if (isReplacedFirst && this.#needs.serving(proxy ?? spec.name)) {
-      const statuses = await Promise.all(
-        all.map(async (page) => {
-          const status = await previous(page)
-          // One failure may be chance, so ask again.
-          return isWorking(status) ? status : previous(page)
-        }),
-      )
-      pages = all.filter((_, index) => isWorking(statuses[index]))
-      previous = async (page) => statuses[all.indexOf(page)]
-    }
-    if (pages.length === 0) return undefined
-    const limits = { startMs: this.#startMs, errorMs: ERROR_MS.refusal }
+    if (site.proxy && !isReplacedFirst) return undefined
+    if (this.#refusal?.generation === site.candidate) throw this.#refusal.error
+
+    const comparisons = await planComparisons(this.#needs, site, { isReplacedFirst, signal })
+    if (comparisons.length === 0) return undefined
+
     return async (instance) => {
-      if (proxy) instance.run?.log?.adviseWith((line) => appAdvice(line, spec, true))
+      if (site.proxy) instance.run?.log?.adviseWith((line) => appAdvice(line, spec, true))
       if (!instance.isWithheld) await delay(this.#needs.clock, RELOAD_MS, signal)
-      const checked = await this.#check(instance, pages, { previous, proxy, limits, signal })
-      const broken = checked.find(
-        ({ result, before }) => result.verdict === 'fails' && before !== undefined && before !== result.status,
-      )
-      if (broken) {
-        this.#refusal = { generation: candidate, error: refusalOf(spec, broken.result, hintsOf(instance)) }
-        throw this.#refusal.error
+
+      const limits = { startMs: this.#startMs, errorMs: ERROR_MS.refusal }
+      for (const { running, previous, brokenInBoth } of comparisons) {
+        const instanceOf: VisitedSite['instanceOf'] = (name) =>
+          name === spec.name ? instance : running.instanceOf(name)
+        const checked = await this.#check({ ...running, instanceOf }, instance, { previous, limits })
+        const broken = checked.find(({ isWorse }) => isWorse)?.result
+        if (broken) {
+          const error = refusalOf(site, broken, hintsOf(instance), brokenInBoth.has(pageKey(broken)))
+          this.#refusal = { generation: site.candidate, error }
+          throw error
+        }
+
+        const isOwn = running.service === spec.name
+        if (isOwn && !checked.some(isFailing)) this.#passed = { key: keyOf(spec, running.pages), checked }
       }
-      const results = checked.map(({ result }) => result)
-      if (results.every(({ verdict }) => verdict !== 'fails')) this.#passed = { key: keyOf(spec, pages), results }
     }
   }
 
@@ -120,18 +126,44 @@ export class PoolPages {
   update(): void {
     const { name, spec } = this.#pool
     const site = this.#needs.siteOf(name)
-    const pages = pagesOf(site ?? {})
+    const { candidate = spec.generation, generation } = site ?? {}
+    const isRedeployed = generation !== this.#plannedGeneration
+    this.#plannedGeneration = generation
+
     // A rollout repeats the check, because other nodes compare the new version with its results.
-    const key = keyOf(spec, pages) + (site?.candidate === spec.generation ? '' : (site?.candidate ?? ''))
-    if (key === this.#current?.key) return
-    const known = this.#current?.key.startsWith(keyOf(spec, pages)) ? this.#current.results : undefined
+    const pages = pagesOf(site ?? {})
+    const key = keyOf(spec, pages) + (candidate === spec.generation ? '' : candidate)
+    if (key === this.#current?.key) {
+      if (isRedeployed) this.recheck()
+      return
+    }
+
+    const known = this.#current?.key.startsWith(keyOf(spec, pages)) ? this.#current.checked : undefined
     this.close()
     if (pages.length === 0 || !this.#needs.serving(name)) return
-    const passed = this.#passed?.key === key ? this.#passed.results : undefined
-    const current = { key, results: passed ?? known, abort: new AbortController() }
-    this.#current = current
+
+    const passed = this.#passed?.key === key ? this.#passed.checked : undefined
+    this.#current = { key, pages, checked: passed ?? known, abort: new AbortController() }
     if (passed) this.#passed = undefined
-    else void this.#watch(pages, current.abort.signal, (results) => (current.results = results))
+    else void this.#watch(this.#current, { startMs: this.#startMs, errorMs: ERROR_MS.report })
+  }
+
+  /** Discards the results, and visits the pages again. @returns the `rechecks` of the reports that follow */
+  recheck(): number {
+    const earlier = this.#current
+    if (!earlier?.checked) return this.#rechecks
+
+    this.close()
+    this.#rechecks++
+    this.#current = {
+      ...earlier,
+      checked: undefined,
+      failing: earlier.checked.filter(isFailing),
+      abort: new AbortController(),
+    }
+    void this.#watch(this.#current, RUNNING_LIMITS)
+    this.#needs.onChange()
+    return this.#rechecks
   }
 
   close(): void {
@@ -140,79 +172,46 @@ export class PoolPages {
   }
 
   /** Checks the pages until none fails. It never restarts an instance, or an outage of a database would restart every app. */
-  async #watch(pages: readonly Page[], signal: AbortSignal, store: (results: PageResult[]) => void): Promise<void> {
-    let limits = { startMs: this.#startMs, errorMs: ERROR_MS.report }
-    const results = new Map<string, PageResult>()
-    const isOpen = ({ url }: Page): boolean => (results.get(url)?.verdict ?? 'fails') === 'fails'
-    for (let round = 1; !signal.aborted; round++) {
-      const instance = this.#needs.serving(this.#pool.name)
-      // It rejects if the instance is stopped meanwhile.
-      const checked =
-        instance && (await this.#check(instance, pages.filter(isOpen), { limits, signal }).catch(() => {}))
-      if (checked) {
-        for (const { result } of checked) results.set(result.url, result)
-        store([...results.values()])
-        this.#needs.onChange()
-        if (!pages.some(isOpen)) return
-        limits = { startMs: 0, errorMs: 0 }
-      }
-      await delay(this.#needs.clock, backoffMs(RECHECK, round), signal).catch(() => {})
-    }
-  }
-
-  #previousVersion(service: string, signal: AbortSignal): Previous {
-    return async (page) => {
-      const instance = this.#needs.serving(service)
-      if (!instance) return this.#needs.siteOf(service)?.baseline?.[page.url]
-      return (await this.#request(instance, page, PREVIOUS_MS_MAX, signal)).status
-    }
-  }
-
-  async #check(
-    instance: InstanceSupervisor,
-    pages: readonly Page[],
-    { previous, proxy, limits, signal }: CheckOptions,
-  ): Promise<{ result: PageResult; before: number | undefined }[]> {
+  async #watch(watch: Watch, firstLimits: PageCheck['limits']): Promise<void> {
     const { clock } = this.#needs
-    const lines: string[] = []
-    const unsubscribe = instance.run?.log?.onLine((line) => lines.push(line) > LINES_MAX && lines.shift())
-    const request = async (page: Page, timeoutMs: number): Promise<PageResponse> => {
-      const failure = await instance.settled(signal)
-      if (failure !== undefined) throw new RpcError('P2P_SERVICE_START_FAILED', failure, { service: this.#pool.name })
-      const target = proxy === undefined ? instance : this.#needs.serving(proxy)
-      // A repeated check makes one attempt, for which a slow page still gets its time.
-      const limitMs = limits.startMs === 0 ? this.#startMs : timeoutMs
-      return target ? this.#request(target, page, limitMs, signal) : { error: `${proxy} is not running` }
-    }
-    try {
-      const outcomes = await Promise.all(
-        pages.map(async (page) => ({
-          page,
-          ...(await checkPage(clock, {
-            request: (timeoutMs) => request(page, timeoutMs),
-            previous: previous && (() => previous(page)),
-            limits,
-            signal,
-          })),
-        })),
-      )
-      if (outcomes.some(({ response: { status } }) => !isWorking(status) || status === 403)) {
-        await delay(clock, LOG_DELAY_MS, signal)
-        // Rails, for one, writes its errors to stdout.
-        for (const line of new Set(lines)) if (errorLines([line]).length > 0) instance.run?.log?.advise(line)
+    const { name: service } = this.#pool
+    const { signal } = watch.abort
+    const latest = new Map<string, CheckedPage>()
+    let limits = firstLimits
+    let { pages } = watch
+
+    for (let round = 1; !signal.aborted; round++) {
+      const instance = this.#needs.serving(service)
+      const { routes = [] } = this.#needs.siteOf(service) ?? {}
+      // These results describe this service, so the faults of others stay out of them.
+      const instanceOf: VisitedSite['instanceOf'] = (name) => (name === service ? instance : undefined)
+      const site: VisitedSite = { clock, service, pages, routes, instanceOf, signal }
+      // It rejects if the instance is stopped meanwhile.
+      const checked = instance && (await this.#check(site, instance, { limits }).catch(() => {}))
+      if (checked) {
+        for (const each of checked) latest.set(each.result.url, each)
+        watch.checked = [...latest.values()]
+        this.#needs.onChange()
+
+        pages = pages.filter(({ url }) => isFailing(latest.get(url)))
+        if (pages.length === 0) return
+        // A repeated check makes one attempt, for which a slow page still gets its time.
+        limits = { startMs: 0, errorMs: 0, requestMs: this.#startMs }
       }
-      const mask = (text: string): string => instance.mask.text(text)
-      return outcomes.map(({ page, response, before }) => ({
-        before,
-        result: pageResult(page, response, { lines, mask, before }),
-      }))
-    } finally {
-      unsubscribe?.()
+      await delay(clock, backoffMs(RECHECK, round), signal).catch(() => {})
     }
   }
 
-  #request(instance: InstanceSupervisor, page: Page, timeoutMs: number, signal: AbortSignal): Promise<PageResponse> {
-    return requestPage(this.#needs.clock, () => instance.openWeb(undefined, page.port), page, { timeoutMs, signal })
+  #check(
+    site: VisitedSite,
+    subject: InstanceSupervisor,
+    options: { limits: PageCheck['limits']; previous?: PreviousState },
+  ): Promise<CheckedPage[]> {
+    const beforeVisit = async (): Promise<void> => {
+      const failure = await subject.settled(site.signal)
+      if (failure !== undefined) throw new RpcError('P2P_SERVICE_START_FAILED', failure, { service: this.#pool.name })
+    }
+    return checkPages(site, { ...options, subject, beforeVisit })
   }
 }
 
@@ -220,18 +219,19 @@ function keyOf({ generation }: ServiceSpec, pages: readonly Page[]): string {
   return JSON.stringify([generation, pages])
 }
 
-function hintsOf({ run, mask }: InstanceSupervisor): LogHint[] {
-  return (run?.log?.hints ?? [])
-    .slice(0, PAGE_HINTS_MAX)
-    .map(({ line, advice }) => ({ line: plainLines([mask.text(line)]).join(' '), advice: mask.text(advice) }))
+function isFailing(page: CheckedPage | undefined): boolean {
+  return page?.result.verdict === 'fails'
 }
 
-function refusalOf({ name }: ServiceSpec, { url, text, status }: PageResult, hints: readonly LogHint[]): RpcError {
+function refusalOf(
+  { service, isRollback = false, migration }: CheckedSite,
+  { url, text, status }: PageResult,
+  hints: readonly LogHint[],
+  isBrokenInBoth: boolean,
+): RpcError {
   const waited = status === undefined || status === 503 ? 'If the app needs longer to start, raise its deadline' : []
-  const sentences = [
-    `${url} ${text}`,
-    'That page works in the previous version',
-    adviceFor(text, hints) ?? waited,
-  ].flat()
-  return new RpcError('P2P_SERVICE_START_FAILED', sentences.join('. '), { service: name })
+  const comparison = `That page works in the ${isRollback ? 'current' : 'previous'} version`
+  const advice = [comparison, adviceFor(text, hints) ?? waited, overrideAdvice(isRollback)].flat()
+  const sentences = [`${url} ${text}`, isBrokenInBoth && migration ? migration.advice : advice].flat()
+  return new RpcError('P2P_SERVICE_START_FAILED', sentences.join('. '), { service })
 }

@@ -1,77 +1,149 @@
-import { get, type IncomingMessage } from 'node:http'
-import type { Duplex } from 'node:stream'
+import { get, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http'
+import type { Duplex, Readable, Transform } from 'node:stream'
+import { createBrotliDecompress, createUnzip, createZstdDecompress } from 'node:zlib'
 import { messageOf } from '../../../base/errors.ts'
+import { encodePath, ownPath } from '../../../base/net/web-paths.ts'
 import type { Page } from '../../../base/services/pages.ts'
 import { type Clock, withDeadline } from '../../../base/time.ts'
 import { visitorHeaders } from '../http-probe.ts'
 import { firstOf } from '../../../platform/os/index.ts'
 
-/** A page of ordinary size is read to its end, because many servers log an error if the client leaves early. */
-const BODY = { bytesMax: 2 * 2 ** 20, msMax: 500, keptBytesMax: 64 * 1_024 }
+/** A body of ordinary size is read to its end, because many servers log an error if the client leaves early. */
+const BODY_BYTES_MAX = 2 * 2 ** 20
+/** A page may be streamed, and name its scripts last. Of anything else, only the start matters. */
+const DOCUMENT = { msMax: 2_000, keptBytesMax: BODY_BYTES_MAX }
+const OTHER = { msMax: 500, keptBytesMax: 64 * 1_024 }
+const ACCEPT = { page: 'text/html,*/*', script: '*/*', stylesheet: 'text/css,*/*;q=0.1' }
+const DECODERS = new Map<string, () => Transform>([
+  ['gzip', createUnzip],
+  ['deflate', createUnzip],
+  ['br', createBrotliDecompress],
+  ['zstd', createZstdDecompress],
+])
+
+export interface PageRequest extends Pick<Page, 'hostname' | 'path' | 'port'> {
+  kind: keyof typeof ACCEPT
+  cookie: string
+  timeoutMs: number
+}
 
 export interface PageResponse {
-  status?: number
+  status?: number | undefined
   /** Why there was no response. */
   error?: string
   /** Set if waiting will not bring a response. */
   isNotHttp?: boolean
   location?: string | undefined
+  /** In lower case, without parameters. */
   contentType?: string | undefined
-  /** The start of an error page. */
+  forbidsSniffing?: boolean
+  cookies?: string[] | undefined
+  /** The start of the body, decompressed. */
   body?: string
+  /** Set if the response has ended, and gives a browser nothing to show or do. */
+  isEmpty?: boolean
+}
+
+export interface WebInstance {
+  openWeb(output: undefined, portName?: string): Promise<Duplex>
+  webPortOf(portName?: string): number | undefined
 }
 
 /**
- * Requests a page over a connection to one instance, so no response can send the request elsewhere.
+ * Sends one request over a connection to an instance, so no response can send the check elsewhere.
  * @throws only the abort reason
  */
 export async function requestPage(
   clock: Clock,
-  open: () => Promise<Duplex>,
-  { hostname, path }: Pick<Page, 'hostname' | 'path'>,
-  { timeoutMs, signal }: { timeoutMs: number; signal: AbortSignal },
+  instance: WebInstance,
+  request: PageRequest,
+  signal: AbortSignal,
 ): Promise<PageResponse> {
-  const opened = open()
+  const { path, port, kind, timeoutMs } = request
+  const opened = instance.openWeb(undefined, port)
   const send = async (): Promise<IncomingMessage> => {
     const connection = await opened
-    const headers = { ...visitorHeaders(hostname), accept: 'text/html,*/*', 'user-agent': 'p2p-core page check' }
-    const encoded = path.replace(/[^!-~]+/g, (text) => encodeURIComponent(text.toWellFormed()))
-    const options = { path: encoded, headers, maxHeaderSize: 256 * 1_024, createConnection: () => connection }
+    const options = {
+      path: encodePath(path),
+      headers: headersOf(request),
+      maxHeaderSize: 256 * 1_024,
+      createConnection: () => connection,
+    }
     return new Promise((resolve, reject) => void get(options, resolve).on('error', reject))
   }
+
   try {
     const late = (): Error => new Error(`timed out after ${Math.round(timeoutMs / 1_000)} s`)
     const response = await withDeadline(clock, timeoutMs, { signal, late }, send)
     const { statusCode: status = 0, headers } = response
-    const body = await readBody(clock, response)
-    return { status, location: headers.location, contentType: headers['content-type'], ...(status >= 400 && { body }) }
-  } catch (caught) {
+    const contentType = headers['content-type']
+      ?.replace(/[;,].*/, '')
+      .trim()
+      .toLowerCase()
+    const mayBeDocument = kind === 'page' && status === 200 && (!contentType || contentType === 'text/html')
+    const { body, isComplete } = await readBody(clock, response, mayBeDocument ? DOCUMENT : OTHER)
+
+    return {
+      status,
+      contentType,
+      body,
+      location: headers.location && ownPath(headers.location, String(instance.webPortOf(port))),
+      cookies: headers['set-cookie'],
+      forbidsSniffing: /^nosniff/i.test(String(headers['x-content-type-options'])),
+      isEmpty: isComplete && body.trim() === '' && headers['refresh'] === undefined,
+    }
+  } catch (error) {
     signal.throwIfAborted()
-    const error = firstOf(caught as Error)
-    const { code = '' } = error as NodeJS.ErrnoException
-    if (code.startsWith('HPE_') || code === 'P2P_RPC_NO_INSTANCE')
-      return { error: 'the service does not speak HTTP/1.1', isNotHttp: true }
-    return { error: code === 'ECONNREFUSED' ? 'nothing listens on its port' : messageOf(error) }
+    return failureOf(firstOf(error as Error))
   } finally {
     opened.then((connection) => connection.destroy()).catch(() => {})
   }
 }
 
-function readBody(clock: Clock, response: IncomingMessage): Promise<string> {
+function headersOf({ hostname, kind, cookie }: PageRequest): OutgoingHttpHeaders {
+  return {
+    ...visitorHeaders(hostname),
+    accept: ACCEPT[kind],
+    'accept-encoding': 'gzip',
+    'user-agent': 'p2p-core page check',
+    ...(cookie !== '' && { cookie }),
+  }
+}
+
+function failureOf(error: unknown): PageResponse {
+  const { code = '' } = error as NodeJS.ErrnoException
+  if (code.startsWith('HPE_') || code === 'P2P_RPC_NO_INSTANCE')
+    return { error: 'the service does not speak HTTP/1.1', isNotHttp: true }
+  return { error: code === 'ECONNREFUSED' ? 'nothing listens on its port' : messageOf(error) }
+}
+
+function readBody(
+  clock: Clock,
+  response: IncomingMessage,
+  { msMax, keptBytesMax }: typeof DOCUMENT,
+): Promise<{ body: string; isComplete: boolean }> {
+  const decoder = DECODERS.get(response.headers['content-encoding']?.toLowerCase() ?? '')?.()
+  const source: Readable = decoder ? response.pipe(decoder) : response
+  const text = new TextDecoder()
+  let body = ''
+  let bytes = 0
+
   return new Promise((resolve) => {
-    const kept: Buffer[] = []
-    let bytes = 0
-    const finish = (): void => {
+    const finish = (isComplete: boolean): void => {
       limit.cancel()
       response.pause()
-      resolve(Buffer.concat(kept).toString())
+      decoder?.destroy()
+      resolve({ body, isComplete })
     }
-    const limit = clock.after(BODY.msMax, finish)
-    response.on('data', (chunk: Buffer) => {
-      if (bytes < BODY.keptBytesMax) kept.push(chunk)
+    const limit = clock.after(msMax, () => finish(false))
+
+    source.on('data', (chunk: Buffer) => {
+      if (bytes < keptBytesMax) body += text.decode(chunk, { stream: true })
       bytes += chunk.length
-      if (bytes > BODY.bytesMax) finish()
+      if (bytes > BODY_BYTES_MAX) finish(false)
     })
-    response.once('end', finish).on('error', finish)
+    source.once('end', () => finish(true))
+    response.on('error', () => finish(false))
+    decoder?.on('error', () => finish(false))
   })
 }

@@ -459,6 +459,7 @@ export function stubOperations(
     get: () => OPERATION,
     ended: async () => OPERATION,
     cancel: async () => OPERATION,
+    moveProblem: async () => undefined,
     routeAfter: async () => OPERATION,
     restorePoints: () => [],
     planRepair: () => ({ directories: [] }),

@@ -42,6 +42,12 @@ export class StubHost implements ServiceHost {
 
   sitesChanged(): void {}
 
+  visitPages: ServiceHost['visitPages'] = async () => []
+
+  recheckPages(): number {
+    return 0
+  }
+
   async measure(name: string): ReturnType<ServiceHost['measure']> {
     const { instances = [] } = this.states().find((state) => state.name === name) ?? {}
     const memoryBytes = (this.memoryMb.get(name) ?? 0) * 2 ** 20

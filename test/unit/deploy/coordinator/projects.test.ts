@@ -502,13 +502,20 @@ test('a node learns the hosts for its checks before they are routed', async (t) 
     ...['*.shop.example', 'shop.example/api', 'shop.example'].map((host) => ({ host, service: 'shop-web' })),
     { host: 'jobs.example', service: 'shop-worker' },
   ]
+  const [wildcard, api, home, jobs] = last
   const sites = [
     {
       service: 'shop-web',
       hostnames: ['shop.example', '*.shop.example'],
       hosts: [{ host: 'shop.example' }, { host: 'shop.example/api' }],
+      routes: [api, home, wildcard, jobs],
     },
-    { service: 'shop-worker', hostnames: ['jobs.example'], hosts: [{ host: 'jobs.example' }] },
+    {
+      service: 'shop-worker',
+      hostnames: ['jobs.example'],
+      hosts: [{ host: 'jobs.example' }],
+      routes: [jobs, api, home, wildcard],
+    },
   ]
   await projectsOf(cluster).deploy(request, { ...NO_HOSTS, last, owned: last }, 'ada')
   await cluster.pass(1_000)

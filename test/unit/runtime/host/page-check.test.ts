@@ -4,6 +4,7 @@ import { pagesOf } from '../../../../src/base/services/pages.ts'
 import { checkPage } from '../../../../src/runtime/host/pages/check-page.ts'
 import { pageResult } from '../../../../src/runtime/host/pages/page-result.ts'
 import { SimulatedClock } from '../../../../src/testing/index.ts'
+import { visitOf } from '../../../support/visited-site.ts'
 
 type StatusAt = (atMs: number) => number | undefined
 
@@ -12,14 +13,15 @@ async function outcomeOf(fresh: StatusAt, old: StatusAt) {
   const clock = new SimulatedClock()
   const beganMs = clock.nowMs()
   const outcome = checkPage(clock, {
-    request: async () => ({ status: fresh(clock.nowMs() - beganMs) }),
-    previous: async () => old(clock.nowMs() - beganMs),
+    isListed: false,
+    visit: async () => visitOf({ status: fresh(clock.nowMs() - beganMs) }),
+    previous: async () => visitOf({ status: old(clock.nowMs() - beganMs) }),
     limits: { errorMs: 8_000, startMs: 45_000 },
     signal: new AbortController().signal,
   })
   await clock.run(60_000)
-  const { response, before } = await outcome
-  return [response.status, before]
+  const { visit, before } = await outcome
+  return [visit.status, before?.status]
 }
 
 const works: StatusAt = () => 200
@@ -36,6 +38,10 @@ test('a version that fails or hangs is found, even if the previous one fails onc
   assert.deepEqual(await outcomeOf(() => undefined, works), [undefined, 200])
 })
 
+test('a rate limit that the retries run into does not count as a recovery', async () => {
+  assert.deepEqual(await outcomeOf((atMs) => (atMs < 1_000 ? 500 : 429), works), [500, 200])
+})
+
 test('pages are requested as the gateway would pass them on', () => {
   const hosts = [{ host: 'a.example' }, { host: 'a.example/api', port: 'api', stripPrefix: true }]
   const requests = (site: Parameters<typeof pagesOf>[0]) =>
@@ -46,16 +52,17 @@ test('pages are requested as the gateway would pass them on', () => {
     'a.example/api?x api /?x',
   ])
   assert.deepEqual(requests({ hosts: [], check: ['/up'] }), ['localhost/up web /up'])
+  const routes = [...hosts, { host: 'a.example/blog', service: 'blog' }]
+  assert.deepEqual(requests({ hosts, routes, check: ['/', '/blog/1'] }), ['a.example/ web /'])
   assert.deepEqual(requests({ hosts, check: false }), [])
 })
 
 test('a result says what the check could not see', () => {
   const [page] = pagesOf({ hosts: [{ host: 'a.example', hasLogin: true }] })
   const evidence = { lines: [], mask: (text: string) => text }
-  assert.match(pageResult(page!, { status: 500 }, evidence).text, /sends no X-P2P-User/)
-  assert.match(
-    pageResult(page!, { status: 302, location: '/login?token=1' }, evidence).text,
-    /to \/login\. To check that too/,
+  assert.match(pageResult(page!, visitOf({ status: 500 }), evidence).text, /sends no X-P2P-User/)
+  assert.equal(
+    pageResult(page!, visitOf({ status: 400, contentType: 'application/json' }), evidence).verdict,
+    'warning',
   )
-  assert.equal(pageResult(page!, { status: 400, contentType: 'application/json' }, evidence).verdict, 'warning')
 })

@@ -1,11 +1,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { pageResult } from '../../../../src/runtime/host/pages/page-result.ts'
+import { visitOf } from '../../../support/visited-site.ts'
 
 const PAGE = { url: 'shop.example/', host: 'shop.example', hostname: 'shop.example', path: '/', isListed: false }
 
 const resultOf = (status: number, body: string, ...lines: string[]) =>
-  pageResult(PAGE, { status, body, contentType: 'text/html' }, { lines, mask: (text) => text, before: 200 })
+  pageResult(PAGE, visitOf({ status, body, contentType: 'text/html' }), {
+    lines,
+    mask: (text) => text,
+    before: { status: 200 },
+  })
 
 test('403 fails only if the framework says that it has blocked this host', () => {
   const rails = '[ActionDispatch::HostAuthorization::DefaultResponseApp] Blocked hosts:'

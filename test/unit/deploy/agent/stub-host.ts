@@ -177,7 +177,7 @@ export class StubHost implements ServiceHost {
     this.specs.delete(name)
     this.#stopped.delete(name)
     this.#states.delete(name)
-    this.#changed()
+    this.notify()
   }
 
   async stop(name: string): Promise<void> {
@@ -201,7 +201,7 @@ export class StubHost implements ServiceHost {
   /** Simulates a spontaneous state change in all instances of a service. */
   happens(name: string, state: InstanceState, reason?: string): void {
     this.#states.set(name, { state, isStopped: false, ...(reason !== undefined && { reason }) })
-    this.#changed()
+    this.notify()
   }
 
   #found(what: string, name: string): void {
@@ -213,10 +213,10 @@ export class StubHost implements ServiceHost {
 
   #become(name: string, state: InstanceState, isStopped: boolean): void {
     this.#states.set(name, { state, isStopped })
-    this.#changed()
+    this.notify()
   }
 
-  #changed(): void {
+  notify(): void {
     for (const listener of this.#listeners) listener()
   }
 }

@@ -64,8 +64,10 @@ export function migratedDirectories(deployment: Deployment, project: readonly De
 /** Compares a service's data with its code. @param directories from {@link migratedDirectories} */
 export function dataAgeOf(history: DataHistory, deployment: Deployment, directories: readonly string[]): DataAge {
   const releases = history.filter((event) => event.kind === 'release')
-  const own = releases.findLast(({ code }) => code === codeOf(deployment))
-  const later = own ? releases.slice(releases.indexOf(own) + 1) : releases
+  const attempts = releases.filter(({ code }) => code === codeOf(deployment))
+  // Migration tools reject newer data, which is then still newer.
+  const own = attempts.findLast(({ hasSucceeded }) => hasSucceeded) ?? attempts.at(-1)
+  const later = releases.slice(own ? releases.indexOf(own) + 1 : 0).filter((event) => !attempts.includes(event))
   const related = later.filter(
     (event) => event.operation !== own?.operation && mayShareData(event, deployment, directories),
   )

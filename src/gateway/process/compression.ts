@@ -128,14 +128,20 @@ function forbidsChange(cacheControl: string | string[] = ''): boolean {
 
 /** The encoding with the highest weight in `Accept-Encoding`; Brotli wins a tie. */
 function preferredEncoding(accepted: string): Encoding | undefined {
+  const br = encodingWeight(accepted, 'br')
+  const gzip = encodingWeight(accepted, 'gzip')
+  if (Math.max(br, gzip) <= 0) return undefined
+  return br >= gzip ? 'br' : 'gzip'
+}
+
+/** Returns the weight that `Accept-Encoding` gives an encoding, which is 0 if the client does not accept it. */
+export function encodingWeight(accepted: string, encoding: string): number {
   const weights = new Map<string, number>()
   for (const item of accepted.toLowerCase().split(',')) {
     const [name = '', weight = 'q=1'] = item.split(';').map((part) => part.trim())
     weights.set(name, Number(weight.slice(2)) || 0)
   }
-  const [br = 0, gzip = 0] = ['br', 'gzip'].map((name) => weights.get(name) ?? weights.get('*') ?? 0)
-  if (Math.max(br, gzip) <= 0) return undefined
-  return br >= gzip ? 'br' : 'gzip'
+  return weights.get(encoding) ?? weights.get('*') ?? 0
 }
 
 function addVary(headers: ResponseHeaders): void {

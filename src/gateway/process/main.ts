@@ -6,6 +6,7 @@ import { type Clock, delay } from '../../base/time.ts'
 import type { GatewayCommand, GatewayProcessMessage } from '../contract/gateway-settings.ts'
 import { DRAIN_MS_MAX, LAST_MS_MAX, NOTICE_MS } from '../shutdown.ts'
 import { UserAdmission } from './admission.ts'
+import { RetainedAssets } from './assets/retained-assets.ts'
 import { DialBacks } from './dial-backs.ts'
 import { Compression } from './compression.ts'
 import { GatewayServers } from './listeners.ts'
@@ -62,7 +63,8 @@ export function runGateway(
     probe: async (service, node) => tunnels.release(service, await tunnels.open(service, node), false),
   })
   const proxyProtocol = new ProxyProtocol(needs)
-  const proxy = new Proxy({ ...needs, tunnels, traffic, admission, readiness, compression: new Compression() })
+  const assets = new RetainedAssets(needs)
+  const proxy = new Proxy({ ...needs, tunnels, traffic, admission, readiness, assets, compression: new Compression() })
   const listeners = new GatewayServers({ ...needs, callBacks, traffic, proxyProtocol }, proxy)
   let isListening = false
   let uncaughtLoggedMs = -Infinity

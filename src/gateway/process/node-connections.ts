@@ -8,6 +8,7 @@ import {
   CLIENT_TAG_HEADER,
   DIRECT_HEADER,
   DRAINING_PATH,
+  GENERATION_HEADER,
   INSTANCE_HEADER,
   PAUSED_HEADER,
   PERMIT_HEADER,
@@ -28,7 +29,7 @@ export interface NodeConnectionsNeeds {
   onDraining: (nodeId: NodeId, instance: string) => void
 }
 
-interface OpenTunnel extends Pick<Tunnel, 'stream' | 'isDirect' | 'instance' | 'port' | 'connection'> {
+interface OpenTunnel extends Pick<Tunnel, 'stream' | 'isDirect' | 'instance' | 'generation' | 'port' | 'connection'> {
   /**
    * Whether the node took the client's sticky session into account when it chose the instance. Nodes that run older releases ignore sticky
    * sessions.
@@ -95,12 +96,21 @@ export class NodeConnections {
         ...(affinity && { [CLIENT_TAG_HEADER]: affinity.client, [PINNED_HEADER]: affinity.instance }),
       })
       const instance = String(headers[INSTANCE_HEADER])
+      const generation = headers[GENERATION_HEADER]?.toString()
       const port = headers[PORT_HEADER]?.toString()
       if (status === 200) {
         // Another node must not make this gateway connect to a port on its own machine.
         const isDirect = isOwn && DIRECT_HEADER in headers
         const opened = isDirect ? await connectDirectly(stream, Number(port)) : stream
-        return { stream: opened, isDirect, instance, port, connection, isSticky: CLIENT_TAG_HEADER in headers }
+        return {
+          stream: opened,
+          isDirect,
+          instance,
+          generation,
+          port,
+          connection,
+          isSticky: CLIENT_TAG_HEADER in headers,
+        }
       }
       stream.resume().close()
       isPaused = PAUSED_HEADER in headers

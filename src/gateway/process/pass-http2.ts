@@ -34,7 +34,7 @@ export function passHttp2(
   tunnel: Pick<Tunnel, 'stream' | 'port'>,
   request: InstanceRequest,
   response: Response,
-  { isMissingHeld, filter }: PassOptions,
+  { inspector, filter }: PassOptions,
 ): Promise<boolean> {
   if (isGone(response)) return Promise.reject(CLIENT_GONE)
   const { promise, resolve, reject } = Promise.withResolvers<boolean>()
@@ -73,13 +73,15 @@ export function passHttp2(
     if (state !== 'waiting') return
     timer?.cancel()
     const status = Number(headers[':status'])
-    state = isMissingHeld && status === 404 ? 'held' : 'passing'
+    state = inspector?.holds(status, headers) ? 'held' : 'passing'
     if (state === 'passing') relay.start(status, withoutStatus(headers), tunnel.port)
     // gRPC's "trailers only" response must remain a single frame.
     if (flags & constants.NGHTTP2_FLAG_END_STREAM) finish()
     // Subscribe only after the headers have been forwarded. Otherwise data that arrives together with the headers would be emitted first.
     stream.on('data', (chunk: Buffer) => {
-      if (state === 'passing' && !relay.write(chunk)) stream.pause()
+      if (state !== 'passing') return
+      inspector?.onData(chunk)
+      if (!relay.write(chunk)) stream.pause()
     })
   })
   stream.on('trailers', (sent: IncomingHttpHeaders) => (trailers = sent))

@@ -4,10 +4,12 @@ import type { Clock } from '../../base/time.ts'
 import type { Host } from '../contract/gateway-admin.ts'
 import { targetOf } from '../tunnel/tunnel-target.ts'
 import type { Affinity } from './affinity.ts'
+import { AssetRequest } from './assets/asset-request.ts'
+import type { RetainedAssets } from './assets/retained-assets.ts'
 import { closeEmitter, type Response } from './response-page.ts'
 import type { Compression } from './compression.ts'
 import { applyHostHeaders, type GatewayRequest } from './host-headers.ts'
-import { CLIENT_GONE, passResponse } from './pass-response.ts'
+import { CLIENT_GONE, passResponse, type ResponseInspector } from './pass-response.ts'
 import { passHttp2 } from './pass-http2.ts'
 import { BodyError, isTimeout } from './refusals.ts'
 import { RequestBody } from './request-body.ts'
@@ -40,6 +42,7 @@ interface Needs {
   tunnels: Tunnels
   traffic: Traffic
   compression: Compression
+  assets: RetainedAssets
   clock: Clock
 }
 
@@ -84,7 +87,8 @@ export async function passRequest(needs: Needs, incoming: ProxiedRequest): Promi
   }
   for (let attempt = 1; ; attempt++) {
     try {
-      await (attempt === 1 && isAsset(request) ? passAsset : exchange)(needs, incoming, tunnel)
+      if (isAsset(request)) await passAsset(needs, incoming, tunnel, attempt === 1 ? ASSET_NODES_MAX : 1)
+      else await exchange(needs, incoming, tunnel)
       return
     } catch (error) {
       if (!mayRetry || response.headersSent || gone.signal.aborted || isTimeout(error)) throw error
@@ -116,32 +120,41 @@ async function passWithBody(needs: Needs, incoming: ProxiedRequest, tunnel: Tunn
 }
 
 /**
- * Tries other nodes if the first node does not have a requested script or stylesheet. During a rollout, the page that refers to the file may
- * come from a version that runs on only a few nodes.
+ * Passes a request for a file with a hash in its name. The page that refers to it may come from another version, so a
+ * missing file is taken from the gateway's copies, or else from other nodes, which may run that version.
  */
-async function passAsset(needs: Needs, request: ProxiedRequest, first: Tunnel): Promise<void> {
+async function passAsset(needs: Needs, request: ProxiedRequest, first: Tunnel, nodesMax: number): Promise<void> {
   const { tunnels } = needs
   const service = targetOf(request.host)
   const nodes: NodeId[] = []
-  for (let tunnel = first; ; ) {
-    nodes.push(tunnel.nodeId)
-    const next = nodes.length < ASSET_NODES_MAX ? tunnels.pickOtherNode(service, nodes) : undefined
-    const isPassed = await exchange(needs, request, tunnel, { isMissingHeld: next !== undefined })
-    if (isPassed || !next) return
-    tunnel = await tunnels.open(service, next)
+  const asset = new AssetRequest(needs.assets, request)
+  try {
+    for (let tunnel = first; ; ) {
+      nodes.push(tunnel.nodeId)
+      const next = nodes.length < nodesMax ? tunnels.pickOtherNode(service, nodes) : undefined
+      const inspector = asset.inspector(tunnel.generation, next !== undefined)
+
+      const isPassed = await exchange(needs, request, tunnel, { inspector })
+      if (isPassed) return asset.retain()
+
+      const isSent = await asset.sendCopy()
+      if (isSent || !next) return
+      tunnel = await tunnels.open(service, next)
+    }
+  } finally {
+    asset.close()
   }
 }
 
 /**
  * Sends the request to one instance and releases its tunnel.
- * @param options.isMissingHeld whether to hide a 404 response from the client
  * @returns whether the response was forwarded to the client
  */
 async function exchange(
   { tunnels, traffic, compression, clock }: Needs,
   { host, request, response, headers, path = request.url ?? '/', affinity }: ProxiedRequest,
   tunnel: Tunnel,
-  { body, isMissingHeld = false }: { body?: RequestBody; isMissingHeld?: boolean } = {},
+  { body, inspector }: { body?: RequestBody; inspector?: ResponseInspector } = {},
 ): Promise<boolean> {
   let isComplete = false
   traffic.forwarded(response, tunnel.nodeId, headers)
@@ -167,7 +180,7 @@ async function exchange(
   const mayRepeat = (): boolean => !body && SAFE_METHODS.includes(dispatched.method) && !response.headersSent
   const stopWatching = tunnels.abandonIfSilent(targetOf(host), tunnel, mayRepeat)
   try {
-    const options = { isMissingHeld, filter }
+    const options = { inspector, filter }
     const isPassed = await (host.grpc
       ? passHttp2(clock, tunnel, dispatched, response, options)
       : passResponse(tunnel, dispatched, response, options))

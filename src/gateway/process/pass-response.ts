@@ -19,9 +19,15 @@ export interface InstanceRequest {
   headersTimeout: number
 }
 
+/** Sees a response as the instance sent it. */
+export interface ResponseInspector {
+  /** Whether to discard the response instead of forwarding it. */
+  holds(status: number, headers: IncomingHttpHeaders): boolean
+  onData(chunk: Buffer): void
+}
+
 export interface PassOptions {
-  /** Whether to discard a 404 response instead of forwarding it. */
-  isMissingHeld: boolean
+  inspector: ResponseInspector | undefined
   filter: ResponseFilter | undefined
 }
 
@@ -34,7 +40,7 @@ export function passResponse(
   { client, port }: Pick<Tunnel, 'client' | 'port'>,
   request: InstanceRequest,
   response: Response,
-  { isMissingHeld, filter }: PassOptions,
+  { inspector, filter }: PassOptions,
 ): Promise<boolean> {
   const { promise, resolve, reject } = Promise.withResolvers<boolean>()
   let isHeld = false
@@ -59,13 +65,14 @@ export function passResponse(
     onResponseStart(_controller, status, headers) {
       // Informational (1xx) responses are dropped.
       if (status < 200) return
-      isHeld = isMissingHeld && status === 404
+      isHeld = inspector?.holds(status, headers as IncomingHttpHeaders) ?? false
       if (isHeld) return
       left = Number(headers['content-length'] ?? Infinity)
       relay.start(status, headers as IncomingHttpHeaders, port)
     },
     onResponseData(running, chunk) {
       if (isHeld) return
+      inspector?.onData(chunk)
       left -= chunk.length
       // Do not pause after the last bytes. Pausing would delay the end-of-response event, and the response would look truncated if the
       // instance closed the connection in the meantime.

@@ -16,6 +16,7 @@ import { httpsPortOf } from '../https-port.ts'
 import { AccessCheck } from './access-check.ts'
 import type { UserAdmission } from './admission.ts'
 import { Affinity } from './affinity.ts'
+import type { RetainedAssets } from './assets/retained-assets.ts'
 import { respondWithPage, abortResponse, isGone, refusalText, type Response } from './response-page.ts'
 import type { Compression } from './compression.ts'
 import { handlesPreflight, type GatewayRequest, setHostHeaders, socketRefusal } from './host-headers.ts'
@@ -48,6 +49,7 @@ export interface GatewayProxyNeeds {
   admission: UserAdmission
   readiness: GatewayReadiness
   compression: Compression
+  assets: RetainedAssets
   clock: Clock
   random: Random
   log: Logger
@@ -104,7 +106,9 @@ export class Proxy {
 
   applyPlan(plan: GatewayPlan, traceRatio = 1): void {
     const { gateway, certificates, thumbprint } = plan
-    this.#hosts = new HostTable(hostsOf(plan))
+    const hosts = hostsOf(plan)
+    this.#hosts = new HostTable(hosts)
+    this.#needs.assets.applyHosts(hosts)
     this.#isPublic = new Map(certificates.map(({ name, isPublic = false }) => [name, isPublic]))
     this.#httpsSuffix = httpsPortOf(gateway)
     this.#thumbprint = thumbprint

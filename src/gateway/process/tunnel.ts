@@ -12,6 +12,8 @@ export interface Tunnel {
   readonly nodeId: NodeId
   /** ID of the instance on its node. */
   readonly instance: string
+  /** The generation of the service that the instance runs, if its node reports that. */
+  readonly generation?: string | undefined
   /** The instance's listening port, if it has one. */
   readonly port?: string | undefined
   /** Orders the request for this tunnel among the notices of draining instances. */

@@ -38,6 +38,8 @@ export const SERVICE_HEADER = 'p2p-service'
 export const PERMIT_HEADER = 'p2p-permit'
 /** ID of the instance that a tunnel connects to. */
 export const INSTANCE_HEADER = 'p2p-instance'
+/** The generation of the deployed service that the instance runs. Nodes before 3.16 omit it. */
+export const GENERATION_HEADER = 'p2p-generation'
 /** The instance's listening port, if it has one. */
 export const PORT_HEADER = 'p2p-port'
 /** For a host with sticky sessions: a short hash of the client's address. If the node picked the instance by this hash, its response has the same header. */

@@ -18,6 +18,7 @@ import {
   DIRECT_HEADER,
   DRAINING_PATH,
   GATEWAY_SERVER_NAME,
+  GENERATION_HEADER,
   INSTANCE_HEADER,
   PAUSED_HEADER,
   PERMIT_HEADER,
@@ -163,7 +164,7 @@ export class TunnelServer implements Component {
       return
     }
     const client = headers[CLIENT_TAG_HEADER]?.toString()
-    const instance = this.#pick(target, client, headers[PINNED_HEADER]?.toString())
+    const { id: instance, generation } = this.#pick(target, client, headers[PINNED_HEADER]?.toString()) ?? {}
     if (instance === undefined) {
       stream.respond({ ':status': 503 }, { endStream: true })
       return
@@ -173,6 +174,7 @@ export class TunnelServer implements Component {
     const accepted = {
       ':status': 200,
       [INSTANCE_HEADER]: instance,
+      ...(generation !== undefined && { [GENERATION_HEADER]: generation }),
       ...(client !== undefined && { [CLIENT_TAG_HEADER]: client }),
     }
     const isDirect = gateway === this.#self && DIRECT_HEADER in headers
@@ -216,7 +218,7 @@ export class TunnelServer implements Component {
    * Picks a running instance, preferring healthy instances. A client with a sticky session gets its own instance. Any other client gets the
    * instance with the fewest tunnels.
    */
-  #pick(target: string, client: string | undefined, pinned: string | undefined): string | undefined {
+  #pick(target: string, client: string | undefined, pinned: string | undefined): InstanceFacts | undefined {
     const { service, port } = parseTarget(target)
     const state = this.#needs.services.states().find(({ name }) => name === service)
     const all = state?.instances.filter((instance) => instance.state === 'running') ?? []
@@ -225,7 +227,7 @@ export class TunnelServer implements Component {
     const ordered = client === undefined ? running : stickyOrder(running, ({ id }) => id, client, pinned)
     const rank = ({ id, health }: InstanceFacts): number =>
       (client === undefined ? this.#needs.open.count(id) : 0) + (health === 'healthy' ? 0 : 1_000_000)
-    return ordered.toSorted((a, b) => rank(a) - rank(b))[0]?.id
+    return ordered.toSorted((a, b) => rank(a) - rank(b))[0]
   }
 
   /** Logs a warning, once per service, if a service cannot serve HTTP. Unlike a service that is still starting, it will never become available. */

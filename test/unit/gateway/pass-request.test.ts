@@ -6,6 +6,7 @@ import { type TestContext, test } from 'node:test'
 import { Client } from 'undici'
 import type { Host } from '../../../src/gateway/contract/gateway-admin.ts'
 import type { ServiceNode } from '../../../src/gateway/contract/gateway-settings.ts'
+import { RetainedAssets } from '../../../src/gateway/process/assets/retained-assets.ts'
 import { Compression } from '../../../src/gateway/process/compression.ts'
 import { passRequest } from '../../../src/gateway/process/pass-request.ts'
 import type { Traffic } from '../../../src/gateway/process/traffic.ts'
@@ -53,7 +54,7 @@ async function startGateway(t: TestContext, files: readonly (readonly string[])[
   const traffic = { forwarded() {}, waits() {} } as unknown as Traffic
   const gateway = createServer((request, response: ServerResponse) => {
     void passRequest(
-      { tunnels, traffic, clock, compression: new Compression() },
+      { tunnels, traffic, clock, assets: new RetainedAssets({ clock }), compression: new Compression() },
       { host: HOST, request, response, headers: ['host', HOST.name] },
     )
   })

@@ -15,6 +15,7 @@ import { registerDashboardPageRoutes } from './dashboard/dashboard-page-routes.t
 import { registerDashboardRoutes } from './dashboard/dashboard-routes.ts'
 import { registerNodeCheckRoute } from './deployments/node-check-route.ts'
 import { registerOperationRoutes } from './deployments/operation-routes.ts'
+import { registerDeleteProjectRoutes } from './deployments/delete-project-routes.ts'
 import { registerCreateProjectRoute } from './deployments/create-project-route.ts'
 import { registerProjectChangeRoutes } from './deployments/project-change-routes.ts'
 import { registerProjectRoutes } from './deployments/project-routes.ts'
@@ -72,6 +73,7 @@ export function registerRoutes(app: App, needs: RouteNeeds, openApi: OpenApiSour
   registerProjectRoutes(app, needs)
   registerProjectChangeRoutes(app, needs)
   registerCreateProjectRoute(app, needs)
+  registerDeleteProjectRoutes(app, needs)
   registerVariableRoutes(app, needs)
   registerDatabaseRoutes(app, needs)
   registerPreviewRoutes(app, needs)

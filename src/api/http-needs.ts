@@ -34,6 +34,7 @@ import type { Templates } from '../templates/contract/templates.ts'
 import type { Repairs, Restores } from '../backups/contract/restore-operations.ts'
 import type { Proposals } from '../pushes/contract/proposal.ts'
 import type { Previews } from '../pushes/contract/previews.ts'
+import type { ProjectDeletions } from '../deploy/contract/project-deletion.ts'
 import type { Projects } from '../deploy/contract/project.ts'
 import type { Orchestrator } from '../deploy/contract/orchestrator.ts'
 import type { ClusterRecovery } from '../deploy/contract/recovery.ts'
@@ -146,6 +147,7 @@ export interface HttpApiNeeds {
   auditReader?: AuditReader
   deployments?: Orchestrator
   projects?: Projects
+  deletions?: ProjectDeletions
   previews?: Previews
   proposals?: Proposals
   operations?: Operations & Drains & ServiceRoutes & Restores & Repairs

@@ -43,6 +43,7 @@ import type * as builds from '../builds/contract/build.ts'
 import type * as databases from '../databases/contract/database-schemas.ts'
 import type * as previews from '../pushes/contract/preview-schemas.ts'
 import type * as limits from '../deploy/contract/limit-schemas.ts'
+import type * as deletion from '../deploy/contract/project-deletion.ts'
 import type * as projects from '../deploy/contract/project-schemas.ts'
 import type * as stored from '../pushes/contract/stored-file.ts'
 import type { PROPOSALS } from '../pushes/contract/proposal.ts'
@@ -246,6 +247,11 @@ export interface RouteSchemas {
   'GET /api/projects/{project}/host-comparison': {
     query: typeof deployIn.HOST_COMPARISON_QUERY
     response: typeof projects.HOST_COMPARISON
+  }
+  'GET /api/projects/{project}/deletion': { response: typeof deletion.DELETION_PLAN }
+  'POST /api/projects/{project}/deletion': {
+    body: typeof deletion.DELETION_REQUEST
+    response: typeof deletion.DELETION_PLAN
   }
   'GET /api/projects/{project}/revisions': { response: typeof projects.REVISIONS }
   'GET /api/projects/{project}/revisions/{revision}/builds': { response: typeof builds.REVISION_BUILDS }

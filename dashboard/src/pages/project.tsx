@@ -4,6 +4,7 @@ import { PageLoading } from '../components/loading.tsx'
 import { IsSubheader, PageHeader } from '../components/page-header.tsx'
 import { SiteLink } from '../components/hosts/host-links.tsx'
 import { Commit } from '../components/projects/commit.tsx'
+import { ProjectRemains } from '../components/projects/delete-project.tsx'
 import { EnvironmentSwitch } from '../components/projects/environment-switch.tsx'
 import { NewProjectLink } from '../components/projects/new-project-link.tsx'
 import { Ago } from '../components/time.tsx'
@@ -16,7 +17,7 @@ import { projectState } from '../live/project-state.ts'
 import { useCluster } from '../live/use-live.ts'
 import { useShownProjects } from '../live/use-projects.ts'
 import { useServices } from '../live/use-services.ts'
-import { useMayOperate, useSeesCluster } from '../live/use-rights.ts'
+import { useMayOperate, useOwns, useSeesCluster } from '../live/use-rights.ts'
 import { OpenProjectContext } from '../live/use-open-project.ts'
 import '../styles/project.css'
 
@@ -40,6 +41,7 @@ export function ProjectPage() {
   const { project: name } = route.useParams()
   const { projects, error, isPending } = useShownProjects()
   const isOperator = useMayOperate({ project: name })
+  const isOwner = useOwns({ project: name })
   const all = useServices()
   const { data: hosts = [] } = useHosts(HOSTS_EVERY_MS)
   const isKnown = useIsStatusKnown()
@@ -51,11 +53,14 @@ export function ProjectPage() {
   if ((isPending && !project) || !isLoaded) return <PageLoading />
   if (!project) {
     return (
-      <PageHeader
-        title={`Project ${escapeInvisible(name)} ${error ? 'is unavailable' : 'not found'}`}
-        crumb={PROJECTS}
-        lead={error ? messageOf(error) : absence}
-      />
+      <>
+        <PageHeader
+          title={`Project ${escapeInvisible(name)} ${error ? 'is unavailable' : 'not found'}`}
+          crumb={PROJECTS}
+          lead={error ? messageOf(error) : absence}
+        />
+        {isOwner && !error && <ProjectRemains project={name} />}
+      </>
     )
   }
   const services = all.filter((service) => project.services.includes(service.name))

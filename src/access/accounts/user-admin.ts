@@ -176,6 +176,20 @@ export class UserAdmin {
     })
   }
 
+  /** Takes a deleted project and its services from a service account, and removes the account if it has nothing else. */
+  narrowServiceAccount(name: string, deleted: { project: string; services: readonly string[] }): Promise<void> {
+    const { users, sessions, log } = this.#needs
+    return users.exclusive(async () => {
+      const user = users.require(name)
+      const projects = user.projects?.filter((project) => project !== deleted.project)
+      const services = user.services?.filter((service) => !deleted.services.includes(service))
+
+      if (projects?.length || services?.length) await users.save({ ...user, projects, services })
+      else await users.remove(name, sessions.of(name))
+      log.info('Service account lost a deleted project', { name, project: deleted.project })
+    })
+  }
+
   /**
    * Removes the password, second factor and passkeys, and revokes all sessions. A service account gets a new token instead.
    * @param password the new password; if omitted, an invitation is created

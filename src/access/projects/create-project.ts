@@ -49,11 +49,15 @@ function isTaken(needs: CreateProjectNeeds, users: readonly User[], name: string
     // A removed project may have left data.
     ...[...(needs.projects?.owners().values() ?? [])].filter((project) => project !== undefined),
   ]
+  // Only an admin can restore the backups of a deleted project, so they do not hold its name.
+  const backedUp = (needs.serviceBackups?.list() ?? []).filter(
+    (directory) => directory.services.length > 0 || needs.deletions?.deletedAtMs(directory.name) === undefined,
+  )
   const others = [
     ...projects,
     ...(needs.projects?.owners().keys() ?? []),
     ...needs.membership.members().flatMap(({ record }) => record.services.map((service) => service.name)),
-    ...(needs.serviceBackups?.list().map((directory) => directory.name) ?? []),
+    ...backedUp.map((directory) => directory.name),
     ...(needs.secrets?.list().map((secret) => secret.name.replace(/\/.*/, '')) ?? []),
   ]
 
@@ -63,6 +67,7 @@ function isTaken(needs: CreateProjectNeeds, users: readonly User[], name: string
   const isEnvironment = parent !== undefined && owned.includes(parent) && !name.startsWith(`${parent}-preview`)
   return (
     isBuiltInService(name) ||
+    needs.deletions?.hasRecord(name) === true ||
     (parent !== undefined && !isEnvironment) ||
     others.some((other) => startsLike(other, name))
   )

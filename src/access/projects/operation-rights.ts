@@ -7,8 +7,14 @@ import type { Scope } from '../rights/scope.ts'
 /** An operator may neither begin nor cancel these. */
 const ADMIN_KINDS: readonly OperationKind[] = ['restore', 'upgrade', 'import', 'remove', 'cluster-upgrade']
 
+/** Returns the operations that the caller may view. Those of a deleted project do not pass to the next with its name. */
+export function visibleOperations(rights: Rights, all: readonly OperationStatus[]): OperationStatus[] {
+  const scope = rights.visible()
+  return all.filter((each) => hasOperation(scope, each) && each.atMs >= rights.historyStartMs(each.subject))
+}
+
 /** Whether an operation's subject is within a scope. */
-export function hasOperation(scope: Scope, operation: OperationStatus): boolean {
+function hasOperation(scope: Scope, operation: OperationStatus): boolean {
   if (operation.scope === 'project') return scope.hasProject(operation.subject)
   if (operation.scope === 'service') return scope.hasService(operation.subject)
   return !scope.limits

@@ -2,6 +2,7 @@ import { RpcError } from '../../base/errors.ts'
 import { previewPrefixOf } from '../../pushes/contract/previews.ts'
 import type { SecretFacts } from '../../deploy/contract/secrets.ts'
 import { knownProjects, type Rights, type RightsNeeds } from '../rights/rights.ts'
+import type { Scope } from '../rights/scope.ts'
 
 interface SecretRightsNeeds extends RightsNeeds {
   /** Whether the cluster itself uses a secret, for example for backups or single sign-on. */
@@ -11,7 +12,7 @@ interface SecretRightsNeeds extends RightsNeeds {
 /** A member sees the secrets that their services use, and those that are named after their projects. */
 export function visibleSecrets(needs: RightsNeeds, rights: Rights, all: SecretFacts[]): SecretFacts[] {
   if (!rights.isMember) return all
-  const isOwn = ownNames(needs, rights)
+  const isOwn = ownNames(needs, rights.own())
   const { hasService } = rights.own()
   return all
     .map((secret) => ({ ...secret, usedBy: secret.usedBy.filter(hasService) }))
@@ -29,7 +30,7 @@ export function requireSettable(
   names: readonly string[],
 ): void {
   if (rights.isAdmin) return
-  const isOwn = ownNames(needs, rights)
+  const isOwn = ownNames(needs, rights.own())
   const scope = rights.own()
   for (const secret of names) {
     const users = all.find(({ name }) => name === secret)?.usedBy ?? []
@@ -46,12 +47,31 @@ export function requireSettable(
   }
 }
 
+/**
+ * An owner may delete the secrets of their projects that nothing needs.
+ * @throws {RpcError} P2P_RPC_ACCESS_DENIED
+ */
+export function requireDeletable(needs: SecretRightsNeeds, rights: Rights, secret: string): void {
+  if (rights.isAdmin) return
+  const scope = rights.owned()
+  if (!ownNames(needs, scope)(secret)) throw scope.denial(`cannot delete the secret ${secret}. Ask an admin`)
+
+  const reason = needs.isClusterSecret?.(secret)
+    ? 'it holds credentials of the cluster or its backups'
+    : needs.deletions?.whySecretIsNeeded(secret)
+  if (reason === undefined) return
+  throw new RpcError('P2P_RPC_ACCESS_DENIED', `Only an admin may delete the secret ${secret} while ${reason}`, {
+    secret,
+  })
+}
+
 /** Returns a test for whether a secret is named after one of the caller's projects, after their previews or after their services. */
-function ownNames(needs: RightsNeeds, rights: Rights): (secret: string) => boolean {
-  const { limits } = rights.own()
+function ownNames(needs: RightsNeeds, { limits }: Scope): (secret: string) => boolean {
   const known = knownProjects(needs)
   const projects = limits?.projects ?? known
   const services = limits?.services ?? needs.projects?.owners().keys() ?? []
-  const derived = [...projects.map(previewPrefixOf), ...services].filter((name) => !known.includes(name))
+  const derived = [...projects.map(previewPrefixOf), ...services].filter(
+    (name) => !known.includes(name) && !needs.deletions?.hasRecord(name),
+  )
   return (secret) => [...projects, ...derived].some((prefix) => secret.startsWith(`${prefix}/`))
 }

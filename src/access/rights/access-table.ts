@@ -220,7 +220,9 @@ export const ACCESS = {
   'GET /api/projects/{project}/definitions': { ...OPERATORS, scope: 'project' }, // may contain variables
   'POST /api/projects/{project}/plan': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
   'PUT /api/projects/{project}': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
-  'DELETE /api/projects/{project}': ADMINS,
+  'DELETE /api/projects/{project}': { ...OWNERS, scope: 'project', job: 'remove a project' },
+  'GET /api/projects/{project}/deletion': { ...OWNERS, scope: 'project', job: 'delete a project' },
+  'POST /api/projects/{project}/deletion': { ...OWNERS, scope: 'project', job: 'delete a project' },
   'GET /api/projects/{project}/revisions': { ...VIEWERS, scope: 'project', tokens: ['agent'] },
   'GET /api/projects/{project}/revisions/{revision}/builds': { ...VIEWERS, scope: 'project', tokens: ['agent'] },
   'GET /api/projects/{project}/rollback': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] }, // shows the values of variables
@@ -295,7 +297,7 @@ export const ACCESS = {
   'GET /api/secrets': { ...OPERATORS, scope: 'handler' }, // names, never values
   'PUT /api/secrets': { ...OPERATORS, scope: 'handler' },
   'PUT /api/secrets/{name}': { ...OPERATORS, scope: 'handler' },
-  'DELETE /api/secrets/{name}': ADMINS,
+  'DELETE /api/secrets/{name}': { ...OWNERS, scope: 'handler', job: 'delete a secret' },
 
   // Admins decide which machines accept external requests. Operators decide which service each host routes to.
   'GET /api/gateways': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },

@@ -9,6 +9,8 @@ import { hideNames } from './hide-names.ts'
 import { projectsText, Scope } from './scope.ts'
 import type { Membership } from '../../base/cluster/member.ts'
 import type { UserServices } from '../coordinator/user-services.ts'
+import { withoutPreview } from '../../base/services/project-index.ts'
+import type { ProjectDeletions } from '../../deploy/contract/project-deletion.ts'
 import type { Projects } from '../../deploy/contract/project.ts'
 import type { Previews } from '../../pushes/contract/previews.ts'
 import type { Repositories } from '../../pushes/contract/repository.ts'
@@ -21,6 +23,7 @@ export interface RightsNeeds {
   membership: Membership
   people?: Pick<UserServices, 'admin'>
   projects?: Pick<Projects, 'get' | 'list' | 'owners'>
+  deletions?: Pick<ProjectDeletions, 'hasRecord' | 'deletedAtMs' | 'whySecretIsNeeded'>
   previews?: Pick<Previews, 'list' | 'settings'>
   repositories?: Pick<Repositories, 'list'>
   gatewayAdmin?: Pick<GatewayAdmin, 'hosts'>
@@ -83,6 +86,13 @@ export class Rights {
     if (this.seesAll) return Scope.CLUSTER
     const { projects, views = [] } = this.#user ?? {}
     return projects ? this.#ofMember([...projects, ...views]) : this.own()
+  }
+
+  /** Returns from when the caller may view the history of a project or service. Before that, a deleted project had its name. */
+  historyStartMs(name: string): number {
+    const { deletions } = this.#needs
+    if (!deletions || this.seesAll) return 0
+    return Math.max(deletions.deletedAtMs(name) ?? 0, deletions.deletedAtMs(withoutPreview(name)) ?? 0)
   }
 
   /** Where the caller's role or token applies. */

@@ -3,7 +3,7 @@ import type { AlertsApi, SilenceWire } from '../../telemetry/contract/alert-sche
 import { isOwn, effectsOn, seenBy } from '../../telemetry/contract/audience.ts'
 import type { DashboardStats } from '../../telemetry/contract/dashboard-schemas.ts'
 import type { ClusterFigures } from '../../telemetry/contract/dashboard-source.ts'
-import { type LogReader, serviceOfLine, serviceOfLogger } from '../../telemetry/contract/log-line.ts'
+import { type LogFilter, type LogReader, serviceOfLine, serviceOfLogger } from '../../telemetry/contract/log-line.ts'
 import type { Problem, ProblemGroup, ProblemSource } from '../../telemetry/contract/problem.ts'
 import type { Timeline } from '../../telemetry/contract/timeline.ts'
 import type { Rights } from './rights.ts'
@@ -108,9 +108,16 @@ function scopedMetrics(all: ClusterFigures, rights: Rights): ClusterFigures {
   }
 }
 
+function visibleHistory(rights: Rights): Pick<LogFilter, 'within' | 'startsMs'> {
+  const within = rights.visible().limits?.services
+  const starts = (within ?? []).map((service) => [service, rights.historyStartMs(service)] as const)
+  const reused = starts.filter(([, startMs]) => startMs > 0)
+  return reused.length > 0 ? { within, startsMs: Object.fromEntries(reused) } : { within }
+}
+
 function scopedLogs(all: LogReader, rights: Rights): LogReader {
   return {
-    query: (filter, ...rest) => all.query({ ...filter, within: rights.visible().limits?.services }, ...rest),
+    query: (filter, ...rest) => all.query({ ...filter, ...visibleHistory(rights) }, ...rest),
     async sources(nodeId) {
       const { nodes, loggers } = await all.sources(nodeId)
       const { hasService } = rights.visible()
@@ -119,7 +126,10 @@ function scopedLogs(all: LogReader, rights: Rights): LogReader {
     subscribe: (filter, options) =>
       filtered(all.subscribe(filter, options), (lines) => {
         const { hasService } = rights.visible()
-        return lines.filter((line) => hasService(serviceOfLine(line)))
+        return lines.filter((line) => {
+          const service = serviceOfLine(line) ?? ''
+          return hasService(service) && line.timeMs >= rights.historyStartMs(service)
+        })
       }),
   }
 }
@@ -127,12 +137,15 @@ function scopedLogs(all: LogReader, rights: Rights): LogReader {
 function scopedTimeline(all: Timeline, rights: Rights): Timeline {
   return {
     query: async (filter, page) =>
-      rights.withoutForeignNames(await all.query({ ...filter, within: rights.visible().limits?.services }, page)),
+      rights.withoutForeignNames(await all.query({ ...filter, ...visibleHistory(rights) }, page)),
     subscribe: (filter, options) =>
       filtered(all.subscribe(filter, options), (events) => {
         const { hasService } = rights.visible()
         return rights.withoutForeignNames(
-          events.filter(({ service, type }) => hasService(service) || type.startsWith('node-')),
+          events.filter(
+            ({ service = '', type, timeMs }) =>
+              (hasService(service) && timeMs >= rights.historyStartMs(service)) || type.startsWith('node-'),
+          ),
         )
       }),
   }

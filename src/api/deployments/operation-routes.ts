@@ -11,7 +11,7 @@ import { WATCH_QUERY } from '../server/watch-query.ts'
 import { CANCEL_OPERATION_BODY, NUMBER_TEXT, OPERATIONS_QUERY } from './requests.ts'
 import { watchDeployments, WATCHED } from './watch-deployments.ts'
 import type { Rights } from '../../access/rights/rights.ts'
-import { hasOperation, permittedCancellation } from '../../access/projects/operation-rights.ts'
+import { visibleOperations, permittedCancellation } from '../../access/projects/operation-rights.ts'
 
 const tags = ['deployments']
 
@@ -21,7 +21,7 @@ export function registerOperationRoutes(app: App, needs: RouteNeeds): void {
 
   function known(id: number, rights: Rights): OperationStatus {
     const found = operations().get(id)
-    if (found && hasOperation(rights.visible(), found)) return found
+    if (found && visibleOperations(rights, [found]).length > 0) return found
     const message = `Operation ${id} is unknown, or too old. List the recent ones with: p2p operations`
     throw new RpcError('P2P_DEPLOY_UNKNOWN_OPERATION', message, { operation: id })
   }
@@ -42,8 +42,7 @@ export function registerOperationRoutes(app: App, needs: RouteNeeds): void {
       await watchDeployments(needs, query, caller, reply)
       const isAsked = ({ subject }: OperationStatus): boolean => (query.subject ?? subject) === subject
       const asked = operations().list().filter(isAsked)
-      const scope = rights.visible()
-      return { operations: toSnakeCase(asked.filter((each) => hasOperation(scope, each))) }
+      return { operations: toSnakeCase(visibleOperations(rights, asked)) }
     },
   })
 

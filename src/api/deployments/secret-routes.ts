@@ -8,7 +8,7 @@ import { toSnakeCase } from '../../base/json/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
 import { SET_SECRET_BODY, SET_SECRETS_BODY } from './requests.ts'
-import { requireSettable, visibleSecrets } from '../../access/projects/secret-rights.ts'
+import { requireDeletable, requireSettable, visibleSecrets } from '../../access/projects/secret-rights.ts'
 
 const PARAMS = z.object({
   name: z.string().min(1).max(128).register(SCHEMA_DOCS, {
@@ -82,7 +82,8 @@ export function registerSecretRoutes(app: App, needs: RouteNeeds): void {
       params: PARAMS,
       response: responses({ 204: z.undefined().register(SCHEMA_DOCS, { description: 'Deleted' }) }),
     },
-    handler: async ({ params: { name }, caller }, reply) => {
+    handler: async ({ params: { name }, caller, rights }, reply) => {
+      requireDeletable(needs, rights, name)
       await secrets().delete(name, principalLabel(caller))
       return reply.code(204).send(undefined)
     },

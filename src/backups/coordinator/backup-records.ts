@@ -58,6 +58,8 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   inherited?: string[] | undefined
   /** Those of `inherited` that a removed service of this project made. Its owner may restore only these. */
   leftBy?: { project: string | undefined; ids: string[] } | undefined
+  /** The backups of a deleted project. Only an admin may restore them, whichever project has its name now. */
+  disowned?: string[]
   /** The backups of the last pruning. They leave the list first, so the repository still has them if it was interrupted. */
   unlisted?: string[]
   /** When the schedule began. */
@@ -92,10 +94,11 @@ export function awaitsRestore({ inherited = [], backups }: BackupRecord): boolea
 
 /** Whether a backup may hold the data of an earlier service with the same name, which another project or cluster had. */
 export function mayBeForeign(
-  { inherited = [], leftBy }: BackupRecord,
+  { inherited = [], leftBy, disowned = [] }: BackupRecord,
   id: string,
   project: string | undefined,
 ): boolean {
+  if (disowned.includes(id)) return true
   return inherited.includes(id) && !(leftBy?.project === project && leftBy?.ids.includes(id))
 }
 
@@ -165,6 +168,15 @@ export class BackupRecords {
   /** @param change must be a complete record if there is none yet */
   update(name: string, change: Partial<BackupRecord>): Promise<void> {
     return this.#change(name, () => change)
+  }
+
+  /** Keeps the backups of a deleted project and their key, but ends that project's claim to them. */
+  async disown(name: string): Promise<void> {
+    const record = this.#records.get(name)
+    if (!record) return
+
+    const disowned = [record, ...(record.former ?? [])].flatMap(({ backups }) => backups.map(({ id }) => id))
+    await this.update(name, { disowned, leftBy: undefined, pausedFor: undefined })
   }
 
   /** Its `ends` are added to those of the other chains. */

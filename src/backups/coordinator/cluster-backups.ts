@@ -77,6 +77,7 @@ export function createClusterBackups(needs: ClusterBackupsNeeds) {
     defaults,
     lost,
     record: (name: string) => facts.record(name),
+    disown: (name: string) => records.disown(name),
     flushLog: (name: string, signal: AbortSignal) => continuous.flush(facts.directories().get(name), signal),
     backedUpData: () => facts.backedUpData(),
     restoreNode: (directory: DataDirectory) => facts.restoreNode(directory),

@@ -224,7 +224,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
       restore_copy: copyMethod('restore'),
       delete_copy: copyMethod('delete'),
       erase_project: method({
-        description: 'Deletes the data and the build caches of a removed preview; called by the leader',
+        description: 'Deletes the data and the build caches of a deleted project or preview; called by the leader',
         public: true,
         requiredRole: 'admin',
         timeoutMs: DATA_CHANGE_MS_MAX,

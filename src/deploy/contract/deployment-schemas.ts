@@ -461,6 +461,7 @@ export const DEPLOY_PLAN = z
     service: z.string(),
     from_version: z.string().optional(),
     to_version: z.string(),
+    has_earlier_data: describe(z.boolean().optional(), 'Set if the service was removed, and has left data'),
     /** Changed fields, with abbreviated values. */
     changes: z.array(z.object({ path: z.string(), from: z.string().optional(), to: z.string().optional() })),
     /** Number of instances on each node before and after the deployment. */

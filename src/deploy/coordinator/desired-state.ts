@@ -192,6 +192,14 @@ export class DesiredState {
     return [...this.#formerProjects].flatMap(([service, former]) => (former === project ? service : []))
   }
 
+  /** Records that a project has been deleted, so that the next one with its name has no claim to its services. */
+  async forgetFormerServices(project: string): Promise<void> {
+    for (const service of this.formerServicesOf(project)) {
+      await this.#commit([{ type: 'delete', key: FORMER_PROJECTS + service }])
+      this.#formerProjects.delete(service)
+    }
+  }
+
   /** Records that a removed service's data has been deleted, on one node or on all. */
   async forgetDataLeft(service: string, nodeId?: NodeId): Promise<void> {
     if (!this.#left.has(service)) return

@@ -14,7 +14,7 @@ export interface OrchestratorArtifacts {
    */
   describe(facts: ArtifactFacts, config: Deployment['config']): Promise<ServiceContract>
   /** Accepts what nodes have built. Omitted in a simulation. */
-  uploads?: Pick<ArtifactUploads, 'findLayers' | 'begin' | 'append' | 'commit'>
+  uploads?: Pick<ArtifactUploads, 'list' | 'findLayers' | 'begin' | 'append' | 'commit'>
   /** Resolves once the artifact would survive the loss of this machine. Omitted if there is no other coordinator. */
   replicate?: (digest: ArtifactDigest) => Promise<void>
   /** Removes a bundle immediately, with the layers that no other bundle lists. */

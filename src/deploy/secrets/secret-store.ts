@@ -16,6 +16,8 @@ interface StoredSecret {
   lastVersion: number
   /** Stored values; empty after a deletion. */
   versions: { version: number; value: string; atMs: number; by: string }[]
+  /** Set if it was deleted together with all the data that could depend on it. */
+  isWithData?: true
 }
 
 const PREFIX = 'secrets/'
@@ -169,13 +171,19 @@ export class SecretStore {
     await this.#save([[name, { lastVersion, versions: versions.filter((each) => each.version !== version) }]])
   }
 
+  /** Whether a secret has been deleted although data may still depend on it. */
+  isLost(name: string): boolean {
+    const secret = this.#secrets.get(name)
+    return secret?.versions.length === 0 && !secret.isWithData
+  }
+
   /** Deletes a secret. @throws {DeployError} P2P_DEPLOY_SECRET_UNKNOWN */
-  async delete(name: string, by: string): Promise<void> {
+  async delete(name: string, by: string, options: Pick<StoredSecret, 'isWithData'> = {}): Promise<void> {
     const { lastVersion = 0, versions = [] } = this.#secrets.get(name) ?? {}
     if (versions.length === 0) {
       throw new DeployError('P2P_DEPLOY_SECRET_UNKNOWN', `Secret ${name} not found`, { name })
     }
-    await this.#save([[name, { lastVersion, versions: [] }]])
+    await this.#save([[name, { lastVersion, versions: [], ...options }]])
     this.#log.info('Secret deleted', { name, by })
   }
 

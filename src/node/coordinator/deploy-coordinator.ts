@@ -33,6 +33,10 @@ import { ClusterUnusedData, type ClusterUnusedDataNeeds } from '../../deploy/coo
 import { PlanRecovery } from '../../deploy/coordinator/cluster-recovery.ts'
 import { ClusterDatabases } from '../../databases/coordinator/cluster-databases.ts'
 import { accountsStep } from '../../databases/coordinator/rotation.ts'
+import type { ProjectDeletions } from '../../deploy/contract/project-deletion.ts'
+import { DeletedProjects } from '../../deploy/coordinator/deletion/deleted-projects.ts'
+import { reusedNames } from '../../deploy/coordinator/deletion/reused-names.ts'
+import { StoredDeletions } from '../../deploy/coordinator/deletion/stored-deletions.ts'
 import { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import { engineCheck } from '../../deploy/coordinator/engine-check.ts'
 import { LimitChecks } from '../../deploy/coordinator/limits/limit-checks.ts'
@@ -109,6 +113,7 @@ export interface DeployCoordinatorOptions {
 export interface DeployCoordinator extends Component {
   readonly orchestrator: Orchestrator
   readonly projects: Projects
+  readonly deletions: ProjectDeletions
   readonly previews: Previews
   readonly proposals: Proposals
   readonly operations: Operations & Drains & ServiceRoutes & Restores & Repairs
@@ -295,7 +300,14 @@ export function createDeployCoordinator(
   }
   const visits = new SiteVisits({ ...moverNeeds, identity, router })
   const shared = { visits, clock, log, state, reconciler, recovery, orchestrator, records, router }
-  const features = [projectBuilds({ ...shared, artifacts }), projectBackups({ ...shared, backups: serviceBackups })]
+  const deleted = new DeletedProjects(store)
+  const hasBackups = (directory: string): boolean => lastBackupOf(directory) !== undefined
+  const deletionNeeds = { ...shared, deleted, hasBackups, secrets: secretStore }
+  const features = [
+    projectBuilds({ ...shared, artifacts }),
+    projectBackups({ ...shared, backups: serviceBackups }),
+    reusedNames({ ...deletionNeeds, hasLimits: (project) => limits.has(project) }),
+  ]
   const isPreview = (project: string): boolean => previewStore.previews.get(project) !== undefined
   const databaseNeeds = { ...moverNeeds, membership, identity, artifacts, orchestrator, secrets: secretStore }
   const upgrades = new ClusterUpgrades(
@@ -338,7 +350,7 @@ export function createDeployCoordinator(
     artifacts,
     operations: runner,
     admit: (request, by): Promise<void> => previews.admit(request, by),
-    hasBackups: (directory) => lastBackupOf(directory) !== undefined,
+    hasBackups,
     serverOf,
     originalOf,
     isDatabase,
@@ -366,12 +378,24 @@ export function createDeployCoordinator(
     records,
     artifacts,
   })
+  const deletions = new StoredDeletions({
+    ...deletionNeeds,
+    ...moverNeeds,
+    identity,
+    projects,
+    runner,
+    copies,
+    artifacts,
+    retained,
+    disownBackups: serviceBackups.disown,
+  })
   const entrance = withOperations(orchestrator, changes, imports)
   let removal: Timer | undefined
   return {
     name: 'orchestrator',
     orchestrator: entrance,
     projects,
+    deletions,
     previews,
     proposals,
     operations,
@@ -424,6 +448,7 @@ export function createDeployCoordinator(
             await records.load()
             await previewStore.load()
             await proposals.load()
+            await deleted.load()
             await limitStore.load()
             await operationStore.load()
             await callers.load()
@@ -466,6 +491,7 @@ export function createDeployCoordinator(
     },
     async stop() {
       removal?.cancel()
+      deletions.stop()
       await Promise.all([previews.stop(), limits.stop(), runner.stop(), serviceBackups.stop()])
       await reconciler.stop()
     },

@@ -36,6 +36,7 @@ export interface Orchestration {
   admin: {
     deployments: Orchestrator
     projects: Projects
+    deletions: DeployCoordinator['deletions']
     previews: DeployCoordinator['previews']
     proposals: DeployCoordinator['proposals']
     operations: DeployCoordinator['operations']
@@ -109,6 +110,7 @@ export function createOrchestration(
     admin: {
       deployments: coordinator.orchestrator,
       projects: coordinator.projects,
+      deletions: coordinator.deletions,
       previews: coordinator.previews,
       proposals: coordinator.proposals,
       operations: coordinator.operations,

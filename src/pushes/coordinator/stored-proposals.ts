@@ -11,9 +11,9 @@ import type { Previews } from '../contract/previews.ts'
 import type { ProposalStatus, ProposalPlanner, Proposals, ProposedChange } from '../contract/proposal.ts'
 import { APPROVER_TEXTS } from '../contract/push-text.ts'
 import type { PushQuestion } from '../plan/pushes.ts'
-import { Records } from './records.ts'
 import { questionsOf, withService } from '../plan/questions.ts'
 import { hasSameCode, type SameCodeNeeds } from './same-code.ts'
+import { Records } from '../../base/store/records.ts'
 
 const PREFIX = 'deploy/proposal/'
 const LIFETIME_MS = 7 * DAY_MS

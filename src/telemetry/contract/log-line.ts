@@ -49,6 +49,8 @@ export interface LogFilter {
   service?: string | undefined
   /** Only the lines of these services, as {@link serviceOfLine} assigns them. */
   within?: readonly string[] | undefined
+  /** Like `sinceMs`, for single services. */
+  startsMs?: Readonly<Record<string, number>> | undefined
   /** Value of the line's `host` field, which is set on request logs and other lines about a host. */
   host?: string | undefined
   /** Search terms. Each term must match the start of a word in the message or the fields, ignoring case. */

@@ -76,6 +76,8 @@ export interface TimelineFilter {
   service?: string | undefined
   /** Only the events of these services, and the arrivals and departures of nodes. */
   within?: readonly string[] | undefined
+  /** Like `sinceMs`, for single services. */
+  startsMs?: Readonly<Record<string, number>> | undefined
   kinds?: readonly EventKind[] | undefined
   /** Inclusive bounds, in Unix milliseconds. */
   sinceMs?: number | undefined

@@ -1,3 +1,4 @@
+import { ownValue } from '../../base/json/own-value.ts'
 import { type LogFilter, type LogLine, serviceOfLine } from '../contract/log-line.ts'
 import { LOG_LEVELS } from '../../base/logging/log.ts'
 import { fieldOfHost, loggersOfServices, substringMatcher, wordsMatcher } from './search-words.ts'
@@ -20,6 +21,7 @@ export function lineMatcher(filter: LogFilter): (line: FilteredLine) => boolean 
     isLogger(line.logger) &&
     (prefixes?.some((prefix) => `${line.logger}.`.startsWith(prefix)) ?? true) &&
     (filter.within?.includes(serviceOfLine(line) ?? '') ?? true) &&
+    (!filter.startsMs || line.timeMs >= (ownValue(filter.startsMs, serviceOfLine(line) ?? '') ?? 0)) &&
     (host === undefined || line.fieldsJson.includes(fieldOfHost(host))) &&
     hasWords(line.message, line.fieldsJson)
 }

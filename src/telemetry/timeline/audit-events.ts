@@ -48,6 +48,7 @@ const SENTENCES: Readonly<Record<string, string>> = {
   'DELETE /api/deployments/{service}': 'removed {}',
   'POST /api/deployments/{service}/restart': 'restarted {}',
   'POST /api/dashboard/control-service': 'changed a service',
+  'POST /api/projects/{project}/deletion': 'deleted the project {}',
   'PUT /api/secrets': 'imported secrets',
   'PUT /api/secrets/{name}': 'set the secret {}',
   'DELETE /api/secrets/{name}': 'deleted the secret {}',

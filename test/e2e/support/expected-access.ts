@@ -472,6 +472,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     ADMINS,
     ['DELETE /api/logs', 'log_collector/clear_logs', 'metrics_dashboard/clear_metrics_history'],
   ],
+  ['delete a project', ADMINS, ['GET /api/projects/{project}/deletion', 'POST /api/projects/{project}/deletion']],
   ['delete a secret', ADMINS, ['DELETE /api/secrets/{name}']],
   [
     'manage users',

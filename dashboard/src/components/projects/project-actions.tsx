@@ -3,10 +3,10 @@ import { useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import type { ApiProject } from '../../../../src/api/types.ts'
 import { call } from '../../api/http.ts'
-import { hasRole } from '../../api/session.ts'
 import { nodesOf, type ShownService } from '../../live/shown-service.ts'
-import { useCluster, useLive } from '../../live/use-live.ts'
+import { useCluster } from '../../live/use-live.ts'
 import type { ShownProject } from '../../live/use-projects.ts'
+import { useOwns } from '../../live/use-rights.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { RollBackProjectButton } from './roll-back-project.tsx'
@@ -57,14 +57,14 @@ export function ProjectActions({ project, services }: { project: ApiProject; ser
   )
 }
 
-/** Renders nothing unless the user is an admin. A preview is removed from the list on its project's page. */
+/** Renders nothing unless the user is an owner or an admin. A preview is removed from the list on its project's page. */
 export function RemoveProjectButton({
   project: { name, services, hosts, repository, preview },
 }: {
   project: ShownProject
 }) {
   const queries = useQueryClient()
-  if (!hasRole(useLive().session.me, 'admin') || preview) return null
+  if (!useOwns({ project: name }) || preview) return null
   return (
     <ConfirmButton
       text="Remove project…"

@@ -1,4 +1,8 @@
+import { useQueryClient } from '@tanstack/react-query'
+import { call } from '../../api/http.ts'
 import type { ShownProject } from '../../live/use-projects.ts'
+import { useOwns } from '../../live/use-rights.ts'
+import { ConfirmButton } from '../confirm-button.tsx'
 import { DataTable } from '../data-table.tsx'
 import { Empty } from '../empty.tsx'
 import { Section } from '../section.tsx'
@@ -15,11 +19,12 @@ export function ProjectSecrets({
   listed: string[]
 }) {
   const query = useSecrets()
+  const isOwner = useOwns({ project })
   const isUnder = (name: string, prefixes: string[]): boolean =>
     prefixes.some((prefix) => name.startsWith(`${prefix}/`))
   const secrets = (query.data?.secrets ?? []).filter(
     ({ name, used_by: users }) =>
-      isUnder(name, [project, `${project}-preview`]) || users.some((user) => services.includes(user)),
+      isUnder(name, [project, `${project}-preview`, ...services]) || users.some((user) => services.includes(user)),
   )
   return (
     <Section title="Other secrets" actions={<SetSecretButton name={`${project}/`} isNew />}>
@@ -40,12 +45,31 @@ export function ProjectSecrets({
           {
             title: '',
             kind: 'num',
-            cell: ({ name }) => (
-              <SetSecretButton name={name} suppliedBy={isUnder(name, services) ? project : undefined} />
+            cell: ({ name, used_by: users }) => (
+              <>
+                <SetSecretButton name={name} suppliedBy={isUnder(name, services) ? project : undefined} />{' '}
+                {isOwner && users.length === 0 && <DeleteSecretButton name={name} />}
+              </>
             ),
           },
         ]}
       />
     </Section>
+  )
+}
+
+function DeleteSecretButton({ name }: { name: string }) {
+  const queries = useQueryClient()
+  return (
+    <ConfirmButton
+      text="Delete…"
+      title={`Delete ${escapeInvisible(name)}`}
+      appearance="link"
+      isDangerous
+      perform={() => call('DELETE /api/secrets/{name}', { params: { name } })}
+      onDone={() => void queries.invalidateQueries({ queryKey: ['secrets'] })}
+    >
+      Its values are deleted for good. A build, an earlier revision or a backup that needs it can no longer use it.
+    </ConfirmButton>
   )
 }

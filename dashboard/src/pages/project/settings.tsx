@@ -1,6 +1,6 @@
-import { hasRole } from '../../api/session.ts'
 import { Targets } from '../../components/alerts/targets.tsx'
 import { ProjectFile } from '../../components/project-file/project-file.tsx'
+import { DeleteProjectButton } from '../../components/projects/delete-project.tsx'
 import { Members } from '../../components/projects/members.tsx'
 import { RemoveProjectButton } from '../../components/projects/project-actions.tsx'
 import { ProjectLink } from '../../components/projects/project-link.tsx'
@@ -9,13 +9,11 @@ import { Facts, Section } from '../../components/section.tsx'
 import { escapeInvisible } from '../../components/visible-text.ts'
 import { useAlerts } from '../../live/use-alerts.ts'
 import { useOwns } from '../../live/use-rights.ts'
-import { useLive } from '../../live/use-live.ts'
 import { useOpenProject } from '../../live/use-open-project.ts'
 
 export function SettingsTab() {
   const { project, environments } = useOpenProject()
   const { name, preview, source, file, services } = project
-  const isAdmin = hasRole(useLive().session.me, 'admin')
   const isOwner = useOwns({ project: name })
   const targets = useAlerts()?.targets.filter((target) => target.project === name)
   if (preview) {
@@ -40,9 +38,14 @@ export function SettingsTab() {
       ) : (
         <p className="muted">Only the project's owner or an admin can invite or remove members.</p>
       )}
-      {isAdmin && services.length > 0 && (
+      {isOwner && services.length > 0 && (
         <Section title="Remove the project" actions={<RemoveProjectButton project={project} />}>
           <p className="muted">Its services and domains are removed. Its volumes and secrets are kept.</p>
+        </Section>
+      )}
+      {isOwner && (
+        <Section title="Delete the project" actions={<DeleteProjectButton project={name} />}>
+          <p className="muted">Its data and secrets are deleted too, and its name becomes free.</p>
         </Section>
       )}
     </div>

@@ -9,10 +9,12 @@ import { STATUS_STYLES } from '../../../client/terminal/status-style.ts'
 import { TEXT_WIDTH_MIN } from '../../../client/terminal/table.ts'
 import { allServices, combinedStatus } from '../../../client/session/all-services.ts'
 import { connect } from '../../../client/session/connect.ts'
+import { deleteCommand, deleteProject } from './project-delete.ts'
 import { limit, limitCommand } from './project-limits.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   createCommand(command).action(wrap(create))
+  deleteCommand(command).action(wrap(deleteProject))
   projectsCommand(command).action(wrap(projects))
   limitCommand(command).action(wrap(limit))
 }

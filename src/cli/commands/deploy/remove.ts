@@ -50,6 +50,7 @@ async function removeProject(
     timeoutMs: PREPARATION_MS_MAX + services.length * STOP_MS_MAX,
   })
   cli.stderr.write(`Removed: ${parts || name}. ${stays}\n`)
+  cli.stderr.write(`To delete all that it has left, run: p2p projects delete ${name}\n`)
 }
 
 async function removeService(

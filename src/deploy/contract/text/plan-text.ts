@@ -77,7 +77,8 @@ export function rollbackText(preview: RollbackPreview, style: TextStyle): string
 function headLine({ service, from_version: from, to_version: to, ...plan }: ShownPlan, style: TextStyle): string {
   const name = style('bold', plain(service))
   const withName = (version: string): string => withVersion(name, plain(version))
-  if (from === undefined) return `${withName(to)}, new`
+  if (from === undefined)
+    return `${withName(to)}, ${plan.has_earlier_data ? 'deployed before, and its data was kept' : 'new'}`
   if (from !== to) return `${name} ${versionText(plain(from))} -> ${versionText(plain(to))}`
   return `${withName(to)}${changesAnything({ service, to_version: to, ...plan }) ? '' : ': nothing to change'}`
 }

@@ -13,7 +13,7 @@ export type GeneratedSecret = NonNullable<WantedService['generatedSecrets']>[num
 
 interface GenerationNeeds {
   state: Pick<DesiredState, 'plan' | 'plans' | 'directories'>
-  secrets: Pick<SecretStore, 'version' | 'nextVersion'>
+  secrets: Pick<SecretStore, 'version' | 'isLost'>
 }
 
 /** Hexadecimal digits need no escaping anywhere. */
@@ -102,7 +102,7 @@ export function generationRefusals(
     if (!name.startsWith(`${project}/`)) return `the name of the generated secret ${name} must start with ${project}/`
     if (!mayNeedIt) return secretProblem(name, '')
     // An earlier preview of the same name may have had it.
-    if (secrets.nextVersion(name) > 1 && !preview)
+    if (secrets.isLost(name) && !preview)
       return `the secret ${name} was deleted, and the existing data may depend on it. Set it again with p2p secrets set ${name}, or delete the data with p2p data`
     // Redis keeps no accounts with its data, and has no secret for its user.
     const hasAccounts = request.secrets?.[DATABASE_SECRETS.user] !== undefined

@@ -20,13 +20,14 @@ import type { OperationRunner } from '../../../deploy/coordinator/operations/ope
 import type { ServiceChanges } from '../../../deploy/coordinator/operations/service-changes.ts'
 import { plansOf } from '../../../deploy/coordinator/projects/project-services.ts'
 import { confineRequest } from './confine-request.ts'
-import { PreviewRemoval, type PreviewRemovalNeeds } from './preview-removal.ts'
+import type { ProjectErasureNeeds } from '../../../deploy/coordinator/deletion/project-erasure.ts'
+import { PreviewRemoval } from './preview-removal.ts'
 import type { PreviewRecord, PreviewStore } from './preview-store.ts'
 
 /** How often previews are checked for expiry, and a removal that had to wait is continued. */
 const CHECK_MS = 5_000
 
-export interface StoredPreviewsNeeds extends PreviewRemovalNeeds {
+export interface StoredPreviewsNeeds extends ProjectErasureNeeds {
   store: PreviewStore
   projects: Projects
   runner: OperationRunner

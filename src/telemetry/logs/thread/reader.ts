@@ -278,6 +278,10 @@ export class LineReader {
     }
     if (filter.within)
       add(conditions, `${SERVICE_OF_LINE} IN (SELECT value FROM json_each(?))`, JSON.stringify(filter.within))
+    if (filter.startsMs) {
+      const laterStart = `SELECT 1 FROM json_each(?) AS s WHERE s.value > l.time AND s.key = ${SERVICE_OF_LINE}`
+      add(conditions, `NOT EXISTS (${laterStart})`, JSON.stringify(filter.startsMs))
+    }
     if (host !== undefined) add(conditions, 'instr(l.fields, ?) > 0', fieldOfHost(host))
     if (traceId !== undefined) add(conditions, 'l.trace = ?', traceId)
     if (sinceMs !== undefined) {

@@ -152,7 +152,7 @@ function eventOf(row: EventRow): TimelineEvent {
   }
 }
 
-function conditionsOf({ nodeId, service, within, kinds, sinceMs, untilMs }: TimelineFilter): {
+function conditionsOf({ nodeId, service, within, startsMs, kinds, sinceMs, untilMs }: TimelineFilter): {
   sql: string[]
   values: SQLInputValue[]
 } {
@@ -164,6 +164,11 @@ function conditionsOf({ nodeId, service, within, kinds, sinceMs, untilMs }: Time
   if (nodeId !== undefined) add('node = ?', nodeId)
   if (service !== undefined) add('service = ?', service)
   if (within) add("(service IN (SELECT value FROM json_each(?)) OR type GLOB 'node-*')", JSON.stringify(within))
+  if (startsMs)
+    add(
+      'NOT EXISTS (SELECT 1 FROM json_each(?) AS s WHERE s.value > time AND s.key = service)',
+      JSON.stringify(startsMs),
+    )
   if (kinds) add(`kind IN (${kinds.map(() => '?').join()})`, ...kinds)
   if (sinceMs !== undefined) add('time >= ?', sinceMs)
   if (untilMs !== undefined) add('time <= ?', untilMs)

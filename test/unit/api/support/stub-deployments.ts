@@ -1,3 +1,4 @@
+import type { ProjectDeletions } from '../../../../src/deploy/contract/project-deletion.ts'
 import type { RouteNeeds } from '../../../../src/api/http-needs.ts'
 import { createHash } from 'node:crypto'
 import { DeployError } from '../../../../src/base/errors.ts'
@@ -449,6 +450,16 @@ export const stubProjects: Projects = {
   control: async () => OPERATION,
   move: async () => OPERATION,
   remove: async () => OPERATION,
+}
+
+const DELETION = { project: 'shop', data: [], deleted: [], warnings: [], problems: [] }
+
+export const stubDeletions: ProjectDeletions = {
+  hasRecord: () => false,
+  plan: async () => DELETION,
+  delete: async () => DELETION,
+  deletedAtMs: () => undefined,
+  whySecretIsNeeded: () => undefined,
 }
 
 export function stubOperations(

@@ -10,6 +10,7 @@ import { plain } from '../../client/terminal/style.ts'
 import { allDeployments } from '../../client/session/all-services.ts'
 import type { Session } from '../../client/session/connect.ts'
 import { currentDeployment } from '../../project-file/service/check-options.ts'
+import type { Project } from '../../project-file/project/project.ts'
 import type { DeploySource } from '../../project-file/service/folder-source.ts'
 
 /**
@@ -39,6 +40,18 @@ export async function checkSource(
   await confirmTakeover(cli, service, text, flags)
 }
 
+/** Records whose environment a project is, because the environment `eu` of `shop` and a project `shop-eu` share a name. */
+export function projectSource(
+  source: DeploySource | undefined,
+  { name, environmentOf, preview }: Pick<Project, 'name' | 'environmentOf' | 'preview'>,
+  flags: { name?: string | undefined },
+): DeploySource | undefined {
+  // With --name, the user has chosen the project. The coordinator guards the names of previews.
+  if (flags.name !== undefined || preview) return source
+  if (environmentOf === undefined && !name.includes('-')) return source
+  return { ...source, environment_of: environmentOf ?? null }
+}
+
 /** Like {@link checkSource}, for a project. A Compose project is named after its folder too. @throws {CliError} P2P_CLI_USAGE */
 export async function checkProjectSource(
   cli: CliContext,
@@ -56,6 +69,7 @@ export async function checkProjectSource(
     const text = `The project ${name} was deployed from ${originText(current.source)}, but this folder is ${originText(source)}. It would take over the hosts, secrets and volumes of ${name}. To deploy it as a separate project, change "name" in ${file}.`
     return confirmTakeover(cli, name, plain(text), flags)
   }
+  if (current) await checkEnvironment(cli, current, source, flags)
   // For a push, the leader compares the commits.
   if (!cli.pushVariables) await warnOfOlderCommit(cli, name, folder, source, current?.source)
   if (current || (flags.name ?? flags.environment ?? flags.preview) !== undefined) return
@@ -65,6 +79,28 @@ export async function checkProjectSource(
   if (!other) return
   const text = `${originText(source)} already runs as the project ${other.name}. This deploy adds a separate project, ${name}. To update ${other.name} instead, use --name ${other.name}`
   cli.stderr.write(`warning: ${plain(text)}\n`)
+}
+
+async function checkEnvironment(
+  cli: CliContext,
+  { name, source: deployed = {} }: ApiProject,
+  source: DeploySource,
+  flags: { force?: boolean | undefined },
+): Promise<void> {
+  const { environment_of: before } = deployed
+  const { environment_of: after } = source
+  if (after === undefined || after === before) return
+
+  const kindOf = (original: string | null): string =>
+    original ? `an environment of ${original}` : 'a project of its own'
+  if (before !== undefined) {
+    const text = `${name} is ${kindOf(before)}, but this deploy is ${kindOf(after)}. It would take over the hosts, secrets and volumes of ${name}. To keep both, give this one another "name".`
+    return confirmTakeover(cli, name, plain(text), flags)
+  }
+
+  // Releases before 3.16 did not record it, and scripts that deploy their environments must keep working.
+  if (after === null || isSame(deployed, source)) return
+  cli.stderr.write(`warning: ${plain(`This deploy replaces ${name}, which is not known to be ${kindOf(after)}`)}\n`)
 }
 
 async function confirmTakeover(

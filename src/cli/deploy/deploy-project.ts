@@ -19,7 +19,7 @@ import { INTERRUPTED } from '../../client/session/follow/follow-rollout.ts'
 import { addressLines, checkedPages, hostAdvice } from '../../client/session/host-advice.ts'
 import { loginWarnings } from '../../gateway/contract/host-lines.ts'
 import { askGrants } from './ask-grants.ts'
-import { checkProjectSource, lackedCommits } from './check-source.ts'
+import { checkProjectSource, lackedCommits, projectSource } from './check-source.ts'
 import { deployOneByOne, planOneByOne } from '../older-coordinators/compose-deploy.ts'
 import { withKeys } from '../older-coordinators/flag-keys.ts'
 import { confirmPlans, wantsEmptyVolumes } from './confirm-plan.ts'
@@ -148,12 +148,13 @@ export async function prepareProject(
 ): Promise<Prepared | undefined> {
   // A Compose file always needs all the lists.
   const shared = withSharedLists(session, !project.isComplete)
-  const [known, source, operations] = await Promise.all([
+  const [known, folderSource, operations] = await Promise.all([
     session.call('GET /api/projects').catch((error: unknown) => unlessOldRelease(error, project)),
     readSource(project.folder),
     session.call('GET /api/operations', { query: { subject: project.name } }).catch(unlessMissing),
     project.preview && requirePreviews(session),
   ])
+  const source = projectSource(folderSource, project, flags)
   const hasOldCoordinator = known === undefined
   const file = basename(project.file)
   await checkProjectSource(

@@ -130,6 +130,10 @@ export const SOURCE = z.object({
   ),
   subject: describe(SOURCE_TEXT, "First line of the commit's message"),
   is_modified: describe(z.boolean().optional(), 'Whether the folder had changes that were not committed'),
+  environment_of: describe(
+    PROJECT_NAME.nullable().optional(),
+    'The project that it is an environment of, or null if it is none. Absent if that is unknown',
+  ),
 })
 
 /** Body of a request to deploy, or to preview a deployment. */

@@ -116,6 +116,7 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
   for (const warning of preview ? [] : inheritanceWarnings(context)) cli.stderr.write(`warning: ${plain(warning)}\n`)
   return {
     name: file.name,
+    environmentOf: original === file.name ? undefined : original,
     preview,
     file: path,
     folder,

@@ -12,6 +12,8 @@ import type { PreviewChoice } from './preview.ts'
 export interface Project {
   name: string
   preview?: PreviewChoice | undefined
+  /** The project that it is an environment of, if any. */
+  environmentOf?: string | undefined
   /** The file as the user named it. */
   file: string
   /** Absolute path of the file's directory. */

@@ -107,6 +107,16 @@ test('an owner deletes a project, and the next owner of its name inherits nothin
     assert.match(await successor(LIST_FILES), /shop-note/)
   })
 
+  await t.test('an environment does not replace a project that has its name', async () => {
+    await write('wiki-staging', { secrets: {}, env: { NOTE: 'own', FILES: '{volume:wiki-staging-files}' } })
+    await run('deploy', 'wiki-staging')
+    await write('wiki')
+
+    const { code, stderr } = await p2p('deploy wiki --environment staging --yes'.split(' '), { cwd })
+    assert.notEqual(code, 0)
+    assert.match(stderr, /wiki-staging is a project of its own, but this deploy is an environment of wiki/)
+  })
+
   await t.test('the dashboard deletes a secret and a project', { skip: isLeftOut('chromium') }, async (t) => {
     await setSecret('shop/spare')
     const browser = await chromium.launch({ executablePath: chromiumPath(), args: BROWSER_FLAGS })

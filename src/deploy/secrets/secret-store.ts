@@ -2,6 +2,8 @@ import { hash, timingSafeEqual } from 'node:crypto'
 import { type ControlStore, jsonValue, parseJsonValue } from '../../base/store/control-store.ts'
 import { DeployError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
+import { shareLimit } from '../../base/services/fair-share.ts'
+import { type KnownProjects, ProjectIndex } from '../../base/services/project-index.ts'
 import type { Clock } from '../../base/time.ts'
 import type { SecretFacts, SecretValue } from '../contract/secrets.ts'
 
@@ -34,6 +36,11 @@ export const SECRETS_MAX = 1_024
  */
 export const SECRETS_BYTES_MAX = 64 * 1_024 * 1_024
 
+const SHARED_LIMITS = [
+  { capacity: SECRETS_MAX, unit: 'secrets', sizeOf: (secret?: StoredSecret) => (secret?.versions.length ? 1 : 0) },
+  { capacity: SECRETS_BYTES_MAX, unit: 'bytes of secrets', sizeOf: bytesOf },
+]
+
 /** Valid names have 1 to 128 letters, digits, `_`, `-`, `.` and `/`, and begin with a letter or digit: `shop/db-password`. */
 const SECRET_NAME = /^[A-Za-z0-9][A-Za-z0-9._/-]{0,127}$/
 
@@ -45,6 +52,7 @@ interface SecretStoreNeeds {
   clock: Clock
   log: Logger
   zoneUsing?: SecretStore['zoneUsing']
+  projects?: KnownProjects
   isBackupCredential?: (name: string) => boolean
   /** Lists the secrets that the coordinator's configuration file names. */
   configuredUseOf?: ClusterUseOf | undefined
@@ -59,6 +67,7 @@ export class SecretStore {
   readonly #store: ControlStore
   readonly #clock: Clock
   readonly #log: Logger
+  readonly #projects: KnownProjects
   readonly #secrets = new Map<string, StoredSecret>()
 
   constructor({
@@ -66,6 +75,7 @@ export class SecretStore {
     clock,
     log,
     zoneUsing = () => undefined,
+    projects = () => ProjectIndex.EMPTY,
     isBackupCredential,
     configuredUseOf,
   }: SecretStoreNeeds) {
@@ -78,6 +88,7 @@ export class SecretStore {
     this.#store = store
     this.#clock = clock
     this.#log = log
+    this.#projects = projects
   }
 
   async load(): Promise<void> {
@@ -161,7 +172,10 @@ export class SecretStore {
       const newest = { version, value, atMs: this.#clock.wallMs(), by }
       changed.set(name, { lastVersion: version, versions: [newest, ...versions].slice(0, VERSIONS_MAX) })
     }
-    if (changed.size > 0) await this.#save([...changed])
+    if (changed.size === 0) return
+
+    this.#requireFairShares(changed)
+    await this.#save([...changed])
     for (const [name, { lastVersion: version }] of changed) this.#log.info('Secret updated', { name, version, by })
   }
 
@@ -187,9 +201,31 @@ export class SecretStore {
     this.#log.info('Secret deleted', { name, by })
   }
 
+  /** Keeps one project from filling the store. Only an admin can create a secret without a prefix, so those are exempt. */
+  #requireFairShares(changed: ReadonlyMap<string, StoredSecret>): void {
+    const projects = this.#projects()
+    const projectOf = (name: string): string => (name.includes('/') ? projects.of(name.replace(/\/.*/, '')) : '')
+    const after = new Map([...this.#secrets, ...changed])
+
+    for (const { capacity, unit, sizeOf } of SHARED_LIMITS) {
+      const grown = [...changed].filter(([name, secret]) => sizeOf(secret) > sizeOf(this.#secrets.get(name)))
+      const shares = new Map<string, number>()
+      for (const [name, secret] of after)
+        shares.set(projectOf(name), (shares.get(projectOf(name)) ?? 0) + sizeOf(secret))
+      const used = shares.values().reduce((sum, share) => sum + share, 0)
+
+      for (const [name] of grown) {
+        const project = projectOf(name)
+        const share = shares.get(project) ?? 0
+        if (project === '' || share <= shareLimit(used, capacity)) continue
+        const message = `${project} would have ${share} ${unit}, which is more than its share of the cluster's ${capacity}. Delete an unused secret: p2p secrets delete NAME`
+        throw invalid(message, name)
+      }
+    }
+  }
+
   #bytes(): number {
-    const values = [...this.#secrets.values()].flatMap(({ versions }) => versions)
-    return values.reduce((sum, { value }) => sum + Buffer.byteLength(value), 0)
+    return this.#secrets.values().reduce((sum, secret) => sum + bytesOf(secret), 0)
   }
 
   async #save(secrets: readonly (readonly [name: string, StoredSecret])[]): Promise<void> {
@@ -198,6 +234,16 @@ export class SecretStore {
     })
     for (const [name, secret] of secrets) this.#secrets.set(name, secret)
   }
+}
+
+/** A stored secret never changes, and every write needs the sizes of all of them. */
+const knownBytes = new WeakMap<StoredSecret, number>()
+
+function bytesOf(secret?: StoredSecret): number {
+  if (!secret) return 0
+  const bytes = knownBytes.get(secret) ?? secret.versions.reduce((sum, { value }) => sum + Buffer.byteLength(value), 0)
+  knownBytes.set(secret, bytes)
+  return bytes
 }
 
 function invalid(message: string, name: string): DeployError {

@@ -7,6 +7,7 @@ import type { NodeSigner, NodeVerifier } from '../../base/secrets/credentials.ts
 import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Membership } from '../../base/cluster/member.ts'
+import { ProjectIndex } from '../../base/services/project-index.ts'
 import type { Random } from '../../base/random.ts'
 import type { Recovery } from '../../base/cluster/recovery.ts'
 import type { Clock, Timer } from '../../base/time.ts'
@@ -175,6 +176,8 @@ export function createDeployCoordinator(
     store,
     clock,
     log,
+    projects: (): ProjectIndex =>
+      new ProjectIndex([...projects.owners(), ...records.all().map(({ name }) => [name, name] as const)]),
     zoneUsing: (name) => hosts?.zones?.zoneUsing(name),
     isBackupCredential: (name): boolean => serviceBackups.usesSecret(name),
     configuredUseOf: needs.configuredUseOf,

@@ -48,3 +48,25 @@ test('limits the total size of all values to leave space in the vault', async ()
   await secrets.delete('s0', 'ada')
   await secrets.set('more', 'x', 'ada')
 })
+
+test('one project leaves room for the secrets of others, and can still change its own', async () => {
+  const secrets = secretStore()
+  const values = Array.from({ length: 819 }, (_, index) => ({ name: `blog/${index}`, value: 'x' }))
+  await secrets.setAll(values, 'ada')
+  for (const name of ['blog/more', 'blog-web/more', 'blog-preview/more'])
+    await assert.rejects(secrets.set(name, 'x', 'ada'), /blog would have 820 secrets, which is more than its share/)
+
+  await secrets.set('shop/key', 'x', 'ada')
+  await secrets.set('blog/0', 'a longer value', 'ada')
+})
+
+test('a secret that was deleted together with its data is not lost', async () => {
+  const secrets = secretStore()
+  await secrets.set('shop/key', 'x', 'ada')
+  await secrets.delete('shop/key', 'ada', { isWithData: true })
+  assert.equal(secrets.isLost('shop/key'), false)
+
+  await secrets.set('shop/key', 'y', 'ada')
+  await secrets.delete('shop/key', 'ada')
+  assert.equal(secrets.isLost('shop/key'), true)
+})

@@ -49,6 +49,7 @@ const FEW_SEEDS: Record<string, number> = {
 
 /** Files that guard against losing data. They run in a sandbox and without a retry. */
 const DATA_FILES = [
+  'test/e2e/access/delete-project.test.ts',
   'test/e2e/access/owners.test.ts',
   'test/e2e/backups/ca-backup.test.ts',
   'test/e2e/backups/postgres-log.test.ts',

@@ -13,7 +13,7 @@ import { APPROVER_TEXTS } from '../contract/push-text.ts'
 import type { PushQuestion } from '../plan/pushes.ts'
 import { questionsOf, withService } from '../plan/questions.ts'
 import { hasSameCode, type SameCodeNeeds } from './same-code.ts'
-import { Records } from '../../base/store/records.ts'
+import { Records } from '../../deploy/coordinator/records.ts'
 
 const PREFIX = 'deploy/proposal/'
 const LIFETIME_MS = 7 * DAY_MS

@@ -4,6 +4,7 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { chromium } from 'playwright-core'
+import { RESTIC } from '../../../scripts/parts.ts'
 import type { ApiResult } from '../../../src/api/types.ts'
 import { BROWSER_FLAGS, chromiumPath, openTab } from '../support/browser.ts'
 import { send } from '../support/deployments.ts'
@@ -15,7 +16,7 @@ import { MARKER, PASSWORD, startTwoProjects } from '../support/two-projects.ts'
 const LIST_FILES = 'exec shop-web -- node -p fs.readdirSync(process.env.FILES)'
 
 test('an owner deletes a project, and the next owner of its name inherits nothing', async (t) => {
-  const { cwd, admin, run, write } = await startTwoProjects(t)
+  const { cwd, admin, run, write } = await startTwoProjects(t, { PATH: `${RESTIC.oldest}:${process.env['PATH']}` })
   const fingerprint = (await getJson<{ ca_fingerprint: string }>(admin, '/api/ca')).ca_fingerprint
   const env = { P2P_USER_PASSWORD: PASSWORD }
 

@@ -1,6 +1,6 @@
 import { largestShare } from '../../../base/services/fair-share.ts'
 import type { ControlStore } from '../../../base/store/control-store.ts'
-import { Records } from '../../../base/store/records.ts'
+import { Records } from '../records.ts'
 
 const PREFIX = 'deploy/deleted-project/'
 const DELETED_MAX = 1_000

@@ -1,6 +1,6 @@
 import type { ControlStore } from '../../../base/store/control-store.ts'
 import type { PreviewSettings, PreviewStatus } from '../../contract/previews.ts'
-import { Records } from '../../../base/store/records.ts'
+import { Records } from '../../../deploy/coordinator/records.ts'
 
 const SETTINGS = 'deploy/preview-settings/'
 const PREVIEWS = 'deploy/preview/'

@@ -348,6 +348,7 @@ export class Cluster {
     const [service, method] = name.split('/') as [string, string]
     // The coordinator of this cluster runs no services, so it has nothing to erase.
     if (nodeId === 'c1' && method === 'erase_project') return {}
+    if (nodeId === 'c1' && method === 'list_copies') return { copies: [] }
     const worker = this.workers.get(nodeId)
     if (this.backupTask && (nodeId === 'c1' ? this.coordinator : worker?.agent)) {
       if (method === 'run_backup_task') return this.backupTask(nodeId, (params as { task: unknown }).task)

@@ -1,4 +1,4 @@
-import { type ControlStore, jsonValue, parseJsonValue } from './control-store.ts'
+import { type ControlStore, jsonValue, parseJsonValue } from '../../base/store/control-store.ts'
 
 /** Records by name, held in the control store and in memory. */
 export class Records<Value> {

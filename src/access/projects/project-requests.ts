@@ -151,5 +151,8 @@ export function withoutValues(plan: ProjectPlan): ProjectPlan {
       isConfidential.test(path) ? { path, from: from && HIDDEN, to: to && HIDDEN } : { path, from, to },
     ),
   }))
-  return { ...plan, services }
+  const comparison = plan.comparison?.map((row) =>
+    row.kind === 'variable' ? { ...row, current: row.current && HIDDEN, after: row.after && HIDDEN } : row,
+  )
+  return { ...plan, services, comparison }
 }

@@ -28,6 +28,15 @@ export const DATABASE_TITLES: Readonly<Record<DatabaseKind, string>> = {
   valkey: 'Valkey',
 }
 
+/** Whether apps migrate a database of this kind. */
+export const HAS_SCHEMA: Readonly<Record<DatabaseKind, boolean>> = {
+  postgres: true,
+  mysql: true,
+  mariadb: true,
+  redis: false,
+  valkey: false,
+}
+
 /** The names under which a database's service receives its secrets. */
 export const DATABASE_SECRETS = { admin: 'admin.password', user: 'app.user', password: 'app.password' } as const
 

@@ -1,12 +1,12 @@
 /* Lays out a comparison. The leader, the CLI and the dashboard import this module. */
 import type { SnakeCased } from '../../base/json/field-names.ts'
+import { plain, type TextStyle, unstyled } from '../../base/text/plain.ts'
 import type { ComparisonRow } from './comparison.ts'
 
 /** A row as the API returns it. */
 export type ShownRow = SnakeCased<ComparisonRow>
 
 type Cells = readonly [subject: string, current: string, after: string]
-type Style = (format: 'bold' | 'dim' | 'yellow', text: string) => string
 
 /** Stands for the side of a row on which its subject does not exist. */
 export const ABSENT = '–'
@@ -27,7 +27,7 @@ export function byService<Row extends Pick<ShownRow, 'service'>>(rows: readonly 
 }
 
 /** Formats a comparison for a terminal or a log: first what is taken back, and then a table. */
-export function comparisonLines(rows: readonly ShownRow[], style: Style = (_format, text) => text): string[] {
+export function comparisonLines(rows: readonly ShownRow[], style: TextStyle = unstyled): string[] {
   if (rows.length === 0) return []
 
   const table = [HEADER, ...rows.map(cellsOf)]
@@ -35,11 +35,11 @@ export function comparisonLines(rows: readonly ShownRow[], style: Style = (_form
   const afterStart = currentStart + columnWidth(table.map(([, current]) => current))
   const starts = [0, currentStart, afterStart]
 
-  const lines = takenBack(rows).map((sentence) => `${style('yellow', 'Taken back:')} ${oneLine(sentence)}`)
+  const lines = takenBack(rows).map((sentence) => `${style('yellow', 'Taken back:')} ${plain(sentence)}`)
   lines.push(style('dim', alignCells(HEADER, starts).join('')))
 
   for (const [service, group] of byService(rows)) {
-    if (service !== '') lines.push(style('bold', oneLine(service)))
+    if (service !== '') lines.push(style('bold', plain(service)))
 
     for (const row of group) {
       const aligned = alignCells(cellsOf(row), starts)
@@ -51,7 +51,7 @@ export function comparisonLines(rows: readonly ShownRow[], style: Style = (_form
 
 function cellsOf({ service, subject, current = ABSENT, after = ABSENT }: ShownRow): Cells {
   const indent = service === undefined ? '' : '  '
-  return [indent + oneLine(subject), oneLine(current), oneLine(after)]
+  return [indent + plain(subject), plain(current), plain(after)]
 }
 
 function columnWidth(cells: readonly string[]): number {
@@ -71,9 +71,4 @@ function alignCells(cells: Cells, starts: readonly number[]): string[] {
     line = line.padEnd(start) + cells[column]
   }
   return [...lines, line]
-}
-
-/** Rows quote commit messages and values, which must not forge another row or control the terminal. */
-function oneLine(text: string): string {
-  return text.replace(/\s+/g, ' ').replace(/[\p{Cc}\p{Bidi_Control}]/gu, '\uFFFD')
 }

@@ -23,13 +23,13 @@ export type ServiceDefinitions = Internal<typeof schemas.PROJECT_DEFINITIONS>['d
 type SentRequest = Internal<typeof schemas.PROJECT_REQUEST>
 
 /** One service of a request. Requests that the coordinator makes itself can set more than a client can. */
-export type WantedService = Omit<SentRequest['services'][number], 'request'> & {
+export type RequestedService = Omit<SentRequest['services'][number], 'request'> & {
   request: Omit<DeployRequest, 'service'>
 }
 
 /** Asks for the next state of a project. */
 export interface ProjectRequest extends Omit<SentRequest, 'services'> {
-  services: readonly WantedService[]
+  services: readonly RequestedService[]
   project: string
   rights: DeployRights
   /** Defaults to `deploy`. */

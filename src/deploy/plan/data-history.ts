@@ -1,3 +1,4 @@
+import { HAS_SCHEMA } from '../../base/services/databases.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import { directoriesOf } from '../contract/volumes.ts'
 import { neededBy } from './dependencies.ts'
@@ -55,7 +56,7 @@ export function migratedDirectories(deployment: Deployment, project: readonly De
   const needed = neededBy(deployment)
   const isReachable = ({ service, network }: Deployment): boolean =>
     needed.includes(service) || (network !== undefined && network === deployment.network)
-  const hasNoSchema = ({ database }: Deployment): boolean => database?.kind === 'redis' || database?.kind === 'valkey'
+  const hasNoSchema = ({ database }: Deployment): boolean => database !== undefined && !HAS_SCHEMA[database.kind]
 
   const others = project.filter((other) => isReachable(other) && !hasNoSchema(other))
   return [...new Set([deployment, ...others].flatMap(directoriesOf))]

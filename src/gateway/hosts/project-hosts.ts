@@ -234,6 +234,7 @@ function planUnlistedHosts(planning: Planning, listed: readonly HostRoute[]): Un
       const obstacle = needs.permissions.removalObstacle(table, existing, place.name)
       if (obstacle === undefined) {
         plan.removed.push(host)
+        if (!isFromDeploy) plan.remarks.push(...askBeforeRemoval(request, host, service))
         plan.remarks.push({ service, changes: [{ path: 'host', from: host }] })
         continue
       }
@@ -250,6 +251,15 @@ function planUnlistedHosts(planning: Planning, listed: readonly HostRoute[]): Un
     }
   }
   return plan
+}
+
+/** The author of a push may not know of a host that is not in the file, so its removal waits for approval. */
+function askBeforeRemoval({ push, preview, services }: ProjectRequest, host: string, service: string): Remark[] {
+  const message = `${host} would be removed together with ${service}. To keep it, add it to the "hosts" of another service`
+  const isApproved = push?.approved.some((each) => each.message === message)
+  if (!push || preview || isApproved || !services[0]) return []
+
+  return [{ service: services[0].service, refusals: [{ code: 'P2P_DEPLOY_REFUSED', message, approver: 'member' }] }]
 }
 
 /**

@@ -38,7 +38,7 @@ export function projectChangesText(
   const details = plans.flatMap((plan) => {
     const lines = [...nodeLines(plan, style), ...remarkLines({ ...plan, comparison }, style)]
     const isInTable = comparison.some(({ service }) => service === plan.service)
-    if (isInTable && lines.length === 0) return []
+    if (isInTable && lines.length === 0 && !plan.has_earlier_data) return []
 
     const heading = isInTable && !changesAnything(plan) ? style('bold', plain(plan.service)) : headLine(plan, style)
     return [heading, ...lines]

@@ -1,7 +1,7 @@
 import type { Deployment } from '../../contract/deployment.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import type { NewOperation } from '../operations/operation-runner.ts'
-import type { ProjectNeeds } from './plan-project.ts'
+import type { ProjectNeeds } from './project-needs.ts'
 import { plansOf } from './project-services.ts'
 import { deploySteps, indexesOf } from './project-steps.ts'
 import type { ProjectRecord, Revision, StoredDeploy } from './project-store.ts'

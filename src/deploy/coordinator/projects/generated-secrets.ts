@@ -2,14 +2,14 @@ import { toHex } from '../../../base/binary/bytes.ts'
 import { DATABASE_SECRETS } from '../../../base/services/databases.ts'
 import type { Random } from '../../../base/random.ts'
 import type { DeployPlan } from '../../contract/deployment.ts'
-import type { ProjectRequest, WantedService } from '../../contract/project.ts'
+import type { ProjectRequest, RequestedService } from '../../contract/project.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import { type SecretStore, secretProblem } from '../../secrets/secret-store.ts'
 import { databaseOfData, hasData } from '../data-directories.ts'
 import type { DesiredState } from '../desired-state.ts'
 import type { ProjectStore } from './project-store.ts'
 
-export type GeneratedSecret = NonNullable<WantedService['generatedSecrets']>[number]
+export type GeneratedSecret = NonNullable<RequestedService['generatedSecrets']>[number]
 
 interface GenerationNeeds {
   state: Pick<DesiredState, 'plan' | 'plans' | 'directories'>
@@ -22,7 +22,7 @@ export function randomSecret(random: Random, length: number): string {
 }
 
 /** Returns the secrets that a deploy has to generate. Services that name the same secret share it. */
-export function missingSecrets({ secrets }: GenerationNeeds, services: readonly WantedService[]): GeneratedSecret[] {
+export function missingSecrets({ secrets }: GenerationNeeds, services: readonly RequestedService[]): GeneratedSecret[] {
   const wanted = services.flatMap(({ generatedSecrets = [] }) => generatedSecrets)
   return wanted.filter(
     ({ name }, index) =>
@@ -88,7 +88,7 @@ export function loginVersion(state: Pick<DesiredState, 'plans'>, service: string
 export function generationRefusals(
   needs: GenerationNeeds,
   { project, preview }: ProjectRequest,
-  wanted: WantedService,
+  wanted: RequestedService,
 ): DeployPlan['refusals'] {
   const { state, secrets } = needs
   const { service, request } = wanted

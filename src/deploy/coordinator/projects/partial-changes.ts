@@ -6,7 +6,7 @@ import type { ReplacementEvent } from '../../plan/data-history.ts'
 import type { StepContext } from '../operations/operation.ts'
 import { compareStates } from './compare-states.ts'
 import { newRevision, type RevisionNeeds } from './new-revision.ts'
-import type { ProjectNeeds } from './plan-project.ts'
+import type { ProjectNeeds } from './project-needs.ts'
 import {
   currentState,
   type ProjectState,

@@ -1,40 +1,27 @@
 import { parseUse } from '../../../base/services/uses.ts'
-import type { ArtifactFacts } from '../../../bundles/index.ts'
 import type { ComparisonRow } from '../../contract/comparison.ts'
 import type { Deployment, DeployPlan } from '../../contract/deployment.ts'
-import type { HostRouter } from '../../contract/host-steps.ts'
-import { keepsFile, type ProjectPlan, type ProjectRequest, type WantedService } from '../../contract/project.ts'
+import { keepsFile, type ProjectPlan, type ProjectRequest, type RequestedService } from '../../contract/project.ts'
 import { deploymentOf, isKeptStopped, type ServicePlan } from '../../plan/index.ts'
-import type { DeploymentPreviewNeeds } from '../deployment-preview.ts'
-import type { OperationRunner } from '../operations/operation-runner.ts'
 import type { PlannedStep } from '../operations/operation.ts'
 import { assumedPlan } from '../prepare-deployment.ts'
 import { restoredAccess } from '../rollback.ts'
-import type { StoredOrchestrator } from '../stored-orchestrator.ts'
-import { type StoredVariableNeeds, variableSetOf } from '../variables/stored-variables.ts'
+import { variableSetOf } from '../variables/stored-variables.ts'
 import { withEmptyStart } from '../volume-checks.ts'
 import { compareStates, settingRow } from './compare-states.ts'
 import { missingSecrets } from './generated-secrets.ts'
-import { planService, predecessorsOf, type ProjectPlanning } from './plan-service.ts'
-import type { ProjectFeature, ProjectPart } from './project-features.ts'
+import { NO_CHANGE, planService, predecessorsOf, type ProjectPlanning } from './plan-service.ts'
+import type { ProjectPart } from './project-features.ts'
+import type { ProjectNeeds } from './project-needs.ts'
 import { projectRefusals, pruneRefusals } from './project-refusals.ts'
 import { serviceDenials } from './project-rights.ts'
 import { inOrder, ownedServices, plansOf } from './project-services.ts'
 import { currentState, deploymentIn, type ProjectState, withoutServices, withService } from './project-state.ts'
 import { isScheduled, withJobHandover, withShrinkingFirst } from './project-steps.ts'
-import { type DataNeeds, findEmptyStarts } from './replaced-data.ts'
+import { findEmptyStarts } from './replaced-data.ts'
 import { runningRevision } from './revisions.ts'
 import { needsRollout, rolloutStep } from './rollout-steps.ts'
 import { compareUndoModes } from '../trials/undo-mode.ts'
-
-export interface ProjectNeeds extends DataNeeds, Pick<DeploymentPreviewNeeds, 'clock' | 'secrets' | 'limitChecks'> {
-  orchestrator: StoredOrchestrator
-  features: readonly ProjectFeature[]
-  operations: OperationRunner
-  router: () => HostRouter
-  originalOf: StoredVariableNeeds['originalOf']
-  isDatabase: (artifact: ArtifactFacts) => boolean
-}
 
 export interface PlannedProject {
   plan: ProjectPlan
@@ -54,8 +41,6 @@ interface ListedServices extends Pick<PlannedProject, 'current' | 'next' | 'roll
   previews: DeployPlan[]
   deployments: Deployment[]
 }
-
-const NO_CHANGE = { toVersion: '0.0.0', changes: [], nodes: [], incompatible: [], warnings: [] }
 
 /** Works out a project's next state, how it differs from the current one, and the steps to it. Has no side effects. */
 export async function planProject(needs: ProjectNeeds, request: ProjectRequest): Promise<PlannedProject> {
@@ -186,7 +171,7 @@ function changesClientsFirst({ needs, request }: ProjectPlanning): boolean {
   return request.rollback !== undefined && plans.every((plan) => plan && !isKeptStopped(plan.rollout))
 }
 
-function requestedNeeds({ artifacts }: ProjectNeeds, { request }: WantedService): string[] {
+function requestedNeeds({ artifacts }: ProjectNeeds, { request }: RequestedService): string[] {
   const manifest = artifacts.get(request.artifact ?? '')?.manifest
   return [
     ...(request.dependsOn ?? manifest?.dependsOn ?? []).map(({ service }) => service),

@@ -1,7 +1,7 @@
 import { ownValue } from '../../../base/json/own-value.ts'
 import { fixedPorts } from '../../../bundles/index.ts'
 import type { Deployment, DeployPlan, DeployRequest, VariableSet } from '../../contract/deployment.ts'
-import { keepsFile, type ProjectRequest, type WantedService } from '../../contract/project.ts'
+import { keepsFile, type ProjectRequest, type RequestedService } from '../../contract/project.ts'
 import { codeOf } from '../../plan/data-history.ts'
 import { deploymentOf, isKeptStopped, jobProgress, type ServicePlan } from '../../plan/index.ts'
 import type { AssumedState } from '../deployment-preview.ts'
@@ -9,13 +9,13 @@ import type { PreparedDeployment } from '../prepare-deployment.ts'
 import { inheritedBy, namesIn, overrideWarnings } from '../variables/inheritance.ts'
 import { onceOnly } from '../volume-checks.ts'
 import { generationRefusals, missingSecrets } from './generated-secrets.ts'
-import type { ProjectNeeds } from './plan-project.ts'
+import type { ProjectNeeds } from './project-needs.ts'
 import type { ProjectPlanner, ServicePart } from './project-features.ts'
 import { memberRefusals } from './project-refusals.ts'
 import { rightsFor } from './project-rights.ts'
 import { deploymentIn } from './project-state.ts'
 import type { Revision } from './project-store.ts'
-import { keptVariablesAdvice } from './revisions.ts'
+import { keptVariablesAdvice, kindOf } from './revisions.ts'
 
 /** What the plans of all the services in one request have in common. */
 export interface ProjectPlanning {
@@ -38,6 +38,8 @@ export interface PlannedService extends PreparedDeployment {
   isPending: boolean
 }
 
+export const NO_CHANGE = { toVersion: '0.0.0', changes: [], nodes: [], incompatible: [], warnings: [], refusals: [] }
+
 /**
  * Plans one service of a project.
  * @param plans the cluster's services once those before this one are deployed
@@ -45,11 +47,24 @@ export interface PlannedService extends PreparedDeployment {
  */
 export async function planService(
   planning: ProjectPlanning,
-  wanted: WantedService,
+  wanted: RequestedService,
   plans: readonly ServicePlan[],
   replaces: readonly string[],
 ): Promise<PlannedService> {
   const { needs, planners, variables } = planning
+  const laterJob = laterJobOf(planning, wanted.service)
+  if (laterJob) {
+    const warnings = ['This one-off job stays as it is, because it has run with a later commit']
+    const preview = {
+      ...NO_CHANGE,
+      service: wanted.service,
+      fromVersion: laterJob.version,
+      toVersion: laterJob.version,
+      warnings,
+    }
+    return { deployment: laterJob, preview, request: { service: wanted.service }, isPending: false }
+  }
+
   const own = serviceRequest(planning, wanted)
   const assumed = assumedState(planning, wanted, plans)
 
@@ -69,7 +84,19 @@ export async function planService(
   return { ...prepared, preview, request: own, isPending: parts.some(({ isPending }) => isPending) }
 }
 
-function serviceRequest(planning: ProjectPlanning, wanted: WantedService): DeployRequest {
+/** A one-off job often migrates. A rollback leaves it alone, and an edit of the stored file must not run its older version. */
+function laterJobOf({ needs, request }: ProjectPlanning, service: string): Deployment | undefined {
+  const plan = needs.state.plan(service)
+  const current = plan && deploymentOf(plan)
+  if (request.kind !== 'file' || current?.job?.kind !== 'once') return undefined
+
+  const deploys = needs.records.revisions(request.project).filter((revision) => kindOf(revision) === 'deploy')
+  const deployedIn = (commit: string | undefined): number =>
+    deploys.find(({ source }) => source?.commit === commit)?.number ?? 0
+  return deployedIn(current.source?.commit) > deployedIn(request.source?.commit) ? current : undefined
+}
+
+function serviceRequest(planning: ProjectPlanning, wanted: RequestedService): DeployRequest {
   const { needs, request, unlisted, variables } = planning
   const { state } = needs
   const { service } = wanted
@@ -102,12 +129,12 @@ function runningCode({ needs, running }: ProjectPlanning, own: DeployRequest): s
   return hasOtherImage ? undefined : codeOf(earlier)
 }
 
-function requestOf(request: ProjectRequest, wanted: WantedService): DeployRequest {
+function requestOf(request: ProjectRequest, wanted: RequestedService): DeployRequest {
   const { project, isComplete, rights, force, reason, source, rollback } = request
   const restored = ownValue(rollback?.services ?? {}, wanted.service)
   // Nobody else's settings are applied, and the default is better than no backups.
-  const decides = ({ backup }: WantedService): boolean => backup === false || Boolean(backup && rights === 'admin')
-  const volumesOf = (each: WantedService): string[] => Object.values(each.request.volumes ?? {})
+  const decides = ({ backup }: RequestedService): boolean => backup === false || Boolean(backup && rights === 'admin')
+  const volumesOf = (each: RequestedService): string[] => Object.values(each.request.volumes ?? {})
   const decided = request.services.filter(decides).flatMap(volumesOf)
   return {
     ...wanted.request,
@@ -131,7 +158,7 @@ function requestOf(request: ProjectRequest, wanted: WantedService): DeployReques
 
 function assumedState(
   planning: ProjectPlanning,
-  { service }: WantedService,
+  { service }: RequestedService,
   plans: readonly ServicePlan[],
 ): AssumedState {
   const { secrets } = planning.needs
@@ -146,7 +173,7 @@ function assumedState(
 /** Adds the refusals, notes and warnings of the project and its features to a service's own. */
 function withRemarks(
   { needs, request, variables }: ProjectPlanning,
-  wanted: WantedService,
+  wanted: RequestedService,
   { preview, deployment }: PreparedDeployment,
   parts: readonly ServicePart[],
   replaces: readonly string[],
@@ -171,7 +198,7 @@ function withRemarks(
 function variableWarnings(
   { artifacts, secrets, records, isDatabase }: ProjectNeeds,
   { project, rollback }: ProjectRequest,
-  { secretValues = [] }: WantedService,
+  { secretValues = [] }: RequestedService,
   deployment: Deployment,
   variables: VariableSet,
 ): string[] {
@@ -194,7 +221,7 @@ function variableWarnings(
 }
 
 /** Returns the running services that are no longer listed and hold a volume or a fixed port of a new one, as after a rename. */
-export function predecessorsOf(planning: ProjectPlanning, { service: successor, request }: WantedService): string[] {
+export function predecessorsOf(planning: ProjectPlanning, { service: successor, request }: RequestedService): string[] {
   const { state, artifacts } = planning.needs
   const current = state.plan(successor)
   if (keepsFile(planning.request) || (current && !isKeptStopped(current.rollout))) return []

@@ -1,11 +1,11 @@
 import type { DeployPlan } from '../../contract/deployment.ts'
-import type { ProjectRequest, WantedService } from '../../contract/project.ts'
+import type { ProjectRequest, RequestedService } from '../../contract/project.ts'
 import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
 import { secretProblem } from '../../secrets/secret-store.ts'
 import { isWaitedFor } from '../operations/operation-runner.ts'
 import { busyText } from '../operations/operation-text.ts'
 import { REPLACEABLE, stepsOf } from '../operations/operation.ts'
-import type { ProjectNeeds } from './plan-project.ts'
+import type { ProjectNeeds } from './project-needs.ts'
 import { pruneDenials } from './project-rights.ts'
 import { ownedServices, servicesOf, stillNeeded } from './project-services.ts'
 
@@ -14,7 +14,7 @@ import { ownedServices, servicesOf, stillNeeded } from './project-services.ts'
 export function memberRefusals(
   needs: ProjectNeeds,
   { project, prune, force, rollback }: ProjectRequest,
-  { service, adopts, build, request, secretValues = [] }: WantedService,
+  { service, adopts, build, request, secretValues = [] }: RequestedService,
   replaces: readonly string[],
 ): DeployPlan['refusals'] {
   const plans = needs.state.plans()

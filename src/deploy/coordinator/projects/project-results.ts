@@ -13,7 +13,7 @@ import {
   type StoredOperation,
 } from '../operations/operation.ts'
 import { hasTakenOver } from '../operations/service-steps.ts'
-import type { ProjectNeeds } from './plan-project.ts'
+import type { ProjectNeeds } from './project-needs.ts'
 import { plansOf } from './project-services.ts'
 import { withResults } from './project-features.ts'
 import { isScheduled, restartSteps, returnSteps, revertSteps } from './project-steps.ts'

@@ -1,5 +1,5 @@
 import type { DeployPlan, DeployRequest } from '../../contract/deployment.ts'
-import type { ProjectRequest, WantedService } from '../../contract/project.ts'
+import type { ProjectRequest, RequestedService } from '../../contract/project.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import { sharedDirectoryOf } from '../../plan/volume-directories.ts'
 import type { SecretStore } from '../../secrets/secret-store.ts'
@@ -21,7 +21,7 @@ interface RightsContext {
 /** Returns the rights under which a service of the project is deployed; see `limitRefusals`. */
 export function rightsFor(
   { rights, services, rollback, preview, confinement }: ProjectRequest,
-  { secretValues = [] }: WantedService,
+  { secretValues = [] }: RequestedService,
 ): Pick<DeployRequest, 'rights' | 'preview'> {
   if (typeof rights !== 'object') return { rights }
   const { expectedProjects: _expected, ...limits } = rights
@@ -39,7 +39,7 @@ export function rightsFor(
 }
 
 /** Returns why the caller may not deploy this service's name or store its secrets. */
-export function serviceDenials(wanted: WantedService, context: RightsContext): Refusals {
+export function serviceDenials(wanted: RequestedService, context: RightsContext): Refusals {
   const denial = context.request.preview ? previewNameDenial : nameDenial
   const messages = [denial(wanted.service, context), ...secretDenials(wanted, context)]
   return messages.flatMap((message) => (message === undefined ? [] : { code: 'P2P_RPC_ACCESS_DENIED', message }))
@@ -106,7 +106,7 @@ function previewNameDenial(service: string, { request, projects, state }: Rights
     : `the name ${service} belongs to another project or service: give the preview another name`
 }
 
-function secretDenials({ service, secretValues = [] }: WantedService, context: RightsContext): string[] {
+function secretDenials({ service, secretValues = [] }: RequestedService, context: RightsContext): string[] {
   const { request, record, state, secrets } = context
   return secretValues.flatMap(({ name }) => {
     if (!name.startsWith(`${service}/`)) return `the name of the secret ${name} must start with ${service}/`

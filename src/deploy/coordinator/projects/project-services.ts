@@ -1,6 +1,6 @@
 import type { OperationTarget } from '../../contract/operation.ts'
 import { deploymentOf, neededBy, type ServicePlan, startOrder } from '../../plan/index.ts'
-import type { ProjectNeeds } from './plan-project.ts'
+import type { DeploymentPreviewNeeds } from '../deployment-preview.ts'
 
 export function projectTarget(project: string): OperationTarget {
   return { scope: 'project', subject: project }
@@ -17,7 +17,10 @@ export function servicesOf(project: string, plans: readonly ServicePlan[]): stri
 }
 
 /** Includes the services of a Compose file that 3.0 or 3.1 deployed, which have only their network in common. */
-export function ownedServices({ state, artifacts }: ProjectNeeds, project: string): string[] {
+export function ownedServices(
+  { state, artifacts }: Pick<DeploymentPreviewNeeds, 'state' | 'artifacts'>,
+  project: string,
+): string[] {
   const earlier = state.plans().filter((plan) => {
     const deployment = deploymentOf(plan)
     const network = artifacts.get(deployment.artifact)?.manifest.container?.network?.name

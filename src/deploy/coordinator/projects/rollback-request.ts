@@ -2,11 +2,11 @@ import { isDeepStrictEqual } from 'node:util'
 import { DeployError } from '../../../base/errors.ts'
 import { ownValue } from '../../../base/json/own-value.ts'
 import type { Deployment } from '../../contract/deployment.ts'
-import type { ProjectRequest, WantedService, RollbackChoice } from '../../contract/project.ts'
+import type { ProjectRequest, RequestedService, RollbackChoice } from '../../contract/project.ts'
 import { codeOf } from '../../plan/data-history.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import { isSameApartFromSecretValues } from '../next-deployment.ts'
-import type { ProjectNeeds } from './plan-project.ts'
+import type { ProjectNeeds } from './project-needs.ts'
 import { plansOf } from './project-services.ts'
 import type { Revision } from './project-store.ts'
 import { keptVariablesAdvice, rollbackTarget } from './revisions.ts'
@@ -53,7 +53,7 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
     const pinned = Object.entries({ ...kept, ...Object.fromEntries(earlier) })
     return Object.fromEntries(pinned.filter(([name, version]) => secrets.version(name, version) === version))
   }
-  const wantedOf = (deployment: Deployment): WantedService => {
+  const wantedOf = (deployment: Deployment): RequestedService => {
     const { service } = deployment
     const current = currentOf(service)
     const versions = later.flatMap((revision) => revision.deployments.filter((each) => each.service === service))
@@ -128,7 +128,7 @@ function noEarlier(project: string, reason: string): DeployError {
 }
 
 /** Returns the complete request that results in a deployment. */
-export function requestFor(deployment: Deployment): WantedService['request'] {
+export function requestFor(deployment: Deployment): RequestedService['request'] {
   const { artifact, count, placement, update, growsBatches = false, healthyMs, deadlineMs, config, env } = deployment
   const { secrets, usesOverrides: uses, granted, dependsOn, reserve, release, releaseTimeoutMs, job } = deployment
   const volumes = Object.entries(deployment.volumes ?? {}).map(([local, { name }]) => [local, name] as const)

@@ -5,7 +5,7 @@ import { keepsFile, type ProjectRequest, type RollbackChoice } from '../../contr
 import type { SecretValue } from '../../contract/secrets.ts'
 import { variablesRequest } from '../variables/change-variables.ts'
 import { storedVariables } from '../variables/stored-variables.ts'
-import type { ProjectNeeds } from './plan-project.ts'
+import type { ProjectNeeds } from './project-needs.ts'
 import { currentState, deploymentIn } from './project-state.ts'
 import type { Revision } from './project-store.ts'
 import { kindOf } from './revisions.ts'

@@ -5,12 +5,13 @@ import { BUILD_LACKS, NO_NEW_BUILD } from '../../../builds/contract/build.ts'
 import type { Deployment } from '../../contract/deployment.ts'
 import { NO_HOST_STEPS } from '../../contract/host-steps.ts'
 import type { VariablesChange, VariablesResult } from '../../contract/project-variables.ts'
-import { type ProjectRequest, requireAccepted, type WantedService } from '../../contract/project.ts'
+import { type ProjectRequest, requireAccepted, type RequestedService } from '../../contract/project.ts'
 import type { SecretValue } from '../../contract/secrets.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import { beginChange, type ChangeNeeds } from '../projects/begin-change.ts'
 import { compareStates } from '../projects/compare-states.ts'
-import { type PlannedProject, planProject, type ProjectNeeds } from '../projects/plan-project.ts'
+import { type PlannedProject, planProject } from '../projects/plan-project.ts'
+import type { ProjectNeeds } from '../projects/project-needs.ts'
 import { plansOf } from '../projects/project-services.ts'
 import { currentState, dataAgeIn } from '../projects/project-state.ts'
 import { buildOfBundle, isRefusedAddition, runningRevision } from '../projects/revisions.ts'
@@ -85,7 +86,7 @@ export function variablesRequest(needs: ProjectNeeds, change: Omit<ProjectReques
     throw new DeployError('P2P_DEPLOY_INVALID', message, { project })
   }
 
-  const services: WantedService[] = []
+  const services: RequestedService[] = []
   for (const deployment of deployments) {
     const artifact = needs.artifacts.get(deployment.artifact)
     if (!artifact || needs.isDatabase(artifact) || deployment.job?.kind === 'once') continue
@@ -159,7 +160,7 @@ function withBuild(
   { records, artifacts }: ProjectNeeds,
   project: string,
   current: Deployment,
-): WantedService | undefined {
+): RequestedService | undefined {
   const { source = '', settings: build } = buildOfBundle(records.revisions(project), current.artifact) ?? {}
   if (!build || !artifacts.get(source)) return undefined
   return { service: current.service, build, request: { ...requestFor(current), artifact: source } }

@@ -1,6 +1,6 @@
 import { PREVIEW_LIMITS } from '../../contract/preview-schemas.ts'
 import { type PreviewSettings, previewPrefixOf } from '../../contract/previews.ts'
-import type { ProjectRequest, WantedService } from '../../../deploy/contract/project.ts'
+import type { ProjectRequest, RequestedService } from '../../../deploy/contract/project.ts'
 import { limitsOf } from '../../../deploy/contract/rights.ts'
 
 export interface ConfinementFacts {
@@ -29,10 +29,10 @@ export function confineRequest(request: ProjectRequest, name: string, facts: Con
     secret.startsWith(own) && !facts.hasSecret(secret) && !generated.includes(secret)
       ? shared + secret.slice(own.length)
       : secret
-  const isScheduled = ({ request: { job } }: WantedService): boolean => job?.kind === 'cron'
+  const isScheduled = ({ request: { job } }: RequestedService): boolean => job?.kind === 'cron'
   const services = request.services
     .filter((wanted) => !isScheduled(wanted))
-    .map((wanted): WantedService => {
+    .map((wanted): RequestedService => {
       const limited = { ...wanted.request }
       const { secrets, count = 1, reserve } = limited
       if (count === 'every' || count > instances) {

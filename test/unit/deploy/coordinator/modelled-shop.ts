@@ -101,7 +101,7 @@ export class ModelledShop {
       },
     }
     const { plan, steps } = await planHosts(needs, request, await this.cluster.awaited(projects.plan(request)))
-    return { rows: plan.comparison, begin: () => projects.deploy(request, steps, 'ada') }
+    return { plan, rows: plan.comparison, begin: () => projects.deploy(request, steps, 'ada') }
   }
 
   async backUp(): Promise<void> {

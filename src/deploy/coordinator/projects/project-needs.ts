@@ -1,0 +1,17 @@
+import type { ArtifactFacts } from '../../../bundles/index.ts'
+import type { HostRouter } from '../../contract/host-steps.ts'
+import type { DeploymentPreviewNeeds } from '../deployment-preview.ts'
+import type { OperationRunner } from '../operations/operation-runner.ts'
+import type { StoredOrchestrator } from '../stored-orchestrator.ts'
+import type { StoredVariableNeeds } from '../variables/stored-variables.ts'
+import type { ProjectFeature } from './project-features.ts'
+import type { DataNeeds } from './replaced-data.ts'
+
+export interface ProjectNeeds extends DataNeeds, Pick<DeploymentPreviewNeeds, 'clock' | 'secrets' | 'limitChecks'> {
+  orchestrator: StoredOrchestrator
+  features: readonly ProjectFeature[]
+  operations: OperationRunner
+  router: () => HostRouter
+  originalOf: StoredVariableNeeds['originalOf']
+  isDatabase: (artifact: ArtifactFacts) => boolean
+}

@@ -102,6 +102,11 @@ export function mayBeForeign(
   return inherited.includes(id) && !(leftBy?.project === project && leftBy?.ids.includes(id))
 }
 
+/** Returns the newest backup apart from those of a deleted project, whose successor is meant to start empty. */
+export function lastOwnBackup({ backups = [], disowned = [] }: Partial<BackupRecord> = {}): ServiceBackup | undefined {
+  return backups.find(({ id }) => !disowned.includes(id))
+}
+
 /** The state of continuous backups. */
 export interface LogRecord {
   /** The chain that is being stored. */

@@ -16,6 +16,7 @@ import type { Caller, ServiceDefinition } from '../../service/index.ts'
 import { fixedPorts } from '../../bundles/index.ts'
 import type { Databases } from '../../databases/contract/database.ts'
 import { type ClusterBackups, createClusterBackups } from '../../backups/coordinator/cluster-backups.ts'
+import { lastOwnBackup } from '../../backups/coordinator/backup-records.ts'
 import type { DefaultBackups } from '../../backups/coordinator/default-backups.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
@@ -237,7 +238,7 @@ export function createDeployCoordinator(
   })
   const moverNeeds = { clock, random, log, calls, state, reconciler }
   const mover = new ServiceMover(moverNeeds, identity)
-  const lastBackupOf = (directory: string): string | undefined => serviceBackups.record(directory)?.backups[0]?.time
+  const lastBackupOf = (directory: string): string | undefined => lastOwnBackup(serviceBackups.record(directory))?.time
   const replace: ClusterUnusedDataNeeds['replace'] = async (replacement, by): Promise<OperationStatus> =>
     runner.ended((await replacements.begin(() => [replacement], by)).id)
   const requireStableData = (service: string): void => imports.requireStableData(service)
@@ -304,7 +305,7 @@ export function createDeployCoordinator(
   const visits = new SiteVisits({ ...moverNeeds, identity, router })
   const shared = { visits, clock, log, state, reconciler, recovery, orchestrator, records, router }
   const deleted = new DeletedProjects(store)
-  const hasBackups = (directory: string): boolean => lastBackupOf(directory) !== undefined
+  const hasBackups = (directory: string): boolean => serviceBackups.record(directory)?.backups[0] !== undefined
   const deletionNeeds = { ...shared, deleted, hasBackups, secrets: secretStore }
   const features = [
     projectBuilds({ ...shared, artifacts }),
@@ -353,7 +354,7 @@ export function createDeployCoordinator(
     artifacts,
     operations: runner,
     admit: (request, by): Promise<void> => previews.admit(request, by),
-    hasBackups,
+    hasBackups: (directory) => lastBackupOf(directory) !== undefined,
     serverOf,
     originalOf,
     isDatabase,

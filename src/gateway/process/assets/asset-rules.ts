@@ -26,12 +26,12 @@ export function isFallbackPage(status: number, headers: IncomingHttpHeaders): bo
  * @param requestHeaders what the instance has received, as alternating names and values
  */
 export function isShareable(requestHeaders: readonly string[], headers: IncomingHttpHeaders): boolean {
-  const cacheControl = String(headers['cache-control'] ?? '').toLowerCase()
+  const cacheControl = listText(headers['cache-control'])
   if (/\b(?:private|no-store)\b/.test(cacheControl) || headers['set-cookie'] !== undefined) return false
   if (/^attachment/i.test(String(headers['content-disposition']))) return false
 
-  const varies = String(headers.vary ?? '').split(',')
-  if (!varies.every((name) => HARMLESS_VARY.includes(name.trim().toLowerCase()))) return false
+  const varies = listText(headers.vary).split(',')
+  if (!varies.every((name) => HARMLESS_VARY.includes(name.trim()))) return false
   if (/\bpublic\b/.test(cacheControl)) return true
 
   const names = requestHeaders.filter((_, index) => index % 2 === 0)
@@ -42,4 +42,9 @@ export function isShareable(requestHeaders: readonly string[], headers: Incoming
 export function fileHeaders(headers: IncomingHttpHeaders): Record<string, string> {
   const kept = Object.entries(headers).filter(([name]) => FILE_HEADERS.test(name))
   return Object.fromEntries(kept.map(([name, value]) => [name, String(value)]))
+}
+
+/** A header that the instance has repeated arrives as an array. */
+function listText(value: string | string[] = ''): string {
+  return String(value).toLowerCase()
 }

@@ -29,18 +29,18 @@ async function start(t: TestContext) {
     cluster,
     leader,
     requestOf,
-    async deploy(project: string, keys?: Partial<DeployRequest>): Promise<void> {
+    deploy: async (project: string, keys?: Partial<DeployRequest>): Promise<void> => {
       await leader().secrets.set(`${project}/key`, 'value', 'ada')
       await cluster.awaited(leader().projects.deploy(requestOf(project, keys), NO_HOSTS, 'ada'))
       await cluster.pass(3_000)
     },
-    writeData(directory: string): string {
+    writeData: (directory: string): string => {
       const file = join(cluster.dataOf('w1', directory), 'rows')
       mkdirSync(cluster.dataOf('w1', directory), { recursive: true })
       writeFileSync(file, 'rows')
       return file
     },
-    deleteShop(deletesData: boolean, belongings: Belongings[] = []) {
+    deleteShop: (deletesData: boolean, belongings: Belongings[] = []) => {
       const request = { project: 'shop', by: 'ada', knownProjects: [], belongings, access: () => [] }
       return cluster.awaited(leader().deletions.delete(request, { deletesData }))
     },

@@ -73,7 +73,6 @@ test('an owner deletes a project, and the next owner of its name inherits nothin
     await send(admin, 'POST', '/api/users', { name: 'cy', role: 'operator', projects: ['shop', MARKER] })
 
     const output = await owner('projects delete shop --delete-data --yes')
-    t.diagnostic(output)
     assert.match(output, /^0 .*backups of shop_volumes.*Deleted/s)
     for (const path of ['projects', 'secrets', 'previews', 'hosts', 'users', 'data', 'volumes'])
       assert.doesNotMatch(JSON.stringify(await getJson(admin, `/api/${path}`)), /shop/, path)
@@ -138,7 +137,6 @@ test('an owner deletes a project, and the next owner of its name inherits nothin
     await button('Delete project…').click()
     assert.ok(await button('Delete project and data').isDisabled())
     await page.getByLabel('Type shop to confirm').fill('shop')
-    await page.screenshot({ path: '/tmp/assets/dialog.png' })
     await button('Delete project and data').click()
     await page.getByLabel(/^Password/).waitFor()
     assert.doesNotMatch(await run('volumes'), /shop/)

@@ -29,6 +29,7 @@ import { untilCopiesSettle } from '../../databases/coordinator/copy-steps.ts'
 
 /** Added to a service's own deadline, because its node may have to load an image first. */
 const START_MARGIN_MS = 60_000
+const BUSY_MESSAGE = 'Waiting for a command or a job that is using the data'
 const DONE: StepResult = { state: 'succeeded' }
 
 export interface DataStepNeeds extends Pick<ServiceStepNeeds, 'artifacts'> {
@@ -67,7 +68,8 @@ export function dataSteps(
       },
     },
     hold: { run: (step, context) => hold(needs, step, context) },
-    swap: { run: (step, context) => swap(needs, step, context) },
+    // The node may still be swapping for the previous leader. An undo would then come too early to find any change.
+    swap: { run: (step, context) => swap(needs, step, context), busyMessage: BUSY_MESSAGE },
     place: {
       async run({ directory, to, from }, context) {
         await onNode(needs, to, context, () => mover.place(directory, { to, from }))
@@ -81,10 +83,7 @@ export function dataSteps(
       },
     },
     // Giving up on one directory would leave a project with data from two different times.
-    unswap: {
-      run: (step, context) => unswap(needs, step, context),
-      busyMessage: 'Waiting for a command or a job that is using the data',
-    },
+    unswap: { run: (step, context) => unswap(needs, step, context), busyMessage: BUSY_MESSAGE },
     discard: {
       async run({ directory, nodeId, copy }, context) {
         // Once a service has run on it, it may hold writes that exist nowhere else.

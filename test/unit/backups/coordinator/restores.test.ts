@@ -252,8 +252,11 @@ test('a restore replaces all data or none, whatever fails, and whenever it is ca
     let paused: PromiseWithResolvers<void> | undefined
     cluster.onCall = async (method) => {
       if (!paused && due[0] && calls++ >= due[0].afterCalls) await (paused = Promise.withResolvers()).promise
-      if (failure === 'swap' && method.endsWith('/restore_copy') && ++swaps === 2)
-        throw new DeployError('P2P_DEPLOY_BUSY', 'A command is using the data')
+      if (failure !== 'swap' || !method.endsWith('/restore_copy') || ++swaps !== 2) return
+
+      // A swap fails for good, while an undo only has to wait.
+      const isUndoing = cluster.coordinator?.operations.list()[0]?.steps.some(({ isUndo }) => isUndo)
+      throw new DeployError(isUndoing ? 'P2P_DEPLOY_BUSY' : 'P2P_DEPLOY_REFUSED', 'A command is using the data')
     }
     const starting = shop.restore({ node }).catch(() => {})
     for (let i = 0; i < 40 && due.length > 0; i++) {
@@ -359,4 +362,17 @@ test('a new preview is seeded once, also across a change of leader, and its rele
   await deploy('b')
   assert.equal((await until('ready', 'failed'))?.state, 'ready')
   assert.deepEqual(readdirSync(cluster.dataOf('w1', 'shop-preview-b-db')), ['tuesday'])
+})
+
+test('a restore waits for a node that is busy with the data, which it may be swapping for the previous leader', async () => {
+  await using shop = await start()
+  let swaps = 0
+  shop.cluster.onCall = async (method) => {
+    if (method.endsWith('/restore_copy') && ++swaps <= 2)
+      throw new DeployError('P2P_DEPLOY_BUSY', 'A command is using the data')
+  }
+
+  const operation = await shop.settle(shop.restore({ node: 'w1' }))
+  assert.equal(operation?.state, 'succeeded')
+  assert.deepEqual(shop.live(), ['w1 tuesday', 'w1 tuesday'])
 })

@@ -38,6 +38,8 @@ export const PARTS_DIRECTORY = resolve(import.meta.dirname, '../node_modules/.ca
 
 export const EXPRESS = join(PARTS_DIRECTORY, 'node_modules/express')
 
+export const KNEX = join(PARTS_DIRECTORY, 'node_modules/knex')
+
 /** The oldest Node.js that package.json supports. It comes from npm because conda-forge starts at 24.3, and the point is to test 24.0. */
 export const OLDEST_NODE = join(PARTS_DIRECTORY, `node_modules/node-linux-${process.arch}/bin/node`)
 
@@ -487,6 +489,21 @@ export const PARTS: readonly Part[] = [
     isThere: () => existsSync(EXPRESS),
     debianPackages: [],
     npmPackage: 'express@5.1.0',
+  },
+  {
+    name: 'knex',
+    tier: 'listed',
+    usedBy: 'generated changes of a project that migrates with Knex',
+    isThere: () => existsSync(KNEX),
+    debianPackages: [],
+    npmPackage: 'knex@3.1.0',
+  },
+  {
+    name: 'alembic',
+    tier: 'listed',
+    usedBy: 'generated changes of a project that migrates with Alembic',
+    isThere: () => hasPackages(['python3-alembic', 'python3-psycopg2']),
+    debianPackages: ['python3-alembic', 'python3-psycopg2'],
   },
   {
     name: 'linked node',

@@ -63,6 +63,7 @@ const DATA_FILES = [
   'test/e2e/databases/database-engines.test.ts',
   'test/e2e/databases/database-scripts.test.ts',
   'test/e2e/deploy/disaster-recovery.test.ts',
+  'test/e2e/deploy/generated-changes.test.ts',
   'test/e2e/machines/reinstalled-machine.test.ts',
   'test/e2e/node/coordinators.test.ts',
   'test/e2e/storage/etcd-restore.test.ts',

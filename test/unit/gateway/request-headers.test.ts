@@ -122,6 +122,7 @@ async function upgrade({ host = {}, connection = {}, headers = {}, isPublic = tr
   const proxy = new GatewayProxy({
     clock: new ManualClock(),
     random: systemRandom,
+    assets: { applyHosts: ignore },
     admission: { headersOf: () => [] },
     traffic: { socketOpened: ignore, responded: ignore, failed: ignore, forwarded },
     tunnels: { take: () => ({ stream: Object.assign(new PassThrough(), { close: ignore }) }), allowCut: ignore },

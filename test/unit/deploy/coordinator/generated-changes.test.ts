@@ -169,10 +169,7 @@ class History {
 
     const actual = shop.observe()
     const expected = predict(before, change)
-    // The node may still be staging the backup for the previous leader, and then turns the new one away.
-    const isTurnedAway = kind === 'restore' && course === 'lose leader' && operation?.state === 'failed'
     if (operation?.cancelledBy) checkCancelled(before, intended(before, change), actual)
-    else if (isTurnedAway) assert.deepEqual(actual, before)
     else {
       assert.deepEqual(actual, expected.next)
       assert.equal(operation?.state !== 'failed', expected.isAccepted, 'the reported result')

@@ -45,6 +45,11 @@ export function undoOf(
     throw new DeployError('P2P_DEPLOY_NO_EARLIER', message, { project })
   }
 
+  if (choice.revision === undefined && revision.undoes !== undefined) {
+    const message = `The latest change of ${project} has undone revision ${revision.undoes}, and undoing it would bring that back. Choose a revision from p2p history ${project}, and run: p2p undo ${project} REVISION`
+    throw new DeployError('P2P_DEPLOY_NO_EARLIER', message, { project })
+  }
+
   const request = projects.undoRequest({ ...caller, force: choice.force, revision: revision.number })
   if (!request.rollback && !rights.may('POST /api/projects/{project}/variables')) {
     const message = `Undoing revision ${number} is not a rollback, so this token may not do it. Ask an operator of ${project} to run: p2p undo ${project} ${number}`

@@ -226,7 +226,7 @@ function planUnlistedHosts(planning: Planning, listed: readonly HostRoute[]): Un
 
     const isFromDeploy = deployedHosts.includes(host)
     const action = chooseAction(planning, service, isFromDeploy)
-    const successor = action === 'remove' && !isFromDeploy ? successorOf(planning, service, listed) : undefined
+    const successor = isFromDeploy ? undefined : successorOf(planning, service, listed)
     if (successor !== undefined) {
       plan.moved.push({ host, service: successor })
       plan.remarks.push({ service: successor, changes: [{ path: 'host', to: `${host} (now ${service})` }] })
@@ -263,7 +263,7 @@ function askBeforeRemoval({ push, preview, services }: ProjectRequest, host: str
 }
 
 /**
- * Finds the new name of a service that leaves the project: the one service that takes over its listed hosts, or if it
+ * Finds the new name of a service that has left the file: the one service that takes over its listed hosts, or if it
  * has none, the only service that is added while only this one is removed.
  */
 function successorOf(planning: Planning, service: string, listed: readonly HostRoute[]): string | undefined {
@@ -272,7 +272,7 @@ function successorOf(planning: Planning, service: string, listed: readonly HostR
 
   const ownHosts = existing.filter((each) => each.service === service).map(formatHost)
   let candidates = [...new Set(listed.filter(({ host }) => ownHosts.includes(host)).map((route) => route.service))]
-  if (candidates.length === 0 && unlistedServices.length === 1) {
+  if (candidates.length === 0 && request.prune && unlistedServices.length === 1) {
     const deployed = needs.projects?.get(request.project)?.services ?? []
     const added = request.services.filter((each) => !deployed.includes(each.service) && !each.request.job)
     candidates = added.map((each) => each.service)

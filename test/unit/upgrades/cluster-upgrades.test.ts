@@ -81,6 +81,7 @@ class Coordinator {
     this.store = this.#failing(this.#vault.store)
     const operations = new OperationStore(this.store)
     this.runner = new OperationRunner({
+      withChecks: ({ steps }: { steps: unknown }) => steps,
       clock: this.clock,
       log: silentLogger,
       store: operations,

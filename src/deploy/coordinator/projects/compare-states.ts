@@ -20,8 +20,6 @@ export interface ComparisonContext {
   revisions: readonly Revision[]
   /** The running commits that the client did not find in the history of the new one. */
   lacksCommits?: readonly string[] | undefined
-  /** Whether the caller may read the values of the project's variables, which a deploy token may not. */
-  showsValues?: boolean
 }
 
 /** How the settings in a service's plan are shown. The rest of the path follows the title. */
@@ -65,10 +63,11 @@ export function compareStates(current: ProjectState, next: ProjectState, context
   return takenBackFirst(rows)
 }
 
+/** Only operators can change these variables, and they may read the values. */
 function compareVariables(current: ProjectState, next: ProjectState, context: ComparisonContext): ComparisonRow[] {
   const textOf = ({ name, value }: StoredVariable): string | undefined => {
     if (value === undefined) return '(secret)'
-    return context.showsValues && !looksLikeSecret(name, value) ? shorten(value) : '(hidden)'
+    return looksLikeSecret(name, value) ? '(hidden)' : shorten(value)
   }
 
   const rows: ComparisonRow[] = []

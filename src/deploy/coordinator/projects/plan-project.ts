@@ -241,7 +241,6 @@ function comparisonOf(
     artifacts: needs.artifacts,
     revisions: needs.records.revisions(request.project),
     lacksCommits: request.lacksCommits,
-    showsValues: request.undoes === undefined,
   })
   rows.push(...compareUndoModes(request, needs.records.revisions(request.project)))
 

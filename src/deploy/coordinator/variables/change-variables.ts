@@ -66,11 +66,7 @@ async function changeForPreviews(
     await needs.reconciler.inTurn(() => needs.secrets.setAll(secretValues, by))
     await saveVariables(needs, project, variables, true)
   }
-  return compareStates(
-    current,
-    { ...current, variables },
-    { artifacts: needs.artifacts, revisions: [], showsValues: true },
-  )
+  return compareStates(current, { ...current, variables }, { artifacts: needs.artifacts, revisions: [] })
 }
 
 /** Completes a change of variables or secrets with the services that get them. Each keeps the code that it runs. */

@@ -181,10 +181,14 @@ class PageVisit {
     return { service: route.service, port: route.port, hostname: url.hostname, path }
   }
 
-  #isLocal({ hostname }: URL): boolean {
+  #isLocal({ protocol, hostname, port }: URL): boolean {
     // The visitors of a local site do reach localhost.
     const own = this.#page.hostname
-    return LOCAL_NAME.test(hostname) && !LOCAL_NAME.test(own) && !own.endsWith('.localhost')
+    if (LOCAL_NAME.test(own) || own.endsWith('.localhost')) return false
+
+    // An app that does not know of the gateway builds addresses from the port that it thinks it has.
+    const isInternalPort = hostname === own && protocol === 'http:' && port !== ''
+    return LOCAL_NAME.test(hostname) || isInternalPort
   }
 
   #nameOf({ host, origin, pathname }: URL): string {

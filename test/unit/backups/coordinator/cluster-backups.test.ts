@@ -112,6 +112,7 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
   } as unknown as ClusterBackupsNeeds
   const backups = createClusterBackups(needs)
   const runner = new OperationRunner({
+    withChecks: ({ steps }: { steps: unknown }) => steps,
     ...needs,
     store: operations,
     holds: { release: async () => {} },

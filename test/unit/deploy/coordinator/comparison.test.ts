@@ -122,3 +122,10 @@ test('after a rollback, an edit of the stored file does not run the older versio
   await apply({ ...withJob(3), kind: 'file', push: { approved: [], setsBackups: false } })
   assert.equal(shop.leader.orchestrator.get('shop-job').deployment.version, '4.0.0')
 })
+
+test('an added host follows a renamed service even before the old one is pruned', async (t) => {
+  const { shop, apply } = await openShop(t)
+  shop.cluster.hosts.set('outlet.example', { host: 'outlet.example', service: 'shop-web', settings: {} })
+  await apply(shop.requestFor({ code: 3, name: 'app', setting: 'same' }))
+  assert.equal(shop.cluster.hosts.get('outlet.example')?.service, 'shop-app')
+})

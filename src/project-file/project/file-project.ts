@@ -444,7 +444,6 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
           const local = { folder, env, labels, force: context.flags.force, isInProject: true }
           return checkLocalBuild(cli, uploads.session, packed, local)
         },
-        folder,
         await hintWording(folder),
       )
       if (!bundle) return undefined

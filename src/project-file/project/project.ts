@@ -55,7 +55,6 @@ export interface Uploads {
   upload(
     flags: PackFlags,
     pack: (file: string, options: SharedOptions) => Promise<PackedBundle>,
-    folder?: string,
     worded?: (text: string) => string,
   ): Promise<UploadedBundle | undefined>
 }

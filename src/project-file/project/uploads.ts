@@ -37,8 +37,6 @@ export function withSharedLists(session: Session, isEager = false): Session {
 /** @returns a function that provides the uploads of one service */
 export function createUploads(session: Session, project: string): (cli: CliContext) => Uploads {
   const shared: SharedImages = { project, images: new Map(), layers: new Map(), builtTags: new Set() }
-  /** The service for which each folder was uploaded last. The next one is sent as a patch of it, which differs only in the manifest. */
-  const uploadedFor = new Map<string, string>()
   const hashes = new Map<string, string>()
   /** A bundle that is deployed cannot be removed before this deploy uses it. */
   const isStored = async (digest: string): Promise<boolean> =>
@@ -47,9 +45,8 @@ export function createUploads(session: Session, project: string): (cli: CliConte
   return (cli) => ({
     session,
     note: (text) => void cli.stderr.write(`${plain(text)}\n`),
-    async upload(flags, pack, folder, worded) {
-      const sibling = folder === undefined ? undefined : uploadedFor.get(folder)
-      const bundle = await packThenUpload(
+    upload(flags, pack, worded) {
+      return packThenUpload(
         cli,
         session,
         (file, signal, mayPatch) => {
@@ -59,13 +56,11 @@ export function createUploads(session: Session, project: string): (cli: CliConte
             signal,
             hashes,
             imageOf: imageProvider({ ...needs, signal: AbortSignal.any([signal, ended.signal]) }),
-            baseOf: mayPatch ? (service) => findBase(session, sibling ?? service, signal) : undefined,
+            baseOf: mayPatch ? (service) => findBase(session, service, signal) : undefined,
           }).finally(() => ended.abort(new Error('packing has ended')))
         },
         { isStored, worded },
       )
-      if (bundle && folder !== undefined) uploadedFor.set(folder, bundle.service)
-      return bundle
     },
   })
 }

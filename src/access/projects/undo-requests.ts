@@ -1,6 +1,7 @@
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import { codeOf, DeployError, messageOf, RpcError } from '../../base/errors.ts'
 import { type ProjectRequest, requireAccepted, type RevisionStatus } from '../../deploy/contract/project.ts'
+import type { AuditTrail } from '../../base/logging/audit.ts'
 import type { SecretFacts } from '../../deploy/contract/secrets.ts'
 import type { TrialRevision } from '../../deploy/contract/trial.ts'
 import { Rights } from '../rights/rights.ts'
@@ -80,13 +81,18 @@ function defaultRevision(revisions: readonly TrialRevision[]): number | undefine
  * more rights than an operator of this project.
  * @throws {P2PError} P2P_DEPLOY_BUSY if it is worth another try
  */
-export async function undoAutomatically(needs: UndoNeeds, project: string, number: number): Promise<void> {
+export async function undoAutomatically(
+  needs: UndoNeeds & { audit: Pick<AuditTrail, 'begin'> },
+  project: string,
+  number: number,
+): Promise<void> {
   const projects = coordinatorPart(needs.projects, needs.membership, 'manage projects')()
   const busy = new DeployError('P2P_DEPLOY_BUSY', `${project} is being changed`, { project })
   if (projects.get(project)?.operation) throw busy
 
   const rights = new Rights(needs, { kind: 'person', name: AUTOMATIC, role: 'operator', projects: [project] })
   const afterRevision = projects.revisions(project)[0]?.number
+  const end = await needs.audit.begin({ act: 'POST /api/projects/{project}/undo', who: AUTOMATIC, target: project })
   try {
     const undo = undoOf(needs, project, { revision: number }, rights)
     const { plan, steps, request } = await projectRequests(needs).planned(undo.request, rights)
@@ -99,7 +105,9 @@ export async function undoAutomatically(needs: UndoNeeds, project: string, numbe
     const reason = `automatic undo of revision ${number}, which failed its trial`
     const { operation } = await projects.deploy({ ...request, reason, afterRevision }, steps, AUTOMATIC)
     if (!operation) throw new DeployError('P2P_DEPLOY_REFUSED', 'no service runs with that change')
+    end('succeeded', `revision ${number}`)
   } catch (error) {
+    end('failed', codeOf(error))
     if (codeOf(error) === 'P2P_DEPLOY_STALE_PROPOSAL' || codeOf(error) === 'P2P_DEPLOY_BUSY') throw busy
 
     // The project's members will read this reason.

@@ -28,6 +28,8 @@ export type FailedTrial = Internal<typeof FAILED_TRIAL>
 export interface TrialFailure extends Omit<FailedTrial, 'undoneBy' | 'remedy'> {
   /** `due` until the cluster has tried to undo it. `doubted` while one client may have caused all the evidence. */
   autoUndo?: 'due' | 'doubted' | undefined
+  /** Set if one client may have failed the route. A stranger must not decide which revision a rollback skips. */
+  isUnconfirmed?: true
 }
 
 /** A revision, as far as its trial needs it. */

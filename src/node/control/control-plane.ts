@@ -84,6 +84,7 @@ export async function buildControlPlane(
   const oidc = config.oidc && (await createOidcLogin(config.oidc, log, deployments.secretValue))
   const undoNeeds = {
     ...deployments.admin,
+    audit: node.audit,
     clock,
     random,
     membership: gossip,

@@ -147,7 +147,9 @@ export class Trials {
     if (revision.failure && !(revision.failure.autoUndo === 'doubted' && isConfirmed)) return
 
     const decision = undoDecision(revision, mayBeOneClient)
-    await trials.record(project, number, { ...facts, ...decision, atMs, detail: cutText(detail, TEXT_CHARACTERS_MAX) })
+    const failure: TrialFailure = { ...facts, ...decision, atMs, detail: cutText(detail, TEXT_CHARACTERS_MAX) }
+    if (mayBeOneClient && facts.host !== undefined) failure.isUnconfirmed = true
+    await trials.record(project, number, failure)
     log.warning('A revision failed its trial', { project, revision: number, reason: facts.title })
   }
 

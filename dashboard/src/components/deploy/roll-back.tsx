@@ -163,6 +163,9 @@ export function VersionTable(props: {
   const earlier = find(target?.generation)
   if (!current) return null
 
+  // Only the services of projects have a comparison.
+  if (preview?.comparison?.length) return <ComparisonTable rows={preview.comparison} after="After rollback" />
+
   const hasCommit = (current.source?.commit ?? earlier?.source?.commit) !== undefined
   const commit = {
     subject: 'Commit',

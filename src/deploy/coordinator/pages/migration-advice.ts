@@ -12,5 +12,6 @@ export function migrationAdvice(deployments: readonly Deployment[]): string {
       : `the job ${service}`,
   )
   const time = isoTime(Math.min(...deployments.map(({ atMs }) => atMs)))
-  return `That page worked before ${names.join(' and ')} ran, and a rollback does not undo that. Deploy a fix, or restore the data to ${time} and run the previous version`
+  const owner = deployments[0]?.project ?? deployments[0]?.service
+  return `That page worked before ${names.join(' and ')} ran, and a rollback does not undo that. Deploy a fix, or restore the data to ${time} (p2p backups ${owner} shows whether you can) and run the previous version`
 }

@@ -104,16 +104,20 @@ export function rollbackTarget(revisions: readonly Revision[], plans: readonly S
   )
     origin = each?.rollbackTo ?? each?.basedOn ?? origin
   return revisions.find((each) => {
-    if (each.trialFailure || hasFailedCode(each, revisions)) return false
+    if (hasFailedTrial(each) || hasFailedCode(each, revisions)) return false
     const later = revisions.filter(({ number }) => number > each.number && number <= origin)
     return isGood(each) && each.number < origin && (!isSameRevision(each, current) || later.some(changesSecrets))
   })
 }
 
+function hasFailedTrial({ trialFailure }: Revision): boolean {
+  return trialFailure !== undefined && !trialFailure.isUnconfirmed
+}
+
 /** Whether a revision's code has failed a trial: its own, or that of the revision which it repeats. */
 export function hasFailedCode(revision: Revision, revisions: readonly Revision[]): boolean {
-  const { number, atMs, rollbackTo, basedOn, trialFailure } = revision
-  if (trialFailure && basedOn === undefined) return true
+  const { number, atMs, rollbackTo, basedOn } = revision
+  if (hasFailedTrial(revision) && basedOn === undefined) return true
 
   // A variable may have been the fix, which is likely if the project then ran unchanged for a while.
   const next = revisions.findLast((each) => each.number > number)

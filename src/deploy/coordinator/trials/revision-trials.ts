@@ -34,7 +34,7 @@ export function trialStatus(
   const { undo, state, endedAtMs = 0, trialFailure } = revision
   const mode = undo && { undo }
   if (trialFailure) {
-    const { autoUndo: _autoUndo, ...failure } = trialFailure
+    const { autoUndo: _autoUndo, isUnconfirmed: _isUnconfirmed, ...failure } = trialFailure
     const undoneBy = undoOf(revision, history)?.number
     return { ...mode, failedTrial: { ...failure, undoneBy, remedy: remedyOf(project, revision, history) } }
   }

@@ -21,7 +21,7 @@ export function ipv6Prefix(address: string, groups: number): string {
 }
 
 /** Attributes some of a route's failures to a client, unless the route has reached its limit of clients. */
-export function addFailedClient(traffic: RouteTraffic, client: string, failures: number): void {
+export function addFailedClient(traffic: Pick<RouteTraffic, 'failedClients'>, client: string, failures: number): void {
   const clients = (traffic.failedClients ??= [])
   const known = clients.find(([each]) => each === client)
   if (known) known[1] += failures

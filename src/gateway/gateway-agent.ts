@@ -118,7 +118,7 @@ class GatewayAgent implements Component {
           params: z.strictObject({ host: z.string() }),
           handler: ({ host }, { caller }) => {
             requireLeader(caller, 'gateway/get_failing_routes', 'front_door', needs.membership)
-            return { routes: needs.process.routes.failing(host) }
+            return { routes: needs.process.routes.failing(host), streaks: needs.process.routes.streaks(host) }
           },
         }),
         dial_gateway: method({

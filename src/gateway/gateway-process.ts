@@ -242,7 +242,7 @@ export class GatewayProcess {
       } else if (report.type === 'closed') free()
       else if (report.type === 'traffic') {
         this.#traffic.add(report, this.#running === running)
-        this.routes.add(report.routes ?? [])
+        this.routes.add(report.routes ?? [], report.misses)
       } else {
         if (isCrashMessage(report.message)) reportCrash('gateway', report.fields)
         log.child(report.logger)[LEVELS[report.level]](report.message, report.fields)

@@ -2,10 +2,14 @@ import { type Clock, DAY_MS, HOUR_MS, MINUTE_MS } from '../base/time.ts'
 import {
   FAILING_ROUTES_MAX,
   type HostRoutes,
+  type MissStreak,
   OTHER_ROUTES,
   type RouteCounts,
+  type RouteMisses,
+  shiftStreak,
   type RouteSlot,
 } from './contract/route-traffic.ts'
+import { MissStreaks } from './miss-streaks.ts'
 import { ROUTES_MAX, RouteTable } from './route-table.ts'
 import { guessProject } from '../base/services/project-index.ts'
 
@@ -26,6 +30,7 @@ export class RouteHistory {
   readonly #fine: Tier = { stepMs: 5 * MINUTE_MS, keptMs: 70 * MINUTE_MS, routesMax: 2_000, slots: new Map() }
   readonly #coarse: Tier = { stepMs: HOUR_MS, keptMs: DAY_MS, routesMax: 2_000, slots: new Map() }
   readonly #tiers = [this.#latest, this.#fine, this.#coarse]
+  readonly #streaks = new Map<string, MissStreaks>()
   /** Since when the gateway has served each host. */
   #hosts = new Map<string, number>()
   #services: ReadonlyMap<string, string | undefined> = new Map()
@@ -37,13 +42,20 @@ export class RouteHistory {
   /** Evicts all other hosts. @param services the service of each host */
   setHosts(hosts: ReadonlySet<string>, services: ReadonlyMap<string, string | undefined> = new Map()): void {
     this.#services = services
+    for (const host of this.#streaks.keys()) if (!hosts.has(host)) this.#streaks.delete(host)
     for (const host of this.#hosts.keys().filter((each) => !hosts.has(each)))
       for (const slot of this.#tiers.flatMap(({ slots }) => [...slots.values()])) slot.delete(host)
     this.#hosts = new Map(hosts.values().map((host) => [host, this.#hosts.get(host) ?? this.#clock.nowMs()]))
   }
 
-  add(report: readonly [host: string, routes: RouteCounts][]): void {
+  add(
+    report: readonly [host: string, routes: RouteCounts][],
+    misses: readonly [host: string, misses: RouteMisses[]][] = [],
+  ): void {
     const nowMs = this.#clock.nowMs()
+    for (const [host, ofHost] of misses) this.#addMisses(host, ofHost, nowMs)
+    for (const [host, routes] of report) this.#streaks.get(host)?.addSuccesses(routes, nowMs)
+
     for (const { stepMs, keptMs, routesMax, slots } of this.#tiers) {
       const beganMs = nowMs - (nowMs % stepMs)
       for (const atMs of slots.keys()) {
@@ -99,6 +111,12 @@ export class RouteHistory {
       .map(([route]) => [route, slotsOf(route)])
   }
 
+  /** Returns the host's streaks of misses. Times are relative to now. */
+  streaks(host: string): MissStreak[] {
+    const streaks = this.#streaks.get(host)?.list() ?? []
+    return streaks.map((streak) => shiftStreak(streak, -this.#clock.nowMs()))
+  }
+
   /** The range is extended to the beginning of a slot. */
   of(host: string, rangeMs: number): HostRoutes {
     const nowMs = this.#clock.nowMs()
@@ -108,5 +126,15 @@ export class RouteHistory {
     for (const [atMs, slot] of slots) if (atMs >= fromMs) sum.add(slot.get(host)?.entries() ?? [])
     sum.shrink(ROUTES_MAX)
     return { routes: sum.entries(), spanMs: nowMs - Math.max(fromMs, this.#hosts.get(host) ?? nowMs) }
+  }
+
+  #addMisses(host: string, misses: readonly RouteMisses[], nowMs: number): void {
+    const watchedSinceMs = this.#hosts.get(host)
+    if (watchedSinceMs === undefined) return
+
+    const streaks = this.#streaks.get(host) ?? new MissStreaks(watchedSinceMs)
+    this.#streaks.set(host, streaks)
+    const earlier = [...this.#coarse.slots.values()].flatMap((slot) => slot.get(host) ?? [])
+    streaks.add(misses, earlier, nowMs)
   }
 }

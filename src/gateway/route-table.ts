@@ -9,6 +9,8 @@ const SHARE_MIN = 0.1
 
 /** Adds up the routes of one host. Every request stays counted, in its own route or a wider one. */
 export class RouteTable {
+  /** The successes of all routes together. */
+  successes = 0
   readonly #routes = new Map<string, RouteTraffic>()
   readonly #keepsClients: boolean
 
@@ -29,7 +31,10 @@ export class RouteTable {
   }
 
   add(counts: RouteCounts): void {
-    for (const [route, traffic] of counts) this.#add(route, traffic)
+    for (const [route, traffic] of counts) {
+      this.#add(route, traffic)
+      this.successes += traffic.successes ?? 0
+    }
   }
 
   /** Groups similar routes, and then keeps those with the largest share of the requests, the failures or the time. */
@@ -75,15 +80,19 @@ export class RouteTable {
   }
 }
 
-function addTo(sum: RouteTraffic, { requests, failures, durationMsTotal, durations }: RouteTraffic): RouteTraffic {
+function addTo(
+  sum: RouteTraffic,
+  { requests, failures, successes = 0, durationMsTotal, durations }: RouteTraffic,
+): RouteTraffic {
   sum.requests += requests
   sum.failures += failures
+  sum.successes = (sum.successes ?? 0) + successes
   sum.durationMsTotal += durationMsTotal
   sum.durations.forEach((count, at) => (sum.durations[at] = count + (durations[at] ?? 0)))
   return sum
 }
 
-function sumOf(counts: RouteCounts): RouteTraffic {
+export function sumOf(counts: RouteCounts): RouteTraffic {
   return counts.reduce((sum, [, traffic]) => addTo(sum, traffic), noRouteTraffic())
 }
 

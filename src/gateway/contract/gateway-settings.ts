@@ -2,7 +2,7 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import type { LogFields, LogLevel } from '../../base/logging/log.ts'
 import type { GatewayPlan } from './gateway-admin.ts'
 import type { CurrentTraffic } from './host-traffic.ts'
-import type { RouteCounts } from './route-traffic.ts'
+import type { RouteCounts, RouteMisses } from './route-traffic.ts'
 
 /** Settings of the gateway process. The node sends the full set on every change. */
 export interface GatewaySettings {
@@ -84,6 +84,7 @@ export type GatewayProcessMessage =
       connections: number
       hosts: [host: string, traffic: CurrentTraffic][]
       routes?: [host: string, routes: RouteCounts][]
+      misses?: [host: string, misses: RouteMisses[]][]
     }
 
 /** Tells a gateway process that it inherits a second pair of listening sockets. */

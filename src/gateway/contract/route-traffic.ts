@@ -4,6 +4,8 @@ import { RESPONSE_BOUNDS_MS } from './host-traffic.ts'
 export interface RouteTraffic {
   requests: number
   failures: number
+  /** Complete responses with a status below 400. Absent before 3.16. */
+  successes?: number
   durationMsTotal: number
   /** Histogram of the time to first byte. The buckets are defined by {@link RESPONSE_BOUNDS_MS}. */
   durations: number[]
@@ -36,5 +38,36 @@ export interface RouteSlot extends Pick<RouteTraffic, 'requests' | 'failures' | 
 export const FAILING_ROUTES_MAX = 10
 
 export function noRouteTraffic(): RouteTraffic {
-  return { requests: 0, failures: 0, durationMsTotal: 0, durations: RESPONSE_BOUNDS_MS.map(() => 0) }
+  return { requests: 0, failures: 0, successes: 0, durationMsTotal: 0, durations: RESPONSE_BOUNDS_MS.map(() => 0) }
+}
+
+/** The status of a request whose client disconnected before the response, as in nginx. */
+export const CLIENT_LEFT = 499
+
+/** A miss is a request that got a 4xx status, or whose client gave up waiting. Unlike a failure, it fails no trial. */
+export interface RouteMisses extends Pick<RouteTraffic, 'failedClients'> {
+  route: string
+  status: number
+  count: number
+  /** Set for a 404 that one of the site's own pages has asked for. A script's route has its file name. */
+  resource?: 'script' | 'fetch' | undefined
+}
+
+/** A period in which nearly all requests to a route were misses. Its clients are counted once for each report. */
+export interface MissStreak extends RouteMisses {
+  successes: number
+  sinceMs: number
+  lastMs: number
+  /** Since when the gateway has counted the host's requests. */
+  watchedSinceMs: number
+}
+
+/** Converts the times of a streak to another clock. */
+export function shiftStreak(streak: MissStreak, byMs: number): MissStreak {
+  const { sinceMs, lastMs, watchedSinceMs } = streak
+  return { ...streak, sinceMs: sinceMs + byMs, lastMs: lastMs + byMs, watchedSinceMs: watchedSinceMs + byMs }
+}
+
+export function missKey({ route, status, resource }: Omit<RouteMisses, 'count'>): string {
+  return `${status} ${route} ${resource ?? ''}`
 }

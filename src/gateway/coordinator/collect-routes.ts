@@ -1,8 +1,16 @@
 import { z } from 'zod'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { GatewayAdmin } from '../contract/gateway-admin.ts'
+import { addFailedClient } from '../failed-clients.ts'
 import { ROUTES_MAX, RouteTable } from '../route-table.ts'
-import { FAILED_CLIENTS_MAX, FAILING_ROUTES_MAX, type RouteSlot } from '../contract/route-traffic.ts'
+import {
+  FAILED_CLIENTS_MAX,
+  FAILING_ROUTES_MAX,
+  missKey,
+  type MissStreak,
+  type RouteSlot,
+  shiftStreak,
+} from '../contract/route-traffic.ts'
 
 const COUNT = z.number().min(0)
 const TRAFFIC = z.object({ requests: COUNT.min(1), failures: COUNT, durationMsTotal: COUNT, durations: z.array(COUNT) })
@@ -20,6 +28,18 @@ const SLOT = z.object({
 const FAILING = z.object({
   routes: z.array(z.tuple([z.string().max(255), z.array(SLOT).max(200)])).max(FAILING_ROUTES_MAX),
 })
+const STREAK = z.object({
+  route: z.string().max(300),
+  status: z.int(),
+  resource: z.enum(['script', 'fetch']).optional(),
+  count: COUNT,
+  successes: COUNT,
+  failedClients: SLOT.shape.failedClients,
+  sinceMs: z.number(),
+  lastMs: z.number(),
+  watchedSinceMs: z.number(),
+})
+const STREAKS = z.object({ streaks: z.array(STREAK).max(FAILING_ROUTES_MAX) })
 
 /** Adds up what each gateway has counted for a host. */
 export async function collectRoutes(
@@ -59,4 +79,29 @@ export async function collectFailingRoutes(
   }
   await Promise.allSettled(gateways.map(collect))
   return routes
+}
+
+/** Adds up a host's streaks of misses, in wall time. A gateway that is silent or older than 3.16 is left out. */
+export async function collectMissStreaks(
+  gateways: readonly NodeId[],
+  ask: (nodeId: NodeId) => Promise<unknown>,
+  wallMs: () => number,
+): Promise<MissStreak[]> {
+  const all: MissStreak[] = []
+  const collect = async (nodeId: NodeId): Promise<void> => {
+    const { streaks } = STREAKS.parse(await ask(nodeId))
+    all.push(...streaks.map((streak) => shiftStreak(streak, wallMs())))
+  }
+  await Promise.allSettled(gateways.map(collect))
+  return [...Map.groupBy(all, missKey).values()].map((streaks) => streaks.reduce(addStreak))
+}
+
+function addStreak(sum: MissStreak, streak: MissStreak): MissStreak {
+  sum.count += streak.count
+  sum.successes += streak.successes
+  sum.sinceMs = Math.min(sum.sinceMs, streak.sinceMs)
+  sum.lastMs = Math.max(sum.lastMs, streak.lastMs)
+  sum.watchedSinceMs = Math.min(sum.watchedSinceMs, streak.watchedSinceMs)
+  for (const [client, times] of streak.failedClients ?? []) addFailedClient(sum, client, times)
+  return sum
 }

@@ -28,7 +28,7 @@ import { formatHost, isAddress } from '../host-name.ts'
 import { HostTable } from '../host-table.ts'
 import { isBehindProxy } from '../https-port.ts'
 import { validityOf } from './certificate-validity.ts'
-import { collectFailingRoutes, collectRoutes } from './collect-routes.ts'
+import { collectFailingRoutes, collectMissStreaks, collectRoutes } from './collect-routes.ts'
 import { planOfGateway } from './gateway-plan.ts'
 import { CustomCertificates } from './custom-certificates.ts'
 import { DOMAIN_GRANTS, StoredDomainGrants } from './domain-grants.ts'
@@ -74,6 +74,7 @@ export function createGatewayAdmin(
     readonly zones: ClusterZones
     onHostsChange(listener: () => void): void
     failingRoutes(host: string): ReturnType<typeof collectFailingRoutes>
+    missStreaks(host: string): ReturnType<typeof collectMissStreaks>
     deleteIssuedCertificates(name: string): Promise<void>
   } {
   return new StoredGatewayAdmin(needs, identity)
@@ -280,6 +281,11 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
   failingRoutes(host: string): ReturnType<typeof collectFailingRoutes> {
     const wallMs = (): number => this.#needs.clock.wallMs()
     return collectFailingRoutes(...this.#askGateways('gateway/get_failing_routes', { host }), wallMs)
+  }
+
+  missStreaks(host: string): ReturnType<typeof collectMissStreaks> {
+    const wallMs = (): number => this.#needs.clock.wallMs()
+    return collectMissStreaks(...this.#askGateways('gateway/get_failing_routes', { host }), wallMs)
   }
 
   #askGateways(method: string, params: Record<string, unknown>): Parameters<typeof collectRoutes> {

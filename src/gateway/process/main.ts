@@ -81,7 +81,13 @@ export function runGateway(
     requests.reportUnlogged()
     sendLines()
     const connections = await listeners.connections()
-    link.send({ type: 'traffic', connections, hosts: [...traffic.take()], routes: traffic.routes.take() })
+    link.send({
+      type: 'traffic',
+      connections,
+      hosts: [...traffic.take()],
+      routes: traffic.routes.take(),
+      misses: traffic.misses.take(),
+    })
   }
 
   async function end({ isNodeStopping = false, isReplaced = false }): Promise<void> {

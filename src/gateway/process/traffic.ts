@@ -4,18 +4,16 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Host } from '../contract/gateway-admin.ts'
 import { RESPONSE_BOUNDS_MS, type GatewayTraffic, type CurrentTraffic, noTraffic } from '../contract/host-traffic.ts'
+import { CLIENT_LEFT } from '../contract/route-traffic.ts'
 import { addFailedClient, clientNetwork } from '../failed-clients.ts'
 import { formatHost } from '../host-name.ts'
 import type { GatewayRequest } from './host-headers.ts'
+import { MissCounter } from './miss-counter.ts'
 import { closeEmitter, isGone, type Response } from './response-page.ts'
 import type { RequestLog } from './request-log.ts'
 import { RouteCounter } from './route-counter.ts'
 
-/**
- * Status codes used for logging. The first means that the client disconnected before the response (as in nginx), and the second that the
- * gateway aborted the response.
- */
-const CLIENT_LEFT = 499
+/** The status that is logged if the gateway aborted the response. */
 const ABORTED = 502
 
 /** A client that leaves after waiting this long for a response has given up on it. */
@@ -50,6 +48,7 @@ type ResponseTarget = Response | Duplex
 /** Counts and logs the requests of each host. */
 export class Traffic {
   readonly routes = new RouteCounter()
+  readonly misses = new MissCounter()
   readonly #clock: Clock
   readonly #log: RequestLog
   readonly #requests = new WeakMap<ResponseTarget, TrackedRequest>()
@@ -172,6 +171,8 @@ export class Traffic {
     const route = this.routes.of(host, method, url, status, service)
     route.requests++
     if (hasFailed) route.failures++
+    if (status < 400 && !hasFailed) route.successes = (route.successes ?? 0) + 1
+    else if (isMiss(visit, status, durationMs)) this.misses.add(host, request, status, client)
     // One client can overload an app, so timeouts and the gateway's refusals are attributed to nobody.
     const network = isError && (failure === undefined || status <= ABORTED) && clientNetwork(client)
     if (network) addFailedClient(route, network, 1)
@@ -222,6 +223,13 @@ export class Traffic {
       return end(...provided)
     }
   }
+}
+
+function isMiss({ answeredMs, nodeId }: TrackedRequest, status: number, durationMs: number): boolean {
+  // The gateway's own refusals say nothing about the app.
+  if (nodeId === undefined) return false
+  if (status === CLIENT_LEFT) return answeredMs === undefined && durationMs >= GIVE_UP_MS_MIN
+  return status >= 400 && status < 500 && status !== 401 && status !== 429
 }
 
 function add(counts: number[], index: number): void {

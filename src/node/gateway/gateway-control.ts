@@ -102,6 +102,7 @@ export async function createGatewayControl(
     hosts: listHosts,
     hasFailures: (host) => coordinator.metrics.hasFailedRequests(host),
     failingRoutes: (host) => admin.failingRoutes(host),
+    missStreaks: (host) => admin.missStreaks(host),
   })
   return {
     admin,

@@ -186,7 +186,9 @@ function hostProblem(facts: HostFacts, gateways: readonly GatewayProblemFacts[])
   return {
     ...about,
     ...ofService,
-    ...(ofService && { causedBy: [...ofService.causedBy, `page/${host}`, `regression/${host}`, `route/${host}`] }),
+    ...(ofService && {
+      causedBy: [...ofService.causedBy, `page/${host}`, `regression/${host}`, `route/${host}`, `hanging/${host}`],
+    }),
     cause: 'requests-failing',
     severity: isMost ? 'error' : 'warning',
     impact: isMost ? 'site-down' : 'site-degraded',

@@ -5,10 +5,12 @@ import { adviceFor, pageFailure } from '../../base/services/pages.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { DeploymentStatus } from '../../deploy/contract/deployment.ts'
 import type { Projects } from '../../deploy/contract/project.ts'
-import type { RouteSlot } from '../../gateway/contract/route-traffic.ts'
+import { TRIAL_MS } from '../../deploy/contract/trial.ts'
+import type { MissStreak, RouteSlot } from '../../gateway/contract/route-traffic.ts'
 import type { LogReader } from '../contract/log-line.ts'
 import type { Finding } from '../contract/problem.ts'
 import type { HostFacts } from './host-problems.ts'
+import { missProblem } from './miss-problem.ts'
 import { findNewError } from './new-error.ts'
 import { type RecentChange, neededBy, RecentChanges } from './recent-changes.ts'
 import { affectsSeveralClients, blameRoute, type RouteBlame } from './route-blame.ts'
@@ -28,6 +30,7 @@ export interface SiteWatchNeeds {
   /** Whether any request to the host has failed in the last few minutes. */
   hasFailures(host: string): boolean
   failingRoutes(host: string): Promise<ReadonlyMap<string, readonly RouteSlot[]>>
+  missStreaks(host: string): Promise<readonly MissStreak[]>
   deployments: { list(services?: readonly string[]): readonly DeploymentStatus[] }
   projects: Pick<Projects, 'get' | 'trials'>
 }
@@ -63,7 +66,10 @@ export class SiteWatch implements Component {
   onRound: ((statuses: Statuses) => Promise<void>) | undefined
   readonly #needs: SiteWatchNeeds
   readonly #failing = new Map<string, FailingHost>()
+  readonly #missProblems = new Map<string, Finding>()
   #turn = 0
+  #missTurn = 0
+  #missRound: Promise<void> | undefined
   #timer: Timer | undefined
   #round: Promise<void> | undefined
 
@@ -73,10 +79,10 @@ export class SiteWatch implements Component {
   }
 
   async start(): Promise<void> {
-    const { clock, log } = this.#needs
+    const { clock } = this.#needs
     const poll = (): void => {
       this.#round ??= this.#poll()
-        .catch((error: unknown) => log.warning('Failed to examine the routes', { reason: messageOf(error) }))
+        .catch((error: unknown) => this.#logFailure(error))
         .finally(() => (this.#round = undefined))
     }
     this.#timer = clock.every(POLL_MS, poll, { coalesce: true })
@@ -85,6 +91,7 @@ export class SiteWatch implements Component {
   async stop(): Promise<void> {
     this.#timer?.cancel()
     await this.#round
+    await this.#missRound
   }
 
   findings(): Finding[] {
@@ -93,7 +100,12 @@ export class SiteWatch implements Component {
     const statuses = new Map(this.#needs.deployments.list(services).map((each) => [each.deployment.service, each]))
     return hosts.flatMap(({ host, service = '' }) => {
       const status = statuses.get(service)
-      return (status && pageProblem(host, status)) ?? this.#failing.get(host)?.finding ?? []
+      const found = [
+        status && pageProblem(host, status),
+        this.#failing.get(host)?.finding,
+        this.#missProblems.get(host),
+      ]
+      return found.find((each) => each?.severity === 'error') ?? found.find(Boolean) ?? []
     })
   }
 
@@ -125,6 +137,11 @@ export class SiteWatch implements Component {
     const hosts = this.#needs.hosts().filter(({ service }) => service !== undefined)
     for (const host of this.#failing.keys()) if (!hosts.some((each) => each.host === host)) this.#failing.delete(host)
 
+    // Trials do not depend on misses, so they do not wait for a gateway that is slow to report them.
+    this.#missRound ??= this.#examineMisses(hosts, statuses)
+      .catch((error: unknown) => this.#logFailure(error))
+      .finally(() => (this.#missRound = undefined))
+
     const due = hosts.filter(({ host }) => this.#failing.has(host) || this.#needs.hasFailures(host))
     this.#turn = this.#turn + HOSTS_PER_ROUND < due.length ? this.#turn + HOSTS_PER_ROUND : 0
     const examine = async ({ host, service = '' }: (typeof due)[number]): Promise<void> => {
@@ -138,12 +155,42 @@ export class SiteWatch implements Component {
     await this.onRound?.(statuses)
   }
 
+  #logFailure(error: unknown): void {
+    this.#needs.log.warning('Failed to examine the routes', { reason: messageOf(error) })
+  }
+
+  async #examineMisses(hosts: ReturnType<SiteWatchNeeds['hosts']>, statuses: Statuses): Promise<void> {
+    if (!this.changes.knowsOutages) return
+
+    const nowMs = this.#needs.clock.wallMs()
+    const due = hosts.flatMap(({ host, service = '' }) => {
+      const status = statuses.get(service)
+      const project = status?.deployment.project
+      if (!status || project === undefined) return []
+      const hasTrial = this.#needs.projects.trials
+        .revisions(project)
+        .some(({ endedAtMs }) => nowMs - endedAtMs < TRIAL_MS)
+      return hasTrial || this.#missProblems.has(host) ? { host, status } : []
+    })
+    for (const host of this.#missProblems.keys())
+      if (!due.some((each) => each.host === host)) this.#missProblems.delete(host)
+
+    const examine = async ({ host, status }: (typeof due)[number]): Promise<void> => {
+      const streaks = await this.#needs.missStreaks(host)
+      const { behind, own } = servicesBehind(status, statuses)
+      const changes = this.changes.of(status.deployment.project, own)
+      const found = missProblem(host, streaks, { nowMs, changes, outageMs: this.changes.outageMs(behind) })
+      if (found) this.#missProblems.set(host, { ...about(host, status), ...found })
+      else this.#missProblems.delete(host)
+    }
+    this.#missTurn = this.#missTurn + HOSTS_PER_ROUND < due.length ? this.#missTurn + HOSTS_PER_ROUND : 0
+    await Promise.all(due.slice(this.#missTurn, this.#missTurn + HOSTS_PER_ROUND).map(examine))
+  }
+
   async #examine(host: string, status: DeploymentStatus, statuses: Statuses): Promise<FailingHost | undefined> {
     const { service, project } = status.deployment
     const routes = await this.#needs.failingRoutes(host)
-    const behind = [service, ...neededBy(status)]
-    // Members of this project must not read the log of another.
-    const own = behind.filter((name) => statuses.get(name)?.deployment.project === project)
+    const { behind, own } = servicesBehind(status, statuses)
     const changes = this.changes.knowsOutages ? this.changes.of(project, own) : []
     const earlier = this.#failing.get(host)
     const changedMs = changes.at(-1)?.endedAtMs ?? earlier?.changedMs
@@ -179,6 +226,14 @@ export class SiteWatch implements Component {
     const finding = routeProblem(host, status, verdicts, error, blamed)
     return { changedMs, verdicts: new Map(verdicts), regressions, finding }
   }
+}
+
+function servicesBehind(status: DeploymentStatus, statuses: Statuses): { behind: string[]; own: string[] } {
+  const { service, project } = status.deployment
+  const behind = [service, ...neededBy(status)]
+  // Members of this project must not read the log of another.
+  const own = behind.filter((name) => statuses.get(name)?.deployment.project === project)
+  return { behind, own }
 }
 
 function about(host: string, status: DeploymentStatus): Pick<Finding, 'host' | 'service' | 'brief' | 'causedBy'> {

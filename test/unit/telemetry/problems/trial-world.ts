@@ -6,9 +6,10 @@ import type { ControlStore } from '../../../../src/base/store/control-store.ts'
 import type { FailedTrial } from '../../../../src/deploy/contract/trial.ts'
 import { ProjectStore, type Revision } from '../../../../src/deploy/coordinator/projects/project-store.ts'
 import { projectTrials, trialStatus } from '../../../../src/deploy/coordinator/trials/revision-trials.ts'
-import { collectFailingRoutes } from '../../../../src/gateway/coordinator/collect-routes.ts'
+import { collectFailingRoutes, collectMissStreaks } from '../../../../src/gateway/coordinator/collect-routes.ts'
 import { addFailedClient, clientNetwork } from '../../../../src/gateway/failed-clients.ts'
-import { RouteCounter } from '../../../../src/gateway/process/route-counter.ts'
+import { RequestLog } from '../../../../src/gateway/process/request-log.ts'
+import { Traffic } from '../../../../src/gateway/process/traffic.ts'
 import { RouteHistory } from '../../../../src/gateway/route-history.ts'
 import type { LogLine } from '../../../../src/telemetry/contract/log-line.ts'
 import { ClusterProblems, type ClusterProblemsNeeds } from '../../../../src/telemetry/problems/cluster-problems.ts'
@@ -22,6 +23,7 @@ const STORE = { transact: async () => {}, get: async () => undefined } as unknow
 
 export class TrialWorld {
   readonly clock = new ManualClock()
+  readonly traffic = new Traffic({ clock: this.clock, log: new RequestLog({ clock: this.clock, log: silentLogger }) })
   /** The revisions that the cluster has undone. */
   readonly undone: number[] = []
   undoError: Error | undefined
@@ -30,7 +32,6 @@ export class TrialWorld {
   trials!: Trials
   #problems!: ClusterProblems
   readonly #records = new ProjectStore(STORE)
-  readonly #counter = new RouteCounter()
   readonly #routes = new RouteHistory(this.clock)
   readonly #log: LogLine[] = []
   #failedMs = -Infinity
@@ -72,6 +73,7 @@ export class TrialWorld {
     await this.#problems.load()
 
     const askGateway = async () => ({ routes: this.#routes.failing(HOST) })
+    const askForStreaks = async () => ({ streaks: this.#routes.streaks(HOST) })
     this.sites = new SiteWatch({
       clock,
       log,
@@ -79,6 +81,7 @@ export class TrialWorld {
       hosts: () => [{ host: HOST, service: 'web' }],
       hasFailures: () => clock.nowMs() - this.#failedMs < 70_000,
       failingRoutes: () => collectFailingRoutes(['g'], askGateway, () => clock.wallMs()),
+      missStreaks: () => collectMissStreaks(['g'], askForStreaks, () => clock.wallMs()),
       deployments: { list: () => ['web', 'worker', 'db'].map((service) => this.#statusOf(service)) },
       projects: { trials, get: () => undefined },
     } as unknown as SiteWatchNeeds)
@@ -120,7 +123,7 @@ export class TrialWorld {
   }
 
   request(path: string, status: number, address: string): void {
-    const route = this.#counter.of(HOST, 'GET', path, status)
+    const route = this.traffic.routes.of(HOST, 'GET', path, status)
     route.requests++
     if (status < 500) return
 
@@ -151,7 +154,7 @@ export class TrialWorld {
       this.clock.advance(stepS * 1_000)
       await setImmediate()
       act?.(passedS)
-      this.#routes.add(this.#counter.take())
+      this.#routes.add(this.traffic.routes.take(), this.traffic.misses.take())
     }
   }
 

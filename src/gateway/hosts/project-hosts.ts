@@ -277,7 +277,11 @@ function successorOf(planning: Planning, service: string, listed: readonly HostR
     const added = request.services.filter((each) => !deployed.includes(each.service) && !each.request.job)
     candidates = added.map((each) => each.service)
   }
-  return candidates.length === 1 ? candidates[0] : undefined
+  const [successor] = candidates
+  if (successor === undefined || candidates.length > 1) return undefined
+
+  // A user's --prune makes the hosts match the file, whatever the service is called.
+  return chooseAction(planning, successor, false) === 'remove' ? undefined : successor
 }
 
 /**

@@ -101,7 +101,7 @@ export class SiteWatch implements Component {
     return hosts.flatMap(({ host, service = '' }) => {
       const status = statuses.get(service)
       const found = [
-        status && pageProblem(host, status),
+        status && pageProblem(host, status, this.#needs.projects),
         this.#failing.get(host)?.finding,
         this.#missProblems.get(host),
       ]
@@ -242,7 +242,11 @@ function about(host: string, status: DeploymentStatus): Pick<Finding, 'host' | '
   return { host, service, brief: 'is returning errors', causedBy }
 }
 
-function pageProblem(host: string, status: DeploymentStatus): Finding | undefined {
+function pageProblem(
+  host: string,
+  status: DeploymentStatus,
+  projects: SiteWatchNeeds['projects'],
+): Finding | undefined {
   const { results = [], hints = [] } = status.pages ?? {}
   const own = results.filter((result) => result.host === host)
   const failed = own.filter(({ verdict }) => verdict === 'fails')
@@ -256,8 +260,16 @@ function pageProblem(host: string, status: DeploymentStatus): Finding | undefine
     impact: failed.length === own.length ? 'site-down' : 'site-degraded',
     title: `${host} is returning errors`,
     detail: `${url} ${text}`,
-    remedy: adviceFor(text, hints),
+    remedy: missingReleaseAdvice(status, projects) ?? adviceFor(text, hints),
   }
+}
+
+function missingReleaseAdvice(
+  { deployment: { project } }: DeploymentStatus,
+  projects: SiteWatchNeeds['projects'],
+): string | undefined {
+  if (project === undefined || !projects.get(project)?.missingReleases) return undefined
+  return `Its data was replaced, and the release command has not run since. To run it: p2p migrate ${project}`
 }
 
 /** Many apps do not log a failed write. Nothing proves one, so this only states what the service lacks. */

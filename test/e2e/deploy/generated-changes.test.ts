@@ -153,7 +153,8 @@ class Shop {
     assert.doesNotMatch(output, this.#tool.rejection)
     if (!isAccepted) assert.match(output, /responds with 500/)
 
-    this.model = next
+    // Unlike a push, a deploy with --prune removes the hosts that were added by hand.
+    this.model = isAccepted && args.includes('--prune') ? { ...next, addedHosts: [] } : next
     if (kind === 'restore') this.#rows = this.backup.rows
     await this.#checkPages()
     await this.#insertRow()
@@ -187,7 +188,6 @@ class Shop {
     this.#versions.push(version)
     await writeFolder(join(this.#cwd, 'shop'), versionFiles(this.#tool, version))
 
-    // Without a rename, --prune would remove the hosts that were added by hand.
     const flags = name === this.model.web.name ? [] : ['--prune']
     return { args: ['deploy', 'shop', '--yes', ...flags], version }
   }

@@ -13,7 +13,7 @@ import { shortTime } from '../format.ts'
 import { ServiceChangeNote } from '../projects/project-note.tsx'
 import { ShortTime, useNow } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
-import { ComparisonTable, type Row } from '../comparison.tsx'
+import { Comparison, ComparisonTable, type Row } from '../comparison.tsx'
 import { Commit } from '../projects/commit.tsx'
 import { serviceRows } from './plan-view.tsx'
 import { useMayOperate } from '../../live/use-rights.ts'
@@ -164,7 +164,7 @@ export function VersionTable(props: {
   if (!current) return null
 
   // Only the services of projects have a comparison.
-  if (preview?.comparison?.length) return <ComparisonTable rows={preview.comparison} after="After rollback" />
+  if (preview?.comparison?.length) return <Comparison rows={preview.comparison} />
 
   const hasCommit = (current.source?.commit ?? earlier?.source?.commit) !== undefined
   const commit = {

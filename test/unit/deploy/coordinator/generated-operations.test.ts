@@ -114,6 +114,12 @@ class World {
     return [...new Set(Object.values(this.cluster.running(service)).map((text) => text.split(' × ')[1] as string))]
   }
 
+  /** The revision of a secret or of one service repeats the versions of a deploy. */
+  #versionsIn(revision: number): Map<string, string> | undefined {
+    const { basedOn } = this.leader.projects.revisions('shop').find(({ number }) => number === revision) ?? {}
+    return this.#revisions.get(basedOn ?? revision)
+  }
+
   #running(): OperationStatus[] {
     return this.leader.operations.list().filter(({ state }) => state === 'running')
   }
@@ -201,7 +207,7 @@ class World {
         return this.#deployProject(event)
       case 'project rollback': {
         const request = projects.rollbackRequest({ project: 'shop', rights: 'admin', force })
-        return this.#send(request, this.#revisions.get(request.rollback?.to ?? 0) ?? assert.fail('an unknown revision'))
+        return this.#send(request, this.#versionsIn(request.rollback?.to ?? 0) ?? assert.fail('an unknown revision'))
       }
       case 'project stop':
       case 'project start':
@@ -370,7 +376,7 @@ class World {
           `${service} runs ${version}, which no operation reported: ${JSON.stringify(this.leader.operations.list())}`,
         )
         if (service !== 'blog' && number > 0 && !differingServices.includes(service))
-          assert.equal(version, this.#revisions.get(number)?.get(service))
+          assert.equal(version, this.#versionsIn(number)?.get(service))
       }
     const found = WORKERS.flatMap((nodeId) => globSync(join(cluster.dataOf(nodeId, 'any'), '../../*/*/row-*')))
     assert.deepEqual([...new Set(this.#written).difference(new Set(found.map((path) => basename(path))))], [])

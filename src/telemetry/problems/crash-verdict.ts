@@ -101,6 +101,9 @@ function isNewAndRepeated(crashes: readonly Crash[], before: number, changes: re
   if (count < CRASHES_MIN) return false
   const firstMs = (crashes[0] as Crash).timeMs
   const lastMs = (crashes.at(-1) as Crash).timeMs
+  // A service that crashes a few times in a row and then runs has met a brief outage.
+  if (lastMs - firstMs < SETTLE_MS && !hasSameUptimes(crashes)) return false
+
   if (before === 0)
     return count >= SLOW_CRASHES_MIN || hasSameUptimes(crashes) || lastMs - firstMs < (count - 1) * QUICK_GAP_MS
 

@@ -29,12 +29,31 @@ export function blameRoute(
 
     const verdict = judgeRoute(route, slots, { nowMs, change, outageMs })
     if (!verdict || verdict.kind === 'failing') continue
+    if (verdict.kind === 'regressed' && !isSteady(slots, verdict)) return judgeRoute(route, slots, { nowMs, outageMs })
 
     const previous = changes[index - 1]
     const isUntested = previous && slotsBetween(slots, previous.endedAtMs, change.startedAtMs).length === 0
     return { ...verdict, change, alternative: isUntested ? previous : undefined }
   }
   return judgeRoute(route, slots, { nowMs, change: changes.at(-1), outageMs })
+}
+
+/**
+ * A broken version fails about as often in each third of its requests. A stray error after the change, together with
+ * a later outage, adds up to the same share, but has a quiet stretch in between.
+ */
+function isSteady(slots: readonly RouteSlot[], { sinceMs }: RouteVerdict): boolean {
+  const since = slots.filter(({ toMs }) => toMs > sinceMs)
+  const total = totalOf(since)
+
+  let requestsSoFar = 0
+  const thirds = Map.groupBy(since, ({ requests }) => {
+    const third = Math.floor((3 * requestsSoFar) / total.requests)
+    requestsSoFar += requests
+    return third
+  })
+  const shareMin = total.failures / total.requests / 2
+  return [...thirds.values()].map(totalOf).every(({ requests, failures }) => failures >= shareMin * requests)
 }
 
 /** An earlier change is to blame only if the route failed before the next one began, and still fails after the last. */

@@ -180,9 +180,32 @@ test('a client that provokes crashes undoes nothing, even if everyone gets error
     await throughQueue.run(ranS)
     throughQueue.crash('worker', ranS * 1_000)
   }
+  await throughQueue.run(3)
 
   for (const world of [punctual, throughQueue]) {
     assert.match(world.failureOf(2).remedy, /one client/)
     assert.deepEqual(world.undone, [])
   }
+})
+
+test('a route that steadily fails a third of its requests is blamed, but not two separate bursts', async () => {
+  const steady = await afterChange(MANUAL)
+  await steady.run(90, () => {
+    for (const [index, client] of VISITORS.entries()) steady.request('/checkout', index === 0 ? 500 : 200, client)
+  })
+  assert.deepEqual(steady.blamed, [2])
+
+  const bursts = await afterChange(MANUAL)
+  await checkOut(bursts, 10, 500)
+  await checkOut(bursts, 60, 200)
+  await checkOut(bursts, 20, 500)
+  assert.deepEqual(bursts.blamed, [])
+})
+
+test('a worker that crashes during a brief outage and then runs is not blamed', async () => {
+  const world = await afterChange()
+  await world.run(15)
+  await world.run(15, (passedS) => world.crash('worker', passedS === 5 ? 20_000 : 500), 5)
+  await world.run(120)
+  assert.deepEqual(world.blamed, [])
 })

@@ -1,5 +1,6 @@
 import type { ProjectRequest, RollbackChoice } from '../../contract/project.ts'
 import { currentState, missingReleases, type ProjectStateNeeds } from './project-state.ts'
+import { isRefusedAddition } from './revisions.ts'
 
 /** @see Projects.releaseRequest */
 export function releaseRequest(
@@ -8,12 +9,14 @@ export function releaseRequest(
 ): ProjectRequest {
   const current = currentState(needs, project)
   const due = isForAll ? current.deployments.filter(({ release }) => release) : missingReleases(current)
+  const revisions = needs.records.revisions(project)
+  const accepted = due.filter(({ service }) => !isRefusedAddition(revisions, needs.state.plan(service)))
   return {
     kind: 'release',
     project,
     // Whatever a preview has was checked against its limits, which differ from the caller's.
     rights: needs.originalOf(project) === undefined ? rights : 'operator',
     reason: 'ran the release commands',
-    services: due.map(({ service }) => ({ service, request: { repeatsRelease: true } })),
+    services: accepted.map(({ service }) => ({ service, request: { repeatsRelease: true } })),
   }
 }

@@ -36,7 +36,7 @@ import { missingReleases } from './project-state.ts'
 import { controlSteps, moveStepsFor, removalSteps } from './project-steps.ts'
 import type { Revision } from './project-store.ts'
 import { releaseRequest } from './release-request.ts'
-import { kindOf } from './revisions.ts'
+import { kindOf, isRefusedAddition } from './revisions.ts'
 import { rollbackRequest } from './rollback-request.ts'
 import type { RevisionBuild } from '../../../builds/contract/build.ts'
 import type { ProjectLimits } from '../../contract/project-limits.ts'
@@ -343,7 +343,8 @@ export class StoredProjects implements Projects {
     const deploy =
       running && isShownAsDeploy(running) ? storedDeployOf(this.#needs, running) : records.get(project).deploy
     const dataHistory = records.releaseLog.historyOf(projectTarget(project))
-    const missing = missingReleases({ deployments: plans.map((plan) => deploymentOf(plan)), dataHistory })
+    const accepted = plans.filter((plan) => !isRefusedAddition(records.revisions(project), plan))
+    const missing = missingReleases({ deployments: accepted.map((plan) => deploymentOf(plan)), dataHistory })
     const stepOf = ({
       service,
       state: result,

@@ -230,7 +230,9 @@ class History {
       if (!revision?.differingServices.includes(service)) assert.equal(commitShown(service), revision?.source?.commit)
     assert.equal(missingReleases.includes(this.#web()), schema < web.code, 'whether a release command is missing')
 
-    const stored = leader.projects.variables.list('shop').variables.find(({ name }) => name === 'VARIABLE')
+    // A service that a refused deploy has added stays stopped, and is listed with its outdated values.
+    const listed = leader.projects.variables.list('shop').variables.filter(({ isOutdated }) => !isOutdated)
+    const stored = listed.find(({ name }) => name === 'VARIABLE')
     assert.deepEqual([stored?.value ?? '', leader.secretValue('shop/key')], [variable, secret])
     assert.partialDeepStrictEqual(this.shop.seenBy(cluster.host('w1').specs.get('shop-worker')!), { variable, secret })
   }

@@ -8,7 +8,7 @@ import { install, lockedPackages } from './install-program.ts'
 const root = resolve(import.meta.dirname, '..')
 
 /** Update this after each release (docs/internals/checklists/release.md). */
-export const PREVIOUS_RELEASE = { version: '3.15.0', commit: 'e90fd6156aa83435a2ca0d29baf0028c489846ca' }
+export const PREVIOUS_RELEASE = { version: '3.16.0', commit: '0c20171ff9873abce70b349b5449f8a460fd8eda' }
 /** The last release without image advisories, `x-p2p-login` and writable mounted files. */
 export const RELEASE_3_14 = { version: '3.14.2', commit: 'd4d86facb1ecd7800b39c2267d7ff9ab40f3e957' }
 /** The first release with `p2p setup` and the key `database`. */

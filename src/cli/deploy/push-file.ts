@@ -12,7 +12,8 @@ import { findComposeFiles } from '../../project-file/compose/find-compose-files.
 import { projectFileOf } from '../../project-file/project/read-project.ts'
 import type { SentPushResult } from '../../pushes/contract/push-result.ts'
 import type { PushClientInput } from '../../pushes/contract/repository.ts'
-import { type ProjectFiles, REMARK_CHARACTERS_MAX, REMARKS_MAX } from '../../pushes/contract/stored-file.ts'
+import { REMARK_CHARACTERS_MAX, REMARKS_MAX } from '../../pushes/contract/setup.ts'
+import type { ProjectFiles } from '../../pushes/contract/stored-file.ts'
 
 const NO_ADDRESS = 'The cluster has no default domain, so the app has an address only if the file sets "hosts"'
 const PARTS_SHOWN_MAX = 10

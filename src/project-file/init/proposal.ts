@@ -5,6 +5,7 @@ import { nearServiceName } from '../../base/services/service-name.ts'
 import { isPublicName, looksLikeSecret, VARIABLE_NAME } from '../../base/text/variables.ts'
 import type { AppFacts } from '../../builds/detect/app-facts.ts'
 import { volumeName } from '../../builds/packing/image-defaults.ts'
+import type { Remedy, VariableQuestion } from '../../pushes/contract/setup.ts'
 import { escapePlaceholders } from '../../runtime/index.ts'
 import { usualDatabaseKey } from '../project/database-keys.ts'
 import type { ServiceKeys } from '../project/service-keys.ts'
@@ -39,6 +40,12 @@ export interface Draft {
   countComment?: string
 }
 
+interface QuestionDetails {
+  why: string
+  isSecret?: boolean | undefined
+  suggestion?: string | undefined
+}
+
 /** A first p2p.yaml in the making. Its sentences have no final full stops. */
 export class Proposal {
   readonly folder: string
@@ -60,6 +67,10 @@ export class Proposal {
   readonly missingVariables = new Set<string>()
   /** What the user has to do first, or else the app fails, loses data or exposes a key. */
   readonly warnings = new Set<string>()
+  /** What is known about fixing a warning, by its text. */
+  readonly remedies = new Map<string, Remedy>()
+  /** The variables whose values only the user knows, by name. */
+  readonly questions = new Map<string, VariableQuestion>()
   /** The folders whose version of Node.js is to be written down, each with the package that needs an earlier one. */
   readonly unpinned = new Map<string, AppFacts['datedPackage']>()
 
@@ -79,6 +90,28 @@ export class Proposal {
   addNote(note: string): void {
     if (note.startsWith('Warning: ')) this.warnings.add(note.replace('Warning: ', ''))
     else this.guesses.add(note)
+  }
+
+  /** Adds a warning that is fatal, or that an edit of the file ends. The text names the fix too, for a terminal. */
+  warn(text: string, remedy: Remedy): void {
+    this.warnings.add(text)
+    this.remedies.set(text, remedy)
+  }
+
+  /**
+   * Asks for a variable without which a service fails. The question is dropped if a later step sets the variable.
+   * @param details `why` is a clause that follows "because". By default, the name decides whether it is a secret
+   */
+  ask({ key }: Draft, variable: string, details: QuestionDetails): void {
+    const asked = this.questions.get(variable)
+    if (asked) {
+      this.questions.set(variable, { ...asked, services: [...new Set([...asked.services, key])] })
+      return
+    }
+
+    const { why, suggestion, isSecret = looksLikeSecret(variable, suggestion || 'value') } = details
+    const question = { variable, services: [key], why, isSecret }
+    this.questions.set(variable, suggestion && !isSecret ? { ...question, suggestion } : question)
   }
 
   /** @returns its key */

@@ -27,6 +27,7 @@ import { SpecError } from '../service/spec-keys.ts'
 import { withoutListenAddress } from '../service/variable-flags.ts'
 import { databaseProblems, expandedKeys, type FileDatabase, manifestOf } from './database-service.ts'
 import { hintWording } from './hint-wording.ts'
+import { hostnamesOf, hostnameWarnings, withHostnames } from './host-placeholder.ts'
 import { packForBuild } from './pack-for-build.ts'
 import { previewFile, previewNameFrom } from './preview.ts'
 import { resolveBackup } from './project-backups.ts'
@@ -88,6 +89,7 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
     unrouted,
     programs: new Set<string>(),
   }
+  const hostnames = hostnamesOf(written.services, unrouted)
   const problems = [...nameProblems(context), ...cycleProblems(file)]
   const members: ProjectFileService[] = []
   for (const [key, { keys, database, problems: unexpanded }] of resolved) {
@@ -101,7 +103,7 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
         members.push({
           ...(await (database
             ? databaseMember(context, key, keys, database)
-            : memberOf(context, key, await withCommit(keys, folder)))),
+            : memberOf(context, key, await withCommit(withHostnames(keys, hostnames), folder)))),
           backup,
         })
     } catch (error) {
@@ -113,7 +115,8 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
   for (const [key, { sticky, hosts }] of Object.entries(file.services))
     if (sticky !== undefined && listOf(hosts).length === 0)
       cli.stderr.write(`warning: "sticky" has no effect until ${key} has "hosts"\n`)
-  for (const warning of preview ? [] : inheritanceWarnings(context)) cli.stderr.write(`warning: ${plain(warning)}\n`)
+  const warnings = [...hostnameWarnings(written.services, hostnames), ...(preview ? [] : inheritanceWarnings(context))]
+  for (const warning of warnings) cli.stderr.write(`warning: ${plain(warning)}\n`)
   return {
     name: file.name,
     environmentOf: original === file.name ? undefined : original,
@@ -514,5 +517,5 @@ function definitionOf(keys: ServiceKeys): object {
 }
 
 function hasPlaceholders(text: string): boolean {
-  return escapePlaceholders(text) !== text || text.includes('{url:') || text.includes(COMMIT_PLACEHOLDER)
+  return escapePlaceholders(text) !== text || /\{(url|host):/.test(text) || text.includes(COMMIT_PLACEHOLDER)
 }

@@ -2,12 +2,11 @@
 import { z } from 'zod'
 import type { Internal } from '../../base/json/field-names.ts'
 import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
+import { REMARK_CHARACTERS_MAX, REMARKS_MAX } from './setup.ts'
 
 const FILES_MAX = 64
 /** The approved files and a draft must fit into one value of the store. */
 export const STORED_BYTES_MAX = 320 * 1_024
-export const REMARKS_MAX = 32
-export const REMARK_CHARACTERS_MAX = 500
 
 const FILE = z.strictObject({
   path: z

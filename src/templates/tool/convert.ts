@@ -1,7 +1,7 @@
 /* Converts a template in Dokploy's format to one Compose file whose only variables are its generated secrets. */
 import { stringify } from 'yaml'
 import { cutText } from '../../base/text/cut-text.ts'
-import { REMARK_CHARACTERS_MAX, REMARKS_MAX } from '../../pushes/contract/stored-file.ts'
+import { REMARK_CHARACTERS_MAX, REMARKS_MAX } from '../../pushes/contract/setup.ts'
 import { LOGIN_NOTE, RENDERED_TEMPLATE, type RenderedTemplate, type TemplateRequest } from '../contract/templates.ts'
 import { templateHosts } from '../template-hosts.ts'
 import { replaceFixedPasswords } from './fixed-passwords.ts'

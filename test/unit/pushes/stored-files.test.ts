@@ -5,12 +5,8 @@ import { silentLogger } from '../../../src/base/logging/log.ts'
 import { delay, MINUTE_MS } from '../../../src/base/time.ts'
 import type { OperationStatus } from '../../../src/deploy/contract/operation.ts'
 import type { ProjectRequest, ProjectStatus, RevisionStatus } from '../../../src/deploy/contract/project.ts'
-import {
-  NEW_FILE,
-  REMARK_CHARACTERS_MAX,
-  REMARKS_MAX,
-  STORED_BYTES_MAX,
-} from '../../../src/pushes/contract/stored-file.ts'
+import { NEW_FILE, STORED_BYTES_MAX } from '../../../src/pushes/contract/stored-file.ts'
+import { REMARK_CHARACTERS_MAX, REMARKS_MAX } from '../../../src/pushes/contract/setup.ts'
 import { ClusterRepositories } from '../../../src/pushes/coordinator/repositories/cluster-repositories.ts'
 import { VALUE_BYTES_MAX } from '../../../src/storage/vault/limits.ts'
 import { SimulatedClock, SimulatedRandom } from '../../../src/testing/index.ts'

@@ -4,7 +4,7 @@ import { PINNED_NODE } from '../../base/pinned-node.ts'
 import { readPackageJson } from '../packing/installed-packages.ts'
 import { scriptRunner } from '../tool/javascript-commands.ts'
 import { wantedNode } from '../tool/runtimes.ts'
-import { findSource, workspaceNeeds } from '../tool/source-files.ts'
+import { findSource, packageSource, workspaceNeeds } from '../tool/source-files.ts'
 import { appCode, codeSigns, type CodeSigns, dataFolder } from './app-code.ts'
 import { datedPackage } from './dated-packages.ts'
 import { prismaProvider } from './prisma.ts'
@@ -50,7 +50,7 @@ export async function appFacts(folder: string): Promise<AppFacts> {
   const framework = frameworkOf(folder)
   const { scripts = {} } = readPackageJson(folder)
   const start = expandScript(folder, procfileOf(folder).get('web') ?? scripts[startScriptName(folder) ?? ''] ?? '')
-  const source = await findSource(folder)
+  const source = packageSource(await findSource(folder))
   const { root } = source
   const libraries = workspaceNeeds(source).slice(0, -1)
   const { range = '*' } = wantedNode([folder, root]) ?? {}

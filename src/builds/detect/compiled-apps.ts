@@ -1,9 +1,10 @@
 import { basename } from 'node:path'
 import { type DetectedProgram, has, type KnownProgram, names, statsOf, text } from './project.ts'
+import { modulePath } from '../workspaces/go-modules.ts'
 
 /** Returns the name that a build gives to a module's server. Hugo has a go.mod only for its themes. */
 export function goModuleName(folder: string): string | undefined {
-  const module = /^module\s+"?([\w./~-]+)/m.exec(text(folder, 'go.mod'))?.[1]
+  const module = modulePath(folder)
   const isHugo = names(folder, '.').some((file) => /^hugo\.(toml|ya?ml|json)$/.test(file))
   return module === undefined || isHugo ? undefined : basename(module.replace(/\/v\d+$/, ''))
 }

@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import { has, names, text } from './project.ts'
+import { has, matches, names, text } from './project.ts'
 import { settingOf } from './settings-files.ts'
 
 /** These frameworks bundle their server, so their projects list its packages under devDependencies. */
@@ -21,10 +21,6 @@ export function requirementsOf(folder: string): string {
       : [])
       files.add(posix.join(posix.dirname(file), included))
   return Array.from(files, (file) => text(folder, file)).join('\n')
-}
-
-function matches(source: string, pattern: RegExp): string[] {
-  return Array.from(source.matchAll(pattern), ([, name = '']) => name)
 }
 
 /** Until someone runs `go mod tidy`, go.mod also marks modules as indirect that the main package imports. */

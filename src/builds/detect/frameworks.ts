@@ -2,7 +2,7 @@
 import type { DatabaseKind } from '../../base/services/databases.ts'
 import { HOME_PATH } from '../../service/index.ts'
 import { readPackageJson } from '../packing/installed-packages.ts'
-import { javaBuild } from '../tool/commands.ts'
+import { javaBuild } from '../tool/java-commands.ts'
 import { dependencyNames, javaModules } from './dependencies.ts'
 import { describeDjango } from './django.ts'
 import type { Framework, FrameworkVariables } from './framework.ts'
@@ -329,7 +329,7 @@ const spring: Description = ({ folder, uses }) => {
       sqlite: (directory) => ({ SPRING_DATASOURCE_URL: `jdbc:sqlite:${directory}/app.db` }),
     }),
     redis: 'SPRING_DATA_REDIS_URL',
-    build: text(folder, 'pom.xml').includes('<id>prod</id>') ? `${javaBuild(folder).join()} -Pprod` : undefined,
+    build: text(folder, 'pom.xml').includes('<id>prod</id>') ? `${javaBuild(folder)} -Pprod` : undefined,
     migratesAtStart:
       dependencies.some((name) => /flyway|liquibase/.test(name)) ||
       /^(update|create)/.test(schema ?? '') ||

@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync, type Stats, statSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, posix } from 'node:path'
 import type { Manifest } from '../../service/index.ts'
 import { wordsOf } from '../packing/ignored-files.ts'
 
@@ -65,6 +65,24 @@ export function names(folder: string, path: string): string[] {
     // A development database's folder often belongs to another user.
     return []
   }
+}
+
+const SEARCHED_ENTRIES_MAX = 5_000
+const NOT_SOURCE = /^(node_modules|vendor|target|testdata)$/
+
+/** Lists the source files in a folder whose names match, those near the top first. It gives up in a very large folder. */
+export function filesBelow(folder: string, pattern: RegExp): string[] {
+  const entries = ['.']
+  for (const path of entries) {
+    const own = names(folder, path).filter((name) => !NOT_SOURCE.test(name))
+    entries.push(...own.slice(0, SEARCHED_ENTRIES_MAX - entries.length).map((name) => posix.join(path, name)))
+  }
+  return entries.filter((path) => pattern.test(path))
+}
+
+/** Returns the first group of each match. */
+export function matches(source: string, pattern: RegExp): string[] {
+  return Array.from(source.matchAll(pattern), ([, name = '']) => name)
 }
 
 const SCRIPT_BYTES_MAX = 64 * 1_024

@@ -7,13 +7,14 @@ import { unbuildableError } from '../../bundles/archive/bundle-error.ts'
 import { fileOnDisk, generatedFile, type PackedFile } from '../../bundles/archive/packed-file.ts'
 import { applyReserved, type ReservedFile } from '../packing/reserved-files.ts'
 import { innerTarget } from '../tool/links.ts'
-import { findSource, slashed } from '../tool/source-files.ts'
+import { type BuildSourceFiles, findSource, slashed } from '../tool/source-files.ts'
 import type { ImageBuild } from '../../bundles/contract/build.ts'
 import { DOCKERFILES } from '../detect/detect-service.ts'
 import { checkBuildContext, contextRules } from '../packing/build-context.ts'
 import { type BaseImage, type ImageConfig, parseImageConfig } from '../../bundles/image/bundle-image.ts'
 import { type Dockerfile, planDockerfile } from './stages.ts'
 import { WANTS_VARIABLES, wordsOf } from './syntax.ts'
+import { GENERATED_MARK, generatedContext } from '../languages/generated-context.ts'
 
 /** In the source bundle of an image, these hold the build context and the {@link ContextSettings}. The other files are the container's mounts. */
 export const CONTEXT_FOLDER = '.p2p/context/'
@@ -86,7 +87,8 @@ export async function imageSource(
   if (text.length > DOCKERFILE_BYTES_MAX)
     throw unbuildableError(name, 'is larger than 256 KiB. Move its scripts into files')
 
-  const { files, links, leftOut } = await contextFiles(root, path, reserved)
+  const source = await (build.inline?.endsWith(GENERATED_MARK) ? generatedContext(root) : ownContext(root, path))
+  const { files, links, leftOut } = contextFiles(source, reserved)
   const dockerfile = { name, text, target, platform }
   const bases = new Map<string, BaseImage>()
   const baseOf = async (image: string): Promise<{ tag: string; config: ImageConfig }> => {
@@ -118,13 +120,19 @@ export async function imageSource(
 }
 
 /** Selects what any build would get, less what the Dockerfile's ignore file excludes. */
-async function contextFiles(root: string, dockerfile: string | undefined, reserved: readonly ReservedFile[]) {
+async function ownContext(root: string, dockerfile: string | undefined): Promise<BuildSourceFiles> {
   const { isIgnored } = await contextRules(root, dockerfile)
   const source = await findSource(root, root)
+  const isWanted = (path: string): boolean => !isIgnored(path)
+  return { ...source, paths: source.paths.filter(isWanted), leftOut: source.leftOut.filter(isWanted) }
+}
+
+function contextFiles(source: BuildSourceFiles, reserved: readonly ReservedFile[]) {
+  const { root } = source
   const links: ContextSettings['links'] = {}
-  const leftOut = new Set(source.leftOut.filter((path) => !isIgnored(path)))
+  const leftOut = new Set(source.leftOut)
   const selection = { files: new Map<string, PackedFile>(), leftOut, packages: [] }
-  for (const path of source.paths.filter((each) => !isIgnored(each))) {
+  for (const path of source.paths) {
     const stats = lstatSync(join(root, path))
     const name = path.normalize('NFC')
     if (stats.isFile()) selection.files.set(name, fileOnDisk(CONTEXT_FOLDER + name, join(root, path), stats))

@@ -1,8 +1,9 @@
-import { findSource } from '../tool/source-files.ts'
+import { siblingNotes } from '../tool/source-files.ts'
 import { nextApp, nodeApp, shellStartScript } from '../detect/node-apps.ts'
 import { expandScript, procfileOf } from '../detect/procfile.ts'
 import { has, parseCommand } from '../detect/project.ts'
 import { type Language, runtimesOf } from '../detect/runtime-pins.ts'
+import { type GeneratedContext, generatedContext } from './generated-context.ts'
 import { go } from './go.ts'
 import { java } from './java.ts'
 import { php } from './php.ts'
@@ -10,6 +11,18 @@ import { python } from './python.ts'
 import { ruby } from './ruby.ts'
 import { fixedPort, inContainer, startLine } from './start-line.ts'
 import { APP_PORT, type Template, TemplateApp, type TemplateSettings } from './template.ts'
+
+interface GeneratedDockerfile {
+  text: string
+  /** Its guesses, as sentences without final full stops. */
+  notes: string[]
+  port: number
+  /** The service's folder in the image. */
+  directory: string
+  context: GeneratedContext
+}
+
+const NAMES_SHOWN_MAX = 8
 
 const TEMPLATES: Record<Language, Template> = { python, ruby, php, go, java }
 /** The programs that show which language a command is for. */
@@ -40,15 +53,15 @@ export function languageOf(folder: string, command = procfileOf(folder).get('web
 /**
  * Writes the Dockerfile of an app. See docs/adr/0059-generated-dockerfiles.md.
  * @param folder a real path
- * @returns also its guesses, as sentences without final full stops
  * @throws {DeployError} P2P_BUNDLE_FOLDER_INVALID
  */
 export async function generateDockerfile(
   folder: string,
   language: Language,
   settings: TemplateSettings,
-): Promise<{ text: string; notes: string[]; port: number }> {
-  const app = new TemplateApp(await findSource(folder, folder), settings)
+): Promise<GeneratedDockerfile> {
+  const context = await generatedContext(folder)
+  const app = new TemplateApp(context, settings)
   const start = settings.start === undefined ? startLine(folder, language) : inContainer(settings.start)
   const port = fixedPort(start ?? '') ?? APP_PORT
   const lines = [...TEMPLATES[language](app), '', `ENV PORT=${port}`, `EXPOSE ${port}`]
@@ -56,7 +69,25 @@ export async function generateDockerfile(
     lines.push(`CMD ${JSON.stringify(['/bin/bash', '-c', withExec(start)])}`)
     app.notes.push(`Start command: "${start}" (override with "command" in p2p.yaml)`)
   }
-  return { text: `${lines.join('\n')}\n`, notes: app.notes, port }
+  return {
+    text: `${lines.join('\n')}\n`,
+    notes: [...app.notes, ...contextNotes(context)],
+    port,
+    directory: app.directory,
+    context,
+  }
+}
+
+function contextNotes(context: GeneratedContext): string[] {
+  const { withheld } = context
+  if (withheld.length === 0) return siblingNotes(context)
+
+  const more = withheld.length > NAMES_SHOWN_MAX ? ` and ${withheld.length - NAMES_SHOWN_MAX} more` : ''
+  const names = withheld.slice(0, NAMES_SHOWN_MAX).join(', ') + more
+  return [
+    ...siblingNotes(context),
+    `The build does not get ${names}, which .dockerignore lists and which may be private`,
+  ]
 }
 
 /** Lets the last program of a command replace the shell, which would not pass on the signal to stop. */

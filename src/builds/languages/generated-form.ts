@@ -8,8 +8,9 @@ import { procfileRelease } from '../detect/procfile.ts'
 import { parseCommand } from '../detect/project.ts'
 import { type Language, RUNTIMES } from '../detect/runtime-pins.ts'
 import { generateDockerfile, languageOf, withExec } from './generate-dockerfile.ts'
+import { GENERATED_MARK } from './generated-context.ts'
 import { inContainer } from './start-line.ts'
-import { APP_FOLDER, APP_HOME, type TemplateSettings } from './template.ts'
+import { APP_HOME, type TemplateSettings } from './template.ts'
 
 /** The JVM and Rails start slowly on a small machine. */
 export const GENERATED_START_MS = 120_000
@@ -43,9 +44,17 @@ export async function generatedForm(
   if (language === undefined) return undefined
   const generate: GeneratedForm['generate'] = async () => {
     const listens = project.listens || command === undefined
-    const volumes = project.volumes.map((volume) => ({ ...volume, path: volumePath(volume.name, volume.path) }))
-    const own = { ...settings, start: command, volumes: volumes.map((each) => each.path) }
-    const { text: inline, notes, port } = await generateDockerfile(folder, language, own)
+    const own = {
+      ...settings,
+      start: command,
+      volumes: project.volumes.map((each) => volumePath(each.name, each.path)),
+    }
+    const { text, notes, port, directory } = await generateDockerfile(folder, language, own)
+    const inline = text + GENERATED_MARK
+    const volumes = project.volumes.map((each) => ({
+      ...each,
+      path: posix.resolve(directory, volumePath(each.name, each.path)),
+    }))
     const manifest = {
       startTimeoutMs: written.startTimeoutMs ?? GENERATED_START_MS,
       ...project.manifest,
@@ -66,10 +75,10 @@ export async function generatedForm(
   return { language, title: RUNTIMES[language].title, isRequested: container !== undefined, obstacle, generate }
 }
 
-/** Returns where a program's volume is in a generated image. */
+/** Returns where a program's volume is in a generated image. A relative path starts at the service's folder. */
 export function volumePath(name: string, path: string | undefined): string {
   if (path === undefined) return `/data/${name}`
-  return path.startsWith(HOME_PATH) ? path.replace(HOME_PATH, APP_HOME) : posix.resolve(APP_FOLDER, path)
+  return path.startsWith(HOME_PATH) ? path.replace(HOME_PATH, APP_HOME) : path
 }
 
 /** Adapts a program's command to a generated image. */

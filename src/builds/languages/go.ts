@@ -1,7 +1,7 @@
 import { goTargets } from '../tool/commands.ts'
 import { goModuleName } from '../detect/compiled-apps.ts'
 import { procfileOf } from '../detect/procfile.ts'
-import { APP_FOLDER, FROM_BUILD, PACKAGE_CACHE, type Template, type TemplateApp, TIME_ZONES } from './template.ts'
+import { FROM_BUILD, PACKAGE_CACHE, type Template, type TemplateApp, TIME_ZONES } from './template.ts'
 
 /** The final image has the source too, because many programs read their templates and migrations from it. */
 export const go: Template = (app) => [
@@ -21,7 +21,7 @@ export const go: Template = (app) => [
   'COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/',
   ...app.user(),
   ...FROM_BUILD,
-  `ENV PATH=${APP_FOLDER}/bin:$PATH`,
+  `ENV PATH=${app.directory}/bin:$PATH`,
 ]
 
 /** A command may know the server by the name of its folder, as `go install` would name it. */

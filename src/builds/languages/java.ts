@@ -1,12 +1,12 @@
-import { javaBuild } from '../tool/commands.ts'
+import { javaBuild } from '../tool/java-commands.ts'
 import { procfileOf } from '../detect/procfile.ts'
-import { APP_FOLDER, FROM_BUILD, PACKAGE_CACHE, type Template } from './template.ts'
+import { FROM_BUILD, PACKAGE_CACHE, type Template } from './template.ts'
 
 /** The name of a JAR is known only after the build. It has to be the only one with a main class, apart from smaller ones in the same folder. */
 const LINK_JAR = [
   'RUN find . -path "*/quarkus-app/quarkus-run.jar" | grep . >/tmp/jars',
   String.raw`|| find . -regex '.*/\(target\|build/libs\)/[^/]*\.[jw]ar' -exec ls -S {} + | while read -r jar; do`,
-  `(cd "$(mktemp -d)" && jar xf "${APP_FOLDER}/$jar" META-INF/MANIFEST.MF && grep -qs ^Main-Class META-INF/*) && echo "$jar"; done >/tmp/jars;`,
+  `(cd "$(mktemp -d)" && jar xf "$OLDPWD/$jar" META-INF/MANIFEST.MF && grep -qs ^Main-Class META-INF/*) && echo "$jar"; done >/tmp/jars;`,
   `if [ "$(sed 's|/[^/]*$||' /tmp/jars | sort -u | wc -l)" = 1 ]; then ln -sfv "$(head -n 1 /tmp/jars)" app.jar;`,
   `else echo 'Expected one executable JAR, but found:' $(grep . /tmp/jars || echo none); exit 1; fi`,
 ].join(' \\\n    ')
@@ -19,14 +19,17 @@ export const java: Template = (app) => {
     `FROM ${isMaven ? `maven:3-eclipse-temurin-${version}` : `gradle:jdk${version}`} AS build`,
     'USER root',
     // The wrapper's checksum is that of the ZIP file.
-    ...app.packages([...(app.has('mvnw') ? ['unzip'] : []), ...(app.has('package.json') ? ['libatomic1'] : [])]),
+    ...app.packages([
+      ...(javaBuild(app.folder).includes('mvnw') ? ['unzip'] : []),
+      ...(app.has('package.json') ? ['libatomic1'] : []),
+    ]),
     ...app.node(),
     ...app.user(),
     // Older wrappers take the image's MAVEN_CONFIG for an argument.
     isMaven
       ? `ENV MAVEN_CONFIG= MAVEN_USER_HOME=${PACKAGE_CACHE}/maven MAVEN_OPTS=-Dmaven.repo.local=${PACKAGE_CACHE}/maven/repository`
       : `ENV GRADLE_USER_HOME=${PACKAGE_CACHE}/gradle`,
-    ...app.steps({ install: [], build: javaBuild(app.folder) }),
+    ...app.steps({ install: [], build: [javaBuild(app.folder)] }),
     ...(hasCommand ? [] : [LINK_JAR]),
     '',
     `FROM eclipse-temurin:${version}-jre`,

@@ -1,4 +1,5 @@
 import { posix } from 'node:path'
+import { shellWord } from '../../base/text/shell-words.ts'
 import { unbuildableError } from '../../bundles/archive/bundle-error.ts'
 import { hasBuildScript } from '../tool/buildable.ts'
 import { dependencyNames } from '../detect/dependencies.ts'
@@ -8,7 +9,7 @@ import { lockedPhpNeeds } from '../detect/runtime-pins.ts'
 import { settingOf } from '../detect/settings-files.ts'
 import { pathIn } from '../packing/reserved-files.ts'
 import { documentRoot } from './start-line.ts'
-import { APP_FOLDER, PACKAGE_CACHE, shellWord, type Template, type TemplateApp } from './template.ts'
+import { PACKAGE_CACHE, type Template, type TemplateApp } from './template.ts'
 
 const BUILT_IN =
   'ctype curl date dom fileinfo filter hash iconv json libxml mbstring mysqlnd opcache openssl pcre pdo pdo_sqlite phar posix random readline reflection session simplexml sodium spl sqlite3 standard tokenizer xml xmlreader xmlwriter zend-opcache zlib'.split(
@@ -55,7 +56,8 @@ const CONFIGURE = new Map(
 )
 
 /** These are private too if the whole folder is the document root. */
-const BESIDE_SOURCE = String.raw`^/app/vendor/.*\.php$|/(config|parameters|settings|secrets|database|db)[^/]*\.json$`
+const besideSource = (directory: string): string =>
+  String.raw`^${directory.replaceAll('+', '[+]')}/vendor/.*\.php$|/(config|parameters|settings|secrets|database|db)[^/]*\.json$`
 
 export const php: Template = (app) => {
   const extensions = extensionsOf(app)
@@ -151,7 +153,7 @@ function reservedPatterns(app: TemplateApp, served: string): string[] {
   const paths = new Set(app.settings.reserved?.map(({ path }) => pathIn(app.folder, path)))
   const hidden = [...paths]
     .filter((path) => !path.startsWith('../') && app.has(path))
-    .map((path) => posix.join(APP_FOLDER, path))
+    .map((path) => posix.join(app.directory, path))
     .filter((path) => path.startsWith(posix.join(served, '/')) && !isPrivate(path))
     .sort()
   if (hidden.length > 0) app.notes.push(`Not served, because the deploy uses them otherwise: ${hidden.join(', ')}`)
@@ -162,7 +164,7 @@ function reservedPatterns(app: TemplateApp, served: string): string[] {
 
 function apacheSite(app: TemplateApp): string[] {
   const root = documentRoot(app.folder, app.settings.start) ?? 'public'
-  const path = posix.join(APP_FOLDER, root)
+  const path = posix.join(app.directory, root)
   return [
     'ServerName localhost',
     `DocumentRoot ${path}`,
@@ -181,13 +183,15 @@ function apacheSite(app: TemplateApp): string[] {
     '  CGIPassAuth On',
     '  FallbackResource /index.php',
     '</Directory>',
-    ...[...PRIVATE_PATHS, ...(root === '.' ? [BESIDE_SOURCE] : []), ...reservedPatterns(app, path)].flatMap(
-      (pattern) => [
-        `<If "-f %{REQUEST_FILENAME} && %{REQUEST_FILENAME} =~ m#${pattern}#i">`,
-        '  Require all denied',
-        '</If>',
-      ],
-    ),
+    ...[
+      ...PRIVATE_PATHS,
+      ...(root === '.' ? [besideSource(app.directory)] : []),
+      ...reservedPatterns(app, path),
+    ].flatMap((pattern) => [
+      `<If "-f %{REQUEST_FILENAME} && %{REQUEST_FILENAME} =~ m#${pattern}#i">`,
+      '  Require all denied',
+      '</If>',
+    ]),
   ]
 }
 

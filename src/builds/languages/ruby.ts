@@ -1,6 +1,6 @@
 import { railsAssets } from '../tool/commands.ts'
 import { text } from '../detect/project.ts'
-import { APP_FOLDER, type Template, TIME_ZONES } from './template.ts'
+import { type Template, TIME_ZONES } from './template.ts'
 
 export const ruby: Template = (app) => {
   const lock = text(app.folder, 'Gemfile.lock')
@@ -25,7 +25,7 @@ export const ruby: Template = (app) => {
     ...app.node(app.has('package.json') || (locks('execjs') && !locks('mini_racer'))),
     ...app.user(),
     `ENV RAILS_ENV=production RACK_ENV=production BUNDLE_WITHOUT=development:test${lock && ' BUNDLE_FROZEN=true'}`,
-    `ENV PATH=${APP_FOLDER}/bin:$PATH`,
+    `ENV PATH=${app.directory}/bin:$PATH`,
     ...app.steps({
       inputs: isSeparate && ['Gemfile', 'Gemfile.lock', '.ruby-version', '.tool-versions', 'mise.toml'],
       install: [...(isPortable ? [] : [addPlatform]), 'bundle install'],

@@ -1,3 +1,4 @@
+import { shellWord } from '../../base/text/shell-words.ts'
 import { bundleError } from '../../bundles/archive/bundle-error.ts'
 import { goModuleName } from '../detect/compiled-apps.ts'
 import { rubyApp } from '../detect/known-program.ts'
@@ -6,7 +7,6 @@ import { procfileOf } from '../detect/procfile.ts'
 import { isRunnable, type DetectedProgram } from '../detect/project.ts'
 import { pythonApp } from '../detect/python-apps.ts'
 import type { Language } from '../detect/runtime-pins.ts'
-import { shellWord } from './template.ts'
 
 const APACHE = 'apache2-foreground'
 /** Heroku's servers, and those for development, up to the end of their command. Apache replaces them. */

@@ -1,8 +1,10 @@
 /* What the Dockerfiles of all languages share. They use nothing that Docker's classic builder lacks, apart from secrets. */
 import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { quoteForShell } from '../../base/text/shell-words.ts'
-import { javascript } from '../tool/javascript-commands.ts'
+import { join, posix } from 'node:path'
+import { shellWord } from '../../base/text/shell-words.ts'
+import { unbuildableError } from '../../bundles/archive/bundle-error.ts'
+import type { BuildCommand } from '../../bundles/contract/build.ts'
+import { packageCommands } from '../tool/package-commands.ts'
 import type { BuildSourceFiles } from '../tool/source-files.ts'
 import { frameworkOf } from '../detect/frameworks.ts'
 import { has, statsOf, text } from '../detect/project.ts'
@@ -29,7 +31,7 @@ export const TIME_ZONES = [
 /** Copies the app from the stage `build`. */
 export const FROM_BUILD = [
   `COPY --from=build --chown=app:app ${APP_HOME}/.cache ${APP_HOME}/.cache`,
-  `COPY --from=build --chown=app:app ${APP_FOLDER} .`,
+  `COPY --from=build --chown=app:app ${APP_FOLDER} ${APP_FOLDER}`,
 ]
 
 /** What `p2p.yaml` says about a build. */
@@ -43,7 +45,7 @@ export interface TemplateSettings {
   secrets: readonly string[]
   /** Whether the node adds an ARG for each variable. */
   nodeDeclaresArguments?: boolean
-  /** The absolute paths of volumes. A new volume gets their owner. */
+  /** The paths of volumes, absolute or from the service's folder. A new volume gets their owner. */
   volumes: readonly string[]
   /** The shell command that starts the service, if the file has one. */
   start?: string | undefined
@@ -58,6 +60,8 @@ export type Template = (app: TemplateApp) => string[]
 export class TemplateApp {
   readonly source: BuildSourceFiles
   readonly folder: string
+  /** The service's folder in the image. It is below APP_FOLDER if the build needs its siblings. */
+  readonly directory: string
   readonly settings: TemplateSettings
   /** The guesses, as sentences without final full stops. */
   readonly notes: string[] = []
@@ -66,7 +70,13 @@ export class TemplateApp {
   constructor(source: BuildSourceFiles, settings: TemplateSettings) {
     this.source = source
     this.folder = join(source.root, source.folder)
+    this.directory = posix.join(APP_FOLDER, source.folder)
     this.settings = settings
+    if (!/^[\p{L}\p{N}_./@+-]*$/u.test(source.folder))
+      throw unbuildableError(
+        source.folder,
+        'cannot be a folder in an image. Rename it, using letters, digits, "_" and "-"',
+      )
   }
 
   has(path: string): boolean {
@@ -95,14 +105,15 @@ export class TemplateApp {
   /** Creates the app's user with its folders, and continues as that user. */
   user(...folders: string[]): string[] {
     const { scratch = [] } = frameworkOf(this.folder) ?? {}
-    const own = [...folders, ...scratch.map((path) => `${APP_FOLDER}/${path}`), ...this.settings.volumes, PACKAGE_CACHE]
+    const written = [...scratch, ...this.settings.volumes, ...(this.source.folder === '' ? [] : ['.'])]
+    const own = [...folders, ...written.map((path) => posix.resolve(this.directory, path)), PACKAGE_CACHE]
     const outside = own.filter((path) => !path.startsWith(`${APP_FOLDER}/`))
     const words = (paths: string[]): string => [APP_FOLDER, ...paths].map(shellWord).join(' ')
     return [
       `RUN useradd --uid ${APP_UID} --create-home app`,
       runLine(`mkdir -p ${words(own)} ${APP_HOME}/.cache && chown -R app:app ${words(outside)} ${APP_HOME}`),
       'USER app',
-      `WORKDIR ${APP_FOLDER}`,
+      `WORKDIR ${this.directory}`,
     ]
   }
 
@@ -127,14 +138,13 @@ export class TemplateApp {
    */
   steps(steps: { inputs?: string[] | false; install: string[]; build: string[] }): string[] {
     const { install, command, variables, nodeDeclaresArguments } = this.settings
-    const assets = javascript(this.source, this.folder)
-    const linesOf = (commands: { line: string }[] = []): string[] => commands.map(({ line }) => line)
+    const assets = packageCommands(this.source)
     const run = (own: string | false | undefined, detected: string[]): string[] =>
       (own === undefined ? detected : own === false ? [] : [own]).map((line) => this.#run(line))
-    const inputs = (install === undefined && steps.inputs) || []
+    const inputs = (install === undefined && this.source.folder === '' && steps.inputs) || []
     const early = inputs.filter((file) => this.source.paths.includes(file))
     if (install === undefined) this.notes.push(...(assets?.notes ?? []))
-    const rest = [...(early.length > 0 ? [] : steps.install), ...linesOf(assets?.install)]
+    const rest = [...(early.length > 0 ? [] : steps.install), ...this.linesOf(assets?.install)]
     return [
       '',
       WANTS_VARIABLES,
@@ -142,21 +152,30 @@ export class TemplateApp {
         ? ['ARG CI=true', ALL_ARGUMENTS]
         : [['ARG CI=true', ...variables.filter((name) => name !== 'CI')].join(' ')]),
       ...(early.length > 0 ? [`COPY --chown=app:app ${early.join(' ')} ./`, ...run(undefined, steps.install)] : []),
-      'COPY --chown=app:app . .',
-      ...this.#withUnixLines(/^(bin\/[^/]+|gradlew|mvnw)$/).map((line) => runLine(line)),
+      `COPY --chown=app:app . ${this.source.folder === '' ? '.' : APP_FOLDER}`,
+      ...this.#withUnixLines(/^(bin\/[^/]+|(\.\.\/)*(gradlew|mvnw))$/).map((line) => runLine(line)),
       ...run(install, rest),
-      ...run(command, [...linesOf(assets?.build), ...steps.build]),
+      ...run(command, [...this.linesOf(assets?.build), ...steps.build]),
     ]
+  }
+
+  /** Turns the commands of a program's build into lines that start in the service's folder. */
+  linesOf(commands: readonly BuildCommand[] = []): string[] {
+    return commands.map(({ line, folder }) =>
+      folder === this.source.folder ? line : `cd ${shellWord(posix.join(APP_FOLDER, folder))} && ${line}`,
+    )
   }
 
   /** Returns a command that repairs those of these scripts that a checkout on Windows has given its line endings. */
   #withUnixLines(pattern: RegExp): string[] {
-    const scripts = this.source.paths.filter(
-      (path) =>
-        pattern.test(path) &&
-        statsOf(this.folder, path)?.isFile() &&
-        /^#!.*\r/.test(readFileSync(join(this.folder, path), 'latin1')),
-    )
+    const scripts = this.source.paths
+      .map((path) => posix.relative(this.source.folder, path))
+      .filter(
+        (path) =>
+          pattern.test(path) &&
+          statsOf(this.folder, path)?.isFile() &&
+          /^#!.*\r/.test(readFileSync(join(this.folder, path), 'latin1')),
+      )
     const words = scripts.map(shellWord).join(' ')
     return words === '' ? [] : [`sed -i 's/\\r$//' ${words} && chmod +x ${words}`]
   }
@@ -173,8 +192,4 @@ export class TemplateApp {
 function runLine(line: string, options = ''): string {
   const isPlain = /^[\w./][ -~]*$/.test(line) && !/<<|\\\s*$/.test(line)
   return `RUN ${options}${isPlain ? line : JSON.stringify(['/bin/sh', '-c', line])}`
-}
-
-export function shellWord(word: string): string {
-  return /^[\w./:=@+-]+$/.test(word) ? word : quoteForShell(word)
 }

@@ -6,7 +6,15 @@ import { bundleError } from '../../bundles/archive/bundle-error.ts'
 import { CHECKOUT_GAPS, isLfsPointer, missingSubmodules } from './incomplete-checkout.ts'
 import { fileOnDisk } from '../../bundles/archive/packed-file.ts'
 
+interface ContextRules {
+  isIgnored: (path: string) => boolean
+  /** Returns the pattern that excludes a path. */
+  ruleFor: (path: string) => string | undefined
+  hasExceptions: boolean
+}
+
 interface IgnoreRule {
+  glob: string
   /** Matches a path and everything below it. */
   pattern: RegExp
   isException: boolean
@@ -42,17 +50,19 @@ export async function checkBuildContext(context: string, dockerfile?: string): P
 }
 
 /** Reads the ignore file of a Dockerfile, or else that of its context. */
-export async function contextRules(
-  root: string,
-  dockerfile: string | undefined,
-): Promise<{ isIgnored: (path: string) => boolean; hasExceptions: boolean }> {
+export async function contextRules(root: string, dockerfile: string | undefined): Promise<ContextRules> {
   const rules = await ignoreRules([
     ...(dockerfile === undefined ? [] : [`${dockerfile}.dockerignore`]),
     join(root, '.dockerignore'),
     join(root, '.containerignore'),
   ])
+  const ruleFor = (path: string): string | undefined => {
+    const rule = rules.findLast(({ pattern }) => pattern.test(path))
+    return rule?.isException ? undefined : rule?.glob
+  }
   return {
-    isIgnored: (path) => rules.findLast(({ pattern }) => pattern.test(path))?.isException === false,
+    isIgnored: (path) => ruleFor(path) !== undefined,
+    ruleFor,
     hasExceptions: rules.some(({ isException }) => isException),
   }
 }
@@ -85,7 +95,7 @@ async function ignoreRules(files: readonly string[]): Promise<IgnoreRule[]> {
       const glob = posix.join('.', line.replace(/^!\s*/, ''), '.')
       const source = glob.replaceAll(/\*\*\/?|\[[^\]]+\]|\\.|[^\w/]/gu, (token) => WILDCARDS[token] ?? literal(token))
       try {
-        return { pattern: new RegExp(`^${source}(/|$)`), isException: line.startsWith('!') }
+        return { glob, pattern: new RegExp(`^${source}(/|$)`), isException: line.startsWith('!') }
       } catch {
         return []
       }

@@ -2,8 +2,8 @@
 import { basename, join, posix } from 'node:path'
 import { goModuleName } from '../detect/compiled-apps.ts'
 import { has, text } from '../detect/project.ts'
-import { runtimesOf } from '../detect/runtime-pins.ts'
-import { javascript } from './javascript-commands.ts'
+import { java } from './java-commands.ts'
+import { packageCommands } from './package-commands.ts'
 import { python } from './python-commands.ts'
 import type { BuildSourceFiles } from './source-files.ts'
 import { type BuildCommands, locked, type Toolchain } from './toolchain.ts'
@@ -68,26 +68,8 @@ const go: Toolchain = (source, absolute) => {
   return { notes: needsCgo ? ['go-sqlite3 works only if the node that builds has gcc'] : [], install: [], build }
 }
 
-/** A wrapper pins the version of its tool. It may have lost its mode in a checkout from Windows. */
-export function javaBuild(absolute: string): string[] {
-  if (!runtimesOf(absolute).includes('java')) return []
-  const tool = (wrapper: string, needed: string, installed: string): string =>
-    has(absolute, wrapper) && has(absolute, needed) ? `bash ./${wrapper}` : installed
-  return has(absolute, 'pom.xml')
-    ? [`${tool('mvnw', '.mvn/wrapper/maven-wrapper.properties', 'mvn')} --batch-mode -DskipTests package`]
-    : [
-        `${tool('gradlew', 'gradle/wrapper/gradle-wrapper.jar', 'gradle')} --no-daemon ${text(absolute, 'Procfile').includes('build/install/') ? 'installDist' : 'assemble'}`,
-      ]
-}
-
-/** A folder with a package.json may have a pom.xml only in order to be part of a larger project. */
-const java: Toolchain = ({ folder }, absolute) =>
-  has(absolute, 'package.json')
-    ? undefined
-    : { install: [], build: javaBuild(absolute).map((line) => ({ line, folder })) }
-
 /** Assets are built before the frameworks that collect or embed them. */
-const TOOLCHAINS = [composer, javascript, bundler, python, go, java]
+const TOOLCHAINS: readonly Toolchain[] = [composer, packageCommands, bundler, python, go, java]
 
 /** Returns the commands that a service's files call for. */
 export function buildCommands(source: BuildSourceFiles): Required<BuildCommands> {

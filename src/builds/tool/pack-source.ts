@@ -18,7 +18,7 @@ import { has } from '../detect/project.ts'
 import { unkeptFolderWarnings } from '../detect/unkept-folders.ts'
 import { buildCommands } from './commands.ts'
 import { innerTarget } from './links.ts'
-import { findSource, slashed } from './source-files.ts'
+import { findSource, siblingNotes, slashed } from './source-files.ts'
 import { pinProblem, runtimePins, runtimesOf } from '../detect/runtime-pins.ts'
 import { wantedNode } from './runtimes.ts'
 import { readPackageJson } from '../packing/installed-packages.ts'
@@ -115,7 +115,7 @@ export async function packSource(
   }
   const node = wantedNode([absolute, root])
   if (node) notes.push(`Using Node.js ${node.range}, because ${node.origin} asks for it`)
-  if (source.folder !== '') notes.push(`Packing the workspace ${root}, which ${source.folder} belongs to`)
+  notes.push(...siblingNotes(source))
   if (selection.leftOut.size > 0) {
     const names = [...selection.leftOut].slice(0, 8).join(', ')
     notes.push(`The build does not get ${names}, which may hold credentials. Use "env" and "build.secrets"`)

@@ -6,10 +6,12 @@ import { BUNDLE_MANIFEST_NAME, exclusionOf, PROJECT_FILES } from '../../bundles/
 import { git, isInCheckout } from '../packing/git.ts'
 import { readPackageJson } from '../packing/installed-packages.ts'
 import { has, text } from '../detect/project.ts'
+import { isAtOrBelow } from '../packing/reserved-files.ts'
+import { findSiblings, type Siblings } from '../workspaces/siblings.ts'
 
 /** What a build starts from. */
 export interface BuildSourceFiles {
-  /** The real path of the service's folder, or of its workspace. */
+  /** The real path of the service's folder, or of the folder that also contains its siblings. */
   root: string
   /** The service's folder within `root`. This and the other paths have "/" as the separator. */
   folder: string
@@ -17,6 +19,8 @@ export interface BuildSourceFiles {
   paths: string[]
   /** Files that may hold credentials. */
   leftOut: string[]
+  /** The absolute paths that its build files refer to, but that are outside the repository. */
+  outside?: string[]
 }
 
 export const LOCK_FILES = [
@@ -33,14 +37,27 @@ const LOCAL_FOLDER = /(^|\/)(node_modules|\.?venv|\.next|\.nuxt|\.output|\.svelt
 const SETTINGS = /^\.(npmrc|yarnrc\.yml)$/
 const LITERAL_TOKEN = /(_auth|_authToken|_password|npmAuth\w+)\s*[=:]\s*(?!["']?\$\{)\S/
 
-/** Lists the files that git does not ignore, or outside a checkout, all but the installed packages. @param absolute a real path */
-export async function findSource(
+/**
+ * Lists the files that git does not ignore, or outside a checkout, all but the installed packages.
+ * @param absolute a real path
+ * @param root the folder to list. By default, the service's own with its workspace and the siblings that it needs
+ */
+export function findSource(absolute: string, root?: string): Promise<BuildSourceFiles> {
+  if (root !== undefined) return sourceWithSiblings(absolute, { root, needed: [root], outside: [] })
+  return sourceWithSiblings(absolute, findSiblings(absolute, workspaceOf(absolute)))
+}
+
+/** Like {@link findSource}, for siblings that are already known. */
+export async function sourceWithSiblings(
   absolute: string,
-  root = workspaceOf(absolute) ?? absolute,
+  { root, needed, outside }: Siblings,
 ): Promise<BuildSourceFiles> {
-  const { committed, others } = (await listedByGit(root)) ?? { committed: [], others: walk(root, '') }
+  const tops = needed.map((path) => slashed(relative(root, path)))
+  const { committed, others } = (await listedByGit(root)) ?? { committed: [], others: walk(root, '', tops) }
   const leftOut: string[] = []
   const isWanted = (path: string, isCommitted: boolean): boolean => {
+    if (!tops.some((top) => isAtOrBelow(path, top))) return false
+
     const names = path.split('/')
     const name = names.at(-1) as string
     if ([...PROJECT_FILES, BUNDLE_MANIFEST_NAME].includes(name) || names.includes('.p2p')) return false
@@ -54,7 +71,33 @@ export async function findSource(
     return !isPrivate
   }
   const paths = [...committed.filter((path) => isWanted(path, true)), ...others.filter((path) => isWanted(path, false))]
-  return { root, folder: slashed(relative(root, absolute)), paths: [...new Set(paths)].sort(), leftOut }
+  return {
+    root,
+    folder: slashed(relative(root, absolute)),
+    paths: [...new Set(paths)].sort(),
+    leftOut,
+    ...(outside.length > 0 && { outside }),
+  }
+}
+
+/** Narrows a source to what a JavaScript package manager sees: the service's folder, or its workspace. */
+export function packageSource(source: BuildSourceFiles): BuildSourceFiles {
+  const absolute = join(source.root, source.folder)
+  const workspace = slashed(relative(source.root, workspaceOf(absolute) ?? absolute))
+  const top = workspace.startsWith('..') ? source.folder : workspace
+  if (top === '') return source
+
+  const paths = source.paths.filter((path) => isAtOrBelow(path, top)).map((path) => path.slice(top.length + 1))
+  return { ...source, root: join(source.root, top), folder: posix.relative(top, source.folder), paths }
+}
+
+/** Says what a build gets from outside the service's folder, and what it cannot get. */
+export function siblingNotes({ root, folder, outside = [] }: BuildSourceFiles): string[] {
+  const warnings = outside.map(
+    (path) =>
+      `Warning: the build does not get ${slashed(relative(join(root, folder), path))}, which is outside the repository. Move it inside, or depend on a published version`,
+  )
+  return folder === '' ? warnings : [`Packing the workspace ${root}, which ${folder} belongs to`, ...warnings]
 }
 
 export function slashed(path: string): string {
@@ -72,11 +115,13 @@ async function listedByGit(root: string): Promise<{ committed: string[]; others:
   return { committed, others }
 }
 
-function walk(root: string, folder: string): string[] {
+function walk(root: string, folder: string, tops: readonly string[]): string[] {
   return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
     const path = posix.join(folder, entry.name)
-    const isTool = entry.name !== '.yarn' && exclusionOf(path, 'whole') === 'silent'
-    return isTool || LOCAL_FOLDER.test(path) ? [] : entry.isDirectory() ? walk(root, path) : [path]
+    if (!tops.some((top) => isAtOrBelow(path, top) || isAtOrBelow(top, path))) return []
+
+    const isTool = !['.yarn', '.mvn'].includes(entry.name) && exclusionOf(path, 'whole') === 'silent'
+    return isTool || LOCAL_FOLDER.test(path) ? [] : entry.isDirectory() ? walk(root, path, tops) : [path]
   })
 }
 

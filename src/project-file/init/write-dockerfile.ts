@@ -1,8 +1,9 @@
 import { existsSync, readFileSync, realpathSync, writeFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { join, posix, resolve } from 'node:path'
 import { parseDocument } from 'yaml'
 import { usageError } from '../../base/errors.ts'
 import { containerCommand, GENERATED_START_MS, volumePath } from '../../builds/languages/generated-form.ts'
+import type { GeneratedContext } from '../../builds/languages/generated-context.ts'
 import { dockerfileOf } from '../../builds/detect/detect-service.ts'
 import { generateDockerfile, languageOf } from '../../builds/languages/generate-dockerfile.ts'
 import { procfileRelease } from '../../builds/detect/procfile.ts'
@@ -46,16 +47,16 @@ export async function writeDockerfile(cli: CliContext, path: string, name: strin
       `${path} has no server in Python, Ruby, PHP, Go or Java. Node.js needs no Dockerfile; for another language, write your own`,
     )
   const build = buildSettings(main.build) ?? {}
-  const { text, notes, port } = await generateDockerfile(realpathSync(folder), language, {
+  const { text, notes, port, directory, context } = await generateDockerfile(realpathSync(folder), language, {
     ...build,
     variables: Object.keys({ ...main.env, ...build.env }).sort(),
     secrets: buildSecretNames(build),
-    volumes: [...new Set(all.flatMap(volumesOf).map((volume) => volume.split(':')[1] as string))],
+    volumes: [...new Set(all.flatMap((keys) => volumesOf(keys, '.')).map((volume) => volume.split(':')[1] as string))],
     start: main.command,
   })
   const document = parseDocument(source)
   for (const [key, keys] of services) {
-    const changes = Object.entries(containerKeys(folder, keys, port)).filter(
+    const changes = Object.entries(containerKeys(folder, keys, { port, directory, within: context.folder })).filter(
       ([each, value]) =>
         value !== undefined && JSON.stringify(value) !== JSON.stringify(keys[each as keyof ServiceKeys]),
     )
@@ -65,29 +66,45 @@ export async function writeDockerfile(cli: CliContext, path: string, name: strin
     notes.push(`Changed in p2p.yaml for ${key}: ${changes.map(([each]) => each).join(', ')}`)
   }
   writeFileSync(join(folder, 'Dockerfile'), text, { flag: 'wx' })
-  // Symfony's .env holds its defaults.
-  const ignored = existsSync(join(folder, 'symfony.lock')) ? IGNORED : [...IGNORED, '.env']
-  if (!existsSync(join(folder, '.dockerignore'))) {
-    writeFileSync(join(folder, '.dockerignore'), `${ignored.join('\n')}\n`)
-    notes.push(`Wrote .dockerignore, which keeps these out of the image: ${ignored.join(', ')}`)
-  }
+  notes.push(writeIgnoreFile(folder, context))
   writeFileSync(file, document.toString({ lineWidth: 0 }))
   cli.stderr.write(
     `Wrote ${join(path, 'Dockerfile')}. Edit and commit it:\n${notes.map((note) => `  ${plain(note)}\n`).join('')}`,
   )
 }
 
-/** Returns what a deploy sets by itself for a generated Dockerfile. */
-function containerKeys(folder: string, keys: ServiceKeys, port: number): object {
+/** An existing .dockerignore belongs to another Dockerfile, so the new one gets its own. @returns a note */
+function writeIgnoreFile(folder: string, { folder: within, withheld }: GeneratedContext): string {
+  const isUsual = within === '' && !existsSync(join(folder, '.dockerignore'))
+  const name = isUsual ? '.dockerignore' : 'Dockerfile.dockerignore'
+  if (existsSync(join(folder, name))) return `The existing ${name} applies to it`
+
+  // Symfony's .env holds its defaults.
+  const usual = existsSync(join(folder, 'symfony.lock')) ? IGNORED : [...IGNORED, '.env']
+  const ignored = within === '' ? usual : usual.map((path) => path.replace(/^(\*\*\/)?/, '**/'))
+  writeFileSync(join(folder, name), `${[...ignored, ...withheld].join('\n')}\n`)
+  return `Wrote ${name}, which keeps these out of the image: ${ignored.join(', ')}`
+}
+
+/** Returns what a deploy sets by itself for a generated Dockerfile. @param image.within the service's folder in the build context */
+function containerKeys(
+  folder: string,
+  keys: ServiceKeys,
+  image: { port: number; directory: string; within: string },
+): object {
+  const { port, directory, within } = image
+  const withSiblings = within !== '' && {
+    build: { context: within.replaceAll(/[^/]+/g, '..'), dockerfile: `${within}/Dockerfile` },
+  }
   const { command, container, volumes, release, startTimeoutMs = GENERATED_START_MS } = keys
   const build = { ...buildSettings(keys.build) }
   for (const key of MOVED_KEYS) delete build[key]
   return {
     build: Object.keys(build).length > 0 ? build : true,
-    container: { init: true, ...(typeof container === 'object' && container) },
+    container: { init: true, ...withSiblings, ...(typeof container === 'object' && container) },
     command: command && containerCommand(command, listens(keys)),
     release: release ?? (command === undefined ? procfileRelease(folder) : undefined),
-    volumes: volumes && volumesOf(keys),
+    volumes: volumes && volumesOf(keys, directory),
     ...(listens(keys) && {
       port: keys.port ?? port,
       startTimeoutMs,
@@ -100,9 +117,10 @@ function listens({ command, hosts, web, port }: ServiceKeys): boolean {
   return command === undefined || (hosts ?? web ?? port) !== undefined
 }
 
-function volumesOf({ volumes = [] }: ServiceKeys): string[] {
+function volumesOf({ volumes = [] }: ServiceKeys, directory: string): string[] {
   return [volumes].flat().map((volume) => {
     const [name = '', path, ...mode] = volume.split(':')
-    return [name, volumePath(name.replace(/=.*/, ''), path), ...mode].join(':')
+    const place = volumePath(name.replace(/=.*/, ''), path)
+    return [name, posix.join(place.startsWith('/') ? '' : directory, place, '.'), ...mode].join(':')
   })
 }

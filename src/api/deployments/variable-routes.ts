@@ -65,7 +65,8 @@ export function registerVariableRoutes(app: App, needs: RouteNeeds): void {
       const { project } = params
       const authorise = (names: readonly string[]): void => requireSettable(needs, rights, secrets().list(), names)
       const change = { ...toCamelCase(body), project, rights: rights.toDeploy(project), authorise }
-      const result = await variablesOf(project).change(change, principalLabel(caller))
+      const variables = body.create ? projects().variables : variablesOf(project)
+      const result = await variables.change(change, principalLabel(caller))
       request.actNote = cutText(
         `${body.dry_run ? 'dry run: ' : ''}${body.for_previews ? 'for previews: ' : ''}${result.changed.join(', ')}`,
         NOTE_LENGTH_MAX,

@@ -1,7 +1,9 @@
 import { readdirSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { dependencyNames } from './dependencies.ts'
+import { javaVariables } from './java-variables.ts'
 import { text } from './project.ts'
+import { failingReads, uncheckedReads } from './required-variables.ts'
 
 /** A file of an app's own code, without its comment lines. */
 export type CodeFile = readonly [path: string, source: string]
@@ -14,24 +16,18 @@ const UNPACKED = /\{([\w\s,]{1,400})\} *(?:= *process\.env|from ["']\$env)/g
 /** A field of a settings class or of a schema, with the lines that continue it. */
 const SETTINGS_FIELD = /^ {4}(\w+): *([A-Za-z].*)/gm
 const SCHEMA_FIELD = /^[ \t]+([A-Z][A-Z\d_]+): *((?:z|Joi|joi|yup|v|Env)\b.*(?:\n\s+\..*)*|\w+\(.*)/gm
-const SCHEMA = /\b(createEnv|cleanEnv|Env\.create|envSchema|envVarsSchema|(safeP|p)arse\((process|Bun)\.env)\b/
+const SCHEMA =
+  /\b(createEnv|cleanEnv|Env\.create|envSchema|envVarsSchema|ConfigModule|(safeP|p)arse\((process|Bun)\.env)\b/
 const SELECTS_POSTGRES =
   /\b((?:DB|DATABASE)(?:_(?:ENGINE|CLIENT|DIALECT|TYPE|DRIVER))?)["'\])]* *===? *["'](pg|postgres(?:ql)?)["']/g
-/** Ways of reading a variable that fail if it is missing, by the kind of file. */
-const REQUIRED: readonly [file: RegExp, call: RegExp][] = [
-  [
-    /\.py$/,
-    /(?:environ\[|\b(?:env(?:\.\w+)?|(?<!\.)config)\()["']([A-Z]\w+)["'](?:, *cast=[\w()]+?)?[\])](?! *=[^=])/g,
-  ],
-  [/\.(rb|ya?ml)$/, /ENV\.fetch\(["']([A-Z]\w+)["']\)(?! *(?:\{|do\b))/g],
-  [/\.[cm]?[jt]sx?$/, /(?:process\.env\.(?=\w+!(?!=))|getOrThrow(?:<\w+>)?\(["'])([A-Z]\w+)/g],
-  [/\.[cm]?[jt]sx?$/, /if \(!(?:process\.)?env\.([A-Z]\w+)\)\s*\{?\s*throw\b/g],
-  [/\.[jt]s$/, /\{([\w\s,]{1,400})\} *from ["']\$env\/static/g],
-  [/application(-prod\w*)?\.(properties|ya?ml)$/, /\$\{([A-Z][A-Z\d_]+)\}/g],
-  [/./, /\b([A-Z]+_[A-Z\d_]+)(?: (?:env|environment) var\w*)? (?:must be set|is required|is not (?:set|defined))/g],
-  [/\.exs?$/, /System\.(?:fetch_env!\(|get_env\((?="\w+"\) *\|\|\s*raise))"([A-Z]\w+)/g],
-  [/\.rs$/, /env::var\("([A-Z]\w+)"\)\s*\.(?:expect|unwrap)\(/g],
-  [/\.go$/, /\benv:"([A-Z]\w+),(?:required|notEmpty)/g],
+/** A variable and its default: in a call, after an operator, in a Go tag or test, in a schema, or in a typed field. */
+const DEFAULTS = [
+  /(?:[eE]nv\w{0,12}(?:\.\w+)?|config|SetDefault)\(\s*["']([A-Z]\w+)["'],\s*(?:default *= *)?["']([^"'\n]{1,300})/g,
+  /\b([A-Z][A-Z\d_]+)["'\])]*\s+(?:\|\||\?\?|or)[\s\\]+["'`]([^"'`\n]{1,300})/g,
+  /\benv(?:config)?:"([A-Z]\w+)[^`\n]{0,80}[dD]efault(?::"|=)([^"\n]{1,300})/g,
+  /Getenv\("([A-Z]\w+)"\)\s+if [\w.]+ == "" \{\s+[\w.]+ = "([^"\n]{1,300})/g,
+  /^[ \t]+([A-Z][A-Z\d_]+): .{0,80}\.default\(["']([^"'\n]{1,300})/gm,
+  /^ {4}([A-Z][A-Z\d_]+): [^=\n]{1,60}= (?:["']|(?=\[))((?<=["'])[^"'\n]{1,300}|\[.{0,300})/gm,
 ]
 /** A variable whose default is a URL. */
 const DEFAULT_URL =
@@ -53,6 +49,14 @@ export interface AppVariables {
   selectors: Map<string, string>
   /** Those that it reads without a default, in a way that fails if they are missing. */
   required: Set<string>
+  /** Those that its example file lists and its code uses without any default or test. */
+  expected: Set<string>
+  /** The file that needs each required or expected variable, if it is known. */
+  files: Map<string, string>
+  /** The defaults in its code. They may be credentials. */
+  defaults: Map<string, string>
+  /** The other variables that together make one unnecessary, as SPRING_DATASOURCE_URL does for that property's. */
+  overrides: Map<string, string[]>
   /** The values in its example file. They are for development, and may be credentials. */
   examples: Map<string, string>
   exampleFile: string | undefined
@@ -81,23 +85,24 @@ export function appVariables(
   const required = new Set([...implied.map(([name]) => name), ...requiredBySchema(text(folder, '.env.schema'))])
   const read = new Set([...examples.keys(), ...required])
   const selectors = new Map<string, string>()
+  const files = new Map<string, string>()
   const urls: [name: string, value: string][] = []
   for (const [path, source] of code) {
     const namesOf = (pattern: RegExp): string[] =>
       [...source.matchAll(pattern)].flatMap(([, list = '']) => list.split(/[\s,]+/))
     const fields = fieldsIn(source)
     const needed = [
-      ...REQUIRED.flatMap(([file, call]) => (file.test(path) ? namesOf(call) : [])).filter(
-        // The code may test for it first, and django-environ takes its defaults from a schema.
-        (name) => ![`${name}=(`, `${name}" in `, `${name}' in `].some((each) => source.includes(each)),
-      ),
+      ...failingReads([path, source]),
       ...fields.flatMap(({ name, isRequired }) => (isRequired ? name : [])),
     ]
     const mentioned = [READ, UNPACKED, ...(/\.(go|properties|ya?ml)$/.test(path) ? [BOUND, OF_SYMFONY] : [])].flatMap(
       namesOf,
     )
     for (const name of [...mentioned, ...needed, ...fields.map((each) => each.name)].filter(isVariable)) read.add(name)
-    for (const name of needed.filter(isVariable)) required.add(name)
+    for (const name of needed.filter(isVariable)) {
+      required.add(name)
+      files.set(name, files.get(name) ?? path)
+    }
     for (const [, name = '', value = ''] of source.matchAll(SELECTS_POSTGRES)) selectors.set(name, value)
     for (const [, name = '', value = ''] of source.matchAll(DEFAULT_URL)) urls.push([name, value])
     if (/dj_database_url|env\.(dj_)?db(_url)?\(\)|["']DATABASE_URL["']/.test(source)) read.add('DATABASE_URL')
@@ -108,7 +113,56 @@ export function appVariables(
     const scheme = /^([a-z][\w+:]*?):\/\/|^(file|sqlite3?):/.exec(value)?.slice(1).join('')
     return scheme !== undefined && read.has(name) ? [[name, scheme] as const] : []
   })
-  return { read, selectors, required, examples, exampleFile, schemes: new Map(schemes) }
+
+  const variables: AppVariables = {
+    read,
+    selectors,
+    required,
+    expected: new Set(),
+    files,
+    defaults: defaultsIn(code),
+    overrides: new Map(),
+    examples,
+    exampleFile,
+    schemes: new Map(schemes),
+  }
+  addJavaVariables(variables, code)
+  addExpected(variables, code, text(folder, exampleFile ?? ''))
+  return variables
+}
+
+function defaultsIn(code: readonly CodeFile[]): Map<string, string> {
+  const matches = code.flatMap(([, source]) => DEFAULTS.flatMap((pattern) => [...source.matchAll(pattern)]))
+  return new Map(matches.map(([, name = '', value = '']) => [name, value]))
+}
+
+function addJavaVariables(
+  { read, required, files, defaults, overrides }: AppVariables,
+  code: readonly CodeFile[],
+): void {
+  for (const { name, file, fallback, override = name } of javaVariables(code)) {
+    read.add(name)
+    if (fallback !== undefined) {
+      defaults.set(name, fallback)
+      continue
+    }
+
+    required.add(name)
+    files.set(name, file)
+    overrides.set(name, [...(overrides.get(name) ?? []), override])
+  }
+}
+
+/** @param example the text of the example file, in which a comment may call a line or the rest of a paragraph optional */
+function addExpected({ expected, files, defaults }: AppVariables, code: readonly CodeFile[], example: string): void {
+  const optional = /^#.*\b(optional|only (if|for|when)|leave \w* ?(blank|empty)).*(\n.+)*|^\w.*#.*\boptional.*/gim
+  const listed = valuesIn(example.replaceAll(optional, ''))
+
+  for (const [name, file] of uncheckedReads(code)) {
+    if (!listed.has(name) || defaults.has(name)) continue
+    expected.add(name)
+    files.set(name, files.get(name) ?? file)
+  }
 }
 
 /** Lists the variables without a value that Varlock's schema insists on. */

@@ -61,15 +61,15 @@ export async function changeProjectVariables(
   session: Session,
   project: string,
   values: Readonly<Record<string, string | null>>,
-  flags: ProjectFlags & FlagsOf<typeof withChange> & { dryRun?: true },
+  flags: ProjectFlags & FlagsOf<typeof withChange> & { dryRun?: true; create?: true },
 ): Promise<number> {
   const variables = Object.entries(values).map(([name, value]) => ({ name, value, is_secret: flags.secret }))
   if (variables.length === 0) throw usageError('The file has no other variables, so nothing was changed')
 
-  const body = { variables, for_previews: flags.previews, dry_run: flags.dryRun }
+  const body = { variables, for_previews: flags.previews, dry_run: flags.dryRun, create: flags.create }
   const result = await session
     .call('POST /api/projects/{project}/variables', { params: { project }, body, timeoutMs: PREPARATION_MS_MAX })
-    .catch(explainUnknownDryRun)
+    .catch(explainUnknownFlag)
   const { changed, comparison, warnings, operation } = result
   const names = plain(changed.join(', '))
 
@@ -90,8 +90,11 @@ export async function changeProjectVariables(
   return reportOperation(cli, session, operation, flags)
 }
 
-/** A coordinator before 3.16 rejects the whole request, and names the unknown field only in its message. */
-function explainUnknownDryRun(error: unknown): never {
-  if (codeOf(error) !== 'P2P_HTTP_BODY_INVALID' || !messageOf(error).includes('"dry_run"')) throw error
-  throw usageError('The coordinator runs an earlier release, which has no --dry-run. Run p2p upgrade first')
+/** An earlier coordinator rejects the whole request, and names the unknown field only in its message. */
+function explainUnknownFlag(error: unknown): never {
+  const field = /"(dry_run|create)"/.exec(messageOf(error))?.[1]
+  if (codeOf(error) !== 'P2P_HTTP_BODY_INVALID' || field === undefined) throw error
+
+  const flag = `--${field.replace('_', '-')}`
+  throw usageError(`The coordinator runs an earlier release, which has no ${flag}. Run p2p upgrade first`)
 }

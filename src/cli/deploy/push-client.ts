@@ -21,7 +21,7 @@ import { forPush } from '../../pushes/contract/push-text.ts'
 import type { PushClientInput } from '../../pushes/contract/repository.ts'
 import { processContext } from '../process-context.ts'
 import { prepareProject } from './deploy-project.ts'
-import { provideFile } from './push-file.ts'
+import { provideFile, reviewProposal } from './push-file.ts'
 
 /** The exit code of the errors that may pass. */
 const TEMPORARY_FAILURE = 75
@@ -35,6 +35,7 @@ async function packCheckout(input: PushClientInput): Promise<SentPushResult> {
   const { path = '.' } = input
   const warnings: string[] = []
   let file: SentPushResult['file']
+  let review: SentPushResult['review']
 
   try {
     const found = statSync(path, { throwIfNoEntry: false })
@@ -45,6 +46,7 @@ async function packCheckout(input: PushClientInput): Promise<SentPushResult> {
 
     const provided = target ? { file: 'own' as const } : await provideFile(cli, input)
     file = provided.file
+    review = await reviewProposal(file, input)
     if (provided.error) throw provided.error
 
     const flags = await flagsFor(cli, input, target, file === 'own')
@@ -56,6 +58,7 @@ async function packCheckout(input: PushClientInput): Promise<SentPushResult> {
     return {
       kind: 'request',
       file,
+      review,
       request: {
         services: body.services,
         is_complete: body.is_complete,
@@ -71,7 +74,7 @@ async function packCheckout(input: PushClientInput): Promise<SentPushResult> {
     process.stderr.write(`error: ${forPush(messageOf(error))}\n`)
 
     const isTemporary = error instanceof P2PError && error.facts.exit === TEMPORARY_FAILURE
-    return { kind: 'failure', file, message: firstProblem(messageOf(error)), is_temporary: isTemporary }
+    return { kind: 'failure', file, review, message: firstProblem(messageOf(error)), is_temporary: isTemporary }
   }
 }
 

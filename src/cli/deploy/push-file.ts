@@ -2,6 +2,7 @@
 import { existsSync, lstatSync, mkdirSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { messageOf, P2PError, usageError } from '../../base/errors.ts'
+import { toCamelCase, toSnakeCase } from '../../base/json/field-names.ts'
 import { defaultHost } from '../../base/net/default-host.ts'
 import { cutText } from '../../base/text/cut-text.ts'
 import { partsBelow } from '../../builds/detect/app-facts.ts'
@@ -15,7 +16,6 @@ import type { PushClientInput } from '../../pushes/contract/repository.ts'
 import { REMARK_CHARACTERS_MAX, REMARKS_MAX } from '../../pushes/contract/setup.ts'
 import type { ProjectFiles } from '../../pushes/contract/stored-file.ts'
 
-const NO_ADDRESS = 'The cluster has no default domain, so the app has an address only if the file sets "hosts"'
 const PARTS_SHOWN_MAX = 10
 
 type ProposedFile = Extract<SentPushResult['file'], object>
@@ -67,12 +67,25 @@ export async function provideFile(cli: CliContext, input: PushClientInput): Prom
   return { file: proposal }
 }
 
+/** Reviews a file that began as a proposal. The leader leaves that to the sandbox, because it parses no project file. */
+export async function reviewProposal(
+  file: ProvidedFile['file'],
+  input: PushClientInput,
+): Promise<SentPushResult['review']> {
+  if (file === 'own') return undefined
+  const { files: [main] = [], setup } = file === 'stored' ? input : toCamelCase(file)
+  if (!setup || main?.path !== 'p2p.yaml') return undefined
+
+  const { reviewFile } = await import('../../project-file/init/review-file.ts')
+  return toSnakeCase(reviewFile(main.text, setup))
+}
+
 async function propose(
   folder: string,
   { project: name, domain, databaseVersions }: PushClientInput,
 ): Promise<ProposedFile> {
   const { proposeProject } = await import('../../project-file/init/propose-project.ts')
-  const { text, files, summary, steps, missingVariables, needsHosts } = await proposeProject(folder, {
+  const { text, files, summary, missingVariables, setup } = await proposeProject(folder, {
     name,
     domain,
     databaseVersions,
@@ -82,8 +95,9 @@ async function propose(
   return {
     files: Object.entries({ 'p2p.yaml': text, ...files }).map(([path, text]) => ({ path, text })),
     notes: bounded(summary),
-    warnings: bounded(needsHosts ? [NO_ADDRESS, ...steps] : steps),
+    warnings: setup.warnings.map((warning) => warning.text),
     variables: bounded(missingVariables),
+    setup: toSnakeCase(setup),
   }
 }
 

@@ -45,6 +45,7 @@ export const VARIABLES_CHANGE = z.strictObject({
     .min(1)
     .max(PROJECT_VARIABLES_MAX),
   for_previews: describe(z.boolean().optional(), 'Change the variables that its previews share'),
+  create: describe(z.boolean().optional(), 'Accept a project that has not been deployed yet'),
   dry_run: describe(z.boolean().optional(), 'Only check the change, and return its comparison and warnings'),
 })
 

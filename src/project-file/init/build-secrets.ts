@@ -3,6 +3,7 @@ import { looksLikeSecret } from '../../base/text/variables.ts'
 import { buildSecretNames, buildSettings } from '../project/build-key.ts'
 import type { Draft, Proposal } from './proposal.ts'
 
+export const BUILD_SECRETS_MAX = 8
 /** Builds also sign in to package registries, as with COMPOSER_AUTH, GITHUB_PAT or Bundler's BUNDLE_GEMS__EXAMPLE__COM. */
 const REGISTRY_NAME =
   /(^|_)(PAT|AUTHTOKEN|(SSH|DEPLOY|LICEN[CS]E|AUTH)_KEY|(COMPOSER|NPM\w*)_AUTH)$|^BUNDLE_(?!BUILD_|MIRROR_)\w+__/i
@@ -21,7 +22,7 @@ export function isBuildSecret(name: string, value: string): boolean {
 export function requireBuildSecret(proposal: Proposal, draft: Draft, name: string): void {
   addBuildSecrets(draft, [name])
   proposal.buildSecrets.add(name)
-  proposal.askForSecret(name)
+  proposal.askForSecret(draft, name)
 }
 
 /** Extends `build.secrets`. */

@@ -12,14 +12,15 @@ import { otherLanguageOf } from '../../builds/detect/other-languages.ts'
 import { RUNTIMES } from '../../builds/detect/runtime-pins.ts'
 import { names, text as sourceText } from '../../builds/detect/project.ts'
 import { HOME_PATH } from '../../service/index.ts'
-import { addBuildSecrets } from './build-secrets.ts'
+import { hostPlaceholder } from '../project/host-placeholder.ts'
+import { addBuildSecrets, BUILD_SECRETS_MAX } from './build-secrets.ts'
 import { addToBuild, addVariables, addVolume, type Draft, isContainer, isSet, type Proposal } from './proposal.ts'
 import { proposeCount } from './propose-count.ts'
 import { connectDatabases } from './propose-databases.ts'
 import { proposeImagePort, proposeOwnPort } from './propose-port.ts'
-import { nameVariables, proposeVariables } from './propose-variables.ts'
+import { proposeQuestions } from './propose-questions.ts'
+import { proposeVariables } from './propose-variables.ts'
 
-const BUILD_SECRETS_MAX = 8
 /** Packages that need something which p2p init does not provide. */
 const OTHER_NEEDS: readonly [RegExp, advice: string, isOptional?: true][] = [
   [
@@ -55,7 +56,7 @@ export async function completeServices(proposal: Proposal): Promise<void> {
     const app = await appFacts(folder)
     const main = drafts.find(({ hosts, isSite }) => hosts && !isSite) ?? (drafts[0] as Draft)
     if (main.hosts && !main.isSite && drafts.length === 1) drafts.push(...addWorkers(proposal, main, app, folder))
-    const host = main.hosts && proposal.hostOf(main)
+    const host = main.hosts && hostPlaceholder(main.key)
     for (const draft of drafts) {
       if (!draft.isSite) {
         const image = draft.dockerfile === undefined ? undefined : imageLayout(folder, draft.dockerfile)
@@ -411,5 +412,5 @@ function nameGaps(proposal: Proposal, main: Draft, app: AppFacts): void {
     warnings.add(
       `${signs.platform.file} uses ${signs.platform.value} to recognise another platform. If it needs that variable to use its settings for production, set it`,
     )
-  nameVariables(proposal, main, app)
+  proposeQuestions(proposal, main, app)
 }

@@ -12,7 +12,8 @@ import type { ServiceKeys } from '../project/service-keys.ts'
 
 /** An address that stops working when the app leaves another platform. */
 export const OLD_ADDRESS = /\.(fly\.dev|flycast|internal|onrender\.com|herokuapp\.com|railway\.app)(?![\w-]|\.\w)/i
-const PLACEHOLDER =
+/** A value that its author expects to be replaced. */
+export const PLACEHOLDER =
   /\b(change|replace|fill)[ _-]?(me|this|it|in)|(^|\/\/)your[ _-]|\bexample\.(com|org)\b|^(<[\w -]+>|x{3,}|todo)$/i
 
 /** A service of a first p2p.yaml. */
@@ -64,7 +65,6 @@ export class Proposal {
   readonly summary = new Set<string>()
   /** The secrets that the user has to set for a build. */
   readonly buildSecrets = new Set<string>()
-  readonly missingVariables = new Set<string>()
   /** What the user has to do first, or else the app fails, loses data or exposes a key. */
   readonly warnings = new Set<string>()
   /** What is known about fixing a warning, by its text. */
@@ -133,20 +133,23 @@ export class Proposal {
     else if (name === 'PORT' || name === 'HOST') this.guesses.add(`Skipped the variable ${name}, which the node sets`)
     else if (value === undefined && isPublicName(name)) {
       // A build would not get it as a secret.
-      this.missingVariables.add(name)
-      this.warnings.add(`${draft.key} needs a value for this public variable. Set it under "env": ${name}`)
+      this.ask(draft, name, { why: 'it had one on the previous platform' })
     } else if (value === undefined || looksLikeSecret(name, value)) {
       draft.keys.secrets = { ...draft.keys.secrets, [name]: name }
-      this.askForSecret(name)
+      this.askForSecret(draft, name)
     } else if (OLD_ADDRESS.test(value)) draft.oldAddresses = [...(draft.oldAddresses ?? []), name]
     else {
       addVariables(draft, { [name]: escapePlaceholders(value) })
-      if (PLACEHOLDER.test(value)) this.warnings.add(`the value of ${name} looks like a placeholder. Replace it`)
+      if (PLACEHOLDER.test(value))
+        this.warn(`the value of ${name} looks like a placeholder. Replace it`, untilSet(draft, 'env', name))
     }
   }
 
-  askForSecret(name: string): void {
-    this.warnings.add(`${name} needs a value. Run: p2p secrets set ${this.name}/${name}`)
+  /** Asks for the value of a secret that the file lists. */
+  askForSecret(draft: Draft, name: string): void {
+    this.ask(draft, name, { why: 'it had one on the previous platform' })
+    const { services, why } = this.questions.get(name) as VariableQuestion
+    this.questions.set(name, { variable: name, services, why, isSecret: true, isListed: true })
   }
 
   generate(draft: Draft, variable: string, length?: number): void {
@@ -172,6 +175,11 @@ export class Proposal {
       if (!this.databases.has(each) && !this.drafts.some((draft) => draft.key === each)) return each
     }
   }
+}
+
+/** The remedy of a warning that ends once the user has set or changed a key of the service. */
+export function untilSet({ key }: Draft, ...path: string[]): Remedy {
+  return { until: { service: key, path } }
 }
 
 export function isSet({ keys }: Draft, variable: string): boolean {

@@ -8,6 +8,7 @@ import type { DatabaseVersions } from '../../base/services/databases.ts'
 import { nearServiceName } from '../../base/services/service-name.ts'
 import { text as sourceText } from '../../builds/detect/project.ts'
 import { plain } from '../../client/terminal/style.ts'
+import { questionStep, type Setup } from '../../pushes/contract/setup.ts'
 import { parseProjectFile } from '../project/project-file.ts'
 import { readSource } from '../service/folder-source.ts'
 import { completeServices } from './complete-services.ts'
@@ -17,6 +18,8 @@ import { applyHerokuFile, hasHerokuFile } from './from-heroku.ts'
 import { addFromRender } from './from-render.ts'
 import { nameOmittedParts } from './omitted-parts.ts'
 import { type Draft, isSet, Proposal } from './proposal.ts'
+import { openQuestions } from './propose-questions.ts'
+import { setupOf } from './review-file.ts'
 
 /** Files that say how an app is deployed elsewhere. */
 const PLATFORM_FILES =
@@ -44,6 +47,8 @@ export interface ProposedProject {
   missingSecrets: string[]
   /** The variables that the app needs and the file lacks. */
   missingVariables: string[]
+  /** The services, questions and warnings, for New project. */
+  setup: Setup
   /** Whether the hosts are comments, because there is no default domain. */
   needsHosts: boolean
   /** Other new files that belong in the repository, by path. */
@@ -59,6 +64,8 @@ export interface ProposedProject {
 export async function proposeProject(
   folder: string,
   options: {
+    /** Lets the user answer the questions before the file is put together. */
+    ask?: ((proposal: Proposal) => Promise<void>) | undefined
     name?: string | undefined
     domain?: string | undefined
     databaseVersions?: DatabaseVersions | undefined
@@ -74,6 +81,7 @@ export async function proposeProject(
   const { drafts, databases, guesses, checks, warnings } = proposal
   if (!options.name) guesses.add(`The project is named ${name}, after its ${packageName ? 'package' : 'folder'}`)
   await propose(proposal)
+  await options.ask?.(proposal)
   const files = nodeVersionFiles(proposal)
   const lines = [
     entry('name', name),
@@ -87,21 +95,31 @@ export async function proposeProject(
   } catch (error) {
     warnings.add(messageOf(error))
   }
-  const sections = { 'Before the first deploy': warnings, 'Check if these apply': checks, Guesses: guesses }
+
+  const questions = openQuestions(proposal)
+  // A suggestion may come from a developer's own settings, so it stays out of the file.
+  const reminders = questions.map((question) => questionStep(name, { ...question, suggestion: undefined }))
+  const sections = {
+    'Before the first deploy': new Set([...warnings, ...reminders]),
+    'Check if these apply': checks,
+    Guesses: guesses,
+  }
   for (const [title, sentences] of Object.entries(sections))
     if (sentences.size > 0) lines.push('', `# ${title}:`, ...Array.from(sentences, (each) => commentOf(`- ${each}`)))
   const secrets = drafts.flatMap(({ keys }) => Object.values(keys.secrets ?? {}))
+  const text = `${lines.join('\n')}\n`
   return {
     name,
-    text: `${lines.join('\n')}\n`,
+    text,
     summary: [
       ...Array.from(databases, ([key, database]) => `${key}: a new database, ${database}`),
       ...drafts.map((draft) => summaryOf(proposal, draft)),
       ...proposal.summary,
     ],
-    steps: [...warnings],
+    steps: [...warnings, ...questions.map((question) => questionStep(name, question))],
     missingSecrets: [...new Set([...secrets.filter((each) => typeof each === 'string'), ...proposal.buildSecrets])],
-    missingVariables: [...proposal.missingVariables],
+    missingVariables: questions.flatMap(({ variable, isListed }) => (isListed ? [] : variable)),
+    setup: setupOf(proposal, questions, text),
     needsHosts: options.domain === undefined && drafts.some(({ hosts }) => hosts),
     files,
   }
@@ -131,14 +149,12 @@ async function propose(proposal: Proposal): Promise<void> {
   await nameOmittedParts(proposal)
 }
 
-function nameOldAddresses({ guesses, checks, warnings, missingVariables, domain }: Proposal, draft: Draft): void {
+function nameOldAddresses(proposal: Proposal, draft: Draft): void {
+  const { guesses, checks, domain } = proposal
+  const why = 'it has an address on the previous platform'
   for (const name of draft.oldAddresses ?? []) {
-    const sentence = `${name} was not copied, because it has an address on the previous platform`
-    if (isSet(draft, name)) guesses.add(sentence)
-    else {
-      warnings.add(`${sentence}. Set it under "env"`)
-      missingVariables.add(name)
-    }
+    if (isSet(draft, name)) guesses.add(`${name} was not copied, because ${why}`)
+    else proposal.ask(draft, name, { why })
   }
   if (domain !== undefined && draft.hosts?.length)
     checks.add(`to move ${draft.hosts.join(', ')} here, add to the "hosts" of ${draft.key}`)

@@ -1,10 +1,13 @@
-import { writeFileSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { messageOf, usageError } from '../../base/errors.ts'
 import type { CliContext } from '../../client/context.ts'
+import type { ConnectionFlags } from '../../client/session/connect.ts'
 import type { ProjectDefaults } from '../../client/session/project-defaults.ts'
 import { plain } from '../../client/terminal/style.ts'
 import { isFolder } from '../service/service-folder.ts'
+import { askQuestions } from './ask-questions.ts'
+import type { Proposal } from './proposal.ts'
 import { proposeProject } from './propose-project.ts'
 
 /**
@@ -17,11 +20,17 @@ export async function writeProjectFile(
   path: string,
   name: string | undefined,
   defaults: ProjectDefaults = {},
+  flags: ConnectionFlags = {},
 ): Promise<void> {
   if (!isFolder(cli, path))
     throw usageError(`Directory "${path}" not found. Give --from the folder of your application`)
   const folder = resolve(cli.workingDirectory, path)
-  const { text, files, summary, steps, needsHosts } = await proposeProject(folder, { name, ...defaults })
+
+  // An existing file is refused below, which would waste the answers.
+  const canAsk = cli.input.isTTY && cli.stderr.isTTY && !existsSync(join(folder, 'p2p.yaml'))
+  const ask = canAsk ? (proposal: Proposal) => askQuestions(cli, flags, proposal) : undefined
+  const { text, files, summary, steps, needsHosts } = await proposeProject(folder, { name, ask, ...defaults })
+
   const all = { 'p2p.yaml': text, ...files }
   for (const [file, content] of Object.entries(all)) {
     try {

@@ -2,6 +2,7 @@
 import { z } from 'zod'
 import type { Internal } from '../../base/json/field-names.ts'
 import { PROJECT_REQUEST, PROJECT_SERVICES_MAX } from '../../deploy/contract/project-schemas.ts'
+import { FILE_REVIEW, isStorable } from './setup.ts'
 import { FILE_REPORT } from './stored-file.ts'
 
 /** Enough for a request of the size that the API accepts, with a proposed file. */
@@ -15,9 +16,12 @@ const SERVICE_PLACES = z.strictObject({
   keys: z.array(z.strictObject({ key: z.string(), place: z.string() })),
 })
 
+const REVIEW = FILE_REVIEW.refine(isStorable, 'is too large').optional()
+
 const PACKED = z.strictObject({
   kind: z.literal('request'),
   file: FILE_REPORT,
+  review: REVIEW,
   // The leader chooses the project, the preview and the rights. A commit cannot ask for `force`.
   request: PROJECT_REQUEST.pick({ services: true, is_complete: true, undo: true, file: true, source: true }),
   warnings: z.array(z.string()).max(RESULT_WARNINGS_MAX),
@@ -27,6 +31,7 @@ const PACKED = z.strictObject({
 const FAILURE = z.strictObject({
   kind: z.literal('failure'),
   file: FILE_REPORT.optional(),
+  review: REVIEW,
   message: z.string(),
   is_temporary: z.boolean(),
 })

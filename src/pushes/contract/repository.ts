@@ -5,6 +5,7 @@ import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import type { DatabaseVersions } from '../../base/services/databases.ts'
 import { COMPARISON } from '../../deploy/contract/comparison.ts'
 import { APPROVERS, PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
+import type { Setup } from './setup.ts'
 import { type FileEdit, type NewFile, type ProjectFiles, STORED_FILE_STATE, type StoredFile } from './stored-file.ts'
 
 export const BRANCH_CHARACTERS_MAX = 255
@@ -155,6 +156,8 @@ export type PushLog = Internal<typeof PUSH_LOG>
 
 /** The secrets that replace the `.env` of a pushed Compose file. */
 export interface PushVariables {
+  /** The names of the project's variables. */
+  names?: readonly string[]
   /** The names that services get from the project. In the `.env`, they would keep their values until the next push. */
   inherited?: readonly string[]
   /** The names whose secrets are left out, because their variables were removed. */
@@ -175,6 +178,8 @@ export interface PushClientInput extends Pick<RepositorySettings, 'path' | 'envi
   preview?: string
   /** For a commit that has no project file. Without them, the client proposes one. */
   files?: ProjectFiles | undefined
+  /** Set if those files are an edited proposal, which the client then reviews. */
+  setup?: Setup | undefined
   /** The default domain, for a proposal. */
   domain?: string | undefined
   databaseVersions?: DatabaseVersions

@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import type { Internal } from '../../base/json/field-names.ts'
 import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
-import { REMARK_CHARACTERS_MAX, REMARKS_MAX } from './setup.ts'
+import { FILE_REVIEW, isStorable, REMARK_CHARACTERS_MAX, REMARKS_MAX, SETUP } from './setup.ts'
 
 const FILES_MAX = 64
 /** The approved files and a draft must fit into one value of the store. */
@@ -57,6 +57,7 @@ const CONTENTS = z.object({
   notes: REMARKS,
   warnings: REMARKS,
   variables: REMARKS,
+  review: describe(FILE_REVIEW.optional(), 'For a draft that began as a proposal, as of its last plan'),
   by: describe(z.string().optional(), 'Unset if the cluster proposed the files'),
 })
 
@@ -78,11 +79,14 @@ export const STORED_FILE_STATE = z.object({
   is_pending: describe(z.boolean(), 'Whether the draft waits for its turn, so that `last_push` is not about it yet'),
 })
 
+const PROPOSED_FILE = NEW_FILE.extend({ setup: SETUP.refine(isStorable).optional() })
+
 /** Which file a job's client has read: the commit's own, the stored one, or one that it has written. */
-export const FILE_REPORT = z.union([z.enum(['own', 'stored']), NEW_FILE])
+export const FILE_REPORT = z.union([z.enum(['own', 'stored']), PROPOSED_FILE])
 
 export type ProjectFiles = Internal<typeof FILES>
 export type NewFile = Internal<typeof NEW_FILE>
+export type ProposedFile = Internal<typeof PROPOSED_FILE>
 export type FileEdit = Internal<typeof FILE_EDIT>
 export type StoredFile = Internal<typeof STORED_FILE>
 export type FileReport = Internal<typeof FILE_REPORT>

@@ -1,10 +1,13 @@
 /* How a stored project file changes. Every change begins as a draft, which runs only once its push has been approved. */
 import { hash } from 'node:crypto'
 import { DeployError } from '../../base/errors.ts'
-import type { FileEdit, NewFile, ProjectFiles, StoredFile } from '../contract/stored-file.ts'
+import { type FileReview, REMARKS_MAX, type Setup } from '../contract/setup.ts'
+import type { FileEdit, ProjectFiles, ProposedFile, StoredFile } from '../contract/stored-file.ts'
 import type { Push } from './pushes.ts'
 
 export interface FileRecord extends StoredFile {
+  /** Set until the first approval if the cluster proposed the draft. Absent before 3.17. */
+  setup?: Setup | undefined
   /** Set if the project has no repository. */
   isStandalone?: boolean | undefined
   /** Set until a push has been queued for the draft. */
@@ -33,10 +36,39 @@ export function filesFor(file: FileRecord | undefined, { isDraft }: Push): Proje
 }
 
 /** An edit that arrived during the job wins. An unchanged proposal keeps its version, so that a commit does not outdate an open editor. */
-export function withProposal(file: FileRecord | undefined, draft: NewFile): FileRecord {
-  if (!file) return { version: 1, draft }
+export function withProposal(file: FileRecord | undefined, { setup, ...draft }: ProposedFile): FileRecord {
+  if (!file) return { version: 1, draft, setup }
   if (!isOnlyProposed(file)) return file
-  return { version: file.version + (JSON.stringify(file.draft?.files) === JSON.stringify(draft.files) ? 0 : 1), draft }
+  return {
+    version: file.version + (JSON.stringify(file.draft?.files) === JSON.stringify(draft.files) ? 0 : 1),
+    draft,
+    setup,
+  }
+}
+
+/** Ignores the review if the draft has changed since. @param files those that were reviewed */
+export function withReview(file: FileRecord, files: ProjectFiles | undefined, review: FileReview): FileRecord {
+  if (!file.draft || file.draft.files[0]?.text !== files?.[0]?.text) return file
+  return { ...file, draft: { ...file.draft, review } }
+}
+
+/**
+ * Drops the questions that were answered outside the file. Clients before 3.17 read `warnings` and `variables`.
+ * @param known the names of the project's variables, and of the secrets that the file lists and the project lacks
+ */
+export function shownDraft(
+  draft: FileContents,
+  known: Record<'variables' | 'missingSecrets', readonly string[]>,
+): FileContents {
+  const { review } = draft
+  if (!review) return draft
+
+  const questions = review.questions.filter(({ variable, isListed }) =>
+    isListed ? known.missingSecrets.includes(variable) : !known.variables.includes(variable),
+  )
+  const variables = questions.flatMap(({ variable, isListed }) => (isListed ? [] : variable))
+  const warnings = review.warnings.map(({ text }) => text)
+  return { ...draft, review: { ...review, questions }, warnings, variables: variables.slice(0, REMARKS_MAX) }
 }
 
 /** @throws {DeployError} P2P_DEPLOY_REFUSED if the version is outdated */
@@ -57,7 +89,9 @@ export function withoutDraft(file: FileRecord, version: number): FileRecord {
 /** @throws {DeployError} P2P_DEPLOY_REFUSED unless the draft is the one that was planned */
 export function withApproval(file: FileRecord | undefined): FileRecord {
   if (!file?.draft || file.isPending) throw refused('Nothing was approved: the file has changed. Review its new plan')
-  return { ...file, approved: file.draft, draft: undefined }
+
+  const { review: _review, ...approved } = file.draft
+  return { ...file, approved, draft: undefined, setup: undefined }
 }
 
 /** Makes a file whose deploy has failed a draft again, so that no push applies it unseen. A newer draft wins. */

@@ -356,7 +356,7 @@ test('connects what the code or its profiles select, and warns of a database tha
   )
   const cases: [files: Record<string, string>, expected: RegExp][] = [
     [flask('url = "sqlite:///app.db"'), /warning: app\.py opens a database/],
-    [flask('key = os.environ["MAIL_KEY"]'), /warning: web has no default .*: MAIL_KEY/],
+    [flask('key = os.environ["MAIL_KEY"]'), /warning: web needs a value for MAIL_KEY/],
     [flask('os.getenv("DB") == "postgres"', 'psycopg\npymysql'), /postgres:17.*DB: postgres/s],
     [
       { 'build.gradle': gradle.join('\n'), 'src/main/resources/application-postgres.properties': '' },
@@ -465,8 +465,8 @@ test('configures Django through the variables that its settings read', async (t)
     debug('"CLOUD" not in os.environ', { CLOUD: 'true' }),
     [
       djangoApp('ALLOWED_HOSTS = env.list("HOSTS")\nMEDIA_ROOT = BASE_DIR / "files"'),
-      { web: { env: { HOSTS: 'shop.example' }, volumes: ['media:files'] } },
-      /warning: replace shop\.example with your host in HOSTS/,
+      { web: { env: { HOSTS: '{host:web}' }, volumes: ['media:files'] } },
+      /its own address as HOSTS/,
     ],
     [djangoApp('"django.db.backends.sqlite3"'), {}, /warning: web uses SQLite/],
     [
@@ -618,8 +618,8 @@ test('copies no example value, and prints only the variables that the app cannot
     'PAGE_SIZE=20\nPAY_API_KEY=hunter2\nCOLOUR=red\nSITE_URL=http://localhost:3000\nSEARCH=http://localhost:1/a'
   const { services, stderr, text } = await servicesOf(t, { ...nodeApp(code, ['better-auth']), '.env.example': example })
   assert.deepEqual(services['web']?.env, {
-    SITE_URL: 'https://shop.example',
-    BETTER_AUTH_URL: 'https://shop.example',
+    SITE_URL: 'https://{host:web}',
+    BETTER_AUTH_URL: 'https://{host:web}',
   })
   assert.deepEqual(services['web']?.secrets, { BETTER_AUTH_SECRET: GENERATED })
   assert.match(stderr, /no default .*: PAGE_SIZE, PAY_API_KEY\. See \.env\.example/)
@@ -743,7 +743,7 @@ test('moves Phoenix to the default domain without its old addresses, and lists w
   })
   assert.partialDeepStrictEqual(parseProjectFile(text, 'p2p.yaml').services['web'], {
     hosts: ['shop.apps.example'],
-    env: { PHX_HOST: 'shop.apps.example', DATABASE_URL: '{url:db}' },
+    env: { PHX_HOST: '{host:web}', DATABASE_URL: '{url:db}' },
     secrets: { SECRET_KEY_BASE: { generate: true, length: 64 } },
     release: '/app/bin/migrate',
   })
@@ -832,7 +832,7 @@ test('reads schemas and files of settings, and gives SQLite a path or a URL as t
     [
       { ...nodeApp(''), '.env.schema': '# @optional\nTHEME=\n\n# @type=url\nCORS_ORIGIN=\nSIZE=1' },
       {},
-      /warning: .*: CORS_ORIGIN\n/,
+      /warning: web needs a value for CORS_ORIGIN/,
     ],
     [{ ...goApp(''), 'config.yaml': 'jwt_key: abcdefgh' }, {}, /warning: config\.yaml has a value for jwt_key/],
     [{ ...djangoApp(''), 'docker/uwsgi.ini': 'attach-daemon = ./send' }, {}, /warning: .*other processes.*send/],

@@ -95,6 +95,7 @@ const setCommand = (command: Command) =>
     ),
   )
     .option('--secret', "store a project's variables as secrets; a lone NAME reads its value from a prompt or stdin")
+    .option('--create', 'accept a project that has not been deployed yet')
     .option('--env-file <file>', 'set the environment variables in this file (repeatable)', collect)
     .option('--dry-run', DRY_RUN_HELP)
 
@@ -135,7 +136,7 @@ async function change(
   const env = await variablesOf(cli, variables)
   if (!env) throw new CliError('P2P_CLI_USAGE', 'No variables given. Specify NAME=value or --env-file')
   const session = await connect(cli, flags)
-  if (await findVariables(session, service, flags))
+  if (flags.create || (await findVariables(session, service, flags)))
     return changeProjectVariables(
       cli,
       session,

@@ -72,6 +72,7 @@ async function init(cli: CliContext, name: string | undefined, flags: InitFlags)
       flags.from,
       name,
       await defaultsOf(cli, flags),
+      flags,
     )
   if (name === undefined) {
     throw new CliError(

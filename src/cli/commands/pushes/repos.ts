@@ -272,7 +272,7 @@ async function approvePush(
     )
     if (!flags.yes && cli.input.isTTY) await confirm(cli, 'Approve and deploy it?', '--yes')
     if (cli.input.isTTY && !flags.yes)
-      await askForValues(cli, session, name, { secrets: push.missing_secrets, variables: stored?.draft?.variables })
+      await askForValues(cli, session, name, { secrets: push.missing_secrets, draft: stored?.draft })
   }
   const body = { branch, commit, at_ms: (followed ?? push).at_ms }
   await session.call('POST /api/repos/{name}/approve', { params: { name }, body, timeoutMs: FORGE_MS_MAX })

@@ -3,6 +3,7 @@ import { readFile, stat } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import type { ApiResult } from '../../../api/types.ts'
 import { messageOf, usageError } from '../../../base/errors.ts'
+import { toCamelCase } from '../../../base/json/field-names.ts'
 import { explainSystemError } from '../../../base/system/system-errors.ts'
 import { decodeText } from '../../../base/text/text-encoding.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -10,6 +11,7 @@ import { looksLikeSecret } from '../../../base/text/variables.ts'
 import { askSecret } from '../../../client/prompt.ts'
 import type { Session } from '../../../client/session/connect.ts'
 import { plain } from '../../../client/terminal/style.ts'
+import { questionStep } from '../../../pushes/contract/setup.ts'
 import { STORED_BYTES_MAX } from '../../../pushes/contract/stored-file.ts'
 
 type Stored = ApiResult<'GET /api/repos/{name}/file'>
@@ -27,12 +29,13 @@ export function printFile(cli: CliContext, { version, draft, approved }: Stored,
 
 /** Shows the files that an approval would add or change. */
 export function draftText(project: string, { draft, approved }: Stored): string {
-  const { files = [], warnings = [] } = draft ?? {}
+  const { files = [], warnings = [], review } = draft ?? {}
+  const questions = (review?.questions ?? []).map((question) => questionStep(project, toCamelCase(question)))
   const changed = files.filter(({ path, text }) => approved?.files.find((old) => old.path === path)?.text !== text)
   return [
     ...changed.map(({ path, text }) => `\n${plain(path)}:\n${forTerminal(text, '  ')}`),
     '\n',
-    ...warnings.map((text) => `warning: ${plain(text)}\n`),
+    ...[...warnings, ...questions].map((text) => `warning: ${plain(text)}\n`),
     `To edit the file first, save it with "p2p repos file ${plain(project)} > FILE", and store it with --set FILE\n`,
   ].join('')
 }
@@ -42,12 +45,15 @@ export async function askForValues(
   cli: CliContext,
   session: Session,
   project: string,
-  { secrets = [], variables = [] }: Record<'secrets' | 'variables', readonly string[] | undefined>,
+  { secrets = [], draft }: { secrets: readonly string[] | undefined; draft: Stored['draft'] },
 ): Promise<void> {
+  const { variables = [], review } = draft ?? {}
   for (const name of [...secrets, ...variables]) {
     const value = await askSecret(cli, `Value of ${plain(name)} (Enter skips it)`)
     if (value === '') continue
-    const body = { variables: [{ name, value, is_secret: looksLikeSecret(name, value) }] }
+
+    const isSecret = review?.questions.find(({ variable }) => variable === name)?.is_secret
+    const body = { variables: [{ name, value, is_secret: isSecret || looksLikeSecret(name, value) }] }
     if (secrets.includes(name)) await session.call('PUT /api/secrets/{name}', { params: { name }, body: { value } })
     else await session.call('POST /api/projects/{project}/variables', { params: { project }, body })
   }

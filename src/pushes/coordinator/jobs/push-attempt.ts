@@ -4,12 +4,12 @@ import type { ProjectRequest, RevisionStatus } from '../../../deploy/contract/pr
 import { projectPlanText } from '../../../deploy/contract/text/plan-text.ts'
 import { previewNameOf } from '../../contract/previews.ts'
 import type { PushAccount } from '../../contract/push-account.ts'
-import type { PackedPush } from '../../contract/push-result.ts'
+import type { PackedPush, PushResult } from '../../contract/push-result.ts'
 import type { PushClientInput } from '../../contract/repository.ts'
 import type { FileReport } from '../../contract/stored-file.ts'
 import type { AttemptResult, Push } from '../../plan/pushes.ts'
 import { chooseCode, type CodeChoice, codeRevision, withdrawnFileRevision } from '../../plan/running-code.ts'
-import { filesFor, isOnlyProposed, withProposal } from '../../plan/stored-file.ts'
+import { filesFor, isOnlyProposed, withProposal, withReview } from '../../plan/stored-file.ts'
 import { remoteOf } from '../repositories/repository-record.ts'
 import type { Watched } from '../repositories/watcher-needs.ts'
 import { AttemptLog } from './attempt-log.ts'
@@ -69,6 +69,7 @@ export class PushAttempt {
 
     if (isKept && result.file === 'own') return this.#cannotKeep('its commit has a project file of its own')
     const fileChange = await this.#recordFile(result.file)
+    await this.#recordReview(result, input)
 
     if (result.kind === 'failure') {
       if (result.isTemporary) return { state: 'interrupted', message: result.message }
@@ -123,7 +124,8 @@ export class PushAttempt {
 
     const target = preview ? { preview: preview.name } : { environment }
     const files = filesFor(store.file, this.#push)
-    return { token, variables, project, path, files, ...target, ...needs.proposalDefaults() }
+    const setup = this.#push.isDraft && !store.file?.approved ? store.file?.setup : undefined
+    return { token, variables, project, path, files, setup, ...target, ...needs.proposalDefaults() }
   }
 
   #runJob(commit: string, input: PushClientInput): Promise<PushJobResult> {
@@ -221,6 +223,14 @@ export class PushAttempt {
       file: isOnlyProposed(store.file) ? null : undefined,
     }))
     return store.file?.approved && 'takeover'
+  }
+
+  async #recordReview({ file, review }: PushResult, input: PushClientInput): Promise<void> {
+    const { store } = this.#watched
+    if (!review || this.#preview) return
+
+    const files = typeof file === 'object' ? file.files : input.files
+    await store.change(this.#push.branch, () => store.file && { file: withReview(store.file, files, review) })
   }
 
   #cannotKeep(cause: string): AttemptResult {

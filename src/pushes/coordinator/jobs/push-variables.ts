@@ -27,11 +27,12 @@ export function pushVariables(needs: VariableNeeds, project: string, isPreview: 
   })
   const stored = storedVariables(needs, project, isPreview)
   const plain = stored.flatMap(({ name, value }) => (value === undefined ? [] : [[name, value] as const]))
-  const inherited = stored.map(({ name }) => name).filter((name) => !OF_DATABASES.test(name))
+  const names = stored.map(({ name }) => name)
+  const inherited = names.filter((name) => !OF_DATABASES.test(name))
   return {
     prefix,
     ...(leftOver.length > 0 && { removed: leftOver.map((name) => name.slice(prefix.length + 1)) }),
     values: Object.fromEntries([...entries, ...plain]),
-    ...(stored.length > 0 && { inherited, plain: plain.map(([name]) => name) }),
+    ...(stored.length > 0 && { names, inherited, plain: plain.map(([name]) => name) }),
   }
 }

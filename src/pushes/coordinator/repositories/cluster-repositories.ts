@@ -21,7 +21,7 @@ import type {
 import { projectNameOf } from '../../contract/push-text.ts'
 import { repositoryIdOf } from '../../contract/repository-id.ts'
 import type { FileEdit, NewFile, StoredFile } from '../../contract/stored-file.ts'
-import { type FileRecord, withEdit, withoutDraft } from '../../plan/stored-file.ts'
+import { type FileRecord, shownDraft, withEdit, withoutDraft } from '../../plan/stored-file.ts'
 import { statusOfPush } from '../../plan/pushes.ts'
 import { replacementOf, revisionAfter } from './push-replacement.ts'
 import { fingerprintOf } from './git-remote.ts'
@@ -98,12 +98,12 @@ export class ClusterRepositories implements Repositories, Component {
     replacedBy: string | undefined
   }[] {
     return [...this.#watchers].map(([name, { record, failure, pushes }]) => {
-      // A mistake in a draft is not a problem of the project.
+      // A draft that waits, or has a mistake, is not a problem of the project.
       const push = pushes.get(record.branch)?.displaced ?? pushes.get(record.branch)
       return {
         name,
         failure,
-        push: push && revisionAfter(this.#needs, push) ? undefined : push,
+        push: push && (push.isDraft || revisionAfter(this.#needs, push)) ? undefined : push,
         replacedBy: replacementOf(this.#needs, push),
       }
     })
@@ -168,8 +168,16 @@ export class ClusterRepositories implements Repositories, Component {
   }
 
   file(name: string): StoredFile {
-    const { version, approved, draft } = this.#require(name).requireFile()
-    return { version, approved, draft }
+    const watcher = this.#require(name)
+    const { version, approved, draft } = watcher.requireFile()
+    if (!draft?.review) return { version, approved, draft }
+
+    const { values, names: variables = [] } = this.#needs.pushVariables(name, false)
+    const missingAtPlan = watcher.pushes.get(watcher.record.branch)?.missingSecrets ?? []
+    const missingSecrets = missingAtPlan
+      .map((secret) => secret.replace(`${name}/`, ''))
+      .filter((variable) => !Object.hasOwn(values, variable))
+    return { version, approved, draft: shownDraft(draft, { variables, missingSecrets }) }
   }
 
   editFile(name: string, edit: FileEdit, by: string): Promise<RepositoryStatus> {

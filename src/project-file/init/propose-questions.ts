@@ -1,0 +1,117 @@
+/* Asks for the variables that an app needs and only the user knows, and lists the optional ones. */
+import { cutText } from '../../base/text/cut-text.ts'
+import { isPublicName, looksLikeSecret } from '../../base/text/variables.ts'
+import type { AppFacts } from '../../builds/detect/app-facts.ts'
+import type { VariableQuestion } from '../../pushes/contract/setup.ts'
+import { buildSecretNames, buildSettings } from '../project/build-key.ts'
+import { BUILD_SECRETS_MAX, requireBuildSecret } from './build-secrets.ts'
+import { type Draft, isContainer, isSet, PLACEHOLDER, type Proposal } from './proposal.ts'
+import { LOCAL_URL } from './propose-variables.ts'
+
+/** Addresses that browsers use, so that a default of localhost breaks the site. */
+const FOR_BROWSERS = /^(VITE|REACT_APP|((NEXT|NUXT)_)?PUBLIC)_|CORS|ORIGIN|^(FRONTEND|CLIENT)_(URL|HOST)/
+/** The system, the node or a runtime provides these, or they only tune a server. */
+const PROVIDED =
+  /^(PORT|HOST|HOSTNAME|HOME|PATH|PWD|TZ|CI|NODE_ENV|RACK_ENV|DEV|PROD|MODE|SSR|NEXT_RUNTIME|WEB_CONCURRENCY|DJANGO_SETTINGS_MODULE|P2P_.*|(.*_)?TEST(_.*)?)$/
+const DATABASE_PART =
+  /^(DB|DATABASE|POSTGRES|MYSQL)_(ROOT_)?(HOST(NAME)?|PORT|USER(NAME)?|PASS(WORD)?|NAME|DB|DATABASE)$/
+/** Monitoring and switches stay off without a value. */
+const USUALLY_OPTIONAL = /SENTRY|ANALYTICS|POSTHOG|OTEL_|(^|_)(GA|GTM|DEBUG|ENABLED?|DISABLED?|PROXY)(_|$)/
+/** A default of these lets anyone who can read the repository sign in or decrypt. */
+const UNSAFE_WITH_DEFAULT = /(ADMIN|SUPERUSER)_(PASSWORD|PASS|TOKEN|API_KEY)$|ENCRYPTION_KEY$/
+/** An answer is hidden in case of doubt, because a plain one may be committed. */
+const LIKELY_SECRET =
+  /(KEYS?|DSN|SALT|PWD|WEBHOOK_URL|CONNECTION_STRING|(DATABASE|DB|MONGO|REDIS|AMQP|SMTP)_UR[LI])$|SECRET/
+/** Text that needs no quotes in any shell. */
+const SIMPLE_VALUE = /^[\w./:@+-]{1,80}$/
+const NAMES_CHARACTERS_MAX = 600
+
+/** Asks for the required variables that a service still lacks. The others appear only in the file's comments. */
+export function proposeQuestions(proposal: Proposal, draft: Draft, app: AppFacts): void {
+  const optional: string[] = []
+
+  for (const name of unsetVariables(draft, app)) {
+    const why = whyNeeded(name, app)
+    if (why === undefined) {
+      optional.push(name)
+      continue
+    }
+
+    const example = app.variables.examples.get(name) ?? ''
+    const isSecret = looksLikeSecret(name, example || 'value') || (LIKELY_SECRET.test(name) && !isPublicName(name))
+    const isUsable = SIMPLE_VALUE.test(example) && !LOCAL_URL.test(example) && !PLACEHOLDER.test(example)
+    proposal.ask(draft, name, { why, isSecret, suggestion: isUsable ? example : undefined })
+    if (isSecret && app.variables.required.has(name) && app.framework?.loadsInBuild) passToBuilds(proposal, draft, name)
+  }
+
+  listOptional(proposal, draft, app, optional)
+}
+
+/** Drops the questions that a later step has answered. A secret that the file merely lists still has no value. */
+export function openQuestions({ questions, drafts }: Proposal): VariableQuestion[] {
+  return [...questions.values()].flatMap((question) => {
+    const { variable, isListed } = question
+    if (isListed) return question
+
+    const lacking = drafts.filter((draft) => question.services.includes(draft.key) && !isSet(draft, variable))
+    return lacking.length > 0 ? { ...question, services: lacking.map(({ key }) => key) } : []
+  })
+}
+
+function unsetVariables(draft: Draft, { framework, variables }: AppFacts): string[] {
+  const isConnected = JSON.stringify(draft.keys.env ?? {}).includes('{url:db')
+
+  return [...variables.read].filter((name) => {
+    if (isSet(draft, name) || draft.oldAddresses?.includes(name) || PROVIDED.test(name)) return false
+    if (variables.overrides.get(name)?.every((other) => isSet(draft, other))) return false
+    if (variables.required.has(name)) return true
+
+    return !(isConnected && DATABASE_PART.test(name)) && !name.startsWith('HTTP_') && !framework?.optional?.test(name)
+  })
+}
+
+/** Returns a clause that follows "because", or undefined if the variable is optional. */
+function whyNeeded(name: string, { variables }: AppFacts): string | undefined {
+  const { required, expected, files, examples, exampleFile, defaults } = variables
+  const file = files.get(name) ?? 'the app'
+
+  if (required.has(name)) return `${file} requires it`
+  if (FOR_BROWSERS.test(name) && LOCAL_URL.test(examples.get(name) ?? ''))
+    return `${exampleFile} has an address for development, which visitors cannot use`
+  if (UNSAFE_WITH_DEFAULT.test(name) && defaults.get(name)) return 'anyone who can read the code knows its default'
+  if (expected.has(name) && !USUALLY_OPTIONAL.test(name)) return `${exampleFile} lists it, and ${file} has no default`
+  return undefined
+}
+
+/** A build that loads the app fails without the secret too, and gets only those that the file lists. */
+function passToBuilds(proposal: Proposal, main: Draft, name: string): void {
+  const build = buildSettings(main.keys.build)
+  if (!build || isContainer(main) || buildSecretNames(build).length >= BUILD_SECRETS_MAX) return
+
+  for (const draft of proposal.drafts.filter(({ keys, isSite }) => keys.path === main.keys.path && !isSite)) {
+    if (isSet(draft, name)) continue
+    draft.keys.secrets = { ...draft.keys.secrets, [name]: name }
+    requireBuildSecret(proposal, draft, name)
+  }
+}
+
+function listOptional({ checks }: Proposal, { key, keys }: Draft, app: AppFacts, names: readonly string[]): void {
+  const { framework } = app
+  const { examples, exampleFile } = app.variables
+  const { credentials, addresses, others } = Object.groupBy(names, (name) => {
+    if (looksLikeSecret(name, 'value')) return 'credentials'
+    if (LOCAL_URL.test(examples.get(name) ?? '') || /^(VITE|REACT_APP|NEXT_PUBLIC)_.*(URL|HOST|ENDPOINT)/.test(name))
+      return 'addresses'
+    return !framework?.optional || exampleFile === undefined || examples.has(name) ? 'others' : 'unlisted'
+  })
+
+  const list = (group: string[]): string => cutText(group.join(', '), NAMES_CHARACTERS_MAX)
+  const forBuild =
+    framework?.loadsInBuild && keys.build ? '. If the build needs a secret, list it in "build.secrets" too' : ''
+  const sources = exampleFile === undefined ? 'The code also has' : `The code and ${exampleFile} also have`
+
+  if (credentials)
+    checks.add(`${key} reads credentials. Add those that it needs to "secrets": ${list(credentials)}${forBuild}`)
+  if (addresses) checks.add(`${key} reads addresses. Set those that it needs in production: ${list(addresses)}`)
+  if (others) checks.add(`${sources} these variables. Set those that ${key} needs: ${list(others)}`)
+}

@@ -1,0 +1,114 @@
+import assert from 'node:assert/strict'
+import { test, type TestContext } from 'node:test'
+import { proposeProject } from '../../../src/project-file/init/propose-project.ts'
+import { hostnamesOf, hostnameWarnings, withHostnames } from '../../../src/project-file/project/host-placeholder.ts'
+import { parseProjectFile } from '../../../src/project-file/project/project-file.ts'
+import { writeFolder } from '../bundles/archive/support.ts'
+import { fakeUser } from '../cli/fake-context.ts'
+
+type Files = Record<string, string>
+
+const node = (code: string): Files => ({
+  'package.json': '{"scripts":{"start":"node server.js"},"dependencies":{"express":"5"}}',
+  'server.js': `${code}\napp.listen(process.env.PORT)`,
+})
+const python = (code: string): Files => ({ 'requirements.txt': 'fastapi', 'main.py': `app = FastAPI()\n${code}` })
+const go = (code: string): Files => ({ 'go.mod': 'module a', 'main.go': code })
+const spring = (settings: string): Files => ({
+  'pom.xml': '<artifactId>spring-boot-starter-web</artifactId><artifactId>postgresql</artifactId>',
+  'src/main/resources/application.yml': settings,
+})
+
+async function propose(t: TestContext, files: Files) {
+  const { folder } = fakeUser(t)
+  await writeFolder(folder, files)
+  const proposed = await proposeProject(folder, { name: 'shop' })
+  return { ...proposed, web: parseProjectFile(proposed.text, 'p2p.yaml').services['web'] ?? {} }
+}
+
+test('a required variable is a question in each language, and an optional one is not', async (t) => {
+  const apps = [
+    node('const a = process.env.NEEDED\nif (!a) throw new Error()\nconst b = process.env.SPARE ?? 1'),
+    node('requireEnv("NEEDED")\nif (!process.env.SPARE_URL) console.warn("SPARE_URL is not set")'),
+    node('const envSchema = z.object({\n  NEEDED: z.string(),\n  SPARE: z.string().optional(),\n})'),
+    node('import "class-validator"\n  @IsString()\n  NEEDED: string;\n\n  @IsOptional()\n  SPARE: string;'),
+    {
+      ...node('use(process.env.NEEDED, process.env.SPARE, process.env.SIZE || 1)\nif (process.env.MAIL) mail()'),
+      '.env.example': 'NEEDED=\r\nSIZE=\r\nMAIL=\r\nUNUSED=\r\n\r\n# Optional\r\nSPARE=',
+    },
+    python('a = os.getenv("NEEDED")\nif not a:\n    raise ValueError()\nb = os.getenv("SPARE")'),
+    python('int(os.getenv("NEEDED"))\nint(os.getenv("SPARE", 1))'),
+    go('a := os.Getenv("NEEDED")\nif a == "" {\nlog.Fatal()\n}\nb := os.Getenv("SPARE")\nif b == "" {\nb = "1"\n}'),
+    go('A string `envconfig:"NEEDED" required:"true"`\nB string `env:"SPARE,required" envDefault:"1"`'),
+    go('A string `env:"NEEDED" env-required:"true"`\nB string `json:"b" validate:"required"`'),
+    spring('a: ${NEEDED}\nb: ${SPARE:}\n---\nspring.config.activate.on-profile: dev\nc: ${LOCAL}'),
+    { ...spring('spring:\n  datasource:\n    url: ${STORE}'), 'src/main/java/A.java': '@Value("${NEEDED}") String a;' },
+  ]
+
+  for (const files of apps)
+    assert.deepEqual((await propose(t, files)).missingVariables, ['NEEDED'], JSON.stringify(files))
+})
+
+test('the prefixes of Go settings are part of the name, and a required time zone is filled in', async (t) => {
+  const nested =
+    'Mail Mail `envPrefix:"MAIL_"`\nZone string `env:"TZ,required"`\ntype Mail struct {\nA string `env:"FROM,required"`'
+  const { missingVariables, web } = await propose(t, go(nested))
+  assert.deepEqual([missingVariables, web.env?.['TZ']], [['MAIL_FROM'], 'UTC'])
+
+  const untagged = 'envconfig.Process("shop", &c)\nAPIRegion string `required:"true" split_words:"true"`'
+  assert.deepEqual((await propose(t, go(untagged))).missingVariables, ['SHOP_API_REGION'])
+})
+
+test('each question comes with its command, which quotes neither a credential nor shell syntax', async (t) => {
+  const proposed = await propose(t, {
+    ...node('use(process.env.REGION, process.env.STRIPE_KEY, process.env.TITLE)'),
+    '.env.example': 'REGION=eu-west\nSTRIPE_KEY=hunter2\nTITLE=$(date)',
+  })
+
+  const commands = proposed.steps.map((step) => step.split('Run: p2p env set shop --create ')[1])
+  assert.deepEqual(commands, ['REGION=eu-west', '--secret STRIPE_KEY', 'TITLE=VALUE'])
+  assert.doesNotMatch(JSON.stringify(proposed), /hunter2/)
+  assert.doesNotMatch(proposed.text, /eu-west/)
+})
+
+test("the app's own address is filled in, and that of another server is not", async (t) => {
+  const url = 'https://{host:web}'
+  const cases: [files: Files, variable: string, value: string | undefined][] = [
+    [node('process.env.APP_URL'), 'APP_URL', url],
+    [spring('app:\n  base-url: ${APP_BASE_URL:https://short.example}'), 'APP_BASE_URL', url],
+    [spring('app:\n  baseUrl: http://localhost:8080/'), 'APP_BASEURL', `${url}/`],
+    [go('getEnv("BASE_URL", "http://localhost:8080")'), 'BASE_URL', url],
+    [node('process.env.SSO_CALLBACK_URL || "http://localhost:3000/back"'), 'SSO_CALLBACK_URL', `${url}/back`],
+    [python('os.getenv("ALLOWED_HOSTS", "localhost")'), 'ALLOWED_HOSTS', '{host:web}'],
+    [{ ...python(''), '.env.example': 'ALLOWED_HOSTS=["localhost"]' }, 'ALLOWED_HOSTS', '["{host:web}"]'],
+    [go('getEnv("BASE_URL", "https://api.weather.example")'), 'BASE_URL', undefined],
+    [python('os.getenv("BASE_URL", "http://localhost:11434/v1")'), 'BASE_URL', undefined],
+  ]
+
+  for (const [files, variable, value] of cases)
+    assert.equal((await propose(t, files)).web.env?.[variable], value, JSON.stringify(files))
+})
+
+test('{host:KEY} is the first hostname of a service, and a warning says when there is none', () => {
+  const env = { URL: 'https://{host:web}/a' }
+  const expand = (hosts: string[], unrouted: string[] = []) => {
+    const services = { web: { hosts }, worker: { env } }
+    const hostnames = hostnamesOf(services, unrouted)
+    const keys = withHostnames({ env, generated: [], written: {} }, hostnames)
+    return [keys.env?.['URL'], ...hostnameWarnings(services, hostnames)]
+  }
+
+  const withoutHost = ['https://localhost/a', '{host:web} is localhost until web has "hosts" in the file']
+  assert.deepEqual(expand(['*.shop.example', 'Shop.example/api', 'b.example']), ['https://shop.example/a'])
+  assert.deepEqual(expand([]), withoutHost)
+  assert.deepEqual(expand(['shop.example'], ['web']), withoutHost)
+})
+
+test("a signing key with a public default is generated, and an admin's password is asked for", async (t) => {
+  const java = await propose(t, spring('security:\n  jwt:\n    secret-key: abcdefgh'))
+  assert.deepEqual(java.web.secrets, { SECURITY_JWT_SECRET_KEY: { generate: true, length: 128 } })
+
+  const code = 'getEnv("SHOP_SESSION_SECRET", "a")\ngetEnv("SUPABASE_JWT_SECRET", "a")\ngetEnv("ADMIN_PASSWORD", "a")'
+  const { web, missingVariables } = await propose(t, go(code))
+  assert.deepEqual([Object.keys(web.secrets ?? {}), missingVariables], [['SHOP_SESSION_SECRET'], ['ADMIN_PASSWORD']])
+})

@@ -622,7 +622,7 @@ test('copies no example value, and prints only the variables that the app cannot
     BETTER_AUTH_URL: 'https://{host:web}',
   })
   assert.deepEqual(services['web']?.secrets, { BETTER_AUTH_SECRET: GENERATED })
-  assert.match(stderr, /no default .*: PAGE_SIZE, PAY_API_KEY\. See \.env\.example/)
+  assert.match(stderr, /--create PAGE_SIZE=20\n.*--create --secret PAY_API_KEY\n/)
   assert.doesNotMatch(stderr, /MAIL_TOKEN|SEARCH|COLOUR/)
   assert.match(text, /credentials.*: MAIL_TOKEN.*addresses.*: SEARCH.*needs: COLOUR/s)
   assert.doesNotMatch(text + stderr, /hunter2/)

@@ -20,6 +20,8 @@ export interface ServiceSpec {
   folder: string
   /** Set if a node has built the program: `folder`, or the workspace that contains it, which the program can read too. */
   root?: string | undefined
+  /** Set if each run may write to `root`, through an overlay of its own. */
+  isFolderWritable?: true
   kind: ServiceKind
   /** Set for kind `container`. */
   image?: ContainerImage
@@ -205,6 +207,10 @@ export interface ServiceHost {
   openWeb(instance: string, output?: Writable, portName?: string): Promise<Duplex>
   /** Returns the port on loopback to which {@link openWeb} would connect. An SDK service or a static site has none. */
   webPortOf(instance: string, portName?: string): number | undefined
+  /** Returns the URL paths that the node serves from an instance's volumes. Each ends in a slash. */
+  servedPathsOf(instance: string): readonly string[]
+  /** Like {@link openWeb}, but for requests below {@link servedPathsOf}. */
+  openFiles(instance: string, output?: Writable): Promise<Duplex>
   /** Measures a service's starting and running instances now. The values are undefined where that is not possible. */
   measure(name: string): Promise<Pick<InstanceFacts, 'id' | 'memoryBytes' | 'cpuPercent'>[]>
   /** Terminates an instance, if it still runs, as if it had exceeded its own memory limit. Its restart policy then applies. */

@@ -43,7 +43,12 @@ export async function startSite(t: TestContext) {
   t.after(() => server.close().closeAllConnections())
 
   const { port } = server.address() as AddressInfo
-  const instance = { openWeb: async () => connect(port, '127.0.0.1'), webPortOf: () => port }
+  const instance = {
+    openWeb: async () => connect(port, '127.0.0.1'),
+    webPortOf: () => port,
+    servedPaths: () => [],
+    openFiles: () => Promise.reject(new Error('no volume')),
+  }
   const asked: string[] = []
   const request: VisitNeeds['request'] = (service, sent) => {
     asked.push(`${service} ${sent.path}`)

@@ -61,6 +61,7 @@ export const NODE_FEATURES = {
   projectVariables: 'project variables',
   proxyProtocol: 'the PROXY protocol',
   release: 'release commands',
+  servedVolumes: 'serving files from a volume',
   singleton: 'singletons',
   stagedRestore: 'preparing a restore while the service runs',
   stopFirstOnWrite: 'stopping a service with a write= grant before its replacement starts',
@@ -68,6 +69,7 @@ export const NODE_FEATURES = {
   urlSecrets: 'percent-encoding a secret with {secret:NAME|url}',
   uses: 'uses',
   volumes: 'shared, read-only or seeded volumes',
+  writableFolder: 'writing to the folder of a program',
   writableMounts: 'writable copies of mounted files',
   zstdLayers: 'builds that are compressed with zstd',
 } as const

@@ -5,7 +5,7 @@ import { imageLayout } from './image-layout.ts'
 import { has } from './project.ts'
 
 /**
- * Warns of the data folders of an app that runs without its Dockerfile. They were writable in its image, and many apps do not log a failed write.
+ * Warns of the data folders of an app that runs without its Dockerfile. Nothing gives them a volume.
  * @param paths the files in the folder
  */
 export function unkeptFolderWarnings(folder: string, paths: readonly string[]): string[] {
@@ -14,7 +14,7 @@ export function unkeptFolderWarnings(folder: string, paths: readonly string[]): 
   const warning = (evidence: string, folders: readonly string[]): string[] => {
     const volumes = folders.map((path, index) => `data${index === 0 ? '' : index + 1}:${path}`).join(', ')
     return [
-      `Warning: ${evidence} ${folders.join(', ')}, but outside a container the app's folder is read-only. To save files there, add "volumes: [${volumes}]" to p2p.yaml`,
+      `Warning: ${evidence} ${folders.join(', ')}, but each start resets the app's folder. To keep files there, add "volumes: [${volumes}]" to p2p.yaml`,
     ]
   }
   const { directory, volumes } = imageLayout(folder, dockerfile)

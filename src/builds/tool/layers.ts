@@ -189,7 +189,7 @@ export interface LayerSource {
 }
 
 /**
- * Writes layers into a bundle's directory, as read-only files. Anyone who may deploy can upload layers, so nothing in them is trusted. Links
+ * Writes layers into a bundle's directory. Anyone who may deploy can upload layers, so nothing in them is trusted. Links
  * are created last, so that nothing is written through one.
  * @throws {DeployError} P2P_BUNDLE_ENTRY_FORBIDDEN, P2P_BUNDLE_TOO_LARGE; errors of the disk
  */
@@ -232,7 +232,8 @@ async function writeLayer(
     admit(entry)
     entries.push(entry)
     if (entry.type !== 'file') continue
-    const descriptor = openSync(join(root, entry.path), 'wx', entry.isExecutable ? 0o500 : 0o400)
+    // Mounts protect the file. Its mode must let the program change its own copy in an overlay.
+    const descriptor = openSync(join(root, entry.path), 'wx', entry.isExecutable ? 0o700 : 0o600)
     const whole = reader.takeBuffered(entry.sizeBytes)
     if (whole) writeFileSync(descriptor, whole)
     else for await (const part of reader.stream(entry.sizeBytes, entry.path)) writeFileSync(descriptor, part)

@@ -67,11 +67,13 @@ export async function specOf(
   const hasProjectsLimit = projectLimits?.memoryMb !== undefined && projectLimits.memoryMb === limited.limits?.memoryMb
   // A service can always read its own directory.
   const granted = { ...deployment.granted, read: [folder, ...deployment.granted.read] }
+  const isReadOnly = manifest.readOnly ?? (!deployment.isWritableByDefault || manifest.user !== undefined)
   return {
     name: deployment.service,
     version: deployment.version,
     folder,
     ...(root !== undefined && { root }),
+    ...(kind === 'exec' && !isReadOnly && { isFolderWritable: true }),
     kind,
     ...(image && { image }),
     instances,

@@ -46,6 +46,8 @@ export interface Deployment extends Omit<Internal<typeof schemas.DEPLOYMENT>, 'e
   hasUnnamedVolumes?: true
   /** Set for a service of a project whose manifest uses its data directory. */
   usesDataDirectory?: true
+  /** Set if the program can write to its folder, unless its manifest says `readOnly`. */
+  isWritableByDefault?: true
   /** Set for a service of a preview: the only services that it may call. It has no events. */
   callsOnly?: readonly string[]
   /** Only for a preview: the most instances that it may have, and the memory limit of each. */

@@ -4,6 +4,7 @@ import type { Deployment, DeployRequest } from '../contract/deployment.ts'
 import { deploymentOf, jobProgress, type ServicePlan } from '../plan/index.ts'
 import { isFromSecret } from './check-variables.ts'
 import { containerDefaults, withEngineLabel } from './container-checks.ts'
+import { withFolderDefault } from './folder-settings.ts'
 import { applyChanges, isSameProcess, keptFrom, nextDeployment, withProcessGeneration } from './next-deployment.ts'
 import { releaseSettings } from './release-command.ts'
 import { requiredFeatures } from './required-features.ts'
@@ -46,7 +47,7 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
     atMs,
   })
   const complete = withDerivedSettings(deployment, input, base)
-  return withRequiredFeatures(complete, artifact)
+  return withFolderDefault(withRequiredFeatures(complete, artifact), base)
 }
 
 /**

@@ -39,6 +39,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     // This is a setting of gateways.
     proxyProtocol: false,
     release: deployment.release !== undefined,
+    servedVolumes: manifest.serve !== undefined,
     singleton: deployment.isSingleton === true,
     // The leader checks this for each restore.
     stagedRestore: false,
@@ -53,6 +54,8 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
       Object.entries(deployment.volumes ?? {}).some(
         ([name, { directory, folder }]) => directory !== deployment.service || folder !== name,
       ),
+    // As a requirement, the default would keep every new program off the nodes of an earlier release.
+    writableFolder: manifest.readOnly === false,
     writableMounts: manifest.container?.writableMounts !== undefined,
     // The leader checks this for each build. As a requirement, it would stop every built service at a downgrade.
     zstdLayers: false,
@@ -83,8 +86,12 @@ export function outdatedRefusals(
   const { placement, count } = deployment
   const dataNodes = new Set(plan?.data?.map(({ nodeId }) => nodeId))
   const current = new Set(plan?.nodes?.map(({ nodeId }) => nodeId))
+  // Gateways take part in serving a volume, and any node may be a gateway.
+  const needsAll = deployment.requires?.includes('servedVolumes') === true
   const isNeeded = (node: PlanNode): boolean =>
-    dataNodes.has(node.nodeId) || (isEligible(node, { placement }) && (count === 'every' || current.has(node.nodeId)))
+    needsAll ||
+    dataNodes.has(node.nodeId) ||
+    (isEligible(node, { placement }) && (count === 'every' || current.has(node.nodeId)))
   const texts = nodes
     .filter((node) => (node.status === 'alive' || dataNodes.has(node.nodeId)) && isNeeded(node))
     .flatMap((node) => outdatedText(node, deployment) ?? [])

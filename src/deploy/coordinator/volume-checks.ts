@@ -13,6 +13,7 @@ import {
   sharedDirectoryOf,
 } from '../plan/volume-directories.ts'
 import type { DescribedDeployment } from './check-variables.ts'
+import { folderRefusals } from './folder-settings.ts'
 
 export interface VolumeContext {
   plans: readonly ServicePlan[]
@@ -83,7 +84,7 @@ export function volumeRefusals(
   if (project === undefined && Object.keys(request.volumes ?? {}).length > 0)
     return ['volumes belong to a project: deploy the service with a p2p.yaml or a Compose file']
 
-  const refusals: string[] = []
+  const refusals = folderRefusals({ deployment, manifest })
   // A service's data directory is named after the service, and may already hold volumes.
   const record = context.directories.find(({ directory }) => directory === service)
   if (record && isDirectoryTaken(record, { deployment, manifest }, context)) refusals.push(holdsVolumes(record))

@@ -1,5 +1,6 @@
 import { messageOf, TransportError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
+import { comparableStart, isServedPath } from '../../base/services/served-paths.ts'
 import type { Clock } from '../../base/time.ts'
 import { createLineReader } from '../../platform/os/index.ts'
 import type { GatewaySettings, ServiceNode } from '../contract/gateway-settings.ts'
@@ -10,10 +11,12 @@ import {
   DRAINING_PATH,
   GENERATION_HEADER,
   INSTANCE_HEADER,
+  PATH_HEADER,
   PAUSED_HEADER,
   PERMIT_HEADER,
   PINNED_HEADER,
   PORT_HEADER,
+  SERVED_PATHS_HEADER,
   SERVICE_HEADER,
 } from '../tunnel/tunnel-protocol.ts'
 import { parseTarget } from '../tunnel/tunnel-target.ts'
@@ -29,12 +32,20 @@ export interface NodeConnectionsNeeds {
   onDraining: (nodeId: NodeId, instance: string) => void
 }
 
-interface OpenTunnel extends Pick<Tunnel, 'stream' | 'isDirect' | 'instance' | 'generation' | 'port' | 'connection'> {
+interface OpenTunnel extends Omit<Tunnel, 'nodeId' | 'sequence' | 'client' | 'sticky'> {
   /**
    * Whether the node took the client's sticky session into account when it chose the instance. Nodes that run older releases ignore sticky
    * sessions.
    */
   isSticky: boolean
+}
+
+export interface OpenOptions {
+  affinity?: Affinity | undefined
+  /** Whether another node could take the request. */
+  hasAlternative?: boolean
+  /** The path of a request that a file could answer. */
+  path?: string | undefined
 }
 
 /** The gateway's connections to the nodes that run its services. */
@@ -84,7 +95,11 @@ export class NodeConnections {
    * @throws {TransportError} P2P_TRANSPORT_UNREACHABLE, in which case nothing was sent to any instance. Its details have `isPaused` if
    * the node asks the request to wait
    */
-  async open(nodeId: NodeId, service: string, affinity?: Affinity, hasAlternative = false): Promise<OpenTunnel> {
+  async open(
+    nodeId: NodeId,
+    service: string,
+    { affinity, hasAlternative = false, path }: OpenOptions = {},
+  ): Promise<OpenTunnel> {
     let isPaused = false
     const isOwn = nodeId === this.#settings?.plan.gateway.nodeId
     try {
@@ -93,6 +108,7 @@ export class NodeConnections {
         [SERVICE_HEADER]: service,
         [PERMIT_HEADER]: this.#settings?.plan.permits[service] ?? '',
         ...(isOwn && { [DIRECT_HEADER]: '1' }),
+        ...(path !== undefined && { [PATH_HEADER]: comparableStart(path) }),
         ...(affinity && { [CLIENT_TAG_HEADER]: affinity.client, [PINNED_HEADER]: affinity.instance }),
       })
       const instance = String(headers[INSTANCE_HEADER])
@@ -102,6 +118,7 @@ export class NodeConnections {
         // Another node must not make this gateway connect to a port on its own machine.
         const isDirect = isOwn && DIRECT_HEADER in headers
         const opened = isDirect ? await connectDirectly(stream, Number(port)) : stream
+        const servedPaths = headers[SERVED_PATHS_HEADER]?.toString().split(' ') ?? []
         return {
           stream: opened,
           isDirect,
@@ -109,6 +126,8 @@ export class NodeConnections {
           generation,
           port,
           connection,
+          servedPaths,
+          isForFiles: isServedPath(servedPaths, path),
           isSticky: CLIENT_TAG_HEADER in headers,
         }
       }

@@ -77,7 +77,8 @@ export async function passRequest(needs: Needs, incoming: ProxiedRequest): Promi
   const mayRetry = SAFE_METHODS.includes(request.method ?? 'GET')
   const onWait = (): void => traffic.waits(response)
   const bodyBytes = hasBody(request) ? Number(request.headers['content-length']) || Infinity : 0
-  const options = { isNonIdempotent: !mayRetry, isHttp2, bodyBytes, onWait, affinity }
+  const path = isRead(request) && !isHttp2 ? (incoming.path ?? request.url) : undefined
+  const options = { isNonIdempotent: !mayRetry, isHttp2, bodyBytes, onWait, affinity, path }
   let tunnel = await tunnels.take(service, gone.signal, options)
   if (hasBody(request)) {
     // A streaming call may be idle for a long time.
@@ -87,15 +88,19 @@ export async function passRequest(needs: Needs, incoming: ProxiedRequest): Promi
   }
   for (let attempt = 1; ; attempt++) {
     try {
-      if (isAsset(request)) await passAsset(needs, incoming, tunnel, attempt === 1 ? ASSET_NODES_MAX : 1)
+      // An upload may have a hash in its name too, but must be gone once it is deleted.
+      if (isAsset(request) && !tunnel.isForFiles)
+        await passAsset(needs, incoming, tunnel, attempt === 1 ? ASSET_NODES_MAX : 1)
       else await exchange(needs, incoming, tunnel)
       return
     } catch (error) {
       if (!mayRetry || response.headersSent || gone.signal.aborted || isTimeout(error)) throw error
       if (attempt >= (tunnel.connection.watch.isSilent ? SILENT_ATTEMPTS_MAX : ATTEMPTS_MAX)) throw error
-      tunnel = await tunnels.take(service, gone.signal, { failed: tunnel.nodeId, isHttp2, affinity }).catch(() => {
-        throw error
-      })
+      tunnel = await tunnels
+        .take(service, gone.signal, { failed: tunnel.nodeId, isHttp2, affinity, path })
+        .catch(() => {
+          throw error
+        })
     }
   }
 }
@@ -202,6 +207,11 @@ function isGrpcCall({ headers }: GatewayRequest): boolean {
   return headers['content-type']?.startsWith('application/grpc') ?? false
 }
 
-function isAsset({ method, url = '' }: GatewayRequest): boolean {
-  return (method === 'GET' || method === 'HEAD') && mayBeNamedByContent(url.split('?', 1)[0] as string)
+function isRead({ method }: GatewayRequest): boolean {
+  return method === 'GET' || method === 'HEAD'
+}
+
+function isAsset(request: GatewayRequest): boolean {
+  const [path = ''] = (request.url ?? '').split('?', 1)
+  return isRead(request) && mayBeNamedByContent(path)
 }

@@ -21,6 +21,10 @@ export interface Tunnel {
   readonly stream: TunnelStream
   /** Whether the stream bypasses the node. */
   readonly isDirect: boolean
+  /** The paths that the instance's node serves from volumes. */
+  readonly servedPaths: readonly string[]
+  /** Whether the tunnel leads to those files instead of the instance. */
+  readonly isForFiles: boolean
   readonly client: Client
   readonly connection: TunnelConnection
   /** Set if the tunnel was opened for a client with a sticky session. */

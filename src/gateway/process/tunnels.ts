@@ -3,13 +3,14 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { PAUSE_WAIT_MS_MAX } from '../../base/services/planned-stop.ts'
 import { type Random, shuffle } from '../../base/random.ts'
+import { isServedPath } from '../../base/services/served-paths.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { GatewaySettings, ServiceNode } from '../contract/gateway-settings.ts'
 import { parseTarget, stickyOrder } from '../tunnel/tunnel-target.ts'
 import type { Affinity } from './affinity.ts'
 import type { DialBack } from './dial-node.ts'
 import { clientOn } from './instance-client.ts'
-import { NodeConnections } from './node-connections.ts'
+import { NodeConnections, type OpenOptions } from './node-connections.ts'
 import { speaksHttp2 } from './pass-http2.ts'
 import type { Tunnel } from './tunnel.ts'
 import { type Turn, WaitingRequests } from './waiting-requests.ts'
@@ -38,6 +39,7 @@ interface TakeOptions {
   bodyBytes?: number
   onWait?: () => void
   affinity?: Affinity | undefined
+  path?: string | undefined
 }
 
 /** Opens tunnels to services and pools idle tunnels for reuse. In this class, `service` means `targetOf(host)`. */
@@ -91,6 +93,7 @@ export class Tunnels {
    * @param options.bodyBytes size of the request's body; infinite if it is unknown
    * @param options.onWait called once if the request has to wait
    * @param options.affinity identifies a sticky client, whose own instance is preferred
+   * @param options.path set if a file of a volume could answer the request
    * @throws {RpcError} P2P_GATEWAY_NO_INSTANCE if no instance became available in time
    */
   async take(
@@ -104,10 +107,14 @@ export class Tunnels {
       bodyBytes = 0,
       onWait,
       affinity,
+      path,
     }: TakeOptions = {},
   ): Promise<Tunnel> {
     const beganMs = this.#clock.nowMs()
-    const fits = (tunnel: Tunnel): boolean => speaksHttp2(tunnel) === isHttp2 && (affinity?.accepts(tunnel) ?? true)
+    const fits = (tunnel: Tunnel): boolean =>
+      speaksHttp2(tunnel) === isHttp2 &&
+      tunnel.isForFiles === isServedPath(tunnel.servedPaths, path) &&
+      (affinity?.accepts(tunnel) ?? true)
     let isPaused = false
     let leave: (() => void) | undefined
     let turn: Turn | undefined
@@ -124,7 +131,7 @@ export class Tunnels {
         const nodes = this.#ranked(service, failed, affinity)
         for (const node of nodes) {
           try {
-            return withTurn(await this.open(service, node, affinity, node !== nodes.at(-1)))
+            return withTurn(await this.open(service, node, { affinity, path, hasAlternative: node !== nodes.at(-1) }))
           } catch (error) {
             reason = messageOf(error)
             isPaused ||= error instanceof P2PError && error.details['isPaused'] === true
@@ -262,12 +269,13 @@ export class Tunnels {
   }
 
   /** Opens a tunnel to an instance on that node. @throws {TransportError} P2P_TRANSPORT_UNREACHABLE */
-  async open(service: string, node: ServiceNode, affinity?: Affinity, hasAlternative = false): Promise<Tunnel> {
+  async open(service: string, node: ServiceNode, options: OpenOptions = {}): Promise<Tunnel> {
+    const { affinity } = options
     const { nodeId } = node
     const sequence = ++this.#sequence
     this.#count(service, nodeId, 1)
     try {
-      const { stream, isSticky, ...of } = await this.#connections.open(nodeId, service, affinity, hasAlternative)
+      const { stream, isSticky, ...of } = await this.#connections.open(nodeId, service, options)
       if (affinity && !isSticky && !this.#notSticky.has(nodeId)) {
         this.#notSticky.add(nodeId)
         this.#log.warning(

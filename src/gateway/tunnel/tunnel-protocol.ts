@@ -46,6 +46,10 @@ export const PORT_HEADER = 'p2p-port'
 export const CLIENT_TAG_HEADER = 'p2p-client-tag'
 /** For a host with sticky sessions: a short hash of the ID of the instance that the client is pinned to. */
 export const PINNED_HEADER = 'p2p-pinned'
+/** The start of the path of the GET or HEAD request for which a tunnel is opened. The node may serve it from a volume. */
+export const PATH_HEADER = 'p2p-path'
+/** The paths that the node serves from the instance's volumes, separated by spaces. A tunnel is either for those, or for all others. */
+export const SERVED_PATHS_HEADER = 'p2p-served-paths'
 /** Set on a 503 if the request should wait, because a service behind the requested one is paused. */
 export const PAUSED_HEADER = 'p2p-paused'
 export const TUNNEL_PATH = '/tunnel'

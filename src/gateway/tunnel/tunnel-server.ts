@@ -1,4 +1,4 @@
-import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2'
+import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Component } from '../../base/component.ts'
@@ -6,6 +6,7 @@ import type { Credentials, RevocationList } from '../../base/secrets/credentials
 import { messageOf } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
+import { isServedPath } from '../../base/services/served-paths.ts'
 import type { Clock } from '../../base/time.ts'
 import type { NodeVerifier } from '../../deploy/index.ts'
 import type { InstanceFacts, ServiceHost } from '../../runtime/index.ts'
@@ -20,10 +21,12 @@ import {
   GATEWAY_SERVER_NAME,
   GENERATION_HEADER,
   INSTANCE_HEADER,
+  PATH_HEADER,
   PAUSED_HEADER,
   PERMIT_HEADER,
   PINNED_HEADER,
   PORT_HEADER,
+  SERVED_PATHS_HEADER,
   SERVICE_HEADER,
   TOKEN_HEADER,
   TUNNELS_PROTOCOL,
@@ -39,7 +42,7 @@ const PERMITS_MAX = 2_000
 
 export interface TunnelServerNeeds {
   transport: Pick<Transport, 'onUpgrade' | 'facts' | 'serve'>
-  services: Pick<ServiceHost, 'states' | 'openWeb' | 'webPortOf' | 'isBlocked'>
+  services: Pick<ServiceHost, 'states' | 'openWeb' | 'webPortOf' | 'servedPathsOf' | 'openFiles' | 'isBlocked'>
   verifier: NodeVerifier
   open: OpenTunnels
   trust: { credentials: Credentials; revocations: RevocationList }
@@ -171,12 +174,17 @@ export class TunnelServer implements Component {
     }
     const { open, services } = this.#needs
     open.opened(instance)
+    const servedPaths = port === undefined ? services.servedPathsOf(instance) : []
     const accepted = {
       ':status': 200,
       [INSTANCE_HEADER]: instance,
       ...(generation !== undefined && { [GENERATION_HEADER]: generation }),
       ...(client !== undefined && { [CLIENT_TAG_HEADER]: client }),
+      ...(servedPaths.length > 0 && { [SERVED_PATHS_HEADER]: servedPaths.join(' ') }),
     }
+    if (isServedPath(servedPaths, headers[PATH_HEADER]?.toString()))
+      return this.#relay(stream, instance, accepted, services.openFiles(instance, stream))
+
     const isDirect = gateway === this.#self && DIRECT_HEADER in headers
     const directPort = isDirect ? services.webPortOf(instance, port) : undefined
     if (directPort !== undefined) {
@@ -184,7 +192,18 @@ export class TunnelServer implements Component {
       if (!stream.closed) stream.respond({ ...accepted, [PORT_HEADER]: directPort, [DIRECT_HEADER]: '1' })
       return
     }
-    const connection = await services.openWeb(instance, stream, port).catch(() => undefined)
+    return this.#relay(stream, instance, accepted, services.openWeb(instance, stream, port))
+  }
+
+  /** Accepts a tunnel once its connection is open, and closes each with the other. Never rejects. */
+  async #relay(
+    stream: ServerHttp2Stream,
+    instance: string,
+    accepted: OutgoingHttpHeaders,
+    opening: Promise<Duplex>,
+  ): Promise<void> {
+    const { open } = this.#needs
+    const connection = await opening.catch(() => undefined)
     if (!connection) {
       open.closed(instance)
       if (!stream.closed) stream.respond({ ':status': 503 }, { endStream: true })

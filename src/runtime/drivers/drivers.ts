@@ -1,4 +1,5 @@
 import { realpathSync } from 'node:fs'
+import type { Duplex } from 'node:stream'
 import type { ServiceKind } from '../../base/services/service-name.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
@@ -12,7 +13,7 @@ import { confinementGap } from '../processes/confinement.ts'
 import { imageOf } from './container.ts'
 import { runInNewContainer } from './container-command.ts'
 import { containerDriver } from './container-driver.ts'
-import type { DriverNeeds, DriverOptions, OutsideOptions } from './driver-needs.ts'
+import { type DriverNeeds, type DriverOptions, type OutsideOptions, serviceLogOf } from './driver-needs.ts'
 import { ExecDriver } from './exec-driver.ts'
 import { InlineDriver } from './inline-driver.ts'
 import { LogBudget } from '../processes/output/log-budget.ts'
@@ -103,6 +104,19 @@ export class Drivers {
         ? runInNewContainer(this.#containerNeeds(runSpec.spec.name), { ...runSpec, uses }, request)
         : execCommand({ ...this.#needs, processes }, options, { order: { ...runSpec, uses }, id }, request)
     return exit.finally(() => uses.release())
+  }
+
+  /** @see ServiceHost.openFiles */
+  async openFiles(spec: ServiceSpec): Promise<Duplex> {
+    const { stateDirectory } = this.#outsideOf(spec.name).options
+    const onUnreadable = (reason: string): void => {
+      const message = 'The node cannot read a file of "serve". Have the app make its uploads readable by all users'
+      serviceLogOf(this.#needs, spec.name).write('ERROR', message, { reason })
+    }
+
+    // Its table of media types is large, and most nodes never need it.
+    const { connectToVolumeFiles } = await import('./volume-files.ts')
+    return connectToVolumeFiles({ stateDirectory, spec, onUnreadable })
   }
 
   async runBuildProcess(process: BuildProcess): Promise<ProcessExit> {

@@ -2,7 +2,6 @@ import { PassThrough, type Readable } from 'node:stream'
 import { silentLogger } from '../../base/logging/log.ts'
 import type { DriverNeeds, DriverOptions } from './driver-needs.ts'
 import type { ProcessTable } from '../processes/process-table.ts'
-import { readOnlyAdvice } from '../processes/folder-advice.ts'
 import { readLines } from '../processes/output/output-lines.ts'
 import { type Advice, ServiceLog } from '../processes/output/service-log.ts'
 import { type SpawnedProcess, spawnProcess } from '../processes/spawn-process.ts'
@@ -42,7 +41,7 @@ export async function execCommand(
           takeOutput(
             stdout,
             needs.tools.bwrap
-              ? withAdvice(stderr, (line) => child.adviceFor(line) ?? readOnlyAdvice(line, program.confinement.folder))
+              ? withAdvice(stderr, (line) => child.adviceFor(line) ?? setting.folderAdvice(line))
               : stderr,
           )),
       takeInput,

@@ -3,7 +3,7 @@ import type { ServiceMetricsSnapshot } from '../../service/definition/descriptor
 import { chosenPorts } from './chosen-ports.ts'
 import { type DriverNeeds, type DriverOptions, serviceLogOf } from './driver-needs.ts'
 import { causeOf, exitText, isOutOfMemory, type ProcessExit } from '../processes/exit-text.ts'
-import { ELSEWHERE_ADVICE, lockAdvice, readOnlyAdvice } from '../processes/folder-advice.ts'
+import { ELSEWHERE_ADVICE, lockAdvice } from '../processes/folder-advice.ts'
 import { appAdvice } from '../processes/app-advice.ts'
 import { findCommand } from '../processes/system-tools.ts'
 import type { Settings } from '../../service/child/child-message.ts'
@@ -160,6 +160,8 @@ class ExecRun implements InstanceRun {
     if (this.#isStopRequested) return undefined
     if (this.#setting.ownFile !== undefined)
       log.write('WARNING', `${OWN_FILE}. ${ELSEWHERE_ADVICE}: ${this.#setting.ownFile}`, {})
+    if (this.#setting.overlayProblem !== undefined)
+      log.write('WARNING', NO_OVERLAY, { reason: this.#setting.overlayProblem })
     kept?.note({ ports: this.ports, files: this.#setting.filesDirectory })
     const stop = { signal: spec.manifest.stopSignal ?? 'SIGTERM', timeoutMs: stopTimeoutMs }
     const child = await (kept ? KeptProgram.spawn(needs, request, kept, stop) : spawnProcess(needs, request))
@@ -194,7 +196,7 @@ class ExecRun implements InstanceRun {
   }
 
   #folderAdvice(line: string): string | undefined {
-    return this.#setting && readOnlyAdvice(line, this.#setting.folder)
+    return this.#setting?.folderAdvice(line)
   }
 
   #reportReady(): void {
@@ -226,4 +228,6 @@ class ExecRun implements InstanceRun {
   }
 }
 
+const NO_OVERLAY =
+  'Program gets no writable copy of its folder, because this node cannot mount an overlay file system. List the folders that it writes to in "volumes" or "scratch"'
 const OWN_FILE = 'Program stores files in its own directory, which is replaced on every deployment'

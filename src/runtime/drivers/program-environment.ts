@@ -8,6 +8,7 @@ import { builtPath } from '../../service/definition/built-folder.ts'
 import { PROCESSES_MAX } from '../../service/definition/manifest.ts'
 import { scratchOf } from '../../service/definition/program-folders.ts'
 import { ExecFiles } from '../processes/exec-files.ts'
+import { readOnlyAdvice, systemFolderAdvice } from '../processes/folder-advice.ts'
 import { homeVariables } from '../processes/program-home.ts'
 import { openLayout, type ProgramLayout } from '../processes/program-layout.ts'
 import { chownTree, makeWorldReadable, type ProgramUser, programUser } from '../processes/program-user.ts'
@@ -163,8 +164,14 @@ export class ProgramEnvironment {
     return this.#layout.fillScratch()
   }
 
-  get folder(): string {
-    return this.#values.folder
+  /** If a line of output is an error about a read-only path, returns advice. */
+  folderAdvice(line: string): string | undefined {
+    return this.#layout.overlay ? systemFolderAdvice(line) : readOnlyAdvice(line, this.#values.folder)
+  }
+
+  /** @see ProgramLayout.overlayProblem */
+  get overlayProblem(): string | undefined {
+    return this.#layout.overlayProblem
   }
 
   get filesDirectory(): string | undefined {
@@ -247,6 +254,7 @@ export class ProgramEnvironment {
         dataDirectory: dataDirectoryOf(this.#stateDirectory, spec.name),
         volumes: [...this.#layout.kept, ...this.#layout.scratch],
         binds: this.#layout.binds,
+        overlay: this.#layout.overlay,
         stateDirectory: this.#stateDirectory,
         executable: program,
         mainExecutable: exec && findCommand(exec.command, folder, this.#searchPath()),

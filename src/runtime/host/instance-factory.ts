@@ -58,6 +58,7 @@ export class InstanceFactory {
         driver: this.#drivers.of(spec),
         visitors: this.#needs.visitors,
         shim: this.#needs.shim,
+        openFiles: (current) => this.#drivers.openFiles(current),
         probe: (check, run, runSpec) =>
           healthProbe(
             {

@@ -1,4 +1,5 @@
 import type { Duplex, Writable } from 'node:stream'
+import { servedFolders } from '../../base/services/served-paths.ts'
 import { cutReason } from '../../base/text/cut-text.ts'
 import { runsProgram } from '../../base/services/service-name.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
@@ -54,6 +55,8 @@ export interface SupervisedNeeds {
   driver: Driver
   /** Creates the probe for a health check. A run's settings may change without a restart, so each check asks for them. */
   probe(check: HealthCheck, run: InstanceRun, runSpec: () => RunSpec): HealthProbe
+  /** Opens an HTTP connection to the files that the node serves from the service's volumes. */
+  openFiles(spec: ServiceSpec): Promise<Duplex>
   /** Absent if no HTTP requests are routed to services. */
   visitors?: WebClients | undefined
   /** Absent if all services stop with the node process. */
@@ -300,6 +303,16 @@ export class InstanceSupervisor {
       return connection
     }
     throw new RpcError('P2P_RPC_NO_INSTANCE', `${this.id} does not serve HTTP requests`)
+  }
+
+  /** @see ServiceHost.servedPathsOf */
+  servedPaths(): string[] {
+    return servedFolders(this.#spec.manifest.serve).map(({ prefix }) => prefix)
+  }
+
+  /** @see ServiceHost.openFiles */
+  openFiles(): Promise<Duplex> {
+    return this.#needs.openFiles(this.#spec)
   }
 
   /** The port for HTTP requests. This is the port named in the manifest or, by default, the program's only port. */

@@ -175,6 +175,19 @@ export class NodeServiceHost implements ServiceHost {
     return this.#instance(id)?.webPortOf(portName)
   }
 
+  servedPathsOf(id: string): readonly string[] {
+    return this.#instance(id)?.servedPaths() ?? []
+  }
+
+  async openFiles(id: string, output?: Writable): Promise<Duplex> {
+    const instance = this.#instance(id)
+    if (!instance) throw new RpcError('P2P_RPC_NO_INSTANCE', `Instance ${id} not found on this node`)
+
+    const connection = await instance.openFiles()
+    if (output) connection.pipe(output)
+    return connection
+  }
+
   #instance(id: string): ReturnType<InstancePool['instance']> {
     for (const pool of this.#pools.all()) {
       const instance = pool.instance(id)
@@ -325,10 +338,12 @@ export class NodeServiceHost implements ServiceHost {
 
   async runCommand(name: string, command: HostCommand, idle?: ServiceSpec): ReturnType<ServiceHost['runCommand']> {
     await this.#held.get(name)
-    const { spec, ports, run } = idle
-      ? { spec: idle, ports: idle.manifest.ports ?? {}, run: undefined }
+    const { spec, ports, run, readyIds } = idle
+      ? { spec: idle, ports: idle.manifest.ports ?? {}, run: undefined, readyIds: [] }
       : this.#requirePool(name)
-    const runSpec = this.#factory.runSpecOf(spec, `${name}#0`)
+    // As in a container, a command sees what the instance has written beside its code.
+    const [instance = `${name}#0`] = spec.isFolderWritable ? readyIds : []
+    const runSpec = this.#factory.runSpecOf(spec, instance)
     const mask = new SecretMask(Object.values(spec.secrets))
     const { exit } = await this.#drivers
       .execCommand(runSpec, { ...command, ports, mask }, run)

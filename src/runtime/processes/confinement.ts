@@ -77,7 +77,7 @@ export function confinedCommand(
   { tools, sandbox, cwd, closed }: SandboxEnvironment,
 ): string[] {
   const { bwrap, setpriv, unshareNet = [], unshareMounts, withoutCapabilities = [], rootCapabilities } = tools
-  const { permissions, executable, user, isFolderLocked, binds = [], networkEntry = [] } = confinement
+  const { permissions, executable, user, isFolderLocked, binds = [], networkEntry = [], overlay } = confinement
   if (user && setpriv === undefined) {
     throw new RpcError(
       'P2P_SERVICE_START_FAILED',
@@ -89,6 +89,7 @@ export function confinedCommand(
     return [
       ...networkEntry,
       ...withoutCapabilities,
+      ...(overlay?.entry ?? []),
       bwrap,
       ...sandbox.args,
       ...(permissions.net ? [] : ['--unshare-net']),
@@ -102,6 +103,11 @@ export function confinedCommand(
   }
   const offline = executable !== undefined && !permissions.net ? unshareNet : networkEntry
   if (setpriv === undefined) return [...offline, ...command]
+  if (overlay) {
+    // For a command to join them, the mounts must belong to the instance's innermost user namespace.
+    const entry = overlay.isJoined ? [...overlay.entry, ...startingIn(cwd), ...offline] : [...offline, ...overlay.entry]
+    return [...withoutCapabilities, ...entry, setpriv, '--pdeathsig', 'KILL', '--', ...command]
+  }
   if (user && closed !== undefined && unshareMounts === undefined) {
     const message = `user: ${user.name} cannot access ${closed}, which contains the service. Run chmod o+x ${closed}`
     throw new RpcError('P2P_SERVICE_START_FAILED', message)
@@ -111,6 +117,11 @@ export function confinedCommand(
   const dropped = hasMounts ? ['--ambient-caps=-all', '--inh-caps=-all'] : []
   const tied = [setpriv, '--pdeathsig', 'KILL', ...dropped, ...asUser, '--']
   return [...withoutCapabilities, ...offline, ...mounts, ...tied, ...command]
+}
+
+/** Returns a command prefix that sets the working directory, which entering a mount namespace resets. */
+function startingIn(cwd: string): string[] {
+  return ['/bin/sh', '-c', 'cd "$0" && exec "$@"', cwd]
 }
 
 interface SandboxEnvironment {

@@ -41,6 +41,14 @@ export function readOnlyAdvice(line: string, folder: string): string | undefined
   return `The program's folder is read-only. In p2p.yaml, add "volumes: [${name}:${directory}]" to keep its files there, or "scratch: [${directory}]" if they are temporary. Use {data} if there is no p2p.yaml`
 }
 
+/** Like {@link readOnlyAdvice}, for a program that can write to its own folder. */
+export function systemFolderAdvice(line: string): string | undefined {
+  if (SQLITE.test(line)) return `The folder of the SQLite database is missing or read-only. ${ELSEWHERE_ADVICE}`
+  if (READ_ONLY.test(line) || MISSING_PARENT.test(line))
+    return `The system's folders are read-only. ${ELSEWHERE_ADVICE}`
+  return undefined
+}
+
 /** If the line says that something is locked, and the previous version may still be using the program's volumes, names the key to add. */
 export function lockAdvice(line: string, { manifest, volumes = {} }: ServiceSpec): string | undefined {
   const isShared = Object.keys(volumes).length > 0 && manifest.web && manifest.update?.order !== 'stop-first'

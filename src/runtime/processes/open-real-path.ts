@@ -8,5 +8,5 @@ export function openRealPath(path: string): number {
   const descriptor = openSync(path, O_PATH)
   if (readlinkSync(`/proc/self/fd/${descriptor}`) === path) return descriptor
   closeSync(descriptor)
-  throw new Error(`${path} was moved or replaced while the service was starting`)
+  throw new Error(`${path} was moved or replaced while it was being opened`)
 }

@@ -1,14 +1,21 @@
 import { existsSync } from 'node:fs'
-import { lstat, mkdir, rm } from 'node:fs/promises'
+import { lstat, mkdir, realpath, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { RpcError } from '../../base/errors.ts'
 import { ownValue } from '../../base/json/own-value.ts'
 import { runChild } from '../../platform/os/index.ts'
 import { HOME_PATH, isInside, scratchOf } from '../../service/definition/program-folders.ts'
 import type { ServiceSpec } from '../service-spec.ts'
+import {
+  createOverlayDirectories,
+  newOverlay,
+  overlaySupport,
+  runningOverlay,
+  writtenDirectoryOf,
+} from './folder-overlay.ts'
 import { keepsUserHome, openHome, turnHomeIntoVolume } from './program-home.ts'
 import { chownTree, type ProgramUser } from './program-user.ts'
-import type { Bind } from './sandbox-view.ts'
+import type { Bind, Overlay } from './sandbox-view.ts'
 import { dataDirectoryOf, scratchDirectoryOf } from './service-directories.ts'
 import { StablePaths } from './stable-paths.ts'
 import type { SystemTools } from './system-tools.ts'
@@ -23,6 +30,12 @@ export interface ProgramLayout {
   /** The real paths of its scratch folders. */
   scratch: string[]
   binds: Bind[]
+  /** Set if the process can write beside its code. The overlay then has the mounts inside the folder. */
+  overlay?: Overlay
+  /** The directory with what this process writes beside its code, and the folder in which it sees those files. */
+  written?: { directory: string; shownAt: string } | undefined
+  /** Why the folder is read-only, although it should be writable. */
+  overlayProblem?: string | undefined
   /** Call it before the process starts. Does nothing if the scratch folders belong to another process. */
   fillScratch: () => Promise<void>
   /** Deletes the scratch folders, unless they belong to another process. */
@@ -76,7 +89,7 @@ export async function openLayout(request: LayoutRequest): Promise<ProgramLayout>
   const home = hasOwnHome ? await openHome(stateDirectory, spec.name) : homeVolume && volumes[homeVolume]
   // Without mounts, the program's folder is writable anyway.
   const isNested = (path: string): boolean => [...scratch, ...Object.keys(inside)].some((each) => isInside(path, each))
-  const temporary = scratchFolders(request, canMount ? [...new Set(scratch)].filter((path) => !isNested(path)) : [])
+  const scratchPaths = canMount ? [...new Set(scratch)].filter((path) => !isNested(path)) : []
   const stable = new StablePaths(stateDirectory, spec, hasSandbox)
   const shown = {
     data: stable.data(dataDirectoryOf(stateDirectory, spec.name)),
@@ -87,13 +100,12 @@ export async function openLayout(request: LayoutRequest): Promise<ProgramLayout>
     source: volumes[name] as string,
     target: join(folder, path),
   }))
+  const temporary = await openRunFolders(request, scratchPaths, mounted)
   return {
+    ...temporary,
     shown,
     kept: [...Object.values(volumes), ...(home ? [home] : [])],
-    scratch: temporary.binds.map(({ source }) => source),
-    binds: [...stable.binds, ...mounted, ...temporary.binds],
-    fillScratch: temporary.fillScratch,
-    remove: temporary.remove,
+    binds: [...stable.binds, ...temporary.binds],
   }
 }
 
@@ -111,16 +123,49 @@ async function makeMountPoint(folder: string, path: string): Promise<void> {
   }
 }
 
+/** What lasts only as long as one run. */
+type RunFolders = Omit<ProgramLayout, 'shown' | 'kept'>
+
+const NOT_OWNED = { fillScratch: async (): Promise<void> => {}, remove: async (): Promise<void> => {} }
+
+/** @param volumes the volumes inside the program's folder */
+async function openRunFolders(request: LayoutRequest, paths: readonly string[], volumes: Bind[]): Promise<RunFolders> {
+  const { stateDirectory, spec, instance, command } = request
+  const root = spec.isFolderWritable && !spec.isIsolated && spec.root && (await realpath(spec.root))
+  const support = root ? await overlaySupport(stateDirectory) : undefined
+  const instanceDirectory = runDirectoryOf(request, instance)
+  const directory = runDirectoryOf(request, command ?? instance)
+
+  if (!root || !support?.tools) {
+    const isShared = paths.length === 0 || (command !== undefined && existsSync(instanceDirectory))
+    const folders = scratchFolders(request, paths, isShared ? instanceDirectory : directory)
+    const binds = [...volumes, ...folders.binds]
+    return { ...folders, ...(isShared && NOT_OWNED), binds, overlayProblem: support?.problem }
+  }
+
+  const running = command !== undefined && (await runningOverlay(support.tools, { root, directory: instanceDirectory }))
+  if (running) return { ...NOT_OWNED, scratch: [], binds: [], overlay: running }
+
+  const folders = scratchFolders(request, paths, directory)
+  return {
+    ...folders,
+    binds: [],
+    overlay: newOverlay(support.tools, { root, directory }, [...volumes, ...folders.binds]),
+    written: { directory: writtenDirectoryOf(directory), shownAt: root },
+    async fillScratch() {
+      await folders.fillScratch()
+      await createOverlayDirectories({ root, directory })
+    },
+  }
+}
+
+function runDirectoryOf({ stateDirectory, spec }: LayoutRequest, id: string): string {
+  return scratchDirectoryOf(stateDirectory, spec.name, id.replace(/.*#/, ''))
+}
+
 /** Each start gets a fresh copy of the bundle's files, so a PID file that a killed process has left behind cannot block the next one. */
-function scratchFolders(
-  { stateDirectory, folder, spec, user, instance, command }: LayoutRequest,
-  paths: readonly string[],
-): Pick<ProgramLayout, 'binds' | 'fillScratch' | 'remove'> {
-  const directoryOf = (id: string): string => scratchDirectoryOf(stateDirectory, spec.name, id.replace(/.*#/, ''))
-  const isShared = paths.length === 0 || (command !== undefined && existsSync(directoryOf(instance)))
-  const directory = directoryOf(isShared ? instance : (command ?? instance))
+function scratchFolders({ folder, user }: LayoutRequest, paths: readonly string[], directory: string): RunFolders {
   const binds = paths.map((path, index) => ({ source: join(directory, String(index)), target: join(folder, path) }))
-  if (isShared) return { binds, fillScratch: async () => {}, remove: async () => {} }
   const fillScratch = async (): Promise<void> => {
     await removeTree(directory)
     for (const { source, target } of binds) {
@@ -129,7 +174,7 @@ function scratchFolders(
       if (user) await chownTree(user, source)
     }
   }
-  return { binds, fillScratch, remove: () => removeTree(directory) }
+  return { scratch: binds.map(({ source }) => source), binds, fillScratch, remove: () => removeTree(directory) }
 }
 
 async function removeTree(directory: string): Promise<void> {

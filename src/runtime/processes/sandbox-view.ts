@@ -16,6 +16,14 @@ export interface Bind {
   target: string
 }
 
+/** How a process gets its writable folder. */
+export interface Overlay {
+  root: string
+  /** The command prefix that mounts the overlay, or joins that of a running instance. */
+  entry: readonly string[]
+  isJoined: boolean
+}
+
 /** Permissions and paths of one process of a service. All paths are absolute and exist. */
 export interface Confinement {
   permissions: Permissions
@@ -44,6 +52,8 @@ export interface Confinement {
    * otherwise.
    */
   isFolderLocked?: boolean | undefined
+  /** Set if the process can write to its folder without changing it. */
+  overlay?: Overlay | undefined
   /** See `ServiceSpec.networkEntry`. */
   networkEntry?: readonly string[] | undefined
   /** Unix user to run as; defaults to the node's user. */
@@ -151,6 +161,7 @@ export function sandboxView(
     ...as('read', read).map((mount) => ({ ...mount, isGranted: true })),
     ...as('write', write).map((mount) => ({ ...mount, isGranted: true })),
     ...as('write', isFolderLocked === false ? [dataDirectory, folder] : [dataDirectory]),
+    ...as('write', confinement.overlay ? [confinement.overlay.root] : []),
     ...as('write', volumes),
     ...as('devices', ['/dev']),
     ...as('processes', seesProcesses ? [] : ['/proc']),

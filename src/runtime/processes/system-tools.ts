@@ -112,7 +112,7 @@ export async function trySandbox(prefix: readonly string[], isBlocked: boolean):
  * @param trial a command that must succeed in the namespace
  * @param ofUser extra options for a user namespace
  */
-async function findUnshare(
+export async function findUnshare(
   kind: readonly string[],
   trial: readonly string[],
   ofUser: readonly string[] = [],

@@ -10,6 +10,7 @@ interface CombinedFields extends ContainerFields {
   web?: { port?: string | undefined; files?: string | undefined; fallback?: string | undefined } | undefined
   scratch?: string[] | undefined
   detectedScratch?: string[] | undefined
+  readOnly?: boolean | undefined
   singleton?: boolean | undefined
   update?: { order: string } | undefined
   stopSignal?: string | undefined
@@ -52,6 +53,11 @@ function checkProgramFolders(manifest: CombinedFields, report: ReportIssue): voi
       'scratch',
       'applies only to programs; a container has "container.tmpfs", and other services have their data directory',
     )
+
+  if (manifest.readOnly !== undefined && !exec)
+    report('readOnly', 'applies only to programs; a container has "container.readOnly"')
+  else if (manifest.readOnly === false && manifest.user !== undefined)
+    report('readOnly', 'cannot be false with "user", because the files belong to the node. Use "scratch"')
 
   const nesting = nestingProblem(Object.keys(exec?.volumes ?? {}), scratchOf(manifest))
   if (nesting !== undefined) report('exec.volumes', nesting)

@@ -1,4 +1,10 @@
 import { DATABASE_COPIES, DATABASE_KINDS, DATABASE_NAME, DATABASE_VERSION } from '../../base/services/databases.ts'
+import {
+  SERVED_FOLDER,
+  SERVED_PATH,
+  SERVED_PATH_LENGTH_MAX,
+  SERVED_PATHS_MAX,
+} from '../../base/services/served-paths.ts'
 import { didYouMean } from '../../base/text/did-you-mean.ts'
 import { PRIVILEGE, PRIVILEGE_RULE, PRIVILEGES_MAX } from '../../base/services/privileges.ts'
 import { USER_ROLES } from '../../base/cluster/identity.ts'
@@ -141,6 +147,13 @@ const PERMISSIONS = z.strictObject({
 
 const SCRATCH = z.array(PATH.refine((path) => subfolderOf(path) !== undefined, FOLDER_PATH_RULE)).max(32)
 
+const SERVE = z
+  .record(
+    z.string().max(SERVED_PATH_LENGTH_MAX).regex(SERVED_PATH, 'must be a URL path other than "/", such as /media'),
+    z.string().max(512).regex(SERVED_FOLDER, 'must be a volume or a folder in it, such as media or data/uploads'),
+  )
+  .refine((paths) => Object.keys(paths).length <= SERVED_PATHS_MAX, `must list at most ${SERVED_PATHS_MAX} paths`)
+
 const EXEC = z.strictObject({
   /** A name in `PATH`, a path relative to the service's folder (`./server`), or an absolute path. Required. */
   command: PATH,
@@ -240,6 +253,16 @@ const MANIFEST = z
       })
       .optional(),
     /**
+     * URL paths that are [served from a volume](docs/reference/project-file.md#public-files), such as `{ "/media": "media" }`. This makes those
+     * files public.
+     */
+    serve: SERVE.optional(),
+    /**
+     * Whether a program's [own folder](docs/reference/project-file.md#a-programs-folders) is read-only. Default: `false` for a new program with
+     * `build`, and otherwise `true`.
+     */
+    readOnly: z.boolean().optional(),
+    /**
      * Subfolders of a program's folder that are [writable, and reset at each start](docs/reference/project-file.md#a-programs-folders). The
      * default depends on the framework.
      */
@@ -332,7 +355,7 @@ const FIELDS: readonly string[] = [...Object.keys(MANIFEST.shape), 'files'].filt
   (key) => !GENERATED_FIELDS.includes(key),
 )
 /** Fields that earlier releases ignored. A bundle that they stored may hold any value under these names, or under a similar name. */
-const LATER_FIELDS: readonly string[] = ['container', 'env', 'release', 'scratch', 'uses']
+const LATER_FIELDS: readonly string[] = ['container', 'env', 'readOnly', 'release', 'scratch', 'serve', 'uses']
 /** Minimum length of a field name that is checked for typos. Shorter names produce too many false matches. */
 const MISSPELT_LENGTH_MIN = 4
 

@@ -126,7 +126,14 @@ export async function startTestGateway(
   const blocked = new Set<string>()
   const { isTunnelled = IS_TUNNELLED } = options
   const webPortOf = (id: string): number | undefined => (isTunnelled ? undefined : ports.get(id.slice(0, -2)))
-  const services = { states, openWeb, webPortOf, isBlocked: (name: string) => blocked.has(name) }
+  const services = {
+    states,
+    openWeb,
+    webPortOf,
+    servedPathsOf: () => [],
+    openFiles: openWeb,
+    isBlocked: (name: string) => blocked.has(name),
+  }
   const verifier = createRecordVerifier({ credentials, revocations, clock })
   const tunnels = createTunnelServer(
     { transport, services, verifier, open, trust: { credentials, revocations }, clock, log },

@@ -4,6 +4,7 @@ import { createBrotliDecompress, createUnzip, createZstdDecompress } from 'node:
 import { messageOf } from '../../../base/errors.ts'
 import { encodePath, ownPath } from '../../../base/net/web-paths.ts'
 import type { Page } from '../../../base/services/pages.ts'
+import { isServedPath } from '../../../base/services/served-paths.ts'
 import { type Clock, withDeadline } from '../../../base/time.ts'
 import { visitorHeaders } from '../http-probe.ts'
 import { firstOf } from '../../../platform/os/index.ts'
@@ -47,6 +48,8 @@ export interface PageResponse {
 export interface WebInstance {
   openWeb(output: undefined, portName?: string): Promise<Duplex>
   webPortOf(portName?: string): number | undefined
+  servedPaths(): readonly string[]
+  openFiles(): Promise<Duplex>
 }
 
 /**
@@ -60,7 +63,8 @@ export async function requestPage(
   signal: AbortSignal,
 ): Promise<PageResponse> {
   const { path, port, kind, timeoutMs } = request
-  const opened = instance.openWeb(undefined, port)
+  const isFile = port === undefined && isServedPath(instance.servedPaths(), path)
+  const opened = isFile ? instance.openFiles() : instance.openWeb(undefined, port)
   const send = async (): Promise<IncomingMessage> => {
     const connection = await opened
     const options = {

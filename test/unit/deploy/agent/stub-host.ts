@@ -87,6 +87,14 @@ export class StubHost implements ServiceHost {
     return false
   }
 
+  servedPathsOf(): string[] {
+    return []
+  }
+
+  openFiles(): never {
+    throw new Error('no volume')
+  }
+
   webPortOf(): undefined {
     return undefined
   }

@@ -18,7 +18,14 @@ function start() {
   }
   const spec = { kind: 'exec', secrets: {}, manifest: { ports: { web: 0 }, health: { kind: 'none' } } }
   const supervisor = new InstanceSupervisor(
-    { clock, random: systemRandom, log: silentLogger, driver, probe: () => async () => {} },
+    {
+      clock,
+      random: systemRandom,
+      log: silentLogger,
+      driver,
+      openFiles: () => assert.fail(),
+      probe: () => async () => {},
+    },
     { id: 'shop#1', spec, processStartMs: 60_000, startTimeoutMs: 60_000, stopTimeoutMs: 1_000 } as unknown as RunSpec,
     { claim: ignore, changed: ignore, forgetResults: ignore },
   )

@@ -31,6 +31,11 @@ const OUTPUT_PATTERNS: readonly [FailureCause, RegExp][] = [
 const UNREACHABLE =
   /\bE(?:CONNREFUSED|CONNRESET|TIMEDOUT|HOSTUNREACH|PIPE|NOTFOUND)\b|connection (?:refused|reset|timed out|closed|terminated)|(?:could not|cannot|unable to) connect|no instance of/i
 
+/** What gunicorn logs when it kills a worker that it has not heard from. */
+export const WORKER_TIMEOUT = /\bWORKER TIMEOUT \(pid:/
+export const WORKER_TIMEOUT_ADVICE =
+  'A request or the start of the app took longer than gunicorn allows. For slow uploads, give it threads, and otherwise more time: set GUNICORN_CMD_ARGS to "--threads 8 --timeout 120"'
+
 /** Recognises the errors that other people's programs and the operating system print. */
 export function causeOfOutput(output: string): FailureCause | undefined {
   // A Unix socket, such as a container engine's, is not another service.

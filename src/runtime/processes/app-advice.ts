@@ -1,3 +1,4 @@
+import { WORKER_TIMEOUT, WORKER_TIMEOUT_ADVICE } from '../../base/services/failure-cause.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 
 const REFUSED = /ECONNREFUSED|connection (?:to \S+ )?refused|can't (?:reach|connect to) \w+ server/i
@@ -47,6 +48,7 @@ export function appAdvice(
   const hasUses = Object.keys(uses).length > 0
   // A database logs the mistakes of its clients.
   if (!hasVisitors && !hasUses) return undefined
+  if (WORKER_TIMEOUT.test(line)) return WORKER_TIMEOUT_ADVICE
   const [, setting] = HOST_SETTINGS.find(([pattern]) => pattern.test(line)) ?? []
   if (setting !== undefined) return `The app rejects this host. Add it to ${setting}`
   if (MISSING_SCHEMA.test(line))

@@ -1,4 +1,4 @@
-import { causeOfOutput } from '../../../base/services/failure-cause.ts'
+import { causeOfOutput, WORKER_TIMEOUT, WORKER_TIMEOUT_ADVICE } from '../../../base/services/failure-cause.ts'
 import { strayInstanceText } from '../../../base/services/stray-instance.ts'
 import type { Problem } from '../../contract/problem.ts'
 import type { TimelineEvent } from '../../contract/timeline.ts'
@@ -34,6 +34,8 @@ const ELSEWHERE = new Set<TimelineEvent['type']>([
 ])
 /** Logged errors are mentioned if there are this many within {@link SAME_INCIDENT_MS}. */
 const ERRORS = 3
+/** Errors within this time after a worker's timeout are its consequences. */
+const AFTER_TIMEOUT_MS = 5_000
 /** By then, the standbys follow the new primary. */
 const AFTER_SWITCHOVER_MS = 10_000
 
@@ -238,7 +240,13 @@ function causeFromHistory({ events, name, nodes, lines }: ServiceWhyFacts): WhyC
   const error = lines.find(({ level }) => level === 'ERROR' || level === 'CRITICAL')
   if (!error) return undefined
   const { message, nodeId, timeMs } = error
-  return { code: causeOfOutput(message) ?? 'log-errors', text: `${nodeId} logged: ${message}`, sinceMs: timeMs }
+  return (
+    workerTimeout(lines, timeMs) ?? {
+      code: causeOfOutput(message) ?? 'log-errors',
+      text: `${nodeId} logged: ${message}`,
+      sinceMs: timeMs,
+    }
+  )
 }
 
 /**
@@ -300,6 +308,8 @@ function recentErrors({ name, lines, events, nowMs, problems, deployment }: Serv
       (level === 'ERROR' || level === 'CRITICAL') && logger !== 'Services' && timeMs > sinceMs,
   )
   const [last] = errors
+  const timeout = last && workerTimeout(errors, last.timeMs)
+  if (timeout) return timeout
   if (!last || errors.length < ERRORS) return undefined
   const disk = problems.find(({ id, severity }) => id === `disk/${last.nodeId}` && severity === 'error')
   const { error } = JSON.parse(last.fieldsJson) as { error?: { message?: string } | string | null }
@@ -313,6 +323,17 @@ function recentErrors({ name, lines, events, nowMs, problems, deployment }: Serv
     sinceMs: last.timeMs,
     remedy: remedyOf({ cause: code, service: name }),
   }
+}
+
+/** After it has killed a worker for a timeout, gunicorn logs a traceback and "Perhaps out of memory?", which mislead. */
+function workerTimeout(lines: ServiceWhyFacts['lines'], lastErrorMs: number): WhyCause | undefined {
+  const line = lines.find(
+    ({ message, timeMs }) => WORKER_TIMEOUT.test(message) && lastErrorMs - timeMs < AFTER_TIMEOUT_MS,
+  )
+  if (!line) return undefined
+
+  const text = `${line.nodeId} logged: ${line.message}`
+  return { code: 'log-errors', text, sinceMs: line.timeMs, remedy: WORKER_TIMEOUT_ADVICE }
 }
 
 /** Returns the latest failure event. If several events describe the same failure, prefers one that gives a reason. */

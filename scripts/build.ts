@@ -139,13 +139,13 @@ const namesOfPackages: Plugin = {
   },
 }
 
-/** Puts the databases' `.sh` and `.sql` files into the bundle. */
-const databaseScripts: Plugin = {
-  name: 'database-scripts',
+/** Puts the scripts for databases and Python into the bundle. */
+const scriptFiles: Plugin = {
+  name: 'script-files',
   setup(pluginBuild) {
-    pluginBuild.onLoad({ filter: /engines[\\/]script-file\.ts$/ }, ({ path }) => {
+    pluginBuild.onLoad({ filter: /(engines|python)[\\/]script-file\.ts$/ }, ({ path }) => {
       const cwd = dirname(path)
-      const files = globSync('**/*.{sh,sql}', { cwd })
+      const files = globSync('**/*.{sh,sql,py}', { cwd })
         .sort()
         .map((name) => [name.replaceAll('\\', '/'), readFileSync(join(cwd, name), 'utf8')])
       return {
@@ -163,15 +163,7 @@ const PROGRAM = {
   target: 'node24',
   conditions: ['source'],
   external: EXTERNAL,
-  plugins: [
-    usedOfBuiltins,
-    versionOutside,
-    withoutUnused,
-    englishLocaleOnly,
-    namesOfPackages,
-    zod3Names,
-    databaseScripts,
-  ],
+  plugins: [usedOfBuiltins, versionOutside, withoutUnused, englishLocaleOnly, namesOfPackages, zod3Names, scriptFiles],
   banner: { js: REQUIRE_BANNER },
   legalComments: 'none',
   minifySyntax: true,

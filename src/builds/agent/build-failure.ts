@@ -5,6 +5,11 @@ const CLOSING_LINES = 15
 
 /** Each fix, after the error that calls for it. */
 const FIXES: readonly [RegExp, fix: string][] = [
+  // pip ends this one as if the package did not exist.
+  [
+    /CERTIFICATE_VERIFY_FAILED|UnknownIssuer|SELF_SIGNED_CERT|UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|signed by unknown authority|PKIX path building failed|certificate issuer is unknown/,
+    'If the registry has a private CA, commit its certificate and set SSL_CERT_FILE to that path in "build.env"',
+  ],
   [/\bERESOLVE\b|ResolutionImpossible/, 'Choose versions of these packages that accept each other'],
   [
     /No matching distribution found|Could not find gem|could not be found in any version|No releases available for package|Could not resolve (dependencies|all files)|npm error (code E404|code ETARGET|404 |notarget )|ERR_PNPM_(FETCH_404|NO_MATCHING)/,

@@ -14,6 +14,7 @@ import {
   type PreparedDockerfiles,
 } from '../../bundles/contract/build.ts'
 import { imageArchive, parseImageConfig, readBundle } from '../../bundles/index.ts'
+import { secretArgumentWarnings } from '../dockerfile/secret-arguments.ts'
 import { withPlatformArguments } from '../dockerfile/stages.ts'
 import { BuildFailure, type EngineBuild } from './engine/engine-build.ts'
 import type { BuildKit } from './engine/buildkit.ts'
@@ -220,6 +221,9 @@ class ImageBuilder {
       this.#bases
         .reduce((result, { tag, name }) => result.replaceAll(new RegExp(`${tag}(@sha256:\\w+)?`, 'g'), name), text)
         .replaceAll('p2p-stage-', 'stage-')
+    const warnings = secretArgumentWarnings(dockerfile, Object.keys(secrets))
+    for (const warning of warnings) this.#note(`Warning: ${warning}`)
+
     const text = new PassThrough()
     const mask = new SecretMask(Object.values(secrets))
     log.follow(text, mask)
@@ -233,7 +237,8 @@ class ImageBuilder {
       const [, command, code] = STEP_EXIT.exec(reason) ?? []
       const failure = command ? `"${cutText(command, 200)}" exited with code ${code}` : cutText(reason, 600)
       if (KILLED.test(reason)) throw new BuildFailure(`${failure}. ${this.#memoryFix}`)
-      throw new BuildFailure(buildFailure(failure, command ? stepOutput(log.lines, command) : [], FIXES))
+      const described = buildFailure(failure, command ? stepOutput(log.lines, command) : [], FIXES)
+      throw new BuildFailure([described, ...warnings].join('. '))
     }
   }
 

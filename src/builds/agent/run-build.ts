@@ -11,6 +11,7 @@ import { SecretMask } from '../../base/secrets/secret-mask.ts'
 import type { Clock } from '../../base/time.ts'
 import { BUILT_FILE, BUILT_LIST_NAME, type BuiltFile, KEPT_PACKAGES } from '../../bundles/contract/build.ts'
 import type { ArtifactStore } from '../../bundles/index.ts'
+import { npmVariables } from '../tool/download-settings.ts'
 import { readSourceBundle } from '../tool/read-source.ts'
 import type { BuildProcess, ServiceHost } from '../../runtime/index.ts'
 import { builtPath, PYTHON_PACKAGES } from '../../service/index.ts'
@@ -163,13 +164,13 @@ async function build(
   else {
     await rm(keyFile, { force: true })
     const variables = { ...requested, ...job.secrets }
-    const ofNpm = Object.entries(variables).filter(([name]) => /^(npm_config_.*|https?_proxy)$/i.test(name))
-    const mayKeep = lastPackagesKey === packagesKey && job.commands.some(({ inputs }) => inputs !== undefined)
+    const reusable = job.commands.some(({ inputs }) => inputs !== undefined) ? 'all' : 'python'
+    const kept = lastPackagesKey === packagesKey ? reusable : 'none'
     const prepared = await runTool(
-      ['prepare', work, job.source, String(sizeBytes), mayKeep ? 'keep' : 'install', strict ? 'strict' : 'lenient'],
+      ['prepare', work, job.source, String(sizeBytes), kept, strict ? 'strict' : 'lenient'],
       source,
       {
-        env: { ...Object.fromEntries(ofNpm), ...own },
+        env: { ...npmVariables(variables, { root, folder }), ...own },
       },
     )
     const pythonPath = [join(folder, PYTHON_PACKAGES), job.env['PYTHONPATH']].filter(Boolean).join(':')

@@ -64,7 +64,9 @@ export async function generateDockerfile(
   const app = new TemplateApp(context, settings)
   const start = settings.start === undefined ? startLine(folder, language) : inContainer(settings.start)
   const port = fixedPort(start ?? '') ?? APP_PORT
-  const lines = [...TEMPLATES[language](app), '', `ENV PORT=${port}`, `EXPOSE ${port}`]
+  const downloads = app.downloadSettings(language === 'java')
+  const stages = TEMPLATES[language](app).flatMap((line) => (line.startsWith('FROM ') ? [line, ...downloads] : line))
+  const lines = [...stages, '', `ENV PORT=${port}`, `EXPOSE ${port}`]
   if (settings.start === undefined && start !== undefined) {
     lines.push(`CMD ${JSON.stringify(['/bin/bash', '-c', withExec(start)])}`)
     app.notes.push(`Start command: "${start}" (override with "command" in p2p.yaml)`)

@@ -1,6 +1,6 @@
 import { realpath } from 'node:fs/promises'
 import { posix } from 'node:path'
-import { HOME_PATH, type Manifest } from '../../service/index.ts'
+import { HOME_PATH, type Manifest, PRODUCTION_DEFAULTS } from '../../service/index.ts'
 import type { ProjectSettings } from '../packing/project-settings.ts'
 import { writtenManifest } from '../tool/pack-source.ts'
 import { dockerfileOf, usesSdk } from '../detect/detect-service.ts'
@@ -55,6 +55,7 @@ export async function generatedForm(
       ...each,
       path: posix.resolve(directory, volumePath(each.name, each.path)),
     }))
+    const defaults = language === 'python' && { env: { [PRODUCTION_DEFAULTS]: '0', ...container?.env } }
     const manifest = {
       startTimeoutMs: written.startTimeoutMs ?? GENERATED_START_MS,
       ...project.manifest,
@@ -63,7 +64,13 @@ export async function generatedForm(
       // The whole container is writable.
       scratch: undefined,
       // Without an init process, a program that does not handle SIGTERM would ignore it.
-      container: { init: true, ...(listens && { ports: { http: port } }), ...container, build: { inline } },
+      container: {
+        init: true,
+        ...(listens && { ports: { http: port } }),
+        ...container,
+        ...defaults,
+        build: { inline },
+      },
     }
     const permissions = { ...project.permissions, net: project.permissions.net || listens }
     return {

@@ -1,7 +1,7 @@
 import { goTargets } from '../tool/commands.ts'
 import { goModuleName } from '../detect/compiled-apps.ts'
 import { procfileOf } from '../detect/procfile.ts'
-import { FROM_BUILD, PACKAGE_CACHE, type Template, type TemplateApp, TIME_ZONES } from './template.ts'
+import { FROM_BUILD, PACKAGE_CACHE, type Template, type TemplateApp } from './template.ts'
 
 /** The final image has the source too, because many programs read their templates and migrations from it. */
 export const go: Template = (app) => [
@@ -11,16 +11,18 @@ export const go: Template = (app) => [
   ...app.user(),
   `ENV GOMODCACHE=${PACKAGE_CACHE}/modules GOCACHE=${PACKAGE_CACHE}/go GOTOOLCHAIN=auto`,
   ...app.steps({
+    isBuildStage: true,
     install: [],
     build: targetsOf(app).map(({ name, from }) => `go build -trimpath -o bin/${name} ${from}`),
   }),
   '',
   'FROM debian:stable-slim',
-  TIME_ZONES,
-  ...app.packages(),
   'COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/',
+  app.timeZones(),
+  ...app.packages(),
   ...app.user(),
   ...FROM_BUILD,
+  ...app.volumes(),
   `ENV PATH=${app.directory}/bin:$PATH`,
 ]
 

@@ -29,12 +29,13 @@ export const java: Template = (app) => {
     isMaven
       ? `ENV MAVEN_CONFIG= MAVEN_USER_HOME=${PACKAGE_CACHE}/maven MAVEN_OPTS=-Dmaven.repo.local=${PACKAGE_CACHE}/maven/repository`
       : `ENV GRADLE_USER_HOME=${PACKAGE_CACHE}/gradle`,
-    ...app.steps({ install: [], build: [javaBuild(app.folder)] }),
+    ...app.steps({ isBuildStage: true, install: [], build: [javaBuild(app.folder)] }),
     ...(hasCommand ? [] : [LINK_JAR]),
     '',
     `FROM eclipse-temurin:${version}-jre`,
     ...app.packages(),
     ...app.user(),
     ...FROM_BUILD,
+    ...app.volumes(),
   ]
 }

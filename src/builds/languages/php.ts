@@ -1,5 +1,4 @@
 import { posix } from 'node:path'
-import { shellWord } from '../../base/text/shell-words.ts'
 import { unbuildableError } from '../../bundles/archive/bundle-error.ts'
 import { hasBuildScript } from '../tool/buildable.ts'
 import { dependencyNames } from '../detect/dependencies.ts'
@@ -8,6 +7,7 @@ import { procfileOf } from '../detect/procfile.ts'
 import { lockedPhpNeeds } from '../detect/runtime-pins.ts'
 import { settingOf } from '../detect/settings-files.ts'
 import { pathIn } from '../packing/reserved-files.ts'
+import { writeLines } from './instructions.ts'
 import { documentRoot } from './start-line.ts'
 import { PACKAGE_CACHE, type Template, type TemplateApp } from './template.ts'
 
@@ -104,7 +104,7 @@ export const php: Template = (app) => {
     ]),
     ...bundled.flatMap((name) => (CONFIGURE.has(name) ? `RUN ${CONFIGURE.get(name)}` : [])),
     `RUN docker-php-ext-install -j"$(nproc)" ${bundled.join(' ')}`,
-    ...pecl.map((name) => `RUN yes '' | pecl install ${name} && docker-php-ext-enable ${name}`),
+    ...pecl.map((name) => app.download(`yes '' | pecl install ${name} && docker-php-ext-enable ${name}`)),
     'RUN cp "$PHP_INI_DIR/php.ini-production" "$PHP_INI_DIR/php.ini"',
     writeLines(
       '"$PHP_INI_DIR/conf.d/app.ini"',
@@ -193,8 +193,4 @@ function apacheSite(app: TemplateApp): string[] {
       '</If>',
     ]),
   ]
-}
-
-function writeLines(file: string, lines: readonly string[]): string {
-  return [`RUN printf '%s\\n' >${file}`, ...lines.map(shellWord)].join(' \\\n    ')
 }

@@ -1,6 +1,6 @@
 import { railsAssets } from '../tool/commands.ts'
 import { text } from '../detect/project.ts'
-import { type Template, TIME_ZONES } from './template.ts'
+import { type Template } from './template.ts'
 
 export const ruby: Template = (app) => {
   const lock = text(app.folder, 'Gemfile.lock')
@@ -17,7 +17,7 @@ export const ruby: Template = (app) => {
   const isSeparate = isPortable && !readsFiles && !app.has('vendor/cache') && !app.has('.bundle/config')
   return [
     `FROM ruby:${app.version('ruby')}`,
-    TIME_ZONES,
+    app.timeZones(),
     ...app.packages([
       ...(locks('ruby-vips') ? ['libvips'] : []),
       ...(locks('pg') && app.has('db/structure.sql') ? ['postgresql-client'] : []),
@@ -27,7 +27,8 @@ export const ruby: Template = (app) => {
     `ENV RAILS_ENV=production RACK_ENV=production BUNDLE_WITHOUT=development:test${lock && ' BUNDLE_FROZEN=true'}`,
     `ENV PATH=${app.directory}/bin:$PATH`,
     ...app.steps({
-      inputs: isSeparate && ['Gemfile', 'Gemfile.lock', '.ruby-version', '.tool-versions', 'mise.toml'],
+      inputs: isSeparate &&
+        app.source.folder === '' && ['Gemfile', 'Gemfile.lock', '.ruby-version', '.tool-versions', 'mise.toml'],
       install: [...(isPortable ? [] : [addPlatform]), 'bundle install'],
       build: railsAssets(app.folder),
     }),

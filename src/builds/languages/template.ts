@@ -4,14 +4,17 @@ import { join, posix } from 'node:path'
 import { shellWord } from '../../base/text/shell-words.ts'
 import { unbuildableError } from '../../bundles/archive/bundle-error.ts'
 import type { BuildCommand } from '../../bundles/contract/build.ts'
+import { caFiles, caWarnings, filesOfVariables, trustCommands, withCa } from '../tool/download-settings.ts'
+import type { ServiceCommands } from '../tool/toolchain.ts'
 import { packageCommands } from '../tool/package-commands.ts'
 import type { BuildSourceFiles } from '../tool/source-files.ts'
 import { frameworkOf } from '../detect/frameworks.ts'
 import { has, statsOf, text } from '../detect/project.ts'
 import type { Runtime } from '../detect/runtime-pins.ts'
 import { ALL_ARGUMENTS, WANTS_VARIABLES } from '../dockerfile/syntax.ts'
-import type { ReservedFile } from '../packing/reserved-files.ts'
+import { isAtOrBelow, type ReservedFile } from '../packing/reserved-files.ts'
 import { imageVersion, lacksPackageSources } from './image-versions.ts'
+import { isCopyable, runLine } from './instructions.ts'
 
 export const APP_FOLDER = '/app'
 export const APP_HOME = '/home/app'
@@ -22,11 +25,21 @@ export const APP_PORT = 8_080
 const APP_UID = 10_001
 
 /** Debian 13 has moved names that browsers still send to a package of their own. A node without package sources must still build. */
-export const TIME_ZONES = [
-  'RUN test -e /usr/share/zoneinfo/Asia/Calcutta',
-  '|| { timeout 60 apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y tzdata-legacy && rm -rf /var/lib/apt/lists/*; } >/dev/null 2>&1',
-  "|| echo 'Warning: tzdata-legacy is unavailable, so older time zone names such as Asia/Calcutta are unknown'",
-].join(' \\\n    ')
+const TIME_ZONES = [
+  'test -e /usr/share/zoneinfo/Asia/Calcutta',
+  '{ timeout 60 apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y tzdata-legacy && rm -rf /var/lib/apt/lists/*; } >/dev/null 2>&1',
+  "echo 'Warning: tzdata-legacy is unavailable, so older time zone names such as Asia/Calcutta are unknown'",
+].join(' || ')
+
+const CA_FOLDER = '/etc/build-ca'
+/** The only variables of the steps that install system packages, so that the app's others do not repeat them. */
+const FOR_SYSTEM = /^APT_MIRROR$|^(https?|no|all)_proxy$/i
+/** The sources are restored afterwards, because the mirror's address may contain a password. */
+const USE_APT_MIRROR = [
+  'cp -a /etc/apt /tmp/apt',
+  "trap 'cp -a /tmp/apt /etc && rm -r /tmp/apt' EXIT",
+  'find /etc/apt/sources.list* -type f -exec sed -Ei "s#https?://[a-z]+[.](debian[.]org|ubuntu[.]com)#${APT_MIRROR%/}#" {} +',
+].join(' && ')
 
 /** Copies the app from the stage `build`. */
 export const FROM_BUILD = [
@@ -35,22 +48,29 @@ export const FROM_BUILD = [
 ]
 
 /** What `p2p.yaml` says about a build. */
-export interface TemplateSettings {
-  /** Shell commands that replace the detected ones; false for none. */
-  install?: string | false | undefined
-  command?: string | false | undefined
+export interface TemplateSettings extends ServiceCommands {
   packages?: readonly string[] | undefined
-  /** The names of the build's variables and secrets. */
   variables: readonly string[]
   secrets: readonly string[]
   /** Whether the node adds an ARG for each variable. */
   nodeDeclaresArguments?: boolean
   /** The paths of volumes, absolute or from the service's folder. A new volume gets their owner. */
   volumes: readonly string[]
-  /** The shell command that starts the service, if the file has one. */
-  start?: string | undefined
   /** What a web server in the image must not serve. */
   reserved?: readonly ReservedFile[] | undefined
+}
+
+interface Steps {
+  /** Installs package managers. The user's own commands get them too. */
+  tools?: string[]
+  /** The paths in the source that `install` reads, so that other changes do not repeat it. By default, all. */
+  inputs?: string[] | false | undefined
+  install: string[]
+  /** The rest of the installation, which needs the whole source. */
+  project?: string[]
+  build: string[]
+  /** Set if a later stage runs the app, and so has its volumes. */
+  isBuildStage?: boolean
 }
 
 /** @returns the lines of a Dockerfile, up to its CMD */
@@ -65,6 +85,7 @@ export class TemplateApp {
   readonly settings: TemplateSettings
   /** The guesses, as sentences without final full stops. */
   readonly notes: string[] = []
+  readonly #caFiles: string[]
   #isOutdated = false
 
   constructor(source: BuildSourceFiles, settings: TemplateSettings) {
@@ -72,11 +93,12 @@ export class TemplateApp {
     this.folder = join(source.root, source.folder)
     this.directory = posix.join(APP_FOLDER, source.folder)
     this.settings = settings
-    if (!/^[\p{L}\p{N}_./@+-]*$/u.test(source.folder))
-      throw unbuildableError(
-        source.folder,
-        'cannot be a folder in an image. Rename it, using letters, digits, "_" and "-"',
-      )
+    this.#caFiles = caFiles(source, settings)
+    this.notes.push(...caWarnings(source, settings))
+
+    const unusable = [source.folder, ...this.#caFiles].find((path) => !isCopyable(`./${path}`))
+    if (unusable !== undefined)
+      throw unbuildableError(unusable, 'cannot be a path in an image. Rename it, using letters, digits, "_" and "-"')
   }
 
   has(path: string): boolean {
@@ -91,6 +113,33 @@ export class TemplateApp {
     return version
   }
 
+  /** Gives a stage the build's mirror and CA. It directly follows FROM. */
+  downloadSettings(isJava: boolean): string[] {
+    const names = this.#arguments.filter((name) => FOR_SYSTEM.test(name))
+    const declared = names.length > 0 ? [`ARG ${names.join(' ')}`] : []
+    if (this.#caFiles.length === 0) return declared
+
+    const copyOf = (path: string): string => `${CA_FOLDER}/source/${path}`
+    return [
+      ...declared,
+      'USER root',
+      ...this.#caFiles.map((path) => `COPY ./${path} ${copyOf(path)}`),
+      ...trustCommands(this.#caFiles.map(copyOf), CA_FOLDER, isJava).map((line) => runLine(line)),
+    ]
+  }
+
+  /** Runs a command that downloads a part of the system. It goes before {@link user}. */
+  download(line: string): string {
+    const { variables, secrets } = this.settings
+    const hasMirror = [...variables, ...secrets].includes('APT_MIRROR')
+    const needed = secrets.filter((name) => FOR_SYSTEM.test(name))
+    return this.#runWith(hasMirror ? `${USE_APT_MIRROR}; ${line}` : line, needed, [])
+  }
+
+  timeZones(): string {
+    return this.download(TIME_ZONES)
+  }
+
   /** Installs these Debian packages and the user's. */
   packages(needed: readonly string[] = []): string[] {
     const all = [...new Set([...needed, ...(this.settings.packages ?? [])])].sort().join(' ')
@@ -99,13 +148,13 @@ export class TemplateApp {
         `Warning: installing ${all} will probably fail, because this version's image has a Debian that is no longer maintained. Pin a newer version`,
       )
     const install = `DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends ${all}`
-    return all === '' ? [] : [`RUN apt-get update && ${install} && rm -rf /var/lib/apt/lists/*`]
+    return all === '' ? [] : [this.download(`apt-get update && ${install} && rm -rf /var/lib/apt/lists/*`)]
   }
 
   /** Creates the app's user with its folders, and continues as that user. */
   user(...folders: string[]): string[] {
     const { scratch = [] } = frameworkOf(this.folder) ?? {}
-    const written = [...scratch, ...this.settings.volumes, ...(this.source.folder === '' ? [] : ['.'])]
+    const written = [...scratch, ...(this.source.folder === '' ? [] : ['.'])]
     const own = [...folders, ...written.map((path) => posix.resolve(this.directory, path)), PACKAGE_CACHE]
     const outside = own.filter((path) => !path.startsWith(`${APP_FOLDER}/`))
     const words = (paths: string[]): string => [APP_FOLDER, ...paths].map(shellWord).join(' ')
@@ -115,6 +164,22 @@ export class TemplateApp {
       'USER app',
       `WORKDIR ${this.directory}`,
     ]
+  }
+
+  /** Creates the volumes' folders. It comes late, so that services with other volumes share the earlier steps. */
+  volumes(): string[] {
+    const paths = this.settings.volumes.map((path) => posix.resolve(this.directory, path))
+    const isOwn = (path: string): boolean => [APP_FOLDER, APP_HOME].some((top) => isAtOrBelow(path, top))
+    const inside = paths.filter(isOwn).map(shellWord).join(' ')
+    const outside = paths
+      .filter((path) => !isOwn(path))
+      .map(shellWord)
+      .join(' ')
+
+    const lines = inside === '' ? [] : [runLine(`mkdir -p ${inside}`)]
+    if (outside !== '')
+      lines.push('USER root', runLine(`mkdir -p ${outside} && chown -R app:app ${outside}`), 'USER app')
+    return lines
   }
 
   /** Adds Node.js, which builds assets. It goes before {@link user}. */
@@ -132,31 +197,62 @@ export class TemplateApp {
     ]
   }
 
-  /**
-   * Copies the source, installs and builds.
-   * @param steps.inputs the files that `install` needs, so that other changes do not repeat it. By default, all
-   */
-  steps(steps: { inputs?: string[] | false; install: string[]; build: string[] }): string[] {
-    const { install, command, variables, nodeDeclaresArguments } = this.settings
+  /** Copies the source, installs and builds. */
+  steps(steps: Steps): string[] {
+    const { install, command, nodeDeclaresArguments } = this.settings
     const assets = packageCommands(this.source)
-    const run = (own: string | false | undefined, detected: string[]): string[] =>
-      (own === undefined ? detected : own === false ? [] : [own]).map((line) => this.#run(line))
-    const inputs = (install === undefined && this.source.folder === '' && steps.inputs) || []
-    const early = inputs.filter((file) => this.source.paths.includes(file))
     if (install === undefined) this.notes.push(...(assets?.notes ?? []))
-    const rest = [...(early.length > 0 ? [] : steps.install), ...this.linesOf(assets?.install)]
+
+    const declared = nodeDeclaresArguments
+      ? ['ARG CI=true', ALL_ARGUMENTS]
+      : [['ARG CI=true', ...this.#arguments].join(' ')]
+    const { early, late } = this.#installation(steps)
+    const run = (own: string | false | undefined, detected: string[]): string[] =>
+      this.#run(own === undefined ? detected : own === false ? [] : [own])
     return [
       '',
       WANTS_VARIABLES,
-      ...(nodeDeclaresArguments
-        ? ['ARG CI=true', ALL_ARGUMENTS]
-        : [['ARG CI=true', ...variables.filter((name) => name !== 'CI')].join(' ')]),
-      ...(early.length > 0 ? [`COPY --chown=app:app ${early.join(' ')} ./`, ...run(undefined, steps.install)] : []),
+      ...declared,
+      ...early,
       `COPY --chown=app:app . ${this.source.folder === '' ? '.' : APP_FOLDER}`,
       ...this.#withUnixLines(/^(bin\/[^/]+|(\.\.\/)*(gradlew|mvnw))$/).map((line) => runLine(line)),
-      ...run(install, rest),
+      ...late,
+      ...run(install, [...(steps.project ?? []), ...this.linesOf(assets?.install)]),
+      ...(steps.isBuildStage ? [] : this.volumes()),
       ...run(command, [...this.linesOf(assets?.build), ...steps.build]),
     ]
+  }
+
+  /** Divides the installation into the steps that come before the whole source is copied, and those after. */
+  #installation({ tools = [], inputs, install }: Steps): Record<'early' | 'late', string[]> {
+    const ofTools = this.#run(tools)
+    const ofPackages = this.settings.install === undefined ? this.#run(install) : []
+
+    const settingsFiles = filesOfVariables(this.source, this.settings)
+    if (!settingsFiles?.every(isCopyable)) return { early: [], late: [...ofTools, ...ofPackages] }
+
+    const first = [...this.#copy(settingsFiles), ...ofTools]
+    if (!inputs || !inputs.every(isCopyable) || ofPackages.length === 0) return { early: first, late: ofPackages }
+
+    const others = inputs.filter((path) => !settingsFiles.includes(path))
+    return { early: [...first, ...this.#copy(others), ...ofPackages], late: [] }
+  }
+
+  /** Copies those of these files and folders that the source has, each to its own place. */
+  #copy(wanted: readonly string[]): string[] {
+    const { paths, folder } = this.source
+    const existing = wanted.filter((top) => paths.some((path) => isAtOrBelow(path, top)))
+    const byTarget = Map.groupBy(existing, (path) => (paths.includes(path) ? posix.dirname(path) : path))
+    return Array.from(
+      byTarget,
+      ([target, own]) => `COPY --chown=app:app ${own.join(' ')} ${posix.relative(folder, target) || '.'}/`,
+    )
+  }
+
+  /** A secret must not be an argument, which anyone with the image could read. */
+  get #arguments(): string[] {
+    const { variables, secrets } = this.settings
+    return variables.filter((name) => name !== 'CI' && !secrets.includes(name))
   }
 
   /** Turns the commands of a program's build into lines that start in the service's folder. */
@@ -180,16 +276,14 @@ export class TemplateApp {
     return words === '' ? [] : [`sed -i 's/\\r$//' ${words} && chmod +x ${words}`]
   }
 
-  #run(line: string): string {
-    const { secrets } = this.settings
-    const mounts = [`cache,target=${PACKAGE_CACHE}`, ...secrets.map((name) => `secret,id=${name}`)]
-    const exports = secrets.map((name) => `export ${name}="$(cat /run/secrets/${name})"; `).join('')
-    return runLine(exports + line, mounts.map((mount) => `--mount=type=${mount},uid=${APP_UID} \\\n    `).join(''))
+  #run(lines: readonly string[]): string[] {
+    return lines.map((line) => this.#runWith(line, this.settings.secrets, [`cache,target=${PACKAGE_CACHE}`]))
   }
-}
 
-/** A command that a Dockerfile's parser might read differently from a shell is written as JSON. */
-function runLine(line: string, options = ''): string {
-  const isPlain = /^[\w./][ -~]*$/.test(line) && !/<<|\\\s*$/.test(line)
-  return `RUN ${options}${isPlain ? line : JSON.stringify(['/bin/sh', '-c', line])}`
+  #runWith(line: string, secrets: readonly string[], caches: readonly string[]): string {
+    const mounts = [...caches, ...secrets.map((name) => `secret,id=${name}`)]
+    const exports = secrets.map((name) => `export ${name}="$(cat /run/secrets/${name})"; `).join('')
+    const trusting = this.#caFiles.length > 0 ? withCa(line, CA_FOLDER) : line
+    return runLine(exports + trusting, mounts.map((mount) => `--mount=type=${mount},uid=${APP_UID} \\\n    `).join(''))
+  }
 }

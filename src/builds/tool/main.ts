@@ -11,6 +11,7 @@ import { ByteStreamReader } from '../../bundles/archive/byte-reader.ts'
 import { BUILD_NOTE_PREFIX, type BuiltImage, type ContextRequest, KEPT_PACKAGES } from '../../bundles/contract/build.ts'
 import { reportOwnCrashes, runChild, useCrashExitCode } from '../../platform/os/index.ts'
 import type { SourceSettings } from './pack-source.ts'
+import type { KeptPackages } from './prepare-folder.ts'
 
 /** The disk is flushed in the background after this much of compressed layers, so that little is left for the last flush. */
 const UNFLUSHED_BYTES_MAX = 16 * 1_024 * 1_024
@@ -24,7 +25,7 @@ try {
   if (task === 'prepare') {
     const { prepareFolder } = await import('./prepare-folder.ts')
     const source = { content: process.stdin, digest: rest[0] ?? '', sizeBytes: Number(rest[1]) }
-    if (await prepareFolder(directory, source, rest[2] === 'keep', rest[3] === 'strict'))
+    if (await prepareFolder(directory, source, rest[2] as KeptPackages, rest[3] === 'strict'))
       process.exitCode = KEPT_PACKAGES
   } else if (task === 'pack') {
     const { packOutput } = await import('./pack-output.ts')

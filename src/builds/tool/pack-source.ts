@@ -17,6 +17,8 @@ import { DOCKERFILES } from '../detect/detect-service.ts'
 import { has } from '../detect/project.ts'
 import { unkeptFolderWarnings } from '../detect/unkept-folders.ts'
 import { buildCommands } from './commands.ts'
+import { caWarnings, trustingCa } from './download-settings.ts'
+import type { ServiceCommands } from './toolchain.ts'
 import { innerTarget } from './links.ts'
 import { findSource, siblingNotes, slashed } from './source-files.ts'
 import { pinProblem, runtimePins, runtimesOf } from '../detect/runtime-pins.ts'
@@ -47,7 +49,7 @@ export async function packSource(
   folder: string,
   output: string,
   options: PackOptions & { name: string; project: ProjectSettings },
-  own: { install?: string | false | undefined; command?: string | false | undefined },
+  own: ServiceCommands,
 ): Promise<PackedBundle> {
   const { name: service, project } = options
   const absolute = await realpath(folder)
@@ -85,13 +87,25 @@ export async function packSource(
     reserved: reserved.map((path) => slashed(relative(absolute, join(root, path)))),
     links,
   }
-  const files = [...selection.files.values(), generatedFile(SOURCE_SETTINGS_PATH, utf8(JSON.stringify(settings)))]
+  const release = [settings.release, manifest.release].find((each) => typeof each === 'string')
+  const start = project.command ?? [manifest.exec?.command, ...(manifest.exec?.args ?? [])].join(' ')
+  const detected = buildCommands(source, { ...own, start, release })
+  const scripts = detected.files.map(({ path, text }) => generatedFile(path.normalize('NFC'), utf8(text)))
+  const files = [
+    ...selection.files.values(),
+    ...scripts,
+    generatedFile(SOURCE_SETTINGS_PATH, utf8(JSON.stringify(settings))),
+  ]
   refuseLfsPointers(files.sort((a, b) => (a.path < b.path ? -1 : 1)))
 
-  const detected = buildCommands(source)
   const chosen = (line: string | false | undefined, usual: BuildCommand[]): BuildCommand[] =>
     line === undefined ? usual : line === false ? [] : [{ line, folder: source.folder }]
-  const commands = [...chosen(own.install, detected.install), ...chosen(own.command, detected.build)]
+  const commands = [
+    ...detected.setup,
+    ...chosen(own.install, detected.install),
+    ...chosen(own.command, detected.build),
+    ...detected.finish,
+  ]
   if (commands.length === 0) {
     // Plain PHP has "build" only in order to get an image.
     if (runtimesOf(absolute).includes('php')) return packBundle(folder, output, options)
@@ -115,14 +129,14 @@ export async function packSource(
   }
   const node = wantedNode([absolute, root])
   if (node) notes.push(`Using Node.js ${node.range}, because ${node.origin} asks for it`)
-  notes.push(...siblingNotes(source))
+  notes.push(...siblingNotes(source), ...caWarnings(source, own))
   if (selection.leftOut.size > 0) {
     const names = [...selection.leftOut].slice(0, 8).join(', ')
     notes.push(`The build does not get ${names}, which may hold credentials. Use "env" and "build.secrets"`)
   }
   const metadata = { service, version: settings.version, kind: 'exec', manifest, isSource: true } as const
   const packed = await packFiles(files, metadata, output, options.signal, options)
-  return { ...packed, notes, build: { folder: source.folder, commands } }
+  return { ...packed, notes, build: { folder: source.folder, commands: trustingCa(commands, source, own) } }
 }
 
 export async function writtenManifest(folder: string, project: ProjectSettings): Promise<Manifest> {

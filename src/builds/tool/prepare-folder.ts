@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { appendFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import { RUNTIME_PROGRAMS } from '../../service/index.ts'
+import { PYTHON_PACKAGES, RUNTIME_PROGRAMS } from '../../service/index.ts'
 import { readBundle } from '../../bundles/archive/read-bundle.ts'
 import { has, text } from '../detect/project.ts'
 import { staysInside } from './links.ts'
@@ -20,6 +20,9 @@ export const CACHE_FOLDERS = [
   'tmp/cache/bootsnap',
 ]
 
+/** Which of the previous build's packages may be used again. */
+export type KeptPackages = 'all' | 'python' | 'none'
+
 export interface SourceBundle {
   content: AsyncIterable<Uint8Array>
   digest: string
@@ -28,14 +31,13 @@ export interface SourceBundle {
 
 /**
  * Replaces the previous build in `work/app` with a bundle's source, and adds the Node.js that it asks for.
- * @param mayKeep whether the previous build has installed the same packages
  * @param isStrict whether a version that cannot be honoured is an error
  * @returns whether its node_modules were kept
  */
 export async function prepareFolder(
   work: string,
   { content, ...bundle }: SourceBundle,
-  mayKeep: boolean,
+  kept: KeptPackages,
   isStrict: boolean,
 ): Promise<boolean> {
   const root = join(work, 'app')
@@ -69,12 +71,16 @@ export async function prepareFolder(
   provideNode([join(root, folder), root], join(work, 'home'))
   const own = join(root, folder, RUNTIME_PROGRAMS, 'node')
   const version = execFileSync(has('', own) ? own : 'node', ['--version'], { encoding: 'utf8' })
-  const keeps = mayKeep && text(work, 'node-version') === version
+  const keeps = kept === 'all' && text(work, 'node-version') === version
   writeFileSync(join(work, 'node-version'), version)
   for (const { path } of keeps ? files.filter((file) => basename(file.path) === 'package.json') : []) {
     const packages = join(dirname(path), 'node_modules')
     if (has(previous, packages)) renameSync(join(previous, packages), join(root, packages))
   }
+  // The build's own script decides whether it still fits.
+  const environment = join(folder, PYTHON_PACKAGES)
+  if (kept !== 'none' && has(previous, join(environment, 'inputs')))
+    renameSync(join(previous, environment), place(`${environment}-previous`))
   removeTree(previous)
   return keeps
 }

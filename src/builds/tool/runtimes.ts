@@ -1,10 +1,11 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { copyFileSync, mkdirSync, rmSync, symlinkSync } from 'node:fs'
+import { copyFileSync, existsSync, mkdirSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { gtr, satisfies, subset, validRange } from 'semver'
 import { RUNTIME_PROGRAMS } from '../../service/index.ts'
 import { pinProblem, type Runtime, runtimePins, RUNTIMES, runtimesOf } from '../detect/runtime-pins.ts'
 import { BUILD_NOTE_PREFIX } from '../../bundles/contract/build.ts'
+import { NPM_CA } from './download-settings.ts'
 
 /** @throws {Error} if the node's runtime is not the version that the app asks for. The command that needs a missing one reports it */
 export function checkRuntimes(folder: string, versionOf = installedVersion): void {
@@ -61,9 +62,13 @@ export function provideNode(folders: readonly [string, string], home: string): v
   )
   const prefix = join(home, 'node')
   const options = ['--no-save', '--no-audit', '--no-fund', '--ignore-scripts', '--no-bin-links', '--prefix', prefix]
+  // With another prefix, npm would not read the project's registry.
+  const settings = folders.map((folder) => join(folder, '.npmrc')).find((path) => existsSync(path))
+  if (settings !== undefined) options.push('--userconfig', settings)
   try {
     execFileSync('npm', ['install', ...options, `${name}@${range}`, ...(npm ? [npm] : [])], {
       stdio: ['ignore', 'inherit', 'inherit'],
+      env: { ...process.env, NODE_EXTRA_CA_CERTS: process.env[NPM_CA] ?? process.env['NODE_EXTRA_CA_CERTS'] },
     })
   } catch (error) {
     const fix = `Correct ${origin}, or install that version and npm on the node`

@@ -4,6 +4,7 @@ import { dirname, resolve } from 'node:path'
 import { isWithin } from '../../base/system/is-within.ts'
 import { has, matches, names, statsOf, text } from '../detect/project.ts'
 import { settingOf } from '../detect/settings-files.ts'
+import { pythonSiblings } from '../python/local-files.ts'
 import { goSiblings } from './go-modules.ts'
 import { javaSiblings } from './java-modules.ts'
 import { foldersAbove } from './repository.ts'
@@ -25,7 +26,14 @@ export interface Siblings {
 
 const NEEDED_MAX = 256
 
-const FINDERS: readonly SiblingFinder[] = [goSiblings, javaSiblings, gemSiblings, composerSiblings, npmSiblings]
+const FINDERS: readonly SiblingFinder[] = [
+  goSiblings,
+  javaSiblings,
+  pythonSiblings,
+  gemSiblings,
+  composerSiblings,
+  npmSiblings,
+]
 
 /**
  * Follows a folder's references, but never out of its repository, because the files that it finds are uploaded.

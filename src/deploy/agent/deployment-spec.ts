@@ -2,7 +2,7 @@ import { DeployError } from '../../base/errors.ts'
 import { ownValue } from '../../base/json/own-value.ts'
 import type { ServiceKind } from '../../base/services/service-name.ts'
 import type { ServiceSpec } from '../../runtime/index.ts'
-import { type ContainerImage, type Manifest, requestedPermissions } from '../../service/index.ts'
+import { type ContainerImage, type Manifest, PRODUCTION_DEFAULTS, requestedPermissions } from '../../service/index.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import { type Deployment, secretNamesOf, type VariableSet } from '../contract/deployment.ts'
 import { effectivePermissions } from '../../bundles/index.ts'
@@ -67,7 +67,8 @@ export async function specOf(
   const hasProjectsLimit = projectLimits?.memoryMb !== undefined && projectLimits.memoryMb === limited.limits?.memoryMb
   // A service can always read its own directory.
   const granted = { ...deployment.granted, read: [folder, ...deployment.granted.read] }
-  const isReadOnly = manifest.readOnly ?? (!deployment.isWritableByDefault || manifest.user !== undefined)
+  const isWritableByDefault = deployment.hasProductionDefaults && root !== undefined && manifest.user === undefined
+  const isReadOnly = manifest.readOnly ?? !isWritableByDefault
   return {
     name: deployment.service,
     version: deployment.version,
@@ -77,7 +78,9 @@ export async function specOf(
     kind,
     ...(image && { image }),
     instances,
-    manifest: limited,
+    manifest: deployment.hasProductionDefaults
+      ? { ...limited, env: { [PRODUCTION_DEFAULTS]: '1', ...limited.env } }
+      : limited,
     ...(hasProjectsLimit && { memoryLimitName: 'the limit of its project in MB' }),
     permissions: effectivePermissions(requestedPermissions(manifest, folder), granted),
     granted,

@@ -46,10 +46,10 @@ export interface Deployment extends Omit<Internal<typeof schemas.DEPLOYMENT>, 'e
   hasUnnamedVolumes?: true
   /** Set for a service of a project whose manifest uses its data directory. */
   usesDataDirectory?: true
-  /** Set if the program can write to its folder, unless its manifest says `readOnly`. */
-  isWritableByDefault?: true
   /** Set for a service of a preview: the only services that it may call. It has no events. */
   callsOnly?: readonly string[]
+  /** Set for a service that was first built by 3.17 or later. A program can then write to its folder. */
+  hasProductionDefaults?: true
   /** Only for a preview: the most instances that it may have, and the memory limit of each. */
   previewLimits?: { instances: number; memoryMb: number }
   /** The limits that its project had when its processes started. No single instance may exceed them. */

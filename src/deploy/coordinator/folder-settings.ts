@@ -3,15 +3,8 @@ import { servedFolders } from '../../base/services/served-paths.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import type { DescribedDeployment } from './check-variables.ts'
 
-function isBuiltProgram(deployment: Deployment | undefined): boolean {
+export function isBuiltProgram(deployment: Deployment | undefined): boolean {
   return deployment?.requires?.includes('builds') === true
-}
-
-/** A program that we build can write to its folder, unless it has been deployed since before that was the default. */
-export function withFolderDefault(deployment: Deployment, base: Deployment | undefined): Deployment {
-  const staysReadOnly = isBuiltProgram(base) && !base?.isWritableByDefault
-  if (staysReadOnly || !isBuiltProgram(deployment)) return deployment
-  return { ...deployment, isWritableByDefault: true }
 }
 
 /** Returns the reasons why the keys `readOnly` and `serve` cannot take effect. */

@@ -4,8 +4,8 @@ import type { Deployment, DeployRequest } from '../contract/deployment.ts'
 import { deploymentOf, jobProgress, type ServicePlan } from '../plan/index.ts'
 import { isFromSecret } from './check-variables.ts'
 import { containerDefaults, withEngineLabel } from './container-checks.ts'
-import { withFolderDefault } from './folder-settings.ts'
 import { applyChanges, isSameProcess, keptFrom, nextDeployment, withProcessGeneration } from './next-deployment.ts'
+import { withProductionDefaults } from './production-defaults.ts'
 import { releaseSettings } from './release-command.ts'
 import { requiredFeatures } from './required-features.ts'
 import { usesDataDirectory } from './shared-data.ts'
@@ -47,7 +47,7 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
     atMs,
   })
   const complete = withDerivedSettings(deployment, input, base)
-  return withFolderDefault(withRequiredFeatures(complete, artifact), base)
+  return withProductionDefaults(withRequiredFeatures(complete, artifact), base, manifest)
 }
 
 /**

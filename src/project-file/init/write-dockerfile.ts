@@ -53,6 +53,7 @@ export async function writeDockerfile(cli: CliContext, path: string, name: strin
     secrets: buildSecretNames(build),
     volumes: [...new Set(all.flatMap((keys) => volumesOf(keys, '.')).map((volume) => volume.split(':')[1] as string))],
     start: main.command,
+    release: all.map(({ release }) => release).join('\n'),
   })
   const document = parseDocument(source)
   for (const [key, keys] of services) {

@@ -46,7 +46,8 @@ export async function packForBuild(
   const variables = [...new Set([...service.variables, ...Object.keys(build.env ?? {})])].sort()
   const { nodes } = await service.session.call('GET /cluster/nodes')
   const isCurrent = !nodes.some(({ metadata }) => WITHOUT_READS.test(metadata.version))
-  const settings = { ...build, variables, secrets: buildSecretNames(build), nodeDeclaresArguments: isCurrent }
+  const release = (await options.releaseOf?.(options.name)) ?? undefined
+  const settings = { ...build, release, variables, secrets: buildSecretNames(build), nodeDeclaresArguments: isCurrent }
   const form = await generatedForm(folder, options.project, { ...settings, reserved: options.reserved })
   const complete = async (packed: PackedBundle, notes: string[], isGenerated = false): Promise<PackedBundle> => {
     const result = { ...packed, notes: [...notes, ...(packed.notes ?? [])] }
@@ -73,7 +74,7 @@ export async function packForBuild(
       )
     const manifest = { ...project.manifest, ...(build.dockerfile === false && { container: false }) }
     return complete(
-      await packSource(folder, output, { ...options, project: { ...project, manifest } }, build),
+      await packSource(folder, output, { ...options, project: { ...project, manifest } }, settings),
       note === undefined ? [] : [note],
     )
   }

@@ -2,7 +2,10 @@ import { join } from 'node:path'
 
 /** Holds a runtime that a build has installed for the service, relative to its folder. */
 export const RUNTIME_PROGRAMS = '.p2p/bin'
+/** A virtual environment, or before 3.17 a plain folder of packages. */
 export const PYTHON_PACKAGES = '.p2p/python'
+/** The node sets this variable to 1 for a new service that we build. A generated container asks for that by setting 0. */
+export const PRODUCTION_DEFAULTS = 'P2P_PRODUCTION_DEFAULTS'
 
 /** Returns the directories that come first in the PATH of a build and of the program that it has built. */
 export function builtPath(folder: string, root: string): string[] {

@@ -274,8 +274,9 @@ function missingReleaseAdvice(
 
 /** Many apps do not log a failed write. Nothing proves one, so this only states what the service lacks. */
 function silentWriteAdvice(route: string, { container, deployment }: DeploymentStatus): string | undefined {
-  const { service, volumes = {}, usesDataDirectory, isWritableByDefault } = deployment
-  const canSave = container !== undefined || usesDataDirectory || isWritableByDefault || Object.keys(volumes).length > 0
+  const { service, volumes = {}, usesDataDirectory, hasProductionDefaults } = deployment
+  const canSave =
+    container !== undefined || usesDataDirectory || hasProductionDefaults || Object.keys(volumes).length > 0
   if (canSave || !/^(POST|PUT|PATCH|DELETE) /.test(route)) return undefined
   return `One possible cause is that the app's folder is read-only, and ${service} has no volume. If this route saves files there, add "volumes: [data:FOLDER]" to p2p.yaml. Otherwise, read the log: p2p logs ${service}`
 }

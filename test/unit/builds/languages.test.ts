@@ -143,10 +143,10 @@ test('text from a repository adds no instruction, and reaches its command as one
     const all = await instructionsWith(text)
     assert.deepEqual(shapeOf(all), usual)
     const lines = all
-      .filter((each) => /mkdir|pip install/.test(each.text))
+      .filter((each) => /mkdir(?!.*chown)|pip install/.test(each.text))
       .map((each) => jsonList(each.text)?.[2] ?? each.text)
-    const script = ['mkdir() { printf %s "$4"; }; chown() { :; }; pip() { printf %s "$2"; }', ...lines].join('\n')
-    assert.equal(String(execFileSync('sh', ['-ec', script])), `/app/${text}${text.replaceAll("'", '"')}`)
+    const script = ['mkdir() { printf %s "$2"; }; pip() { printf %s "$2"; }', ...lines].join('\n')
+    assert.equal(String(execFileSync('sh', ['-ec', script])), `${text.replaceAll("'", '"')}/app/${text}`)
   })
   await fc.assert(property, { numRuns: 40 })
 })

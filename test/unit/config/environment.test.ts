@@ -8,7 +8,7 @@ import { ENVIRONMENT_VARIABLES } from '../../../src/config/index.ts'
 const sources = resolve(import.meta.dirname, '../../../src')
 /** Variables that are not for users: P2P Core sets them for its child processes, names them in files for other programs, or gets them from its tests. */
 const OWN =
-  /^AWS_DEFAULT_REGION$|^P2P_(?:CONTEXT|DATABASE_\w+|NEW_USER|PRIMARY_HOST|PRIMARY_PORT|STANDBY_NAME|PROGRAM\w*|BRIDGE_PASSWORD|URL_PASSWORD|IS_OTHER_SERVICE|BACKUP_\w+|SHIM|STRICT_VERSIONS|CONFIG|DATA|SECRETS|NODE_ID|PORT|SERVICE_INSTANCE|LAUNCHD_LOG|UNIT_REVISION|KILL_CHILDREN_FIRST|PERCENT|RESTART_FILE|TEST_CRASH_FILE|V)$/
+  /^AWS_DEFAULT_REGION$|^P2P_(?:CONTEXT|DATABASE_\w+|NEW_USER|PRIMARY_HOST|PRIMARY_PORT|STANDBY_NAME|PROGRAM\w*|BRIDGE_PASSWORD|URL_PASSWORD|IS_OTHER_SERVICE|BACKUP_\w+|SHIM|STRICT_VERSIONS|PRODUCTION_DEFAULTS|CONFIG|DATA|SECRETS|NODE_ID|PORT|SERVICE_INSTANCE|LAUNCHD_LOG|UNIT_REVISION|KILL_CHILDREN_FIRST|PERCENT|RESTART_FILE|TEST_CRASH_FILE|V)$/
 
 test('lists exactly the environment variables that the source uses', () => {
   const named = readdirSync(sources, { recursive: true, encoding: 'utf8' })

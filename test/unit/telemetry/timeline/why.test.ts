@@ -387,6 +387,15 @@ describe('why a service', () => {
     )
   })
 
+  test("takes gunicorn's guess about memory seriously only without a timeout", () => {
+    const killed = line(1, 'Worker (pid:7) was sent SIGKILL! Perhaps out of memory?')
+    const timeout = line(1, 'WORKER TIMEOUT (pid:7)', { level: 'CRITICAL' })
+    for (const healthy of [1, 2]) {
+      assert.match(whyService(service({ healthy, lines: [killed, timeout] })).remedy ?? '', /--threads 8 --timeout/)
+      assert.match(whyService(service({ healthy, lines: [killed, killed, killed] })).remedy ?? '', /memoryMb/)
+    }
+  })
+
   test('reports that its first deployment failed', () => {
     const kept = '1.0.0 is kept stopped: w1: it ended with exit code 1. Deploy a mended one'
     const deployment = { version: '1.0.0', isStopped: false, by: 'person:ada', problems: [kept], change: undefined }

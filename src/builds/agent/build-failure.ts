@@ -15,6 +15,14 @@ const FIXES: readonly [RegExp, fix: string][] = [
     /No matching distribution found|Could not find gem|could not be found in any version|No releases available for package|Could not resolve (dependencies|all files)|npm error (code E404|code ETARGET|404 |notarget )|ERR_PNPM_(FETCH_404|NO_MATCHING)/,
     "Correct the package's name or version. If both are right, check that the node can reach the package's registry",
   ],
+  [
+    /\.go:\d+: running "[\w-]+": exec: .*not found/,
+    'Declare that generator in go.mod with "go get -tool PACKAGE", or commit its output',
+  ],
+  [
+    /no required module provides package|package \S+ is not in std|pattern \S+: (no matching files|cannot embed)/,
+    'If that is generated, and git ignores it, add a //go:generate line for it or run its generator in "build.command"',
+  ],
   [/JavaScript heap out of memory/, 'Set NODE_OPTIONS to --max-old-space-size=MEGABYTES in "build.env"'],
 ]
 

@@ -18,6 +18,8 @@ const SIGNS = {
   /** The relative path of a SQLite file. */
   sqliteFile:
     /["'`](?:jdbc:sqlite:|sqlite(?:\+\w+)?:\/\/\/|file:)?(?:\.\/)?((?:\w[\w-]*\/)?\w[\w.-]*\.(?:db|sqlite3?))["'`?]/,
+  /** The URL of a database that runs inside a Java app. */
+  embeddedUrl: /[(=] *"(jdbc:(?:h2:(?!tcp|ssl)|hsqldb:(?:mem|file)|derby:(?!\/\/))[^"\n]+)"/,
   /** The code passes SQLite a path, or makes the URL from one. */
   takesSqlitePath: /["'/]better-sqlite3["']|`file:\$\{|["']file:["'] *\+/,
   /** By default, Django and Rails keep these in each instance. */

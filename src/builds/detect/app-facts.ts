@@ -6,6 +6,9 @@ import { scriptRunner } from '../tool/javascript-commands.ts'
 import { wantedNode } from '../tool/runtimes.ts'
 import { findSource, packageSource, workspaceNeeds } from '../tool/source-files.ts'
 import { appCode, codeSigns, type CodeSigns, dataFolder } from './app-code.ts'
+import { workspaceModules } from '../workspaces/go-modules.ts'
+import { pathFrom } from '../workspaces/repository.ts'
+import { withoutBuiltIn } from './compiled-parts.ts'
 import { datedPackage } from './dated-packages.ts'
 import { prismaProvider } from './prisma.ts'
 import { appVariables, type AppVariables } from './app-variables.ts'
@@ -97,7 +100,10 @@ export function partsBelow(folder: string): string[] {
   )
   // The modules of a Java project are built together, and any folder of a PHP site may have an index.php.
   const own: Runtime[] = runtimesOf(folder).filter((runtime) => runtime === 'java' || runtime === 'php')
-  return [...names(folder, '.'), ...nested].filter(
+  const modules = workspaceModules(folder)
+    .map((path) => pathFrom(folder, path))
+    .filter((path) => !path.startsWith('.'))
+  const parts = [...new Set([...names(folder, '.'), ...nested, ...modules])].filter(
     (path) =>
       !NOT_A_PART.test(basename(path)) &&
       ((otherLanguageOf(join(folder, path)) && !otherLanguageOf(folder)) ||
@@ -107,6 +113,7 @@ export function partsBelow(folder: string): string[] {
             (runtime !== 'node' || /ependencies"|"scripts"/.test(text(folder, `${path}/package.json`))),
         )),
   )
+  return withoutBuiltIn(folder, parts)
 }
 
 /** Whether a folder's package.json only has tools, with which its scripts start the subfolders. */

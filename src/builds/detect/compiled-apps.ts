@@ -1,6 +1,8 @@
-import { basename } from 'node:path'
+import { basename, posix } from 'node:path'
 import { type DetectedProgram, has, type KnownProgram, names, statsOf, text } from './project.ts'
 import { modulePath } from '../workspaces/go-modules.ts'
+import { javaBuildFile, javaPrograms } from '../workspaces/java-modules.ts'
+import { pathFrom } from '../workspaces/repository.ts'
 
 /** Returns the name that a build gives to a module's server. Hugo has a go.mod only for its themes. */
 export function goModuleName(folder: string): string | undefined {
@@ -31,16 +33,18 @@ export function goProgram(folder: string): DetectedProgram {
 }
 
 /** Matches JARs that a build produces as by-products and that cannot be run. */
-const SIDE_ARCHIVE = /^original-|-(plain|sources|javadoc|tests|test-fixtures|stubs)\.jar$/
+const SIDE_ARCHIVE = /^original-|-(plain|sources|javadoc|tests|test-fixtures|stubs)\.[jw]ar$/
 /** Matches a "fat" JAR, which includes its dependencies. Builds often produce it alongside a plain JAR. */
 const FAT_ARCHIVE = /-(all|fat|uber|shaded|runner|exec|boot|standalone|jar-with-dependencies)\.jar$/
 const QUARKUS = ['target/quarkus-app', 'build/quarkus-app']
 
 const JAVA_PROGRAM = 'a Java program'
 
-function archiveProgram(jar: string, why: string): KnownProgram {
-  // Spring Boot reads these variables; other frameworks read PORT.
-  const env = { SERVER_PORT: '{port}', SERVER_ADDRESS: '127.0.0.1' }
+function archiveProgram(jar: string, why: string, buildFile = ''): KnownProgram {
+  // Micronaut and Spring Boot read these variables; other frameworks read PORT.
+  const env: Record<string, string> = buildFile.includes('micronaut')
+    ? { MICRONAUT_SERVER_PORT: '{port}', MICRONAUT_SERVER_HOST: '127.0.0.1' }
+    : { SERVER_PORT: '{port}', SERVER_ADDRESS: '127.0.0.1' }
   return { name: JAVA_PROGRAM, why, exec: { command: 'java', args: ['-jar', jar], env } }
 }
 
@@ -55,8 +59,14 @@ export function loneArchive(folder: string): DetectedProgram {
 
 export function javaProgram(folder: string): DetectedProgram {
   const name = JAVA_PROGRAM
-  const run = (jar: string, why: string): DetectedProgram => ({ ...archiveProgram(jar, why), files: [jar] })
-  const quarkus = QUARKUS.find((path) => has(folder, `${path}/quarkus-run.jar`))
+  // A project's only program may be one of its modules.
+  const [only, ...more] = javaPrograms(folder)
+  const module = only !== undefined && more.length === 0 ? only : folder
+  const inModule = (path: string): string => posix.join(pathFrom(folder, module), path)
+  const buildFile = javaBuildFile(module)
+
+  const run = (jar: string, why: string): DetectedProgram => ({ ...archiveProgram(jar, why, buildFile), files: [jar] })
+  const quarkus = QUARKUS.map(inModule).find((path) => has(folder, `${path}/quarkus-run.jar`))
   if (quarkus !== undefined) {
     const env = { QUARKUS_HTTP_PORT: '{port}', QUARKUS_HTTP_HOST: '127.0.0.1' }
     const exec = { command: 'java', args: ['-jar', `${quarkus}/quarkus-run.jar`], env }
@@ -64,15 +74,20 @@ export function javaProgram(folder: string): DetectedProgram {
   }
   const isMaven = has(folder, 'pom.xml')
   const all = ['target', 'build/libs']
+    .map(inModule)
     .flatMap((path) =>
       names(folder, path)
         .filter((file) => !SIDE_ARCHIVE.test(file))
         .map((file) => `${path}/${file}`),
     )
-    .filter((path) => path.endsWith('.jar'))
+    .filter((path) => path.endsWith('.jar') || (path.endsWith('.war') && buildFile.includes('springframework.boot')))
   const archives = all.filter(
     (path) => !all.some((other) => other !== path && other.replace(FAT_ARCHIVE, '.jar') === path),
   )
+  // Micronaut's plugin for Gradle also writes JARs that are only layers of an image.
+  const complete = archives.filter((path) => path.endsWith('-all.jar') && buildFile.includes('micronaut'))
+  if (complete.length === 1) return run(complete.join(), `it has ${complete.join()}`)
+
   const [first] = archives
   if (first === undefined) {
     if (isMaven) return { name, first: 'Build it (mvn package) and deploy again' }

@@ -18,7 +18,7 @@ const SQL_DRIVERS: readonly [Store, RegExp][] = [
   ['mariadb', /^(mariadb(-java-client)?|quarkus-jdbc-mariadb)$/],
   [
     'sqlite',
-    /^((better-)?sqlite3?|aiosqlite|ecto_sqlite3|sqlite-jdbc|@libsql\/client|modernc\.org\/sqlite|gorm\.io\/driver\/sqlite|@payloadcms\/db-sqlite|github\.com\/(mattn\/go-sqlite3|glebarez\/(go-)?sqlite))$/,
+    /^((better-)?sqlite3?|aiosqlite|ecto_sqlite3|sqlite-jdbc|@libsql\/client|modernc\.org\/sqlite|gorm\.io\/driver\/sqlite|@payloadcms\/db-sqlite|github\.com\/((mattn|ncruces)\/go-sqlite3|glebarez\/(go-)?sqlite))$/,
   ],
 ]
 const KEY_VALUE_DRIVERS: typeof SQL_DRIVERS = [

@@ -1,6 +1,8 @@
 import { posix } from 'node:path'
 import { has, matches, names, text } from './project.ts'
 import { settingOf } from './settings-files.ts'
+import { javaLibraries, javaParents, javaRoot } from '../workspaces/java-modules.ts'
+import { pathFrom } from '../workspaces/repository.ts'
 
 /** These frameworks bundle their server, so their projects list its packages under devDependencies. */
 const BUNDLERS = ['@sveltejs/kit', 'nuxt', 'astro', 'nitropack']
@@ -34,15 +36,21 @@ function goDependencies(folder: string): string[] {
   ]
 }
 
-/** Returns the folders of a Java project and of its modules. */
+/** Returns the folders of a Java project and of its modules, or those of a module with its libraries and parents. */
 export function javaModules(folder: string): string[] {
   const isModule = (path: string): boolean =>
     names(folder, path).some((name) => /^(pom\.xml|(build|settings)\.gradle(\.kts)?)$/.test(name))
   if (!isModule('.')) return []
   const top = names(folder, '.').filter((name) => name !== 'node_modules')
-  return ['.', ...top, ...top.flatMap((group) => names(folder, group).map((name) => `${group}/${name}`))].filter(
-    isModule,
-  )
+  const below = top.flatMap((group) => names(folder, group).map((name) => `${group}/${name}`))
+  const outer = [...javaLibraries(folder), ...javaParents(folder)].map((path) => pathFrom(folder, path))
+  return ['.', ...top, ...below, ...outer].filter(isModule)
+}
+
+/** A parent also manages the versions of packages that only its other modules use. */
+function usedPom(folder: string, module: string): string {
+  const pom = text(folder, `${module}/pom.xml`)
+  return module.startsWith('..') ? pom.replace(/<dependencyManagement>.*?<\/dependencyManagement>/s, '') : pom
 }
 
 /** Returns what Gradle's files name directly, and through the version catalog. */
@@ -50,7 +58,7 @@ function gradleDependencies(folder: string, modules: readonly string[]): string[
   const source = modules
     .flatMap((module) => ['', '.kts'].map((end) => text(folder, `${module}/build.gradle${end}`)))
     .join('\n')
-  const catalog = text(folder, 'gradle/libs.versions.toml')
+  const catalog = text(javaRoot(folder), 'gradle/libs.versions.toml')
   const aliases = matches(source, /^[ \t]*(?!test)\w+[ (]+(?:rootProject\.)?libs\.([\w.]+)/gm).map(
     (alias) =>
       new RegExp(String.raw`^${alias.replaceAll('.', '[._-]')} *=.*?(?:"[\w.-]+:|name *= *")([\w.-]+)`, 'm').exec(
@@ -85,7 +93,7 @@ export function dependencyNames(folder: string): string[] {
     ...(text(folder, 'pom.xml')
       ? matches(
           modules
-            .map((module) => text(folder, `${module}/pom.xml`))
+            .map((module) => usedPom(folder, module))
             .join('\n')
             .replaceAll(/<!--.*?-->/gs, ''),
           /<artifactId>([\w.-]+)<\/artifactId>(?!\s*(?:<version>[^<]*<\/version>\s*)?<scope>test)/g,

@@ -2,6 +2,18 @@ import type { DatabaseKind } from '../../base/services/databases.ts'
 
 export type FrameworkVariables = Record<string, string>
 
+/** A database that runs inside a Java app. */
+export interface EmbeddedDatabase {
+  /** Its JDBC URL. */
+  url: string
+  /** The variable that overrides the URL. */
+  variable?: string
+  /** The settings that the framework assumes only while the database is in memory. */
+  implied?: FrameworkVariables
+  /** A script that runs at each start, and expects an empty database. */
+  unrepeatable?: string | undefined
+}
+
 export interface Framework {
   name: string
   scratch?: string[]
@@ -28,6 +40,7 @@ export interface Framework {
   connect?: (scheme: string, url: (part?: string) => string, kind: DatabaseKind) => FrameworkVariables
   /** Returns the variables that put SQLite in the first of `volumes`. */
   sqlite?: (directory: string) => FrameworkVariables
+  embedded?: EmbeddedDatabase | undefined
   migration?: string | undefined
   migratesAtStart?: boolean
   /** The command that runs background jobs. */

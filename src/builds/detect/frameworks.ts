@@ -1,11 +1,10 @@
 /* What each framework needs, however it is started or packaged. See docs/adr/0056-frameworks.md. */
-import type { DatabaseKind } from '../../base/services/databases.ts'
 import { HOME_PATH } from '../../service/index.ts'
 import { readPackageJson } from '../packing/installed-packages.ts'
-import { javaBuild } from '../tool/java-commands.ts'
-import { dependencyNames, javaModules } from './dependencies.ts'
+import { dependencyNames } from './dependencies.ts'
 import { describeDjango } from './django.ts'
 import type { Framework, FrameworkVariables } from './framework.ts'
+import { javaFramework } from './java-frameworks.ts'
 import { standalonePlace } from './node-apps.ts'
 import { has, names, text } from './project.ts'
 
@@ -289,109 +288,6 @@ const tanStack: Description = ({ folder, uses }) =>
 
 const rack: Description = ({ hasAll }) => hasAll('config.ru') && { name: 'Rack', env: { RACK_ENV: 'production' } }
 
-const spring: Description = ({ folder, uses }) => {
-  const dependencies = dependencyNames(folder)
-  if (!dependencies.some((name) => name.startsWith('spring-boot'))) return false
-  const resources = javaModules(folder).flatMap((module) =>
-    ['', '/config'].map((end) => `${module}/src/main/resources${end}`),
-  )
-  const files = resources.flatMap((path) => names(folder, path).map((name) => `${path}/${name}`))
-  const settingsOf = (suffix: string): string =>
-    files
-      .filter((path) => path.includes(`/application${suffix}.`))
-      .map((path) => text(folder, path).replaceAll(/^\s*#.*/gm, ''))
-      .join('\n')
-  const driverIn = (source: string): string | undefined => /(?:jdbc|r2dbc):(\w+)/.exec(source)?.[1]
-  const profiles = files.flatMap((path) => /\/application-(?!test|dev|local)([\w-]+)\./.exec(path)?.[1] ?? [])
-  const isEmbedded = /^(h2|hsqldb)$/.test(driverIn(settingsOf('')) ?? 'h2')
-  const profile = ['prod', 'production', ...(isEmbedded ? ['postgres', 'postgresql', 'mysql'] : [])].find((name) =>
-    profiles.includes(name),
-  )
-  const settings = `${profile ? settingsOf(`-${profile}`) : ''}\n${settingsOf('')}`
-  const driver = profile?.startsWith('prod') === false ? profile : driverIn(settings)
-  // The variable replaces the whole list.
-  const active = /profiles(?:\.|:\s+)active[ =:]+([\w, -]+)$/m.exec(settingsOf(''))?.[1]?.match(/[\w-]+/g) ?? []
-  const others = active.filter(
-    (name) => name !== profile && !/^(dev|local|test|default|h2|hsqldb|postgres|mysql)/.test(name),
-  )
-  const schema = /ddl-auto[ =:]+(?:\$\{\w+:)?(\w+)/.exec(settings)?.[1]
-  return {
-    name: 'Spring Boot',
-    env: {
-      SERVER_FORWARD_HEADERS_STRATEGY: 'framework',
-      ...(profile && { SPRING_PROFILES_ACTIVE: [profile, ...others].join(',') }),
-      ...(schema === 'create' && { SPRING_JPA_HIBERNATE_DDLAUTO: 'update' }),
-    },
-    driver,
-    connect: jdbcVariables('SPRING_DATASOURCE_', 'URL'),
-    ...(driver === 'sqlite' && {
-      volumes: { data: 'data' },
-      sqlite: (directory) => ({ SPRING_DATASOURCE_URL: `jdbc:sqlite:${directory}/app.db` }),
-    }),
-    redis: 'SPRING_DATA_REDIS_URL',
-    build: text(folder, 'pom.xml').includes('<id>prod</id>') ? `${javaBuild(folder)} -Pprod` : undefined,
-    migratesAtStart:
-      dependencies.some((name) => /flyway|liquibase/.test(name)) ||
-      /^(update|create)/.test(schema ?? '') ||
-      /(init\.|initialization-|init:\s+)mode[ =:]+always/.test(settings),
-    checks: [
-      ...(profiles.length > 0 && !profile
-        ? [`if the app needs one of its profiles (${profiles.join(', ')}), set SPRING_PROFILES_ACTIVE`]
-        : []),
-      ...(schema === 'create'
-        ? ['"ddl-auto" in the settings would empty the database at every start. Keep the variable that overrides it']
-        : []),
-    ],
-    warnings: [
-      ...(/secret(-?key)?[ =:]+(?!\$)\S{8}/i.test(
-        files
-          .filter((path) => path.includes('/application'))
-          .map((path) => text(folder, path))
-          .join('\n')
-          .replaceAll(/^\s*#.*/gm, ''),
-      )
-        ? ['the settings have a secret that is in the repository. Override it with a variable under "secrets"']
-        : []),
-      ...(uses('spring-boot-starter-data-r2dbc')
-        ? ['R2DBC needs SPRING_R2DBC_URL, and its user and password. Set them from "{url:db.host}" and the other parts']
-        : []),
-    ],
-  }
-}
-
-const quarkus: Description = ({ folder, uses }) => {
-  if (!dependencyNames(folder).some((name) => name.startsWith('quarkus-'))) return false
-  const [, setting = '', schema] =
-    /^(?:%prod\.)?(quarkus\.hibernate-orm\.(?:database\.generation|schema-management\.strategy)) *= *(update|drop-and-create)/m.exec(
-      text(folder, 'src/main/resources/application.properties'),
-    ) ?? []
-  const drops = schema === 'drop-and-create'
-  return {
-    name: 'Quarkus',
-    connect: jdbcVariables('QUARKUS_DATASOURCE_', 'JDBC_URL'),
-    env: {
-      ...(uses('quarkus-flyway') && { QUARKUS_FLYWAY_MIGRATE_AT_START: 'true' }),
-      ...(drops && { [setting.toUpperCase().replaceAll(/\W/g, '_')]: 'update' }),
-    },
-    migratesAtStart: uses('quarkus-flyway') || schema !== undefined,
-    checks: drops ? [`${setting} would empty the database at every start. Keep the variable that overrides it`] : [],
-  }
-}
-
-function jdbcVariables(prefix: string, name: string): NonNullable<Framework['connect']> {
-  return (_scheme, url, kind) => ({
-    [prefix + name]: jdbcUrl(kind, url),
-    [`${prefix}USERNAME`]: url('.user'),
-    [`${prefix}PASSWORD`]: url('.password'),
-  })
-}
-
-const JDBC_NAMES: Partial<Record<DatabaseKind, string>> = { postgres: 'postgresql' }
-
-export function jdbcUrl(kind: DatabaseKind, url: (part: string) => string): string {
-  return `jdbc:${JDBC_NAMES[kind] ?? kind}://${url('.host')}:${url('.port')}/${url('.name')}`
-}
-
 const cakePhp: Description = ({ folder, uses }) =>
   uses('cakephp/cakephp') && {
     name: 'CakePHP',
@@ -403,6 +299,9 @@ const cakePhp: Description = ({ folder, uses }) =>
     driver: /'driver' => (\w+)::class/.exec(text(folder, 'config/app.php'))?.[1]?.toLowerCase(),
     migration: uses('cakephp/migrations') ? 'php bin/cake.php migrations migrate' : undefined,
   }
+
+const pocketBase: Description = ({ uses }) =>
+  uses('github.com/pocketbase/pocketbase') && { name: 'PocketBase', migratesAtStart: true }
 
 const gin: Description = ({ uses }) => uses('github.com/gin-gonic/gin') && { name: 'Gin', env: { GIN_MODE: 'release' } }
 
@@ -443,8 +342,8 @@ const FRAMEWORKS = [
   svelteKit,
   tanStack,
   rack,
-  spring,
-  quarkus,
+  javaFramework,
+  pocketBase,
   gin,
   cakePhp,
   astro,
@@ -478,6 +377,9 @@ const PLAIN_FRAMEWORKS = Object.entries({
   fastapi: 'FastAPI',
   flask: 'Flask',
   streamlit: 'Streamlit',
+  'github.com/labstack/echo/v4': 'Echo',
+  'github.com/go-chi/chi/v5': 'chi',
+  'github.com/gofiber/fiber/v2': 'Fiber',
 })
 
 /** Returns undefined if no rule knows the app's framework. */

@@ -2,6 +2,7 @@ import { posix } from 'node:path'
 import { readPackageJson } from '../packing/installed-packages.ts'
 import { COMMENT } from './app-code.ts'
 import { dependencyNames } from './dependencies.ts'
+import { goMigration } from './go-migration.ts'
 import { prismaMigration } from './prisma.ts'
 import { expandScript } from './procfile.ts'
 import { has, names, text } from './project.ts'
@@ -69,7 +70,8 @@ export function migrationOf(folder: string): Migration | { advice: string } | un
     onlyMigrates(build) ? [build] : [build, scripts['build'] ?? ''].flatMap((line) => line.split(' && '))
   ).find((step) => MIGRATES.test(step) && !/^(run-[sp]|npm-run-all) /.test(step) && !FOR_DEVELOPMENT.test(step))
   const command = own ?? ofBuild ?? tools.find(([isUsed]) => isUsed)?.[1]
-  return command === undefined ? undefined : withSettings(folder, command)
+  if (command === undefined) return goMigration(folder)
+  return withSettings(folder, command)
 }
 
 /** Knex and Sequelize use the section of their settings that NODE_ENV names, which is `production` in a deploy. */

@@ -5,6 +5,8 @@ import { requirementsFile } from './dependencies.ts'
 import { phpSite } from './php-site.ts'
 import { has, names, text } from './project.ts'
 import { settingOf } from './settings-files.ts'
+import { javaParents, javaRoot } from '../workspaces/java-modules.ts'
+import { pathFrom } from '../workspaces/repository.ts'
 
 /** `files` matches the names of files that show that an app needs the runtime. `tools` are its names in asdf and mise. */
 export const RUNTIMES = {
@@ -114,12 +116,18 @@ export function impliedPins(folder: string, runtime: Runtime): RuntimePin[] {
   const ofMaven = /<(?:java\.version|(?:maven\.compiler\.)?(?:release|target|source))>\s*([\d.]+)/
   const ofGradle =
     /(?:JavaLanguageVersion\.of\(|jvmToolchain\(|Compatibility[ =]+(?:JavaVersion\.VERSION_|["'])?)([\d._]+)/
-  const gradleFiles = ['build.gradle', 'app/build.gradle'].flatMap((file) => [file, `${file}.kts`])
-  const [pin] = [...found('pom.xml', ofMaven), ...gradleFiles.flatMap((file) => found(file, ofGradle))]
+  const places = ['', ...javaParents(folder).map((parent) => `${pathFrom(folder, parent)}/`)]
+  const gradleFiles = [...places, 'app/'].flatMap((place) => [`${place}build.gradle`, `${place}build.gradle.kts`])
+  const inRoot = (path: string): string => pathFrom(folder, `${javaRoot(folder)}/${path}`)
+  const [pin] = [
+    ...places.flatMap((place) => found(`${place}pom.xml`, ofMaven)),
+    ...gradleFiles.flatMap((file) => found(file, ofGradle)),
+    ...found(inRoot('gradle/libs.versions.toml'), /^(?:java|jdk) *= *"(\d+)"/m),
+  ]
   // A toolchain needs exactly its version.
   if (pin && /LanguageVersion|jvmToolchain/.test(text(folder, pin.file))) return [pin]
   if (pin) return [{ ...pin, range: String(JAVA_LTS.find((major) => major >= Number(pin.range)) ?? pin.range) }]
-  const file = 'gradle/wrapper/gradle-wrapper.properties'
+  const file = inRoot('gradle/wrapper/gradle-wrapper.properties')
   const gradle = /gradle-([1-9]\d?\.(?:0|[1-9]\d?))/.exec(text(folder, file))?.[1]
   if (gradle === undefined || !intersects(gradle, '<8.5')) return []
   return [{ file, ...pinOf(runtime, intersects(gradle, '<7.3') ? '11' : '17') }]

@@ -1,30 +1,33 @@
-import { goTargets } from '../tool/commands.ts'
+import { assetBuild } from '../generators/assets.ts'
+import { generatorCommands, goTargets } from '../tool/go-commands.ts'
 import { goModuleName } from '../detect/compiled-apps.ts'
 import { procfileOf } from '../detect/procfile.ts'
 import { FROM_BUILD, PACKAGE_CACHE, type Template, type TemplateApp } from './template.ts'
 
 /** The final image has the source too, because many programs read their templates and migrations from it. */
-export const go: Template = (app) => [
-  `FROM golang:${app.version('go')} AS build`,
-  ...app.packages(),
-  ...app.node(),
-  ...app.user(),
-  `ENV GOMODCACHE=${PACKAGE_CACHE}/modules GOCACHE=${PACKAGE_CACHE}/go GOTOOLCHAIN=auto`,
-  ...app.steps({
-    isBuildStage: true,
-    install: [],
-    build: targetsOf(app).map(({ name, from }) => `go build -trimpath -o bin/${name} ${from}`),
-  }),
-  '',
-  'FROM debian:stable-slim',
-  'COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/',
-  app.timeZones(),
-  ...app.packages(),
-  ...app.user(),
-  ...FROM_BUILD,
-  ...app.volumes(),
-  `ENV PATH=${app.directory}/bin:$PATH`,
-]
+export const go: Template = (app) => {
+  const assets = assetBuild(app.source)
+  const generators = app.linesOf([...assets.commands, ...generatorCommands(app.source, assets)])
+  const programs = targetsOf(app).map(({ name, from }) => `go build -trimpath -o bin/${name} ${from}`)
+
+  return [
+    `FROM golang:${app.version('go')} AS build`,
+    ...app.packages(),
+    ...app.node(app.has('package.json') || assets.commands.length > 0),
+    ...app.user(),
+    `ENV GOMODCACHE=${PACKAGE_CACHE}/modules GOCACHE=${PACKAGE_CACHE}/go GOTOOLCHAIN=auto`,
+    ...app.steps({ isBuildStage: true, install: [], build: [...generators, ...programs] }),
+    '',
+    'FROM debian:stable-slim',
+    'COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/',
+    app.timeZones(),
+    ...app.packages(),
+    ...app.user(),
+    ...FROM_BUILD,
+    ...app.volumes(),
+    `ENV PATH=${app.directory}/bin:$PATH`,
+  ]
+}
 
 /** A command may know the server by the name of its folder, as `go install` would name it. */
 function targetsOf({ source, folder, settings, notes }: TemplateApp): ReturnType<typeof goTargets> {

@@ -1,3 +1,5 @@
+import { assetBuild } from '../generators/assets.ts'
+import { embeddedFrontends } from '../generators/frontends.ts'
 import { javaBuild } from '../tool/java-commands.ts'
 import { procfileOf } from '../detect/procfile.ts'
 import { FROM_BUILD, PACKAGE_CACHE, type Template } from './template.ts'
@@ -15,21 +17,24 @@ export const java: Template = (app) => {
   const version = app.version('java')
   const isMaven = app.has('pom.xml')
   const hasCommand = app.settings.start !== undefined || procfileOf(app.folder).has('web')
+  const assets = assetBuild(app.source).commands
+  const needsNode = app.has('package.json') || assets.length > 0 || embeddedFrontends(app.folder).length > 0
+
   return [
     `FROM ${isMaven ? `maven:3-eclipse-temurin-${version}` : `gradle:jdk${version}`} AS build`,
     'USER root',
     // The wrapper's checksum is that of the ZIP file.
     ...app.packages([
       ...(javaBuild(app.folder).includes('mvnw') ? ['unzip'] : []),
-      ...(app.has('package.json') ? ['libatomic1'] : []),
+      ...(needsNode ? ['libatomic1'] : []),
     ]),
-    ...app.node(),
+    ...app.node(needsNode),
     ...app.user(),
     // Older wrappers take the image's MAVEN_CONFIG for an argument.
     isMaven
       ? `ENV MAVEN_CONFIG= MAVEN_USER_HOME=${PACKAGE_CACHE}/maven MAVEN_OPTS=-Dmaven.repo.local=${PACKAGE_CACHE}/maven/repository`
       : `ENV GRADLE_USER_HOME=${PACKAGE_CACHE}/gradle`,
-    ...app.steps({ isBuildStage: true, install: [], build: [javaBuild(app.folder)] }),
+    ...app.steps({ isBuildStage: true, install: [], build: [...app.linesOf(assets), javaBuild(app.folder)] }),
     ...(hasCommand ? [] : [LINK_JAR]),
     '',
     `FROM eclipse-temurin:${version}-jre`,

@@ -29,8 +29,8 @@ export function startLine(folder: string, language: Language): string | undefine
     ruby: () => lineOf(rubyApp(folder)),
     php: () => phpSite(folder) && APACHE,
     go: () => goModuleName(folder)?.replace(/^/, 'bin/'),
-    // Spring Boot and Quarkus read these variables; other frameworks read PORT.
-    java: () => 'env SERVER_PORT=$PORT QUARKUS_HTTP_PORT=$PORT java -jar app.jar',
+    // Spring Boot, Quarkus and Micronaut read these variables; other frameworks read PORT.
+    java: () => 'env SERVER_PORT=$PORT QUARKUS_HTTP_PORT=$PORT MICRONAUT_SERVER_PORT=$PORT java -jar app.jar',
   }
   const line = procfileOf(folder).get('web') ?? detected[language]()
   return line && inContainer(line)

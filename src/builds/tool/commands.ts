@@ -1,7 +1,7 @@
 /* The commands that install and build each kind of project. The package managers do the work. */
-import { basename, join, posix } from 'node:path'
-import { goModuleName } from '../detect/compiled-apps.ts'
+import { join } from 'node:path'
 import { has, text } from '../detect/project.ts'
+import { go } from './go-commands.ts'
 import { java } from './java-commands.ts'
 import { packageCommands } from './package-commands.ts'
 import { python } from './python-commands.ts'
@@ -36,36 +36,6 @@ export function railsAssets(absolute: string): string[] {
   const hasPacks =
     has(absolute, 'bin/rails') && /^gem .(webpacker|shakapacker|vite_rails)\b/m.test(text(absolute, 'Gemfile'))
   return hasAssets || hasPacks ? [assets] : []
-}
-
-/** Lists a module's programs: its server, which is named after it, and the others in `cmd`. */
-export function goTargets({ folder, paths }: BuildSourceFiles, absolute: string): { name: string; from: string }[] {
-  const name = goModuleName(absolute)
-  if (name === undefined) return []
-  const isMain = (source: string): boolean => /^func main\(/m.test(source) && !/^\/\/go:build .*ignore/m.test(source)
-  const programs = paths
-    .map((path) => posix.relative(folder, path))
-    .filter((path) => /^((cmd\/)?\w[\w.-]*\/)?[^/]+\.go$/.test(path) && isMain(text(absolute, path)))
-    .map((path) => posix.dirname(path))
-  const usual = [name, 'server', 'web', 'api', 'app'].flatMap((each) => [`cmd/${each}`, each])
-  const main =
-    ['.', ...usual].find((each) => programs.includes(each)) ?? (programs.length === 1 ? programs[0] : undefined)
-  // The other programs in cmd may be workers or migrations.
-  const others = programs.filter((each) => each !== main && each.startsWith('cmd/') && basename(each) !== name)
-  const server =
-    main === undefined && others.length > 0 ? [] : [{ name, from: main && main !== '.' ? `./${main}` : '.' }]
-  return [...server, ...others.map((each) => ({ name: basename(each), from: `./${each}` }))]
-}
-
-const go: Toolchain = (source, absolute) => {
-  // This driver compiles without cgo, but then cannot open a database.
-  const needsCgo = /mattn\/go-sqlite3 v\S+$|gorm\.io\/driver\/sqlite v\S+$/m.test(text(absolute, 'go.mod'))
-  const cgo = needsCgo ? '$(command -v gcc >/dev/null && echo 1 || echo 0)' : '0'
-  const build = goTargets(source, absolute).map(({ name, from }) => {
-    const line = `CGO_ENABLED=\${CGO_ENABLED:-${cgo}} go build -trimpath -o bin/${name} ${from}`
-    return locked(line, source.folder, 'go.sum', 'go mod tidy')
-  })
-  return { notes: needsCgo ? ['go-sqlite3 works only if the node that builds has gcc'] : [], install: [], build }
 }
 
 /** Assets are built before the frameworks that collect or embed them. */

@@ -1,17 +1,18 @@
 import { shellWord } from '../../base/text/shell-words.ts'
 import { has, text } from '../detect/project.ts'
 import { runtimesOf } from '../detect/runtime-pins.ts'
+import { assetBuild } from '../generators/assets.ts'
 import { javaRoot } from '../workspaces/java-modules.ts'
 import { pathFrom } from '../workspaces/repository.ts'
 import type { Toolchain } from './toolchain.ts'
 
 /** A folder with a package.json may have a pom.xml only in order to be part of a larger project. */
-export const java: Toolchain = ({ folder }, absolute) => {
+export const java: Toolchain = (source, absolute) => {
   const isOnlyPart =
     has(absolute, 'package.json') && !has(absolute, 'src/main/java') && !has(absolute, 'src/main/kotlin')
   if (isOnlyPart || !runtimesOf(absolute).includes('java')) return undefined
 
-  return { install: [], build: [{ line: javaBuild(absolute), folder }] }
+  return { install: [], build: [...assetBuild(source).commands, { line: javaBuild(absolute), folder: source.folder }] }
 }
 
 /** Returns the command that builds a project, or one module and those that it depends on. */

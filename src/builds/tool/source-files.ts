@@ -80,6 +80,12 @@ export async function sourceWithSiblings(
   }
 }
 
+/** Lists the files in the service's folder, relative to it. */
+export function pathsIn({ folder, paths }: BuildSourceFiles): string[] {
+  if (folder === '') return paths
+  return paths.filter((path) => isAtOrBelow(path, folder)).map((path) => path.slice(folder.length + 1))
+}
+
 /** Narrows a source to what a JavaScript package manager sees: the service's folder, or its workspace. */
 export function packageSource(source: BuildSourceFiles): BuildSourceFiles {
   const absolute = join(source.root, source.folder)
@@ -87,7 +93,7 @@ export function packageSource(source: BuildSourceFiles): BuildSourceFiles {
   const top = workspace.startsWith('..') ? source.folder : workspace
   if (top === '') return source
 
-  const paths = source.paths.filter((path) => isAtOrBelow(path, top)).map((path) => path.slice(top.length + 1))
+  const paths = pathsIn({ ...source, folder: top })
   return { ...source, root: join(source.root, top), folder: posix.relative(top, source.folder), paths }
 }
 

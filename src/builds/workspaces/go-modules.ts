@@ -38,7 +38,8 @@ function needsWorkspace(folder: string, root: string): boolean {
   })
 }
 
-function workspaceModules(root: string): string[] {
+/** Lists the folders of the modules that a go.work uses. */
+export function workspaceModules(root: string): string[] {
   return modulesNamed(root, 'go.work', USED_MODULE)
 }
 

@@ -1,9 +1,11 @@
 /* Reads how the modules of a Maven or Gradle project belong together. All folders are absolute paths. */
 import { basename, join, resolve } from 'node:path'
-import { has, matches, text } from '../detect/project.ts'
+import { filesBelow, has, matches, text } from '../detect/project.ts'
 import { foldersAbove } from './repository.ts'
 
 const MODULES_MAX = 256
+const STARTS_SERVER =
+  /[@.]SpringBootApplication\b|\b(SpringApplication\.run|Micronaut\.run|(Javalin|HttpServer)\.create|embeddedServer)\(/
 /** A path that leaves a module, as for a frontend, an API's schema or `includeBuild`. */
 const OUTER_PATH = /(?:[>"']|[dD]ir\}?\/)((?:\.\.\/)+\w[\w./-]*)/g
 
@@ -12,12 +14,47 @@ export function javaSiblings(folder: string): string[] {
   const pom = pomOf(folder).replace(/<parent>.*?<\/parent>/s, '')
   const named = matches(pom + gradleFile(folder, 'build') + gradleFile(folder, 'settings'), OUTER_PATH)
   const parents = mavenParents(folder).flatMap((parent) => [join(parent, 'pom.xml'), join(parent, '.mvn')])
-  return [javaRoot(folder), ...parents, ...named]
+  return [javaRoot(folder), ...parents, ...named.map((path) => resolve(folder, path))]
 }
 
 /** Returns the folder from which Maven or Gradle has to build a module. */
 export function javaRoot(folder: string): string {
   return (has(folder, 'pom.xml') ? mavenRoot(folder) : gradleRoot(folder)) ?? folder
+}
+
+/** Lists the projects from which a module inherits its settings, the nearest first. */
+export function javaParents(folder: string): string[] {
+  return has(folder, 'pom.xml') ? mavenParents(folder) : [javaRoot(folder)].filter((root) => root !== folder)
+}
+
+/** Lists the modules of its project that a module depends on, directly or not. */
+export function javaLibraries(folder: string): string[] {
+  const root = javaRoot(folder)
+  const modules = root === folder ? [] : modulesOf(root)
+  return reachableFrom(folder, (each) => directDependencies(each, modules))
+}
+
+/** Lists the modules of a project that can be started, unless it is a program itself. */
+export function javaPrograms(root: string): string[] {
+  const modules = modulesOf(root)
+  if (modules.length === 0 || isJavaProgram(root)) return []
+
+  const programs = modules.filter(isJavaProgram)
+  const libraries = programs.flatMap((each) => directDependencies(each, programs))
+  return programs.filter((each) => !libraries.includes(each))
+}
+
+export function isJavaProgram(folder: string): boolean {
+  const sources = join(folder, 'src/main')
+  const buildFile = javaBuildFile(folder)
+  if (has(sources, '.') && /quarkus-maven-plugin|["']io\.quarkus["']|main-?Class/i.test(buildFile)) return true
+
+  return filesBelow(sources, /\.(java|kt)$/).some((path) => STARTS_SERVER.test(text(sources, path)))
+}
+
+/** Returns the text of pom.xml or build.gradle, without comments. */
+export function javaBuildFile(folder: string): string {
+  return pomOf(folder) || gradleFile(folder, 'build')
 }
 
 function mavenRoot(folder: string): string | undefined {

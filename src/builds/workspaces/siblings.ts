@@ -5,6 +5,7 @@ import { isWithin } from '../../base/system/is-within.ts'
 import { has, matches, names, statsOf, text } from '../detect/project.ts'
 import { settingOf } from '../detect/settings-files.ts'
 import { pythonSiblings } from '../python/local-files.ts'
+import { embeddedFrontends } from '../generators/frontends.ts'
 import { goSiblings } from './go-modules.ts'
 import { javaSiblings } from './java-modules.ts'
 import { foldersAbove } from './repository.ts'
@@ -30,6 +31,7 @@ const FINDERS: readonly SiblingFinder[] = [
   goSiblings,
   javaSiblings,
   pythonSiblings,
+  embeddedFrontends,
   gemSiblings,
   composerSiblings,
   npmSiblings,

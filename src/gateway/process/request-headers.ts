@@ -115,6 +115,10 @@ export function instanceHeaders(
     'traceparent',
     TRACE_PARENT.test(trace) ? trace : traceParent(),
   )
+
+  // Tomcat ignores a port in X-Forwarded-Host, and would redirect to 443.
+  const port = /:(\d+)$/.exec(authority)?.[1]
+  if (port !== undefined) passed.push('x-forwarded-port', port)
   return passed
 }
 

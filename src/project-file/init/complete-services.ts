@@ -17,6 +17,7 @@ import { addBuildSecrets, BUILD_SECRETS_MAX } from './build-secrets.ts'
 import { addToBuild, addVariables, addVolume, type Draft, isContainer, isSet, type Proposal } from './proposal.ts'
 import { proposeCount } from './propose-count.ts'
 import { connectDatabases } from './propose-databases.ts'
+import { proposeGo } from './propose-go.ts'
 import { proposeImagePort, proposeOwnPort } from './propose-port.ts'
 import { proposeQuestions } from './propose-questions.ts'
 import { proposeVariables } from './propose-variables.ts'
@@ -33,7 +34,6 @@ const OTHER_NEEDS: readonly [RegExp, advice: string, isOptional?: true][] = [
     true,
   ],
   [/^(whenever|django-crontab)$/, 'Add its jobs as services with "cron"'],
-  [/^(h2|hsqldb)$/, 'If it uses that database in production, put its file in a volume', true],
   [/^(puppeteer|playwright)$/, 'Its browser needs a Dockerfile'],
   [
     /^@sveltejs\/adapter-(vercel|netlify|cloudflare)$|^@astrojs\/(vercel|netlify|cloudflare)$/,
@@ -63,6 +63,7 @@ export async function completeServices(proposal: Proposal): Promise<void> {
         const own = Object.entries(app.framework?.env ?? {}).filter(([name]) => !image?.variables.has(name))
         addVariables(draft, Object.fromEntries(own))
         addVolumes(proposal, draft, app, image)
+        proposeGo(proposal, draft, app, image)
         if (image) checkImage(proposal, draft, image, folder)
         if (image && draft.hosts) proposeImagePort(proposal, draft, app, image)
         const hasDatabase = connectDatabases(proposal, draft, app, image)
@@ -303,7 +304,7 @@ function nodeBuild(
 }
 
 async function describeImage(proposal: Proposal, draft: Draft, app: AppFacts, folder: string): Promise<void> {
-  const { guesses, checks, warnings, unpinned } = proposal
+  const { guesses, checks, unpinned } = proposal
   const { key, keys } = draft
   if (isContainer(draft) || draft.isSite) return
   const language = keys.build && keys.container === undefined ? languageOf(folder, keys.command) : undefined
@@ -316,11 +317,6 @@ async function describeImage(proposal: Proposal, draft: Draft, app: AppFacts, fo
       )
     return
   }
-  const { serveCommand } = app.signs
-  if (language === 'go' && serveCommand && keys.command === undefined && app.startup.trim() === '')
-    warnings.add(
-      `${serveCommand.file} defines the command "${serveCommand.value}". If that starts the server, set "command"`,
-    )
   // An image's default version of Node.js never changes.
   unpinned.delete(keys.path ?? '.')
   guesses.add(`On nodes with Docker, ${key} runs in a container with a generated Dockerfile`)

@@ -1,5 +1,6 @@
 import { basename, join } from 'node:path'
 import { DeployError } from '../../base/errors.ts'
+import { compiledServers } from '../../builds/detect/compiled-parts.ts'
 import { dockerfileOf } from '../../builds/detect/detect-service.ts'
 import { dockerfileProblem, imageLayout } from '../../builds/detect/image-layout.ts'
 import { folderProcesses } from '../../builds/detect/folder-processes.ts'
@@ -21,7 +22,7 @@ const PARTS_MAX = 4
  */
 export async function addFromFolder(proposal: Proposal): Promise<void> {
   const { folder, warnings } = proposal
-  const own = await processesOf(proposal, '.')
+  const own = withCompiledServers(folder, await processesOf(proposal, '.'))
   if (own instanceof DeployError || (!own.apps && runsOnlyParts(folder))) {
     const paths = partsBelow(folder)
     for (const path of paths.length > PARTS_MAX ? [] : paths) {
@@ -53,6 +54,14 @@ export async function addFromFolder(proposal: Proposal): Promise<void> {
   }
   addProcesses(proposal, '.', 'web', own)
   dropBundledSites(proposal)
+}
+
+/** The servers among a project's modules are treated like the apps of a workspace, unless its own Dockerfile runs it. */
+function withCompiledServers(folder: string, own: Processes | DeployError): Processes | DeployError {
+  if (!(own instanceof DeployError) && (own.apps || own.main?.dockerfile)) return own
+
+  const apps = compiledServers(folder)
+  return apps.length > 0 ? { apps, others: new Map() } : own
 }
 
 /** A frontend needs no service if another service's image builds it. */

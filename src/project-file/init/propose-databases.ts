@@ -2,11 +2,13 @@ import { posix } from 'node:path'
 import { DATABASE_TITLES, type DatabaseKind } from '../../base/services/databases.ts'
 import type { AppFacts } from '../../builds/detect/app-facts.ts'
 import type { ImageLayout } from '../../builds/detect/image-layout.ts'
-import { jdbcUrl, urlWithScheme } from '../../builds/detect/frameworks.ts'
+import { urlWithScheme } from '../../builds/detect/frameworks.ts'
+import { jdbcUrl } from '../../builds/detect/java-frameworks.ts'
 import { sqlStoreOf } from '../../builds/detect/database-drivers.ts'
 import { serverOf } from '../../databases/engines/engines.ts'
 import { parseDatabaseKey, usualDatabaseKey } from '../project/database-keys.ts'
 import { addToBuild, addVariables, addVolume, type Draft, isContainer, isSet, type Proposal } from './proposal.ts'
+import { connectEmbedded } from './propose-embedded.ts'
 
 type Url = (part?: string) => string
 type Use = keyof typeof USES
@@ -60,7 +62,8 @@ export function connectDatabases(
 ): boolean {
   const { opensDatabase, requiresTls } = app.signs
   const hasServer = connectServer(proposal, draft, app, 'sql')
-  const hasTables = hasServer || connectSqlite(proposal, draft, app, image)
+  const hasTables =
+    hasServer || connectEmbedded(proposal, draft, app, image) || connectSqlite(proposal, draft, app, image)
   if (hasServer && requiresTls && JSON.stringify(draft.keys.env ?? {}).includes('{url:'))
     proposal.warnings.add(
       `${requiresTls.file} may insist on TLS for the database. Turn that off, because the nodes encrypt the connection themselves`,

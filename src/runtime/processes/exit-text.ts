@@ -2,6 +2,7 @@ import { constants } from 'node:os'
 import { errorLines, joinBlocks } from '../../base/services/error-lines.ts'
 import type { ChildExit } from '../../platform/os/index.ts'
 import type { ExitCause } from '../supervision/restart-policy.ts'
+import { springFailure } from './output/java-trace.ts'
 import type { LastLine } from './output/service-log.ts'
 
 export interface ProcessExit extends ChildExit {
@@ -89,6 +90,7 @@ function reasonIn(written: readonly LastLine[]): string | undefined {
     return found && (isAnnouncement(found) ? `${found.text} ${lines[index + 1]?.text.trim()}` : found.text)
   }
   const reason =
+    springFailure(written.map(({ text }) => text)) ??
     findLine(({ level }) => level === 'CRITICAL') ??
     findLine(({ level, hasTrace }) => level === 'ERROR' && hasTrace === true) ??
     findLine(({ level }) => level === 'ERROR') ??

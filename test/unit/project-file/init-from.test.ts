@@ -679,7 +679,7 @@ test("respects an image's own folders, and reads the modules of a Java project",
         'client/package.json': '{"scripts":{"build":"a"}}',
       },
       { db: {}, web: { build: true } },
-      /warning: client has its own packages/,
+      /The build of web includes client/,
     ],
     [{ 'deno.json': '', 'main.ts': '' }, {}, /warning: no build uses deno\.json/],
     [

@@ -1,5 +1,6 @@
 import { plainLines } from '../../../base/services/error-lines.ts'
 import { mayContinue, PYDANTIC_HEADING, pythonCauseIndex, wholeMessage } from '../../../base/services/error-message.ts'
+import { continuesJavaMessage, isJavaTrace, JAVA_LINES_MAX, withFewerFrames } from './java-trace.ts'
 
 /** An error with its stack, in the log's error format. */
 export interface TracedError {
@@ -51,8 +52,8 @@ export function mayStartTrace(text: string): boolean {
  */
 export function continuesTrace(lines: readonly string[], line: string, isErrorLine: boolean): boolean {
   const [first = ''] = lines
-  if (lines.length === 0 || lines.length >= LINES_MAX) return false
-  if (FRAME.test(line)) return true
+  if (lines.length === 0 || isFull(lines)) return false
+  if (FRAME.test(line) || continuesJavaMessage(lines, line)) return true
   if (lines.length === 1 && !isTraceStart(first))
     return (isErrorLine && PYTHON.test(line)) || (/^\s/.test(line) && mayContinue(first))
   if (/^\s/.test(line) || TRACE_PART.test(line)) return true
@@ -63,6 +64,10 @@ export function continuesTrace(lines: readonly string[], line: string, isErrorLi
   if (/^[\w.]+$/.test(line) && lines.some((each) => PYDANTIC_HEADING.test(each))) return true
   const lastLine = lines.at(-1) as string
   return PYTHON.test(line) ? /^(?:During|The above)/.test(lastLine) : awaitsPythonError(lines)
+}
+
+function isFull(lines: readonly string[]): boolean {
+  return lines.length >= LINES_MAX && (lines.length >= JAVA_LINES_MAX || !isJavaTrace(lines))
 }
 
 /**
@@ -78,7 +83,9 @@ export function parseTrace(lines: readonly string[]): { headline: string; error:
   const cause = causeIn(lines, at)
   const error: TracedError = {
     ...errorOf(errorLine),
-    stack: lines.filter((line, index) => index !== at && index > 0 && !CARET.test(line)).map((line) => line.trim()),
+    stack: withFewerFrames(lines, LINES_MAX)
+      .filter((line, index) => index !== at && index > 0 && !CARET.test(line))
+      .map((line) => line.trim()),
     ...(cause !== undefined && { cause: errorOf(cause) }),
   }
   const isOwnHeadline = isTraceStart(first) || at === 0

@@ -1,0 +1,141 @@
+import assert from 'node:assert/strict'
+import { test, type TestContext } from 'node:test'
+import { proposeProject } from '../../../src/project-file/init/propose-project.ts'
+import { parseProjectFile } from '../../../src/project-file/project/project-file.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { writeFolder } from '../bundles/archive/support.ts'
+
+type Files = Record<string, string>
+
+const RESOURCES = 'src/main/resources'
+const PROPERTIES = `${RESOURCES}/application.properties`
+const MAIN = 'func main() {}'
+const H2 = { 'pom.xml': pom('spring-boot-starter-data-jpa', 'h2') }
+const KEPT = { volumes: ['data:data'], update: { order: 'stop-first' } }
+
+function pom(...artifacts: string[]): string {
+  return artifacts.map((name) => `<artifactId>${name}</artifactId>`).join('')
+}
+
+async function propose(t: TestContext, files: Files) {
+  const folder = temporaryDirectory(t)
+  await writeFolder(folder, files)
+  const { text } = await proposeProject(folder, { name: 'shop' })
+  const { services } = parseProjectFile(text, 'p2p.yaml')
+  return { services, web: services['web'], comments: text.replaceAll(/\n# +/g, ' ') }
+}
+
+test('PocketBase gets its command, and a volume where it keeps its data', async (t) => {
+  const app = { 'go.mod': 'module shop\nrequire github.com/pocketbase/pocketbase v0.30.0', 'main.go': MAIN }
+  assert.partialDeepStrictEqual((await propose(t, app)).web, {
+    ...KEPT,
+    command: 'bin/shop serve --http 127.0.0.1:$PORT --dir pb_data',
+    volumes: ['data:pb_data'],
+  })
+
+  const Dockerfile = 'FROM alpine\nCOPY . .\nCMD ["/pb/shop", "serve", "--http=0.0.0.0:8090"]'
+  assert.deepEqual((await propose(t, { ...app, Dockerfile })).web?.volumes, ['data:/pb/pb_data'])
+})
+
+test('cmd/migrate becomes the release command, unless its arguments are unknown or it drops tables', async (t) => {
+  const programs: [code: string, release: string | undefined][] = [
+    ['db.AutoMigrate()', 'bin/migrate'],
+    ['if os.Args[1] == "up" {}', 'bin/migrate up'],
+    ['flag.String("direction", "", "up or down")\ncase "up":', 'bin/migrate --direction=up'],
+    ['open(os.Args[1])', undefined],
+    ['db.Migrator().DropTable()', undefined],
+  ]
+  for (const [code, release] of programs) {
+    const { web, comments } = await propose(t, {
+      'go.mod': 'module shop\nrequire github.com/lib/pq v1.0.0',
+      'cmd/store/main.go': MAIN,
+      'cmd/migrate/main.go': `${MAIN}\n${code}`,
+    })
+    assert.equal(web?.release, release)
+    assert.doesNotMatch(comments, /server is not known/)
+  }
+})
+
+test('each server of a Go workspace or a Maven project gets a service, and no library does', async (t) => {
+  const workspace = await propose(t, {
+    'go.work': 'use ./api\nuse ./core',
+    'api/go.mod': 'module api',
+    'api/main.go': MAIN,
+    'core/go.mod': 'module core',
+    'core/core.go': 'package core',
+  })
+  assert.deepEqual(Object.keys(workspace.services), ['api'])
+
+  const parent = `<parent>${pom('top')}</parent>`
+  const { services } = await propose(t, {
+    'pom.xml': `${pom('top')}<module>core</module><module>store</module><module>admin</module>`,
+    'core/pom.xml': parent + pom('core', 'postgresql'),
+    'store/pom.xml': parent + pom('store', 'core', 'spring-boot-starter-web'),
+    'store/src/main/java/App.java': '@SpringBootApplication',
+    'admin/pom.xml': parent + pom('admin', 'spring-boot-starter-web'),
+    'admin/src/main/java/App.java': '@SpringBootApplication',
+  })
+  assert.deepEqual(Object.keys(services), ['db', 'store', 'admin'])
+  assert.ok(services['store']?.env?.['SPRING_DATASOURCE_URL'])
+  assert.equal(services['admin']?.env?.['SPRING_DATASOURCE_URL'], undefined)
+})
+
+test('a database inside a Java app is kept in a volume', async (t) => {
+  const urls: [written: string, proposed: string | undefined][] = [
+    ['jdbc:h2:file:./data/shop', undefined],
+    ['jdbc:h2:~/shop;PASSWORD=hunter2', 'jdbc:h2:file:./data/app'],
+    ['${DB:jdbc:h2:mem:shop;MODE=MySQL;DB_CLOSE_DELAY=-1}', 'jdbc:h2:file:./data/app;MODE=MySQL'],
+    ['jdbc:sqlite:shop.db', 'jdbc:sqlite:./data/app.db'],
+  ]
+  for (const [written, proposed] of urls) {
+    const { web } = await propose(t, { ...H2, [PROPERTIES]: `spring.datasource.url=${written}` })
+    assert.partialDeepStrictEqual(web, KEPT)
+    assert.equal(web?.env?.['SPRING_DATASOURCE_URL'], proposed)
+  }
+})
+
+test('H2 still gets its tables after it has left memory', async (t) => {
+  const { web, comments } = await propose(t, { ...H2, [`${RESOURCES}/schema.sql`]: 'create table a (n int);' })
+  assert.partialDeepStrictEqual(web?.env, {
+    SPRING_JPA_HIBERNATE_DDLAUTO: 'update',
+    SPRING_SQL_INIT_MODE: 'always',
+    SPRING_SQL_INIT_CONTINUEONERROR: 'true',
+  })
+  assert.match(comments, /keep H2 in memory/)
+})
+
+test('a script that would empty H2 at each start gets a warning instead of a volume', async (t) => {
+  const { web, comments } = await propose(t, { ...H2, [`${RESOURCES}/schema.sql`]: 'drop table a if exists;' })
+  assert.equal(web?.volumes, undefined)
+  assert.match(comments, /H2 database in memory, so each restart empties it.*schema\.sql safe to run/)
+})
+
+test('a profile inside application.yml is activated, and its settings count', async (t) => {
+  const settings = [
+    'version: @project.version@',
+    'spring:',
+    '  profiles: { active: "dev,mail" }',
+    '  datasource: { url: "jdbc:h2:mem:a", driverClassName: org.h2.Driver }',
+    '---',
+    'spring.config.activate.on-profile: prod',
+    'spring.datasource.url: jdbc:mysql://localhost/shop',
+  ]
+  const { web } = await propose(t, {
+    'pom.xml': pom('spring-boot-starter-web', 'postgresql', 'mysql-connector-j'),
+    [`${RESOURCES}/application.yml`]: settings.join('\n'),
+  })
+  assert.partialDeepStrictEqual(web?.env, {
+    SPRING_PROFILES_ACTIVE: 'prod,mail',
+    SPRING_DATASOURCE_DRIVERCLASSNAME: 'com.mysql.cj.jdbc.Driver',
+  })
+})
+
+test('each Java framework learns of HTTPS', async (t) => {
+  const expected = {
+    'spring-boot-starter-web': { SERVER_FORWARD_HEADERS_STRATEGY: 'native' },
+    'quarkus-rest': { QUARKUS_HTTP_PROXY_PROXY_ADDRESS_FORWARDING: 'true' },
+    'micronaut-session': { MICRONAUT_SESSION_HTTP_COOKIE_SECURE: 'true' },
+  }
+  for (const [artifact, env] of Object.entries(expected))
+    assert.partialDeepStrictEqual((await propose(t, { 'pom.xml': pom(artifact) })).web?.env, env)
+})

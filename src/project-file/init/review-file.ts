@@ -48,6 +48,7 @@ export function setupOf(proposal: Proposal, questions: readonly VariableQuestion
     services: drafts
       .slice(0, REMARKS_MAX)
       .map(({ key, keys, title }) => ({ key, folder: keys.path && cut(keys.path), title: title && cut(title) })),
+    notes: [...proposal.summary].slice(0, REMARKS_MAX).map(cut),
     questions: questions
       .map((question) => ({ ...question, why: cut(question.why) }))
       .filter((question) => VARIABLE_QUESTION.safeParse(toSnakeCase(question)).success)
@@ -64,13 +65,14 @@ export function reviewFile(text: string, setup: Setup): FileReview {
   const services = servicesIn(text)
   if (!services) {
     const warnings = setup.warnings.map(({ text, isFatal }) => ({ text, isFatal }))
-    return { services: [], questions: setup.questions, warnings }
+    return { services: [], notes: setup.notes, questions: setup.questions, warnings }
   }
 
   const keyOf = keyFinder(setup, services)
   const titles = new Map(setup.services.map(({ key, title }) => [keyOf(key), title]))
   return {
     services: [...services].slice(0, REMARKS_MAX).map(([key, keys]) => cardOf(key, keys, services, titles.get(key))),
+    notes: setup.notes,
     questions: setup.questions.flatMap((question) => openQuestion(question, services, keyOf) ?? []),
     warnings: setup.warnings.flatMap((warning) => openWarning(warning, services, keyOf) ?? []),
   }

@@ -46,6 +46,7 @@ const QUESTIONS = z.array(VARIABLE_QUESTION).max(QUESTIONS_MAX)
 /** What a proposal has found. It stays with the draft, so that each edit can be compared with it. */
 export const SETUP = z.strictObject({
   services: z.array(z.strictObject({ key: KEY, folder: TEXT.optional(), title: TEXT.optional() })).max(REMARKS_MAX),
+  notes: TEXTS,
   questions: QUESTIONS,
   // `proposed` has a digest of each key that the remedy names, which shows whether the user has changed it.
   warnings: z.array(REMEDY.extend({ text: TEXT, proposed: TEXTS })).max(REMARKS_MAX),
@@ -63,6 +64,7 @@ const SERVICE_CARD = z.strictObject({
 
 export const FILE_REVIEW = z.strictObject({
   services: describe(z.array(SERVICE_CARD).max(REMARKS_MAX), 'Empty if the file is invalid'),
+  notes: describe(TEXTS, 'What else the proposal has found'),
   questions: describe(QUESTIONS, 'The variables that have no value yet'),
   warnings: describe(
     z.array(REMEDY.omit({ until: true }).extend({ text: TEXT })).max(REMARKS_MAX),

@@ -10,8 +10,9 @@ import {
   type YAMLMap,
   type YAMLSeq,
 } from 'yaml'
+import type { ServiceEdit } from '../../../../src/pushes/contract/setup.ts'
 
-type Value = string | string[] | { [key: string]: Value }
+type Value = string | number | boolean | string[] | { [key: string]: Value }
 type Keys = Record<string, unknown>
 
 export interface NewDatabase {
@@ -50,6 +51,24 @@ export function addHost(text: string, key: string, host: string, isCompose: bool
   const path = ['services', key, isCompose ? 'x-p2p-hosts' : 'hosts']
   if ([valueAt(read(text), path)].flat().includes(host)) throw new Error(`The file already has the host ${host}.`)
   return add(text, path, [host])
+}
+
+/** Applies the fix of a warning. */
+export function applyEdits(text: string, edits: readonly ServiceEdit[]): string {
+  let edited = text
+  for (const edit of edits) {
+    const service = ['services', edit.service]
+    if (edit.path[0] === 'build' && edit.path.length > 1) edited = withBuildSettings(edited, [...service, 'build'])
+    edited = add(edited, [...service, ...edit.path], 'add' in edit ? [edit.add] : edit.set)
+  }
+  return edited
+}
+
+/** Spells out `build: true` or `build: COMMAND`, so that a setting can be added. */
+function withBuildSettings(text: string, path: readonly string[]): string {
+  const build = valueAt(read(text), path)
+  if (typeof build === 'string') return add(text, path, { command: build })
+  return build === true ? add(text, path, {}) : text
 }
 
 /** Whether the file routes a host, as opposed to a user who has added it by hand. */
@@ -112,7 +131,7 @@ function means(text: string, expected: unknown): boolean {
   return parseDocument(text).errors.length === 0 && JSON.stringify(read(text)) === JSON.stringify(expected)
 }
 
-/** Sets a new key, or appends to a list. Anchors could make the insertion mean something else, so its result is checked. */
+/** Sets a key, or appends to a list. Anchors could make the insertion mean something else, so its result is checked. */
 function add(text: string, path: readonly string[], value: Value): string {
   const edited = insert(text, parseDocument(text).contents, path, value)
   const expected = withValue(read(text), path, (old) => (Array.isArray(value) ? [old ?? [], value].flat() : value))
@@ -123,10 +142,12 @@ function add(text: string, path: readonly string[], value: Value): string {
 function insert(text: string, node: ParsedNode | null, path: readonly string[], value: Value): string | undefined {
   const [key, ...rest] = path
   if (key === undefined) {
-    if (!Array.isArray(value)) return undefined
-    if (isSeq(node)) return append(text, node, `${node.flow ? '' : '- '}${flow(value).slice(1, -1)}`)
+    if (isSeq(node) && Array.isArray(value))
+      return append(text, node, `${node.flow ? '' : '- '}${flow(value).slice(1, -1)}`)
     if (!isScalar(node)) return undefined
-    return text.slice(0, node.range[0]) + flow([String(node.value), ...value]) + text.slice(node.range[1])
+
+    const replacement = Array.isArray(value) ? [String(node.value), ...value] : value
+    return text.slice(0, node.range[0]) + flow(replacement) + text.slice(node.range[1])
   }
   if (!isMap(node)) return undefined
   const pair = node.items.find((each) => isScalar(each.key) && each.key.value === key)
@@ -151,6 +172,7 @@ function append(text: string, node: YAMLMap.Parsed | YAMLSeq.Parsed, entry: stri
 function flow(value: Value): string {
   if (Array.isArray(value)) return `[${value.map(flow).join(', ')}]`
   if (typeof value === 'string') return /^[\w./-]+$/.test(value) ? stringify(value).trim() : JSON.stringify(value)
+  if (typeof value !== 'object') return String(value)
   return `{ ${Object.entries(value)
     .map(([key, inner]) => `${flow(key)}: ${flow(inner)}`)
     .join(', ')} }`

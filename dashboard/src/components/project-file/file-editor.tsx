@@ -1,7 +1,7 @@
 import { Button } from '@mantine/core'
-import { useState } from 'react'
+import { type ReactNode, useState } from 'react'
 import { call, messageOf } from '../../api/http.ts'
-import type { Repository } from '../../live/use-repositories.ts'
+import type { Push, Repository } from '../../live/use-repositories.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { CopyButton } from '../copy-button.tsx'
 import { Empty, ErrorMessage } from '../empty.tsx'
@@ -10,7 +10,8 @@ import { Segments } from '../segments.tsx'
 import { actorName, escapeInvisible } from '../visible-text.ts'
 import { DraftPlan } from './draft-plan.tsx'
 import { NumberedText } from './numbered-text.tsx'
-import { type Files, useRepositoryChange, useStoredFile } from './use-stored-file.ts'
+import { ServiceCards } from './service-cards.tsx'
+import { type Files, type StoredFile, useRepositoryChange, useStoredFile } from './use-stored-file.ts'
 
 /** The user's unsaved text, and the version that it is based on. */
 interface Edit {
@@ -22,7 +23,7 @@ interface Edit {
 export function FileEditor({ repository }: { repository: Repository }) {
   const { name, url } = repository
   const params = { name }
-  const { data: stored, error } = useStoredFile(repository)
+  const { data: stored, error, isPlaceholderData } = useStoredFile(repository)
   const [edit, setEdit] = useState<Edit>()
   const [path, setPath] = useState('')
   const saving = useRepositoryChange((body: Edit) => call('PUT /api/repos/{name}/file', { params, body }))
@@ -41,14 +42,7 @@ export function FileEditor({ repository }: { repository: Repository }) {
   }
   return (
     <div className="file-review">
-      <div className="form">
-        {!approved && current?.notes && (
-          <div className="wrap">
-            {current.notes.map((note) => (
-              <p key={note}>{escapeInvisible(note)}</p>
-            ))}
-          </div>
-        )}
+      <FileOverview stored={stored} push={repository.last_push}>
         <div className="copyable">
           <Segments
             label="Files"
@@ -98,9 +92,9 @@ export function FileEditor({ repository }: { repository: Repository }) {
         {approved && draft?.by !== undefined && (
           <p className="muted">This draft by {actorName(draft.by)} is not deployed yet.</p>
         )}
-      </div>
+      </FileOverview>
       {draft && (
-        <DraftPlan repository={repository} stored={stored} isEdited={edit !== undefined}>
+        <DraftPlan repository={repository} stored={stored} isEdited={edit !== undefined} isStale={isPlaceholderData}>
           {draft.by !== undefined && (approved || url !== '') && (
             <ConfirmButton
               text="Discard draft…"
@@ -113,6 +107,43 @@ export function FileEditor({ repository }: { repository: Repository }) {
           )}
         </DraftPlan>
       )}
+    </div>
+  )
+}
+
+/** Says what a first draft runs. The children edit its text, which a proposal shows only on request or if its plan fails. */
+function FileOverview(props: { stored: StoredFile; push: Push | undefined; children: ReactNode }) {
+  const { stored, push, children } = props
+  const { review, notes } = stored.draft ?? {}
+  const [isOpen, setOpen] = useState(false)
+
+  if (!review)
+    return (
+      <div className="form">
+        {!stored.approved && notes && (
+          <div className="wrap">
+            {notes.map((note) => (
+              <p key={note}>{escapeInvisible(note)}</p>
+            ))}
+          </div>
+        )}
+        {children}
+      </div>
+    )
+
+  const hasFailed = push?.state === 'failed' && !push.approval
+  return (
+    <div className="form">
+      <ServiceCards services={review.services} />
+      {review.notes.map((note) => (
+        <p key={note} className="muted wrap">
+          {escapeInvisible(note)}
+        </p>
+      ))}
+      <details open={isOpen || hasFailed} onToggle={(event) => setOpen(event.currentTarget.open)}>
+        <summary>Edit the project file</summary>
+        <div className="form">{children}</div>
+      </details>
     </div>
   )
 }

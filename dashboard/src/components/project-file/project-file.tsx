@@ -21,10 +21,12 @@ export function ProjectFile({
   const removing = useRepositoryChange(() => call('DELETE /api/repos/{name}', { params: { name } }))
   if (!repository?.stored_file) return null
   const { url, last_push: push } = repository
+  const isProposed = url !== '' && !repository.stored_file.is_approved
+  const place = `Stored in the cluster${url === '' ? '' : ' until the repository has its own'}`
   return (
     <Section
-      title="Project file"
-      note={`Stored in the cluster${url === '' ? '' : ' until the repository has its own'}`}
+      title={isProposed ? 'Proposed services' : 'Project file'}
+      note={isProposed ? 'Nothing runs until you deploy them' : place}
       actions={
         isAdmin &&
         services.length === 0 && (

@@ -57,7 +57,8 @@ const FLAG_KEYS = {
   cpus: z.number().min(0).max(DEPLOYED_SERVICE.cpusMax),
   /**
    * Environment variables. Numbers and booleans are passed as written. [Placeholders](docs/reference/manifest.md#placeholders) are expanded, as
-   * are `{url:NAME}` for a database's URL and `{git:commit}` for the checkout's commit. A value that starts with a placeholder needs quotes.
+   * are `{url:NAME}` for a database's URL, `{host:NAME}` for the first hostname in a service's `hosts`, and
+   * `{git:commit}` for the checkout's commit. A value that starts with a placeholder needs quotes.
    */
   env: z.record(z.string().regex(VARIABLE_NAME, VARIABLE_NAME_RULE), SCALAR),
   /** Files of environment variables, which `env` overrides. */

@@ -68,8 +68,11 @@ test('people decide from a table', { skip: NO_FORGE || isLeftOut('chromium') }, 
 
   await t.test('a draft has a table and its warnings, and its log is folded away', async () => {
     await open('Settings')
+    await page.getByText('Edit the project file').click()
     await page.getByRole('textbox', { name: 'p2p.yaml' }).fill(FILE)
     await click(page, 'Show the plan')
+    await page.getByRole('list', { name: 'Services' }).getByText('shop.localhost').waitFor()
+    await page.getByText('All changes').click()
     await showsRow(/shop\.localhost/)
 
     const plan = page.getByRole('group', { name: 'Plan' })

@@ -111,6 +111,8 @@ test('a repository without a file stores a form post four clicks after its URL i
   await click(page, 'Continue')
   await page.getByLabel('Secret MAIL_API_KEY').fill('the-mail-key\n')
   await page.getByLabel('Variable OWNER').fill('Ada')
+  await page.getByRole('list', { name: 'Services' }).getByText('PostgreSQL').waitFor()
+  await page.getByText('Edit the project file').click()
   const proposed = await editor(page).inputValue()
   assert.match(proposed, /database: "postgres:\d+".*guestbook\.apps\.example/s)
   assert.ok(proposed.includes(MARKUP))

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { proposeProject } from '../../../src/project-file/init/propose-project.ts'
 import { hostnamesOf, hostnameWarnings, withHostnames } from '../../../src/project-file/project/host-placeholder.ts'
@@ -111,4 +113,20 @@ test("a signing key with a public default is generated, and an admin's password 
   const code = 'getEnv("SHOP_SESSION_SECRET", "a")\ngetEnv("SUPABASE_JWT_SECRET", "a")\ngetEnv("ADMIN_PASSWORD", "a")'
   const { web, missingVariables } = await propose(t, go(code))
   assert.deepEqual([Object.keys(web.secrets ?? {}), missingVariables], [['SHOP_SESSION_SECRET'], ['ADMIN_PASSWORD']])
+})
+
+test('on a terminal, plain answers go into the file, and secret ones never do', async (t) => {
+  const user = fakeUser(t)
+  await writeFolder(user.folder, {
+    ...node('use(process.env.REGION, process.env.OWNER, process.env.FEED, process.env.CITY, process.env.API_KEY)'),
+    '.env.example': 'REGION=eu\nOWNER=\nFEED=\nCITY=\nAPI_KEY=',
+  })
+  user.stderrTerminal = { columns: 80, rows: 24 }
+  user.typed = ['\n', 'Ada: #1\n', 'https://ada:hunter2@feed.example\n', '\n']
+
+  const { stderr } = await user.run('init', 'shop', '--from', '.')
+  const text = readFileSync(join(user.folder, 'p2p.yaml'), 'utf8')
+  assert.deepEqual(parseProjectFile(text, 'p2p.yaml').services['web']?.env, { REGION: 'eu', OWNER: 'Ada: #1' })
+  assert.deepEqual(stderr.match(/(?<=--create ).*/g), ['--secret FEED', 'CITY=VALUE', '--secret API_KEY'])
+  assert.doesNotMatch(text + stderr, /hunter2/)
 })

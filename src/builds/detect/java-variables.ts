@@ -4,7 +4,8 @@ import type { CodeFile } from './app-variables.ts'
 const SETTINGS_FILE = /(^|\/)application(-prod\w*)?\.(properties|ya?ml)$/
 const PLACEHOLDER = /\$\{([A-Z][A-Z\d_]+)(?::([^}\n]{0,300}))?\}/g
 /** The fixed properties that should differ in production: the app's signing key and its address. */
-const REPLACED = /(JWT|TOKEN)_?(SIGNING_?KEY|SECRET(_?KEY)?)$|JWT_(BASE64_SECRET|KEY)$|^APP_(BASE_?)?URL$/
+const REPLACED =
+  /(JWT|TOKEN)_?(SIGNING_?KEY|SECRET(_?KEY)?)$|JWT_(BASE64_SECRET|KEY)$|^APP_((BASE_?)?URL|SECRET(_KEY)?)$/
 
 export interface JavaVariable {
   name: string

@@ -36,8 +36,9 @@ const PLAIN_READ =
   /(?:process|import\.meta|Bun)\.env(?:\.|\[["'])([A-Z]\w+)(?:["']\])?|(?:os\.(?:[gG]etenv|environ\.get)|System\.getenv|[cC]onfigService\.get(?:<\w+>)?)\(["']([A-Z]\w+)["']\)/g
 const READS_PER_FILE_MAX = 200
 const CONTEXT_CHARACTERS = 120
-/** A property of a class that class-validator checks, with its decorators. */
-const VALIDATED_PROPERTY = /^((?:[ \t]+@\w+\(.*\n){1,8})[ \t]+([A-Z][A-Z\d_]+)!?: *\w+;?$/gm
+/** A property of a class that class-validator checks, after its decorators. */
+const VALIDATED_PROPERTY = /^[ \t]+(@[^;]{1,600}?)\n[ \t]+([A-Z][A-Z\d_]+)\b(.*)/gm
+const OPTIONAL_FIELD = /^[ \t]+([A-Z][A-Z\d_]+): .{0,200}\.(?:optional|nullish|default)\(/gm
 const FAILS = String.raw`[\s{:]*(?:(?:console\.|s?log|fmt\.|print).*\s+)?(?:throw\b|raise\b|panic\(|log\.Fatal|(?:os|sys|process)\.[eE]xit|return .*(?:errors\.New|Errorf))`
 
 /** How the code treats a missing variable: it stops, it has a default or a test, or it uses the empty value. */
@@ -57,14 +58,14 @@ export function failingReads([path, source]: CodeFile): string[] {
     ...listed.filter((name) => !isOptional(name)),
     ...reads.flatMap(([name, handling]) => (handling === 'fails' ? name : [])),
     ...(path.endsWith('.go') ? requiredGoFields(source) : []),
-    ...(source.includes('class-validator') ? validatedProperties(source) : []),
+    ...validatedProperties(source).flatMap((property) => (property.isOptional ? [] : property.name)),
   ]
 }
 
 /** Finds the variables that the code uses without any default or test, each with the first file that does. */
 export function uncheckedReads(code: readonly CodeFile[]): Map<string, string> {
   const files = new Map<string, string>()
-  const checked = new Set<string>()
+  const checked = new Set(code.flatMap(([, source]) => optionalBySchema(source)))
 
   for (const [path, source] of code)
     for (const [name, handling] of plainReads(source)) {
@@ -100,10 +101,18 @@ function handlingOf(before: string, after: string): Handling {
   return isTested ? 'copes' : 'ignores'
 }
 
-function validatedProperties(source: string): string[] {
-  return [...source.matchAll(VALIDATED_PROPERTY)].flatMap(([, decorators = '', name = '']) =>
-    /IsOptional|ValidateIf/.test(decorators) ? [] : name,
-  )
+function validatedProperties(source: string): { name: string; isOptional: boolean }[] {
+  if (!source.includes('class-validator')) return []
+
+  return Array.from(source.matchAll(VALIDATED_PROPERTY), ([, decorators = '', name = '', type = '']) => ({
+    name,
+    isOptional: /IsOptional|ValidateIf/.test(decorators) || type.includes('='),
+  }))
+}
+
+function optionalBySchema(source: string): string[] {
+  const properties = validatedProperties(source).flatMap(({ name, isOptional }) => (isOptional ? name : []))
+  return [...properties, ...Array.from(source.matchAll(OPTIONAL_FIELD), ([, name = '']) => name)]
 }
 
 /** Reads the tags of caarlos0/env, cleanenv, envdecode, both envconfig packages, and Viper with a validator. */

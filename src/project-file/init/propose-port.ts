@@ -3,7 +3,8 @@ import { fixedPort } from '../../builds/languages/start-line.ts'
 import type { ImageLayout } from '../../builds/detect/image-layout.ts'
 import { addVariables, type Draft, type Proposal } from './proposal.ts'
 
-const PORT_VARIABLE = /^(APP|SERVER|HTTP|API|WEB|LISTEN)_PORT$/
+/** The names besides PORT under which apps read their port. */
+export const PORT_VARIABLE = /^(APP|SERVER|HTTP|API|WEB|LISTEN)_PORT$/
 const SERVER_LINE =
   /\b(gunicorn|uvicorn|hypercorn|daphne|puma|rails s\w*|flask|fastapi|streamlit|next|serve)\b[^;&|\n]*/g
 const ADDRESS_VARIABLE = /^((APP|SERVER|HTTP|LISTEN|BIND|HTTP_SERVER)_)?ADDR(ESS)?$/

@@ -1,7 +1,9 @@
 /* Asks for the variables that an app needs and only the user knows, and lists the optional ones. */
+import { join } from 'node:path'
 import { cutText } from '../../base/text/cut-text.ts'
 import { isPublicName, looksLikeSecret } from '../../base/text/variables.ts'
 import type { AppFacts } from '../../builds/detect/app-facts.ts'
+import { imageLayout } from '../../builds/detect/image-layout.ts'
 import type { VariableQuestion } from '../../pushes/contract/setup.ts'
 import { buildSecretNames, buildSettings } from '../project/build-key.ts'
 import { BUILD_SECRETS_MAX, requireBuildSecret } from './build-secrets.ts'
@@ -14,7 +16,7 @@ const FOR_BROWSERS = /^(VITE|REACT_APP|((NEXT|NUXT)_)?PUBLIC)_|CORS|ORIGIN|^(FRO
 const PROVIDED =
   /^(PORT|HOST|HOSTNAME|HOME|PATH|PWD|TZ|CI|NODE_ENV|RACK_ENV|DEV|PROD|MODE|SSR|NEXT_RUNTIME|WEB_CONCURRENCY|DJANGO_SETTINGS_MODULE|P2P_.*|(.*_)?TEST(_.*)?)$/
 const DATABASE_PART =
-  /^(DB|DATABASE|POSTGRES|MYSQL)_(ROOT_)?(HOST(NAME)?|PORT|USER(NAME)?|PASS(WORD)?|NAME|DB|DATABASE)$/
+  /^(DB|DATABASE|POSTGRES|MYSQL)_(ROOT_)?(HOST(NAME)?|PORT|USER(NAME)?|PASS(WORD)?|NAME|DB|DATABASE|URL)$/
 /** Monitoring and switches stay off without a value. */
 const USUALLY_OPTIONAL = /SENTRY|ANALYTICS|POSTHOG|OTEL_|(^|_)(GA|GTM|DEBUG|ENABLED?|DISABLED?|PROXY)(_|$)/
 /** A default of these lets anyone who can read the repository sign in or decrypt. */
@@ -24,23 +26,28 @@ const LIKELY_SECRET =
   /(KEYS?|DSN|SALT|PWD|WEBHOOK_URL|CONNECTION_STRING|(DATABASE|DB|MONGO|REDIS|AMQP|SMTP)_UR[LI])$|SECRET/
 /** Text that needs no quotes in any shell. */
 const SIMPLE_VALUE = /^[\w./:@+-]{1,80}$/
+/** An example of these names its author's account, or a server for development. */
+const PERSONAL = /(^|_)(S?ID|HOST|USER(NAME)?|EMAIL|NUMBER|KEY|TOKEN|BUCKET|URL|DOMAIN)$/
 const NAMES_CHARACTERS_MAX = 600
 
 /** Asks for the required variables that a service still lacks. The others appear only in the file's comments. */
 export function proposeQuestions(proposal: Proposal, draft: Draft, app: AppFacts): void {
+  const folder = join(proposal.folder, draft.keys.path ?? '.')
+  const ofImage = draft.dockerfile === undefined ? undefined : imageLayout(folder, draft.dockerfile).variables
   const optional: string[] = []
 
   for (const name of unsetVariables(draft, app)) {
     const why = whyNeeded(name, app)
-    if (why === undefined) {
+    // A value with "$" comes from a build argument, which may be empty.
+    const hasImageValue = /^[^$]+$/.test(ofImage?.get(name) ?? '')
+    if (why === undefined || hasImageValue) {
       optional.push(name)
       continue
     }
 
     const example = app.variables.examples.get(name) ?? ''
     const isSecret = looksLikeSecret(name, example || 'value') || (LIKELY_SECRET.test(name) && !isPublicName(name))
-    const isUsable = SIMPLE_VALUE.test(example) && !LOCAL_URL.test(example) && !PLACEHOLDER.test(example)
-    proposal.ask(draft, name, { why, isSecret, suggestion: isUsable ? example : undefined })
+    proposal.ask(draft, name, { why, isSecret, suggestion: suggestionFor(name, example) })
     if (isSecret && app.variables.required.has(name) && app.framework?.loadsInBuild) passToBuilds(proposal, draft, name)
   }
 
@@ -56,6 +63,11 @@ export function openQuestions({ questions, drafts }: Proposal): VariableQuestion
     const lacking = drafts.filter((draft) => question.services.includes(draft.key) && !isSet(draft, variable))
     return lacking.length > 0 ? { ...question, services: lacking.map(({ key }) => key) } : []
   })
+}
+
+function suggestionFor(name: string, example: string): string | undefined {
+  const isStandIn = PERSONAL.test(name) || LOCAL_URL.test(example) || PLACEHOLDER.test(example)
+  return SIMPLE_VALUE.test(example) && !isStandIn ? example : undefined
 }
 
 function unsetVariables(draft: Draft, { framework, variables }: AppFacts): string[] {

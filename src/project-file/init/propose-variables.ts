@@ -2,6 +2,7 @@
 import type { AppFacts } from '../../builds/detect/app-facts.ts'
 import type { AppVariables } from '../../builds/detect/app-variables.ts'
 import { addVariables, type Draft, isSet, type Proposal } from './proposal.ts'
+import { PORT_VARIABLE } from './propose-port.ts'
 
 /** Keys with which an app signs its own sessions and tokens, so that any random value works. */
 const OWN_KEY =
@@ -13,12 +14,12 @@ const OTHER_PARTY = /SUPABASE|CLERK|AUTH0|TWITTER|HASURA|ONLYOFFICE|MUX_|OAUTH/
 /** Java's libraries often decode a key as Base64, and then insist on 512 bits. */
 const JAVA_KEY_LENGTH = 128
 
-const PUBLIC_PREFIX = /^(VITE|REACT_APP|((NEXT|NUXT)_)?PUBLIC)_(?!URL$)/
+const PUBLIC_PREFIX = /^(VITE|REACT_APP|((NEXT|NUXT)_)?PUBLIC)_(?!URL$|HOST$)/
 /** Variables for the URL at which visitors reach the app. */
 const OWN_URL = /^((APP|APPLICATION|SITE)_(BASE_?|PUBLIC_)?URL|(NEXTAUTH|BETTER_AUTH|CANONICAL)_URL|(APP_)?ORIGIN)$/
 /** These may mean another server, unless they point at the developer's machine. */
 const LIKELY_OWN_URL =
-  /^((BASE|SERVER|PUBLIC|ROOT|AUTH|HOST|EXTERNAL|WEBSITE)_URL|URL|(APP_)?DOMAIN|(CSRF_)?TRUSTED_ORIGINS)$|(CALLBACK|REDIRECT)_UR[LI]$/
+  /^((BASE|SERVER|PUBLIC|ROOT|AUTH|HOST|EXTERNAL|WEBSITE)_URL|URL|PUBLIC_HOST|(APP_|BACKEND_)?DOMAIN|(CSRF_)?TRUSTED_ORIGINS)$|(CALLBACK|REDIRECT)_UR[LI]$/
 const OWN_HOSTNAME = /^((APP|SITE)_)?DOMAIN(_NAME)?$|^(\w+__|APP_|DJANGO_)?(ALLOWED|TRUSTED)_HOSTS$/
 export const LOCAL_URL = /\b(localhost|127\.0\.0\.1|0\.0\.0\.0|\w+\.(test|local))\b/
 const EXAMPLE_HOST = /\byour[\w-]*\.|\bexample\.(com|org)\b/
@@ -37,6 +38,9 @@ export function proposeVariables(proposal: Proposal, draft: Draft, app: AppFacts
     const value = productionValue(name, app)
     if (value !== undefined) addVariables(draft, { [name]: value })
   }
+
+  const port = [...app.variables.required].find((name) => PORT_VARIABLE.test(name))
+  if (port !== undefined && draft.hosts) addVariables(draft, { [port]: '{port}' })
 }
 
 function generateKeys(proposal: Proposal, draft: Draft, { framework, variables, runtimes }: AppFacts): void {
@@ -101,7 +105,7 @@ function productionValue(name: string, { framework, variables }: AppFacts): stri
     return 'production'
 
   if (!variables.required.has(name)) return undefined
-  if (name.endsWith('DEBUG') && /^(true|false)$/i.test(example ?? '')) return 'false'
+  if (name.endsWith('DEBUG') && /^(true|false)$/i.test(example ?? 'false')) return 'false'
   if (name === 'LOG_LEVEL' && example !== undefined) return /^[A-Z]+$/.test(example) ? 'INFO' : 'info'
   return name === 'TZ' ? 'UTC' : undefined
 }

@@ -38,6 +38,13 @@ test('a required variable is a question in each language, and an optional one is
       ...node('use(process.env.NEEDED, process.env.SPARE, process.env.SIZE || 1)\nif (process.env.MAIL) mail()'),
       '.env.example': 'NEEDED=\r\nSIZE=\r\nMAIL=\r\nUNUSED=\r\n\r\n# Optional\r\nSPARE=',
     },
+    {
+      ...node('import "class-validator"\n  @ValidateIf(() =>\n    a,\n  )\n  @IsString()\n  SPARE: string;'),
+      'config.js': 'use(process.env.NEEDED, process.env.SPARE, process.env.SIZE)',
+      '.env.example': 'NEEDED=\nSPARE=\nSIZE=',
+      Dockerfile: 'FROM node\nENV SIZE=1\nCMD node server.js',
+    },
+    go('A int `env:"SERVER_PORT,required"`\nB bool `env:"DB_DEBUG,required"`\nC int `env:"NEEDED,notEmpty"`'),
     python('a = os.getenv("NEEDED")\nif not a:\n    raise ValueError()\nb = os.getenv("SPARE")'),
     python('int(os.getenv("NEEDED"))\nint(os.getenv("SPARE", 1))'),
     go('a := os.Getenv("NEEDED")\nif a == "" {\nlog.Fatal()\n}\nb := os.Getenv("SPARE")\nif b == "" {\nb = "1"\n}'),

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, readFile, rm, stat, utimes, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DAY_MS } from '../base/time.ts'
 import { largestShare } from '../base/services/fair-share.ts'
@@ -36,6 +36,12 @@ export async function recordOwner(directory: string, project: string): Promise<v
 export async function recordSize(directory: string, engineBytes = 0): Promise<void> {
   const { stdout } = await runChild('nice', ['du', '-sk', directory])
   await writeFile(join(directory, SIZE_FILE), String(Number.parseInt(stdout, 10) * 1_024 + engineBytes))
+}
+
+/** Postpones the expiry of a directory whose size has not changed. */
+export function recordUse(directory: string, nowMs: number): Promise<void> {
+  const now = new Date(nowMs)
+  return utimes(join(directory, SIZE_FILE), now, now)
 }
 
 /**

@@ -1,3 +1,4 @@
+import { createReadStream } from 'node:fs'
 import { mkdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { PassThrough, type Readable } from 'node:stream'
@@ -7,6 +8,7 @@ import { messageOf } from '../../base/errors.ts'
 import { SecretMask } from '../../base/secrets/secret-mask.ts'
 import {
   BUILD_NOTE_PREFIX,
+  type BuiltFile,
   CONTEXT_DIRECTORY,
   type ContextRequest,
   DOCKERFILES_NAME,
@@ -80,6 +82,25 @@ const STEP_EXIT =
 
 /** Builds the Dockerfile of a source bundle, and packs the image into the build's output directory. See docs/adr/0058-buildkit.md. */
 export async function buildImage(engine: EngineBuilds, run: ImageBuildRun, image: ImageBuild): Promise<void> {
+  const builder = await createBuilder(engine, run, image)
+  await builder.build().finally(() => empty(run.work))
+}
+
+/**
+ * Packs the image that is in the output directory with the settings of another source. It sends the engine no request.
+ * @param previous the image's own layers, and then its bundle
+ */
+export async function repackImage(
+  engine: EngineBuilds,
+  run: ImageBuildRun,
+  image: ImageBuild,
+  previous: readonly BuiltFile[],
+): Promise<void> {
+  const builder = await createBuilder(engine, run, image)
+  await builder.repack(previous).finally(() => empty(run.work))
+}
+
+async function createBuilder(engine: EngineBuilds, run: ImageBuildRun, image: ImageBuild): Promise<ImageBuilder> {
   const { cache, work, source, signal } = run
   const bundle = await readBundle(run.read(source.digest, signal), { ...source, signal, skips: () => true })
   const bases = (bundle.bases ?? []).map((base): Base => {
@@ -90,7 +111,7 @@ export async function buildImage(engine: EngineBuilds, run: ImageBuildRun, image
   })
   const args = withPlatformArguments(image.args, parseImageConfig(bundle.image?.config ?? '').platform)
   await empty(work)
-  await new ImageBuilder(engine, run, { ...image, args }, bases).build().finally(() => empty(work))
+  return new ImageBuilder(engine, run, { ...image, args }, bases)
 }
 
 async function empty(directory: string): Promise<void> {
@@ -141,6 +162,18 @@ class ImageBuilder {
     if (typeof problem !== 'string') return
     if ('text' in classic) return this.#withClassic(classic.text, `BuildKit cannot run here (${problem})`)
     throw new Error(`${classic.refusal}, which cannot run here (${problem}). Choose another node with "build.label"`)
+  }
+
+  async repack(previous: readonly BuiltFile[]): Promise<void> {
+    const { work, output, runTool, signal } = this.#run
+    const { digest, sizeBytes } = previous.at(-1) as BuiltFile
+    const file = join(output, digest)
+    const { image } = await readBundle(createReadStream(file), { digest, sizeBytes, signal, skips: () => true })
+    await rm(file)
+
+    await this.#prepare(true)
+    const built = { config: image?.config, layers: previous.slice(0, -1) }
+    await runTool(['image', work, output], () => [JSON.stringify(built)], { writable: [work, output] })
   }
 
   async #prepare(isCurrent: boolean): Promise<PreparedDockerfiles> {

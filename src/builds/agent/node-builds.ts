@@ -1,6 +1,7 @@
+import { once } from 'node:events'
 import { constants, realpathSync } from 'node:fs'
 import { open } from 'node:fs/promises'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { z } from 'zod'
 import { cutText } from '../../base/text/cut-text.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
@@ -13,7 +14,8 @@ import { CHUNK_BYTES_MAX, inPieces, type FinishedBuild } from '../../bundles/ind
 import { type Call, method, requireLeader, type ServiceDefinition } from '../../service/index.ts'
 import { BUILD_JOB, BUILD_OUTPUT, BUILD_PROGRESS, type BuildJob, type BuildProgress } from '../contract/build.ts'
 import { OutputTail } from '../../deploy/output-tail.ts'
-import { pruneCaches, recordSize, removeCachesOf } from '../build-caches.ts'
+import { pruneCaches, recordSize, recordUse, removeCachesOf } from '../build-caches.ts'
+import { isAlreadyBuilt } from './previous-build.ts'
 import { type BuildNeeds, outputDirectoryOf, runBuild } from './run-build.ts'
 import { withoutPreview } from '../../base/services/project-index.ts'
 
@@ -52,12 +54,14 @@ export class NodeBuilds {
   readonly #needs: NodeBuildsNeeds
   readonly #root: string
   readonly #turn = new Semaphore(1)
+  /** Packing an earlier output with new settings takes seconds, so it has a queue of its own. */
+  readonly #packingTurn = new Semaphore(1)
   readonly #builds = new Map<string, RunningBuild>()
   readonly #stopped = new AbortController()
   #idle: Timer | undefined
   #pruning: Timer | undefined
-  /** The project whose build has the turn. */
-  #building: string | undefined
+  /** By project. Each resolves once that project's builds have stopped using their directories. */
+  readonly #unfinished = new Map<string, Promise<void>>()
 
   constructor(needs: NodeBuildsNeeds) {
     this.#needs = needs
@@ -73,6 +77,7 @@ export class NodeBuilds {
     this.#pruning = undefined
     for (const id of this.#builds.keys()) this.#end(id)
     this.#stopped.abort()
+    await Promise.all(this.#unfinished.values())
     await this.#stopBuildKit()
     this.#idle?.cancel()
   }
@@ -80,7 +85,8 @@ export class NodeBuilds {
   /** @throws {DeployError} P2P_DEPLOY_BUSY until its last build has ended */
   async removeCaches(project: string): Promise<void> {
     this.#endBuildsOf(project)
-    if (this.#building === project) throw new DeployError('P2P_DEPLOY_BUSY', `A build of ${project} has not ended yet`)
+    if (this.#unfinished.has(project))
+      throw new DeployError('P2P_DEPLOY_BUSY', `A build of ${project} has not ended yet`)
     await removeCachesOf(this.#root, project)
     // Their images follow once no build uses the engine.
     if (this.#needs.engine) void this.#turn.run(() => this.#prune())
@@ -144,7 +150,7 @@ export class NodeBuilds {
   }
 
   #begin(job: BuildJob): RunningBuild {
-    const { clock, log: nodeLog } = this.#needs
+    const { clock } = this.#needs
     // A project has one build at a time, so an earlier one belongs to a deploy that was replaced.
     this.#endBuildsOf(job.project)
     if (this.#builds.size >= BUILDS_MAX || !this.#pruning)
@@ -153,32 +159,76 @@ export class NodeBuilds {
     const directory = join(this.#root, cache)
     const log = new OutputTail(clock, BUILD_OUTPUT, () => {})
     const ended = new AbortController()
-    const build: RunningBuild = { project: job.project, directory, log, ended, progress: { state: 'waiting' } }
+    const build: RunningBuild = { project: job.project, directory, log, ended, progress: { state: 'running' } }
     this.#builds.set(job.id, build)
-    const released = new Promise((resolve) => ended.signal.addEventListener('abort', resolve))
-    const run = async (): Promise<void> => {
-      this.#building = job.project
-      build.progress = { state: 'running' }
-      nodeLog.info('Build started', { service: job.service })
-      build.progress = await runBuild(this.#needs, job, { directory, log, cancelled: ended.signal }).then(
-        (files) => ({ state: 'succeeded', files }),
-        (error: unknown) => ({ state: 'failed', reason: cutText(messageOf(error), 1_500) }),
-      )
-      log.stop()
-      build.wake?.()
-      nodeLog.info('Build ended', { service: job.service, state: build.progress.state })
-      // The next build may replace the files that the leader has yet to read.
-      await Promise.all([released, job.zstd?.runsHere && this.#install(job, build)])
-      // A build that filled the disk has no directory any more.
-      const engineBytes = job.image && (await this.#needs.engine?.prune(cache, this.#stopped.signal).catch(() => 0))
-      if (job.image) this.#stopBuildKitLater()
-      await recordSize(directory, engineBytes).catch(() => {})
-      this.#building = undefined
-      await this.#prune()
-    }
-    // It rejects only if the build is ended while it waits.
-    this.#turn.run(run, ended.signal, withoutPreview(job.project)).catch(() => {})
+
+    const finished = this.#schedule(job, build, this.#unfinished.get(job.project))
+      // It rejects only if the build is ended while it waits.
+      .catch(() => {})
+      .then(() => {
+        if (this.#unfinished.get(job.project) === finished) this.#unfinished.delete(job.project)
+      })
+    this.#unfinished.set(job.project, finished)
     return build
+  }
+
+  /** @param earlier the project's previous build, which may still be using the same directory */
+  async #schedule(job: BuildJob, build: RunningBuild, earlier: Promise<void> | undefined): Promise<void> {
+    const { signal } = build.ended
+    await earlier
+    signal.throwIfAborted()
+
+    // The build meets the same error again, and reports it.
+    const isBuilt = (): Promise<boolean> => isAlreadyBuilt(this.#needs, job, build.directory, signal).catch(() => false)
+    const pack = async (): Promise<boolean> => {
+      // The cache may have been pruned during the wait.
+      if (!(await isBuilt())) return false
+
+      await this.#run(job, build, true)
+      await recordUse(build.directory, this.#needs.clock.wallMs()).catch(() => {})
+      return true
+    }
+    if ((await isBuilt()) && (await this.#inTurn(this.#packingTurn, build, pack))) return
+
+    await this.#inTurn(this.#turn, build, async () => {
+      await this.#run(job, build, false)
+      await this.#measure(job, build)
+      await this.#prune()
+    })
+  }
+
+  #inTurn<T>(turn: Semaphore, build: RunningBuild, task: () => Promise<T>): Promise<T> {
+    build.ended.signal.throwIfAborted()
+    if (turn.isFull) build.progress = { state: 'waiting' }
+    return turn.run(task, build.ended.signal, withoutPreview(build.project))
+  }
+
+  /** Resolves once the build's files are no longer needed. */
+  async #run(job: BuildJob, build: RunningBuild, onlyPacks: boolean): Promise<void> {
+    const { directory, log, ended } = build
+    build.progress = { state: 'running' }
+    this.#needs.log.info('Build started', { service: job.service })
+
+    build.progress = await runBuild(this.#needs, job, { directory, log, onlyPacks, cancelled: ended.signal }).then(
+      (files) => ({ state: 'succeeded', files }),
+      (error: unknown) => ({ state: 'failed', reason: cutText(messageOf(error), 1_500) }),
+    )
+    log.stop()
+    build.wake?.()
+    this.#needs.log.info('Build ended', { service: job.service, state: build.progress.state })
+
+    if (job.zstd?.runsHere) await this.#install(job, build)
+    // The next build may replace the files that the leader has yet to read.
+    if (!ended.signal.aborted) await once(ended.signal, 'abort')
+  }
+
+  async #measure({ image }: BuildJob, { directory }: RunningBuild): Promise<void> {
+    const cache = basename(directory)
+    const engineBytes = image && (await this.#needs.engine?.prune(cache, this.#stopped.signal).catch(() => 0))
+    if (image) this.#stopBuildKitLater()
+
+    // A build that filled the disk has no directory any more.
+    await recordSize(directory, engineBytes).catch(() => {})
   }
 
   async #install({ service }: BuildJob, { directory, progress: { files = [] } }: RunningBuild): Promise<void> {
@@ -198,13 +248,14 @@ export class NodeBuilds {
     return this.#turn.run(async () => this.#needs.engine?.stopBuildKit())
   }
 
+  /** The caller has the turn to build. With the turn to pack as well, no directory is in use. */
   async #prune(): Promise<void> {
     const { clock, log } = this.#needs
     // A node that is stopping does not wait for its engine.
     const engine = this.#pruning && this.#needs.engine
-    await pruneCaches(this.#root, clock.wallMs(), undefined, engine).catch((error: unknown) =>
-      log.warning('Failed to remove old build caches', { reason: messageOf(error) }),
-    )
+    await this.#packingTurn
+      .run(() => pruneCaches(this.#root, clock.wallMs(), undefined, engine))
+      .catch((error: unknown) => log.warning('Failed to remove old build caches', { reason: messageOf(error) }))
   }
 
   async *#read({ id, digest, offset }: { id: string; digest: string; offset: number }): AsyncGenerator<Uint8Array> {

@@ -10,7 +10,6 @@ import { spanText } from '../../base/text/relative-time.ts'
 import { SecretMask } from '../../base/secrets/secret-mask.ts'
 import type { Clock } from '../../base/time.ts'
 import { BUILT_FILE, BUILT_LIST_NAME, type BuiltFile, KEPT_PACKAGES } from '../../bundles/contract/build.ts'
-import type { ArtifactStore } from '../../bundles/index.ts'
 import { npmVariables } from '../tool/download-settings.ts'
 import { readSourceBundle } from '../tool/read-source.ts'
 import type { BuildProcess, ServiceHost } from '../../runtime/index.ts'
@@ -20,20 +19,25 @@ import { type BuildJob, STRICT_VERSIONS } from '../contract/build.ts'
 import type { OutputTail } from '../../deploy/output-tail.ts'
 import { pruneCaches, recordOwner, removeCache } from '../build-caches.ts'
 import { buildFailure, STALE_LOCK } from './build-failure.ts'
-import { buildImage } from './build-image.ts'
+import { buildImage, repackImage } from './build-image.ts'
+import { BOOT_FILE, inputsFile, inputsKey, type PreviousBuildNeeds } from './previous-build.ts'
 
-export interface BuildNeeds {
+export interface BuildNeeds extends PreviousBuildNeeds {
   clock: Clock
   host: Pick<ServiceHost, 'runBuildProcess'>
   engine?: EngineBuilds | undefined
-  store: Pick<ArtifactStore, 'get' | 'read'>
-  fetchBundle: (digest: string, signal: AbortSignal) => Promise<void>
   /** The command that starts the build tool, and the files that it needs. */
   tool: { command: readonly string[]; readable: readonly string[] }
   disk: (path: string) => Promise<{ totalBytes: number; freeBytes: number }>
   memoryBytes: number
-  /** Changes with every reboot. Undefined except on Linux. */
-  bootId: string | undefined
+}
+
+interface BuildPlace {
+  /** The real path of the cache. */
+  directory: string
+  log: OutputTail
+  /** Set if the cache has the output already. Another cache may be building meanwhile, and using the engine. */
+  onlyPacks?: boolean
 }
 
 const DISK_CHECK_MS = 100
@@ -50,13 +54,12 @@ export function outputDirectoryOf(directory: string): string {
 
 /**
  * Builds a service in the directory of its cache. The build controls everything in `work`, so this process never opens a file there.
- * @param directory a real path
  * @throws {Error} with the cause and the fix; the abort reason
  */
 export async function runBuild(
   needs: BuildNeeds,
   job: BuildJob,
-  { directory, log, cancelled }: { directory: string; log: OutputTail; cancelled: AbortSignal },
+  { directory, log, onlyPacks = false, cancelled }: BuildPlace & { cancelled: AbortSignal },
 ): Promise<BuiltFile[]> {
   const { clock } = needs
   if (process.platform === 'win32') throw new Error('Windows nodes cannot build. Choose others with "build.label"')
@@ -78,10 +81,11 @@ export async function runBuild(
     full ??= await diskProblem()
     if (full) limits.abort(full)
   }
-  if (await diskProblem()) await pruneCaches(dirname(directory), clock.wallMs(), 0, needs.engine).catch(() => {})
+  if (!onlyPacks && (await diskProblem()))
+    await pruneCaches(dirname(directory), clock.wallMs(), 0, needs.engine).catch(() => {})
   const watch = clock.every(DISK_CHECK_MS, () => void checkDisk())
   try {
-    return await build(needs, job, { directory, log, signal: AbortSignal.any([cancelled, limits.signal]) })
+    return await build(needs, job, { directory, log, onlyPacks, signal: AbortSignal.any([cancelled, limits.signal]) })
   } catch (error) {
     await checkDisk()
     if (full) await removeCache(directory)
@@ -95,7 +99,7 @@ export async function runBuild(
 async function build(
   { host, engine, store, fetchBundle, tool, memoryBytes, bootId = '' }: BuildNeeds,
   job: BuildJob,
-  { directory, log, signal }: { directory: string; log: OutputTail; signal: AbortSignal },
+  { directory, log, onlyPacks, signal }: BuildPlace & { signal: AbortSignal },
 ): Promise<BuiltFile[]> {
   const work = join(directory, 'work')
   const output = outputDirectoryOf(directory)
@@ -106,7 +110,7 @@ async function build(
   await recordOwner(directory, job.project)
   for (const path of [work, output]) await mkdir(path, { recursive: true, mode: 0o700 })
   await discardAfterReboot(directory, bootId, log, async () => {
-    await rm(keyFile, { force: true })
+    for (const file of [keyFile, inputsFile(directory, job)]) await rm(file, { force: true })
     if (job.image) await engine?.keepOnly((cache) => cache !== basename(directory))
   })
   const memoryMb = job.memoryMb ?? Math.floor(memoryBytes / 2 / 2 ** 20)
@@ -142,7 +146,10 @@ async function build(
 
   await fetchBundle(job.source, signal)
   const sizeBytes = store.get(job.source)?.sizeBytes ?? 0
+  const key = await inputsKey(store, job, signal)
+  if (onlyPacks) log.add(['Reusing the previous build, which is the same'])
   if (job.image) {
+    await rm(inputsFile(directory, job), { force: true })
     if (!engine) throw new Error('it has no container engine. Choose another node with "build.label"')
     const read = (digest: string, reading: AbortSignal) => store.read(digest, 0, reading)
     const place = { cache: basename(directory), work, output, source: { digest: job.source, sizeBytes } }
@@ -151,17 +158,20 @@ async function build(
     const isStale = Object.keys(secrets).length > 0 && (await readFile(keyFile, 'utf8').catch(() => salt)) !== salt
     if (isStale) await engine.removeVolume(place.cache)
     await writeFile(keyFile, salt)
-    await buildImage(engine, { ...place, read, runTool, secrets, memoryMb, log, signal }, job.image)
+
+    const imageRun = { ...place, read, runTool, secrets, memoryMb, log, signal }
+    if (onlyPacks) await repackImage(engine, imageRun, job.image, await builtFiles(output))
+    else await buildImage(engine, imageRun, job.image)
+
+    await writeFile(inputsFile(directory, job), key)
     return builtFiles(output)
   }
   const source = (): AsyncIterable<Uint8Array> => store.read(job.source, 0, signal)
-  const { filesId, settings } = await readSourceBundle(source(), { digest: job.source, sizeBytes, signal })
+  const { settings } = await readSourceBundle(source(), { digest: job.source, sizeBytes, signal })
   const { [STRICT_VERSIONS]: strict, ...requested } = job.env
-  const key = hash('sha256', JSON.stringify([filesId, job.commands, job.folder, requested, job.salt]))
   const packagesKey = hash('sha256', JSON.stringify([job.commands, requested, job.salt]))
-  const [lastKey, lastPackagesKey] = (await readFile(keyFile, 'utf8').catch(() => '')).split(' ')
-  if (lastKey === key) log.add(['Reusing the previous build, which is the same'])
-  else {
+  const [, lastPackagesKey] = (await readFile(keyFile, 'utf8').catch(() => '')).split(' ')
+  if (!onlyPacks) {
     await rm(keyFile, { force: true })
     const variables = { ...requested, ...job.secrets }
     const reusable = job.commands.some(({ inputs }) => inputs !== undefined) ? 'all' : 'python'
@@ -199,7 +209,7 @@ async function discardAfterReboot(
   log: OutputTail,
   discard: () => Promise<void>,
 ): Promise<void> {
-  const file = join(directory, 'boot')
+  const file = join(directory, BOOT_FILE)
   const recorded = await readFile(file, 'utf8').catch(() => '')
   if (recorded === bootId) return
   if (recorded !== '') log.add(['Not reusing the previous build, because the machine has rebooted since'])

@@ -5,7 +5,7 @@ import type { Random } from '../../base/random.ts'
 import { spanText } from '../../base/text/relative-time.ts'
 import { Semaphore } from '../../base/async/semaphore.ts'
 import { type Clock, delay, HOUR_MS } from '../../base/time.ts'
-import type { BuiltFile } from '../../bundles/contract/build.ts'
+import { BUILD_NOTE_PREFIX, type BuiltFile } from '../../bundles/contract/build.ts'
 import { type Caller, contextOfNode } from '../../service/index.ts'
 import { BUILD_PROGRESS, BUILD_TIMEOUT_MS, type Build, type BuildJob, type BuildLog } from '../contract/build.ts'
 import { isGone } from '../../deploy/plan/plan-node.ts'
@@ -21,7 +21,7 @@ import {
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import { variableAdvice } from './build-variables.ts'
-import { allReadZstd, builderProblem, chooseBuilder } from './plan-build.ts'
+import { ableBuilders, allReadZstd, builderProblem, chooseBuilder } from './choose-builder.ts'
 
 declare module '../../deploy/coordinator/operations/operation.ts' {
   interface FeatureActions {
@@ -35,6 +35,8 @@ declare module '../../deploy/coordinator/operations/operation.ts' {
       env: Readonly<Record<string, string>>
       /** The service's variables that it does not get, for the message of a failure. */
       withheld?: readonly string[]
+      /** The node that has the packages and compiled files of an earlier build. */
+      cachedOn?: NodeId | undefined
       /** The node that has run the same commands on the same files, and so only has to pack their output again. */
       builtOn?: string | undefined
       /** The nodes that are planned to run the service. */
@@ -71,6 +73,8 @@ const COPIES_MAX = 3
 const ERRORS_MS_MAX = 90_000
 /** The time for waiting behind other builds and for interrupted attempts, in addition to the build's own limit. */
 const WAITING_MS_MAX = HOUR_MS
+/** How long a build waits for the node that has its cache while another is idle. A first build takes about as long. */
+const CACHE_WAIT_MS = 60_000
 /** The logs of all builds of one deploy are stored with its operation and its revision. */
 const LOG_CHARACTERS_MAX = 96 * 1_024
 
@@ -144,7 +148,8 @@ class BuildFollower {
     const context = this.#context
     const { service, timeoutMs } = this.#job
     for (let respondedAtMs = clock.nowMs(); clock.wallMs() - startedAtMs < timeoutMs + WAITING_MS_MAX; ) {
-      const nodeId = await this.#builder()
+      const awaited = await this.#awaitedNode(startedAtMs)
+      const nodeId = await this.#builder(awaited)
       if (this.#mustGiveWay()) {
         await this.#giveWay()
         respondedAtMs = clock.nowMs()
@@ -188,25 +193,57 @@ class BuildFollower {
 
   /** A node runs one build at a time, and no branch may delay production. */
   #mustGiveWay(): boolean {
-    return (
-      this.#isPreview && this.#running.values().some((other) => !other.#isPreview && other.#nodeId === this.#nodeId)
-    )
+    if (!this.#isPreview) return false
+
+    const rivals = this.#running.values().filter((other) => !other.#isPreview && other.#nodeId === this.#nodeId)
+    return rivals.some((other) => other.#isWaiting || other.#onlyPacks === this.#onlyPacks)
+  }
+
+  /** Whether the node is expected to have the output already, which it packs alongside other builds. */
+  get #onlyPacks(): boolean {
+    return this.#step.builtOn !== undefined && this.#step.builtOn === this.#nodeId
   }
 
   /** Ends the attempt and waits a moment. The next attempt starts from the beginning, with the caches. */
   async #giveWay(): Promise<void> {
     const context = this.#context
     this.#release()
-    if (this.#known > 0)
-      this.#addLines({ lines: ['Interrupted for the build of another project'], total: this.#known + 1 })
+    if (this.#known > 0) this.#note('Interrupted for the build of another project')
     this.#known = 0
     this.#isWaiting = true
     context.report(`Waiting for another build on ${this.#nodeId}`, this.#log)
     await context.waitFor(delay(this.#needs.clock, RETRY_MS, context.signal))
   }
 
-  /** Keeps the node until it counts as lost, or until another becomes idle while this build waits. */
-  async #builder(): Promise<NodeId> {
+  /** The node that has the cache. Another service of this deploy may just have used it. */
+  get #cachedOn(): NodeId | undefined {
+    const steps = stepsOf(this.#context.operation(), 'build')
+    const sibling = steps.findLast(({ cache, artifact }) => cache === this.#step.cache && artifact !== undefined)
+    return sibling?.nodeId ?? this.#step.cachedOn
+  }
+
+  /** Returns the node that has the cache, for as long as that is worth waiting for. */
+  async #awaitedNode(startedAtMs: number): Promise<NodeId | undefined> {
+    const { clock, reconciler } = this.#needs
+    const { labels, build } = this.#step
+    const cachedOn = this.#cachedOn
+    if (this.#nodeId !== undefined && this.#nodeId !== cachedOn) return undefined
+
+    while (clock.wallMs() - startedAtMs < CACHE_WAIT_MS) {
+      const node = ableBuilders(reconciler.planNodes(), labels, build).find(({ nodeId }) => nodeId === cachedOn)
+      if (node?.status !== 'suspect' || this.#nodeId !== undefined) return node?.nodeId
+
+      // A suspected node soon either responds or is declared dead.
+      await this.#context.waitFor(delay(clock, RETRY_MS, this.#context.signal))
+    }
+    return undefined
+  }
+
+  /**
+   * Keeps the node until it counts as lost, or until another becomes idle while this build waits.
+   * @param awaited the node to take even if it is busy
+   */
+  async #builder(awaited: NodeId | undefined): Promise<NodeId> {
     const { reconciler, state } = this.#needs
     const nodes = reconciler.planNodes()
     const current = nodes.find((node) => node.nodeId === this.#nodeId && !isGone(node))?.nodeId
@@ -215,16 +252,25 @@ class BuildFollower {
       .filter((other) => other !== this && (this.#isPreview || !other.#isPreview))
       .map((other) => other.#nodeId)
     if (current !== undefined && !(this.#isWaiting && busy.includes(current))) return current
-    const nodeId = chooseBuilder(nodes, state.plans(), this.#step, busy)
+    const nodeId = awaited ?? chooseBuilder(nodes, state.plans(), { ...this.#step, cachedOn: this.#cachedOn }, busy)
     if (current !== undefined && (nodeId === undefined || busy.includes(nodeId))) return current
     if (nodeId === undefined)
       throw new DeployError('P2P_DEPLOY_REFUSED', builderProblem(nodes, this.#step.labels, this.#step.build) ?? '')
     this.#release()
     this.#known = 0
+    if (this.#cachedOn !== undefined && this.#cachedOn !== nodeId)
+      this.#note(
+        `${BUILD_NOTE_PREFIX}Using ${nodeId}, because ${this.#cachedOn}, which has the cache, is busy or unavailable`,
+      )
     // Builds that start while this is saved must see that the node is taken.
     this.#nodeId = nodeId
     await this.#context.save({ nodeId })
     return nodeId
+  }
+
+  /** Adds a line that does not come from the node. */
+  #note(line: string): void {
+    this.#log = { lines: [...this.#log.lines, line], total: this.#log.total + 1 }
   }
 
   #addLines({ lines, total }: BuildLog): void {

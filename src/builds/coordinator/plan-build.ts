@@ -1,19 +1,12 @@
 import { hash } from 'node:crypto'
-import { ENGINE_LABEL, isOnline, NODE_FEATURES, type NodeFeature } from '../../base/cluster/member.ts'
+import { ENGINE_LABEL, isOnline } from '../../base/cluster/member.ts'
 import { isZstdLayer } from '../../bundles/contract/build.ts'
 import { type Build, STRICT_VERSIONS } from '../contract/build.ts'
 import type { DeployPlan, DeployRequest } from '../../deploy/contract/deployment.ts'
 import type { ProjectRequest } from '../../deploy/contract/project.ts'
-import {
-  deploymentOf,
-  isEligible,
-  outdatedText,
-  placedInstances,
-  type PlanNode,
-  type ServicePlan,
-} from '../../deploy/plan/index.ts'
+import { deploymentOf } from '../../deploy/plan/index.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
-import type { PlannedStep, Step } from '../../deploy/coordinator/operations/operation.ts'
+import type { PlannedStep } from '../../deploy/coordinator/operations/operation.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
 import type { ProjectFeature } from '../../deploy/coordinator/projects/project-features.ts'
 import type { ProjectStore, StoredBuild } from '../../deploy/coordinator/projects/project-store.ts'
@@ -27,6 +20,7 @@ import {
   splitVariables,
   unreadNotes,
 } from './build-variables.ts'
+import { ableBuilders, allReadZstd, builderProblem } from './choose-builder.ts'
 
 interface PlanBuildNeeds {
   state: Pick<DesiredState, 'plan'>
@@ -35,9 +29,6 @@ interface PlanBuildNeeds {
   orchestrator: Pick<StoredOrchestrator, 'prepare'>
   reconciler: Pick<Reconciler, 'planNodes'>
 }
-
-/** The memory that a framework's build is assumed to need if `build.memory` is not set. */
-const USUAL_BUILD_MB = 1_536
 
 type Assumed = NonNullable<Parameters<StoredOrchestrator['prepare']>[1]>
 type BuildStep = PlannedStep & { action: 'build' }
@@ -75,7 +66,9 @@ interface Caching {
   inputs: string
   /** The unread variables to build with, which are those of a build with the same inputs if there is one. */
   unread: Readonly<Record<string, string>>
-  /** The node that has already built the same inputs. */
+  /** The node that has the cache. */
+  cachedOn: string | undefined
+  /** The same node, if its last build had the same inputs. */
   builtOn: string | undefined
 }
 
@@ -135,7 +128,7 @@ async function planBuild(
   const spec = resolveBuild(needs, target)
   const { service, source, build } = spec
   const record = { service, key: buildKey(spec, source), source, settings: build }
-  const stored = storedBuilds(needs, request.project)
+  const stored = recordedBuilds(needs, request.project).filter(({ artifact = '' }) => needs.artifacts.get(artifact))
   const reusable = findReusableBundle(needs, spec, stored)
 
   const warnings = missingVariableWarnings(target.own, build, spec)
@@ -143,9 +136,9 @@ async function planBuild(
   if (spec.secrets.length > 0) refusals.push(...(await checkSecretAccess(needs, target)))
 
   if (reusable && !request.force) {
-    const { artifact, inputs, nodeId, unread = spec.unread } = reusable
+    const { artifact, cache, inputs, nodeId, unread = spec.unread } = reusable
     return {
-      record: { ...record, artifact, inputs, nodeId, unread, state: 'reused' },
+      record: { ...record, artifact, cache, inputs, nodeId, unread, state: 'reused' },
       refusals,
       warnings,
       notes: unreadNotes(unread, spec.unread),
@@ -155,11 +148,11 @@ async function planBuild(
   const problem = builderProblem(needs.reconciler.planNodes(), spec.labels, build)
   if (problem !== undefined) refusals.push({ code: 'P2P_DEPLOY_REFUSED', message: problem, key: 'build' })
 
-  const otherBuilds = [...stored, ...siblings.map((sibling) => sibling.record)]
+  const otherBuilds = siblings.map((sibling) => sibling.record)
   const caching = planCaching(needs, request, spec, otherBuilds)
-  const { inputs, unread, builtOn } = caching
+  const { cache, inputs, unread, builtOn } = caching
   return {
-    record: { ...record, inputs, unread, state: 'waiting' },
+    record: { ...record, cache, inputs, unread, state: 'waiting' },
     step: createStep(request, spec, caching, target.assumed),
     refusals,
     warnings,
@@ -201,13 +194,12 @@ function relevantVariables({ build, read, env }: BuildSpec): object {
   return build.reads ? [read, build.reads] : env
 }
 
-/** Returns the project's builds whose bundles still exist, newest first. */
-function storedBuilds({ records, artifacts }: PlanBuildNeeds, project: string): StoredBuild[] {
+/** Returns the project's builds, newest first. */
+function recordedBuilds({ records }: PlanBuildNeeds, project: string): StoredBuild[] {
   return records
     .revisions(project)
     .toSorted((a, b) => b.number - a.number)
-    .flatMap(({ builds = [] }) => builds)
-    .filter((each) => artifacts.get(each.artifact ?? ''))
+    .flatMap(({ builds = [] }) => builds.toReversed())
 }
 
 /** Finds a build with the same key whose bundle every online node can read. */
@@ -252,21 +244,50 @@ async function checkSecretAccess(
   return denied.map((refusal) => ({ ...refusal, key: 'build' }))
 }
 
-/** Looks for another build that runs the same commands on the same files, so that a node can reuse its output. */
+/** Finds the node that has a build's cache, and whether that holds the output of the same commands on the same files. */
 function planCaching(
   needs: PlanBuildNeeds,
   request: ProjectRequest,
   spec: BuildSpec,
-  otherBuilds: readonly StoredBuild[],
+  siblings: readonly StoredBuild[],
 ): Caching {
   const cache = cacheIdOf(needs, request, spec)
-  const filesId = needs.artifacts.get(spec.source)?.contentsId ?? spec.source
-  const inputs = idOf([cache, buildKey(spec, filesId)])
-  const equivalent = request.force ? undefined : otherBuilds.find((other) => other.inputs === inputs)
+  const { contentsId = spec.source, baseLayers } = needs.artifacts.get(spec.source) ?? {}
+  const parts: unknown[] = [cache, buildKey(spec, contentsId)]
+  if (baseLayers) parts.push(baseLayers.map(({ diffId }) => diffId))
+  // A node does not reuse the output of a forced build in a later deploy.
+  if (request.force) parts.push('forced')
+  const inputs = idOf(parts)
+
+  const history = [...siblings.toReversed(), ...recordedBuilds(needs, request.project)]
+  const ofCache = history.filter((other) => (other.cache ? other.cache === cache : other.service === spec.service))
+  const able = ableBuilders(needs.reconciler.planNodes(), spec.labels, spec.build).map(({ nodeId }) => nodeId)
+  // Services with the same inputs leave the cache as they have found it.
+  const changes = ofCache.filter((other) => other.state !== 'waiting' || other.inputs !== inputs)
+  const { cachedOn, last } = locateCache(changes, able)
+  if (request.force) return { cache, inputs, unread: spec.unread, cachedOn, builtOn: undefined }
+
+  const hasOutput = (other: StoredBuild): boolean => other.artifact !== undefined || siblings.includes(other)
 
   // With the same variables as before, the node finds every command in its cache.
-  const unread = equivalent?.unread ?? spec.unread
-  return { cache, inputs, unread, builtOn: equivalent?.nodeId }
+  const unread = history.find((other) => other.inputs === inputs && hasOutput(other))?.unread ?? spec.unread
+  const isBuilt = last?.inputs === inputs && last.artifact !== undefined && spec.build.image?.cache !== false
+  return { cache, inputs, unread, cachedOn, builtOn: isBuilt ? cachedOn : undefined }
+}
+
+/**
+ * Returns the node on which a cache was last used with success, and the build whose output it will hold.
+ * @param builds those that share the cache, newest first
+ * @param able the nodes that may build
+ */
+function locateCache(
+  builds: readonly StoredBuild[],
+  able: readonly string[],
+): { cachedOn: string | undefined; last: StoredBuild | undefined } {
+  // A reused build has not run, but it stands for one whose revision may have been deleted.
+  const ordered = builds.toSorted((a, b) => Number(a.state === 'reused') - Number(b.state === 'reused'))
+  const cachedOn = ordered.find(({ artifact, nodeId = '' }) => artifact !== undefined && able.includes(nodeId))?.nodeId
+  return { cachedOn, last: ordered.find(({ nodeId, state }) => nodeId === cachedOn || state === 'waiting') }
 }
 
 function cacheIdOf(needs: PlanBuildNeeds, { project, rights }: ProjectRequest, spec: BuildSpec): string {
@@ -306,6 +327,7 @@ function createStep(request: ProjectRequest, spec: BuildSpec, caching: Caching, 
     labels,
     env,
     withheld,
+    cachedOn: caching.cachedOn,
     builtOn: caching.builtOn,
     cache: caching.cache,
     secrets,
@@ -325,83 +347,4 @@ function workNotes({ image, commands }: Build, builtOn: string | undefined): str
 
 function idOf(value: unknown): string {
   return hash('sha256', JSON.stringify(value))
-}
-
-type BuildKind = Pick<Build, 'image' | 'secrets'>
-
-function featureOf({ image, secrets = {} }: BuildKind): NodeFeature {
-  return !image ? 'builds' : Object.keys(secrets).length > 0 ? 'buildKit' : 'imageBuilds'
-}
-
-function labelled(nodes: readonly PlanNode[], labels: Record<string, string>): PlanNode[] {
-  return nodes.filter((node) => isOnline(node) && isEligible(node, { placement: { labels } }))
-}
-
-/** Explains why no node can build. Every coordinator must know builds, because it may have to take over. */
-export function builderProblem(
-  nodes: readonly PlanNode[],
-  labels: Record<string, string>,
-  build: BuildKind = {},
-): string | undefined {
-  const requires = [featureOf(build)]
-  const outdated = (some: readonly PlanNode[]): string[] =>
-    some.flatMap((node) => outdatedText(node, { requires }) ?? [])
-  const matching = labelled(nodes, labels)
-  const texts = outdated(nodes.filter(({ role, status }) => role === 'coordinator' && status === 'alive'))
-  if (outdated(matching).length === matching.length) texts.push(...outdated(matching))
-  if (texts.length > 0) return `${[...new Set(texts)].join('; ')}: run p2p upgrade`
-  if (matching.length > 0) return undefined
-  const wanted = Object.entries(labels).map((pair) => pair.join('='))
-  return `no node is available for ${NODE_FEATURES[featureOf(build)]}${wanted.length > 0 ? ` with the labels ${wanted.join(', ')}: correct "build.label" or "label"` : ': see p2p nodes'}`
-}
-
-/**
- * Prefers the node with the fewest builds, then one that has built the same, then one that will run the service and has memory to spare. After
- * that come a node without data, a worker, and otherwise always the same one, which has the caches.
- * @param busy the node of each build that this one would have to wait for
- */
-export function chooseBuilder(
-  nodes: readonly PlanNode[],
-  plans: readonly ServicePlan[],
-  {
-    labels,
-    cache,
-    build = {},
-    builtOn,
-    runsOn = [],
-  }: Pick<Step<'build'>, 'labels' | 'cache' | 'builtOn' | 'runsOn'> & { build?: BuildKind & Pick<Build, 'memoryMb'> },
-  busy: readonly (string | undefined)[] = [],
-): string | undefined {
-  const withData = new Set(plans.flatMap(({ data = [] }) => data.map(({ nodeId }) => nodeId)))
-  // A database uses more memory than it reserves, for its cache.
-  const isRunner = (node: PlanNode): boolean =>
-    runsOn.includes(node.nodeId) &&
-    unreservedMb(node, plans) >= (build.memoryMb ?? USUAL_BUILD_MB) * (withData.has(node.nodeId) ? 2 : 1)
-  const rank = (node: PlanNode): string =>
-    [node.nodeId !== builtOn, !isRunner(node), withData.has(node.nodeId), node.role === 'coordinator']
-      .map(Number)
-      .join('') + idOf([cache, node.nodeId])
-  const queueOf = ({ nodeId }: PlanNode): number => busy.filter((each) => each === nodeId).length
-  // An earlier release refuses many Dockerfiles.
-  const ageOf = (node: PlanNode): number =>
-    Number(Boolean(build.image && outdatedText(node, { requires: ['buildKit'] })))
-  const able = labelled(nodes, labels).filter((node) => !outdatedText(node, { requires: [featureOf(build)] }))
-  const alive = able.filter(({ status }) => status === 'alive')
-  // A suspected node is usually only busy, so it builds if no other node can.
-  return (alive.length > 0 ? alive : able).sort(
-    (a, b) => ageOf(a) - ageOf(b) || queueOf(a) - queueOf(b) || (rank(a) < rank(b) ? -1 : 1),
-  )[0]?.nodeId
-}
-
-/** An offline node whose release is unknown counts as an earlier one. */
-export function allReadZstd(nodes: readonly PlanNode[]): boolean {
-  return nodes.every(({ features }) => features?.includes('zstdLayers'))
-}
-
-function unreservedMb({ nodeId, capacity }: PlanNode, plans: readonly ServicePlan[]): number {
-  const reservedMb = (plan: ServicePlan): number =>
-    placedInstances([plan])
-      .filter((each) => each.nodeId === nodeId)
-      .reduce((sum, { instances }) => sum + instances * deploymentOf(plan).reserve.memoryMb, 0)
-  return plans.reduce((left, plan) => left - reservedMb(plan), capacity.memoryBytes / 2 ** 20)
 }

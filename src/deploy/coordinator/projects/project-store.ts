@@ -55,6 +55,8 @@ export interface StoredBuild extends RevisionBuild {
   artifact?: string | undefined
   /** Identifies what its commands have read, without the settings with which the output is packed. */
   inputs?: string | undefined
+  /** Builds with the same value share their caches on a node. Absent before 3.17. */
+  cache?: string | undefined
   /** The variables that it got, but is not thought to read. */
   unread?: Readonly<Record<string, string>> | undefined
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { test, type TestContext } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { toCamelCase } from '../../../../src/base/json/field-names.ts'
 import { DeployError } from '../../../../src/base/errors.ts'
@@ -10,10 +10,11 @@ import { type BuildNeeds, runBuild } from '../../../../src/builds/agent/run-buil
 import { OutputTail } from '../../../../src/deploy/output-tail.ts'
 import { BUILD_OUTPUT, type BuildJob } from '../../../../src/builds/contract/build.ts'
 import { buildStep, type BuildStepNeeds } from '../../../../src/builds/coordinator/build-step.ts'
-import { builderProblem, chooseBuilder } from '../../../../src/builds/coordinator/plan-build.ts'
+import { builderProblem, chooseBuilder } from '../../../../src/builds/coordinator/choose-builder.ts'
 import type { PlanNode, ServicePlan } from '../../../../src/deploy/plan/index.ts'
 import { systemClock as clock } from '../../../../src/platform/index.ts'
 import { buildVariables } from '../../../../src/builds/coordinator/build-variables.ts'
+import { ManualClock } from '../../../support/manual-clock.ts'
 
 function node(nodeId: string, more: Partial<PlanNode> = {}): PlanNode {
   const role = nodeId === 'leader' ? 'coordinator' : 'worker'
@@ -42,7 +43,7 @@ test('a build goes to a current worker without data, unless its labels say other
   const plans = [{ data: [{ nodeId: 'database' }] }] as unknown as ServicePlan[]
   const choose = (labels: Record<string, string>) => chooseBuilder(nodes, plans, { labels, cache: '' })
   assert.deepEqual([choose({}), choose({ node: 'database' }), choose({ node: 'old' })], ['free', 'database', undefined])
-  assert.equal(chooseBuilder(nodes, plans, { labels: {}, cache: '', builtOn: 'database' }), 'database')
+  assert.equal(chooseBuilder(nodes, plans, { labels: {}, cache: '', cachedOn: 'database' }), 'database')
   assert.equal(builderProblem(nodes, {}), undefined)
   assert.match(builderProblem(nodes, { node: 'old' }) ?? '', /^old runs an earlier release.*run p2p upgrade$/)
   assert.match(builderProblem(nodes, { size: 'large' }) ?? '', /labels size=large: correct "build\.label"/)
@@ -53,7 +54,7 @@ test('a build goes to a current worker without data, unless its labels say other
 
 test('a build goes to a suspected node only if no other can build it', () => {
   const nodes = [node('slow', { status: 'suspect' }), node('free'), node('away', { status: 'dead' })]
-  const choose = (labels: Record<string, string>) => chooseBuilder(nodes, [], { labels, cache: '', builtOn: 'slow' })
+  const choose = (labels: Record<string, string>) => chooseBuilder(nodes, [], { labels, cache: '', cachedOn: 'slow' })
   assert.deepEqual([choose({}), choose({ node: 'slow' }), choose({ node: 'away' })], ['free', 'slow', undefined])
   assert.equal(builderProblem(nodes, { node: 'slow' }), undefined)
   const mixed = nodes.with(1, node('old', { features: [] }))
@@ -86,7 +87,10 @@ test('a build goes to an idle node before it queues, and then to the shortest qu
   assert.deepEqual(busy, ['free', 'leader', 'database', 'free', 'leader'])
 })
 
-test('builds that start together take different nodes, and one that waits moves to the first that is free', async () => {
+/** Starts these builds, numbered from 1, on the stubs of two nodes. Each runs until it is ended. */
+function startBuilds(t: TestContext, steps: readonly object[]) {
+  const time = new ManualClock()
+  const nodes = [node('a'), node('b')]
   const queues: Record<string, Set<string>> = { a: new Set(), b: new Set() }
   const ending = new Set<string>()
   const call = async (
@@ -105,18 +109,21 @@ test('builds that start together take different nodes, and one that waits moves 
     }
   }
   const runner = buildStep({
-    clock,
+    clock: time,
     random: { bytes: (count: number) => new Uint8Array(count) },
     identity: { nodeId: 'leader' },
     calls: { call },
     state: { plans: () => [] },
-    reconciler: { planNodes: () => [node('a'), node('b')] },
+    reconciler: { planNodes: () => nodes },
     isPreview: () => false,
   } as unknown as BuildStepNeeds)
   const step = { built: 'web', cache: '', labels: {}, secrets: [], build: { commands: [] } }
   const context = { signal: new AbortController().signal, save() {}, report() {}, waitFor: (work: unknown) => work }
-  const builds = [1, 2, 3].map((id) =>
-    runner.run(step as never, { ...context, operation: () => ({ id, atMs: 0 }) } as never),
+  const builds = steps.map((own, index) =>
+    runner.run(
+      { ...step, ...own } as never,
+      { ...context, operation: () => ({ id: index + 1, atMs: 0, steps: [] }) } as never,
+    ),
   )
   const placed = async (): Promise<string[]> => {
     for (let turn = 0; turn < 10; turn++) await setImmediate()
@@ -124,15 +131,49 @@ test('builds that start together take different nodes, and one that waits moves 
       .map((queue) => [...queue].map((id) => id[0]).join())
       .sort()
   }
-  try {
-    assert.deepEqual(await placed(), ['1,3', '2'])
-    ending.add('2.0.web')
-    assert.deepEqual(await placed(), ['1', '3'])
-  } finally {
-    for (const id of [1, 2, 3]) ending.add(`${id}.0.web`)
-    await Promise.all(builds)
-  }
+  const end = (id: number): void => void ending.add(`${id}.0.web`)
+
+  t.after(() => {
+    for (const index of steps.keys()) end(index + 1)
+    return Promise.all(builds)
+  })
+  return { time, nodes, queues, placed, end }
+}
+
+test('builds that start together take different nodes, and one that waits moves to the first that is free', async (t) => {
+  const { placed, end } = startBuilds(t, [{}, {}, {}])
+  assert.deepEqual(await placed(), ['1,3', '2'])
+
+  end(2)
+  assert.deepEqual(await placed(), ['1', '3'])
 })
+
+test('a build waits a minute for the node with its cache, and then moves to an idle one', async (t) => {
+  const { time, placed } = startBuilds(t, [{ cachedOn: 'a' }, { cachedOn: 'a' }])
+  await placed()
+
+  time.advance(59_000)
+  assert.deepEqual(await placed(), ['', '1,2'])
+
+  time.advance(1_000)
+  assert.deepEqual(await placed(), ['1', '2'])
+})
+
+for (const [status, builder] of [
+  ['alive', 'a'],
+  ['dead', 'b'],
+] as const) {
+  test(`a build whose cache is on a suspected node starts once that is known to be ${status}`, async (t) => {
+    const { time, nodes, queues, placed } = startBuilds(t, [{ cachedOn: 'a' }])
+    nodes[0] = node('a', { status: 'suspect' })
+    assert.deepEqual(await placed(), ['', ''])
+
+    nodes[0] = node('a', { status })
+    time.advance(1_000)
+    await placed()
+    assert.equal(queues[builder]?.size, 1)
+  })
+}
 
 test('layers are copied together and before the bundle, and a failure waits for those in flight', async () => {
   const layers = ['a', 'b'].map((name) => ({ digest: name.repeat(64), diffId: name.repeat(64), sizeBytes: 1 }))
@@ -163,7 +204,10 @@ test('layers are copied together and before the bundle, and a failure waits for 
     } as unknown as BuildStepNeeds)
     const step = { built: 'web', cache: '', labels: {}, secrets: [], build: { commands: [] } }
     const context = { signal: new AbortController().signal, save() {}, report() {}, waitFor: (work: unknown) => work }
-    const { state } = await runner.run(step as never, { ...context, operation: () => ({ id: 1, atMs: 0 }) } as never)
+    const { state } = await runner.run(
+      step as never,
+      { ...context, operation: () => ({ id: 1, atMs: 0, steps: [] }) } as never,
+    )
     return [...events, state].join(', ')
   }
   assert.equal(await collect(), 'begin a, begin b, commit a, commit b, begin c, commit c, succeeded')

@@ -61,4 +61,10 @@ export {
   scratchOf,
   subfolderOf,
 } from './definition/program-folders.ts'
-export { builtPath, PRODUCTION_DEFAULTS, PYTHON_PACKAGES, RUNTIME_PROGRAMS } from './definition/built-folder.ts'
+export {
+  builtPath,
+  JAVA_COMMAND,
+  PRODUCTION_DEFAULTS,
+  PYTHON_PACKAGES,
+  RUNTIME_PROGRAMS,
+} from './definition/built-folder.ts'

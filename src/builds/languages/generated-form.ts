@@ -1,6 +1,6 @@
 import { realpath } from 'node:fs/promises'
 import { posix } from 'node:path'
-import { HOME_PATH, type Manifest, PRODUCTION_DEFAULTS } from '../../service/index.ts'
+import { HOME_PATH, JAVA_COMMAND, type Manifest, PRODUCTION_DEFAULTS } from '../../service/index.ts'
 import type { ProjectSettings } from '../packing/project-settings.ts'
 import { writtenManifest } from '../tool/pack-source.ts'
 import { dockerfileOf, usesSdk } from '../detect/detect-service.ts'
@@ -9,7 +9,7 @@ import { parseCommand } from '../detect/project.ts'
 import { type Language, RUNTIMES } from '../detect/runtime-pins.ts'
 import { generateDockerfile, languageOf, withExec } from './generate-dockerfile.ts'
 import { GENERATED_MARK } from './generated-context.ts'
-import { inContainer } from './start-line.ts'
+import { inContainer, startLine } from './start-line.ts'
 import { APP_HOME, type TemplateSettings } from './template.ts'
 
 /** The JVM and Rails start slowly on a small machine. */
@@ -55,7 +55,8 @@ export async function generatedForm(
       ...each,
       path: posix.resolve(directory, volumePath(each.name, each.path)),
     }))
-    const defaults = language === 'python' && { env: { [PRODUCTION_DEFAULTS]: '0', ...container?.env } }
+    const marks = defaultsVariables(folder, language, command)
+    const defaults = marks && { env: { ...marks, ...container?.env } }
     const manifest = {
       startTimeoutMs: written.startTimeoutMs ?? GENERATED_START_MS,
       ...project.manifest,
@@ -80,6 +81,20 @@ export async function generatedForm(
   }
   const obstacle = programSetting(written, project, settings.variables)
   return { language, title: RUNTIMES[language].title, isRequested: container !== undefined, obstacle, generate }
+}
+
+/** Returns the variables with which a container asks for the defaults of a new service. */
+function defaultsVariables(
+  folder: string,
+  language: Language,
+  command: string | undefined,
+): Record<string, string> | undefined {
+  if (language === 'python') return { [PRODUCTION_DEFAULTS]: '0' }
+  if (language !== 'java') return undefined
+
+  const line = command ?? startLine(folder, language) ?? ''
+  const options = line.match(/-X[\w:=.]+|JAVA_OPTS|build\/install\//g) ?? []
+  return { [PRODUCTION_DEFAULTS]: '0', [JAVA_COMMAND]: ['java', ...options, '...'].join(' ') }
 }
 
 /** Returns where a program's volume is in a generated image. A relative path starts at the service's folder. */

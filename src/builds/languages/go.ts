@@ -7,7 +7,7 @@ import { FROM_BUILD, PACKAGE_CACHE, type Template, type TemplateApp } from './te
 /** The final image has the source too, because many programs read their templates and migrations from it. */
 export const go: Template = (app) => {
   const assets = assetBuild(app.source)
-  const generators = app.linesOf([...assets.commands, ...generatorCommands(app.source, assets)])
+  const generators = app.linesOf(generatorCommands(app.source, assets))
   const programs = targetsOf(app).map(({ name, from }) => `go build -trimpath -o bin/${name} ${from}`)
 
   return [
@@ -16,7 +16,7 @@ export const go: Template = (app) => {
     ...app.node(app.has('package.json') || assets.commands.length > 0),
     ...app.user(),
     `ENV GOMODCACHE=${PACKAGE_CACHE}/modules GOCACHE=${PACKAGE_CACHE}/go GOTOOLCHAIN=auto`,
-    ...app.steps({ isBuildStage: true, install: [], build: [...generators, ...programs] }),
+    ...app.steps({ isBuildStage: true, install: [], frontends: assets.commands, build: [...generators, ...programs] }),
     '',
     'FROM debian:stable-slim',
     'COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/',

@@ -34,7 +34,7 @@ export const java: Template = (app) => {
     isMaven
       ? `ENV MAVEN_CONFIG= MAVEN_USER_HOME=${PACKAGE_CACHE}/maven MAVEN_OPTS=-Dmaven.repo.local=${PACKAGE_CACHE}/maven/repository`
       : `ENV GRADLE_USER_HOME=${PACKAGE_CACHE}/gradle`,
-    ...app.steps({ isBuildStage: true, install: [], build: [...app.linesOf(assets), javaBuild(app.folder)] }),
+    ...app.steps({ isBuildStage: true, install: [], frontends: assets, build: [javaBuild(app.folder)] }),
     ...(hasCommand ? [] : [LINK_JAR]),
     '',
     `FROM eclipse-temurin:${version}-jre`,

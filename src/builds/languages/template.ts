@@ -7,7 +7,7 @@ import type { BuildCommand } from '../../bundles/contract/build.ts'
 import { caFiles, caWarnings, filesOfVariables, trustCommands, withCa } from '../tool/download-settings.ts'
 import type { ServiceCommands } from '../tool/toolchain.ts'
 import { packageCommands } from '../tool/package-commands.ts'
-import type { BuildSourceFiles } from '../tool/source-files.ts'
+import { type BuildSourceFiles, installationFiles } from '../tool/source-files.ts'
 import { frameworkOf } from '../detect/frameworks.ts'
 import { has, statsOf, text } from '../detect/project.ts'
 import type { Runtime } from '../detect/runtime-pins.ts'
@@ -23,6 +23,8 @@ export const PACKAGE_CACHE = '/var/cache/app'
 export const APP_PORT = 8_080
 /** It stays the same in every release, because it owns the files in volumes. */
 const APP_UID = 10_001
+/** Each of their folders takes a layer, of which an image can have about 125. */
+const EARLY_FILES_MAX = 24
 
 /** Debian 13 has moved names that browsers still send to a package of their own. A node without package sources must still build. */
 const TIME_ZONES = [
@@ -61,6 +63,8 @@ export interface TemplateSettings extends ServiceCommands {
 }
 
 interface Steps {
+  /** The commands for JavaScript packages in other folders, which precede `build`. */
+  frontends?: readonly BuildCommand[]
   /** Installs package managers. The user's own commands get them too. */
   tools?: string[]
   /** The paths in the source that `install` reads, so that other changes do not repeat it. By default, all. */
@@ -207,6 +211,11 @@ export class TemplateApp {
       ? ['ARG CI=true', ALL_ARGUMENTS]
       : [['ARG CI=true', ...this.#arguments].join(' ')]
     const { early, late } = this.#installation(steps)
+    const frontends = command === undefined ? (steps.frontends ?? []) : []
+    const ofAssets = install === undefined ? (assets?.install ?? []) : []
+    const cached = this.#cachedPackages(steps.isBuildStage ? [...ofAssets, ...frontends] : [])
+    const remaining = (all: readonly BuildCommand[]): string[] =>
+      this.linesOf(all.filter((each) => !cached.commands.includes(each)))
     const run = (own: string | false | undefined, detected: string[]): string[] =>
       this.#run(own === undefined ? detected : own === false ? [] : [own])
     return [
@@ -214,12 +223,13 @@ export class TemplateApp {
       WANTS_VARIABLES,
       ...declared,
       ...early,
+      ...cached.lines,
       `COPY --chown=app:app . ${this.source.folder === '' ? '.' : APP_FOLDER}`,
       ...this.#withUnixLines(/^(bin\/[^/]+|(\.\.\/)*(gradlew|mvnw))$/).map((line) => runLine(line)),
       ...late,
-      ...run(install, [...(steps.project ?? []), ...this.linesOf(assets?.install)]),
+      ...run(install, [...(steps.project ?? []), ...remaining(ofAssets)]),
       ...(steps.isBuildStage ? [] : this.volumes()),
-      ...run(command, [...this.linesOf(assets?.build), ...steps.build]),
+      ...run(command, [...this.linesOf(assets?.build), ...remaining(frontends), ...steps.build]),
     ]
   }
 
@@ -236,6 +246,16 @@ export class TemplateApp {
 
     const others = inputs.filter((path) => !settingsFiles.includes(path))
     return { early: [...first, ...this.#copy(others), ...ofPackages], late: [] }
+  }
+
+  /** Installs JavaScript packages before the source is copied, if only their lock files and settings decide the result. */
+  #cachedPackages(all: readonly BuildCommand[]): { commands: BuildCommand[]; lines: string[] } {
+    const commands = all.filter(({ inputs }) => inputs !== undefined)
+    const files = installationFiles(this.source)
+    const canCopy = filesOfVariables(this.source, this.settings)?.every(isCopyable) && files.every(isCopyable)
+    if (commands.length === 0 || !canCopy || files.length > EARLY_FILES_MAX) return { commands: [], lines: [] }
+
+    return { commands, lines: [...this.#copy(files), ...this.#run(this.linesOf(commands))] }
   }
 
   /** Copies those of these files and folders that the source has, each to its own place. */

@@ -175,6 +175,13 @@ const INSTALLATION_FILE = /(^|\/)(package\.json|pnpm-workspace\.yaml|\.npmrc|\.y
 /** Signs of an installation that reads other files of the source, or writes outside node_modules. */
 const READS_SOURCE = /"((pre|post)?install|(pre|post)?prepare|prepublish)"\s*:|"(file|link|portal):|prisma|"injected"/
 
+/** Lists the files that JavaScript package managers read, and the certificates that their settings may name. */
+export function installationFiles({ paths }: BuildSourceFiles): string[] {
+  return paths.filter(
+    (path) => INSTALLATION_FILE.test(path) || LOCK_FILES.includes(posix.basename(path)) || /\.(pem|crt)$/.test(path),
+  )
+}
+
 /** Returns a hash of the files that decide what a JavaScript package manager installs, or undefined if others may too. */
 export function installationInputs({ root, paths }: BuildSourceFiles): string | undefined {
   const locks = LOCK_FILES.filter((file) => paths.includes(file))

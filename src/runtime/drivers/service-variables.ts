@@ -1,7 +1,9 @@
+import { totalmem } from 'node:os'
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 import { expandPlaceholders, expandUses, expandVolumes, type Placeholders } from './placeholders.ts'
+import { javaOptions } from './java-options.ts'
 
 /**
  * Returns the environment variables that a service's manifest and deployment set. The deployment overrides `env`, which overrides `exec.env`
@@ -31,7 +33,7 @@ export function serviceVariables(spec: ServiceSpec, values: Placeholders): Recor
   const variables = { ...ofSecret, ...Object.fromEntries([...expanded, ...ofProject, ...own]) }
   // The errors of Node.js and of container engines would quote the value.
   const invalid = Object.keys(variables).find((name) => variables[name]?.includes('\0'))
-  if (invalid === undefined) return variables
+  if (invalid === undefined) return { ...variables, ...javaOptions(manifest, variables, totalmem() / 2 ** 20) }
   const message = `The value of ${invalid} contains a null character, which an environment variable cannot hold. Set the value or its secret again without that character, or encode it as base64`
   throw new RpcError('P2P_SERVICE_LOAD_FAILED', message, { service: spec.name })
 }

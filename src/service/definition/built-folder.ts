@@ -6,6 +6,8 @@ export const RUNTIME_PROGRAMS = '.p2p/bin'
 export const PYTHON_PACKAGES = '.p2p/python'
 /** The node sets this variable to 1 for a new service that we build. A generated container asks for that by setting 0. */
 export const PRODUCTION_DEFAULTS = 'P2P_PRODUCTION_DEFAULTS'
+/** Tells the node how a generated container starts Java, because the node does not read the image's command. */
+export const JAVA_COMMAND = 'P2P_JAVA_COMMAND'
 
 /** Returns the directories that come first in the PATH of a build and of the program that it has built. */
 export function builtPath(folder: string, root: string): string[] {

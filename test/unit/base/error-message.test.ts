@@ -53,3 +53,20 @@ test('a very long list is cut', async () => {
   assert.match(reason, /Invalid settings: - SETTING_0 .*…$/)
   assert.ok(reason.length < 600)
 })
+
+test('a Java trace keeps its root cause, despite messages of several lines and hundreds of frames', async () => {
+  const frames = '\tat org.example.DefaultFactory.create(DefaultFactory.java:1)\n'.repeat(120)
+  const output = [
+    '2026-01-01T10:00:00.000Z ERROR 8 --- [main] o.s.boot.SpringApplication : Application run failed\n',
+    `org.example.BeanException: No bean\nSee below\n${frames}`,
+    `Caused by: org.example.ValidateException: Invalid\nThe checksum differs\n${frames}\t... 2 more\n`,
+    'Closing the pool\n',
+  ]
+  assert.match(await exitReasonOf(output.join('')), /No bean See below: Invalid The checksum differs$/)
+})
+
+test("Spring's report of a failed start is quoted by its description", async () => {
+  const output =
+    '10:00:00 ERROR Reporter :\n\n****\nAPPLICATION FAILED TO START\n****\n\nDescription:\n\nNo URL\n\nAction:\n\nSet it\n'
+  assert.equal(await exitReasonOf(output), 'exited with code 1: No URL')
+})

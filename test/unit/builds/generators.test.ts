@@ -97,8 +97,11 @@ test('templ does not make a build depend on every variable', async (t) => {
   assert.deepEqual(readVariables(await sourceOf(t, TEMPL), {}), ['CGO_ENABLED'])
 })
 
-test('an image runs the same steps, and has Node.js for them', async (t) => {
+test('an image runs the same steps, and installs packages before it copies the source', async (t) => {
   const { root } = await sourceOf(t, { ...TEMPL, ...EMBEDDED })
   const { text } = await generateDockerfile(root, 'go', { variables: [], secrets: [], volumes: [] })
-  assert.match(text, /--from=node:.*cd \/app\/ui && npm ci.*npm run build.*templ@\S+ generate.*go build/s)
+  assert.match(
+    text,
+    /--from=node:.*cd \/app\/ui && npm ci.*\nCOPY \S+ \. \.\n.*npm run build.*templ@\S+ generate.*go build/s,
+  )
 })

@@ -1,7 +1,7 @@
 import { DeployError } from '../../base/errors.ts'
 import { isWebAppManifest, isWholeSite, type Manifest } from '../../service/index.ts'
 import { readJsonFile } from '../packing/read-service.ts'
-import { detectionNotes, detectService, dockerfileOf, usesSdk } from './detect-service.ts'
+import { type Detection, detectionNotes, detectService, dockerfileOf, usesSdk } from './detect-service.ts'
 import { singleInstanceReason } from './local-state.ts'
 import { startScriptName, startsPreview } from './node-apps.ts'
 import { nodeStart, type NodeStart } from './node-start.ts'
@@ -32,6 +32,15 @@ export interface FolderProcesses {
   others: Map<string, string>
 }
 
+/** What is known about a folder before detection. */
+interface FolderFacts extends Pick<FolderProcesses, 'others' | 'singleReason'> {
+  folder: string
+  /** Its manifest, not yet validated. */
+  raw: Record<string, unknown>
+  /** The lines of `others` as the Procfile has them. */
+  lines: [type: string, line: string][]
+}
+
 /**
  * @param folder an absolute path
  * @param ignoresDockerfile whether to describe the folder as if it had none
@@ -50,72 +59,84 @@ export async function folderProcesses(folder: string, ignoresDockerfile = false)
     const name = frameworkOf(folder)?.name ?? RUNTIMES[language].title
     return { main: { notes: [`web is a ${name} app`], needsNetwork: true }, singleReason, isBuilt: true, others }
   }
+
+  const facts = { folder, raw, lines, others, singleReason }
   try {
-    const detection = await detectService(folder, raw, ignoresDockerfile)
-    const { kind } = detection
-    const start = kind === 'program' && detection.program.why.includes('the script') ? nodeStart(folder) : {}
-    const notes =
-      kind === 'described'
-        ? ['web runs as its manifest.json or main file describes']
-        : start.command !== undefined
-          ? [startNote(start)]
-          : detectionNotes(folder, 'web', detection, true)
-    const needsNetwork = kind === 'program' || kind === 'dockerfile' || (raw as Manifest).permissions?.net === true
-    // An image has its own programs, so its commands stay as they are written.
-    const isBuilt =
-      start.steps !== undefined ||
-      (kind === 'site'
-        ? hasBuildScript(folder)
-        : (kind === 'program' || raw['exec'] !== undefined) && needsBuild(folder))
-    return {
-      main: {
-        notes,
-        needsNetwork,
-        start,
-        isSite: kind === 'site' || isWholeSite(raw as Manifest),
-        dockerfile:
-          kind === 'dockerfile'
-            ? detection.name
-            : raw['container']
-              ? (dockerfileOf(folder) ?? 'Dockerfile')
-              : undefined,
-      },
-      singleReason: kind === 'described' && !raw['web'] ? 'it serves no HTTP requests' : singleReason,
-      isBuilt,
-      others: kind === 'dockerfile' ? new Map(lines) : others,
-    }
+    return detectedProcesses(facts, await detectService(folder, raw, ignoresDockerfile))
   } catch (error) {
     if (!(error instanceof DeployError)) throw error
+
     const apps = await workspaceApps(folder)
-    if (apps.length > 0) return { apps, others: new Map() }
-    const hasScript = startScriptName(folder) !== undefined && !startsPreview(folder)
-    const isBuilt = needsBuild(folder) || hasScript
-    const isUnbuilt = error.details['reason'] === 'not-built'
-    const start = has(folder, 'package.json') && !procfileOf(folder).has('web') ? nodeStart(folder) : {}
-    const isExpected =
-      hasBuildScript(folder) ||
-      hasScript ||
-      start.command !== undefined ||
-      (start.warning !== undefined && startScriptName(folder) !== undefined)
-    if (isBuilt && (isUnbuilt || (isExpected && others.size === 0)))
-      return {
-        main: {
-          notes: [
-            startNote(start),
-            ...(isUnbuilt && !has(folder, 'package.json') && !has(folder, 'go.mod') ? [error.message] : []),
-          ],
-          start,
-          needsNetwork: true,
-        },
-        singleReason,
-        isBuilt,
-        others,
-      }
-    if (isUnbuilt) return { main: { notes: [error.message], needsNetwork: true }, singleReason, others }
-    if (error.details['reason'] === 'no-service' && lines.some(([type]) => type !== 'release'))
-      return { isBuilt, others }
-    throw error
+    return apps.length > 0 ? { apps, others: new Map() } : expectedProcesses(facts, error)
   }
+}
+
+/** Describes a folder that can run as it is. */
+function detectedProcesses(facts: FolderFacts, detection: Detection): FolderProcesses {
+  const { folder, raw, lines, others, singleReason } = facts
+  const { kind } = detection
+  const start = kind === 'program' && detection.program.why.includes('the script') ? nodeStart(folder) : {}
+
+  return {
+    main: {
+      notes: notesOf(folder, detection, start),
+      needsNetwork: kind === 'program' || kind === 'dockerfile' || (raw as Manifest).permissions?.net === true,
+      start,
+      isSite: kind === 'site' || isWholeSite(raw as Manifest),
+      dockerfile: usedDockerfile(facts, detection),
+    },
+    singleReason: kind === 'described' && !raw['web'] ? 'it serves no HTTP requests' : singleReason,
+    isBuilt: start.steps !== undefined || isBuiltOnNode(facts, detection),
+    // An image has its own programs, so its commands stay as they are written.
+    others: kind === 'dockerfile' ? new Map(lines) : others,
+  }
+}
+
+function notesOf(folder: string, detection: Detection, start: NodeStart): string[] {
+  if (detection.kind === 'described') return ['web runs as its manifest.json or main file describes']
+  return start.command === undefined ? detectionNotes(folder, 'web', detection, true) : [startNote(start)]
+}
+
+function usedDockerfile({ folder, raw }: FolderFacts, detection: Detection): string | undefined {
+  if (detection.kind === 'dockerfile') return detection.name
+  return raw['container'] ? (dockerfileOf(folder) ?? 'Dockerfile') : undefined
+}
+
+function isBuiltOnNode({ folder, raw }: FolderFacts, { kind }: Detection): boolean {
+  if (kind === 'site') return hasBuildScript(folder)
+  return (kind === 'program' || raw['exec'] !== undefined) && needsBuild(folder)
+}
+
+/**
+ * Describes a folder that detection has refused, but that may run once it is built.
+ * @throws {DeployError} the refusal, if nothing suggests that
+ */
+function expectedProcesses(facts: FolderFacts, refusal: DeployError): FolderProcesses {
+  const { folder, lines, others, singleReason } = facts
+  const { reason } = refusal.details
+  const isUnbuilt = reason === 'not-built'
+  const isBuilt = needsBuild(folder) || hasProductionScript(folder)
+  const start = has(folder, 'package.json') && !procfileOf(folder).has('web') ? nodeStart(folder) : {}
+
+  if (isBuilt && (isUnbuilt || (others.size === 0 && promisesApp(folder, start)))) {
+    const notes = [startNote(start)]
+    if (isUnbuilt && !has(folder, 'package.json') && !has(folder, 'go.mod')) notes.push(refusal.message)
+    return { main: { notes, start, needsNetwork: true }, singleReason, isBuilt, others }
+  }
+
+  if (isUnbuilt) return { main: { notes: [refusal.message], needsNetwork: true }, singleReason, others }
+  if (reason === 'no-service' && lines.some(([type]) => type !== 'release')) return { isBuilt, others }
+  throw refusal
+}
+
+function hasProductionScript(folder: string): boolean {
+  return startScriptName(folder) !== undefined && !startsPreview(folder)
+}
+
+/** Whether package.json suggests that there is something to run after a build. */
+function promisesApp(folder: string, start: NodeStart): boolean {
+  if (hasBuildScript(folder) || hasProductionScript(folder) || start.command !== undefined) return true
+  return start.warning !== undefined && startScriptName(folder) !== undefined
 }
 
 function startNote({ command, expectation, steps }: NodeStart): string {

@@ -22,77 +22,124 @@ const SERVERS =
 const ENTRIES = ['', 'src/', 'server/'].flatMap((folder) =>
   ['server', 'index', 'app'].map((name) => `${folder}${name}.js`),
 )
-/** Steps that write into the app's folder, which is read-only once it is deployed. */
+/** Steps that belong in the build, because each start would repeat them. */
 const BUILDS = /\b(build|tsc|sass|webpack|tailwindcss|babel|gulp|prisma generate)(\s|$)/
 const WATCHER = /^(nodemon|ts-node-dev|tsnd|--watch|watch)$/
 
+/** What a package.json says about starting its app. */
+interface StartFacts {
+  folder: string
+  json: ReturnType<typeof readPackageJson>
+  /** Includes the packages for development. */
+  packages: string[]
+  /** The name of the start script, its expanded text, and the words of its last command. */
+  name: string | undefined
+  script: string
+  words: string[]
+  isServer: boolean
+}
+
 /** Predicts from the source what the detection after a build will find. */
 export function nodeStart(folder: string): NodeStart {
-  const json = readPackageJson(folder)
-  const packages = Object.keys({ ...json.dependencies, ...json.devDependencies })
-  const name = startScriptName(folder)
-  const words = startWords(folder)
-  const script = name === undefined ? '' : expandScript(folder, `npm run ${name}`)
-  const isServer = dependenciesOf(json).some((each) => SERVERS.test(each))
+  const facts = startFacts(folder)
+  const { packages, name, script, words, isServer } = facts
   if (packages.some((each) => SERVER_BUILDERS.test(each))) return { expectation: 'the server that its build writes' }
-  if (packages.includes('next') && ['app', 'pages', 'src/app', 'src/pages'].some((path) => has(folder, path))) {
-    const config = ['js', 'mjs', 'ts'].map((end) => text(folder, `next.config.${end}`)).join('\n')
-    if (/^[^/\n]*\boutput['"]?:\s*['"]export/m.test(config)) return { expectation: 'a static site' }
-    if (name === undefined || startsPreview(folder))
-      return { command: 'next start', ...(!hasBuildScript(folder) && { steps: ['npx next build'] }) }
-  }
-  if (name === undefined || startsPreview(folder) || words.some((word) => WATCHER.test(word))) {
-    const named = [...words.slice(1), json.main ?? ''].flatMap((word) => [word, `${word}.js`])
-    const entry = [...named.filter((word) => /\.[cm]?js$/.test(word)), ...ENTRIES].find(
-      (path) =>
-        /^[\w./-]+$/.test(path) && has(folder, path) && (named.includes(path) || /\.listen\(/.test(text(folder, path))),
-    )
-    const isPlain = !/babel|ts-node|tsx|--exec|-r\b/.test(script)
-    if (isServer && entry !== undefined && isPlain) return { command: `node ${entry}` }
-    const typed = words.find((word) => /^[\w./-]+\.ts$/.test(word) && has(folder, word))
-    const runner = ['tsx', 'ts-node'].find((each) => packages.includes(each))
-    if (isServer && typed !== undefined && runner !== undefined && !/ -r\b/.test(script))
-      return { command: `${runner} ${typed}` }
-    return isServer || !hasBuildScript(folder)
-      ? { warning: 'package.json has no start script for production. Add one, or set "command"' }
-      : packages.some((each) => /^@(sveltejs\/kit|tanstack\/.*-start)$/.test(each))
-        ? {}
-        : { expectation: 'a static site' }
-  }
-  const all = [json.scripts?.[`pre${name}`] ?? [], json.scripts?.[name] ?? []]
-    .flat()
-    .flatMap((line) => line.split(' && '))
-  const steps = all.slice(0, -1).filter((step) => BUILDS.test(`${step} ${expandScript(folder, step)}`))
-  if (steps.length > 0 && !/[("'|;]|\bcd /.test(all.join(' ')))
-    return {
-      command: all
-        .filter((step) => !steps.includes(step))
-        .map((step) => expandScript(folder, step))
-        .join(' && '),
-      steps: steps.filter((step) => !/^\w+( run)? build$/.test(step) || !/^(npm|yarn|pnpm|bun) /.test(step)),
-    }
+
+  const next = nextStart(facts)
+  if (next) return next
+
+  const isForDevelopment = startsPreview(folder) || words.some((word) => WATCHER.test(word))
+  if (name === undefined || isForDevelopment) return startWithoutScript(facts)
+
+  const split = splitBuildSteps(facts, name)
+  if (split) return split
   if (!isServer && !nodeApp(folder) && !shellStartScript(folder)) return {}
+
   const expectation = `started by "${script}"`
-  const problems: [isProblem: boolean, warning: string][] = [
-    [
-      /--env-file[ =]/.test(script),
-      'needs a file of variables, which is not deployed. Set "command" without that option',
-    ],
-    [
-      /\b(pm2|forever) start\b(?!.*--no-daemon)/.test(script),
-      'starts its server in the background. Set "command" to the server itself',
-    ],
-    [
-      /(\s(-p|--port)[ =]|\bPORT=)\d/.test(script),
-      'names a port. Set "command" without it, so that the app listens on PORT',
-    ],
-    [
-      !hasBuildScript(folder) &&
-        !/\b(build|tsc)\b(?!\/)/.test(`${script} ${json.scripts?.['postinstall']}`) &&
-        words.some((word) => /^(\.\/)?(dist|build)\//.test(word) && !has(folder, word)),
-      'needs a build, and there is no script "build". Set "build.command"',
-    ],
-  ]
-  const [, problem] = problems.find(([isProblem]) => isProblem) ?? []
-  return { expectation, ...(problem !== undefined && { warning: `the script "${name}" ${problem}` }) }
+  const problem = scriptProblem(facts)
+  return problem === undefined ? { expectation } : { expectation, warning: `the script "${name}" ${problem}` }
+}
+
+function startFacts(folder: string): StartFacts {
+  const json = readPackageJson(folder)
+  const name = startScriptName(folder)
+  return {
+    folder,
+    json,
+    packages: Object.keys({ ...json.dependencies, ...json.devDependencies }),
+    name,
+    script: name === undefined ? '' : expandScript(folder, `npm run ${name}`),
+    words: startWords(folder),
+    isServer: dependenciesOf(json).some((each) => SERVERS.test(each)),
+  }
+}
+
+/** Returns undefined unless it is a Next.js app that its start script does not serve. */
+function nextStart({ folder, packages, name }: StartFacts): NodeStart | undefined {
+  const hasPages = ['app', 'pages', 'src/app', 'src/pages'].some((path) => has(folder, path))
+  if (!packages.includes('next') || !hasPages) return undefined
+
+  const config = ['js', 'mjs', 'ts'].map((end) => text(folder, `next.config.${end}`)).join('\n')
+  if (/^[^/\n]*\boutput['"]?:\s*['"]export/m.test(config)) return { expectation: 'a static site' }
+  if (name !== undefined && !startsPreview(folder)) return undefined
+
+  return { command: 'next start', ...(!hasBuildScript(folder) && { steps: ['npx next build'] }) }
+}
+
+/** Describes an app that has no start script for production. */
+function startWithoutScript(facts: StartFacts): NodeStart {
+  const { folder, packages, isServer } = facts
+  const command = isServer ? (javaScriptCommand(facts) ?? typeScriptCommand(facts)) : undefined
+  if (command !== undefined) return { command }
+
+  if (isServer || !hasBuildScript(folder))
+    return { warning: 'package.json has no start script for production. Add one, or set "command"' }
+
+  const mayBuildServer = packages.some((each) => /^@(sveltejs\/kit|tanstack\/.*-start)$/.test(each))
+  return mayBuildServer ? {} : { expectation: 'a static site' }
+}
+
+function javaScriptCommand({ folder, json, script, words }: StartFacts): string | undefined {
+  if (/babel|ts-node|tsx|--exec|-r\b/.test(script)) return undefined
+
+  const named = [...words.slice(1), json.main ?? ''].flatMap((word) => [word, `${word}.js`])
+  const entry =
+    named.find((path) => /^[\w./-]+\.[cm]?js$/.test(path) && has(folder, path)) ??
+    ENTRIES.find((path) => text(folder, path).includes('.listen('))
+  return entry && `node ${entry}`
+}
+
+function typeScriptCommand({ folder, packages, script, words }: StartFacts): string | undefined {
+  if (/ -r\b/.test(script)) return undefined
+
+  const entry = words.find((word) => /^[\w./-]+\.ts$/.test(word) && has(folder, word))
+  const runner = ['tsx', 'ts-node'].find((each) => packages.includes(each))
+  return entry && runner && `${runner} ${entry}`
+}
+
+/** Moves the steps of a start script that build something into the build, if the script is simple enough. */
+function splitBuildSteps({ folder, json: { scripts = {} } }: StartFacts, name: string): NodeStart | undefined {
+  const all = [`pre${name}`, name].flatMap((each) => scripts[each]?.split(' && ') ?? [])
+  const building = all.slice(0, -1).filter((step) => BUILDS.test(`${step} ${expandScript(folder, step)}`))
+  if (building.length === 0 || /[("'|;]|\bcd /.test(all.join(' '))) return undefined
+
+  const starting = all.filter((step) => !building.includes(step))
+  return {
+    command: starting.map((step) => expandScript(folder, step)).join(' && '),
+    steps: building.filter((step) => !/^(npm|yarn|pnpm|bun)( run)? build$/.test(step)),
+  }
+}
+
+/** Says why the start script would fail on a node, and the fix. */
+function scriptProblem({ folder, json, script, words }: StartFacts): string | undefined {
+  if (/--env-file[ =]/.test(script))
+    return 'needs a file of variables, which is not deployed. Set "command" without that option'
+  if (/\b(pm2|forever) start\b(?!.*--no-daemon)/.test(script))
+    return 'starts its server in the background. Set "command" to the server itself'
+  if (/(\s(-p|--port)[ =]|\bPORT=)\d/.test(script))
+    return 'names a port. Set "command" without it, so that the app listens on PORT'
+
+  const isBuilt = hasBuildScript(folder) || /\b(build|tsc)\b(?!\/)/.test(`${script} ${json.scripts?.['postinstall']}`)
+  const needsOutput = words.some((word) => /^(\.\/)?(dist|build)\//.test(word) && !has(folder, word))
+  return needsOutput && !isBuilt ? 'needs a build, and there is no script "build". Set "build.command"' : undefined
 }

@@ -197,6 +197,7 @@ export async function createDeployments(
     bootId: await bootId(),
     memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Infinity),
   })
+  const loading = new Set<ArtifactDigest>()
   const agent = createDeployAgent(
     {
       ...common,
@@ -215,7 +216,10 @@ export async function createDeployments(
             })
           return artifact
         },
-        keepOnly: (required) => artifacts.keepOnly(required).then(() => engine?.keepOnly(required)),
+        async keepOnly(required) {
+          await artifacts.keepOnly(() => (loading.size === 0 ? required() : loading.union(required())))
+          await engine?.keepOnly(required)
+        },
       },
       verifier,
       data,
@@ -231,7 +235,7 @@ export async function createDeployments(
       .plan()
       ?.assignments.flatMap(deploymentsIn)
       .some(({ artifact }) => artifact === digest) ?? false
-  const describe = contractReader({ artifacts, folders, host: services.host, isPlanned })
+  const describe = contractReader({ artifacts, folders, host: services.host, isPlanned, loading })
   const prepare = async (folder: string): Promise<void> => {
     const isElecting = leaderOf(membership)?.record.term !== undefined
     await requireCoordinatorSupport(folder, { isElecting, role: identity.role, configuredRole })
@@ -297,6 +301,8 @@ interface ContractReaderNeeds {
   host: ServiceHost
   /** Whether the node's plan includes the bundle. */
   isPlanned: (digest: ArtifactDigest) => boolean
+  /** The bundles that are being read. No plan has them yet, so another deploy's cleanup would remove their folders. */
+  loading: Set<ArtifactDigest>
 }
 
 /**
@@ -308,10 +314,12 @@ function contractReader({
   folders,
   host,
   isPlanned,
+  loading,
 }: ContractReaderNeeds): OrchestratorArtifacts['describe'] {
   const turns = new SerialQueue()
   const read: OrchestratorArtifacts['describe'] = async ({ digest, service, version }, config) => {
     const wasHere = artifacts.has(digest)
+    loading.add(digest)
     try {
       const { folder, manifest, kind } = await artifacts.ensure(digest, AbortSignal.timeout(UNPACK_MS_MAX))
       const permissions = { net: false, childProcess: false, read: [], write: [] }
@@ -319,6 +327,7 @@ function contractReader({
       const settings = { config: { ...manifest.config, ...config }, secrets: {} }
       return await host.describe({ ...name, instances: 1, permissions, ...settings })
     } finally {
+      loading.delete(digest)
       if (!wasHere && !isPlanned(digest)) await folders.remove(digest)
     }
   }

@@ -1,3 +1,4 @@
+import { LONGER_DEADLINE } from '../../base/services/start-advice.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { AssignmentReport } from '../model.ts'
 import type { RolloutState } from '../contract/deployment.ts'
@@ -218,10 +219,7 @@ class Step {
     node.state = 'starting'
     if (node.pendingMs < deadlineMs) return undefined
     // A longer deadline would not help an instance that started in time but fails its health check.
-    const remedy =
-      health.kind === 'starting'
-        ? '; if it needs longer to start, deploy it with a longer --deadline, or "deadline" in p2p.yaml'
-        : ''
+    const remedy = health.kind === 'starting' ? LONGER_DEADLINE : ''
     return `not healthy after ${seconds(deadlineMs)}${reasonSuffix(health.reason ?? node.startReason)}${remedy}`
   }
 

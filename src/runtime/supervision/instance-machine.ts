@@ -205,7 +205,7 @@ export class InstanceMachine {
         this.#restarts++
         return this.#spawn(nowMs)
       case 'starting':
-        this.#fault = `not ready within ${this.#times.startTimeoutMs} ms`
+        this.#fault = `not ready within ${this.#times.startTimeoutMs} ms; if it needs longer to start, raise "startTimeoutMs"`
         this.#reason = this.#fault
         return this.#kill()
       case 'stopping':

@@ -73,7 +73,10 @@ describe('an instance', () => {
     instance.step(0, { type: 'start' })
     assert.deepEqual(instance.step(30_000, { type: 'tick' }), ['kill'])
     instance.step(30_010, { type: 'ended', cause: 'killed', reason: 'SIGKILL', jitter: 0 })
-    assert.deepEqual([instance.state, instance.reason], ['backoff', 'not ready within 30000 ms'])
+    assert.deepEqual(
+      [instance.state, instance.reason],
+      ['backoff', 'not ready within 30000 ms; if it needs longer to start, raise "startTimeoutMs"'],
+    )
   })
 
   test('fails after too many crashes, and a manual start resets the count', () => {

@@ -1,0 +1,3 @@
+/** Ends the reason for a missed deadline. The node and the leader both keep that time, and either may report it first. */
+export const LONGER_DEADLINE =
+  '; if it needs longer to start, deploy it with a longer --deadline, or "deadline" in p2p.yaml'

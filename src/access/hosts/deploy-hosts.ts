@@ -9,7 +9,7 @@ import { foreignHost } from './host-rights.ts'
 
 export interface DeployHostContext extends HostContext {
   needs: HostChangeNeeds & {
-    projects?: Pick<Projects, 'servicesOf' | 'stickyHosts'>
+    projects?: Pick<Projects, 'servicesOf' | 'stickyHosts' | 'strippingHosts'>
     zones?: Pick<Zones, 'holdOf'>
   }
   admin: HostPlanNeeds['admin']

@@ -21,10 +21,11 @@ export function compareHosts(current: readonly HostRoute[], next: readonly HostR
   return rows
 }
 
-function routeText({ service, login, sticky }: HostRoute): string {
+function routeText({ service, login, sticky, stripPrefix }: HostRoute): string {
   const parts = [service]
   if (login) parts.push(`sign-in as ${login}`)
   if (sticky) parts.push('sticky sessions')
+  if (stripPrefix) parts.push('prefix stripped')
   return parts.join(', ')
 }
 

@@ -6,6 +6,7 @@ export interface HostRoute {
   service: string
   login?: UserRole | null | undefined
   sticky?: boolean | undefined
+  stripPrefix?: boolean | undefined
   /** The services of previews that lose their hosts with this hostname. */
   displaces?: readonly string[]
 }

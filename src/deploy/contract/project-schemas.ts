@@ -27,6 +27,10 @@ const PROJECT_HOST = WANTED_HOST.extend({
     z.boolean().optional(),
     'Keeps each client on one instance. If omitted, it is kept, unless a deploy of the project turned it on',
   ),
+  strip_prefix: describe(
+    z.boolean().optional(),
+    "Removes the host's path from requests. If omitted, it is like `sticky`",
+  ),
 })
 
 const WANTED_SERVICE = z.strictObject({

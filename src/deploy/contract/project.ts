@@ -83,6 +83,8 @@ export interface Projects {
   definitions(project: string): ServiceDefinitions
   /** Returns the hosts whose sticky sessions its deploys turned on. */
   stickyHosts(project: string): readonly string[]
+  /** Returns the hosts that its deploys have made strip their prefix. */
+  strippingHosts(project: string): readonly string[]
   /** Newest first. */
   revisions(project: string): RevisionStatus[]
   /** @throws {DeployError} P2P_DEPLOY_NO_EARLIER if there is no such revision */

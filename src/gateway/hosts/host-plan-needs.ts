@@ -12,7 +12,7 @@ interface HostPermissions {
    * @throws {P2PError} if the caller may not make the change
    */
   permittedChange(
-    route: Pick<HostRoute, 'host' | 'service' | 'login'>,
+    route: Pick<HostRoute, 'host' | 'service' | 'login'> & { strip_prefix?: boolean },
     among: Pick<GatewayAdmin, 'hosts'>,
   ): Promise<HostChange>
   /** Returns the services of the previews whose hosts the project may take. */
@@ -24,7 +24,7 @@ interface HostPermissions {
 /** The dependencies for planning the hosts of a deploy. */
 export interface HostPlanNeeds {
   admin: Pick<GatewayAdmin, 'hosts' | 'setHost'>
-  projects: Pick<Projects, 'get' | 'stickyHosts'> | undefined
+  projects: Pick<Projects, 'get' | 'stickyHosts' | 'strippingHosts'> | undefined
   zones: Pick<Zones, 'holdOf'> | undefined
   permissions: HostPermissions
 }

@@ -31,6 +31,8 @@ interface Planning {
   unlistedServices: readonly string[]
   /** The hosts whose sticky sessions a deploy has turned on. */
   stickyHosts: readonly string[]
+  /** The hosts that a deploy has made strip their prefix. */
+  strippingHosts: readonly string[]
 }
 
 /** The plan for the hosts that a request lists. `first` is routed before the rollouts, and `last` after them. */
@@ -78,8 +80,8 @@ export async function planHosts(
 /** Compares all the project's hosts before and after the steps, however they were added. */
 function hostRows({ existing, ownServices }: Planning, { first, last, removed }: HostSteps): ComparisonRow[] {
   const current: HostRoute[] = []
-  for (const { service = '', login, sticky, ...place } of existing)
-    if (ownServices.includes(service)) current.push({ host: formatHost(place), service, login, sticky })
+  for (const { service = '', login, sticky, stripPrefix, ...place } of existing)
+    if (ownServices.includes(service)) current.push({ host: formatHost(place), service, login, sticky, stripPrefix })
 
   const next = new Map(current.map((route) => [route.host, route]))
   for (const route of [...first, ...last]) next.set(route.host, { ...next.get(route.host), ...withoutUndefined(route) })
@@ -129,6 +131,7 @@ function beginPlanning(needs: HostPlanNeeds, request: ProjectRequest, unlistedSe
     ownServices: [...request.services.map(({ service }) => service), ...unlistedServices],
     unlistedServices,
     stickyHosts: needs.projects?.stickyHosts(request.project) ?? [],
+    strippingHosts: needs.projects?.strippingHosts(request.project) ?? [],
   }
 }
 
@@ -137,11 +140,12 @@ async function planListedHosts(planning: Planning): Promise<ListedPlan> {
   const plan: ListedPlan = { routes: [], first: [], last: [], remarks: [] }
 
   for (const { service, hosts = [] } of planning.request.services) {
-    for (const { host, login, sticky } of hosts) {
+    for (const { host, login, sticky, stripPrefix } of hosts) {
       try {
         const place = parseHost(host)
         const route: HostRoute = { host: formatHost(place), service, login }
         if (sticky !== undefined) route.sticky = sticky
+        if (stripPrefix !== undefined) route.stripPrefix = stripPrefix
         if (plan.routes.some((earlier) => earlier.host === route.host))
           throw new P2PError('P2P_GATEWAY_HOST_TAKEN', `${route.host} is listed twice: keep one entry`)
 
@@ -166,27 +170,29 @@ async function planRoute(
   requested: HostRoute,
   place: Pick<Host, 'name' | 'path'>,
 ): Promise<void> {
-  const { needs, request, existing, table, stickyHosts, yieldingHosts } = planning
+  const { needs, request, existing, table, stickyHosts, strippingHosts, yieldingHosts } = planning
   const { host, service, login } = requested
   const current = existing.find((each) => formatHost(each) === host)
-  const sticky = stickyChange(current, requested.sticky, stickyHosts.includes(host))
-  const changes = changesOf(current, { host, service, login, sticky })
-  if (changes.length === 0 && sticky === undefined) return
+  const sticky = switchChange('sticky', current, requested, stickyHosts)
+  const stripPrefix = switchChange('stripPrefix', current, requested, strippingHosts)
+  const switches = withoutUndefined({ sticky, stripPrefix })
+  const changes = changesOf(current, { host, service, login, ...switches })
+  if (changes.length === 0 && Object.keys(switches).length === 0) return
 
   const route: HostRoute = { host, service, login }
   const displaces = yieldingHosts.filter(({ name }) => name === place.name).flatMap((each) => each.service ?? [])
   if (displaces.length > 0) route.displaces = displaces
-  await requireRoutable(planning, route, current)
+  const step = { ...route, ...switches }
+  await requireRoutable(planning, step, current)
 
   const served = table.find(place.name, place.path)
-  const step = sticky === undefined ? route : { ...route, sticky }
   if (served && served.service !== service) {
     // The present target keeps its requests until the rollouts have succeeded.
     plan.last.push(step)
-  } else if (current?.sticky && sticky === false) {
-    // The previous version may need sticky sessions until it has been replaced, but a new login must not wait.
-    plan.last.push({ host, service, sticky })
-    const hasOtherChanges = changes.length > 1
+  } else if ((current?.sticky && sticky === false) || (served && stripPrefix !== undefined)) {
+    // The previous version may need sticky sessions and its paths until it is replaced, but a new login must not wait.
+    plan.last.push({ host, service, ...switches })
+    const hasOtherChanges = changesOf(current, route).length > 0
     if (hasOtherChanges) plan.first.push(route)
   } else {
     plan.first.push(step)
@@ -200,14 +206,20 @@ async function planRoute(
 
 /** Checks the caller's permission for a route, and then tries the change without storing it. */
 async function requireRoutable(
-  { needs, existing, ownServices }: Planning,
+  { needs, existing, table, ownServices }: Planning,
   route: HostRoute,
   current: Host | undefined,
 ): Promise<void> {
   // Sticky sessions open nothing, so whoever may route the host may set them.
-  const checked: HostRoute = { host: route.host, service: route.service }
+  const checked: HostRoute & { strip_prefix?: boolean } = { host: route.host, service: route.service }
   if (route.login !== undefined) checked.login = route.login
+
+  // Stripping gives the service's pages other paths, at which the access rules of their present paths do not apply.
+  const isGuarded = ({ service, name }: Host): boolean => service === route.service && table.guardsOf(name).length > 0
+  if (route.stripPrefix !== undefined && existing.some(isGuarded)) checked.strip_prefix = route.stripPrefix
+
   const change = await needs.permissions.permittedChange(checked, { hosts: () => existing })
+  if (route.stripPrefix) change.settings = { ...change.settings, stripPrefix: true }
 
   const takesFromPreview = !current && route.displaces !== undefined
   const staysInProject = ownServices.includes(current?.service ?? '')
@@ -216,7 +228,7 @@ async function requireRoutable(
 
 /** Decides for each of the project's hosts that the request does not list whether it is removed or stays. */
 function planUnlistedHosts(planning: Planning, listed: readonly HostRoute[]): UnlistedPlan {
-  const { needs, request, existing, table, ownServices, stickyHosts } = planning
+  const { needs, request, existing, table, ownServices, stickyHosts, strippingHosts } = planning
   const deployedHosts = needs.projects?.get(request.project)?.hosts ?? []
   const plan: UnlistedPlan = { removed: [], moved: [], kept: [], warnings: [], remarks: [] }
 
@@ -247,6 +259,7 @@ function planUnlistedHosts(planning: Planning, listed: readonly HostRoute[]): Un
     if (isFromDeploy) {
       const route: HostRoute = { host, service }
       if (stickyHosts.includes(host)) route.sticky = true
+      if (strippingHosts.includes(host)) route.stripPrefix = true
       plan.kept.push(route)
     }
   }
@@ -317,19 +330,24 @@ function addRemarks(services: ProjectPlan['services'], remarks: readonly Remark[
 }
 
 /**
- * Returns undefined if the host's sticky sessions stay as they are. Removing the key undoes only what a deploy has set.
- * @param isFromDeploy whether a deploy turned them on
+ * Returns undefined if a setting of the host stays as it is. Removing the key undoes only what a deploy has set.
+ * @param setByDeploy the hosts for which a deploy turned it on
  */
-function stickyChange(
+function switchChange(
+  setting: 'sticky' | 'stripPrefix',
   current: Host | undefined,
-  wanted: boolean | undefined,
-  isFromDeploy: boolean,
+  requested: HostRoute,
+  setByDeploy: readonly string[],
 ): boolean | undefined {
-  if (isFromDeploy && !wanted) return false
-  return current && wanted === (current.sticky ?? false) ? undefined : wanted
+  const wanted = requested[setting]
+  if (setByDeploy.includes(requested.host) && !wanted) return false
+  return current && wanted === (current[setting] ?? false) ? undefined : wanted
 }
 
-function changesOf(current: Host | undefined, { host, service, login, sticky }: HostRoute): DeployPlan['changes'] {
+function changesOf(
+  current: Host | undefined,
+  { host, service, login, sticky, stripPrefix }: HostRoute,
+): DeployPlan['changes'] {
   const origin = current && (current.service ?? current.redirect)
   return [
     ...(current?.service === service
@@ -338,8 +356,12 @@ function changesOf(current: Host | undefined, { host, service, login, sticky }: 
     ...(login === undefined || (login ?? undefined) === current?.login
       ? []
       : [{ path: `login of ${host}`, from: current?.login, to: login ?? undefined }]),
-    ...(sticky === undefined || sticky === (current?.sticky ?? false)
-      ? []
-      : [{ path: `sticky sessions of ${host}`, from: sticky ? 'off' : 'on', to: sticky ? 'on' : 'off' }]),
+    ...describeSwitch(`sticky sessions of ${host}`, current?.sticky, sticky),
+    ...describeSwitch(`strip-prefix of ${host}`, current?.stripPrefix, stripPrefix),
   ]
+}
+
+function describeSwitch(path: string, current: boolean | undefined, next: boolean | undefined): DeployPlan['changes'] {
+  if (next === undefined || next === Boolean(current)) return []
+  return [{ path, from: next ? 'off' : 'on', to: next ? 'on' : 'off' }]
 }

@@ -26,7 +26,7 @@ export function projectRouter(admin: ReturnType<typeof createGatewayAdmin>, cloc
     onChange: (listener) => admin.onHostsChange(listener),
     find,
     zones: admin.zones,
-    async route({ host, service, login, sticky, displaces = [] }, owners, by, earlier) {
+    async route({ host, service, login, sticky, stripPrefix, displaces = [] }, owners, by, earlier) {
       // Moving the host would keep the preview's login.
       for (const each of admin.hosts())
         if (displaces.includes(each.service ?? '') && each.name === parseHost(host).name) await admin.removeHost(each)
@@ -35,6 +35,7 @@ export function projectRouter(admin: ReturnType<typeof createGatewayAdmin>, cloc
         ...(!current && earlier),
         ...(login !== undefined && { login }),
         ...(sticky !== undefined && { sticky: sticky || null }),
+        ...(stripPrefix !== undefined && { stripPrefix: stripPrefix || null }),
       }
       await admin.setHost(
         { ...parseHost(host), service, settings, by, atMs: clock.wallMs() },

@@ -77,10 +77,15 @@ function hostKeys({ deployment, hosts, note }: ExportedService): FileKeys {
       )
   }
 
+  // The key applies to every host with the path, so it lists a path only if they all agree.
+  const byPath = Map.groupBy(hosts, ({ host }) => host.replace(/^[^/]+/, ''))
+  const stripped = [...byPath].flatMap(([path, group]) => (group.every((each) => each.strip_prefix) ? path : []))
+
   return {
     hosts: hosts.map(({ host }) => host),
     login: logins.size === 1 ? hosts[0]?.login : undefined,
     sticky: sticky.size === 1 ? hosts[0]?.sticky : undefined,
+    'strip-prefix': stripped.length > 0 ? stripped : undefined,
   }
 }
 

@@ -115,6 +115,9 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
   for (const [key, { sticky, hosts }] of Object.entries(file.services))
     if (sticky !== undefined && listOf(hosts).length === 0)
       cli.stderr.write(`warning: "sticky" has no effect until ${key} has "hosts"\n`)
+  for (const [key, keys] of entries)
+    if (keys['strip-prefix'] && !listOf(keys.hosts).some((host) => stripsPrefix(keys, host)))
+      cli.stderr.write(`warning: "strip-prefix" has no effect until ${key} has a host with that path\n`)
   const warnings = [...hostnameWarnings(written.services, hostnames), ...(preview ? [] : inheritanceWarnings(context))]
   for (const warning of warnings) cli.stderr.write(`warning: ${plain(warning)}\n`)
   return {
@@ -439,7 +442,13 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
           if (!packed.manifest.manifest.container) context.programs.add(key)
           // `--pull` and `--platform` are for the project's containers, and a mistake only if it has none.
           const own = context.programs.size < names.size ? { ...spec, pull: pull || undefined, platform } : spec
-          await checkOptions(uploads.session, packed, isUnused ? { ...own, env: undefined } : own, asFileKey)
+          const checked = isUnused ? { ...own, env: undefined } : { ...own }
+          // The port belongs to the Dockerfile that the file has turned off.
+          if (port !== undefined && context.programs.has(key) && ignoresDockerfile(keys)) {
+            uploads.note(`${name} runs without its Dockerfile, so "port" is not used. The app has to listen on PORT`)
+            checked.port = undefined
+          }
+          await checkOptions(uploads.session, packed, checked, asFileKey)
           const { env } = body
           if (isUnused) delete body.env
           if (folder === undefined) return packed
@@ -489,6 +498,7 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
           host,
           ...loginBody(keys.login ?? web?.login),
           ...(keys.sticky !== undefined && { sticky: keys.sticky }),
+          ...(stripsPrefix(keys, host) && { strip_prefix: true }),
         })),
         ...(keys['start-empty'] && { start_empty: listOf(keys['start-empty']) }),
         // An environment must not take over a service that the file names for production.
@@ -497,6 +507,15 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
       }
     },
   }
+}
+
+function ignoresDockerfile({ build, container }: ResolvedKeys): boolean {
+  return container === false || buildSettings(build)?.dockerfile === false
+}
+
+/** Whether "strip-prefix" lists the path of a host. */
+function stripsPrefix(keys: ResolvedKeys, host: string): boolean {
+  return listOf(keys['strip-prefix']).includes(host.replaceAll(/^[^/]+|\/$/g, ''))
 }
 
 /** Returns the keys that `p2p export` cannot read from a deployment. */

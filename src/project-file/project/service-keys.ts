@@ -125,6 +125,8 @@ const FLAG_KEYS = {
 const OWN_KEYS = {
   /** Keeps each client of the hosts on one instance ([sticky sessions](docs/reference/gateways.md#sticky-sessions)). */
   sticky: z.boolean(),
+  /** Paths of `hosts` that are removed from requests. With `/api`, the service gets `shop.example/api/items` as `/items`. */
+  'strip-prefix': listOf(z.string().regex(/^(\/[^\s/]+)+$/, 'must be the path of a host, such as /api')),
   /** [Backup settings](docs/reference/project-file.md#backups) that override the project's, or `false` for no backups. */
   backup: SERVICE_BACKUP_KEYS,
   /**

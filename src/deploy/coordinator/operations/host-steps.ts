@@ -18,7 +18,8 @@ export function hostSteps(
       async run({ route, owners, isChecked }, context) {
         const { kind, subject, by } = context.operation()
         const isRollback = kind === 'rollback'
-        const target = { host: route.host, service: route.service }
+        const { stripPrefix } = route
+        const target = { host: route.host, service: route.service, ...(stripPrefix !== undefined && { stripPrefix }) }
         const problem = isChecked && (await context.waitFor(visits.moveProblem(target, isRollback)))
         if (problem) return { state: 'failed', message: `${problem}. ${overrideAdvice(isRollback)}` }
 
@@ -27,6 +28,10 @@ export function hostSteps(
         if (route.sticky !== undefined)
           await records.update(subject, ({ hosts, stickyHosts = [] }) => ({
             stickyHosts: hosts.filter((host) => (host === route.host ? route.sticky : stickyHosts.includes(host))),
+          }))
+        if (stripPrefix !== undefined)
+          await records.update(subject, ({ hosts, strippingHosts = [] }) => ({
+            strippingHosts: hosts.filter((host) => (host === route.host ? stripPrefix : strippingHosts.includes(host))),
           }))
         return { state: 'succeeded' }
       },

@@ -37,6 +37,8 @@ export interface ProjectRecord extends Pick<ProjectStatus, 'name' | 'hosts' | 'f
   removedHosts?: readonly RoutedHost[]
   /** The hosts whose sticky sessions its deploys turned on, and may therefore turn off. */
   stickyHosts?: readonly string[]
+  /** The same for the hosts that strip their prefix. */
+  strippingHosts?: readonly string[]
   definitions?: ServiceDefinitions
   variables?: readonly StoredVariable[]
   /** The variables that its previews share. */

@@ -148,7 +148,9 @@ export function isSameRevision(a: Revision, b: Revision): boolean {
   }
   const hostsOf = ({ hosts }: Revision): Set<string> =>
     new Set(
-      hosts.map(({ host, service, login, sticky }) => JSON.stringify([host, service, login ?? null, sticky ?? null])),
+      hosts.map(({ host, service, login, sticky, stripPrefix }) =>
+        JSON.stringify([host, service, login ?? null, sticky ?? null, stripPrefix ?? null]),
+      ),
     )
   return (
     a.deployments.length === b.deployments.length &&

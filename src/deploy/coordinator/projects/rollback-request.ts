@@ -70,7 +70,12 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
       service,
       request: requestFor({ ...deployment, count: settled('count'), placement: settled('placement') }),
       hosts: [
-        ...listed.map(({ host, login, sticky }) => ({ host, login, ...(sticky !== undefined && { sticky }) })),
+        ...listed.map(({ host, login, sticky, stripPrefix }) => ({
+          host,
+          login,
+          ...(sticky !== undefined && { sticky }),
+          ...(stripPrefix !== undefined && { stripPrefix }),
+        })),
         ...returning.map(({ host }) => ({ host })),
       ],
       definition: target.definitions.find((each) => each.service === service)?.definition,

@@ -127,6 +127,10 @@ export class StoredProjects implements Projects {
     return this.#needs.records.get(project).stickyHosts ?? []
   }
 
+  strippingHosts(project: string): readonly string[] {
+    return this.#needs.records.get(project).strippingHosts ?? []
+  }
+
   definitions(project: string): ServiceDefinitions {
     return this.#needs.records.get(project).definitions ?? []
   }

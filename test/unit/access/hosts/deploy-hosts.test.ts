@@ -88,3 +88,39 @@ test("an environment takes a preview's host only for a member of the original, o
   assert.equal(await takesHost(['shop-eu'], 'https://forge.example/shop', 'eu'), true)
   assert.equal(await takesHost(['shop-eu', 'shop'], 'https://forge.example/shop', 'main'), true)
 })
+
+function planStripping(
+  hosts: object[],
+  stripPrefix?: boolean,
+  setByDeploy: string[] = [],
+): ReturnType<typeof planHosts> {
+  const context = {
+    needs: { clock: { wallMs: () => 0 }, projects: { ...stubProjects, strippingHosts: () => setByDeploy } },
+    admin: { hosts: () => hosts, setHost: async () => {} },
+    rights: new Rights({} as RightsNeeds, { kind: 'person', name: 'ci', role: 'viewer', rights: 'deploy' }),
+    scope: Scope.CLUSTER,
+  } as unknown as DeployHostContext
+  const services = [{ service: 'shop-api', request: {}, hosts: [{ host: 'shop.example/api', stripPrefix }] }]
+
+  return planHosts(
+    hostPlanNeeds(context),
+    { project: 'shop', services, rights: 'operator' },
+    { project: 'shop', services: [], unlisted: [], warnings: [], refusals: [] },
+  )
+}
+
+const API_HOST = { name: 'shop.example', path: '/api', service: 'shop-api' }
+
+test('a deploy strips the prefix of an existing host after its rollouts, and undoes only its own setting', async () => {
+  assert.equal((await planStripping([], true)).steps.first[0]?.stripPrefix, true)
+  assert.equal((await planStripping([API_HOST], true)).steps.last[0]?.stripPrefix, true)
+
+  const stripping = [{ ...API_HOST, stripPrefix: true }]
+  assert.deepEqual((await planStripping(stripping)).steps.last, [])
+  assert.equal((await planStripping(stripping, undefined, ['shop.example/api'])).steps.last[0]?.stripPrefix, false)
+})
+
+test('a token cannot strip a prefix for a service whose paths have access rules', async () => {
+  const { steps } = await planStripping([API_HOST, { ...API_HOST, path: '/admin', login: 'admin' }], true)
+  assert.deepEqual([...steps.first, ...steps.last], [])
+})

@@ -46,6 +46,7 @@ async function refusalOf(project: string, host: string, previewPattern?: string)
       owners: () => new Map(PROJECTS.map((name) => [`${name}-web`, name])),
       servicesOf: (name: string) => [`${name}-web`],
       stickyHosts: () => [],
+      strippingHosts: () => [],
       get() {},
     },
     previews: {

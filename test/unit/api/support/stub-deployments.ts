@@ -437,6 +437,7 @@ export const stubProjects: Projects = {
   servicesOf: () => PROJECT.services,
   definitions: () => [],
   stickyHosts: () => [],
+  strippingHosts: () => [],
   builds: () => [],
   sources: () => [],
   plan: async ({ project }) => ({ project, services: [], unlisted: [], warnings: [], refusals: [] }),

@@ -22,6 +22,7 @@ const LACKING = {
   publicSecret:
     ', because secrets are withheld from builds. If every visitor may see the value, use a plain variable instead',
   withheld: ', which only the running app has. Add what its pages need to "build.env"',
+  late: ', which only the running app has. Read it when the app runs, or give the build a value in "build.env"',
   unset: ', which the code reads but nothing sets, so pages get "undefined". Set a variable of that name',
 }
 
@@ -93,7 +94,7 @@ export function missingVariableWarnings(
   const adviceFor = (name: string): string | undefined => {
     if (secrets.includes(name)) return isPublicName(name) ? LACKING.publicSecret : LACKING.secret
     // The system and the build's tools set many other variables.
-    if (!isPublicName(name)) return undefined
+    if (!isPublicName(name)) return expects.includes(name) && withheld.includes(name) ? LACKING.late : undefined
     return withheld.includes(name) ? LACKING.withheld : LACKING.unset
   }
   return [...Map.groupBy(missing, adviceFor)].flatMap(([advice, names]) =>

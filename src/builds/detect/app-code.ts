@@ -5,7 +5,7 @@ import { statsOf, text } from './project.ts'
 const FILES_MAX = 2_000
 const FILE_BYTES_MAX = 256 * 1_024
 const CODE =
-  /\.([cm]?[jt]sx?|py|rb|php|go|java|kt|exs?|rs|prisma)$|^config\/.*\.(ya?ml|json)$|^bin\/www$|\/application(-prod\w*)?\.(properties|ya?ml)$/
+  /\.([cm]?[jt]sx?|vue|svelte|astro|py|rb|php|go|java|kt|exs?|rs|prisma)$|^config\/.*\.(ya?ml|json)$|^bin\/www$|\/application(-prod\w*)?\.(properties|ya?ml)$/
 const NOT_SERVED =
   /(^|\/)(\.|(_*tests?_*|spec|e2e|cypress|docs?|examples?|vendor|static|scripts|tasks|seed(er)?s|stubs)\/|(conftest|seed|(playwright|vitest|jest|cypress)\.config)\.|(environments|settings|config)\/(dev|development|local|test|testing|ci|staging)\.)|[._](test|spec|min|d)\.|(^|\/)public\/.*(?<!\.php)$/
 export const COMMENT = /^[ \t]*(#|\/\/|\/?\*).*/gm

@@ -16,6 +16,7 @@ import { databaseDrivers } from './database-drivers.ts'
 import { dependencyNames } from './dependencies.ts'
 import type { Framework } from './framework.ts'
 import { frameworkOf } from './frameworks.ts'
+import { inlinedVariables } from './inlined-variables.ts'
 import { migrationOf } from './migrations.ts'
 import { startScriptName } from './node-apps.ts'
 import { otherLanguageOf } from './other-languages.ts'
@@ -30,6 +31,8 @@ export interface AppFacts {
   dependencies: string[]
   drivers: ReturnType<typeof databaseDrivers>
   variables: AppVariables
+  /** The variables that its build writes into its server. */
+  inlinedVariables: string[]
   signs: CodeSigns
   dataFolder: string | undefined
   migration: ReturnType<typeof migrationOf>
@@ -70,6 +73,7 @@ export async function appFacts(folder: string): Promise<AppFacts> {
       [...libraries.map((each) => join(root, each)), folder].flatMap((each) => [...databaseDrivers(each)]),
     ),
     variables: appVariables({ folder, root, hasCommittedEnv: paths.includes('.env') }, code),
+    inlinedVariables: inlinedVariables(code, dependencyNames(folder)),
     signs: codeSigns(code),
     dataFolder: dataFolder(folder, code),
     migration:
@@ -105,7 +109,8 @@ export function partsBelow(folder: string): string[] {
     .filter((path) => !path.startsWith('.'))
   const parts = [...new Set([...names(folder, '.'), ...nested, ...modules])].filter(
     (path) =>
-      !NOT_A_PART.test(basename(path)) &&
+      // Some repositories call their React app "public".
+      (!NOT_A_PART.test(basename(path)) || (path === 'public' && has(folder, 'public/public/index.html'))) &&
       ((otherLanguageOf(join(folder, path)) && !otherLanguageOf(folder)) ||
         runtimesOf(join(folder, path)).some(
           (runtime) =>

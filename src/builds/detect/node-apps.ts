@@ -1,4 +1,6 @@
-import { sep } from 'node:path'
+import { globSync } from 'node:fs'
+import { join, sep } from 'node:path'
+import { shellCommand } from '../../platform/os/index.ts'
 import { commandsOf, dependenciesOf, findPackage, readPackageJson } from '../packing/installed-packages.ts'
 import {
   type DetectedProgram,
@@ -21,9 +23,8 @@ export function builtApp(folder: string): DetectedProgram {
   const node = (...args: string[]): KnownProgram['exec'] => ({ command: 'node', args, env: { ...NODE_ENV } })
   const nitro = '.output/server/index.mjs'
   if (has(folder, nitro)) return { name: 'a Nuxt app', why: `it has ${nitro}`, exec: node(nitro), files: ['.output'] }
-  const adonis = 'build/bin/server.js'
-  if (has(folder, 'adonisrc.ts') && has(folder, adonis) && !isRunnable(nodeApp(folder)))
-    return { name: 'an AdonisJS app', why: `it has ${adonis}`, exec: node(adonis) }
+  const adonis = adonisApp(folder)
+  if (adonis) return adonis
   if (has(folder, 'build/handler.js')) {
     const env = {
       ...NODE_ENV,
@@ -45,6 +46,27 @@ export function builtApp(folder: string): DetectedProgram {
   const hint =
     'Astro rejects form submissions unless security.allowedDomains in its configuration includes the hostname'
   return { name: 'an Astro app', why: `it has ${astro}`, exec: node(astro), hint }
+}
+
+/** The build of AdonisJS writes the whole app into `build`. Before version 6, its files had other names. */
+function adonisApp(folder: string): KnownProgram | undefined {
+  const isCurrent = has(folder, 'adonisrc.ts')
+  if (!isCurrent && !has(folder, '.adonisrc.json')) return undefined
+
+  const server = isCurrent ? 'bin/server.js' : 'server.js'
+  if (!has(folder, `build/${server}`) || isRunnable(nodeApp(folder))) return undefined
+
+  const app = { name: 'an AdonisJS app', why: `it has build/${server}` }
+  const env = { ...NODE_ENV }
+
+  // Vite's output is read by relative paths. Other apps stay in the root, where a deployed one may have its volumes.
+  const assets = globSync(['{public,ssr}/**', 'public/**/.vite/*'], { cwd: join(folder, 'build') })
+  if (isCurrent && assets.every((path) => has(folder, path)))
+    return { ...app, exec: { command: 'node', args: [`build/${server}`], env } }
+
+  // `exec.cwd` would also move the release command, whose paths start at the root.
+  const line = `cd build && exec node ${server}`
+  return { ...app, line, exec: { ...shellCommand(line, 'linux'), env } }
 }
 
 export function nextApp(folder: string): DetectedProgram {

@@ -6,6 +6,7 @@ import type { BuildCommand } from '../../bundles/contract/build.ts'
 import { startWords } from '../detect/node-apps.ts'
 import { has, text } from '../detect/project.ts'
 import { settingOf } from '../detect/settings-files.ts'
+import { generatorCommands } from './javascript-generators.ts'
 import { installationInputs, LOCK_FILES, workspaceNeeds } from './source-files.ts'
 import { locked, type Toolchain, unusedLocks } from './toolchain.ts'
 
@@ -34,7 +35,10 @@ export const javascript: Toolchain = (source, absolute) => {
   if (!has(absolute, 'package.json')) return undefined
   const { root } = source
   const { manager, install, lock } = packageManager(root)
-  const built = workspaceNeeds(source).filter((folder) => readPackageJson(join(root, folder)).scripts?.['build'])
+  const buildOf = (folder: string): BuildCommand[] => [
+    ...generatorCommands(source, folder, manager),
+    ...(readPackageJson(join(root, folder)).scripts?.['build'] ? [{ line: `${manager} run build`, folder }] : []),
+  ]
   const inputs = installationInputs(source)
   const npm = /^npm@([\d.]+)/.exec(readPackageJson(root).packageManager ?? '')?.[1]
   const withBun = [
@@ -51,7 +55,7 @@ export const javascript: Toolchain = (source, absolute) => {
           ]),
     ],
     install: [...install.map((command) => ({ ...command, inputs })), ...(runsBun(absolute) ? withBun : [])],
-    build: built.map((folder) => ({ line: `${manager} run build`, folder })),
+    build: workspaceNeeds(source).flatMap(buildOf),
   }
 }
 

@@ -56,6 +56,17 @@ const COMPRESSING_MAX = 4
 /** The first bytes of an ELF and of a Mach-O file. */
 const NATIVE = [0x7f454c46, 0xcffaedfe]
 
+/** Holds the build's package manager. It does not tie a service to one kind of machine, because few services run it. */
+export const TOOLS_FOLDER = '.p2p/tools/node_modules'
+
+export function isNativeFile(path: string): boolean {
+  const start = Buffer.alloc(4)
+  const descriptor = openSync(path, 'r')
+  readSync(descriptor, start)
+  closeSync(descriptor)
+  return NATIVE.includes(start.readUInt32BE())
+}
+
 const sizeOf = (entry: LayerFileEntry): number => (entry.type === 'file' ? entry.sizeBytes : 0)
 
 /** @throws {DeployError} P2P_BUNDLE_TOO_LARGE */
@@ -104,7 +115,8 @@ function* contentOf(root: string, entries: readonly LayerFileEntry[], onNative?:
         offset,
       )
       if (count === 0) throw new Error(`${entry.path} changed after the build had ended`)
-      if (offset === 0 && count >= 4 && NATIVE.includes(chunk.readUInt32BE(filled))) onNative?.()
+      const isNative = offset === 0 && count >= 4 && NATIVE.includes(chunk.readUInt32BE(filled))
+      if (isNative && !entry.path.includes(TOOLS_FOLDER)) onNative?.()
       offset += count
       filled += count
       yield* makeRoom()

@@ -26,11 +26,14 @@ import { APP_SHELL, usesSdk } from '../detect/detect-service.ts'
 import { knownProgram } from '../detect/known-program.ts'
 import { shellStartScript, siteFolder, startScriptName, startsPreview } from '../detect/node-apps.ts'
 import { hasRouter } from '../detect/php-site.ts'
-import { has, isRunnable, text } from '../detect/project.ts'
+import { commandTexts, has, isRunnable, text } from '../detect/project.ts'
 import { checkLimits, type LayerFileEntry, packLayers, STAMPS_NAME } from './layers.ts'
+import { scriptRunner } from './javascript-commands.ts'
+import { keepPackageManager } from './keep-package-manager.ts'
 import { innerTarget } from './links.ts'
 import type { SourceSettings } from './pack-source.ts'
 import { CACHE_FOLDERS } from './prepare-folder.ts'
+import { workspaceOf } from './source-files.ts'
 import { checkSite } from './check-site.ts'
 
 /**
@@ -147,6 +150,8 @@ async function packProgram(
   // A release command may need more than the server does, and a Go program may open any file.
   const listed =
     (hasRelease || has(folder, 'go.mod')) && program?.files === manifest['files'] ? undefined : manifest['files']
+  const manager = addPackageManager(root, settings, manifest, listed !== undefined && listed === program?.files)
+  notes.push(...manager.notes)
   const select = (): LayerFileEntry[] =>
     entriesOf(root, settings.folder, Array.isArray(listed) ? listed.map(String) : [])
   let entries = select()
@@ -169,10 +174,30 @@ async function packProgram(
   const built = {
     layers,
     folder: settings.folder,
-    ...(hasNativeCode && { platform: `${process.platform}/${process.arch}` }),
+    ...((hasNativeCode || manager.needsPlatform) && { platform: `${process.platform}/${process.arch}` }),
   }
   const metadata = { service: settings.service, version: manifest.version as string, kind: 'exec', manifest } as const
   return { ...(await packFiles([], { ...metadata, output: built }, output, undefined)), notes }
+}
+
+/** @param isStandalone whether only a framework's bundled server is packed, without the packages that scripts need */
+function addPackageManager(
+  root: string,
+  settings: SourceSettings,
+  manifest: Manifest,
+  isStandalone: boolean,
+): { needsPlatform?: boolean; notes: string[] } {
+  const folder = join(root, settings.folder)
+  const manager = scriptRunner(workspaceOf(folder) ?? folder)
+  if (manager === 'npm' || !has(folder, 'package.json')) return { notes: [] }
+
+  const commands = [...commandTexts(folder, manifest), settings.release].join('\n')
+  const isCalled = new RegExp(`\\b${manager}x?\\b`).test(commands)
+  if (isStandalone && !isCalled) return { notes: [] }
+
+  const kept = keepPackageManager(manager, folder, join(root, '../home'))
+  const warning = `Warning: the build has no ${manager} that can be copied, so install it on each node that runs ${settings.service}`
+  return { needsPlatform: isCalled && kept === 'native', notes: isCalled && kept === 'unavailable' ? [warning] : [] }
 }
 
 /** @param listed the manifest's `files`, which are relative to `folder` */

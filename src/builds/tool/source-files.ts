@@ -132,7 +132,7 @@ function walk(root: string, folder: string, tops: readonly string[]): string[] {
 }
 
 /** Returns the root of the npm, pnpm or Yarn workspace that a folder is a package of. */
-function workspaceOf(absolute: string): string | undefined {
+export function workspaceOf(absolute: string): string | undefined {
   if (!has(absolute, 'package.json') || LOCK_FILES.some((file) => has(absolute, file))) return undefined
   for (let at = absolute; !has(at, '.git') && at !== dirname(at); ) {
     at = dirname(at)
@@ -173,7 +173,8 @@ export function workspaceNeeds({ root, folder, paths }: BuildSourceFiles): strin
 
 const INSTALLATION_FILE = /(^|\/)(package\.json|pnpm-workspace\.yaml|\.npmrc|\.yarnrc|\.pnpmfile\.cjs)$|\.patch$/
 /** Signs of an installation that reads other files of the source, or writes outside node_modules. */
-const READS_SOURCE = /"((pre|post)?install|(pre|post)?prepare|prepublish)"\s*:|"(file|link|portal):|prisma|"injected"/
+const READS_SOURCE =
+  /"((pre|post)?install|(pre|post)?prepare|prepublish)"\s*:|"(file|link|portal):|: *"\.\.\/|prisma|"injected"/
 
 /** Lists the files that JavaScript package managers read, and the certificates that their settings may name. */
 export function installationFiles({ paths }: BuildSourceFiles): string[] {

@@ -8,6 +8,7 @@ import { pythonSiblings } from '../python/local-files.ts'
 import { embeddedFrontends } from '../generators/frontends.ts'
 import { goSiblings } from './go-modules.ts'
 import { javaSiblings } from './java-modules.ts'
+import { npmSiblings } from './npm-packages.ts'
 import { foldersAbove } from './repository.ts'
 
 /**
@@ -99,8 +100,4 @@ function expandGlob(folder: string, pattern: string): string[] {
     found = found.flatMap((path) => matching(path).map((name) => resolve(path, name))).slice(0, NEEDED_MAX)
   }
   return found
-}
-
-function npmSiblings(folder: string): string[] {
-  return matches(text(folder, 'package.json'), /: *"(?:file|link|portal):(\.\.\/[^"\n]+)"/g)
 }

@@ -183,11 +183,6 @@ const next: Description = ({ folder, hasAll, uses }) => {
   return {
     name: 'Next.js',
     singleReason: 'Next.js keeps its cache in each instance, so a second one would serve stale pages',
-    checks: /isrFlushToDisk|cacheHandler/.test(config)
-      ? []
-      : [
-          'Next.js logs an error when it regenerates a page, because its folder is read-only. Set "experimental: { isrFlushToDisk: false }" in its configuration',
-        ],
     loadsInBuild: true,
     scratch: [`${output}/cache`, ...(place === undefined ? [] : [`${place}/.next/cache`])],
   }

@@ -82,13 +82,14 @@ export async function reviewProposal(
 
 async function propose(
   folder: string,
-  { project: name, domain, databaseVersions }: PushClientInput,
+  { project: name, domain, databaseVersions, nodes }: PushClientInput,
 ): Promise<ProposedFile> {
   const { proposeProject } = await import('../../project-file/init/propose-project.ts')
   const { text, files, summary, missingVariables, setup } = await proposeProject(folder, {
     name,
     domain,
     databaseVersions,
+    nodes,
   })
   const bounded = (lines: readonly string[]): string[] =>
     lines.slice(0, REMARKS_MAX).map((line) => cutText(line, REMARK_CHARACTERS_MAX))

@@ -1,3 +1,4 @@
+import { abilitiesOf, type NodeAbilities } from '../../base/cluster/node-abilities.ts'
 import { codeOf } from '../../base/errors.ts'
 import { parseDefaultDomain } from '../../base/net/default-host.ts'
 import type { DatabaseVersions } from '../../base/services/databases.ts'
@@ -12,6 +13,7 @@ const WAIT_MS_MAX = 3_000
 export interface ProjectDefaults {
   domain?: string | undefined
   databaseVersions?: DatabaseVersions | undefined
+  nodes?: NodeAbilities | undefined
 }
 
 /** Asks the cluster what suits a new project, for a command that also works offline. Returns nothing if there is no cluster or no response. */
@@ -33,7 +35,12 @@ export async function findProjectDefaults(cli: CliContext, flags: ConnectionFlag
     const { default_domain: domain } = await session.call('GET /api/hosts', { signal })
     // A cluster before 3.14 lacks this route, and some tokens may not call it. A deploy then names the versions that can run.
     const found = await session.call('GET /api/database-versions', { signal }).catch(() => undefined)
-    return { domain: domain === undefined ? undefined : parseDefaultDomain(domain), databaseVersions: found?.versions }
+    const { nodes } = await session.call('GET /cluster/nodes', { signal }).catch(() => ({ nodes: [] }))
+    return {
+      domain: domain === undefined ? undefined : parseDefaultDomain(domain),
+      databaseVersions: found?.versions,
+      nodes: abilitiesOf(nodes.flatMap(({ status, metadata }) => (status === 'left' ? [] : metadata))),
+    }
   } catch (error) {
     if ((flags.profile ?? flags.url) !== undefined) throw error
     if (isSignedIn || codeOf(error) !== 'P2P_CLI_NOT_LOGGED_IN')

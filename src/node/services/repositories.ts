@@ -1,3 +1,4 @@
+import { abilitiesOf } from '../../base/cluster/node-abilities.ts'
 import { openPushAccount } from '../../access/projects/push-accounts.ts'
 import { ClusterRepositories } from '../../pushes/coordinator/repositories/cluster-repositories.ts'
 import { findForge, sendCommitStatus } from '../../pushes/coordinator/repositories/forge.ts'
@@ -67,7 +68,11 @@ export function createRepositories(
     openAccount: (...target) => openPushAccount({ ...cluster, repositories, audit: node.audit }, ...target),
     summary: createPushSummary({ ...cluster, logs }),
     publicUrl: () => dashboardOrigin(gateways) ?? node.publicUrl(),
-    proposalDefaults: () => ({ domain: gateways.defaultDomain(), databaseVersions: databases.suggestedVersions() }),
+    proposalDefaults: () => ({
+      domain: gateways.defaultDomain(),
+      databaseVersions: databases.suggestedVersions(),
+      nodes: abilitiesOf(node.gossip.members().flatMap(({ status, record }) => (status === 'left' ? [] : record))),
+    }),
     hostUrl(host) {
       const [gateway] = gateways.gateways()
       return `https://${host.replace(/(?=\/|$)/, gateway ? httpsPortOf(gateway) : '')}`

@@ -25,6 +25,30 @@ export function requireBuildSecret(proposal: Proposal, draft: Draft, name: strin
   proposal.askForSecret(draft, name)
 }
 
+/** Gives a build the keys that its framework writes into the server, and names the values that no build can have. */
+export function proposeInlinedVariables(
+  { guesses, warnings }: Proposal,
+  draft: Draft,
+  inlined: readonly string[],
+): void {
+  const { key, keys } = draft
+  if (!keys.build || draft.dockerfile !== undefined) return
+
+  // A deploy names the secrets that do not fit.
+  const room = Math.max(0, BUILD_SECRETS_MAX - buildSecretNames(buildSettings(keys.build) ?? {}).length)
+  const secrets = inlined.filter((name) => keys.secrets?.[name] !== undefined).slice(0, room)
+  if (secrets.length > 0) {
+    addBuildSecrets(draft, secrets)
+    guesses.add(`The build of ${key} gets ${secrets.join(', ')}, because its framework reads them while it builds`)
+  }
+
+  const late = inlined.filter((name) => /\{(url|uses|secret|volume):/.test(String(keys.env?.[name])))
+  if (late.length > 0)
+    warnings.add(
+      `${key} reads ${late.join(', ')} during its build, but only the running app has the value. Read it from process.env in the server's code`,
+    )
+}
+
 /** Extends `build.secrets`. */
 export function addBuildSecrets({ keys }: Draft, names: readonly string[]): void {
   const build = buildSettings(keys.build) ?? {}

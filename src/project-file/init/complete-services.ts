@@ -13,7 +13,8 @@ import { RUNTIMES } from '../../builds/detect/runtime-pins.ts'
 import { names, text as sourceText } from '../../builds/detect/project.ts'
 import { HOME_PATH } from '../../service/index.ts'
 import { hostPlaceholder } from '../project/host-placeholder.ts'
-import { addBuildSecrets, BUILD_SECRETS_MAX } from './build-secrets.ts'
+import { addBuildSecrets, BUILD_SECRETS_MAX, proposeInlinedVariables } from './build-secrets.ts'
+import { withoutServerNeeds } from './frontends/connect-frontends.ts'
 import { addToBuild, addVariables, addVolume, type Draft, isContainer, isSet, type Proposal } from './proposal.ts'
 import { proposeCount } from './propose-count.ts'
 import { connectDatabases } from './propose-databases.ts'
@@ -53,7 +54,8 @@ export async function completeServices(proposal: Proposal): Promise<void> {
       proposal.warnings.add(`the folder ${path} does not exist. Correct "path"`)
       continue
     }
-    const app = await appFacts(folder)
+    const facts = await appFacts(folder)
+    const app = drafts.every(({ isStaticFrontend }) => isStaticFrontend) ? withoutServerNeeds(facts) : facts
     const main = drafts.find(({ hosts, isSite }) => hosts && !isSite) ?? (drafts[0] as Draft)
     if (main.hosts && !main.isSite && drafts.length === 1) drafts.push(...addWorkers(proposal, main, app, folder))
     const host = main.hosts && hostPlaceholder(main.key)
@@ -74,6 +76,7 @@ export async function completeServices(proposal: Proposal): Promise<void> {
         if (hasDatabase && draft === main && !isMigrated) addMigration(proposal, draft, app, image)
       }
       completeBuild(proposal, draft, app)
+      proposeInlinedVariables(proposal, draft, app.inlinedVariables)
       if (draft.hosts) proposeCount(proposal, draft, app, folder)
     }
     await describeImage(proposal, main, app, folder)
@@ -246,7 +249,7 @@ function completeBuild(proposal: Proposal, draft: Draft, app: AppFacts): void {
     !languageOf(join(proposal.folder, path), command)
   )
     proposal.warnings.add(
-      `${draft.key} builds files when it starts, but outside a container its folder is read-only. Set "command" without that step`,
+      `${draft.key} builds files when it starts, which delays every restart. Set "command" without that step`,
     )
   const generated = Object.keys(secrets).filter((name) => typeof secrets[name] === 'object')
   if (framework?.loadsInBuild && generated.length > 0)
@@ -313,7 +316,7 @@ async function describeImage(proposal: Proposal, draft: Draft, app: AppFacts, fo
     if (draft.hosts && app.runtimes.includes('node')) proposeOwnPort(proposal, draft, app, false)
     if (writesFiles && !keys.volumes && app.runtimes.includes('node'))
       checks.add(
-        `${writesFiles.file} writes files, but the app's folder is read-only. If it does so in production, add their folder to "volumes" or "scratch"`,
+        `${writesFiles.file} writes files, but the app's folder does not keep them. If it does so in production, add their folder to "volumes"`,
       )
     return
   }
@@ -333,7 +336,7 @@ async function describeImage(proposal: Proposal, draft: Draft, app: AppFacts, fo
 }
 
 function nameFramework({ summary }: Proposal, draft: Draft, app: AppFacts, folder: string): void {
-  const known = draft.isSite || draft.buildsSite ? 'a static site' : frameworkName(folder)
+  const known = draft.isSite || draft.buildsSite || draft.isStaticFrontend ? 'a static site' : frameworkName(folder)
   const runtime = app.runtimes.find((each) => each !== 'node') ?? app.runtimes[0]
   const language = otherLanguageOf(folder)?.title ?? (runtime && RUNTIMES[runtime].title)
   const tool = draft.rootDockerfile ?? draft.dockerfile ?? (app.packageManager === 'bun' ? 'Bun' : undefined)

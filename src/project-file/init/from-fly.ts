@@ -5,6 +5,7 @@ import { dockerfileOf } from '../../builds/detect/detect-service.ts'
 import { text as sourceText } from '../../builds/detect/project.ts'
 import { volumeName } from '../../builds/packing/image-defaults.ts'
 import { isBuildSecret, requireBuildSecret } from './build-secrets.ts'
+import { nameUnusedImage, runsWithoutEngine } from './fit-cluster.ts'
 import { addFromFolder } from './from-folder.ts'
 import { INTEGER, readPlatformFile, replaceDisk, SCALAR } from './platform-file.ts'
 import { type Draft, isContainer, OLD_ADDRESS, type Proposal } from './proposal.ts'
@@ -60,7 +61,7 @@ function parseAsWritten(text: string): unknown {
 export async function addFromFly(proposal: Proposal): Promise<void> {
   const fly = readPlatformFile(proposal, 'fly.toml', parseAsWritten, FLY) ?? {}
   const build = fly.build ?? {}
-  const source = sourceOf(proposal.folder, build)
+  const source = await sourceOf(proposal, build)
 
   await addServices(proposal, fly, source)
   for (const draft of proposal.drafts) {
@@ -79,14 +80,19 @@ export async function addFromFly(proposal: Proposal): Promise<void> {
 }
 
 /** Prefers a ready-made image, then a Dockerfile, and otherwise builds the folder as a program. */
-function sourceOf(folder: string, build: FlyBuild): Source {
+async function sourceOf(proposal: Proposal, build: FlyBuild): Promise<Source> {
   const { image, 'build-target': target } = build
   if (image !== undefined) return { keys: { image }, dockerfile: undefined }
 
   const keys = { path: '.', grant: ['net'] }
   const namedDockerfile = build.dockerfile?.replace(/^\.?\//, '')
-  const dockerfile = namedDockerfile ?? dockerfileOf(folder)
+  const dockerfile = namedDockerfile ?? dockerfileOf(proposal.folder)
   if (dockerfile === undefined) return { keys: { ...keys, build: true }, dockerfile }
+
+  if (await runsWithoutEngine(proposal, '.')) {
+    nameUnusedImage(proposal, '.', dockerfile)
+    return { keys: { ...keys, build: { dockerfile: false } }, dockerfile: undefined }
+  }
 
   const { plain } = splitBuildArguments(build)
   const args = plain.length > 0 ? Object.fromEntries(plain) : undefined

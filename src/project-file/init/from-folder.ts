@@ -7,6 +7,9 @@ import { folderProcesses } from '../../builds/detect/folder-processes.ts'
 import { languageOf } from '../../builds/languages/generate-dockerfile.ts'
 import { partsBelow, runsOnlyParts } from '../../builds/detect/app-facts.ts'
 import { text as sourceText } from '../../builds/detect/project.ts'
+import { nameUnusedImage, runsWithoutEngine } from './fit-cluster.ts'
+import { nameSeparateServers } from './frontends/connect-frontends.ts'
+import { findCounterparts, frontendImageProblem } from './frontends/find-counterparts.ts'
 import type { Draft, Proposal } from './proposal.ts'
 
 type Processes = Awaited<ReturnType<typeof folderProcesses>> & { ignoresDockerfile?: boolean; rootDockerfile?: string }
@@ -21,20 +24,13 @@ const PARTS_MAX = 4
  * @throws {DeployError} if the folder has nothing to run
  */
 export async function addFromFolder(proposal: Proposal): Promise<void> {
-  const { folder, warnings } = proposal
+  const { folder } = proposal
   const own = withCompiledServers(folder, await processesOf(proposal, '.'))
   if (own instanceof DeployError || (!own.apps && runsOnlyParts(folder))) {
     const paths = partsBelow(folder)
-    for (const path of paths.length > PARTS_MAX ? [] : paths) {
-      const part = await processesOf(proposal, path)
-      if (!(part instanceof DeployError) && part.main) addProcesses(proposal, path, basename(path), part)
-    }
+    await addParts(proposal, paths)
     dropBundledSites(proposal)
-    const sites = proposal.drafts.filter(({ hosts }) => hosts).map(({ key }) => key)
-    if (sites.length > 1)
-      warnings.add(
-        `${sites.join(' and ')} are separate services. Give each the other's address where it needs one, or route a path such as HOST/api to the API`,
-      )
+    nameSeparateServers(proposal)
     if (proposal.drafts.length > 0) return
   }
   if (own instanceof DeployError) throw own
@@ -52,7 +48,8 @@ export async function addFromFolder(proposal: Proposal): Promise<void> {
     const part = apps.includes(path) ? undefined : await processesOf(proposal, path)
     if (part && !(part instanceof DeployError)) addProcesses(proposal, path, basename(path), part)
   }
-  addProcesses(proposal, '.', 'web', own)
+  const [root] = addProcesses(proposal, '.', 'web', own)
+  if (root?.hosts) await addParts(proposal, await findCounterparts(folder, root))
   dropBundledSites(proposal)
 }
 
@@ -64,6 +61,15 @@ function withCompiledServers(folder: string, own: Processes | DeployError): Proc
   return apps.length > 0 ? { apps, others: new Map() } : own
 }
 
+async function addParts(proposal: Proposal, paths: readonly string[]): Promise<void> {
+  if (paths.length > PARTS_MAX) return
+
+  for (const path of paths) {
+    const part = await processesOf(proposal, path)
+    if (!(part instanceof DeployError) && part.main) addProcesses(proposal, path, basename(path), part)
+  }
+}
+
 /** A frontend needs no service if another service's image builds it. */
 function dropBundledSites({ folder, drafts }: Proposal): void {
   const images = drafts.map(({ rootDockerfile = '' }) => sourceText(folder, rootDockerfile)).join('\n')
@@ -73,7 +79,8 @@ function dropBundledSites({ folder, drafts }: Proposal): void {
 }
 
 /** Passes over a Dockerfile that cannot work in production, if the folder can be built without it. */
-async function processesOf({ folder, guesses, warnings }: Proposal, path: string): Promise<Processes | DeployError> {
+async function processesOf(proposal: Proposal, path: string): Promise<Processes | DeployError> {
+  const { folder, guesses, warnings } = proposal
   const absolute = join(folder, path)
   const attempt = (ignoresDockerfile: boolean): Promise<Processes | DeployError> =>
     folderProcesses(absolute, ignoresDockerfile).catch((error: unknown) => {
@@ -81,11 +88,18 @@ async function processesOf({ folder, guesses, warnings }: Proposal, path: string
       throw error
     })
   const dockerfile = dockerfileOf(absolute)
-  const problem = dockerfile && (await dockerfileProblem(absolute, dockerfile))
+  if (dockerfile !== undefined && (await runsWithoutEngine(proposal, path))) {
+    nameUnusedImage(proposal, path, dockerfile)
+    return { ...(await folderProcesses(absolute, true)), ignoresDockerfile: true }
+  }
+
+  const ofFrontend = dockerfile && frontendImageProblem(absolute, dockerfile)
+  const problem = dockerfile && (ofFrontend ?? (await dockerfileProblem(absolute, dockerfile)))
   const rootDockerfile = `${path}/${dockerfile}`
   const needsRoot =
     dockerfile &&
     path !== '.' &&
+    !ofFrontend &&
     (problem || /\bturbo\S* prune\b|\bpnpm .*--filter/.test(sourceText(absolute, dockerfile)))
   if (needsRoot && !(await dockerfileProblem(folder, rootDockerfile))) {
     const found = await attempt(false)
@@ -106,7 +120,10 @@ async function processesOf({ folder, guesses, warnings }: Proposal, path: string
 function addProcesses(proposal: Proposal, path: string, name: string, processes: Processes): Draft[] {
   const { folder, guesses, warnings } = proposal
   const { main, others, isBuilt, singleReason, ignoresDockerfile, rootDockerfile } = processes
-  const source = () => ({ path, build: ignoresDockerfile ? { dockerfile: false as const } : isBuilt || undefined })
+  const source = (): Draft['keys'] => {
+    if (!ignoresDockerfile) return { path, build: isBuilt || undefined }
+    return isBuilt ? { path, build: { dockerfile: false } } : { path, container: false }
+  }
   const { dockerfile, isSite, start } = main ?? {}
   const drafts: Draft[] = []
   if (main) {

@@ -1,4 +1,5 @@
 import { posix } from 'node:path'
+import type { NodeAbilities } from '../../base/cluster/node-abilities.ts'
 import { defaultHost } from '../../base/net/default-host.ts'
 import type { DatabaseKind, DatabaseVersions } from '../../base/services/databases.ts'
 import { nearServiceName } from '../../base/services/service-name.ts'
@@ -22,6 +23,11 @@ export interface Draft {
   keys: Omit<ServiceKeys, 'volumes'> & { volumes?: string[] | undefined }
   /** Set if it serves HTTP requests, with the hosts that it has elsewhere. */
   hosts?: string[] | undefined
+  /** The paths that it serves on the hosts of frontends. It then has no host of its own, unless `keepsHost` is set. */
+  mounts?: { site: Draft; path: string }[]
+  keepsHost?: boolean
+  /** Set if it only delivers files to browsers, and the project also has a server. */
+  isStaticFrontend?: boolean
   /** Set if it is built from this file of its folder. */
   dockerfile?: string | undefined
   /** Set if that file builds from the project's root. `keys.path` stays the app's folder until p2p.yaml is written. */
@@ -58,6 +64,8 @@ export class Proposal {
   readonly databases = new Map<string, string>()
   /** The versions that the cluster can run, for an app that names none. */
   readonly databaseVersions: DatabaseVersions = {}
+  /** Undefined if no cluster was asked. */
+  nodes: NodeAbilities | undefined
   readonly guesses = new Set<string>()
   /** What only some apps need. Like the guesses, these appear only in the file's comments. */
   readonly checks = new Set<string>()
@@ -159,13 +167,26 @@ export class Proposal {
   }
 
   /** Returns a service's host in the default domain, or else its first host elsewhere, or an example. */
-  hostOf({ key, keys, hosts }: Draft): string {
+  hostOf(draft: Draft): string {
+    const { key, keys, hosts, mounts = [] } = draft
+    if (mounts[0] && !hasOwnHost(draft)) return this.hostOf(mounts[0].site)
+
     if (this.domain !== undefined)
-      return key === 'web' || this.drafts.filter((draft) => draft.hosts).length === 1
+      return key === 'web' || this.drafts.filter(hasOwnHost).length === 1
         ? defaultHost(this.domain, this.name)
         : defaultHost(this.domain, this.name, key)
     const isOnly = key === 'web' && keys.path === '.'
     return hosts?.[0] ?? `${(isOnly ? this.name : key).toLowerCase().replaceAll('_', '-')}.example`
+  }
+
+  /** Returns the value of a service's key `hosts`. */
+  routesOf(draft: Draft): string[] {
+    const { hosts = [], mounts = [] } = draft
+    const mounted = mounts.map(({ site, path }) => this.hostOf(site) + path)
+    if (!hasOwnHost(draft)) return mounted
+
+    const own = this.domain === undefined && hosts.length > 0 ? hosts : [this.hostOf(draft)]
+    return [...own, ...mounted]
   }
 
   #freeKey(name: string): string {
@@ -180,6 +201,10 @@ export class Proposal {
 /** The remedy of a warning that ends once the user has set or changed a key of the service. */
 export function untilSet({ key }: Draft, ...path: string[]): Remedy {
   return { until: { service: key, path } }
+}
+
+function hasOwnHost({ hosts, mounts, keepsHost = false }: Draft): boolean {
+  return hosts !== undefined && (mounts === undefined || keepsHost || hosts.length > 0)
 }
 
 export function isSet({ keys }: Draft, variable: string): boolean {

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { major } from 'semver'
 import { stringify } from 'yaml'
+import type { NodeAbilities } from '../../base/cluster/node-abilities.ts'
 import { messageOf, usageError } from '../../base/errors.ts'
 import { PINNED_NODE } from '../../base/pinned-node.ts'
 import type { DatabaseVersions } from '../../base/services/databases.ts'
@@ -12,10 +13,12 @@ import { questionStep, type Setup } from '../../pushes/contract/setup.ts'
 import { parseProjectFile } from '../project/project-file.ts'
 import { readSource } from '../service/folder-source.ts'
 import { completeServices } from './complete-services.ts'
+import { nameUnrunnableServices } from './fit-cluster.ts'
 import { addFromFly } from './from-fly.ts'
 import { addFromFolder } from './from-folder.ts'
 import { applyHerokuFile, hasHerokuFile } from './from-heroku.ts'
 import { addFromRender } from './from-render.ts'
+import { connectFrontends } from './frontends/connect-frontends.ts'
 import { nameOmittedParts } from './omitted-parts.ts'
 import { type Draft, isSet, Proposal } from './proposal.ts'
 import { openQuestions } from './propose-questions.ts'
@@ -69,6 +72,7 @@ export async function proposeProject(
     name?: string | undefined
     domain?: string | undefined
     databaseVersions?: DatabaseVersions | undefined
+    nodes?: NodeAbilities | undefined
   } = {},
 ): Promise<ProposedProject> {
   const declared = (await readSource(folder))?.package?.replace(/\/v\d+$/, '').replace(/.*\//, '')
@@ -78,6 +82,7 @@ export async function proposeProject(
     throw usageError('Cannot derive a name for the project. Specify one: p2p init NAME --from FOLDER')
   const proposal = new Proposal(folder, name, options.domain)
   Object.assign(proposal.databaseVersions, options.databaseVersions)
+  proposal.nodes = options.nodes
   const { drafts, databases, guesses, checks, warnings } = proposal
   if (!options.name) guesses.add(`The project is named ${name}, after its ${packageName ? 'package' : 'folder'}`)
   await propose(proposal)
@@ -137,7 +142,9 @@ async function propose(proposal: Proposal): Promise<void> {
   if (drafts.length === 0) await addFromFolder(proposal)
   else if (existsSync(join(folder, 'Procfile'))) guesses.add(`${used} takes precedence over the Procfile`)
   if (used === 'app.json') applyHerokuFile(proposal)
+  await connectFrontends(proposal)
   await completeServices(proposal)
+  nameUnrunnableServices(proposal)
   for (const draft of drafts) nameOldAddresses(proposal, draft)
   const online = drafts.filter(({ keys }) => keys.grant).map(({ key }) => key)
   if (online.length > 0) guesses.add(`${online.join(', ')} may use the network`)
@@ -180,7 +187,7 @@ function summaryOf(proposal: Proposal, draft: Draft): string {
   const parts = [
     title ?? keys.image ?? keys.command,
     keys.cron === undefined ? `${count} ${count === 1 ? 'instance' : 'instances'}` : 'on a schedule',
-    hosts && proposal.domain !== undefined && `at ${proposal.hostOf(draft)}`,
+    hosts && proposal.domain !== undefined && `at ${proposal.routesOf(draft).join(' and ')}`,
   ]
   return `${key}: ${parts.filter(Boolean).join(', ')}`
 }
@@ -193,7 +200,7 @@ function commentOf(sentence: string): string {
 function linesOf(proposal: Proposal, draft: Draft): string[] {
   const { key, keys, hosts, comment, countComment, rootDockerfile: dockerfile } = draft
   const isRouted = proposal.domain !== undefined
-  const host = proposal.hostOf(draft)
+  const routes = proposal.routesOf(draft)
   const all = {
     ...Object.fromEntries(FIRST_KEYS.map((name) => [name, undefined])),
     // Without hosts, a service with a command needs "web" in order to get a port.
@@ -203,13 +210,13 @@ function linesOf(proposal: Proposal, draft: Draft): string[] {
       path: '.',
       container: { ...(typeof keys.container === 'object' && keys.container), build: { dockerfile } },
     }),
-    ...(hosts && isRouted && { hosts: [host] }),
+    ...(hosts && isRouted && { hosts: routes }),
   }
   const lines = [
     ...[comment, countComment].flatMap((each) => (each === undefined ? [] : commentOf(each))),
     ...Object.entries(all).flatMap(([name, value]) => (value === undefined ? [] : entry(name, value).split('\n'))),
     ...(hosts && !isRouted
-      ? entry('hosts', hosts.length > 0 ? hosts : [host])
+      ? entry('hosts', routes)
           .split('\n')
           .map((line) => `# ${line}`)
       : []),

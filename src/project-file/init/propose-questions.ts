@@ -48,7 +48,8 @@ export function proposeQuestions(proposal: Proposal, draft: Draft, app: AppFacts
     const example = app.variables.examples.get(name) ?? ''
     const isSecret = looksLikeSecret(name, example || 'value') || (LIKELY_SECRET.test(name) && !isPublicName(name))
     proposal.ask(draft, name, { why, isSecret, suggestion: suggestionFor(name, example) })
-    if (isSecret && app.variables.required.has(name) && app.framework?.loadsInBuild) passToBuilds(proposal, draft, name)
+    const isLoaded = app.variables.required.has(name) && app.framework?.loadsInBuild
+    if (isSecret && (isLoaded || app.inlinedVariables.includes(name))) passToBuilds(proposal, draft, name)
   }
 
   listOptional(proposal, draft, app, optional)

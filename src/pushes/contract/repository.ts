@@ -1,5 +1,6 @@
 /* Git repositories whose pushes the cluster deploys. See docs/adr/0049-repositories.md. */
 import { z } from 'zod'
+import type { NodeAbilities } from '../../base/cluster/node-abilities.ts'
 import type { Internal } from '../../base/json/field-names.ts'
 import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import type { DatabaseVersions } from '../../base/services/databases.ts'
@@ -183,6 +184,7 @@ export interface PushClientInput extends Pick<RepositorySettings, 'path' | 'envi
   /** The default domain, for a proposal. */
   domain?: string | undefined
   databaseVersions?: DatabaseVersions
+  nodes?: NodeAbilities | undefined
 }
 
 export interface Webhook {

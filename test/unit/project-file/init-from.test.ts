@@ -696,7 +696,7 @@ test('writes two instances only if they are known to agree', async (t) => {
   const chat = ['socket.io', '@socket.io/redis-adapter', 'ioredis']
   const cases: [files: Files, reason: RegExp, count?: number | undefined, sticky?: true][] = [
     [nodeApp('', ['pg']), /1 instance, because it may keep sessions/],
-    [nodeApp('', ['next']), /1 instance, because Next\.js keeps its cache.*isrFlushToDisk/s],
+    [nodeApp('', ['next']), /1 instance, because Next\.js keeps its cache/],
     [nodeApp('', ['socket.io']), /1 instance, because socket\.io keeps state/, undefined, true],
     [nodeApp('', chat), /1 instance/, undefined, true],
     [nodeApp('createAdapter(a, b)', chat), /1 instance, because it may keep/, undefined, true],

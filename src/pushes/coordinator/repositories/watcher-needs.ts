@@ -36,7 +36,7 @@ export interface WatcherNeeds {
   pushVariables: (project: string, isPreview: boolean) => PushVariables
   /** Returns the origin of the dashboard and the API, as others reach them. */
   publicUrl: () => string
-  proposalDefaults: () => Pick<PushClientInput, 'domain' | 'databaseVersions'>
+  proposalDefaults: () => Pick<PushClientInput, 'domain' | 'databaseVersions' | 'nodes'>
   /** Returns the URL of a host. */
   hostUrl: (host: string) => string
 }

@@ -1,0 +1,24 @@
+import { ENGINE_LABEL } from './member.ts'
+
+/** What at least one node of a cluster can run. */
+export interface NodeAbilities {
+  hasEngine: boolean
+  /** Such as `python`. Undefined if a node does not report its own. */
+  runtimes?: string[] | undefined
+}
+
+interface NodeFacts {
+  labels: Readonly<Record<string, string>>
+  runtimes?: Readonly<Record<string, string>> | undefined
+}
+
+/** @param nodes include those that are offline, so that an outage does not change a proposal */
+export function abilitiesOf(nodes: readonly NodeFacts[]): NodeAbilities | undefined {
+  if (nodes.length === 0) return undefined
+
+  const hasEngine = nodes.some(({ labels }) => ENGINE_LABEL in labels)
+  if (nodes.some(({ runtimes }) => runtimes === undefined)) return { hasEngine }
+
+  const installed = nodes.flatMap(({ runtimes = {} }) => Object.keys(runtimes))
+  return { hasEngine, runtimes: [...new Set(installed)].sort() }
+}

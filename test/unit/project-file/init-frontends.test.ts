@@ -1,0 +1,169 @@
+import assert from 'node:assert/strict'
+import { realpathSync } from 'node:fs'
+import { test, type TestContext } from 'node:test'
+import type { NodeAbilities } from '../../../src/base/cluster/node-abilities.ts'
+import { proposeProject } from '../../../src/project-file/init/propose-project.ts'
+import { parseProjectFile } from '../../../src/project-file/project/project-file.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { writeFolder } from '../bundles/archive/support.ts'
+
+type Files = Record<string, string>
+
+const VITE = {
+  'package.json': '{"scripts":{"build":"vite build"},"devDependencies":{"vite":"7"}}',
+  'index.html': '<script src="/src/a.js">',
+}
+const EXPRESS = {
+  'package.json': '{"scripts":{"start":"node index.js"},"dependencies":{"express":"5"}}',
+  'index.js': 'app.listen(process.env.PORT || 3001)',
+}
+const FASTAPI = { 'requirements.txt': 'fastapi', 'main.py': 'app = FastAPI()' }
+
+function below(folder: string, files: Files): Files {
+  return Object.fromEntries(Object.entries(files).map(([path, content]) => [`${folder}/${path}`, content]))
+}
+
+async function propose(t: TestContext, files: Files, nodes?: NodeAbilities) {
+  const folder = realpathSync(temporaryDirectory(t))
+  await writeFolder(folder, files)
+
+  const { text } = await proposeProject(folder, { name: 'shop', domain: 'test.example', nodes })
+  const { services } = parseProjectFile(text, 'p2p.yaml')
+  const routesOf = (key: string): string => String(services[key]?.hosts).replaceAll('.test.example', '')
+  return { text, services, routesOf }
+}
+
+function proposePair(t: TestContext, client: Files, server: Files = {}): ReturnType<typeof propose> {
+  return propose(t, { ...below('client', { ...VITE, ...client }), ...below('server', { ...EXPRESS, ...server }) })
+}
+
+test("routes the paths of a development proxy to the API, on the frontend's host", async (t) => {
+  const target = `target: 'http://localhost:3001'`
+  const cases: [file: string, source: string, routes: string, stripped?: string[]][] = [
+    ['vite.config.js', `alias: { '/@': src }, proxy: { '/v1': 'http://localhost:3001' }`, 'shop/v1'],
+    ['vite.config.ts', `proxy: { '^/(api|auth)/.*': { target: env.API } }`, 'shop/api,shop/auth'],
+    [
+      'vite.config.ts',
+      `proxy: { '/api': { ${target}, rewrite: (p) => p.replace(/^\\/api/, '') }, '/socket.io': { ${target}, ws: true } }`,
+      'shop/api,shop/socket.io',
+      ['/api'],
+    ],
+    [
+      'vite.config.js',
+      `proxy: { '/api': { target: 'http://localhost:1/api', rewrite: (p) => p.replace(/^\\/api/, '') } }`,
+      'shop/api',
+    ],
+    ['vue.config.js', `proxy: { '^/api': { pathRewrite: { '^/api': '/' }, ${target} } }`, 'shop/api', ['/api']],
+    [
+      'src/proxy.conf.json',
+      '{"/api/**":{"target":"http://localhost:1","pathRewrite":{"^/api":""}}}',
+      'shop/api',
+      ['/api'],
+    ],
+    ['proxy.conf.js', `[{ context: ['/a', '/b'], ${target} }]`, 'shop/a,shop/b'],
+    ['src/setupProxy.js', `app.use('/api', createProxyMiddleware({ ${target} }))`, 'shop/api'],
+    ['nginx.conf', 'location /api/ { proxy_pass http://server:3001/; }', 'shop/api', ['/api']],
+    ['next.config.js', `rewrites: [{ source: '/api/:p*', destination: 'http://localhost:1/api/:p*' }]`, 'shop/api'],
+    ['src/a.js', `import a from './api/a'; fetch('/todos/1'); fetch('/data.json')`, 'shop/todos'],
+    ['src/a.vue', `axios.create({ baseURL: '/api' }); client.post('/login')`, 'shop/api'],
+  ]
+  for (const [file, source, routes, stripped] of cases) {
+    const { services, routesOf } = await proposePair(t, { [file]: source })
+    assert.deepEqual(
+      [routesOf('client'), routesOf('server'), services['server']?.['strip-prefix']],
+      ['shop', routes, stripped],
+      source,
+    )
+  }
+})
+
+test("gives a frontend its API's address in the form of the example", async (t) => {
+  const prefixed = { 'routes.js': `app.use('/api/v1/items', items)` }
+  const cases: [example: string, path: string, server: Files, value: string, routes: string][] = [
+    ['http://localhost:3001', '/api/v1/items', prefixed, 'https://{host:client}', 'shop/api'],
+    ['http://localhost:3001/api/v1/', 'items', prefixed, 'https://{host:client}/api/v1/', 'shop/api'],
+    ['', '/items', prefixed, 'https://{host:client}/api/v1', 'shop/api'],
+    ['ws://localhost:3001/live', '', {}, 'wss://{host:client}/live', 'shop/live'],
+    ['http://localhost:3001', '/items', {}, 'https://{host:client}/api', 'shop/api'],
+    ['http://localhost:3001', '/items', { 'a.js': 'app.use(cors())' }, 'https://{host:server}', 'shop-server'],
+  ]
+  for (const [example, path, server, value, routes] of cases) {
+    const client = {
+      '.env.example': `VITE_API_URL=${example}`,
+      'src/a.js': `fetch(import.meta.env.VITE_API_URL + '${path}')`,
+    }
+    const { services, routesOf } = await proposePair(t, client, server)
+    assert.deepEqual([services['client']?.env, routesOf('server')], [{ VITE_API_URL: value }, routes])
+  }
+})
+
+test('connects an API in another language, above or below its frontend, and tells it the origin', async (t) => {
+  const client = { ...VITE, 'src/a.js': `fetch('/api/items')` }
+  const server = {
+    ...FASTAPI,
+    'config.py': 'class Settings(BaseSettings):\n    cors_origins: list[str] = []\n    secret_key: str\n',
+  }
+
+  const above = await propose(t, { ...server, ...below('frontend', client) })
+  assert.deepEqual([above.routesOf('frontend'), above.routesOf('web')], ['shop', 'shop/api'])
+  assert.equal(above.services['web']?.env?.['CORS_ORIGINS'], '["https://{host:frontend}"]')
+
+  const inside = await propose(t, { ...client, ...below('api', server) })
+  assert.deepEqual([inside.routesOf('web'), inside.routesOf('api')], ['shop', 'shop/api'])
+  assert.equal(inside.services['web']?.secrets, undefined)
+})
+
+test('a server that serves its frontend stays one service, whose build gets the address', async (t) => {
+  const client = { ...VITE, 'src/a.js': `import.meta.env.VITE_API_URL ?? 'http://localhost:3001'` }
+  const { services } = await propose(t, {
+    ...EXPRESS,
+    'a.js': `express.static('client/dist')`,
+    ...below('client', client),
+  })
+
+  assert.deepEqual(Object.keys(services), ['web'])
+  assert.equal(services['web']?.env?.['VITE_API_URL'], 'https://{host:web}')
+})
+
+test('warns where it cannot connect a frontend', async (t) => {
+  const cases: [client: Files, warning: RegExp][] = [
+    [{}, /not known how client reaches an API/],
+    [{ 'src/a.js': `fetch('http://localhost:3001/api/a')` }, /client\/src\/a\.js calls http:\/\/localhost:3001/],
+    [{ 'src/a.js': `fetch('/login'); [{ path: '/login' }]` }, /both use \/login/],
+    [{ 'src/a.js': `import.meta.env.VITE_API_URL || 'https://api.other.dev'` }, /points VITE_API_URL at another site/],
+    [{ 'vite.config.js': `proxy: { '/a': 'https://api.other.dev' }` }, /forwards \/a to another site/],
+    [
+      { 'vite.config.js': `proxy: { '/a': { target, rewrite: (p) => p.replace('/a', '/b') } }` },
+      /rewrites \/a in a way/,
+    ],
+  ]
+  for (const [client, warning] of cases) assert.match((await proposePair(t, client)).text, warning)
+})
+
+test('passes over a Dockerfile only if it is known that no node has an engine', async (t) => {
+  const files = { ...EXPRESS, Dockerfile: 'FROM node\nVOLUME /data\nCMD npm start' }
+  for (const nodes of [undefined, { hasEngine: true }])
+    assert.equal((await propose(t, files, nodes)).services['web']?.build, undefined)
+
+  for (const platform of [{}, { 'fly.toml': '[http_service]\ninternal_port = 3000' }] as Files[]) {
+    const { services, text } = await propose(t, { ...files, ...platform }, { hasEngine: false })
+    assert.deepEqual([services['web']?.build, services['web']?.port], [{ dockerfile: false }, undefined])
+    assert.match(text, /Dockerfile keeps data in \/data/)
+  }
+})
+
+test('names a service that no node can run', async (t) => {
+  const nodes = { hasEngine: false, runtimes: ['node'] }
+  assert.match((await propose(t, FASTAPI, nodes)).text, /no node has Python or a container engine/)
+  assert.match((await propose(t, { Dockerfile: 'FROM a' }, nodes)).text, /it is a container and no node/)
+  assert.doesNotMatch((await propose(t, FASTAPI, { hasEngine: false })).text, /cannot run/)
+})
+
+test("gives Astro's build the key that it reads, and warns of a database's address", async (t) => {
+  const { services, text } = await propose(t, {
+    'package.json': '{"scripts":{"build":"astro build"},"dependencies":{"astro":"5","@astrojs/node":"9","pg":"8"}}',
+    'src/pages/a.astro': 'import.meta.env.JWT_SECRET, import.meta.env.DATABASE_URL, process.env.SESSION_SECRET',
+  })
+  assert.deepEqual(services['web']?.build, { secrets: ['JWT_SECRET'] })
+  assert.match(text, /reads DATABASE_URL during its build/)
+})

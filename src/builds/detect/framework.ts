@@ -51,6 +51,8 @@ export interface Framework {
   sharesSessions?: true
   /** Why a second instance would disagree with the first, as a clause. */
   singleReason?: string
+  /** Why nothing can start it without a `command`, and the fix. */
+  startProblem?: string | undefined
   /** What only some apps need, as sentences without final full stops. */
   checks?: string[]
   /** What the user has to do before a deploy, as sentences without final full stops. */

@@ -276,9 +276,9 @@ const svelteKit: Description = ({ folder, uses }) => {
 const tanStack: Description = ({ folder, uses }) =>
   (uses('@tanstack/react-start') || uses('@tanstack/solid-start')) && {
     name: 'TanStack Start',
-    warnings: /"start"|nitro/.test(text(folder, 'package.json'))
-      ? []
-      : ["its build has no server. Add Nitro's plugin for Vite, or a start script"],
+    startProblem: /"start"|nitro/.test(text(folder, 'package.json'))
+      ? undefined
+      : "its build has no server. Add Nitro's plugin for Vite, or a start script",
   }
 
 const rack: Description = ({ hasAll }) => hasAll('config.ru') && { name: 'Rack', env: { RACK_ENV: 'production' } }

@@ -12,8 +12,20 @@ export interface NodeStart {
   command?: string
   /** What has to run after the script "build". */
   steps?: string[]
-  warning?: string | undefined
+  problem?: StartProblem | undefined
 }
+
+/** Why an app will not start. */
+export interface StartProblem {
+  text: string
+  /** The key of p2p.yaml that fixes it, and its value if that is known. */
+  key: 'command' | 'build.command'
+  value?: string | undefined
+}
+
+const ENV_FILE_OPTION = / --env-file[ =]\S+/g
+const FIXED_PORT = /(\s(?:-p|--port)[ =]|\bPORT=)\d+/g
+const IN_BACKGROUND = /\b(pm2|forever) start\b(?!.*--no-daemon)/
 
 /** Packages whose build writes a server that needs no start script. */
 const SERVER_BUILDERS = /^(nuxt|nitro(pack)?|vinxi|@sveltejs\/adapter-node|@astrojs\/node|@adonisjs\/core)$/
@@ -57,7 +69,7 @@ export function nodeStart(folder: string): NodeStart {
 
   const expectation = `started by "${script}"`
   const problem = scriptProblem(facts)
-  return problem === undefined ? { expectation } : { expectation, warning: `the script "${name}" ${problem}` }
+  return { expectation, problem: problem && { ...problem, text: `the script "${name}" ${problem.text}` } }
 }
 
 function startFacts(folder: string): StartFacts {
@@ -93,7 +105,9 @@ function startWithoutScript(facts: StartFacts): NodeStart {
   if (command !== undefined) return { command }
 
   if (isServer || !hasBuildScript(folder))
-    return { warning: 'package.json has no start script for production. Add one, or set "command"' }
+    return {
+      problem: { key: 'command', text: 'package.json has no start script for production. Add one, or set "command"' },
+    }
 
   const mayBuildServer = packages.some((each) => /^@(sveltejs\/kit|tanstack\/.*-start)$/.test(each))
   return mayBuildServer ? {} : { expectation: 'a static site' }
@@ -131,15 +145,22 @@ function splitBuildSteps({ folder, json: { scripts = {} } }: StartFacts, name: s
 }
 
 /** Says why the start script would fail on a node, and the fix. */
-function scriptProblem({ folder, json, script, words }: StartFacts): string | undefined {
-  if (/--env-file[ =]/.test(script))
-    return 'needs a file of variables, which is not deployed. Set "command" without that option'
-  if (/\b(pm2|forever) start\b(?!.*--no-daemon)/.test(script))
-    return 'starts its server in the background. Set "command" to the server itself'
-  if (/(\s(-p|--port)[ =]|\bPORT=)\d/.test(script))
-    return 'names a port. Set "command" without it, so that the app listens on PORT'
+function scriptProblem({ folder, json, script, words }: StartFacts): StartProblem | undefined {
+  const server = script.replace(/\b(?:pm2|forever) start (\S+\.[cm]?js)(?<!config\.[cm]?js)( [^&|;]*)?$/, 'node $1')
+  const corrected = server.replaceAll(ENV_FILE_OPTION, '').replaceAll(FIXED_PORT, '$1$$PORT')
+  const fix = { key: 'command', value: IN_BACKGROUND.test(corrected) ? undefined : corrected } as const
+
+  if (script.match(ENV_FILE_OPTION))
+    return { ...fix, text: 'needs a file of variables, which is not deployed. Set "command" without that option' }
+  if (IN_BACKGROUND.test(script))
+    return { ...fix, text: 'starts its server in the background. Set "command" to the server itself' }
+  if (script.match(FIXED_PORT))
+    return { ...fix, text: 'names a port. Set "command" without it, so that the app listens on PORT' }
 
   const isBuilt = hasBuildScript(folder) || /\b(build|tsc)\b(?!\/)/.test(`${script} ${json.scripts?.['postinstall']}`)
   const needsOutput = words.some((word) => /^(\.\/)?(dist|build)\//.test(word) && !has(folder, word))
-  return needsOutput && !isBuilt ? 'needs a build, and there is no script "build". Set "build.command"' : undefined
+  if (!needsOutput || isBuilt) return undefined
+
+  const value = has(folder, 'tsconfig.json') ? 'npx tsc' : undefined
+  return { key: 'build.command', value, text: 'needs a build, and there is no script "build". Set "build.command"' }
 }

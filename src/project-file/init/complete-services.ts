@@ -15,7 +15,17 @@ import { HOME_PATH } from '../../service/index.ts'
 import { hostPlaceholder } from '../project/host-placeholder.ts'
 import { addBuildSecrets, BUILD_SECRETS_MAX, proposeInlinedVariables } from './build-secrets.ts'
 import { withoutServerNeeds } from './frontends/connect-frontends.ts'
-import { addToBuild, addVariables, addVolume, type Draft, isContainer, isSet, type Proposal } from './proposal.ts'
+import {
+  addToBuild,
+  addVariables,
+  addVolume,
+  type Draft,
+  fixWith,
+  isContainer,
+  isSet,
+  type Proposal,
+  untilSet,
+} from './proposal.ts'
 import { proposeCount } from './propose-count.ts'
 import { connectDatabases } from './propose-databases.ts'
 import { proposeGo } from './propose-go.ts'
@@ -51,7 +61,7 @@ export async function completeServices(proposal: Proposal): Promise<void> {
     if (path === undefined) continue
     const folder = join(proposal.folder, path)
     if (!existsSync(folder)) {
-      proposal.warnings.add(`the folder ${path} does not exist. Correct "path"`)
+      proposal.warn(`the folder ${path} does not exist. Correct "path"`, untilSet(drafts[0] as Draft, 'path'))
       continue
     }
     const facts = await appFacts(folder)
@@ -130,12 +140,8 @@ function runsOnlyServer({ startup, hasEntryPoint }: ImageLayout): boolean {
   )
 }
 
-function addVolumes(
-  { guesses, warnings }: Proposal,
-  draft: Draft,
-  app: AppFacts,
-  image: ImageLayout | undefined,
-): void {
+function addVolumes(proposal: Proposal, draft: Draft, app: AppFacts, image: ImageLayout | undefined): void {
+  const { guesses } = proposal
   const { framework, signs } = app
   const { uploads } = signs
   const folders = framework?.volumes ?? (uploads && !app.holdsCode(uploads.value) ? { uploads: uploads.value } : {})
@@ -143,8 +149,9 @@ function addVolumes(
   for (const [name, path] of Object.entries(folders)) {
     if (draft.keys.volumes?.some((each) => each.startsWith(`${name}:`) || each.endsWith(path))) continue
     if (image && (image.directory === undefined || path === HOME_PATH))
-      warnings.add(
+      proposal.warn(
         `${owner} saves files in ${path}. Add "volumes: [${name}:/PATH]", with that folder's path in the image`,
+        { ...untilSet(draft, 'volumes'), isFatal: true },
       )
     else
       guesses.add(
@@ -154,16 +161,18 @@ function addVolumes(
 }
 
 function addDataVolume(
-  { guesses, warnings }: Proposal,
+  proposal: Proposal,
   draft: Draft,
   { dataFolder, signs, holdsCode }: AppFacts,
   hasDatabase: boolean,
 ): void {
+  const { guesses } = proposal
   if (isContainer(draft) || draft.keys.volumes || !signs.writesFiles) return
   if (dataFolder === undefined || holdsCode(dataFolder)) return
   if (hasDatabase)
-    warnings.add(
+    proposal.warn(
       `the code names the data folder ${dataFolder}. Unless ${draft.key} saves everything in its database, add "volumes: [data:${dataFolder}]"`,
+      fixWith(draft, 'Add the volume', { path: ['volumes'], add: `data:${dataFolder}` }),
     )
   else
     guesses.add(
@@ -171,12 +180,8 @@ function addDataVolume(
     )
 }
 
-function addMigration(
-  { guesses, warnings }: Proposal,
-  draft: Draft,
-  app: AppFacts,
-  image: ImageLayout | undefined,
-): void {
+function addMigration(proposal: Proposal, draft: Draft, app: AppFacts, image: ImageLayout | undefined): void {
+  const { guesses, warnings } = proposal
   const { key, keys } = draft
   const { framework, migration, signs } = app
   const startup = keys.command ?? image?.startup ?? app.startup
@@ -184,11 +189,15 @@ function addMigration(
   if (framework?.migratesAtStart || MIGRATES.test(startup) || (!migration && signs.createsTables))
     draft.singleReason ??= 'it migrates its database when it starts'
   else if (!migration || 'advice' in migration)
-    warnings.add(
+    proposal.warn(
       `no migration was found for ${key}. ${migration?.advice ?? 'Unless the app creates its own tables, set "release"'}`,
+      untilSet(draft, 'release'),
     )
   else if (image && ofImage === undefined)
-    warnings.add(`unless the image of ${key} migrates when it starts, set "release" to run: ${migration.command}`)
+    proposal.warn(
+      `unless the image of ${key} migrates when it starts, set "release" to run: ${migration.command}`,
+      fixWith(draft, 'Run the migration', { path: ['release'], set: migration.command }),
+    )
   else {
     keys.release = ofImage ?? migration.command
     guesses.add(`The migration runs before each new version of ${key} starts: ${keys.release}`)
@@ -235,8 +244,9 @@ function completeBuild(proposal: Proposal, draft: Draft, app: AppFacts): void {
       `${line === undefined || / run build( |$)/.test(line) ? scripts['build'] : ''} ${scripts['postinstall']}`,
     )
   )
-    proposal.warnings.add(
+    proposal.warn(
       'the build script migrates the database, which a build cannot reach. Leave that step to "release"',
+      untilSet(draft, 'build'),
     )
   // godotenv fails without its file, although the variables are set.
   if (app.signs.needsEnvFile?.value === 'godotenv' && !app.runtimes.includes('node')) {
@@ -248,8 +258,9 @@ function completeBuild(proposal: Proposal, draft: Draft, app: AppFacts): void {
     /collectstatic|assets:precompile|run build\b/.test(command ?? app.startup) &&
     !languageOf(join(proposal.folder, path), command)
   )
-    proposal.warnings.add(
+    proposal.warn(
       `${draft.key} builds files when it starts, which delays every restart. Set "command" without that step`,
+      untilSet(draft, 'command'),
     )
   const generated = Object.keys(secrets).filter((name) => typeof secrets[name] === 'object')
   if (framework?.loadsInBuild && generated.length > 0)
@@ -348,7 +359,8 @@ function nameFramework({ summary }: Proposal, draft: Draft, app: AppFacts, folde
 }
 
 /** Looks through files of settings, which the patterns for code do not cover. */
-function checkSettings({ warnings }: Proposal, main: Draft, folder: string): void {
+function checkSettings(proposal: Proposal, main: Draft, folder: string): void {
+  const { warnings } = proposal
   const files = ['.', 'config', 'configs', 'conf', 'docker'].flatMap((path) =>
     names(folder, path).map((name) => posix.join(path, name)),
   )
@@ -360,7 +372,10 @@ function checkSettings({ warnings }: Proposal, main: Draft, folder: string): voi
         sourceText(folder, file),
       )?.[1]
     if (name !== undefined)
-      warnings.add(`${file} has a value for ${name}, which is in the repository. Give the app its own under "secrets"`)
+      proposal.warn(
+        `${file} has a value for ${name}, which is in the repository. Give the app its own under "secrets"`,
+        untilSet(main, 'secrets'),
+      )
   }
   for (const file of isContainer(main) ? [] : files.filter((path) => path.endsWith('uwsgi.ini'))) {
     const commands = sourceText(folder, file).match(/(?<=^attach-daemon *= *)\S.*/gm)
@@ -369,11 +384,13 @@ function checkSettings({ warnings }: Proposal, main: Draft, folder: string): voi
   }
 }
 
-function checkNodePackages({ warnings }: Proposal, main: Draft, app: AppFacts, folder: string): void {
+function checkNodePackages(proposal: Proposal, main: Draft, app: AppFacts, folder: string): void {
+  const { warnings } = proposal
   const pg = app.dependencies.includes('pg') ? hangingPgVersion(folder) : undefined
   if (pg !== undefined)
-    warnings.add(
+    proposal.warn(
       `${main.key} depends on pg ${pg}, which never connects on Node.js 14 or later. Run: ${app.packageManager} add pg@8`,
+      { isFatal: true },
     )
   const file = main.buildsSite && names(folder, '.').find((name) => name.startsWith('vite.config.'))
   if (!file || app.scripts['build']?.includes('--base')) return
@@ -386,6 +403,8 @@ function nameGaps(proposal: Proposal, main: Draft, app: AppFacts): void {
   const { checks, warnings } = proposal
   const { framework, dependencies, signs } = app
   for (const warning of framework?.warnings ?? []) warnings.add(warning)
+  if (framework?.startProblem !== undefined && main.keys.command === undefined && !isContainer(main))
+    proposal.warn(framework.startProblem, { ...untilSet(main, 'command'), isFatal: true })
   for (const check of framework?.checks ?? []) checks.add(check)
   const foreign = isContainer(main) ? undefined : otherLanguageOf(join(proposal.folder, main.keys.path ?? '.'))
   if (foreign) warnings.add(`no build uses ${foreign.file}. If the server uses ${foreign.title}, add a Dockerfile`)
@@ -395,7 +414,10 @@ function nameGaps(proposal: Proposal, main: Draft, app: AppFacts): void {
   }
   const uploader = dependencies.find((each) => UPLOADERS.test(each))
   if (uploader !== undefined && !main.keys.volumes?.some((each) => each.includes('uploads')))
-    warnings.add(`${main.key} depends on ${uploader}. If it saves uploads to a folder, add that to "volumes"`)
+    proposal.warn(
+      `${main.key} depends on ${uploader}. If it saves uploads to a folder, add that to "volumes"`,
+      untilSet(main, 'volumes'),
+    )
   if (signs.absolutePath && !isContainer(main))
     checks.add(
       `${signs.absolutePath.file} uses ${signs.absolutePath.value}, which the service does not have. Use a folder from "volumes" instead`,
@@ -406,10 +428,16 @@ function nameGaps(proposal: Proposal, main: Draft, app: AppFacts): void {
       `${signs.needsEnvFile.file} may fail without a file .env, which is not deployed. Make that file optional`,
     )
   if (signs.emptiesTables)
-    warnings.add(`${signs.emptiesTables.file} may empty the database at every start. Remove "force: true"`)
+    proposal.warn(`${signs.emptiesTables.file} may empty the database at every start. Remove "force: true"`, {
+      isFatal: true,
+    })
   if (signs.platform && !isSet(main, signs.platform.value))
-    warnings.add(
+    proposal.warn(
       `${signs.platform.file} uses ${signs.platform.value} to recognise another platform. If it needs that variable to use its settings for production, set it`,
+      fixWith(main, `Set ${signs.platform.value}`, {
+        path: ['env', signs.platform.value],
+        set: signs.platform.value.endsWith('HOSTNAME') ? hostPlaceholder(main.key) : 'true',
+      }),
     )
   proposeQuestions(proposal, main, app)
 }

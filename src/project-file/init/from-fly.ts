@@ -8,7 +8,7 @@ import { isBuildSecret, requireBuildSecret } from './build-secrets.ts'
 import { nameUnusedImage, runsWithoutEngine } from './fit-cluster.ts'
 import { addFromFolder } from './from-folder.ts'
 import { INTEGER, readPlatformFile, replaceDisk, SCALAR } from './platform-file.ts'
-import { type Draft, isContainer, OLD_ADDRESS, type Proposal } from './proposal.ts'
+import { type Draft, isContainer, OLD_ADDRESS, type Proposal, untilSet } from './proposal.ts'
 
 const PROCESSES = z.array(z.string()).optional()
 const CHECKS = z.array(z.object({ path: z.string().optional() }))
@@ -154,7 +154,10 @@ function applyListeners(proposal: Proposal, draft: Draft, listeners: readonly Li
   if (path?.startsWith('/')) draft.keys.health = { kind: 'http', path }
 
   for (const other of others)
-    proposal.warnings.add(`${draft.key} also listens on port ${other.internal_port}. Add it to "ports"`)
+    proposal.warn(
+      `${draft.key} also listens on port ${other.internal_port}. Add it to "ports"`,
+      untilSet(draft, 'ports'),
+    )
 }
 
 /** Turns a service's mounts into volumes. A mount without owners belongs to every service. */

@@ -6,11 +6,12 @@ import { dockerfileProblem, imageLayout } from '../../builds/detect/image-layout
 import { folderProcesses } from '../../builds/detect/folder-processes.ts'
 import { languageOf } from '../../builds/languages/generate-dockerfile.ts'
 import { partsBelow, runsOnlyParts } from '../../builds/detect/app-facts.ts'
+import type { StartProblem } from '../../builds/detect/node-start.ts'
 import { text as sourceText } from '../../builds/detect/project.ts'
 import { nameUnusedImage, runsWithoutEngine } from './fit-cluster.ts'
 import { nameSeparateServers } from './frontends/connect-frontends.ts'
 import { findCounterparts, frontendImageProblem } from './frontends/find-counterparts.ts'
-import type { Draft, Proposal } from './proposal.ts'
+import { type Draft, fixWith, type Proposal, untilSet } from './proposal.ts'
 
 type Processes = Awaited<ReturnType<typeof folderProcesses>> & { ignoresDockerfile?: boolean; rootDockerfile?: string }
 
@@ -139,7 +140,7 @@ function addProcesses(proposal: Proposal, path: string, name: string, processes:
     })
     const notes = main.notes.map((note) => note.replace(/(?<=^|^What )web\b/, draft.key))
     for (const note of notes.slice(1)) proposal.addNote(note)
-    if (start?.warning !== undefined) warnings.add(path === '.' ? start.warning : `in ${path}, ${start.warning}`)
+    if (start?.problem) warnOfStart(proposal, draft, start.problem)
     // A folder that cannot run yet has only the reason as its note.
     if (!start && !isBuilt && notes[0] !== undefined) warnings.add(notes[0])
     draft.comment = notes[0]?.replace(/ \(override .*/, '')
@@ -168,6 +169,16 @@ function addProcesses(proposal: Proposal, path: string, name: string, processes:
     if (drafts.length === 1) addRelease(proposal, drafts, others.get('release'))
   }
   return drafts
+}
+
+function warnOfStart(proposal: Proposal, draft: Draft, { text, key, value }: StartProblem): void {
+  const place = draft.keys.path === '.' ? '' : `in ${draft.keys.path}, `
+  const example = value === undefined ? '' : `: ${value}`
+
+  const path = key.split('.')
+  const fix = value === undefined ? {} : fixWith(draft, 'Use this command', { path, set: value })
+  // `build: COMMAND` is a fix too, so the outer key decides.
+  proposal.warn(place + text + example, { ...fix, ...untilSet(draft, ...path.slice(0, 1)), isFatal: true })
 }
 
 function addRelease({ guesses }: Proposal, [first]: Draft[], release: string | undefined): void {

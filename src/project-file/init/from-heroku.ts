@@ -3,7 +3,7 @@ import type { DatabaseKind } from '../../base/services/databases.ts'
 import { describeJsonError } from '../../base/json/json-text.ts'
 import { text as sourceText } from '../../builds/detect/project.ts'
 import { INTEGER, readPlatformFile, SCALAR } from './platform-file.ts'
-import { addVariables, type Draft, type Proposal } from './proposal.ts'
+import { addVariables, type Draft, type Proposal, untilSet } from './proposal.ts'
 import { serverOf } from '../../databases/engines/engines.ts'
 
 const VARIABLE = z.looseObject({ value: SCALAR, generator: z.string(), required: z.boolean() }).partial()
@@ -118,10 +118,13 @@ function importVariables(proposal: Proposal, draft: Draft, { env = {} }: HerokuA
   }
 }
 
-function applyInstanceCount({ warnings }: Proposal, draft: Draft, { formation = {} }: HerokuApp): void {
+function applyInstanceCount(proposal: Proposal, draft: Draft, { formation = {} }: HerokuApp): void {
   const quantity = Array.isArray(formation) ? undefined : formation[draft.key]?.quantity
   if (quantity === 0)
-    warnings.add(`app.json runs no instance of ${draft.key}. Remove that service if you do not need it`)
+    proposal.warn(
+      `app.json runs no instance of ${draft.key}. Remove that service if you do not need it`,
+      untilSet(draft, 'count'),
+    )
   else draft.keys.count = quantity
 }
 

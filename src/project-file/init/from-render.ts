@@ -9,7 +9,7 @@ import { volumeName } from '../../builds/packing/image-defaults.ts'
 import { withPython3 } from '../../builds/detect/procfile.ts'
 import { extractSecrets, hasEmbeddedSecret, requireBuildSecret } from './build-secrets.ts'
 import { INTEGER, readPlatformFile, replaceDisk, SCALAR } from './platform-file.ts'
-import { addToBuild, addVariables, type Draft, isContainer, type Proposal } from './proposal.ts'
+import { addToBuild, addVariables, type Draft, isContainer, type Proposal, untilSet } from './proposal.ts'
 
 const TEXT = z.string().trim()
 const KEYWORD = TEXT.toLowerCase()
@@ -143,8 +143,9 @@ export function addFromRender(proposal: Proposal): void {
         if (fromService && part !== '')
           warnings.add(`${database} has a password. Give ${draft.key} "{url:${database}.password}" too`)
       } else if (reference)
-        warnings.add(
+        proposal.warn(
           `${name} of ${draft.key} refers to ${reference.name}, and is not set. Set it, or connect the two with "uses"`,
+          untilSet(draft, 'env', name),
         )
       else if (generateValue) proposal.generate(draft, name)
       else if (/^(NODE|PYTHON|RUBY|BUN)_VERSION$/.test(name))
@@ -178,7 +179,10 @@ function addService(proposal: Proposal, service: Service): Draft {
   if (type === 'pserv') keys.ports = { http: 0 }
   if (healthCheckPath?.startsWith('/')) keys.health = { kind: 'http', path: healthCheckPath }
   if (service.repo !== undefined)
-    proposal.warnings.add(`render.yaml names a repository for ${key}. If that is not this one, correct "path"`)
+    proposal.warn(
+      `render.yaml names a repository for ${key}. If that is not this one, correct "path"`,
+      untilSet(draft, 'path'),
+    )
   if (!draft.isSite) keys.grant = ['net']
   keys.command = service.dockerCommand || service.startCommand || undefined
   if (service.image) keys.image = service.image.url
@@ -212,8 +216,9 @@ function addBuildCommand(proposal: Proposal, draft: Draft, folder: string, line:
   const script = sourceText(folder, /^(?:(?:ba)?sh )?(\S+)$/.exec(line)?.[1] ?? '') || line
   const code = script.replaceAll(/(^|\s)#.*|^echo [^;&>|\n]*$/gm, '')
   if (/^\s*(if|for|while|case)\b|[(`\\]|<<|["'].*[;&].*["']/m.test(code)) {
-    proposal.warnings.add(
+    proposal.warn(
       `the buildCommand of ${draft.key} was replaced with the detected build. Put any further steps in "build.command"`,
+      untilSet(draft, 'build'),
     )
     return
   }
@@ -227,8 +232,9 @@ function addBuildCommand(proposal: Proposal, draft: Draft, folder: string, line:
   )
 
   if ([...release, ...build].some(hasEmbeddedSecret)) {
-    proposal.warnings.add(
+    proposal.warn(
       `the buildCommand of ${draft.key} seems to contain a secret, so it was replaced with the detected build. Put any further steps in "build.command" or "release", with $NAME in place of the secret. List NAME in "build.secrets" or "secrets", and run: p2p secrets set ${proposal.name}/NAME`,
+      untilSet(draft, 'build'),
     )
     return
   }

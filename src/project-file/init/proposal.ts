@@ -198,6 +198,15 @@ export class Proposal {
   }
 }
 
+/** The remedy of a warning that one edit of the service fixes. @param label the text of its button */
+export function fixWith(
+  { key }: Draft,
+  label: string,
+  edit: { path: string[] } & ({ set: string } | { add: string }),
+): Remedy {
+  return { fix: { label, edits: [{ service: key, ...edit }] } }
+}
+
 /** The remedy of a warning that ends once the user has set or changed a key of the service. */
 export function untilSet({ key }: Draft, ...path: string[]): Remedy {
   return { until: { service: key, path } }

@@ -7,7 +7,16 @@ import { jdbcUrl } from '../../builds/detect/java-frameworks.ts'
 import { sqlStoreOf } from '../../builds/detect/database-drivers.ts'
 import { serverOf } from '../../databases/engines/engines.ts'
 import { parseDatabaseKey, usualDatabaseKey } from '../project/database-keys.ts'
-import { addToBuild, addVariables, addVolume, type Draft, isContainer, isSet, type Proposal } from './proposal.ts'
+import {
+  addToBuild,
+  addVariables,
+  addVolume,
+  type Draft,
+  fixWith,
+  isContainer,
+  isSet,
+  type Proposal,
+} from './proposal.ts'
 import { connectEmbedded } from './propose-embedded.ts'
 
 type Url = (part?: string) => string
@@ -225,7 +234,10 @@ function connectServer(proposal: Proposal, draft: Draft, app: AppFacts, use: Use
       )
   for (const name of selectorsOf(app, use))
     if (!isSet(draft, name))
-      proposal.warnings.add(`the app reads ${name}. Set it if it selects ${DATABASE_TITLES[kind]}`)
+      proposal.warn(
+        `the app reads ${name}. Set it if it selects ${DATABASE_TITLES[kind]}`,
+        fixWith(draft, `Set it to ${kind}`, { path: ['env', name], set: kind }),
+      )
   if (read.length === 0)
     proposal.warnings.add(
       `no code was found that reads ${usual}. Check that the app takes the address of ${key} from it`,

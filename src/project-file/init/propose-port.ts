@@ -1,7 +1,7 @@
 import type { AppFacts } from '../../builds/detect/app-facts.ts'
 import { fixedPort } from '../../builds/languages/start-line.ts'
 import type { ImageLayout } from '../../builds/detect/image-layout.ts'
-import { addVariables, type Draft, type Proposal } from './proposal.ts'
+import { addVariables, type Draft, type Proposal, untilSet } from './proposal.ts'
 
 /** The names besides PORT under which apps read their port. */
 export const PORT_VARIABLE = /^(APP|SERVER|HTTP|API|WEB|LISTEN)_PORT$/
@@ -16,12 +16,7 @@ function portVariable(name: string, isContainer: boolean): Record<string, string
 }
 
 /** Finds the port of an app with its own Dockerfile. */
-export function proposeImagePort(
-  { guesses, checks, warnings }: Proposal,
-  draft: Draft,
-  app: AppFacts,
-  image: ImageLayout,
-): void {
+export function proposeImagePort(proposal: Proposal, draft: Draft, app: AppFacts, image: ImageLayout): void {
   const { key, keys } = draft
   if (keys.port !== undefined) return
   const { startup, ports, base } = image
@@ -32,11 +27,11 @@ export function proposeImagePort(
     fixedPort(server) ?? ports[0] ?? (/^(fastapi run|uvicorn)(?!.*--port)/.test(server) ? 8_000 : undefined)
   if (ports.length === 1 && declared === ports[0]) return
   keys.port = declared ?? (isProxy || startup === '' ? undefined : undeclaredPort(draft, app, startup))
-  if (keys.port === undefined)
-    (isProxy ? checks : warnings).add(
-      `${draft.dockerfile} exposes no port. Unless its base image does, set "port" for ${key}`,
-    )
-  else guesses.add(`${key} serves HTTP on port ${keys.port} in its container`)
+
+  const unknown = `${draft.dockerfile} exposes no port. Unless its base image does, set "port" for ${key}`
+  if (keys.port !== undefined) proposal.guesses.add(`${key} serves HTTP on port ${keys.port} in its container`)
+  else if (isProxy) proposal.checks.add(unknown)
+  else proposal.warn(unknown, untilSet(draft, 'port'))
 }
 
 /** Any port suits an app that reads it from a variable. The node itself sets PORT. */
@@ -54,12 +49,8 @@ function undeclaredPort(draft: Draft, { variables, signs }: AppFacts, startup: s
  * Makes the port of an app that starts its own server agree with the node's.
  * @param isGenerated whether it gets a generated Dockerfile
  */
-export function proposeOwnPort(
-  { guesses, warnings }: Proposal,
-  draft: Draft,
-  app: AppFacts,
-  isGenerated: boolean,
-): void {
+export function proposeOwnPort(proposal: Proposal, draft: Draft, app: AppFacts, isGenerated: boolean): void {
+  const { guesses, warnings } = proposal
   const { key, keys } = draft
   const { port, listensOnLoopback } = app.signs
   const read = [...app.variables.read]
@@ -85,8 +76,9 @@ export function proposeOwnPort(
     keys.port = Number(port.value)
     guesses.add(`${key} serves HTTP on port ${keys.port} in its container, as ${port.file} says`)
   } else if (isGenerated)
-    warnings.add(
+    proposal.warn(
       `no code was found that reads PORT. ${key} must listen on all addresses, on port 8080 unless you set "port"`,
+      untilSet(draft, 'port'),
     )
   else if (port) warnings.add(`${port.file} listens on port ${port.value}. Make it listen on process.env.PORT`)
 }

@@ -17,8 +17,9 @@ const PROVIDED =
   /^(PORT|HOST|HOSTNAME|HOME|PATH|PWD|TZ|CI|NODE_ENV|RACK_ENV|DEV|PROD|MODE|SSR|NEXT_RUNTIME|WEB_CONCURRENCY|DJANGO_SETTINGS_MODULE|P2P_.*|(.*_)?TEST(_.*)?)$/
 const DATABASE_PART =
   /^(DB|DATABASE|POSTGRES|MYSQL)_(ROOT_)?(HOST(NAME)?|PORT|USER(NAME)?|PASS(WORD)?|NAME|DB|DATABASE|URL)$/
-/** Monitoring and switches stay off without a value. */
-const USUALLY_OPTIONAL = /SENTRY|ANALYTICS|POSTHOG|OTEL_|(^|_)(GA|GTM|DEBUG|ENABLED?|DISABLED?|PROXY)(_|$)/
+/** Monitoring and switches stay off without a value, and production does not use the settings for development. */
+const USUALLY_OPTIONAL =
+  /^(DEV|LOCAL)_|SENTRY|ANALYTICS|POSTHOG|OTEL_|(^|_)(GA|GTM|DEBUG|ENABLED?|DISABLED?|PROXY)(_|$)/
 /** A default of these lets anyone who can read the repository sign in or decrypt. */
 const UNSAFE_WITH_DEFAULT = /(ADMIN|SUPERUSER)_(PASSWORD|PASS|TOKEN|API_KEY)$|ENCRYPTION_KEY$/
 /** An answer is hidden in case of doubt, because a plain one may be committed. */
@@ -27,7 +28,7 @@ const LIKELY_SECRET =
 /** Text that needs no quotes in any shell. */
 const SIMPLE_VALUE = /^[\w./:@+-]{1,80}$/
 /** An example of these names its author's account, or a server for development. */
-const PERSONAL = /(^|_)(S?ID|HOST|USER(NAME)?|EMAIL|NUMBER|KEY|TOKEN|BUCKET|URL|DOMAIN)$/
+const PERSONAL = /(^|_)(S?ID|HOST|USER(NAME)?|EMAIL|NUMBER|KEY|TOKEN|BUCKET|DIALECT|URL|DOMAIN)$/
 const NAMES_CHARACTERS_MAX = 600
 
 /** Asks for the required variables that a service still lacks. The others appear only in the file's comments. */

@@ -137,3 +137,18 @@ test('on a terminal, plain answers go into the file, and secret ones never do', 
   assert.deepEqual(stderr.match(/(?<=--create ).*/g), ['--secret FEED', 'CITY=VALUE', '--secret API_KEY'])
   assert.doesNotMatch(text + stderr, /hunter2/)
 })
+
+test('a start script that cannot work is a fatal warning, with the corrected command if that is known', async (t) => {
+  const cases: [start: string, command?: string][] = [
+    ['PORT=80 node --env-file=.env server.js', 'PORT=$PORT node server.js'],
+    ['pm2 start server.js --name shop', 'node server.js'],
+    ['pm2 start ecosystem.config.js'],
+  ]
+
+  for (const [start, set] of cases) {
+    const json = JSON.stringify({ scripts: { start }, dependencies: { express: '5' } })
+    const [warning] = (await propose(t, { ...node(''), 'package.json': json })).setup.warnings
+    assert.equal(warning?.isFatal, true, start)
+    assert.deepEqual(warning.fix?.edits, set && [{ service: 'web', path: ['command'], set }])
+  }
+})

@@ -1,6 +1,8 @@
 /* Reads an app's code for signs of what it needs. Patterns miss things, so nothing but `p2p init` and warnings may depend on them. */
-import type { CodeFile } from './app-variables.ts'
 import { statsOf, text } from './project.ts'
+
+/** A file of an app's own code, without its comment lines. */
+export type CodeFile = readonly [path: string, source: string]
 
 const FILES_MAX = 2_000
 const FILE_BYTES_MAX = 256 * 1_024

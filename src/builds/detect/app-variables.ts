@@ -1,12 +1,10 @@
 import { readdirSync } from 'node:fs'
 import { join, relative } from 'node:path'
+import type { CodeFile } from './app-code.ts'
 import { dependencyNames } from './dependencies.ts'
 import { javaVariables } from './java-variables.ts'
 import { text } from './project.ts'
 import { failingReads, uncheckedReads } from './required-variables.ts'
-
-/** A file of an app's own code, without its comment lines. */
-export type CodeFile = readonly [path: string, source: string]
 
 const READ = /(?:env\w{0,12}|environ|(?<!app\.)config(?:Service)?)(?:\.\w+)?(?:\.|(?:<\w+>)?[([]\s*["'])(\w+)/gi
 /** A tag of a Go struct, and a placeholder in the settings of Spring or Quarkus. */

@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import type { CodeFile } from './app-variables.ts'
+import type { CodeFile } from './app-code.ts'
 import { filesBelow, matches, names, statsOf, text } from './project.ts'
 
 const FILES_MAX = 5_000

@@ -1,4 +1,4 @@
-import type { CodeFile } from './app-variables.ts'
+import type { CodeFile } from './app-code.ts'
 import { matches } from './project.ts'
 
 const OF_ASTRO = /import\.meta\.env(?:\.|\[["'])(\w+)/g

@@ -1,5 +1,5 @@
 /* Finds the variables in the settings of Spring Boot and Quarkus, where a variable can override any property. */
-import type { CodeFile } from './app-variables.ts'
+import type { CodeFile } from './app-code.ts'
 
 const SETTINGS_FILE = /(^|\/)application(-prod\w*)?\.(properties|ya?ml)$/
 const PLACEHOLDER = /\$\{([A-Z][A-Z\d_]+)(?::([^}\n]{0,300}))?\}/g

@@ -1,5 +1,5 @@
 /* Tells the variables that an app cannot do without from those that have a default or switch on a feature. */
-import type { CodeFile } from './app-variables.ts'
+import type { CodeFile } from './app-code.ts'
 
 const SCRIPT = /\.[cm]?[jt]sx?$/
 /** Ways of reading a variable that fail if it is missing, by the kind of file. */

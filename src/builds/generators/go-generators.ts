@@ -1,7 +1,7 @@
 /* Finds the generators that a Go module declares, and whose output is not in its source. */
 import { posix } from 'node:path'
 import { shellWord } from '../../base/text/shell-words.ts'
-import type { CodeFile } from '../detect/app-variables.ts'
+import type { CodeFile } from '../detect/app-code.ts'
 import { embeddedPaths, goCode, taskText } from '../detect/go-code.ts'
 import { matches, text } from '../detect/project.ts'
 import { isAtOrBelow } from '../packing/reserved-files.ts'

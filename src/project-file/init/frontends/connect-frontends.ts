@@ -1,9 +1,8 @@
 /* Gives each frontend and its API one origin, and tells them each other's address. See docs/reference/init.md. */
 import { join, posix } from 'node:path'
 import { isPublicName } from '../../../base/text/variables.ts'
-import { codeSigns } from '../../../builds/detect/app-code.ts'
+import { codeSigns, type CodeFile } from '../../../builds/detect/app-code.ts'
 import type { AppFacts } from '../../../builds/detect/app-facts.ts'
-import type { CodeFile } from '../../../builds/detect/app-variables.ts'
 import { has, names, text } from '../../../builds/detect/project.ts'
 import { embeddedFrontends } from '../../../builds/generators/frontends.ts'
 import { readPackageJson } from '../../../builds/packing/installed-packages.ts'

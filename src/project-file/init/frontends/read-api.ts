@@ -1,5 +1,6 @@
 /* Searches a server's source, in any language, for what a frontend on the same or another origin needs to know. */
-import { appVariables, type CodeFile } from '../../../builds/detect/app-variables.ts'
+import type { CodeFile } from '../../../builds/detect/app-code.ts'
+import { appVariables } from '../../../builds/detect/app-variables.ts'
 import { has, matches } from '../../../builds/detect/project.ts'
 import { LOCAL_ORIGIN, writtenValues } from './read-frontend.ts'
 

@@ -136,7 +136,7 @@ function hasProductionScript(folder: string): boolean {
 /** Whether package.json suggests that there is something to run after a build. */
 function promisesApp(folder: string, start: NodeStart): boolean {
   if (hasBuildScript(folder) || hasProductionScript(folder) || start.command !== undefined) return true
-  return start.warning !== undefined && startScriptName(folder) !== undefined
+  return start.problem !== undefined && startScriptName(folder) !== undefined
 }
 
 function startNote({ command, expectation, steps }: NodeStart): string {

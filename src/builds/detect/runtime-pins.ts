@@ -5,6 +5,7 @@ import { requirementsFile } from './dependencies.ts'
 import { phpSite } from './php-site.ts'
 import { has, names, text } from './project.ts'
 import { settingOf } from './settings-files.ts'
+import { uvWorkspaceOf } from '../python/local-files.ts'
 import { javaParents, javaRoot } from '../workspaces/java-modules.ts'
 import { pathFrom } from '../workspaces/repository.ts'
 
@@ -105,6 +106,9 @@ export function impliedPins(folder: string, runtime: Runtime): RuntimePin[] {
   if (runtime === 'go') return found('go.mod', /^go +(\d+\.\d+)/m, '>=')
   const locked = runtime === 'ruby' ? found('Gemfile.lock', /^RUBY VERSION\n +ruby ([\d.]+)/m) : []
   if (locked.length > 0) return locked
+  const workspace = runtime === 'python' ? uvWorkspaceOf(folder) : undefined
+  const inherited = workspace === undefined ? [] : runtimePins(workspace, runtime)
+  if (inherited.length > 0) return inherited.map((pin) => ({ ...pin, file: `the workspace's ${pin.file}` }))
   const dated = datedPackage(folder, runtime)
   const isOpen = runtimePins(folder, runtime).every(({ shown }) => !/^\d/.test(shown))
   if (dated && isOpen) return [{ file: `the package ${dated.name}`, ...pinOf(runtime, dated.version) }]

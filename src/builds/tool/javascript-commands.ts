@@ -15,8 +15,10 @@ export function runsBun(folder: string): boolean {
 }
 
 /** @param from a package and its version */
-function fetchCommand(program: string, from: string): BuildCommand {
-  const fetch = `npm install --global --force --prefix "$HOME/.local" ${from}`
+function fetchCommand(root: string, program: string, from: string): BuildCommand {
+  // A global installation would not read the project's registry.
+  const settings = has(root, '.npmrc') ? ' --userconfig .npmrc' : ''
+  const fetch = `npm install --global --force${settings} --prefix "$HOME/.local" ${from}`
   return { line: `${program} --version 2>/dev/null | grep '^${from.replace(/.*@/, '')}' || ${fetch}`, folder: '' }
 }
 
@@ -42,7 +44,7 @@ export const javascript: Toolchain = (source, absolute) => {
   const inputs = installationInputs(source)
   const npm = /^npm@([\d.]+)/.exec(readPackageJson(root).packageManager ?? '')?.[1]
   const withBun = [
-    ...(manager === 'bun' ? [] : [fetchCommand('bun', `bun@${toolVersion(root, 'bun') ?? 1}`)]),
+    ...(manager === 'bun' ? [] : [fetchCommand(root, 'bun', `bun@${toolVersion(root, 'bun') ?? 1}`)]),
     { line: `mkdir -p ${RUNTIME_PROGRAMS} && cp "$(command -v bun)" ${RUNTIME_PROGRAMS}`, folder: source.folder },
   ]
   return {
@@ -98,7 +100,11 @@ function packageManager(root: string): { manager: string; install: BuildCommand[
       : named === manager
   const using = (manager: string, from: string, file: string, options: string, frozen: string) => {
     const line = `${manager} install ${options} ${has(root, file) ? frozen : ''}`.replaceAll(/ +/g, ' ').trim()
-    return { manager, lock: file, install: [fetchCommand(manager, from), locked(line, '', file, `${manager} install`)] }
+    return {
+      manager,
+      lock: file,
+      install: [fetchCommand(root, manager, from), locked(line, '', file, `${manager} install`)],
+    }
   }
   if (uses('pnpm', 'pnpm-lock.yaml', 'pnpm-workspace.yaml')) {
     const major = { 5: '7', 6: '8' }[/^lockfileVersion: '?(\d+)/.exec(text(root, 'pnpm-lock.yaml'))?.[1] ?? ''] ?? '10'

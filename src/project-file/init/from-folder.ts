@@ -8,6 +8,7 @@ import { languageOf } from '../../builds/languages/generate-dockerfile.ts'
 import { partsBelow, runsOnlyParts } from '../../builds/detect/app-facts.ts'
 import type { StartProblem } from '../../builds/detect/node-start.ts'
 import { text as sourceText } from '../../builds/detect/project.ts'
+import { uvWorkspaceApps } from '../../builds/python/workspace-apps.ts'
 import { nameUnusedImage, runsWithoutEngine } from './fit-cluster.ts'
 import { nameSeparateServers } from './frontends/connect-frontends.ts'
 import { findCounterparts, frontendImageProblem } from './frontends/find-counterparts.ts'
@@ -27,8 +28,9 @@ const PARTS_MAX = 4
 export async function addFromFolder(proposal: Proposal): Promise<void> {
   const { folder } = proposal
   const own = withCompiledServers(folder, await processesOf(proposal, '.'))
-  if (own instanceof DeployError || (!own.apps && runsOnlyParts(folder))) {
-    const paths = partsBelow(folder)
+  const members = uvWorkspaceApps(folder)
+  if (own instanceof DeployError || (!own.apps && (members.length > 0 || runsOnlyParts(folder)))) {
+    const paths = [...new Set([...partsBelow(folder), ...members])]
     await addParts(proposal, paths)
     dropBundledSites(proposal)
     nameSeparateServers(proposal)

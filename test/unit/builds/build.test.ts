@@ -68,6 +68,7 @@ test('chooses the commands from the files', async (t) => {
     [app, /^\$ npm install --include=dev.*\n\$ npm run build$/],
     [{ ...app, 'package-lock.json': '' }, /^\$ npm ci /],
     [{ ...app, 'pnpm-lock.yaml': "lockfileVersion: '6.0'" }, /pnpm@8\n.*--frozen-lockfile\n\$ pnpm run build$/],
+    [{ ...app, 'yarn.lock': '', '.npmrc': '' }, /--userconfig \.npmrc .* yarn@1\n/],
     [{ ...app, 'yarn.lock': '' }, /yarn@1\n.*--frozen-lockfile\n\$ yarn run build$/],
     [
       { 'package.json': '{"packageManager":"yarn@4.9.1+sha1.00"}', 'yarn.lock': '' },

@@ -73,7 +73,7 @@ def create_empty() -> None:
     write_program(BIN / "python3", (INTERPRETER % (shlex.quote(interpreter), PYTHON)).encode())
     for name in ["python", PYTHON]:
         (BIN / name).symlink_to("python3")
-    # Package managers recognise an environment by this file. The PATH already has its programs.
+    # Scripts may source this file. It has nothing to do, because the PATH already has the environment.
     (BIN / "activate").touch()
 
     if sys.prefix != sys.base_prefix or importlib.util.find_spec("pip") is None:
@@ -150,8 +150,8 @@ def relocate_script(path: Path) -> None:
 
     body = path.read_bytes()[header.end():]
     # Such an import may follow only one string, and the script may have a docstring.
-    needs_comment = b"from __future__" in body
-    write_program(path, (b"#!/usr/bin/env python3\n" if needs_comment else SCRIPT_HEADER) + body)
+    has_future_import = b"from __future__" in body
+    write_program(path, (b"#!/usr/bin/env python3\n" if has_future_import else SCRIPT_HEADER) + body)
 
 
 def rewrite(path: Path, pattern: str, template: str) -> None:

@@ -142,7 +142,8 @@ def log_django_errors(module):
         for logger in map(logging.getLogger, ["django", "django.request"]):
             # Python itself prints the records of a logger without handlers.
             if logger.hasHandlers() and (logger.name == "django" or not logger.propagate):
-                logger.addHandler(fallback)
+                # It goes first, because the handler that sends mail may fail.
+                logger.handlers = [fallback] + [each for each in logger.handlers if each is not fallback]
 
 
 AFTER_IMPORT = {"django.conf": watch_django_settings, "django.utils.log": log_django_errors}

@@ -5,7 +5,7 @@ import { shellWord } from '../../base/text/shell-words.ts'
 import { unbuildableError } from '../../bundles/archive/bundle-error.ts'
 import type { BuildCommand } from '../../bundles/contract/build.ts'
 import { caFiles, caWarnings, filesOfVariables, trustCommands, withCa } from '../tool/download-settings.ts'
-import type { ServiceCommands } from '../tool/toolchain.ts'
+import type { CommandSettings } from '../tool/toolchain.ts'
 import { packageCommands } from '../tool/package-commands.ts'
 import { type BuildSourceFiles, installationFiles } from '../tool/source-files.ts'
 import { frameworkOf } from '../detect/frameworks.ts'
@@ -50,7 +50,7 @@ export const FROM_BUILD = [
 ]
 
 /** What `p2p.yaml` says about a build. */
-export interface TemplateSettings extends ServiceCommands {
+export interface TemplateSettings extends CommandSettings {
   packages?: readonly string[] | undefined
   variables: readonly string[]
   secrets: readonly string[]

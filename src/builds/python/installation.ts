@@ -8,7 +8,7 @@ import { pythonApp } from '../detect/python-apps.ts'
 import { isAtOrBelow } from '../packing/reserved-files.ts'
 import { filesOfVariables } from '../tool/download-settings.ts'
 import { type BuildSourceFiles, slashed } from '../tool/source-files.ts'
-import { type ServiceCommands, unusedLocks } from '../tool/toolchain.ts'
+import { type CommandSettings, unusedLocks } from '../tool/toolchain.ts'
 import { type Installer, installerOf, type PackageManager } from './installers.ts'
 import { pathsInSettings } from './local-files.ts'
 
@@ -42,7 +42,7 @@ const OTHER_LOCKS = ['poetry.lock', 'pdm.lock', 'Pipfile.lock', 'pylock.toml']
 const SERVER = /\b(gunicorn|uvicorn|hypercorn|daphne|granian|waitress|uwsgi|fastapi)\b/
 const FILES_MAX = 64
 
-export function pythonInstallation(source: BuildSourceFiles, service: ServiceCommands): PythonInstallation {
+export function pythonInstallation(source: BuildSourceFiles, service: CommandSettings): PythonInstallation {
   const folder = join(source.root, source.folder)
   const variables = [...(service.variables ?? []), ...(service.secrets ?? [])]
   const index = INDEX_VARIABLES.find((name) => variables.includes(name))
@@ -98,7 +98,7 @@ function managersIn(source: BuildSourceFiles, commands: readonly (string | false
   return managers.filter((name) => new RegExp(String.raw`(?<![\w./-])${name} +[\w-]`).test(all))
 }
 
-function inputsOf(source: BuildSourceFiles, reads: readonly string[], service: ServiceCommands): string[] | undefined {
+function inputsOf(source: BuildSourceFiles, reads: readonly string[], service: CommandSettings): string[] | undefined {
   const ofVariables = filesOfVariables(source, service)
   if (ofVariables === undefined) return undefined
 

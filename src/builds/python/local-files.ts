@@ -38,10 +38,11 @@ const PATH_SETTINGS = [
 export function uvWorkspaceOf(folder: string): string | undefined {
   if (!has(folder, 'pyproject.toml') || OWN_LISTS.some((file) => has(folder, file))) return undefined
 
-  const lists = (root: string, key: string): boolean =>
-    [settingOf(root, 'pyproject.toml', `tool.uv.workspace.${key}`) ?? []]
-      .flat()
-      .some((pattern) => matchesGlob(relative(root, folder), String(pattern).replaceAll(/^\.\/|\/$/g, '')))
+  const lists = (root: string, key: string): boolean => {
+    const written = settingOf(root, 'pyproject.toml', `tool.uv.workspace.${key}`)
+    const patterns = Array.isArray(written) ? written.map(String) : []
+    return patterns.some((pattern) => matchesGlob(relative(root, folder), pattern.replaceAll(/^\.\/|\/$/g, '')))
+  }
   return foldersAbove(folder).find((root) => lists(root, 'members') && !lists(root, 'exclude'))
 }
 

@@ -6,7 +6,7 @@ import { java } from './java-commands.ts'
 import { packageCommands } from './package-commands.ts'
 import { python } from './python-commands.ts'
 import type { BuildSourceFiles } from './source-files.ts'
-import { type BuildCommands, locked, type ServiceCommands, type Toolchain } from './toolchain.ts'
+import { type BuildCommands, locked, type CommandSettings, type Toolchain } from './toolchain.ts'
 
 const composer: Toolchain = ({ folder }, absolute) => {
   if (!has(absolute, 'composer.json')) return undefined
@@ -42,7 +42,7 @@ export function railsAssets(absolute: string): string[] {
 const TOOLCHAINS: readonly Toolchain[] = [composer, packageCommands, bundler, python, go, java]
 
 /** Returns the commands that a service's files call for. */
-export function buildCommands(source: BuildSourceFiles, service: ServiceCommands = {}): Required<BuildCommands> {
+export function buildCommands(source: BuildSourceFiles, service: CommandSettings = {}): Required<BuildCommands> {
   const found = TOOLCHAINS.flatMap((toolchain) => toolchain(source, join(source.root, source.folder), service) ?? [])
   return {
     setup: found.flatMap(({ setup = [] }) => setup),

@@ -4,7 +4,7 @@ import { shellWord } from '../../base/text/shell-words.ts'
 import type { BuildCommand } from '../../bundles/contract/build.ts'
 import { isAtOrBelow } from '../packing/reserved-files.ts'
 import type { BuildSourceFiles } from './source-files.ts'
-import type { ServiceCommands } from './toolchain.ts'
+import type { CommandSettings } from './toolchain.ts'
 
 /** Each tool has its own variable for a CA. If one names a file of the source, all of them get that file. */
 const CA_VARIABLES = [
@@ -37,12 +37,12 @@ export function npmVariables(
 }
 
 /** Returns the paths in the source of the CA certificates that `build.env` names. */
-export function caFiles(source: BuildSourceFiles, { env = {} }: ServiceCommands): string[] {
+export function caFiles(source: BuildSourceFiles, { env = {} }: CommandSettings): string[] {
   return [...new Set(CA_VARIABLES.flatMap((name) => pathsIn(source, env[name])))]
 }
 
 /** Warns of a CA that is meant to be in the source, but is not. An absolute path may be that of a node or an image. */
-export function caWarnings(source: BuildSourceFiles, { env = {} }: ServiceCommands): string[] {
+export function caWarnings(source: BuildSourceFiles, { env = {} }: CommandSettings): string[] {
   const isMissing = (name: string): boolean =>
     /^([^/]|\/app\/)/.test(String(env[name] ?? '')) && pathsIn(source, env[name]).length === 0
   return CA_VARIABLES.filter(isMissing).map(
@@ -52,7 +52,7 @@ export function caWarnings(source: BuildSourceFiles, { env = {} }: ServiceComman
 }
 
 /** Returns the paths in the source that installers read because of a variable, or undefined if a value is unknown. */
-export function filesOfVariables(source: BuildSourceFiles, service: ServiceCommands): string[] | undefined {
+export function filesOfVariables(source: BuildSourceFiles, service: CommandSettings): string[] | undefined {
   const { env = {}, variables = [] } = service
   const names = variables.filter((name) => FILE_VARIABLE.test(name) || CA_VARIABLES.includes(name))
   if (names.some((name) => !Object.hasOwn(env, name))) return undefined
@@ -102,7 +102,7 @@ export function trustCommands(files: readonly string[], directory: string, isJav
 export function trustingCa(
   commands: BuildCommand[],
   source: BuildSourceFiles,
-  service: ServiceCommands,
+  service: CommandSettings,
 ): BuildCommand[] {
   const files = caFiles(source, service).map((path) => `./${path}`)
   if (files.length === 0) return commands

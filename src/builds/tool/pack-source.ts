@@ -18,7 +18,7 @@ import { has } from '../detect/project.ts'
 import { unkeptFolderWarnings } from '../detect/unkept-folders.ts'
 import { buildCommands } from './commands.ts'
 import { caWarnings, trustingCa } from './download-settings.ts'
-import type { ServiceCommands } from './toolchain.ts'
+import type { CommandSettings } from './toolchain.ts'
 import { innerTarget } from './links.ts'
 import { findSource, siblingNotes, slashed } from './source-files.ts'
 import { pinProblem, runtimePins, runtimesOf } from '../detect/runtime-pins.ts'
@@ -49,7 +49,7 @@ export async function packSource(
   folder: string,
   output: string,
   options: PackOptions & { name: string; project: ProjectSettings },
-  own: ServiceCommands,
+  own: CommandSettings,
 ): Promise<PackedBundle> {
   const { name: service, project } = options
   const absolute = await realpath(folder)

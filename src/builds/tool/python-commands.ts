@@ -9,7 +9,7 @@ import { isAtOrBelow } from '../packing/reserved-files.ts'
 import { collectsStatic, MANAGER_PACKAGES, pythonInstallation } from '../python/installation.ts'
 import { scriptFile } from '../python/script-file.ts'
 import type { BuildSourceFiles } from './source-files.ts'
-import { locked, type ServiceCommands, type Toolchain } from './toolchain.ts'
+import { locked, type CommandSettings, type Toolchain } from './toolchain.ts'
 
 const SETUP = '.p2p/setup'
 const SCRIPTS = ['environment.py', 'p2p_runtime.py', 'run_pip.py', 'run_tool.py', 'sitecustomize.py']
@@ -48,7 +48,7 @@ export const python: Toolchain = (source, absolute, service = {}) => {
 }
 
 /** The user's own installation may fill that folder itself, or skip the Python files of an app in another language. */
-function needsEnvironment(absolute: string, { install }: ServiceCommands): boolean {
+function needsEnvironment(absolute: string, { install }: CommandSettings): boolean {
   if (install === undefined) return true
   if (install === false || install.includes(PYTHON_PACKAGES)) return false
 

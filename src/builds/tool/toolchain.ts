@@ -3,7 +3,7 @@ import { has } from '../detect/project.ts'
 import type { BuildSourceFiles } from './source-files.ts'
 
 /** What `p2p.yaml` says about a service's commands and their variables. */
-export interface ServiceCommands {
+export interface CommandSettings {
   /** Shell commands that replace the detected ones; false for none. */
   install?: string | false | undefined
   command?: string | false | undefined
@@ -33,7 +33,7 @@ export interface BuildCommands {
 export type Toolchain = (
   source: BuildSourceFiles,
   absolute: string,
-  service?: ServiceCommands,
+  service?: CommandSettings,
 ) => BuildCommands | undefined
 
 export function locked(line: string, folder: string, file: string, command: string): BuildCommand {

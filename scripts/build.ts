@@ -288,6 +288,7 @@ async function buildProgram(): Promise<void> {
         testing: join(root, 'src/testing/index.ts'),
         'backup-process': join(root, 'src/node/backup/process.ts'),
         'build-tool': join(root, 'src/builds/tool/main.ts'),
+        'writes-tool': join(root, 'src/runtime/writes/tool/main.ts'),
         'folder-thread': join(root, 'src/bundles/archive/thread/main.ts'),
         'log-store-thread': join(root, 'src/telemetry/logs/thread/main.ts'),
         ...ZOD_CUTS,

@@ -26,7 +26,11 @@ const IN_SANDBOX = [
 ]
 
 /** Tests of the container driver, which otherwise run on a current Docker. */
-const ON_OTHER_ENGINES = ['test/e2e/runtime/containers.test.ts', 'test/e2e/runtime/container-options.test.ts']
+const ON_OTHER_ENGINES = [
+  'test/e2e/runtime/containers.test.ts',
+  'test/e2e/runtime/container-options.test.ts',
+  'test/e2e/data/container-writes.test.ts',
+]
 
 /** Tests of a gateway's connections to instances, which are otherwise on the gateway's machine. */
 const THROUGH_TUNNELS = ['test/e2e/gateway/gateway-{differential,drain,failures,grpc,http2,responses}.test.ts']

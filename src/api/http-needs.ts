@@ -28,7 +28,7 @@ import type { ArtifactUploads } from '../bundles/contract/artifact-uploads.ts'
 import type { ChangeFeed } from './server/change-feed.ts'
 import type { DashboardSource, MachineReading } from '../telemetry/contract/dashboard-source.ts'
 import type { PortConnector } from '../gateway/index.ts'
-import type { Drains, Operations, ServiceRoutes } from '../deploy/contract/operation.ts'
+import type { DataKeeping, Drains, Operations, ServiceRoutes } from '../deploy/contract/operation.ts'
 import type { Repositories } from '../pushes/contract/repository.ts'
 import type { Templates } from '../templates/contract/templates.ts'
 import type { Repairs, Restores } from '../backups/contract/restore-operations.ts'
@@ -150,7 +150,7 @@ export interface HttpApiNeeds {
   deletions?: ProjectDeletions
   previews?: Previews
   proposals?: Proposals
-  operations?: Operations & Drains & ServiceRoutes & Restores & Repairs
+  operations?: Operations & Drains & ServiceRoutes & Restores & Repairs & DataKeeping
   repositories?: Repositories
   templates?: Templates
   artifacts?: ArtifactUploads

@@ -207,6 +207,7 @@ export interface RouteSchemas {
   'GET /api/data': { query: typeof servicesIn.UNUSED_DATA_QUERY; response: typeof UNUSED_DATA_LIST }
   'POST /api/data/{service}/{id}/restore': { body: typeof servicesIn.RESTORE_DATA_BODY }
   'DELETE /api/data/{service}/{id}': object
+  'POST /api/deployments/{service}/data/keep': { body: typeof servicesIn.KEEP_DATA_BODY; response: typeof OPERATION }
   'POST /api/deployments/{service}/data/export': { body: typeof servicesIn.TRANSFER_DATA_BODY }
   'POST /api/deployments/{service}/data/import': { body: typeof servicesIn.TRANSFER_DATA_BODY }
   'GET /api/deployments/{service}/rollback': {

@@ -89,6 +89,7 @@ export async function buildServices(
       siteOf: (service) => siteOf(service),
       uses,
       engine: access.engine,
+      writes: access.writes,
       shim,
       projects: projects.known,
       settingsOf:
@@ -117,6 +118,7 @@ export async function buildServices(
       services,
       program: options.program,
       engine: access.engine,
+      writes: access.writes,
       enforceRoutes: uses.enforceRoutes,
       projects,
     },

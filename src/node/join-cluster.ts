@@ -23,7 +23,7 @@ import { LazyCoordination } from './control/lazy-coordination.ts'
 import type { ComponentStack } from './lifecycle.ts'
 import type { NodeStorage } from './open-storage.ts'
 import { nodeLabels, startEngine } from './services/engine.ts'
-import { type ContainerEngine, installedRuntimes } from '../runtime/index.ts'
+import { type ContainerEngine, installedRuntimes, WriteWatch } from '../runtime/index.ts'
 import { installedServers } from '../databases/agent/installed-servers.ts'
 import type { NodeOptions } from './options.ts'
 import type { MachineFacts } from './system/machine-facts.ts'
@@ -47,6 +47,7 @@ export interface ClusterAccess extends NodeStorage {
   host: MachineFacts
   /** Undefined if `container_engine` is not set. */
   engine: ContainerEngine | undefined
+  writes: WriteWatch
   /** Returns the current `HOST:PORT` addresses of this node, best first. */
   addresses: () => string[]
   /** Returns the URL of this node's HTTP API. */
@@ -66,6 +67,9 @@ export async function joinCluster(
   const { config, log } = options
   // This comes first, so that a node which cannot join still stops the containers that its previous process left.
   const engine = await startEngine(stack, options)
+  const writes = await stack.start(
+    new WriteWatch({ clock, random, log, engine, shim: options.shim }, config.stateDirectory),
+  )
   const control = new Control(storage, options)
   await stack.start({ name: 'control', start: async () => {}, stop: () => control.stop() })
   const coordination = await stack.start(new LazyCoordination(storage, control, options))
@@ -193,6 +197,7 @@ export async function joinCluster(
     verifier,
     host,
     engine,
+    writes,
     addresses,
     url,
     publicUrl: () =>

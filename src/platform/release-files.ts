@@ -97,6 +97,11 @@ export function templateTool(): { command: string[]; readable: string[] } {
   return { command, readable: buildTool().readable }
 }
 
+/** Returns the script that examines what instances have written. It imports no package. */
+export function writesToolPath(): string {
+  return fileURLToPath(isSource ? new URL('../runtime/writes/tool/main.ts', here) : new URL('writes-tool.js', dist))
+}
+
 /** Returns the entry point of a coordinator's log store threads. */
 export function logStoreThreadUrl(): URL {
   return isSource ? new URL('../telemetry/logs/thread/main.ts', here) : new URL('log-store-thread.js', dist)

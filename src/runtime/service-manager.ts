@@ -45,6 +45,7 @@ import { ServiceLifecycle } from '../service/service-lifecycle.ts'
 import type { ServiceHost } from './service-spec.ts'
 import type { CheckedSite } from '../base/services/pages.ts'
 import type { KnownProjects } from '../base/services/project-index.ts'
+import type { WriteWatch } from './writes/write-watch.ts'
 
 const CALL_TIMEOUT_MS = 45_000
 const PROCESS_START_MS = 10_000
@@ -76,6 +77,7 @@ export interface ServiceManagerNeeds {
   uses?: UseListeners
   /** If absent, containers cannot start. */
   engine?: ContainerEngine | undefined
+  writes?: WriteWatch | undefined
   /** If absent, all services stop with the node process. */
   shim?: ShimClient | undefined
   /** Projects get equal shares of the log. */
@@ -220,6 +222,7 @@ class NodeServiceManager implements ServiceManager, Component {
         siteOf: needs.siteOf,
         uses: needs.uses,
         engine: needs.engine,
+        writes: needs.writes,
         shim: needs.shim,
         settingsOf: needs.settingsOf,
         isBuiltin: (name) => this.#builtins.has(name),

@@ -50,6 +50,8 @@ export interface ServiceSpec {
   callsOnly?: readonly string[]
   /** The volumes of the service's project, by the names that the service uses. */
   volumes?: Readonly<Record<string, Volume>>
+  /** Files that are in volumes, with links in their places. */
+  keptFiles?: readonly { path: string; volume: string }[]
   /** Port on 127.0.0.1 where a debugger can attach to the process. */
   inspectPort?: number
   /** Generation of the deployment; undefined for a local service folder. */

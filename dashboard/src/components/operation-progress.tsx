@@ -26,7 +26,7 @@ const STEPS: Column<ApiOperation['steps'][number] & { index: number }>[] = [
     cell: ({ title, notes = [], message, rollout }) => (
       <>
         {escapeInvisible(title)}
-        {[...new Set([...notes, message ?? rollout?.reason])].map(
+        {[...new Set([...notes, ...(rollout?.warnings ?? []), message ?? rollout?.reason])].map(
           (line) =>
             line !== undefined && (
               <div key={line} className="muted">

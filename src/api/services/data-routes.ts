@@ -20,8 +20,10 @@ import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { linesOf } from './exec-route.ts'
-import { UNUSED_DATA_QUERY, RESTORE_DATA_BODY, TRANSFER_DATA_BODY } from './requests.ts'
+import { KEEP_DATA_BODY, UNUSED_DATA_QUERY, RESTORE_DATA_BODY, TRANSFER_DATA_BODY } from './requests.ts'
 import type { DumpOptions } from '../../databases/contract/database-schemas.ts'
+import { toSnakeCase } from '../../base/json/field-names.ts'
+import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
 
 /** Idle timeout. The node sends a heartbeat every few seconds, and a transfer has no overall time limit. */
 const IDLE_MS_MAX = 60_000
@@ -40,6 +42,7 @@ const DOCS = {
 /** Routes for exporting and importing a service's data, and for its unused data. */
 export function registerDataRoutes(app: App, needs: RouteNeeds): void {
   registerUnusedDataRoutes(app, needs)
+  registerKeepRoute(app, needs)
   for (const direction of DATA_DIRECTIONS) {
     app.route({
       method: 'POST',
@@ -116,6 +119,28 @@ export async function streamTransfer(
     place.release,
   )
   return reply.header('content-type', 'application/x-ndjson').send(Readable.from(lines) as never) as never
+}
+
+function registerKeepRoute(app: App, needs: RouteNeeds): void {
+  const operations = coordinatorPart(needs.operations, needs.membership, 'manage deployments')
+  app.route({
+    method: 'POST',
+    url: '/api/deployments/:service/data/keep',
+    schema: {
+      operationId: 'keepData',
+      summary: 'Move the databases and uploads that a service has written into volumes',
+      description:
+        'The service restarts. Without `from`, it keeps the files of a running instance, or else the largest set that was set aside.',
+      tags: ['deployments'],
+      params: z.object({ service: SERVICE_NAME }),
+      body: KEEP_DATA_BODY,
+      response: responses({ 202: OPERATION }),
+    },
+    handler: async ({ params, body, caller }, reply) => {
+      const operation = await operations().keepData(params.service, body.from, principalLabel(caller))
+      return reply.code(202).send(toSnakeCase(operation))
+    },
+  })
 }
 
 function registerUnusedDataRoutes(app: App, needs: RouteNeeds): void {

@@ -4,6 +4,7 @@ import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import { COMMAND_INPUT, SERVICE_COMMAND } from '../../deploy/contract/service-command.ts'
 import { CONTROL_ACTIONS } from './schemas.ts'
+import { UNUSED_DATA_ID } from '../../data/contract/unused-data.ts'
 
 export const CONTROL_SERVICE_BODY = z.strictObject({
   worker_id: z.string().refine(isNodeId, 'is not a valid node ID').register(SCHEMA_DOCS, {
@@ -53,6 +54,8 @@ export const RPC_QUERY = z.object({
 })
 
 export const UNUSED_DATA_QUERY = z.strictObject({ service: SERVICE_NAME.optional() })
+
+export const KEEP_DATA_BODY = z.strictObject({ from: UNUSED_DATA_ID.optional() })
 
 export const RESTORE_DATA_BODY = z.strictObject({
   from: z.string().refine(isNodeId, 'is not a valid node ID').optional().register(SCHEMA_DOCS, {

@@ -2,12 +2,13 @@ import type { ApiDeploymentStatus, ApiRollout } from '../../api/types.ts'
 import type { CliContext } from '../../client/context.ts'
 import type { FlagsOf, withChange } from '../../client/options.ts'
 import { type OutputFormat, show } from '../../client/terminal/show.ts'
-import { plain } from '../../client/terminal/style.ts'
+import { plain, styler } from '../../client/terminal/style.ts'
 import { connect, type Session } from '../../client/session/connect.ts'
 import { INTERRUPTED } from '../../client/session/follow/follow-rollout.ts'
 import { reportJobRun } from '../../client/session/follow/report-job-run.ts'
 import { reportRollout } from '../../client/session/follow/report-rollout.ts'
 import { watchUntil } from '../../client/session/follow/watch-until.ts'
+import { warningLines } from '../../deploy/contract/text/page-lines.ts'
 
 type ChangeFlags = FlagsOf<typeof withChange>
 
@@ -76,6 +77,7 @@ export async function stopService(
       interruption.dispose()
     }
     cli.stderr.write(`Stopped: ${service} on all nodes. ${undo}\n`)
+    cli.stderr.write(warningLines([status.rollout], styler(cli.stderr, cli.environment)))
   }
   await show(cli, flags.output, status, () => '')
   return 0

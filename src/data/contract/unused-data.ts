@@ -20,14 +20,18 @@ export const UNUSED_DIRECTORY = z.object({
   node_id: z.string().max(63),
   kind: describe(
     z.enum(UNUSED_DATA_KINDS),
-    '`left-behind`: the data directory on a node that the service no longer uses. `replaced`: set aside by a move, an import or a restore. `unfinished-move`: staged for a move that did not finish',
+    '`left-behind`: the data directory on a node that the service no longer uses. `replaced`: set aside by a move, an import, a restore or the end of an instance. `unfinished-move`: staged for a move that did not finish',
   ),
   path: describe(z.string().max(4_096), 'Directory on the node'),
   size_bytes: describe(z.number().nullable(), 'Null if the directory could not be measured in time'),
   modified_ms: describe(z.number(), 'Time of the newest change that the node can see, in Unix milliseconds'),
   expires_ms: describe(
     z.number().optional(),
-    "When a former primary's redundant data will be deleted, unless a clone needs its room earlier",
+    "When an instance's files or a former primary's redundant data will be deleted at the latest",
+  ),
+  written: describe(
+    z.array(z.string()).optional(),
+    'Set for the files that an instance wrote outside its volumes: their paths in the instance',
   ),
 })
 export type UnusedDirectory = z.infer<typeof UNUSED_DIRECTORY>
@@ -66,7 +70,7 @@ export const DATA_CHANGE_MS_MAX = 600_000
 /** Time limit for listing the unused directories on a node. */
 export const DATA_LIST_MS_MAX = 60_000
 
-/** Manages the data directories that are not in use. Apart from the redundant data of a former primary, nothing else deletes them. */
+/** Manages the data directories that are not in use. Apart from those that expire, nothing else deletes them. */
 export interface UnusedDataAdmin {
   /** Asks every node, so it includes the data of removed services. */
   list(directory?: string): Promise<z.infer<typeof UNUSED_DATA_LIST>>

@@ -1,10 +1,11 @@
 import { createHash } from 'node:crypto'
 import { lstat } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { systemCode } from '../../base/system/system-errors.ts'
 import type { UnusedDataKind } from '../contract/unused-data.ts'
 import { type BytePath, dataEntries, namesIn } from './data-entries.ts'
 import { ASIDE, INSIDE, isOfDisk, PACKED, REPLACED } from './data-names.ts'
+import { WRITTEN_DATA_PREFIX } from '../../runtime/contract/written-data.ts'
 
 /** A directory on this node that holds data of a service. */
 export interface StoredDirectory {
@@ -15,6 +16,8 @@ export interface StoredDirectory {
   kind: UnusedDataKind
   /** The move that has set this directory aside, for an `unfinished-move`. */
   moveId?: string
+  /** Set for the files that an instance wrote outside its volumes. They are not a data directory. */
+  isWritten?: true
   path: string
   /** Whether the unused directory is inside the data directory, where the service can change it. */
   isInside: boolean
@@ -52,9 +55,21 @@ export async function storedDirectories(directoryName: string, directory: string
       .update(`${directoryName} ${stats.ino} ${stats.birthtimeNs}`)
       .digest('hex')
       .slice(0, 8)
-    copies.push({ ...candidate, directoryName, key, modifiedMs: Number(stats.mtimeMs) })
+    copies.push({
+      ...candidate,
+      directoryName,
+      key,
+      ...writtenFacts(candidate.path),
+      modifiedMs: Number(stats.mtimeMs),
+    })
   }
   return copies
+}
+
+/** Such files have had their key since their instance ran. */
+function writtenFacts(path: string): Pick<StoredDirectory, 'key' | 'isWritten'> | undefined {
+  const [, key] = new RegExp(`^${WRITTEN_DATA_PREFIX}([\\da-f]{8})$`).exec(basename(path)) ?? []
+  return key === undefined ? undefined : { key, isWritten: true }
 }
 
 /** Returns the size of an unused directory and the time of its newest change. @throws if it is unreadable, or the signal is aborted */

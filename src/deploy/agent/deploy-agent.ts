@@ -7,7 +7,7 @@ import type { Logger } from '../../base/logging/log.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import type { Timer } from '../../base/time.ts'
 import type { ReplicaRoutes } from '../../base/services/uses.ts'
-import type { HostCommand, ServiceHost, ServiceSpec } from '../../runtime/index.ts'
+import type { HostCommand, ServiceHost, ServiceSpec, WriteWatch } from '../../runtime/index.ts'
 import type { ServiceDefinition } from '../../service/index.ts'
 import type { ServiceData } from '../../data/index.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
@@ -34,6 +34,7 @@ import { ServiceCommands } from './service-commands.ts'
 import { ServicePauses } from './service-pauses.ts'
 import { ServiceReconciler } from './service-reconciler.ts'
 import { StatusReporter } from './status-reporter.ts'
+import { reportedData, writtenDataMethods } from './written-data-methods.ts'
 
 /** Interval between checks for new callers. Each caller is reported once an hour. */
 const CALLERS_MS = 10_000
@@ -45,6 +46,7 @@ export interface DeployAgentNeeds extends Omit<AgentClientNeeds, 'identity'> {
   artifacts: AgentArtifacts
   verifier: NodeVerifier
   data: ServiceData
+  writes?: WriteWatch | undefined
   /** The node's container engine, if it has one. `problem` returns why it does not respond. */
   engine?: { problem(): Promise<string | undefined> } | undefined
   features: AgentFeatures
@@ -188,11 +190,16 @@ class VaultDeployAgent implements DeployAgent {
     })
     const running = new RunningCommands(needs.clock)
     const host = { runCommand: (service: string, command: HostCommand) => this.#commands.run(service, command) }
+    const { writes, membership } = needs
+    const exclusively = (service: string, work: () => Promise<void>) => this.#commands.changeCopies(service, work)
     this.service = createAgentService(
       {
         membership: needs.membership,
         load: () => this.#load(),
-        featureMethods: this.#tasks.methods,
+        featureMethods: {
+          ...this.#tasks.methods,
+          ...(writes && writtenDataMethods({ writes, membership, users, exclusively })),
+        },
         removeBuildCaches: needs.removeBuildCaches,
         take: (signed) => this.#planQueue.run(() => this.#plan.accept(signed)),
         signedPlan: () => this.#plan.signed,
@@ -227,6 +234,7 @@ class VaultDeployAgent implements DeployAgent {
       host.onChange(() => this.#hostChanged()),
       membership.onChange(() => this.#membersChanged()),
     )
+    if (this.#needs.writes) this.#unsubscribe.push(this.#needs.writes.onChange(() => this.#reports.request()))
     this.#callerTimer = clock.every(CALLERS_MS, () => this.#checkCallers(), { coalesce: true })
     this.#leases.start(this.#plan.value?.leases ?? [])
     this.#membersChanged()
@@ -258,12 +266,14 @@ class VaultDeployAgent implements DeployAgent {
 
   report(): PlanReport {
     const unusedData = this.#copies.unused()
+    const written = reportedData(this.#needs.writes?.list() ?? [])
     return {
       nodeId: this.#identity.nodeId,
       ...(this.#installation !== undefined && { installation: this.#installation }),
       revision: this.#plan.value?.revision ?? 0,
       ...this.#leases.report(),
       ...(unusedData.length > 0 && { unusedData }),
+      ...(written.length > 0 && { written }),
       assignments: [...this.#reconcilers.values()].map((reconciler) => {
         const release = this.#releases.get(reconciler.service)?.report()
         const replica = this.#replicas.report(reconciler.service)

@@ -8,6 +8,7 @@ import { type Deployment, secretNamesOf, type VariableSet } from '../contract/de
 import { effectivePermissions } from '../../bundles/index.ts'
 import type { AgentClient } from './agent-client.ts'
 import type { AgentState, SecretVersion } from './agent-state.ts'
+import { withKeptMounts } from '../plan/kept-paths.ts'
 
 /** Maximum number of secrets per request. It keeps the response within the message size limit even if every secret has the maximum size. */
 const SECRETS_PER_REQUEST = 8
@@ -63,7 +64,8 @@ export async function specOf(
   const { folder, root, manifest, kind, image } = await needs.artifacts.ensure(deployment.artifact, signal, onProgress)
   signal.throwIfAborted()
   const { env, uses, dependsOn, volumes, callsOnly, projectLimits } = deployment
-  const limited = withAdminLimits(needs.runnableManifest(manifest), deployment)
+  const limited = withAdminLimits(withKeptMounts(needs.runnableManifest(manifest), deployment), deployment)
+  const keptFiles = deployment.keep?.filter(({ isFolder }) => !isFolder) ?? []
   const hasProjectsLimit = projectLimits?.memoryMb !== undefined && projectLimits.memoryMb === limited.limits?.memoryMb
   // A service can always read its own directory.
   const granted = { ...deployment.granted, read: [folder, ...deployment.granted.read] }
@@ -91,6 +93,7 @@ export async function specOf(
     ...(uses && { uses }),
     dependsOn,
     ...(volumes && { volumes }),
+    ...(keptFiles.length > 0 && { keptFiles }),
     ...(callsOnly && { callsOnly }),
     generation: deployment.processGeneration,
   }

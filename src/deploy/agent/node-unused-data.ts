@@ -3,11 +3,13 @@ import { DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
-import type { ServiceHost } from '../../runtime/index.ts'
+import type { ServiceHost, WriteWatch } from '../../runtime/index.ts'
 import { type UnusedDirectory, EMPTY_DATA_KEY } from '../../data/contract/unused-data.ts'
 import type { ServiceData, StoredDirectory } from '../../data/index.ts'
 import type { UnusedData } from '../model.ts'
 import type { DataUsers } from './data-users.ts'
+import { WRITTEN_DATA_TTL_MS } from '../../runtime/contract/written-data.ts'
+import { notDataDirectory } from '../contract/outside-data.ts'
 
 /** Directories that are not measured within this time are listed without a size. */
 const MEASURE_MS_MAX = 20_000
@@ -16,6 +18,7 @@ export interface NodeUnusedDataNeeds {
   log: Logger
   nodeId: NodeId
   data: ServiceData
+  writes?: WriteWatch | undefined
   host: Pick<ServiceHost, 'states'>
   users: Pick<DataUsers, 'of' | 'whileStopped'>
   /**
@@ -79,12 +82,14 @@ export class NodeUnusedData {
       if (this.#isInUse(unused, pinned.includes(unused.directoryName))) continue
       const { sizeBytes = null, modifiedMs = unused.modifiedMs } = await data.measureUnused(unused, signal)
       const facts = { kind: unused.kind, path: unused.path, size_bytes: sizeBytes, modified_ms: modifiedMs }
-      const expiresMs = this.#needs.expiresMs(unused)
+      const set = unused.isWritten && this.#needs.writes?.store.get(unused.key)
+      const expiresMs = set?.endedMs ? set.endedMs + WRITTEN_DATA_TTL_MS : this.#needs.expiresMs(unused)
       listed.push({
         id: `${nodeId}-${unused.key}`,
         service: unused.directoryName,
         node_id: nodeId,
         ...facts,
+        ...(unused.isWritten && { written: set?.items.map(({ path }) => path) ?? [] }),
         ...(expiresMs !== undefined && { expires_ms: expiresMs }),
       })
     }
@@ -102,6 +107,7 @@ export class NodeUnusedData {
       })
     return this.#change(directory, id, isPinned, async (unused) => {
       if (unused.kind === 'left-behind') return
+      if (unused.isWritten) throw notDataDirectory(directory, id)
       const incoming = await data.beginImport(directory, unused)
       await users.whileStopped(
         directory,
@@ -129,7 +135,8 @@ export class NodeUnusedData {
     return this.#needs.exclusively(directory, async () => {
       if (users.of(directory).length > 0 || host.states().some(({ name }) => name === directory))
         throw new DeployError('P2P_DEPLOY_BUSY', `${directory} has not stopped yet`, { service: directory })
-      await data.erase(directory).finally(() => this.rescan())
+      await this.#needs.writes?.settle(directory)
+      await data.erase(directory).finally(() => this.#changed(directory))
     })
   }
 
@@ -147,8 +154,13 @@ export class NodeUnusedData {
         throw new DeployError('P2P_DEPLOY_REFUSED', message, { service: directory })
       }
       if (this.#isInUse(unused, isPinned)) throw inUse(directory, id)
-      await work(unused).finally(() => this.rescan())
+      await work(unused).finally(() => this.#changed(directory))
     })
+  }
+
+  #changed(directory: string): void {
+    this.#needs.writes?.forgetDeleted(directory)
+    this.rescan()
   }
 
   async #stored(directory?: string): Promise<StoredDirectory[]> {

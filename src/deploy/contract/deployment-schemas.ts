@@ -105,9 +105,29 @@ const VOLUME_NAME = z
   .min(1)
   .max(255)
   .regex(/^\P{Cc}+$/u, 'must be one line')
+export const LOCAL_VOLUME_NAME = z
+  .string()
+  .regex(/^[A-Za-z_][\w.-]{0,62}$/, 'must be 1 to 63 letters, digits, "_", "-" or "."')
 const VOLUMES = z
-  .record(z.string().regex(/^[A-Za-z_][\w.-]{0,62}$/, 'must be 1 to 63 letters, digits, "_", "-" or "."'), VOLUME_NAME)
+  .record(LOCAL_VOLUME_NAME, VOLUME_NAME)
   .refine((volumes) => Object.keys(volumes).length <= 32, 'must have at most 32 volumes')
+
+export const KEPT_PATH = z
+  .string()
+  .max(1_024)
+  .refine(
+    (path) =>
+      path
+        .replace(/^\//, '')
+        .split('/')
+        .every((name) => !/^(\.{0,2}|~)$|[:\\\p{Cc}\uFFFD]/u.test(name)),
+    'must be a path such as db.sqlite3, without "./", "../" or ":"',
+  )
+const KEPT = z.object({
+  path: describe(KEPT_PATH, "Relative to the app's folder, or absolute in a container"),
+  volume: LOCAL_VOLUME_NAME,
+  is_folder: describe(z.boolean().optional(), 'Set if the volume is mounted there. A file is replaced by a link'),
+})
 
 /** A single-line reason for the history. */
 const REASON = z
@@ -174,6 +194,13 @@ export const DEPLOY_REQUEST = z.strictObject({
   volumes: describe(
     VOLUMES.optional(),
     "Maps the name that the service uses for each volume to the name of that volume in the service's project. Replaces all earlier entries",
+  ),
+  keep: describe(
+    z
+      .array(KEPT.extend({ volume: LOCAL_VOLUME_NAME.nullable() }))
+      .max(32)
+      .optional(),
+    'Paths to keep in volumes, or to give up if `volume` is null. Other entries always stay',
   ),
   granted: GRANTED.optional(),
   depends_on: DEPENDENCIES.optional(),
@@ -252,6 +279,7 @@ export const DEPLOYMENT = z
       z.record(z.string(), z.object({ name: z.string(), directory: z.string(), folder: z.string() })).optional(),
       "The project's volumes, by the names that the service uses. Each is a folder of the data directory with the given name",
     ),
+    keep: describe(z.array(KEPT).optional(), 'Paths that are in volumes because of the key `keep` or `p2p data keep`'),
     granted: GRANTED,
     depends_on: z.array(z.object({ service: z.string(), healthy: z.boolean() })),
     reserve: z.object({ memory_mb: z.number(), cpus: z.number() }),
@@ -296,6 +324,10 @@ export const ROLLOUT = z
       'Progress of the release command, if the rollout has one',
     ),
     pages: describe(PAGE_REPORT.optional(), 'What the new generation responded when its pages were requested'),
+    warnings: describe(
+      z.array(z.string()).optional(),
+      'What became of data that the old instances had outside their volumes',
+    ),
     done: describe(z.int(), 'Number of healthy instances of the new generation'),
     wanted: z.int(),
     nodes: z.array(
@@ -424,6 +456,10 @@ export const DEPLOYMENT_STATUS = z
     warnings: describe(
       z.array(z.string()).optional(),
       'Only in the response to a move: what happens to data that the target already holds',
+    ),
+    removal_note: describe(
+      z.string().optional(),
+      'What would become of the data that its instances have outside their volumes',
     ),
     commands_on: describe(
       z.array(z.string()).optional(),

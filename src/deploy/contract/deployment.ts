@@ -6,6 +6,7 @@ import type { Uses } from '../../base/services/uses.ts'
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import type * as schemas from './deployment-schemas.ts'
 import type { DeployRights } from './rights.ts'
+import type { OutsideData } from './outside-data.ts'
 
 /* The types are inferred from the schemas, which document their fields. This file does not load zod, so that commands start quickly. */
 
@@ -107,6 +108,8 @@ export interface DeployRequest extends Internal<typeof schemas.DEPLOY_REQUEST> {
   isNewProject?: boolean
   /** Stores the new version without starting it, because its data has to be restored first. */
   staysStopped?: boolean
+  /** The node on which the service's new volumes have already been filled. */
+  dataNode?: NodeId
   /** Set if the request returns to an earlier revision of a project. Its version may then be older, and its release command does not run. */
   rollback?: { secretVersions: Readonly<Record<string, number>>; isStopped: boolean }
 }
@@ -148,6 +151,8 @@ export interface DeploymentStatus extends Internal<typeof schemas.DEPLOYMENT_STA
   unreachableUses?: string[]
   /** An offline node whose singleton lease never expires, and keeps this service's group from starting elsewhere. Not part of the API. */
   leasedTo?: NodeId
+  /** What its instances have written outside their volumes. The API shows it as a problem. */
+  outsideData?: OutsideData[]
   /** The code for the first of `problems`. Absent if an older node reported that problem. Not part of the API. */
   cause?: FailureCause
 }

@@ -6,6 +6,7 @@ import type { Internal } from '../../base/json/field-names.ts'
 import { RELEASE_STATES } from './deployment-schemas.ts'
 import { REPLICA_REPORT } from '../../databases/contract/replication.ts'
 import { PAGE_REPORT, PAGE_STATES } from './page-schemas.ts'
+import { WRITTEN_DATA } from '../../runtime/contract/written-data.ts'
 
 /** Maximum number of assignments per node. */
 const ASSIGNMENTS_MAX = 512
@@ -156,6 +157,8 @@ const REPORT = z.object({
       .array(z.object({ service: z.string().max(63), kind: z.enum(['left-behind', 'unfinished-move']) }))
       .max(UNUSED_DATA_MAX),
   ),
+  /** Data that instances have written outside their volumes. Absent in earlier releases. */
+  written: optional(z.array(WRITTEN_DATA).max(4 * ASSIGNMENTS_MAX)),
   /** Human-readable descriptions of the parts of this report that the coordinator ignored because it could not parse them. */
   unreadable: z.array(z.string()).exactOptional(),
 })

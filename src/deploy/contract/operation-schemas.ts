@@ -32,6 +32,7 @@ export const OPERATION = z
       'cluster-upgrade',
       'backup',
       'variables',
+      'keep',
     ]),
     scope: describe(z.enum(['project', 'service', 'node', 'cluster']), 'What `subject` names'),
     subject: z.string(),

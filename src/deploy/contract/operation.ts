@@ -67,3 +67,12 @@ export interface ServiceRoutes {
     by: string,
   ): Promise<OperationStatus>
 }
+
+export interface DataKeeping {
+  /**
+   * Begins the operation that moves a service's data into volumes.
+   * @param from the ID of the data; by default that of a running instance, or else the largest
+   * @throws {DeployError} P2P_DEPLOY_REFUSED, P2P_DEPLOY_BUSY
+   */
+  keepData(service: string, from: string | undefined, by: string): Promise<OperationStatus>
+}

@@ -16,6 +16,9 @@ import { listVolumes, type VolumeListNeeds } from './list-volumes.ts'
 import type { OperationStatus } from '../contract/operation.ts'
 import type { ServiceMover, ServiceMoverNeeds } from './service-mover.ts'
 import { standbyOn } from '../../databases/contract/replication.ts'
+import { INSPECTED_DATA, WRITTEN_DATA_CALL_MS_MAX } from '../../runtime/contract/written-data.ts'
+import type { FillRequest } from '../../runtime/index.ts'
+import { notDataDirectory } from '../contract/outside-data.ts'
 
 const LISTED = z.object({ copies: z.array(UNUSED_DIRECTORY) })
 const MEASURED = z.object({ size_bytes: z.number(), has_data: z.boolean().optional() })
@@ -84,6 +87,7 @@ export class ClusterUnusedData implements UnusedDataAdmin {
       const message = `${nodeId} has no unused data ${id} of ${directory}. List the unused data with: p2p data ${directory}`
       throw new DeployError('P2P_DEPLOY_REFUSED', message, { service: directory })
     }
+    if (unused.written) throw notDataDirectory(directory, id)
     const replacement = { directory, nodeId, from, copy: unused.kind === 'left-behind' ? undefined : id }
     const { state: outcome, message = '' } = await this.#needs.replace(replacement, by)
     if (outcome === 'failed') throw new DeployError('P2P_DEPLOY_REFUSED', message, { service: directory })
@@ -92,7 +96,7 @@ export class ClusterUnusedData implements UnusedDataAdmin {
 
   /** Lists a directory's unused data on a node, apart from the directory itself. */
   async setAsideOn(nodeId: NodeId, directory: string): Promise<UnusedDirectory[]> {
-    return (await this.#listOn(nodeId, directory)).filter(({ kind }) => kind !== 'left-behind')
+    return (await this.#listOn(nodeId, directory)).filter(({ kind, written }) => kind !== 'left-behind' && !written)
   }
 
   /** Swaps an unused directory in, for an operation that holds the directory's services. */
@@ -102,6 +106,14 @@ export class ClusterUnusedData implements UnusedDataAdmin {
 
   async deleteOn(nodeId: NodeId, directory: string, id: string): Promise<void> {
     await this.#call(nodeId, 'delete_copy', { service_name: directory, id, is_pinned: true }, DATA_CHANGE_MS_MAX)
+  }
+
+  async inspectWrittenOn(nodeId: NodeId, service: string): Promise<z.infer<typeof INSPECTED_DATA>> {
+    return INSPECTED_DATA.parse(await this.#call(nodeId, 'inspect_written', { service }, WRITTEN_DATA_CALL_MS_MAX))
+  }
+
+  async fillVolumeOn(nodeId: NodeId, request: FillRequest & { isUndo: boolean }): Promise<void> {
+    await this.#call(nodeId, 'fill_volume', request, WRITTEN_DATA_CALL_MS_MAX)
   }
 
   async #listOn(nodeId: NodeId, directory: string | undefined): Promise<UnusedDirectory[]> {

@@ -68,7 +68,7 @@ export class DeployedServices {
         wake = Promise.withResolvers<void>()
         const plan = this.#needs.state.plan(service)
         if (!plan) return
-        const status = rolloutStatus(plan)
+        const status = rolloutStatus(plan, this.#needs.reconciler.reports())
         const text = JSON.stringify(status)
         if (text !== shown) yield status
         shown = text

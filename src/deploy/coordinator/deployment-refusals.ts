@@ -15,6 +15,7 @@ import { volumeRefusals } from './volume-checks.ts'
 import type { Remarks } from './deployment-features.ts'
 import type { Compatibility, Findings, PreparationInput, RequestedChange } from './preparation.ts'
 import { changesOnlyVariables } from './requested-deployment.ts'
+import { keepRefusals } from '../plan/kept-paths.ts'
 
 type Refusal = DeployPlan['refusals'][number]
 
@@ -79,6 +80,7 @@ function invalidSettingRefusals(
   const messages = [
     ...variableRefusals(request, next),
     ...releaseRefusals(next),
+    ...keepRefusals(next.deployment, input.artifact?.manifest ?? {}),
     ...volumeRefusals(request, next, input),
     ...useRefusals(next.deployment, input),
     ...engineRefusals(request.placement, artifact),

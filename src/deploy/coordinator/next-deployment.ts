@@ -5,6 +5,7 @@ import type { Uses } from '../../base/services/uses.ts'
 import { DEPLOYMENT_DEFAULTS } from '../deployment-defaults.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Deployment, DeployRequest } from '../contract/deployment.ts'
+import { keptAfter } from '../plan/kept-paths.ts'
 
 export interface NextDeployment {
   request: DeployRequest
@@ -44,6 +45,7 @@ export function nextDeployment(next: NextDeployment): Deployment {
     version: next.version,
     ...rolloutSettings(request, kept),
     ...configuration,
+    keep: keptAfter(request, base),
     ...previewRestrictions(request, base),
     ...runSettings(next, kept),
     source: request.source ?? retainedSource(base, artifact),
@@ -194,6 +196,7 @@ const PROCESS_FIELDS = [
   'secretVersions',
   'uses',
   'volumes',
+  'keep',
   'granted',
   'callsOnly',
   'previewLimits',

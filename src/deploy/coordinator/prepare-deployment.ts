@@ -15,6 +15,8 @@ import { checkClusterSecrets } from './cluster-secrets.ts'
 import type { Compatibility, Findings, PreparationInput, RequestedChange } from './preparation.ts'
 import { requestedDeployment } from './requested-deployment.ts'
 import { collectRefusals } from './deployment-refusals.ts'
+import { withKeptMounts } from '../plan/kept-paths.ts'
+import { plannedLossWarnings } from './written/reported-data.ts'
 
 export interface PreparedDeployment {
   preview: DeployPlan
@@ -60,10 +62,14 @@ export function assumedPlan(
 function requestedChange(input: PreparationInput): RequestedChange {
   const { request, plans, artifact, artifactBefore } = input
   const plan = plans.find(({ service }) => service === request.service)
+  const described = (deployment: Deployment, bundle: ArtifactFacts | undefined): RequestedChange['next'] => ({
+    deployment,
+    manifest: withKeptMounts(bundle?.manifest ?? {}, deployment),
+  })
   return {
     plan,
-    before: plan && { deployment: deploymentOf(plan), manifest: artifactBefore?.manifest ?? {} },
-    next: { deployment: requestedDeployment(input, plan), manifest: artifact?.manifest ?? {} },
+    before: plan && described(deploymentOf(plan), artifactBefore),
+    next: described(requestedDeployment(input, plan), artifact),
   }
 }
 
@@ -176,6 +182,7 @@ function collectWarnings(
     ...findings.group.warnings,
     ...findings.sharedData.warnings,
     ...ownHomeWarnings,
+    ...plannedLossWarnings(input.reports ?? new Map(), findings.planned),
     ...droppedVolumeWarnings(before, deployment, plans),
     ...findings.featureRemarks.flatMap((remarks) => remarks.warnings ?? []),
     ...hostnameWarnings(artifactBefore, artifact),

@@ -7,6 +7,7 @@ import type { RetainedBundles } from './retained-versions.ts'
 import type { DeploymentPreviewNeeds } from './deployment-preview.ts'
 import { earlierRecord } from './volume-checks.ts'
 import { knownPlan, untilReported } from './deployed-services.ts'
+import { recordsAfterRemoval } from '../plan/kept-paths.ts'
 
 export interface ServiceRemovalNeeds
   extends Pick<DeploymentPreviewNeeds, 'clock' | 'state' | 'reconciler' | 'artifacts' | 'callers'> {
@@ -48,6 +49,8 @@ export async function removeService(
     const { database, secrets } = deploymentOf(knownPlan(state, service))
     const own = state.directories().find(({ directory }) => directory === service)
     if (own && (database ?? own.database)) await state.setDirectory({ ...own, database, secrets })
+    for (const record of recordsAfterRemoval(deploymentOf(knownPlan(state, service)), state.directories()))
+      await state.setDirectory(record)
     await needs.releaseBackups(service, isPruned)
     await state.removePlan(service)
     await callers.forget(service)

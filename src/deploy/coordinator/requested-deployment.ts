@@ -14,10 +14,12 @@ import { volumesFor, withNetwork } from './volume-checks.ts'
 import type { ServiceDatabase } from '../../databases/contract/database-schemas.ts'
 import { withInherited } from './variables/inheritance.ts'
 import type { PreparationInput } from './preparation.ts'
+import { withFormerKeptPaths, withKeptVolumes } from '../plan/kept-paths.ts'
 
 /** Builds the deployment that a request asks for, including its project's variables. It may well be invalid. */
 export function requestedDeployment(input: PreparationInput, plan: ServicePlan | undefined): Deployment {
-  const own = deploymentFor(input, plan && deploymentOf(plan))
+  const request = plan ? input.request : withFormerKeptPaths(input.request, input.directories)
+  const own = deploymentFor({ ...input, request }, plan && deploymentOf(plan))
   return withProjectVariables(input, plan, own)
 }
 
@@ -40,7 +42,7 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
     ports: fixedPorts(artifact),
     isSingleton: manifest?.singleton ?? false,
     manifestUses: manifest?.uses,
-    volumes: volumesFor(request, base, manifest, input),
+    volumes: volumesFor(withKeptVolumes(request, base), base, manifest, input),
     isStopped: shouldBeStopped(request, base),
     secretVersions,
     by,

@@ -23,6 +23,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     imageBuilds: false,
     // The leader checks this for each backup.
     imageVariables: false,
+    keptPaths: deployment.keep !== undefined,
     // The leader checks this after each change of primary.
     logTimelines: false,
     // A program does not know its own service name.

@@ -17,6 +17,7 @@ import { brokenUses, useRefusals } from './use-checks.ts'
 import { abandonedVolumes } from './volume-checks.ts'
 import { withCurrentVariables } from './variables/inheritance.ts'
 import { checkClusterSecrets } from './cluster-secrets.ts'
+import { withCurrentKeptPaths } from '../plan/kept-paths.ts'
 
 interface RollbackNeeds extends DeploymentPreviewNeeds {
   /** Number of versions of each service for which the bundle is retained. */
@@ -60,7 +61,7 @@ export function prepareRollback(
     generation === undefined
       ? lastOtherVersion(current, history)
       : history.find(({ deployment }) => deployment.generation === generation)?.deployment
-  const target = earlier && withCurrentLogins(needs, earlier)
+  const target = earlier && withCurrentLogins(needs, request.isExact ? earlier : withCurrentKeptPaths(earlier, current))
   if (!target) {
     const message =
       generation === undefined

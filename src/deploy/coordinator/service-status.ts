@@ -12,6 +12,8 @@ import type { DeploymentFeature, ObservedService, StatusPart } from './deploymen
 import type { PlacementStatus } from './reconciler.ts'
 import { standbyOn } from '../../databases/contract/replication.ts'
 import { mergePages } from '../../base/services/pages.ts'
+import { storedPathsOf } from '../plan/kept-paths.ts'
+import { removalNote, reportedOutsideData, rolloutWarnings } from './written/reported-data.ts'
 
 export interface StatusInput {
   plan: ServicePlan
@@ -21,7 +23,7 @@ export interface StatusInput {
   placement: PlacementStatus
   features?: readonly DeploymentFeature[]
   group?: readonly string[] | undefined
-  manifest?: Pick<Manifest, 'data' | 'container'> | undefined
+  manifest?: Pick<Manifest, 'data' | 'container' | 'exec'> | undefined
   /** Explains why a node cannot get the singleton's lease. */
   leaseObstacle?: (nodeId: NodeId) => string | undefined
   leases?: readonly Lease[]
@@ -50,6 +52,7 @@ export function serviceStatus(input: StatusInput): DeploymentStatus {
 
   const instances = ownReports.flatMap((each) => instanceStatuses(plan, each))
   const running = instances.filter(({ state }) => state === 'running')
+  const outsideData = reportedOutsideData(reports, plan.service, storedPathsOf(deploymentOf(plan), manifest))
   const commandsOn = ownReports.filter(({ report }) => report.commands).map(({ nodeId }) => nodeId)
 
   // The order matters, because the first problem gives the status its cause.
@@ -71,7 +74,7 @@ export function serviceStatus(input: StatusInput): DeploymentStatus {
     wanted: plan.job ? placement.wanted : stillWanted(plan.service, placement.wanted, reports),
     instances,
     container: manifest?.container && { image: manifest.container.image },
-    rollout: rolloutStatus(plan),
+    rollout: rolloutStatus(plan, reports),
     pages: mergePages(ownReports.flatMap(({ report }) => report.pages ?? [])),
     problems: problems.map(({ text }) => text),
     cause: problems[0]?.cause,
@@ -85,6 +88,8 @@ export function serviceStatus(input: StatusInput): DeploymentStatus {
     lastMove: plan.lastMove,
     strays: plan.strays && [...plan.strays],
     unusedDataOn: manifest?.data === 'ephemeral' ? undefined : unlessEmpty(nodesWithUnusedData(plan, reports)),
+    outsideData: unlessEmpty(outsideData),
+    removalNote: removalNote(outsideData),
     leaseProblem: leaseProblems[0],
     leasedTo: offlineLeaseHolder(input),
     commandsOn: unlessEmpty(commandsOn),
@@ -242,7 +247,9 @@ function moveStatus(plan: ServicePlan, reports: StatusInput['reports']): Deploym
   return { ...move, copiedBytes, phase, ...(reason !== undefined && { reason }) }
 }
 
-export function rolloutStatus({ service, rollout }: ServicePlan): RolloutStatus {
+export function rolloutStatus(plan: ServicePlan, reports?: StatusInput['reports']): RolloutStatus {
+  const { service, rollout } = plan
+  const warnings = reports ? rolloutWarnings(reports, plan) : []
   const { to, fromVersion, toVersion, state, reason, done, wanted, nodes, startedAtMs, endedAtMs } = rollout
   return {
     service,
@@ -253,6 +260,7 @@ export function rolloutStatus({ service, rollout }: ServicePlan): RolloutStatus 
     reason,
     ...(rollout.release && { release: releaseStatus(rollout.release) }),
     ...(rollout.pages && { pages: rollout.pages }),
+    ...(warnings.length > 0 && { warnings }),
     done,
     wanted,
     nodes: nodes.map((node) => ({

@@ -43,7 +43,7 @@ interface ChangeOptions {
   /** See `changeTo`. */
   release?: 'run' | 'skip' | undefined
   /** Set if the change may give the service other volumes. See `checkGroup`. */
-  regroup?: Pick<DeployRequest, 'force' | 'emptyVolumes'>
+  regroup?: Pick<DeployRequest, 'force' | 'emptyVolumes' | 'dataNode'>
   /** Set if the change was checked against the project's limits as part of a larger one. */
   isProjectStep?: boolean | undefined
   /** See `Rollout`. */
@@ -347,6 +347,7 @@ export class StoredOrchestrator
       ...changeTo(state.plan(service), deployment, clock.wallMs(), release),
       ...(place && { data: [place] }),
     }
+    if (regroup?.dataNode !== undefined) changed.data ??= [{ nodeId: regroup.dataNode, instances: 1 }]
     if (options.skipsPageCheck) changed.rollout.skipsPageCheck = true
     const plan = runsJob && changed.job ? { ...changed, job: dueNow(changed.job, clock.wallMs()) } : changed
     this.#sizeLimit.checkChange(plan, `Service ${service} was not changed`)
@@ -356,7 +357,7 @@ export class StoredOrchestrator
   async #save(plan: ServicePlan): Promise<RolloutStatus> {
     await this.#needs.state.setPlan(plan)
     await this.#passNow()
-    return rolloutStatus(this.#known(plan.service))
+    return rolloutStatus(this.#known(plan.service), this.#needs.reconciler.reports())
   }
 
   /**

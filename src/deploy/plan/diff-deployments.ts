@@ -19,6 +19,7 @@ const UNSET = {
   inherited: undefined,
   uses: undefined,
   volumes: undefined,
+  keep: undefined,
   release: undefined,
   releaseTimeoutMs: undefined,
 }
@@ -85,6 +86,7 @@ function fieldsOf(deployment: Deployment): Map<string, string> {
   for (const { service, healthy } of deployment.dependsOn) add(`dependsOn.${service}`, healthy ? 'healthy' : 'running')
   for (const [name, target] of sorted(deployment.uses ?? {})) add(`uses.${name}`, target)
   for (const [name, volume] of sorted(deployment.volumes ?? {})) add(`volumes.${name}`, volume.name)
+  for (const { path, volume } of deployment.keep ?? []) add(`keep.${path}`, volume)
   for (const [name, value] of sorted(deployment.inherited?.env ?? {})) add(`variables.${name}`, value)
   for (const [name, secret] of sorted(deployment.inherited?.secrets ?? {}))
     add(`variables.${name}`, secretText(deployment, secret))

@@ -19,6 +19,8 @@ export interface DirectoryRecord {
   database?: Deployment['database']
   /** The names of that database's secrets. */
   secrets?: Deployment['secrets']
+  /** The kept paths of the removed services that have used it, by service. */
+  kept?: Readonly<Record<string, Deployment['keep']>>
   /** Absent until a service that uses the directory has been placed. */
   place?: Pick<DataPlace, 'nodeId' | 'installation'>
 }

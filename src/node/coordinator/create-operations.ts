@@ -1,4 +1,4 @@
-import type { Drains, Operations, ServiceRoutes } from '../../deploy/contract/operation.ts'
+import type { DataKeeping, Drains, Operations, ServiceRoutes } from '../../deploy/contract/operation.ts'
 import type { HostRouter } from '../../deploy/contract/host-steps.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { ClusterBackups } from '../../backups/coordinator/cluster-backups.ts'
@@ -37,6 +37,7 @@ import type { ProjectFeature } from '../../deploy/coordinator/projects/project-f
 import { handOver, handOverSteps, untilCopiesSettle } from '../../databases/coordinator/copy-steps.ts'
 import { variableRules } from '../../deploy/coordinator/variables/variable-rules.ts'
 import type { SecretStore } from '../../deploy/secrets/secret-store.ts'
+import { KeepOperations } from '../../deploy/coordinator/written/keep-operation.ts'
 
 export interface OperationsNeeds
   extends Omit<OperationRunnerNeeds, 'holds' | 'serviceRules' | 'describe' | 'restoreCommands' | 'withChecks'>,
@@ -65,7 +66,7 @@ export function createOperations(needs: OperationsNeeds): {
   replacements: DataReplacements
   changes: ServiceChanges
   imports: Imports
-  operations: Operations & Drains & ServiceRoutes & Restores & Repairs
+  operations: Operations & Drains & ServiceRoutes & Restores & Repairs & DataKeeping
 } {
   const { orchestrator, records, backups, router } = needs
   const holds = new Holds(needs)
@@ -123,6 +124,8 @@ export function createOperations(needs: OperationsNeeds): {
   })
   runner.register(needs.upgrades)
   runner.register(backups.handlers)
+  const keeping = new KeepOperations({ ...needs, runner })
+  runner.register(keeping.handlers)
   const replacements = new DataReplacements({ ...needs, runner })
   const operations = {
     list: () => runner.list(),
@@ -130,6 +133,7 @@ export function createOperations(needs: OperationsNeeds): {
     ended: (id) => runner.ended(id),
     cancel: (id, cancellation) => runner.cancel(id, cancellation),
     routeAfter: (...request) => changes.routeAfter(...request),
+    keepData: (...request) => keeping.keepData(...request),
     moveProblem: (route) => needs.visits.moveProblem(route),
     ...createDrains(needs, runner, handOverSteps),
     ...createRestores(backups, replacements),
@@ -138,7 +142,7 @@ export function createOperations(needs: OperationsNeeds): {
         { plans: needs.state.plans(), directories: backups.list(), reports: needs.reconciler.reports() },
         request,
       ),
-  } satisfies Operations & ServiceRoutes & Repairs
+  } satisfies Operations & ServiceRoutes & Repairs & DataKeeping
   return { runner, replacements, changes, imports, operations }
 }
 

@@ -20,7 +20,13 @@ import { lastOwnBackup } from '../../backups/coordinator/backup-records.ts'
 import type { DefaultBackups } from '../../backups/coordinator/default-backups.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
-import type { Drains, Operations, OperationStatus, ServiceRoutes } from '../../deploy/contract/operation.ts'
+import type {
+  DataKeeping,
+  Drains,
+  Operations,
+  OperationStatus,
+  ServiceRoutes,
+} from '../../deploy/contract/operation.ts'
 import type { Repairs, Restores } from '../../backups/contract/restore-operations.ts'
 import type { HostRouter } from '../../deploy/contract/host-steps.ts'
 import type { Previews } from '../../pushes/contract/previews.ts'
@@ -118,7 +124,7 @@ export interface DeployCoordinator extends Component {
   readonly deletions: ProjectDeletions
   readonly previews: Previews
   readonly proposals: Proposals
-  readonly operations: Operations & Drains & ServiceRoutes & Restores & Repairs
+  readonly operations: Operations & Drains & ServiceRoutes & Restores & Repairs & DataKeeping
   /** For the features that are created elsewhere. They register their steps before {@link startOperations}. */
   readonly runner: OperationRunner
   /** Resumes the stored operations and accepts new ones. They need the hosts, which are loaded after this component has started. */

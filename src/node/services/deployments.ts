@@ -42,6 +42,7 @@ import {
   type ServiceHost,
   recordSharedHomes,
   servicesStateOf,
+  type WriteWatch,
 } from '../../runtime/index.ts'
 import type { Caller, ServiceDefinition, ServiceDirectory } from '../../service/index.ts'
 import { createRecovery, type Vault } from '../../storage/index.ts'
@@ -62,6 +63,7 @@ export interface DeploymentsNeeds {
   membership: Membership
   program: ReleaseControl
   engine: ContainerEngine | undefined
+  writes: WriteWatch
   /** Closes the connections to and between the copies of databases that the plan no longer allows. */
   enforceRoutes: () => void
   projects: NodeProjects
@@ -104,7 +106,19 @@ export interface DeploymentComponents {
 /** Creates the deployment components. File stores are started here, because they must scan their directories before the first request. */
 export async function createDeployments(
   stack: ComponentStack,
-  { log, vault, control, verifier, membership, services, program, engine, enforceRoutes, projects }: DeploymentsNeeds,
+  {
+    log,
+    vault,
+    control,
+    verifier,
+    membership,
+    services,
+    program,
+    engine,
+    writes,
+    enforceRoutes,
+    projects,
+  }: DeploymentsNeeds,
   { identity, configuredRole, stateDirectory, artifactStoreBytesMax }: DeploymentsOptions,
 ): Promise<DeploymentComponents> {
   const { cluster } = identity
@@ -224,6 +238,7 @@ export async function createDeployments(
       verifier,
       data,
       engine,
+      writes,
       uptimeMs: () => uptime() * 1_000,
       recoveryNumber: () => recovery.number,
       installation: () => installationId({ files, random }, installationFileOf(stateDirectory)),

@@ -51,6 +51,8 @@ async function operationText({ logs }: SummaryNeeds, operation: OperationStatus)
     lines.push(...(page?.lines.toReversed().map((line) => line.message) ?? []))
   }
 
+  lines.push(...steps.flatMap(({ rollout }) => rollout?.warnings ?? []).map((text) => `warning: ${text}`))
+
   const isDone = state === 'succeeded' && !steps.some(({ rollout }) => pageFailure(rollout?.pages))
   if (message !== undefined) lines.push(isDone ? `Done: ${message}` : message)
   return lines.join('\n')

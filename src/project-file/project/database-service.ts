@@ -23,7 +23,7 @@ const PASSWORD_CHARACTERS = 40
 
 /** These would run something else than one server, or break the way in which its password is changed. */
 const REFUSED_KEYS =
-  'path build command exec kind files port hosts login sticky strip-prefix web serve once cron release health reload update data strategy env-file'.split(
+  'path build command exec kind files port hosts login sticky strip-prefix web serve keep once cron release health reload update data strategy env-file'.split(
     ' ',
   ) as (keyof ServiceKeys)[]
 

@@ -481,6 +481,9 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
         secrets: { ...Object.fromEntries(ownSecrets), ...body.secrets },
         uses: { ...Object.fromEntries(ownUses), ...body.uses },
         volumes: Object.fromEntries(volumes.map(({ local, inProject }) => [local, inProject])),
+        ...(keys.keep && {
+          keep: Object.entries(keys.keep).map(([path, volume]) => ({ path, volume: volume || null })),
+        }),
       }
       return {
         service: name,
@@ -520,13 +523,13 @@ function stripsPrefix(keys: ResolvedKeys, host: string): boolean {
 
 /** Returns the keys that `p2p export` cannot read from a deployment. */
 function definitionOf(keys: ServiceKeys): object {
-  const { path, build, image, database, copies, settings, command, port, pull, platform, volumes } = keys
+  const { path, build, image, database, copies, settings, command, port, pull, platform, volumes, keep } = keys
   const manifest = Object.entries(keys).filter(([key]) => key in MANIFEST_KEYS && key !== 'dependsOn')
   const env = Object.entries(keys.env ?? {}).filter(([, value]) => hasPlaceholders(String(value)))
   const secrets = Object.entries(keys.secrets ?? {}).filter(
     ([, value]) => database !== undefined || typeof value !== 'string',
   )
-  const own = { path, build, image, database, copies, settings, command, port, pull, platform, volumes }
+  const own = { path, build, image, database, copies, settings, command, port, pull, platform, volumes, keep }
   return {
     ...own,
     ...Object.fromEntries(manifest),

@@ -6,7 +6,7 @@ import { isServiceName } from '../../base/services/service-name.ts'
 import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base/services/uses.ts'
 import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/text/variables.ts'
 import { parseDuration } from '../../config/duration.ts'
-import { COUNT } from '../../deploy/contract/deployment-schemas.ts'
+import { KEPT_PATH, LOCAL_VOLUME_NAME, COUNT } from '../../deploy/contract/deployment-schemas.ts'
 import { GENERATED_LENGTH, PROJECT_SERVICES_MAX } from '../../deploy/contract/project-schemas.ts'
 import { type Manifest, MANIFEST_FIELDS } from '../../service/index.ts'
 import { COPIES_KEY, DATABASE_KEY, SETTINGS_KEY } from './database-keys.ts'
@@ -164,6 +164,11 @@ const OWN_KEYS = {
         'must be NAME, NAME:subfolder or NAME:~ for a program, or NAME:/path[:ro] for a container',
       ),
   ),
+  /**
+   * [Database files beside the code](docs/guides/volumes.md#data-outside-volumes), each with the volume that holds it, such as `db.sqlite3: data`. An
+   * entry stays in effect until it is set to `false`.
+   */
+  keep: z.record(KEPT_PATH, z.union([LOCAL_VOLUME_NAME, z.literal(false)])),
   /** New data that may [take the place of earlier data](docs/guides/volumes.md#renames), as the refusal names it. */
   'start-empty': listOf(TEXT),
 }

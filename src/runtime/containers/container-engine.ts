@@ -1,4 +1,4 @@
-import { realpathSync } from 'node:fs'
+import { existsSync, realpathSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { toHex } from '../../base/binary/bytes.ts'
@@ -19,6 +19,7 @@ import { EngineHealth } from './engine-health.ts'
 import { EngineImages } from './engine-images.ts'
 import { EngineNetworks, INSTALLATION_LABEL } from './engine-networks.ts'
 import { MountCopies } from './mount-copies.ts'
+import { watchedRunFileOf } from '../processes/service-directories.ts'
 
 const PROCESS_LABEL = 'p2p.process'
 /** Label with the container's name, because engines match names only by regular expression. */
@@ -127,7 +128,7 @@ export class ContainerEngine implements Component {
     if (this.#stopFile !== undefined && this.#kept.size === 0) await rm(this.#stopFile, { force: true })
   }
 
-  /** Resolves once no container of an earlier process is left, except those that the shim holds. @throws {EngineError} */
+  /** Resolves once no container of an earlier process runs, except those that the shim holds. @throws {EngineError} */
   ready(): Promise<void> {
     this.#swept ??= this.#sweep().catch((error: unknown) => {
       this.#swept = undefined
@@ -194,11 +195,16 @@ export class ContainerEngine implements Component {
     await this.client
       .call('DELETE', `/containers/${container}`, { query: { force: true, v: true } })
       .catch(ignoreStatuses(404))
+    this.release(container)
+    await this.mountCopies.remove(container)
+  }
+
+  /** Frees the addresses of a container that has exited. */
+  release(container: string): void {
     this.#containers.delete(container)
     this.#kept.delete(container)
     this.#processes.delete(container)
     this.networks.leave(container)
-    await this.mountCopies.remove(container)
   }
 
   /** Removes this node's unused networks, and its images except those of the wanted bundles. @throws {EngineError} */
@@ -249,7 +255,9 @@ export class ContainerEngine implements Component {
         await this.client.read(
           await this.client.open('POST', `/containers/${Id}/stop`, { query: { t: Labels[STOP_LABEL] ?? '0' } }),
         )
-        await this.remove(Id)
+        // The write watch removes such a container once it has set its files aside.
+        const isWatched = existsSync(watchedRunFileOf(this.stateDirectory, Labels[NAME_LABEL] ?? Id))
+        if (!isWatched) await this.remove(Id)
       }),
     )
     const failure = results.find((result) => result.status === 'rejected')

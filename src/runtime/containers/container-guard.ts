@@ -4,6 +4,8 @@ import { startChild } from '../../platform/os/index.ts'
 
 /** Label with the seconds that a container gets to stop if its node has died. */
 export const STOP_LABEL = 'p2p.stop-seconds'
+/** Label of a container that is only stopped, because the next node process has to set its files aside. */
+export const WATCHED_LABEL = 'p2p.watched'
 
 /**
  * Stops and removes the containers with a label once standard input closes or the machine's uptime reaches a deadline. Each line of input
@@ -16,8 +18,10 @@ const call = (method, path) => new Promise((resolve, reject) => {
   const options = { socketPath, method, path: prefix + '/containers/' + path, agent: false }
   require('node:http').request(options, (response) => resolve(require('node:stream/consumers').text(response))).on('error', reject).end()
 })
-const remove = async ({ Id, Labels }) => {
+const isDue = ({ Labels, State }) => !Labels['${WATCHED_LABEL}'] || !/exited|stopped|dead/.test(State)
+const remove = async ({ Id, Labels, State }) => {
   await call('POST', Id + '/stop?t=' + Labels['${STOP_LABEL}'])
+  if (Labels['${WATCHED_LABEL}'] && !/created|configured|initialized/.test(State)) return
   await call('DELETE', Id + '?force=true&v=true')
 }
 let isStopping = false
@@ -26,7 +30,7 @@ const stop = async () => {
   isStopping = true
   for (let round = 0; round < 3600; round++) {
     try {
-      const found = JSON.parse(await call('GET', 'json?all=true&filters=' + encodeURIComponent(JSON.stringify({ label: [label] }))))
+      const found = JSON.parse(await call('GET', 'json?all=true&filters=' + encodeURIComponent(JSON.stringify({ label: [label] })))).filter(isDue)
       if (found.length === 0 && round > 0) break
       await Promise.all(found.map(remove))
     } catch {}

@@ -33,6 +33,7 @@ import {
   type RunSpec,
 } from './instance-run.ts'
 import type { RunExit } from '../supervision/run-exit.ts'
+import { isWatched, type RunWatch } from '../writes/write-watch.ts'
 
 const RETRY_MS = 1_000
 /** Time limit for the remaining output after a container has exited. */
@@ -71,6 +72,7 @@ class ContainerRun implements InstanceRun, RunContainer {
   #owner: ContainerRun | undefined
   #hasLostNetwork = false
   #container: Container | undefined
+  #writes: RunWatch | undefined
   /** Set once the container has started. */
   #facts: ContainerFacts | undefined
   #output: AttachedStreams | undefined
@@ -272,7 +274,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     await Promise.all([...this.#guests].map((guest) => guest.#evict()))
     const container = this.#container
     // No replacement may start until the engine confirms that this container is gone. If the node stops first, its guard takes over.
-    const removed = container && this.#persist(() => this.#remove(container)).then(this.#removeGuard, () => {})
+    const removed = container && this.#persist(() => this.#retire(container)).then(this.#removeGuard, () => {})
     await Promise.race([removed, this.#abandoned.promise])
     if (this.#owner) this.#owner.#guests.delete(this)
     await this.#runSpec.kept?.finishOutput()
@@ -293,6 +295,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     const name = await (kept && shim ? engine.reserveKept(id, shim) : engine.reserve(id))
     const container = new Container(this.#needs, this.#runSpec, name)
     this.#container = container
+    await this.#watchWrites(container)
     const aside = await prepareFirstStart(engine.stateDirectory, spec)
     if (aside !== undefined)
       this.log.write(
@@ -331,6 +334,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     // All adopted runs are created in one turn, so each finds its owner afterwards.
     if (!record.exit) this.#running.add(this)
     await container.adopt(record)
+    await this.#watchWrites(container)
     if (record.exit) return record.exit
     this.#owner = [...this.#running].find((run) => owner !== undefined && run.#container?.name === owner)
     if (this.#owner) this.#owner.#guests.add(this)
@@ -360,6 +364,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     if (pid !== undefined) {
       this.#explainExit = this.#needs.memory.add({ instance: this.#runSpec.id, pid, isLimited })
       void this.#needs.engine.noteProcess(container.name, pid)
+      void this.#writes?.started(pid)
     }
     if (this.#request) void this.#signal(this.#request)
     this.#running.add(this)
@@ -388,6 +393,22 @@ class ContainerRun implements InstanceRun, RunContainer {
       waited.abort(),
     )
     return state ? this.#exitOf(state) : REMOVED
+  }
+
+  async #watchWrites(container: Container): Promise<void> {
+    if (!isWatched(this.#runSpec.spec)) return
+    this.#writes = await this.#needs.writes?.watch(this.#runSpec, { container: container.name }, this.log)
+    container.isWatched = this.#writes !== undefined
+  }
+
+  /** The replacement does not wait while the files are set aside. */
+  async #retire(container: Container): Promise<void> {
+    if (!this.#writes) return this.#remove(container)
+
+    await container.retire()
+    await this.#writes.ended(() => container.remove())
+    // The owner of its network is removed next.
+    if (this.#hasLostNetwork) await this.#needs.writes?.settle(this.#runSpec.spec.name)
   }
 
   /** A container that has exited is harmless, so it does not hold up the instance if the engine cannot remove it. */

@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { Settings } from '../../service/child/child-message.ts'
 import { type ContainerEngine, NAME_LABEL } from '../containers/container-engine.ts'
-import { STOP_LABEL } from '../containers/container-guard.ts'
+import { STOP_LABEL, WATCHED_LABEL } from '../containers/container-guard.ts'
 import { type MountNeeds, mountBinds, volumeFolders } from '../containers/container-mounts.ts'
 import { EngineError, ignoreStatuses } from '../containers/engine-client.ts'
 import type { EngineNetwork } from '../containers/engine-networks.ts'
@@ -19,6 +19,7 @@ import { expandPlaceholders, expandUses, expandVolumes, type Placeholders, portO
 import type { RunSpec } from './instance-run.ts'
 import { serviceVariables } from './service-variables.ts'
 import type { UseAddresses } from './use-addresses.ts'
+import { createKeptVolumes, linkContainerFiles } from '../writes/kept-files.ts'
 
 const LOOPBACK = '127.0.0.1'
 const FILES_DIRECTORY = '/run/secrets'
@@ -80,6 +81,8 @@ export function imageOf({ name, image }: ServiceSpec): ContainerImage {
 /** One container of a service, with its in-memory files and volumes. Call {@link remove} even if {@link create} fails. */
 export class Container {
   readonly name: string
+  /** Whether its files are set aside before it is removed. Set it before {@link create}. */
+  isWatched = false
   readonly #needs: MountNeeds
   readonly #engine: ContainerEngine
   readonly #runSpec: RunSpec
@@ -155,6 +158,7 @@ export class Container {
     }
 
     const hostConfig = hostConfigOf(spec.manifest, isPodman, nodeAddress)
+    await createKeptVolumes(this.#engine.stateDirectory, spec)
     const storage = await this.#createStorage(mounts)
     body['HostConfig'] = { ...hostConfig, ...storage, NetworkMode: mode, PortBindings: bindings }
 
@@ -167,6 +171,7 @@ export class Container {
 
     for (const network of otherNetworks) await this.#connectTo(network)
     for (const volume of this.#volumes) await this.#verifyVolume(volume)
+    await linkContainerFiles(this.#engine, spec, this.name, signal)
   }
 
   /** Returns what the next node process needs for {@link adopt}. */
@@ -250,6 +255,18 @@ export class Container {
   /** Expands the placeholders in arguments. Secrets are excluded, because every user of the machine can read arguments. */
   expand(args: readonly string[], where: string): string[] {
     return args.map((arg, i) => expandPlaceholders(arg, { ...this.#values, secrets: {} }, `${where}.${i}`))
+  }
+
+  /** Like {@link remove}, but leaves the stopped container and its files in the engine. @throws {EngineError} */
+  async retire(): Promise<void> {
+    this.#addresses.resolve([])
+
+    const facts = await this.inspect().catch(ignoreStatuses(404))
+    if (facts?.State.Running) {
+      await this.signal('SIGKILL')
+      await this.wait().catch(ignoreStatuses(404))
+    }
+    this.#engine.release(this.name)
   }
 
   /** Kills the container if it is running. Idempotent. @throws {EngineError} */
@@ -339,6 +356,7 @@ export class Container {
       ...customLabels,
       ...this.#engine.labelsOf(this.name),
       [NAME_LABEL]: this.name,
+      ...(this.isWatched && { [WATCHED_LABEL]: 'true' }),
       [STOP_LABEL]: String(stopsImmediately ? 0 : stopSeconds),
     }
   }

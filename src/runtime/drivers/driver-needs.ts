@@ -11,6 +11,7 @@ import type { LogBudget } from '../processes/output/log-budget.ts'
 import { ServiceLog } from '../processes/output/service-log.ts'
 import type { ShimClient } from '../shim/shim-client.ts'
 import type { KnownProjects } from '../../base/services/project-index.ts'
+import type { WriteWatch } from '../writes/write-watch.ts'
 
 /** How to start the process or thread that loads a service. */
 export interface RunnerEntry {
@@ -55,6 +56,8 @@ export interface DriverNeeds {
   visitors?: WebClients | undefined
   /** Absent if all services stop with the node process. */
   shim?: ShimClient | undefined
+  /** Absent if files outside volumes are not watched. */
+  writes?: WriteWatch | undefined
 }
 
 export interface DriverOptions {

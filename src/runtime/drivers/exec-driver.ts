@@ -1,3 +1,4 @@
+import { relative } from 'node:path'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { ServiceMetricsSnapshot } from '../../service/definition/descriptor.ts'
 import { chosenPorts } from './chosen-ports.ts'
@@ -15,6 +16,7 @@ import { ProgramEnvironment } from './program-environment.ts'
 import { type Driver, exitOf, type RunEvents, type RunSpec, type InstanceRun } from './instance-run.ts'
 import type { RunExit } from '../supervision/run-exit.ts'
 import { type RunUsage, type SpawnedProcess, spawnProcess } from '../processes/spawn-process.ts'
+import { isWatched, type RunWatch } from '../writes/write-watch.ts'
 
 /** Runs an arbitrary program. A program has no methods, and is ready once its health check passes. */
 export class ExecDriver implements Driver {
@@ -43,6 +45,7 @@ class ExecRun implements InstanceRun {
   readonly #events: RunEvents
   #process: SpawnedProcess | KeptProgram | undefined
   #setting: ProgramEnvironment | undefined
+  #writes: RunWatch | undefined
   #isStopRequested = false
   /** Whether the program has been sent its stop signal and has not been killed. */
   #isSignalled = false
@@ -123,6 +126,7 @@ class ExecRun implements InstanceRun {
       end = exitOf(error)
     }
     await this.#runSpec.kept?.finishOutput()
+    await this.#writes?.ended()
     await this.#setting?.remove().catch((error: unknown) => {
       this.#needs.log.warning('Failed to remove the temporary files of a program', {
         instance: this.#runSpec.id,
@@ -156,6 +160,7 @@ class ExecRun implements InstanceRun {
     const needs = await processes.needs()
     this.#setting = await ProgramEnvironment.prepare(files, this.#options.stateDirectory, this.#runSpec, this.ports)
     await this.#setting.fillScratch()
+    await this.#watchWrites(this.#setting)
     const request = { ...this.#setting.program(), log, mask, lease: spec.lease }
     if (this.#isStopRequested) return undefined
     if (this.#setting.ownFile !== undefined)
@@ -183,6 +188,7 @@ class ExecRun implements InstanceRun {
       this.#setting = await ProgramEnvironment.prepare(files, stateDirectory, this.#runSpec, this.ports, {
         adopted: kept.record,
       })
+      await this.#watchWrites(this.#setting)
       this.#reportReady()
     } catch (error) {
       log.warning('Failed to adopt a running program; stopping it', {
@@ -193,6 +199,16 @@ class ExecRun implements InstanceRun {
     }
     // This scans all of the machine's processes, which requests to a running program must not wait for.
     return child.follow(await processes.needs())
+  }
+
+  async #watchWrites({ written }: ProgramEnvironment): Promise<void> {
+    const { spec } = this.#runSpec
+    if (!isWatched(spec)) return
+
+    // A program with a read-only folder may still have its database in memory.
+    const layers = written && { upper: written.directory, lowers: [written.shownAt] }
+    const base = relative(spec.root ?? spec.folder, spec.folder)
+    this.#writes = await this.#needs.writes?.watch(this.#runSpec, { layers, base }, this.log)
   }
 
   #folderAdvice(line: string): string | undefined {

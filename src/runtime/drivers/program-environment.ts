@@ -20,6 +20,7 @@ import { findCommand, systemTools } from '../processes/system-tools.ts'
 import { expandPlaceholders, expandUses, expandVolumes, type Placeholders, portOf } from './placeholders.ts'
 import type { RunSpec } from './instance-run.ts'
 import { serviceVariables } from './service-variables.ts'
+import { linkProgramFiles } from '../writes/kept-files.ts'
 
 /** The part of a {@link SpawnRequest} that the service determines. */
 type ServicePart = Pick<SpawnRequest, 'instance' | 'command' | 'cwd' | 'env' | 'confinement' | 'limits'>
@@ -160,8 +161,13 @@ export class ProgramEnvironment {
   }
 
   /** Resets the scratch folders. Call it before starting a process. */
-  fillScratch(): Promise<void> {
-    return this.#layout.fillScratch()
+  async fillScratch(): Promise<void> {
+    await this.#layout.fillScratch()
+    await linkProgramFiles(this.#stateDirectory, this.#runSpec.spec, this.#layout)
+  }
+
+  get written(): ProgramLayout['written'] {
+    return this.#layout.written
   }
 
   /** If a line of output is an error about a read-only path, returns advice. */

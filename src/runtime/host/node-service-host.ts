@@ -35,6 +35,7 @@ import { sortSurvivors } from './sort-survivors.ts'
 import type { CheckedPage, VisitRequest } from '../../base/services/pages.ts'
 import { visitForLeader } from './pages/check-pages.ts'
 import type { InstanceSupervisor } from './instance-supervisor.ts'
+import type { WriteWatch } from '../writes/write-watch.ts'
 
 /** Time for in-flight HTTP requests when the node process restarts and its services continue. */
 const HANDOVER_MS_MAX = 8_000
@@ -56,6 +57,7 @@ export interface NodeServiceHostNeeds extends InstanceFactoryNeeds, LocalService
   membership: Membership
   uses?: UseListeners | undefined
   engine?: ContainerEngine | undefined
+  writes?: WriteWatch | undefined
   isBuiltin(name: string): boolean
   onChange(): void
 }

@@ -50,3 +50,13 @@ export function installationFileOf(stateDirectory: string): string {
 export function grantsFileOf(stateDirectory: string): string {
   return join(servicesStateOf(stateDirectory), '.grants')
 }
+
+/** Directory with a record of each run whose written files have yet to be set aside. */
+export function watchedRunsOf(stateDirectory: string): string {
+  return join(servicesStateOf(stateDirectory), '.writes')
+}
+
+/** @param run the name of a container, or the key of a program's run */
+export function watchedRunFileOf(stateDirectory: string, run: string): string {
+  return join(watchedRunsOf(stateDirectory), `${run}.json`)
+}

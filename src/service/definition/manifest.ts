@@ -279,7 +279,7 @@ const MANIFEST = z
         copies: z.literal(DATABASE_COPIES).optional(),
       })
       .optional(),
-    /** Declares that the data directory may be lost, so that the service is not tied to its node. */
+    /** Declares that the data directory and all files outside volumes may be lost. They then tie the service to no node, and raise no problem. */
     data: z.literal('ephemeral', 'must be "ephemeral" if the data is disposable; otherwise omit it').optional(),
     /** How a new version replaces the old one. */
     update: z

@@ -10,6 +10,8 @@ export const PROBLEM_CAUSE = z
     'calls-failing',
     'moving',
     'data-split',
+    'data-outside-volume',
+    'data-in-memory',
     'database-copies',
     'collation',
     'job-failed',

@@ -43,6 +43,11 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
     'data',
     'List the unused data: p2p data {service}. To use one, run p2p data restore {service} ID. Delete the set that you do not need: p2p data delete {service} ID',
   ],
+  'data-outside-volume': ['data', 'Move the files into a volume: p2p data keep {service}'],
+  'data-in-memory': [
+    'data',
+    'Give the app a database service, or a file in a volume. If its data is disposable, set "data: ephemeral".',
+  ],
   'database-copies': ['data', 'To see the state of each copy: p2p db status {service}'],
   collation: ['data', 'Rebuild the indexes, which blocks queries of one table at a time: p2p db reindex {service}'],
   'job-failed': [

@@ -17,6 +17,7 @@ import { imageAdvisories } from './image-advisories.ts'
 import { MemoryShortages } from './memory-shortages.ts'
 import { ProblemTracker } from './problem-list.ts'
 import { deploymentProblems, withExplanation, withLeaseRemedy } from './service-problems.ts'
+import { outsideDataProblems } from './outside-data-problems.ts'
 
 export interface ClusterProblemsNeeds {
   clock: Clock
@@ -145,6 +146,7 @@ export class ClusterProblems implements ProblemSource {
     const ofDeployments = [...deployed.values()].flatMap((status) => [
       ...copyProblems(status),
       ...deploymentProblems(status, nowMs),
+      ...outsideDataProblems(status.deployment.service, status.outsideData ?? [], nowMs),
       ...imageAdvisories(status.deployment.service, status.container?.image),
     ])
     // A node reports a job's failed run as a failing instance. That is the same problem, and the job is not a service that is down.

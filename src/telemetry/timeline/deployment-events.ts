@@ -23,6 +23,7 @@ export interface DeployedService
       | 'problems'
       | 'strays'
       | 'unusedDataOn'
+      | 'outsideData'
       | 'leaseProblem'
       | 'leasedTo'
       | 'unreachableUses'

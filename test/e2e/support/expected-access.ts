@@ -408,6 +408,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     ['switchover', 'rebuild'].map((verb) => `POST /api/databases/{service}/${verb}`),
   ],
   ['force the failover of a database', ADMINS, ['POST /api/databases/{service}/failover']],
+  ['move written data into volumes', OPERATORS, ['POST /api/deployments/{service}/data/keep']],
   ['list unused data', OPERATORS, ['GET /api/data']],
   [
     'restore or delete unused data',
@@ -564,6 +565,17 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['deploy_agent/read_upload', { upload: '00000000-0000-4000-8000-000000000000' }],
       ['deploy_agent/renew_lease', { id: 'x' }],
       ['deploy_agent/restore_copy', COPY],
+      ['deploy_agent/inspect_written', { service: 'x' }],
+      [
+        'deploy_agent/fill_volume',
+        {
+          service: 'x',
+          key: '00000000',
+          operation: 1,
+          isUndo: false,
+          volume: { directory: 'x', folder: 'x', isNew: true, paths: [] },
+        },
+      ],
       ['deploy_agent/resume_backup_task', { id: 'x' }],
       ['deploy_agent/run_backup_task', { task: { action: 'probe' } }],
       ['deploy_agent/take_plan', { plan: '', signature: '', chain: '' }],

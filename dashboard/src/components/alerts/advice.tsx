@@ -10,6 +10,7 @@ import { UndoButton } from '../projects/undo-revision.tsx'
 import { DeployHeadButton } from '../repositories/push.tsx'
 import { StartButton } from '../services/service-control.tsx'
 import { escapeInvisible } from '../visible-text.ts'
+import { KeepDataButton } from '../services/keep-data-button.tsx'
 
 const ASK_OPERATOR = 'ask an operator'
 
@@ -27,7 +28,7 @@ const FIXED_LINKS = {
 } as const
 
 /** The commands that get a link rather than a button. */
-type LinkedVerb = Exclude<AdvisedCommand['verb'], 'rollback' | 'undo' | 'start' | 'repos deploy'>
+type LinkedVerb = Exclude<AdvisedCommand['verb'], 'rollback' | 'undo' | 'start' | 'repos deploy' | 'data keep'>
 
 /** Shows a remedy with links and buttons in place of its commands. Those that need a terminal stay text. */
 export function Advice({ text }: { text: string }) {
@@ -54,6 +55,8 @@ function Command({ verb, name, flags, revision }: AdvisedCommand): ReactNode {
     if (revision === undefined) return link(`the deploys of ${name}`, deploysPage(name))
     return mayOperate ? <UndoButton project={name} revision={revision} /> : ASK_OPERATOR
   }
+  if (verb === 'data keep')
+    return mayOperate ? <KeepDataButton service={name} from={flags['from']} appearance="link" /> : ASK_OPERATOR
   if (verb === 'start') return mayOperate ? <StartButton service={name} appearance="link" /> : ASK_OPERATOR
   if (verb === 'repos deploy') return mayOperate ? <DeployHeadButton text="Deploy again…" name={name} /> : ASK_OPERATOR
 

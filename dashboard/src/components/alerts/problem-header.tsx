@@ -20,6 +20,7 @@ import { escapeInvisible } from '../visible-text.ts'
 import { WhyButton } from './why.tsx'
 import { useMayOperate } from '../../live/use-rights.ts'
 import { Advice } from './advice.tsx'
+import { KeepDataButton } from '../services/keep-data-button.tsx'
 
 /** If a problem starts within this time after a deployment, the deployment is the likely cause. */
 const AFTER_DEPLOY_MS = 3_600_000
@@ -90,6 +91,7 @@ export function ProblemHeader(props: {
       actions={
         <>
           <PageLinks trouble={trouble} openProject={openProject} />
+          <KeepButton trouble={trouble} />
           <FixButtons trouble={trouble} status={status} fixes={fixes} />
           {service !== undefined && actions}
           <LogsLink trouble={trouble} fixes={fixes} nowMs={now} />
@@ -118,8 +120,9 @@ export function ProblemHeader(props: {
 }
 
 function useFixes({ service, cause, since, remedy }: Problem, status: ApiDeploymentStatus | undefined): Fixes {
-  // Neither a restart nor a rollback fixes a backup, or a project that is over its limit.
-  const mayRestartHelp = cause !== 'service-backup' && cause !== 'project-limit'
+  // Neither a restart nor a rollback fixes a backup, or a project that is over its limit. Both take away
+  // the data that is in no volume.
+  const mayRestartHelp = !['service-backup', 'project-limit', 'data-outside-volume', 'data-in-memory'].includes(cause)
   // If the coordinator has named the change to undo, a rollback of the service may be the wrong step.
   const knowsChange =
     cause === 'trial-failed' || splitAdvice(remedy).some((part) => typeof part !== 'string' && part.verb === 'undo')
@@ -197,6 +200,13 @@ function PageLinks({ trouble, openProject }: { trouble: Problem; openProject: st
   )
 }
 
+/** Offers the first `p2p data keep` that the remedy advises. */
+function KeepButton({ trouble }: { trouble: Problem }): ReactNode {
+  const commands = splitAdvice(trouble.remedy).filter((part) => typeof part !== 'string')
+  const keep = commands.find(({ verb }) => verb === 'data keep')
+  return keep && <KeepDataButton service={keep.name} from={keep.flags['from']} appearance="main" />
+}
+
 /** Offers a restart, after the rollback of the project or the service if one is suggested. */
 function FixButtons({ trouble: { service }, status, fixes }: FixProps): ReactNode {
   const { mayRestartHelp, deploy, owner, rollsBackOwner, suggestsRestart } = fixes
@@ -224,7 +234,8 @@ function UnlikelyFixButtons({ trouble: { service, cause }, status, fixes }: FixP
 /** Links to the logs at the start of the problem. It is the main button if there is no better next step. */
 function LogsLink({ trouble, fixes, nowMs }: { trouble: Problem; fixes: Fixes; nowMs: number }): ReactNode {
   const { project, service, cause, since } = trouble
-  const hasServiceStep = service !== undefined && (fixes.hasSuggestion || cause === 'service-backup')
+  const hasServiceStep =
+    service !== undefined && (fixes.hasSuggestion || cause === 'service-backup' || cause === 'data-outside-volume')
   const hasBetterStep = project !== undefined || hasServiceStep
 
   return (

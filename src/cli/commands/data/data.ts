@@ -12,6 +12,7 @@ import { INTERRUPTED } from '../../../client/session/follow/follow-rollout.ts'
 import { sendInput } from '../services/command-input.ts'
 import { registerUnusedData } from './unused-data.ts'
 import { registerUpgrade } from './data-upgrade.ts'
+import { registerKeep } from './data-keep.ts'
 
 /** Idle timeout. The node sends a heartbeat every few seconds. */
 const IDLE_MS_MAX = 60_000
@@ -23,11 +24,13 @@ export function register(command: Command, wrap: ActionWrapper): void {
   importCommand(command).action(wrap(importData))
   registerUnusedData(command, wrap)
   registerUpgrade(command, wrap)
+  registerKeep(command, wrap)
   command.addHelpText(
     'after',
     `
 Without a command, lists the data that is not in use: what a move, an import or a restore
 set aside, and what a service left behind on a node. It stays until you delete it.
+What an instance wrote outside its volumes stays for a week.
 
 The file is a plain tar archive; "-" means standard output or input. An export to a name that
 ends in .gz or .tgz is compressed, and an import accepts gzip. The service starts again even
@@ -36,6 +39,7 @@ if the command is interrupted. A failed import leaves the data in use unchanged.
 Examples:
   p2p data postgres
   p2p data restore postgres worker-1-3fa9c2d1
+  p2p data keep shop-web
   p2p data export postgres postgres.tar.gz
   p2p data import postgres postgres.tar.gz
   tar -c -C ./uploads . | p2p data import wiki - --yes

@@ -52,6 +52,7 @@ async function listCopies(
     value: ({ expires_ms: expiresMs }: UnusedDirectory) =>
       expiresMs === undefined ? 'never' : relativeTime(expiresMs, cli.wallMs()),
   }
+  const written = { title: 'FILES', value: (unused: UnusedDirectory) => unused.written?.join(', ') }
   await show(cli, flags.output, listed, () =>
     listed.copies.length === 0
       ? `No unused data${service === undefined ? '' : ` of ${plain(service)}`} was found\n`
@@ -63,6 +64,7 @@ async function listCopies(
           { title: 'MODIFIED', value: (unused) => relativeTime(unused.modified_ms, cli.wallMs()) },
           { title: 'KIND', value: (unused) => unused.kind },
           ...(listed.copies.some((unused) => unused.expires_ms !== undefined) ? [expiry] : []),
+          ...(listed.copies.some((unused) => unused.written) ? [written] : []),
           { title: 'PATH', value: (unused) => unused.path },
         ]),
   )

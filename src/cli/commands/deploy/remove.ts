@@ -59,7 +59,8 @@ async function removeService(
   service: string,
   flags: { yes?: boolean },
 ): Promise<void> {
-  const { data } = await session.call('GET /api/deployments/{service}', { params: { service } })
+  const { data, removal_note: note } = await session.call('GET /api/deployments/{service}', { params: { service } })
+  if (note !== undefined) cli.stderr.write(`${plain(note)}\n`)
   const stays = data ? `. Its data stays on ${data.node_ids.map(plain).join(', ')}` : ''
   if (!flags.yes)
     await confirm(cli, `${service} will be stopped on all nodes and its history deleted${stays}. Continue?`, '--yes')

@@ -9,7 +9,7 @@ import { followJobRun } from './report-job-run.ts'
 import { watchUntil } from './watch-until.ts'
 import { ServiceLines } from './service-lines.ts'
 import { pageFailure } from '../../../base/services/pages.ts'
-import { pageLines } from '../../../deploy/contract/text/page-lines.ts'
+import { pageLines, warningLines } from '../../../deploy/contract/text/page-lines.ts'
 
 type Step = ApiOperation['steps'][number]
 
@@ -96,7 +96,7 @@ export async function reportOperation(
   const { state, message, kind, subject, steps } = ended
   if (flags.detach) {
     cli.stderr.write(
-      `The ${kind === 'variables' ? 'change' : kind} of ${plain(subject)} has begun. ${progressHint(started, options.watch)}\n`,
+      `The ${kind === 'variables' || kind === 'keep' ? 'change' : kind} of ${plain(subject)} has begun. ${progressHint(started, options.watch)}\n`,
     )
     return 0
   }
@@ -106,6 +106,12 @@ export async function reportOperation(
   const isDone = state === 'succeeded' && !rollouts.some(({ pages }) => pageFailure(pages))
   const title = isDone ? `${style('green', 'Done:')} ` : ''
   if (message !== undefined) cli.stderr.write(`${title}${plain(message)}\n`)
+  cli.stderr.write(
+    warningLines(
+      steps.map(({ rollout }) => rollout),
+      style,
+    ),
+  )
   if (!options.omitsPages) cli.stderr.write(pageLines(rollouts, style))
   return state === 'succeeded' ? 0 : jobCode || 1
 }

@@ -7,7 +7,7 @@ import { lineView, type RolloutProgress, withRelease } from '../../../deploy/con
 import { requestFor } from '../api-client.ts'
 import type { Session } from '../connect.ts'
 import { followEvents } from './follow-events.ts'
-import { pageLines } from '../../../deploy/contract/text/page-lines.ts'
+import { pageLines, warningLines } from '../../../deploy/contract/text/page-lines.ts'
 
 /** Conventional shell exit code for an interrupted process. */
 export const INTERRUPTED = 130
@@ -48,7 +48,7 @@ export async function followRollout(cli: CliContext, session: Session, started: 
   } finally {
     interruption.dispose()
   }
-  cli.stderr.write(`${outcomeText(rollout, style)}\n`)
+  cli.stderr.write(`${outcomeText(rollout, style)}\n${warningLines([rollout], style)}`)
   if (rollout.state === 'succeeded') cli.stderr.write(pageLines([rollout], style))
   if (rollout.state === 'failed' || rollout.state === 'rolled-back') {
     cli.stderr.write(`For the cause, run: p2p why ${plain(rollout.service)}\n`)

@@ -25,3 +25,12 @@ export function pageLines(
   }
   return parts.works + parts.warning + parts.fails
 }
+
+/** Returns a line for each warning of some rollouts. */
+export function warningLines(
+  rollouts: readonly ({ warnings?: readonly string[] | undefined } | undefined)[],
+  style: TextStyle,
+): string {
+  const warnings = rollouts.flatMap((rollout) => rollout?.warnings ?? [])
+  return warnings.map((text) => `${style(...LABELS.warning)} ${plain(text)}\n`).join('')
+}

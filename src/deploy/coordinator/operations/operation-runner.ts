@@ -273,7 +273,7 @@ export class OperationRunner implements Operations {
         notes,
         ...(hasLogs && step.log && { log: step.log }),
         isUndo,
-        rollout: hasRollout ? rolloutStatus(plan) : undefined,
+        rollout: hasRollout ? rolloutStatus(plan, this.#needs.reconciler.reports()) : undefined,
       }
     }
     const releasedAtMs =

@@ -18,6 +18,7 @@ const VERBS: Readonly<Record<OperationKind, string>> = {
   secret: 'rolling out a secret to',
   import: 'importing data into',
   route: 'routing hosts to',
+  keep: 'moving data into volumes in',
   rotate: 'changing a database password in',
   'cluster-upgrade': 'upgrading',
   backup: 'backing up',

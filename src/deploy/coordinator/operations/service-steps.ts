@@ -91,18 +91,24 @@ export function serviceSteps(
     stop: {
       async run({ service }, context) {
         const plan = state.plan(service)
+        const note = context.operation().kind === 'stop' && orchestrator.list([service])[0]?.removalNote
         if (plan && !deploymentOf(plan).isStopped) {
           await context.save({ wasRunning: true })
           await orchestrator.stop(service, context.operation().by)
         }
         await untilExited(needs, [service], context)
-        return { state: 'succeeded', message: `Stopped: ${service}` }
+        return { state: 'succeeded', message: `Stopped: ${service}`, ...(note && { notes: [note] }) }
       },
     },
     remove: {
       async run({ service, isPruned }, context) {
+        const note = orchestrator.list([service])[0]?.removalNote
         if (state.plan(service)) await context.complete(orchestrator.remove(service, context.operation().by, isPruned))
-        return { state: 'succeeded', message: `Removed: ${service}. Its data stays on the nodes` }
+        return {
+          state: 'succeeded',
+          message: `Removed: ${service}. Its data stays on the nodes`,
+          ...(note && { notes: [note] }),
+        }
       },
     },
     renew: { run: (step, context) => renew(needs, step, context) },

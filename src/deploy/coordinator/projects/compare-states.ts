@@ -30,6 +30,7 @@ const SETTINGS: readonly [path: RegExp, title: string, kind: ComparisonRow['kind
   [/^secrets\./, 'Secret ', 'secret'],
   [/^uses\./, 'Connection ', 'setting'],
   [/^volumes\./, 'Volume ', 'setting'],
+  [/^keep\./, 'Volume of ', 'setting'],
   [/^dependsOn\./, 'Waits for ', 'setting'],
   [/^granted\./, 'Permission ', 'setting'],
   [/^placement\.labels\./, 'Node label ', 'setting'],

@@ -148,6 +148,7 @@ export function requestFor(deployment: Deployment): RequestedService['request'] 
     healthyMs,
     deadlineMs,
     check: deployment.check,
+    ...(deployment.keep && { keep: deployment.keep }),
     config,
     env,
     secrets,

@@ -289,6 +289,11 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     init: jsonBody({ names: ['shop'], action: 'run' }),
     status: 202,
   }),
+  'POST /api/deployments/{service}/data/keep': () => ({
+    path: '/api/deployments/shop/data/keep',
+    init: jsonBody({}),
+    status: 202,
+  }),
   'POST /api/data/upgrades': () => ({
     path: '/api/data/upgrades',
     init: jsonBody({ service: 'shop', artifact: 'a'.repeat(64) }),

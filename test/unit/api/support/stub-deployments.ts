@@ -477,6 +477,7 @@ export function stubOperations(
     planRepair: () => ({ directories: [] }),
     planRestore: () => ({ backups: {}, services: [], consequences: [], summary: '', warnings: [] }),
     restore: async () => OPERATION,
+    keepData: async () => OPERATION,
     upgradeData: async () => OPERATION,
     restoreDirectory: async () => ({
       id: '1',

@@ -1,0 +1,98 @@
+import { formatBytes } from '../../../base/binary/bytes.ts'
+import { DeployError } from '../../../base/errors.ts'
+import type { WrittenItem } from '../../../runtime/contract/written-data.ts'
+import { KEPT_PATH } from '../../contract/deployment-schemas.ts'
+import { byValue, itemsText, keepCommand, type OutsideData, OWN_FOLDER_ADVICE } from '../../contract/outside-data.ts'
+import { isAtOrBelow, type KeptPath } from '../../plan/kept-paths.ts'
+
+export interface KeepPlan {
+  /** The paths that get new volumes. */
+  added: KeptPath[]
+  /** The paths whose volumes get other content. */
+  refilled: KeptPath[]
+  /** The items that no volume can hold. */
+  left: WrittenItem[]
+}
+
+export function keepRefusal(service: string, reason: string): DeployError {
+  return new DeployError('P2P_DEPLOY_REFUSED', `Cannot keep the data of ${service}: ${reason}`, { service })
+}
+
+/** Chooses the data to keep. Only an explicit choice replaces the content of a volume. @throws {DeployError} */
+export function chooseData(service: string, all: readonly OutsideData[], from: string | undefined): OutsideData {
+  const sets = all.filter(({ items }) => items.length > 0).sort(byValue)
+  const candidates = sets.filter(({ id, hasVolumes }) => (from === undefined ? !hasVolumes : id === from))
+  const chosen = candidates.find(({ endedMs }) => endedMs === undefined) ?? candidates[0]
+  if (chosen) return chosen
+
+  if (from !== undefined) throw keepRefusal(service, `it has no data ${from}. List the data with: p2p data ${service}`)
+  const earlier = sets.find(({ isCopied }) => !isCopied)
+  const offer = earlier ? `. To replace their content with earlier files: ${keepCommand(earlier)}` : ''
+  throw keepRefusal(service, `it has no database or uploads outside its volumes${offer}`)
+}
+
+/** Refuses to stop an instance whose data could not all be copied. @throws {DeployError} */
+export function requireRoom(
+  { service, nodeId, sizeBytes, omissions, endedMs }: OutsideData,
+  availableBytes: number,
+): void {
+  const isRunning = endedMs === undefined
+  const byHand = `copy the files out with p2p exec ${service}`
+  if (isRunning && omissions.length > 0)
+    throw keepRefusal(service, `it would lose ${omissions.join(', ')}. Delete what it does not need, or ${byHand}`)
+
+  // A running instance's files are copied twice, and the second copy may take only half of what the first has left.
+  const limitBytes = isRunning ? availableBytes / 1.5 : availableBytes
+  if (sizeBytes <= limitBytes) return
+  const sizes = `it takes ${formatBytes(sizeBytes)}, but ${nodeId} can copy only ${formatBytes(limitBytes)}`
+  throw keepRefusal(service, `${sizes}. Free up disk space there${isRunning ? `, or ${byHand}` : ''}`)
+}
+
+/**
+ * Decides which volume each item goes to.
+ * @param context.takenNames the names of the project's volumes, which may hold other data
+ * @throws {DeployError} P2P_DEPLOY_REFUSED
+ */
+export function planKeep(
+  { service, items, endedMs }: OutsideData,
+  context: { stored: readonly KeptPath[]; takenNames: readonly string[]; mayRefill: boolean },
+): KeepPlan {
+  const { stored, mayRefill } = context
+  const taken = new Set([...context.takenNames, ...stored.map(({ volume }) => volume)])
+  const plan: KeepPlan = { added: [], refilled: [], left: [] }
+
+  for (const item of items) {
+    const holders = stored.filter(({ path }) => isAtOrBelow(item.path, path))
+    const [holder] = holders.sort((a, b) => b.path.length - a.path.length)
+    const place = placeOf(item, stored)
+
+    if (holder && mayRefill) plan.refilled.push(holder.isFolder ? holder : { ...holder, path: item.path })
+    else if (holder || !place) plan.left.push(item)
+    else plan.added.push({ ...place, volume: takeName(service, place.path, taken) })
+  }
+
+  const losesDatabase = endedMs === undefined && plan.left.some(({ kind }) => kind !== 'uploads')
+  if (losesDatabase || plan.left.length === items.length)
+    throw keepRefusal(service, `no volume can hold only ${itemsText(plan.left)}. ${OWN_FOLDER_ADVICE}`)
+  return plan
+}
+
+function placeOf(
+  { path, folder, isLinkable }: WrittenItem,
+  stored: readonly KeptPath[],
+): Omit<KeptPath, 'volume'> | undefined {
+  const isUsable = (place: string): boolean =>
+    KEPT_PATH.safeParse(place).success && !stored.some((other) => isAtOrBelow(other.path, place))
+
+  if (folder !== undefined && isUsable(folder)) return { path: folder, isFolder: true }
+  return isLinkable && isUsable(path) ? { path } : undefined
+}
+
+function takeName(service: string, path: string, taken: Set<string>): string {
+  const stem = `${service.slice(0, 36)}-${path.split('/').at(-1)}`.replaceAll(/[^\w-]/g, '-').slice(0, 58)
+  let name = stem
+  for (let number = 2; taken.has(name); number++) name = `${stem}-${number}`
+
+  taken.add(name)
+  return name
+}

@@ -1,0 +1,83 @@
+import type { NodeId } from '../../../base/cluster/identity.ts'
+import type { WrittenData } from '../../../runtime/contract/written-data.ts'
+import { byValue, dataText, keepCommand, type OutsideData } from '../../contract/outside-data.ts'
+import type { DeployPlan } from '../../contract/deployment.ts'
+import type { PlanReport } from '../../model.ts'
+import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
+import { isAtOrBelow, type KeptPath } from '../../plan/kept-paths.ts'
+
+const WARNINGS_MAX = 3
+
+type Reports = ReadonlyMap<NodeId, PlanReport>
+
+/** @param stored the service's paths that are in volumes */
+export function outsideDataOf(data: WrittenData, nodeId: NodeId, stored: readonly KeptPath[]): OutsideData {
+  const isStored = ({ path }: { path: string }): boolean => stored.some((each) => isAtOrBelow(path, each.path))
+  const hasVolumes = data.items.length > 0 && data.items.every(isStored)
+  return { ...data, id: `${nodeId}-${data.key}`, nodeId, hasVolumes }
+}
+
+/** Lists what the nodes report of a service, most valuable first. */
+export function reportedOutsideData(
+  reports: Reports,
+  service: string,
+  stored: readonly KeptPath[] = [],
+): OutsideData[] {
+  const found: OutsideData[] = []
+  for (const [nodeId, { written = [] }] of reports) {
+    for (const data of written) if (data.service === service) found.push(outsideDataOf(data, nodeId, stored))
+  }
+  return found.sort(byValue)
+}
+
+/** Warns, before a change, of the data of the instances that it would end. */
+export function plannedLossWarnings(
+  reports: Reports,
+  { service, nodes }: Pick<DeployPlan, 'service' | 'nodes'>,
+): string[] {
+  const ending = nodes.filter(({ from, to, replaces }) => replaces || to < from).map(({ nodeId }) => nodeId)
+  const running = reportedOutsideData(reports, service).filter(
+    ({ nodeId, endedMs }) => endedMs === undefined && ending.includes(nodeId),
+  )
+
+  const warnings = running
+    .filter(({ items }) => items.length > 0)
+    .map(
+      (data) =>
+        `no volume holds ${dataText(data)}. New instances start without these files, which are set aside for a week. To move them into a volume: ${keepCommand(data)}`,
+    )
+  if (running.some(({ memoryDatabase }) => memoryDatabase)) warnings.push('its in-memory database will be emptied')
+  return warnings.slice(0, WARNINGS_MAX)
+}
+
+/** Says what has become of the data of the instances that a service's last rollout ended. */
+export function rolloutWarnings(reports: Reports, plan: ServicePlan): string[] {
+  const { startedAtMs, endedAtMs = Infinity, state } = plan.rollout
+  const { processGeneration, isStopped } = deploymentOf(plan)
+
+  const isEnded = ({ generation, startedMs, endedMs, isCopied }: OutsideData): boolean => {
+    if (isCopied || startedMs > endedAtMs) return false
+    if (endedMs !== undefined) return endedMs >= startedAtMs
+    // A rollout does not wait for its old instances to exit.
+    return state === 'succeeded' && (isStopped || generation !== processGeneration)
+  }
+  return reportedOutsideData(reports, plan.service).filter(isEnded).flatMap(setAsideTexts).slice(0, WARNINGS_MAX)
+}
+
+/** Says what becomes of the data of a service that is about to be stopped or removed. */
+export function removalNote(all: readonly OutsideData[]): string | undefined {
+  const data = all.find(({ items, endedMs }) => !endedMs && items.length > 0)
+  return data && `Set aside for only a week: ${dataText(data)}. See: p2p data ${data.service}`
+}
+
+function setAsideTexts(data: OutsideData): string[] {
+  const { service, items, omissions, endedMs } = data
+  const texts: string[] = []
+  if (items.length > 0)
+    texts.push(
+      `${service} had ${dataText(data)} outside its volumes. The files are set aside for a week. To bring them back in a volume: ${keepCommand(data)}`,
+    )
+  if (endedMs !== undefined && omissions.length > 0)
+    texts.push(`${service} had files that could not be set aside: ${omissions.join(', ')}`)
+  return texts
+}

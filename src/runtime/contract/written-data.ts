@@ -1,0 +1,63 @@
+import { z } from 'zod'
+import { DAY_MS, MINUTE_MS } from '../../base/time.ts'
+
+/** How long the files of an instance that has ended are retained. */
+export const WRITTEN_DATA_TTL_MS = 7 * DAY_MS
+
+/** Name prefix of those files' directory, which is beside the service's data directory. The key is appended. */
+export const WRITTEN_DATA_PREFIX = 'data-replaced-written-'
+
+const PATH = z.string().max(4_096)
+
+/** A database, or uploads. A container's paths are absolute, and a program's are relative to its folder. */
+const WRITTEN_ITEM = z.object({
+  /** `uploads`, or the name of a database engine. */
+  kind: z.string().max(32),
+  path: PATH,
+  /** The folder that holds the item and no code, so that a volume can take its place. */
+  folder: PATH.optional(),
+  /** Set for a database that also works through a symbolic link. */
+  isLinkable: z.boolean().optional(),
+})
+export type WrittenItem = z.infer<typeof WRITTEN_ITEM>
+
+/** The data that one run of an instance has written outside its volumes. */
+export const WRITTEN_DATA = z.object({
+  service: z.string().max(63),
+  /** Stays the same when the files are set aside. */
+  key: z.string().regex(/^[\da-f]{8}$/),
+  generation: z.number(),
+  startedMs: z.number(),
+  /** Set once the files have been set aside. */
+  endedMs: z.number().optional(),
+  items: z.array(WRITTEN_ITEM).max(64).readonly(),
+  /** The number of items beyond those that are listed. */
+  unlisted: z.number(),
+  sizeBytes: z.number(),
+  /** What was not examined or could not be set aside, with the reason. */
+  omissions: z.array(z.string().max(1_024)).max(64).readonly(),
+  /** Where the run has shown that its database is in memory. It never quotes a value. */
+  memoryDatabase: z.string().max(512).optional(),
+  /** Set once the files have been copied to volumes. */
+  isCopied: z.boolean().optional(),
+})
+export type WrittenData = z.infer<typeof WRITTEN_DATA>
+
+export type DataFindings = Pick<WrittenData, 'items' | 'unlisted' | 'sizeBytes' | 'omissions'>
+
+const FOLDER_NAME = z.string().regex(/^\w[\w.-]{0,62}$/)
+
+/** A volume, and the written paths that become its content. */
+export const VOLUME_FILL = z.strictObject({
+  directory: FOLDER_NAME,
+  folder: FOLDER_NAME,
+  /** Whether the service did not have this volume before. */
+  isNew: z.boolean(),
+  paths: z.array(PATH).max(64),
+})
+export type VolumeFill = z.infer<typeof VOLUME_FILL>
+
+/** Time limit for examining a service's files, or for setting them aside and copying them to volumes. */
+export const WRITTEN_DATA_CALL_MS_MAX = 10 * MINUTE_MS
+
+export const INSPECTED_DATA = z.object({ sets: z.array(WRITTEN_DATA), availableBytes: z.number() })

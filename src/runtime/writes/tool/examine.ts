@@ -1,0 +1,94 @@
+import { existsSync } from 'node:fs'
+import { posix } from 'node:path'
+import type { DataFindings } from '../../contract/written-data.ts'
+import { type CopyRequest, DataCopy } from './copy-data.ts'
+import { type FoundItem, findData, type OnOmission } from './find-data.ts'
+import { bytePathOf, bytesOf, Layer, LayerStack } from './layers.ts'
+import { foldersAbove, parentOf } from './recognise.ts'
+
+const ITEMS_LISTED_MAX = 16
+const OMISSIONS_LISTED_MAX = 8
+const OMITTED_PATH_CHARACTERS_MAX = 300
+
+export interface Layers {
+  upper: string
+  /** The topmost comes first. */
+  lowers: readonly string[]
+}
+
+export interface ToolRequest extends Layers {
+  /** A program's folder within the layers. The paths in the result are relative to it, or else absolute. */
+  base?: string | undefined
+  entriesMax: number
+  /** See `Search`. */
+  unknownFolders?: readonly string[]
+  copy?: CopyRequest | undefined
+  /** Takes these items instead of searching. */
+  items?: FoundItem[]
+}
+
+/** Finds the data in an upper layer, and copies it if that is requested. It blocks, so it needs its own process. */
+export function examine(request: ToolRequest): DataFindings {
+  const { base, entriesMax } = request
+  // A program's build may have been removed together with its service.
+  const lowers = request.lowers.filter((path) => existsSync(path)).map((path) => new Layer(path))
+  const overlay = new LayerStack(new Layer(request.upper), lowers)
+  const shown = (path: string): string => {
+    const absolute = `/${bytesOf(path).toString()}`
+    return base === undefined ? absolute : posix.relative(`/${base}`, absolute) || '.'
+  }
+
+  const omitted = new Map<string, string>()
+  const omit: OnOmission = (path, reason) => void omitted.set(path, reason)
+  const unknownFolders = new Set(request.unknownFolders?.map(bytePathOf))
+  const items = request.items ?? findData({ overlay, entriesMax, unknownFolders, omit })
+
+  // A folder is copied whole, however little of it the search has seen.
+  if (request.copy) forgetWithin(omitted, new Set(items.map(({ folder }) => folder)))
+  const sizeBytes = request.copy ? copyItems(new DataCopy(overlay, request.copy, omit), items) : sizeOf(overlay, items)
+
+  const listed = items.slice(0, ITEMS_LISTED_MAX)
+  return {
+    items: listed.map(({ kind, path, folder, isLinkable }) => ({
+      kind,
+      path: shown(path),
+      ...(folder !== undefined && { folder: shown(folder) }),
+      ...(isLinkable && { isLinkable }),
+    })),
+    unlisted: items.length - listed.length,
+    sizeBytes,
+    omissions: describeOmissions(omitted, shown),
+  }
+}
+
+function forgetWithin(omitted: Map<string, string>, folders: ReadonlySet<string | undefined>): void {
+  for (const path of omitted.keys()) {
+    if ([...foldersAbove(path), path].some((folder) => folders.has(folder))) omitted.delete(path)
+  }
+}
+
+/** Databases come first, so they get the space if it is short. */
+function copyItems(copy: DataCopy, items: readonly FoundItem[]): number {
+  for (const file of items.flatMap(({ files }) => files)) copy.addFile(file)
+  for (const { folder } of items) if (folder !== undefined) copy.addFolder(folder)
+  return copy.sizeBytes
+}
+
+function sizeOf({ upper }: LayerStack, items: readonly FoundItem[]): number {
+  const files = items.flatMap((item) => item.files)
+  return files.reduce((sum, file) => sum + (upper.stat(file)?.size ?? 0), 0)
+}
+
+/** Names the first paths, and then the folder that holds all the others. */
+function describeOmissions(omitted: ReadonlyMap<string, string>, shown: (path: string) => string): string[] {
+  const quote = (path: string): string => shown(path).slice(0, OMITTED_PATH_CHARACTERS_MAX)
+  const named = [...omitted].slice(0, OMISSIONS_LISTED_MAX).map(([path, reason]) => `${quote(path)} (${reason})`)
+  const others = [...omitted.keys()].slice(OMISSIONS_LISTED_MAX)
+  if (others[0] === undefined) return named
+
+  let common = parentOf(others[0])
+  for (const path of others) {
+    while (common !== '' && !path.startsWith(`${common}/`)) common = parentOf(common)
+  }
+  return [...named, `${others.length} more in ${quote(common)}`]
+}

@@ -1,0 +1,146 @@
+import { systemCode } from '../../../base/system/system-errors.ts'
+import type { WrittenItem } from '../../contract/written-data.ts'
+import { type LayerEntry, type LayerStack, walk } from './layers.ts'
+import {
+  assetsFolderOf,
+  companionsOf,
+  type DatabaseFormat,
+  databaseFormatOf,
+  foldersAbove,
+  isCode,
+  isIgnoredFolder,
+  isNamedUploads,
+  isPlaceholder,
+  parentOf,
+  uploadFolderOf,
+} from './recognise.ts'
+
+/** A folder with more shipped entries than this counts as code. */
+const SHIPPED_ENTRIES_MAX = 1_000
+/** One crowded folder gets only this share of a search, so that it cannot hide a database in another. */
+const FOLDER_SHARE = 0.25
+
+export interface FoundItem extends WrittenItem {
+  /** The written files that belong to it. Its `folder` may hold more. */
+  files: string[]
+}
+
+/** Receives a path that is left out, and the reason. */
+export type OnOmission = (path: string, reason: string) => void
+
+export interface Search {
+  overlay: LayerStack
+  entriesMax: number
+  /** Folders whose shipped files are unknown, and so may be code. */
+  unknownFolders: ReadonlySet<string>
+  omit: OnOmission
+}
+
+/** Finds the databases, and then the uploads, in an upper layer. */
+export function findData(search: Search): FoundItem[] {
+  const heads = readHeads(search)
+  const generated = new Set([...heads.keys()].flatMap((path) => assetsFolderOf(path) ?? []))
+  const databases = new Map<string, FoundItem>()
+  const uploads = new Map<string, string[]>()
+
+  for (const [path, head] of heads) {
+    const format = databaseFormatOf(path, head)
+    if (format) {
+      const place = format.name ? path.replace(format.name, '') : path
+      if (!databases.has(place) && isModified(search.overlay, path, format))
+        databases.set(place, databaseItem(search, place, format, heads))
+      continue
+    }
+
+    const folder = uploadFolderOf(path, head, generated)
+    if (folder === undefined) continue
+    if (uploads.has(folder)) uploads.get(folder)?.push(path)
+    else if (!search.overlay.isUnchanged(path)) uploads.set(folder, [path])
+  }
+
+  const uploadItems = [...uploads].map(([folder, files]) => uploadItem(search, folder, files))
+  return mergeNested([...databases.values(), ...uploadItems])
+}
+
+/** Reads the beginning of each written file, breadth first. */
+function readHeads({ overlay: { upper }, entriesMax, omit }: Search): Map<string, string> {
+  const heads = new Map<string, string>()
+  const pending: LayerEntry[] = [{ layer: upper, path: '', type: 'folder' }]
+
+  for (const { path, type } of pending) {
+    try {
+      if (type === 'file') heads.set(path, upper.head(path))
+      if (type !== 'folder' || isIgnoredFolder(path)) continue
+
+      const countMax = Math.floor((entriesMax - pending.length) * FOLDER_SHARE)
+      const entries = upper.list(path, countMax + 1)
+      if (entries.length > countMax) omit(path, 'too many files')
+      for (const entry of entries.slice(0, countMax)) pending.push(entry)
+    } catch (error) {
+      omit(path, `unreadable: ${systemCode(error)}`)
+    }
+  }
+  return heads
+}
+
+/** A shipped database may have all its changes in its journal. */
+function isModified(overlay: LayerStack, path: string, { kind }: DatabaseFormat): boolean {
+  const files = [path, ...companionsOf(path, kind)]
+  return files.some((file) => Boolean(overlay.upper.stat(file)?.size) && !overlay.isUnchanged(file))
+}
+
+function databaseItem(
+  search: Search,
+  path: string,
+  { kind, layout }: DatabaseFormat,
+  heads: ReadonlyMap<string, string>,
+): FoundItem {
+  if (layout === 'folder') {
+    const files = [...heads.keys()].filter((file) => path === '' || file.startsWith(`${path}/`))
+    return { kind, path, files, folder: shipsOnly(search, path, isNotCode) ? path : undefined }
+  }
+
+  const files = [path, ...companionsOf(path, kind).filter((file) => search.overlay.upper.stat(file)?.isFile())]
+  // A volume would freeze any other shipped file, such as a fixture.
+  const isOwn = (entry: LayerEntry): boolean => files.includes(entry.path) || isPlaceholder(entry.path)
+  const folder = shipsOnly(search, parentOf(path), isOwn) ? parentOf(path) : undefined
+  return { kind, path, files, folder, isLinkable: layout === 'linkable' }
+}
+
+function uploadItem(search: Search, folder: string, files: string[]): FoundItem {
+  // Apps sort uploads into folders by date or user, and the volume must also hold the next of those.
+  const outermost = foldersAbove(folder).find((above) => shipsOnly(search, above, ({ path }) => isPlaceholder(path)))
+  const path = isNamedUploads(folder) ? folder : (outermost ?? folder)
+  return { kind: 'uploads', path, files, folder: shipsOnly(search, path, isNotCode) ? path : undefined }
+}
+
+/** A compiled program has no extension. */
+function isNotCode({ layer, path }: LayerEntry): boolean {
+  return !isCode(path) && !layer.head(path).startsWith('\x7fELF')
+}
+
+/** Whether every file that was shipped in a folder passes a test. */
+function shipsOnly({ overlay, unknownFolders }: Search, folder: string, test: (file: LayerEntry) => boolean): boolean {
+  if (folder === '' || unknownFolders.has(folder)) return false
+
+  let count = 0
+  for (const entry of walk(overlay.lowers, folder, SHIPPED_ENTRIES_MAX)) {
+    if (entry.type === 'file' && !test(entry)) return false
+    count++
+  }
+  return count < SHIPPED_ENTRIES_MAX
+}
+
+/** Makes one item of all those within the same folder. The first of them names it. */
+function mergeNested(items: readonly FoundItem[]): FoundItem[] {
+  const folders = new Set(items.map(({ folder }) => folder))
+  const outermostOf = ({ path }: FoundItem): string | undefined =>
+    [...foldersAbove(path), path].find((folder) => folders.has(folder))
+
+  const groups = Map.groupBy(items, (item) => outermostOf(item) ?? item)
+  return [...groups.values()].map((group) => {
+    const first = group[0] as FoundItem
+    if (group.length === 1) return first
+    return { ...first, isLinkable: false, folder: outermostOf(first), files: group.flatMap(({ files }) => files) }
+  })
+}

@@ -1,0 +1,137 @@
+/*
+ * Reads the layers of an overlay file system. The app may change its layer meanwhile, so no link is ever followed.
+ * Paths are Latin-1 strings with one character for each byte, because a file's name need not be valid UTF-8.
+ */
+import { closeSync, constants, type Dirent, lstatSync, opendirSync, openSync } from 'node:fs'
+import { readlinkSync, readSync, realpathSync, type Stats } from 'node:fs'
+import { systemCode } from '../../../base/system/system-errors.ts'
+import { HEAD_BYTES, nameOf, parentOf } from './recognise.ts'
+
+const MISSING_CODES: readonly unknown[] = ['ENOENT', 'ENOTDIR', 'ELOOP']
+/** Opening a FIFO would otherwise wait for a writer. */
+const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK
+
+export interface LayerEntry {
+  layer: Layer
+  path: string
+  type: 'file' | 'folder' | 'link' | 'other'
+}
+
+export function bytesOf(path: string): Buffer {
+  return Buffer.from(path, 'latin1')
+}
+
+export function bytePathOf(text: string): string {
+  return Buffer.from(text).toString('latin1')
+}
+
+/** A directory tree. Its methods treat whatever has vanished, or lies behind a link, as missing. */
+export class Layer {
+  readonly #root: string
+
+  constructor(directory: string) {
+    this.#root = realpathSync.native(directory, 'latin1')
+  }
+
+  list(folder: string, countMax: number): LayerEntry[] {
+    const entries: LayerEntry[] = []
+    this.#inFolder(folder, (pinned) => {
+      const directory = opendirSync(pinned, { encoding: 'latin1' })
+      try {
+        for (let each = directory.readSync(); each && entries.length < countMax; each = directory.readSync())
+          entries.push({ layer: this, path: folder === '' ? each.name : `${folder}/${each.name}`, type: typeOf(each) })
+      } finally {
+        directory.closeSync()
+      }
+    })
+    return entries
+  }
+
+  stat(path: string): Stats | undefined {
+    return this.at(path, (pinned) => lstatSync(pinned, { throwIfNoEntry: false }))
+  }
+
+  head(path: string): string {
+    const buffer = Buffer.alloc(HEAD_BYTES)
+    const length = this.withFile(path, (descriptor) => readSync(descriptor, buffer)) ?? 0
+    return buffer.toString('latin1', 0, length)
+  }
+
+  withFile<T>(path: string, use: (descriptor: number) => T): T | undefined {
+    return this.at(path, (pinned) => withOpen(pinned, READ_FLAGS, use))
+  }
+
+  /** Passes on a name for the entry that stays in its folder, even if a link replaces that folder. */
+  at<T>(path: string, use: (pinned: Buffer) => T): T | undefined {
+    return this.#inFolder(parentOf(path), (pinned) => use(bytesOf(`${pinned}/${nameOf(path)}`)))
+  }
+
+  #inFolder<T>(folder: string, use: (pinned: string) => T): T | undefined {
+    const expected = folder === '' ? this.#root : `${this.#root}/${folder}`
+    try {
+      return withOpen(bytesOf(expected), READ_FLAGS | constants.O_DIRECTORY, (descriptor) => {
+        const pinned = `/proc/self/fd/${descriptor}`
+        return readlinkSync(pinned, 'latin1') === expected ? use(pinned) : undefined
+      })
+    } catch (error) {
+      if (MISSING_CODES.includes(systemCode(error))) return undefined
+      throw error
+    }
+  }
+}
+
+/** What an instance has written, over what its image or build has shipped. */
+export class LayerStack {
+  readonly upper: Layer
+  /** The topmost comes first. */
+  readonly lowers: readonly Layer[]
+
+  constructor(upper: Layer, lowers: readonly Layer[]) {
+    this.upper = upper
+    this.lowers = lowers
+  }
+
+  shippedIn(path: string): Layer | undefined {
+    return this.lowers.find((layer) => layer.stat(path) !== undefined)
+  }
+
+  /** Opening a shipped file for writing, or changing its owner, puts it in the upper layer with its old time. */
+  isUnchanged(path: string): boolean {
+    const shipped = this.shippedIn(path)?.stat(path)
+    const written = shipped && this.upper.stat(path)
+    return written !== undefined && written.size === shipped?.size && written.mtimeMs === shipped.mtimeMs
+  }
+}
+
+/** Yields everything below a folder, parents first. An entry hides those of lower layers, as does a whiteout. */
+export function* walk(layers: readonly Layer[], folder: string, countMax: number): Generator<LayerEntry> {
+  const pending = [{ folder, layers }]
+  let left = countMax
+
+  for (const next of pending) {
+    const entries = next.layers.flatMap((layer) => layer.list(next.folder, left))
+    for (const [path, stack] of Map.groupBy(entries, (entry) => entry.path)) {
+      if (left-- === 0) return
+      yield stack[0] as LayerEntry
+
+      const end = stack.findIndex(({ type }) => type !== 'folder')
+      const merged = end === -1 ? stack : stack.slice(0, end)
+      if (merged.length > 0) pending.push({ folder: path, layers: merged.map(({ layer }) => layer) })
+    }
+  }
+}
+
+function typeOf(entry: Dirent): LayerEntry['type'] {
+  if (entry.isFile()) return 'file'
+  if (entry.isDirectory()) return 'folder'
+  return entry.isSymbolicLink() ? 'link' : 'other'
+}
+
+function withOpen<T>(path: Buffer, flags: number, use: (descriptor: number) => T): T {
+  const descriptor = openSync(path, flags)
+  try {
+    return use(descriptor)
+  } finally {
+    closeSync(descriptor)
+  }
+}

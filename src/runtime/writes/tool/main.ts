@@ -1,0 +1,20 @@
+/* The process that examines what instances have written. It reads a line of requests, and writes a line of results. */
+import { once } from 'node:events'
+import { createInterface } from 'node:readline'
+import type { DataFindings } from '../../contract/written-data.ts'
+import { examine, type ToolRequest } from './examine.ts'
+
+export type ExaminationResult = DataFindings | { failure: string }
+
+/** One layer that has vanished must not hide the results of the others. */
+function resultOf(request: ToolRequest): ExaminationResult {
+  try {
+    return examine(request)
+  } catch (error) {
+    return { failure: String(error) }
+  }
+}
+
+const [line] = (await once(createInterface(process.stdin), 'line')) as [string]
+const results = (JSON.parse(line) as ToolRequest[]).map(resultOf)
+process.stdout.write(`${JSON.stringify(results)}\n`, () => process.exit())

@@ -1,0 +1,129 @@
+/* Decides what a written file is. Paths are relative to the root of the layer. */
+
+/** How much of a file is read. */
+export const HEAD_BYTES = 64
+
+export interface DatabaseFormat {
+  kind: string
+  /**
+   * `linkable`: one file, which is changed in place and finds its journal through a symbolic link. `files`: a file that
+   * is replaced, or has others beside it. `folder`: a whole folder.
+   */
+  layout: 'linkable' | 'files' | 'folder'
+  /** Matches the first bytes, decoded as Latin-1. */
+  head: RegExp
+  /** Only for formats whose first bytes are not distinctive. The match is the file's path within a `folder`. */
+  name?: RegExp
+}
+
+const DATABASES: readonly DatabaseFormat[] = [
+  { kind: 'SQLite', layout: 'linkable', head: /^SQLite format 3[^ -~\s]/ },
+  { kind: 'H2', layout: 'linkable', head: /^(H:\d,block|H2encrypt|-- H2 0\.5\/B)/ },
+  { kind: 'bbolt', layout: 'linkable', head: /^.{16}\xed\xda\f\xed/s },
+  { kind: 'LMDB', layout: 'files', head: /^.{16}(.{8})?\xde\xc0\xef\xbe/s },
+  { kind: 'DuckDB', layout: 'files', head: /^.{8}DUCK..[^ -~\s]{6}/s },
+  { kind: 'Redis', layout: 'files', head: /^(REDIS\d{4}|VALKEY\d{3}|\*2\r\n\$6\r\nSELECT\r\n)/ },
+  { kind: 'HSQLDB', layout: 'files', head: /^#HSQL Database Engine/ },
+  { kind: 'LevelDB or RocksDB', layout: 'folder', head: /^MANIFEST-\d+\n$/, name: /(^|\/)CURRENT$/ },
+  { kind: 'Badger', layout: 'folder', head: /^Bdgr/, name: /(^|\/)MANIFEST$/ },
+  { kind: 'Derby', layout: 'folder', head: /^./s, name: /(^|\/)seg0\/c[\da-f]+\.dat$/ },
+  { kind: 'PostgreSQL', layout: 'folder', head: /^./s, name: /(^|\/)global\/pg_control$/ },
+  { kind: 'MongoDB', layout: 'folder', head: /^WiredTiger/, name: /(^|\/)WiredTiger\.turtle$/ },
+]
+
+/** Pictures, sound, video, PDF and office documents. */
+const MEDIA_HEAD =
+  /^(\x89PNG|\xff\xd8\xff|GIF8[79]a|RIFF.{4}(WEBP|WAVE|AVI )|%PDF-|.{4}ftyp|ID3[^ -~]|OggS|\xd0\xcf.\xe0)/s
+const OFFICE_NAME = /\.(docx|xlsx|pptx|od[tsp]|epub)$/i
+
+const UPLOADS_NAME = /^(.*[_.-])?(upload(s|ed)?|attachments|avatars)([_-].*)?$|^(user|uploaded)[_-]?(files|content)$/i
+/** Builds also use these names, so they mean uploads only outside generated files. */
+const MEDIA_NAME = /^(media([_-]?(files|root))?|storage)$/i
+const ASSETS_NAME = /^(static.*|.*[_-]static|public|assets|dist|build|out|wwwroot)$/i
+const ASSET_FILE = /\.(css|m?js)$/
+
+const IGNORED_NAMES = new Set(
+  `tmp temp .temp log logs sessions flask_session __pycache__ node_modules site-packages dist-packages .git .npm
+  .yarn .pnpm-store .m2 .gradle .pki .mozilla chromium google-chrome .p2p`.split(/\s+/),
+)
+const CACHE_NAME = /^(.*[_.-])?caches?$/i
+const IGNORED_PATH =
+  /^(dev|proc|sys|run|var\/(run|lib\/(apt|dpkg|rpm|nginx|php))|usr\/share\/(doc|fonts|icons))$|(^|\/)(storage\/framework|\.next\/(server|static))$/
+const IGNORED_FILE = /^\.(git)?(keep|ignore)$|^\.htaccess$|\.(log(\.\d+)?|pid|lock|tmp|py[co])$/
+
+const CODE_FILE = /\.([cm]?[jt]sx?|py|rb|php|go|java|class|jar|sh|css|sql|prisma|toml|ya?ml)$|^package\.json$/
+const PLACEHOLDER = /^(\.(git)?(keep|ignore)|\.p2p-.*|readme(\.\w+)?)$/i
+
+export function databaseFormatOf(path: string, head: string): DatabaseFormat | undefined {
+  return DATABASES.find((format) => format.head.test(head) && (format.name?.test(path) ?? true))
+}
+
+/** Lists the names under which a database may keep its journal and its other parts. */
+export function companionsOf(path: string, kind: string): string[] {
+  if (kind !== 'HSQLDB') return ['-wal', '-journal', '.wal'].map((suffix) => path + suffix)
+
+  const stem = path.replace(/\.properties$/, '')
+  return ['script', 'log', 'data', 'backup', 'lobs'].map((extension) => `${stem}.${extension}`)
+}
+
+/** Whether a folder holds caches, logs, packages or temporary files. */
+export function isIgnoredFolder(path: string): boolean {
+  const name = nameOf(path)
+  return IGNORED_NAMES.has(name) || CACHE_NAME.test(name) || IGNORED_PATH.test(path)
+}
+
+/** If a file is a stylesheet or script that was generated at run time, returns the folder of such assets. */
+export function assetsFolderOf(path: string): string | undefined {
+  if (!ASSET_FILE.test(path)) return undefined
+
+  const folders = foldersAbove(path)
+  const isUploaded = folders.some(isNamedUploads)
+  if (isUploaded) return undefined
+
+  return folders.findLast((folder) => ASSETS_NAME.test(nameOf(folder)))
+}
+
+/**
+ * If a file looks like an upload, returns the folder that it was uploaded to.
+ * @param generated the results of {@link assetsFolderOf}
+ */
+export function uploadFolderOf(path: string, head: string, generated: ReadonlySet<string>): string | undefined {
+  if (IGNORED_FILE.test(nameOf(path))) return undefined
+
+  const folders = foldersAbove(path)
+  const named = folders.find((folder) => isNamedUploads(folder) || MEDIA_NAME.test(nameOf(folder)))
+  const assets = folders.find((folder) => generated.has(folder))
+  if (assets === undefined)
+    return named ?? (MEDIA_HEAD.test(head) || OFFICE_NAME.test(path) ? parentOf(path) : undefined)
+  if (named === undefined || named.length < assets.length) return named
+
+  // Deeper among collected static files, such a name belongs to a library, as in `static/vendor/file-upload`.
+  return parentOf(named) === assets && isNamedUploads(named) ? named : undefined
+}
+
+export function isNamedUploads(folder: string): boolean {
+  return UPLOADS_NAME.test(nameOf(folder))
+}
+
+export function isCode(path: string): boolean {
+  return CODE_FILE.test(nameOf(path))
+}
+
+/** Whether a file exists only so that its folder does. */
+export function isPlaceholder(path: string): boolean {
+  return PLACEHOLDER.test(nameOf(path))
+}
+
+/** Lists the folders that contain a path, outermost first, without the root. */
+export function foldersAbove(path: string): string[] {
+  return [...path.matchAll(/\//g)].map(({ index }) => path.slice(0, index))
+}
+
+/** The root is the empty string. */
+export function parentOf(path: string): string {
+  return path.slice(0, Math.max(0, path.lastIndexOf('/')))
+}
+
+export function nameOf(path: string): string {
+  return path.slice(path.lastIndexOf('/') + 1)
+}

@@ -1,0 +1,361 @@
+import { mkdir, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { Listeners } from '../../base/async/listeners.ts'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
+import { toHex } from '../../base/binary/bytes.ts'
+import type { Component } from '../../base/component.ts'
+import { messageOf } from '../../base/errors.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import type { Random } from '../../base/random.ts'
+import { type Clock, MINUTE_MS, type Timer, untilAborted } from '../../base/time.ts'
+import type { ContainerEngine } from '../containers/container-engine.ts'
+import type { DataFindings, WrittenData } from '../contract/written-data.ts'
+import type { ServiceLog } from '../processes/output/service-log.ts'
+import { watchedRunFileOf, watchedRunsOf } from '../processes/service-directories.ts'
+import type { ServiceSpec } from '../service-spec.ts'
+import { survivorsOf } from '../shim/run-record.ts'
+import type { ShimClient } from '../shim/shim-client.ts'
+import { layersOfProcess } from './container-layers.ts'
+import { memoryDatabaseInOutput, memoryDatabaseInVariables } from './memory-database.ts'
+import { NO_FINDINGS, RunSources, type WatchedRun } from './run-sources.ts'
+import { namesIn, readJson, SetAsideStore, type StoredSet, writeJson } from './set-aside-store.ts'
+
+export const SCAN_INTERVAL_MS = MINUTE_MS
+const SCAN_ENTRIES_MAX = 10_000
+export const COPY_LIMITS = { entriesMax: 250_000, durationMsMax: 8 * MINUTE_MS }
+const TOOL_MS_MAX = 15 * MINUTE_MS
+/** Scans through an engine's list of changes pause for this multiple of their duration. */
+const SLOW_SCAN_PAUSE_FACTOR = 50
+/** After this many failures to set files aside, they are given up, because they may be what fills the disk. */
+const ATTEMPTS_MAX = 10
+/** How long a stopping node continues to set files aside. Its next process does the rest. */
+const STOP_MS_MAX = 5_000
+/** An app names its database while it starts. */
+const START_LINES_MAX = 500
+
+export interface WriteWatchNeeds {
+  clock: Clock
+  random: Random
+  log: Logger
+  engine: ContainerEngine | undefined
+  shim?: ShimClient | undefined
+}
+
+/** Where a run writes: a container, or the layers of a program and its folder within them. */
+type Source = Pick<WatchedRun, 'container' | 'layers'> & { base?: string }
+
+export interface RunWatch {
+  /** Call it with a container's first process. */
+  started(pid: number): Promise<void>
+  /**
+   * Call it once nothing writes any more. The files are set aside in the background, and then the container is removed.
+   * @param cleanUp runs after that
+   */
+  ended(cleanUp?: () => Promise<void>): Promise<void>
+}
+
+interface Ending {
+  endedMs: number
+  failures: number
+  cleanUp: (() => Promise<void>) | undefined
+  work?: Promise<void> | undefined
+}
+
+/** Notices the data that instances write outside their volumes, and sets it aside when they end. See ADR 76. */
+export class WriteWatch implements Component {
+  readonly name = 'write-watch'
+  readonly store: SetAsideStore
+  readonly stateDirectory: string
+  readonly #needs: WriteWatchNeeds
+  readonly #sources: RunSources
+  /** The run that has waited longest for a slow scan comes first. */
+  readonly #running = new Set<WatchedRun>()
+  readonly #ending = new Map<WatchedRun, Ending>()
+  readonly #scans = new SerialQueue()
+  readonly #copies = new SerialQueue()
+  readonly #records = new SerialQueue()
+  readonly #listeners = new Listeners()
+  readonly #stopping = new AbortController()
+  #timer: Timer | undefined
+  #isChecking = false
+  #slowScanDueMs = 0
+
+  constructor(needs: WriteWatchNeeds, stateDirectory: string) {
+    this.#needs = needs
+    this.stateDirectory = stateDirectory
+    this.store = new SetAsideStore(stateDirectory)
+    this.#sources = new RunSources(needs, stateDirectory)
+  }
+
+  /** Must precede the services, because a program's start clears what its previous run has written. */
+  async start(): Promise<void> {
+    await this.store.load()
+
+    const directory = watchedRunsOf(this.stateDirectory)
+    for (const name of (await namesIn(directory)).filter((each) => each.endsWith('.json'))) {
+      const run = (await readJson(join(directory, name))) as WatchedRun | undefined
+      if (!run) continue
+
+      this.#running.add(run)
+      if (!this.#willBeAdopted(run)) await this.#end(run)
+    }
+    this.#timer = this.#needs.clock.every(SCAN_INTERVAL_MS, () => void this.#check(), { coalesce: true })
+  }
+
+  async stop(): Promise<void> {
+    this.#timer?.cancel()
+    await untilAborted(this.#copies.settled, AbortSignal.timeout(STOP_MS_MAX)).catch(() => {})
+    this.#stopping.abort(new Error('The node is stopping'))
+    await this.#records.settled
+  }
+
+  onChange(listener: () => void): () => void {
+    return this.#listeners.add(listener)
+  }
+
+  /** Lists the data of running instances, and then what was set aside, newest first. */
+  list(): WrittenData[] {
+    const runs = [...this.#running, ...this.#ending.keys()].map(({ data }) => data)
+    const notable = runs.filter(({ items, memoryDatabase }) => items.length > 0 || memoryDatabase !== undefined)
+    return [...notable.filter(({ key }) => !this.store.get(key)), ...this.store.list()]
+  }
+
+  /** Begins to watch a run, or continues after an earlier node process. Never rejects. */
+  async watch(
+    { id, spec }: { id: string; spec: ServiceSpec },
+    source: Source,
+    output: Pick<ServiceLog, 'onLine'>,
+  ): Promise<RunWatch> {
+    const { clock, random } = this.#needs
+    const { container, layers, base } = source
+    const { name: service, generation = 0 } = spec
+    const siblings = [...this.#running].filter(({ data }) => data.service === service)
+
+    const data = { ...NO_FINDINGS, service, generation, base, key: toHex(random.bytes(4)), startedMs: clock.wallMs() }
+    const adopted = siblings.find((each) => each.instance === id && each.container === container)
+    const run: WatchedRun = adopted ?? { data, instance: id, container, layers }
+    this.#running.add(run)
+    this.#watchForMemoryDatabase(run, spec, output)
+    await this.#save(run)
+
+    // The rollout that replaces the other instances may end before they do, and has to say what they have written.
+    const isFirstOfRollout = siblings.length > 0 && siblings.every((each) => each.data.generation !== generation)
+    if (isFirstOfRollout) void this.scan(siblings)
+
+    return {
+      started: async (pid) => {
+        run.layers ??= await layersOfProcess(pid)
+        await this.#save(run)
+      },
+      ended: (cleanUp) => this.#end(run, cleanUp),
+    }
+  }
+
+  /** Updates what is known of running instances. Never rejects. */
+  scan(runs: readonly WatchedRun[] = [...this.#running]): Promise<void> {
+    return this.#scans.run(async () => {
+      const { clock } = this.#needs
+      const examination = { entriesMax: SCAN_ENTRIES_MAX }
+      const found = await this.#sources.examineLayers(runs, examination, this.#signal())
+
+      this.#slowScanDueMs = Math.max(this.#slowScanDueMs, clock.nowMs() - SCAN_INTERVAL_MS)
+      for (const run of runs.filter((each) => this.#running.has(each))) {
+        const findings = found.get(run) ?? (await this.#scanSlowly(run))
+        // Omissions matter only once the files are set aside, when the search goes much further.
+        if (findings) Object.assign(run.data, findings, { omissions: [] })
+      }
+      this.#listeners.emit()
+    })
+  }
+
+  /** Examines a service's running instances as thoroughly as at their end. @throws if one cannot be examined */
+  async inspect(service: string): Promise<WrittenData[]> {
+    await this.settle(service)
+
+    const runs = [...this.#running].filter(({ data }) => data.service === service)
+    await this.#scans.run(async () => {
+      const found = await this.#sources.examineLayers(runs, COPY_LIMITS, this.#signal())
+      for (const run of runs)
+        Object.assign(run.data, found.get(run) ?? (await this.#sources.examineAlone(run, COPY_LIMITS, this.#signal())))
+    })
+    this.#listeners.emit()
+    return this.list().filter((data) => data.service === service)
+  }
+
+  /** Makes one attempt to set aside the files of the runs that have ended, or waits for it. Never rejects. */
+  async settle(service?: string): Promise<void> {
+    const due = [...this.#ending].filter(([{ data }]) => service === undefined || data.service === service)
+    await Promise.all(due.map(([run, ending]) => this.#attempt(run, ending)))
+  }
+
+  /** Call it after a user has deleted data of the service. */
+  forgetDeleted(service: string): void {
+    this.store.forgetDeleted(service)
+    this.#listeners.emit()
+  }
+
+  #willBeAdopted({ instance, container }: WatchedRun): boolean {
+    return survivorsOf(this.#needs.shim).some(({ record }) =>
+      container === undefined ? record.instance === instance && !record.exit : record.container?.name === container,
+    )
+  }
+
+  async #check(): Promise<void> {
+    void this.settle()
+    if (this.#isChecking) return
+
+    this.#isChecking = true
+    if (this.#running.size > 0) await this.scan()
+    await this.#prune()
+    this.#isChecking = false
+  }
+
+  async #scanSlowly(run: WatchedRun): Promise<DataFindings | undefined> {
+    const { clock } = this.#needs
+    const beganMs = clock.nowMs()
+    if (beganMs < this.#slowScanDueMs) return undefined
+
+    if (this.#running.delete(run)) this.#running.add(run)
+    try {
+      return await this.#sources.examineAlone(run, { entriesMax: SCAN_ENTRIES_MAX }, this.#signal())
+    } catch (error) {
+      if (this.#running.has(run)) this.#warn(run.data, 'Failed to look for data outside volumes', error)
+      return undefined
+    } finally {
+      this.#slowScanDueMs += (clock.nowMs() - beganMs) * SLOW_SCAN_PAUSE_FACTOR
+    }
+  }
+
+  #watchForMemoryDatabase(run: WatchedRun, spec: ServiceSpec, output: Pick<ServiceLog, 'onLine'>): void {
+    run.data.memoryDatabase ??= memoryDatabaseInVariables(spec)
+
+    let lines = 0
+    const unsubscribe = output.onLine((line) => {
+      const sign = memoryDatabaseInOutput(line)
+      if (sign !== undefined || ++lines >= START_LINES_MAX) unsubscribe()
+      if (sign === undefined) return
+
+      run.data.memoryDatabase ??= sign
+      void this.#save(run)
+      this.#listeners.emit()
+    })
+  }
+
+  async #end(run: WatchedRun, cleanUp?: () => Promise<void>): Promise<void> {
+    if (!this.#running.delete(run)) return
+    run.data.memoryDatabase = undefined
+    await this.#sources.park(run).catch((error: unknown) => this.#warn(run.data, 'Failed to set files aside', error))
+
+    const ending: Ending = { endedMs: this.#needs.clock.wallMs(), failures: 0, cleanUp }
+    this.#ending.set(run, ending)
+    void this.#attempt(run, ending)
+  }
+
+  #attempt(run: WatchedRun, ending: Ending): Promise<void> {
+    ending.work ??= this.#copies
+      .run(() => this.#finish(run, ending))
+      .catch((error: unknown) => this.#warn(run.data, 'Failed to set files aside; will retry', error))
+      .finally(() => {
+        ending.work = undefined
+        this.#listeners.emit()
+      })
+    return ending.work
+  }
+
+  async #finish(run: WatchedRun, ending: Ending): Promise<void> {
+    this.#stopping.signal.throwIfAborted()
+    const data = { ...run.data, endedMs: ending.endedMs }
+
+    // An earlier node process may have got that far.
+    const isStored = this.store.get(data.key) !== undefined
+    const loss = isStored ? undefined : await this.#setAside(run, data, ending)
+    await this.#sources.remove(run)
+    await ending.cleanUp?.()
+
+    if (loss !== undefined)
+      await this.store.add(data, async () => ({ ...NO_FINDINGS, omissions: [loss.slice(0, 1_000)] }))
+    await this.#records.run(() => rm(this.#recordOf(run), { force: true }))
+    this.#ending.delete(run)
+
+    this.#announce(this.store.get(data.key))
+    await this.#prune()
+  }
+
+  /** @returns what is lost, if nothing could be set aside */
+  async #setAside(run: WatchedRun, data: StoredSet, ending: Ending): Promise<string | undefined> {
+    const known = data.items.map(({ path }) => path).join(', ')
+    if (!(await this.#sources.exists(run))) return known === '' ? undefined : `${known} (already removed)`
+
+    const bytesMax = await this.store.availableBytes()
+    const into = (directory: string) => ({ ...COPY_LIMITS, copy: { ...COPY_LIMITS, directory, bytesMax } })
+    const fromLayers = async (directory: string): Promise<DataFindings> => {
+      const found = await this.#sources.examineLayers([run], into(directory), this.#signal())
+      return found.get(run) ?? Promise.reject(new Error('The layers cannot be read'))
+    }
+    const alone = (directory: string): Promise<DataFindings> =>
+      this.#sources.examineAlone(run, into(directory), this.#signal())
+
+    try {
+      await this.store.add(data, fromLayers).catch(() => this.store.add(data, alone))
+      return undefined
+    } catch (error) {
+      if (this.#stopping.signal.aborted || ++ending.failures < ATTEMPTS_MAX) throw error
+      return `${known || 'whatever it wrote'} (${messageOf(error)})`
+    }
+  }
+
+  #announce(set: StoredSet | undefined): void {
+    if (!set) return
+    const { service, items, omissions } = set
+    const log = this.#logOf(set)
+
+    const paths = items.map(({ path }) => path).join(', ')
+    if (paths !== '') log.warning(`Set aside for a week: ${paths}. See: p2p data ${service}`)
+    if (omissions.length > 0) log.warning(`Could not set aside: ${omissions.join(', ')}`)
+  }
+
+  async #prune(): Promise<void> {
+    const { clock, log } = this.#needs
+    try {
+      for (const set of await this.store.prune(clock.wallMs())) {
+        this.#logOf(set).info('Deleted files that were set aside', { key: set.key })
+        this.#listeners.emit()
+      }
+    } catch (error) {
+      log.warning('Failed to delete files that were set aside', { reason: messageOf(error) })
+    }
+  }
+
+  /** A full disk must not keep the instance from starting. */
+  async #save(run: WatchedRun): Promise<void> {
+    const write = async (): Promise<void> => {
+      await mkdir(watchedRunsOf(this.stateDirectory), { recursive: true, mode: 0o700 })
+      if (this.#running.has(run)) await writeJson(this.#recordOf(run), run)
+    }
+    await this.#records.run(write).catch((error: unknown) => {
+      this.#warn(run.data, 'Files outside volumes will not be set aside if the node crashes', error)
+    })
+  }
+
+  #recordOf({ container, data }: WatchedRun): string {
+    return watchedRunFileOf(this.stateDirectory, container ?? data.key)
+  }
+
+  #signal(): AbortSignal {
+    return AbortSignal.any([this.#stopping.signal, AbortSignal.timeout(TOOL_MS_MAX)])
+  }
+
+  #warn(data: WrittenData, message: string, error: unknown): void {
+    if (!this.#stopping.signal.aborted) this.#logOf(data).warning(message, { reason: messageOf(error) })
+  }
+
+  #logOf({ service }: WrittenData): Logger {
+    return this.#needs.log.child(`Service.${service}`)
+  }
+}
+
+/** Whether a service was built from source, and has not declared its files disposable. */
+export function isWatched({ manifest, generation, root, isIsolated }: ServiceSpec): boolean {
+  const isBuilt = manifest.container ? manifest.container.image === undefined : root !== undefined
+  return isBuilt && generation !== undefined && !isIsolated && manifest.data !== 'ephemeral'
+}

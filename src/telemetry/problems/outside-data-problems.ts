@@ -1,0 +1,81 @@
+import {
+  byValue,
+  dataText,
+  isKeepable,
+  keepCommand,
+  type OutsideData,
+  OWN_FOLDER_ADVICE,
+} from '../../deploy/contract/outside-data.ts'
+import { WRITTEN_DATA_TTL_MS } from '../../runtime/contract/written-data.ts'
+import type { Finding } from '../contract/problem.ts'
+import { spanText } from './wording.ts'
+
+/** Finds the problems of a service that stores data outside its volumes, or in memory. */
+export function outsideDataProblems(service: string, all: readonly OutsideData[], nowMs: number): Finding[] {
+  const sets = all.toSorted(byValue)
+  const running = sets.find(({ endedMs, items }) => endedMs === undefined && items.length > 0)
+  const setAside = sets.filter(
+    ({ endedMs, isCopied, hasVolumes }) => endedMs !== undefined && !(isCopied && hasVolumes),
+  )
+
+  // Once a user has chosen which files to keep, those of the other instances are no reason for an alert.
+  const isSettled = !running && sets.some(({ isCopied }) => isCopied) && setAside.every(({ hasVolumes }) => hasVolumes)
+  const severity = isSettled ? 'info' : 'warning'
+  const problems: Finding[] =
+    running || setAside.length > 0 ? [{ ...filesProblem(service, running, setAside, nowMs), severity }] : []
+
+  const sign = sets.find(({ memoryDatabase }) => memoryDatabase !== undefined)?.memoryDatabase
+  if (sign === undefined) return problems
+
+  const brief = 'keeps its database in memory'
+  const detail = `${sign}. Every restart and deploy empties it.`
+  const about = { id: `data/${service}/memory`, service, title: `${service} ${brief}`, brief, detail }
+  return [...problems, { ...about, cause: 'data-in-memory', severity: 'warning' }]
+}
+
+function filesProblem(
+  service: string,
+  running: OutsideData | undefined,
+  setAside: readonly OutsideData[],
+  nowMs: number,
+): Omit<Finding, 'severity'> {
+  const best = setAside.find(({ hasVolumes }) => !hasVolumes) ?? setAside[0]
+  const details: string[] = []
+  const remedies: string[] = []
+
+  if (running) {
+    details.push(`No volume holds ${dataText(running)}. After a restart or deploy, the app starts without these files.`)
+    remedies.push(
+      running.items.some(isKeepable) ? `To keep the files in use: p2p data keep ${service}` : OWN_FOLDER_ADVICE,
+    )
+  }
+  if (best) {
+    details.push(...setAsideDetails(best, setAside, nowMs))
+    if (best.hasVolumes || best.items.some(isKeepable))
+      remedies.push(`To bring the earlier files back: ${keepCommand(best)}`)
+    remedies.push(`To list or delete what is set aside: p2p data ${service}`)
+  }
+
+  const brief = running ? 'stores data outside its volumes' : 'had data outside its volumes'
+  return {
+    id: `data/${service}/outside`,
+    cause: 'data-outside-volume',
+    service,
+    title: `${service} ${brief}`,
+    brief,
+    detail: details.join(' '),
+    remedy: remedies.join('. '),
+  }
+}
+
+function setAsideDetails(best: OutsideData, all: readonly OutsideData[], nowMs: number): string[] {
+  const details: string[] = []
+  const leftMs = Math.max(0, (best.endedMs ?? nowMs) + WRITTEN_DATA_TTL_MS - nowMs)
+  if (best.items.length > 0)
+    details.push(`An earlier instance left ${dataText(best)}, set aside for another ${spanText(leftMs)}.`)
+  if (all.length > 1) details.push(`In all, ${all.length} instances have left files.`)
+
+  const { omissions } = all.find((each) => each.omissions.length > 0) ?? {}
+  if (omissions) details.push(`Could not be set aside: ${omissions.join(', ')}.`)
+  return details
+}

@@ -39,6 +39,7 @@ export const SERVICE_ACCOUNTS_MAX = 50
 
 /** Features that this release supports and that some earlier release does not, with their descriptions for messages. */
 export const NODE_FEATURES = {
+  appProbes: 'asking an app for its settings',
   backupResume: 'resuming a backup after a lost connection',
   buildKit: 'building a Dockerfile with secrets',
   builds: 'builds',

@@ -26,6 +26,7 @@ import type { EngineBuilds } from './engine/engine-builds.ts'
 import type { OutputTail } from '../../deploy/output-tail.ts'
 import { buildFailure } from './build-failure.ts'
 import { copyLayers } from './copy-layers.ts'
+import { type ProbeRunner, probeScript } from './run-probe.ts'
 
 export interface ImageBuildRun {
   /** The name of the cache that the build belongs to. */
@@ -80,10 +81,23 @@ const FIXES: readonly [RegExp, fix: string][] = [
 const STEP_EXIT =
   /^.*?(?:process "|The command ')(?:\/bin\/sh -c )?(.*)["'] (?:did not complete successfully: exit|returned a non-zero) code: (\d+)$/
 
-/** Builds the Dockerfile of a source bundle, and packs the image into the build's output directory. See docs/adr/0058-buildkit.md. */
-export async function buildImage(engine: EngineBuilds, run: ImageBuildRun, image: ImageBuild): Promise<void> {
+/**
+ * Builds the Dockerfile of a source bundle, and packs the image into the build's output directory. See docs/adr/0058-buildkit.md.
+ * @param finish is called while the builder still has the context, so that it can probe the image
+ */
+export async function buildImage<T>(
+  engine: EngineBuilds,
+  run: ImageBuildRun,
+  image: ImageBuild,
+  finish: (runProbe: ProbeRunner) => Promise<T>,
+): Promise<T> {
   const builder = await createBuilder(engine, run, image)
-  await builder.build().finally(() => empty(run.work))
+  try {
+    await builder.build()
+    return await finish((...probe) => builder.probe(...probe))
+  } finally {
+    await empty(run.work)
+  }
 }
 
 /**
@@ -133,6 +147,8 @@ class ImageBuilder {
   readonly #run: ImageBuildRun
   readonly #image: ImageBuild
   readonly #bases: readonly Base[]
+  /** The last request to a builder, which a probe repeats. */
+  #last: { build: EngineBuild; start: (build: EngineBuild) => Promise<unknown> } | undefined
 
   constructor(engine: EngineBuilds, run: ImageBuildRun, image: ImageBuild, bases: readonly Base[]) {
     this.#engine = engine
@@ -174,6 +190,21 @@ class ImageBuilder {
     await this.#prepare(true)
     const built = { config: image?.config, layers: previous.slice(0, -1) }
     await runTool(['image', work, output], () => [JSON.stringify(built)], { writable: [work, output] })
+  }
+
+  /** Repeats the build from the cache, with the probe as one more step. That step always fails, so it leaves no layer. */
+  async probe(...[request, onOutput, signal]: Parameters<ProbeRunner>): Promise<void> {
+    if (!this.#last) return
+    const { build, start } = this.#last
+
+    const script = probeScript(request, { unset: ['CI', ...Object.keys(build.args)] })
+    const dockerfile = `${build.dockerfile}RUN ${JSON.stringify(['python3', '-B', '-c', script])}\n`
+    try {
+      await start({ ...build, dockerfile, usesCache: true, onOutput, signal })
+    } catch (error) {
+      // After any other error, the step may still be running.
+      if (!(error instanceof BuildFailure)) await this.#engine.stopBuildKit()
+    }
   }
 
   async #prepare(isCurrent: boolean): Promise<PreparedDockerfiles> {
@@ -262,6 +293,7 @@ class ImageBuilder {
     log.follow(text, mask)
     const onOutput = (part: string): void => void (NOISE.test(part) || text.write(readable(part)))
     const build = { context: join(work, CONTEXT_DIRECTORY), dockerfile, args, labels, usesCache, onOutput, signal }
+    this.#last = { build, start }
     try {
       return await start(build).finally(() => finished(text.end()))
     } catch (error) {

@@ -210,7 +210,7 @@ export class NodeBuilds {
     this.#needs.log.info('Build started', { service: job.service })
 
     build.progress = await runBuild(this.#needs, job, { directory, log, onlyPacks, cancelled: ended.signal }).then(
-      (files) => ({ state: 'succeeded', files }),
+      (result) => ({ state: 'succeeded', ...result }),
       (error: unknown) => ({ state: 'failed', reason: cutText(messageOf(error), 1_500) }),
     )
     log.stop()

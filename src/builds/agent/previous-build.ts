@@ -48,6 +48,8 @@ export async function isAlreadyBuilt(
   signal: AbortSignal,
 ): Promise<boolean> {
   if (job.image?.cache === false) return false
+  // Only the builder can load an image's app.
+  if (job.image && job.probe) return false
 
   const read = (file: string): Promise<string> => readFile(file, 'utf8').catch(() => '')
   const recorded = await read(inputsFile(directory, job))

@@ -21,6 +21,8 @@ import { pruneCaches, recordOwner, removeCache } from '../build-caches.ts'
 import { buildFailure, STALE_LOCK } from './build-failure.ts'
 import { buildImage, repackImage } from './build-image.ts'
 import { BOOT_FILE, inputsFile, inputsKey, type PreviousBuildNeeds } from './previous-build.ts'
+import type { AppAnswers } from '../contract/probe.ts'
+import { askApp, type ProbeRunner, programProbe } from './run-probe.ts'
 
 export interface BuildNeeds extends PreviousBuildNeeds {
   clock: Clock
@@ -38,6 +40,11 @@ interface BuildPlace {
   log: OutputTail
   /** Set if the cache has the output already. Another cache may be building meanwhile, and using the engine. */
   onlyPacks?: boolean
+}
+
+interface BuildResult {
+  files: BuiltFile[]
+  answers?: AppAnswers
 }
 
 const DISK_CHECK_MS = 100
@@ -60,7 +67,7 @@ export async function runBuild(
   needs: BuildNeeds,
   job: BuildJob,
   { directory, log, onlyPacks = false, cancelled }: BuildPlace & { cancelled: AbortSignal },
-): Promise<BuiltFile[]> {
+): Promise<BuildResult> {
   const { clock } = needs
   if (process.platform === 'win32') throw new Error('Windows nodes cannot build. Choose others with "build.label"')
   const disks = [dirname(dirname(directory)), ...(job.image && needs.engine ? [await needs.engine.directory()] : [])]
@@ -97,10 +104,10 @@ export async function runBuild(
 }
 
 async function build(
-  { host, engine, store, fetchBundle, tool, memoryBytes, bootId = '' }: BuildNeeds,
+  { clock, host, engine, store, fetchBundle, tool, memoryBytes, bootId = '' }: BuildNeeds,
   job: BuildJob,
   { directory, log, onlyPacks, signal }: BuildPlace & { signal: AbortSignal },
-): Promise<BuiltFile[]> {
+): Promise<BuildResult> {
   const work = join(directory, 'work')
   const output = outputDirectoryOf(directory)
   const keyFile = join(directory, 'key')
@@ -143,6 +150,13 @@ async function build(
     if (result === 0 || result === KEPT_PACKAGES) return result
     throw new Error(log.lines.at(-1)?.replace(/\.$/, '') ?? `the build tool ended with ${result}`)
   }
+  const finish = async (runProbe: ProbeRunner): Promise<BuildResult> => {
+    const files = await builtFiles(output)
+    if (!job.probe) return { files }
+
+    log.add([`Asking ${job.probe.framework} for its settings`])
+    return { files, answers: await askApp(clock, job.probe, runProbe, signal) }
+  }
 
   await fetchBundle(job.source, signal)
   const sizeBytes = store.get(job.source)?.sizeBytes ?? 0
@@ -161,10 +175,12 @@ async function build(
 
     const imageRun = { ...place, read, runTool, secrets, memoryMb, log, signal }
     if (onlyPacks) await repackImage(engine, imageRun, job.image, await builtFiles(output))
-    else await buildImage(engine, imageRun, job.image)
+    const result = onlyPacks
+      ? { files: await builtFiles(output) }
+      : await buildImage(engine, imageRun, job.image, finish)
 
     await writeFile(inputsFile(directory, job), key)
-    return builtFiles(output)
+    return result
   }
   const source = (): AsyncIterable<Uint8Array> => store.read(job.source, 0, signal)
   const { settings } = await readSourceBundle(source(), { digest: job.source, sizeBytes, signal })
@@ -199,7 +215,8 @@ async function build(
     await writeFile(keyFile, `${key} ${packagesKey}`)
   }
   await runTool(['pack', work, output, job.zstd ? 'zstd' : 'gzip'], () => [settings], { writable: [work, output] })
-  return builtFiles(output)
+  const scratch = join(directory, 'probe')
+  return finish(programProbe({ work, root, folder, scratch, path: builtPath(folder, root), run }))
 }
 
 /** Builds do not sync their files, so a power cut can leave empty ones in a cache. Steps from before a reboot are never reused. */

@@ -5,6 +5,7 @@ import { DAY_MS } from '../../base/time.ts'
 import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/text/variables.ts'
 import { BUILD_COMMAND, BUILT_FILE, IMAGE_BUILD, INNER_FOLDER } from '../../bundles/contract/build.ts'
 import { DIGEST, LABELS, SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
+import { APP_ANSWERS, APP_ENTRY, PROBE_REQUEST } from './probe.ts'
 
 export const BUILD_TIMEOUT_MS = 30 * 60_000
 export const BUILD_MEMORY_MB = z.int().min(64).max(1_048_576)
@@ -39,6 +40,7 @@ export const BUILD = z.strictObject({
     z.array(z.string().max(128)).max(EXPECTS_MAX).optional(),
     'The variables that the build is known to read without a default. They only cause warnings',
   ),
+  entry: describe(APP_ENTRY.optional(), 'Set if the node should load the built app, and ask it for its settings'),
   folder: describe(INNER_FOLDER, "The service's folder within the source"),
   env: describe(
     z
@@ -107,6 +109,7 @@ export const BUILD_JOB = z.strictObject({
   timeoutMs: z.int(),
   /** The output of an earlier job is reused only if this is equal too. */
   salt: z.string().max(200),
+  probe: PROBE_REQUEST.optional(),
   /** Set if every node can read zstd layers. */
   zstd: z.object({ runsHere: describe(z.boolean(), 'Whether this node is planned to run the service') }).optional(),
 })
@@ -119,6 +122,7 @@ export const BUILD_PROGRESS = z.object({
   reason: z.string().optional(),
   /** The layers, and then the bundle. */
   files: z.array(BUILT_FILE).optional(),
+  answers: APP_ANSWERS.optional(),
 })
 
 export type BuildProgress = z.infer<typeof BUILD_PROGRESS>

@@ -23,8 +23,8 @@ function buildsOf(operation: StoredOperation, { builds = [] }: Revision): Stored
   return builds.map((build) => {
     const step = buildOf(operation, build.service)
     if (!step) return build
-    const { state, artifact, nodeId, message, log } = step
-    return { ...build, state, artifact, nodeId, message, log }
+    const { state, artifact, nodeId, message, log, probed } = step
+    return { ...build, state, artifact, nodeId, message, log, ...(probed && { probed }) }
   })
 }
 

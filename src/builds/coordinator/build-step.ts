@@ -22,6 +22,9 @@ import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrato
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import { variableAdvice } from './build-variables.ts'
 import { ableBuilders, allReadZstd, builderProblem, chooseBuilder } from './choose-builder.ts'
+import type { AppAnswers, StoredAnswers } from '../contract/probe.ts'
+import { type PlannedProbe, storedAnswers } from './plan-probe.ts'
+import { settingsWarnings } from './settings-warnings.ts'
 
 declare module '../../deploy/coordinator/operations/operation.ts' {
   interface FeatureActions {
@@ -45,6 +48,9 @@ declare module '../../deploy/coordinator/operations/operation.ts' {
       cache: string
       /** Set if the node must not reuse its previous build. */
       isFresh?: boolean
+      probe?: PlannedProbe
+      /** Set from the start if the answers of an earlier build still hold. */
+      probed?: StoredAnswers
       startedAtMs?: number
       nodeId?: NodeId
       /** The resulting bundle. */
@@ -156,8 +162,8 @@ class BuildFollower {
         continue
       }
       try {
-        const params = { job: this.#jobFor(nodeId), known_lines: this.#known }
-        const { state, log, reason, files } = BUILD_PROGRESS.parse(
+        const params = { job: { ...this.#jobFor(nodeId), ...this.#probeFor(nodeId) }, known_lines: this.#known }
+        const { state, log, reason, files, answers } = BUILD_PROGRESS.parse(
           await context.waitFor(this.#call('run_build', params)),
         )
         this.#addLines(log)
@@ -171,7 +177,8 @@ class BuildFollower {
         }
         if (files) {
           await context.save({ artifact: await context.waitFor(this.#collect(files)) })
-          return { state: 'succeeded', message: `Built ${service} in ${spanText(clock.wallMs() - startedAtMs)}` }
+          const built = `Built ${service} in ${spanText(clock.wallMs() - startedAtMs)}`
+          return { state: 'succeeded', message: built, ...(await this.#compare(answers)) }
         }
         respondedAtMs = clock.nowMs()
       } catch (error) {
@@ -189,6 +196,25 @@ class BuildFollower {
   #jobFor(nodeId: NodeId): BuildJob {
     if (this.#job.image || !allReadZstd(this.#needs.reconciler.planNodes())) return this.#job
     return { ...this.#job, zstd: { runsHere: this.#step.runsOn?.includes(nodeId) ?? false } }
+  }
+
+  /** A node of an earlier release would reject the field. */
+  #probeFor(nodeId: NodeId): Pick<BuildJob, 'probe'> {
+    const { probe, probed } = this.#step
+    if (!probe || probed) return {}
+
+    const node = this.#needs.reconciler.planNodes().find((each) => each.nodeId === nodeId)
+    return node?.features?.includes('appProbes') ? { probe: probe.request } : {}
+  }
+
+  /** Stores an app's answers for the deploys that reuse this build, and warns where they disagree with this one. */
+  async #compare(given: AppAnswers | undefined): Promise<Pick<StepResult, 'notes'>> {
+    const { probe, probed, built } = this.#step
+    if (!probe) return {}
+
+    const answers = given ?? probed?.answers ?? { unknown: `${this.#nodeId} ran an earlier release` }
+    await this.#context.save({ probed: storedAnswers(probe, answers) })
+    return { notes: settingsWarnings(probe, answers).map((text) => `warning: ${built}: ${text}`) }
   }
 
   /** A node runs one build at a time, and no branch may delay production. */

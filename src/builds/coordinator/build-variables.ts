@@ -8,7 +8,7 @@ import { type Build, BUILD_LACKS, NO_NEW_BUILD } from '../contract/build.ts'
 import type { DeployRequest } from '../../deploy/contract/deployment.ts'
 
 /** It never resolves, and explains itself in a driver's error. */
-const STAND_IN_HOST = 'no-database-during-build.invalid'
+export const STAND_IN_HOST = 'no-database-during-build.invalid'
 const NAMES_SHOWN_MAX = 32
 /** A validator lists the missing variables after its message. */
 const CLOSING_LINES = 60
@@ -73,7 +73,7 @@ export function buildVariables(
 }
 
 /** A service's own variable takes the place of a secret of the project. */
-function secretNamesOf(own: Pick<DeployRequest, 'env' | 'secrets' | 'projectVariables'>): string[] {
+export function secretNamesOf(own: Pick<DeployRequest, 'env' | 'secrets' | 'projectVariables'>): string[] {
   const inherited = Object.keys(own.projectVariables?.secrets ?? {})
   return [...Object.keys(own.secrets ?? {}), ...inherited.filter((name) => typeof own.env?.[name] !== 'string')]
 }

@@ -2,7 +2,7 @@ import { hash } from 'node:crypto'
 import { ENGINE_LABEL, isOnline } from '../../base/cluster/member.ts'
 import { isZstdLayer } from '../../bundles/contract/build.ts'
 import { type Build, STRICT_VERSIONS } from '../contract/build.ts'
-import type { DeployPlan, DeployRequest } from '../../deploy/contract/deployment.ts'
+import type { Deployment, DeployPlan, DeployRequest } from '../../deploy/contract/deployment.ts'
 import type { ProjectRequest } from '../../deploy/contract/project.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
@@ -21,6 +21,11 @@ import {
   unreadNotes,
 } from './build-variables.ts'
 import { ableBuilders, allReadZstd, builderProblem } from './choose-builder.ts'
+import { areCurrent, type PlannedProbe, planProbe } from './plan-probe.ts'
+import { settingsWarnings } from './settings-warnings.ts'
+import { keptAfter } from '../../deploy/plan/kept-paths.ts'
+import type { Manifest } from '../../service/index.ts'
+import type { StoredAnswers } from '../contract/probe.ts'
 
 interface PlanBuildNeeds {
   state: Pick<DesiredState, 'plan'>
@@ -29,6 +34,8 @@ interface PlanBuildNeeds {
   orchestrator: Pick<StoredOrchestrator, 'prepare'>
   reconciler: Pick<Reconciler, 'planNodes'>
 }
+
+const SQL_KINDS: readonly unknown[] = ['postgres', 'mysql', 'mariadb']
 
 type Assumed = NonNullable<Parameters<StoredOrchestrator['prepare']>[1]>
 type BuildStep = PlannedStep & { action: 'build' }
@@ -39,6 +46,7 @@ interface BuildTarget {
   own: DeployRequest
   build: Build
   assumed: Assumed
+  hosts: readonly string[]
 }
 
 /** A service's build, with its labels, variables and secrets resolved. */
@@ -56,6 +64,8 @@ interface BuildSpec extends BuildVariables {
   /** The rest of `env`. The build gets these variables too, but changing them causes no new build. */
   unread: Record<string, string>
   secrets: BuildStep['secrets']
+  /** Set if the build asks the app for its settings. */
+  probe: PlannedProbe | undefined
 }
 
 /** How a build step uses the work of other builds. */
@@ -70,6 +80,8 @@ interface Caching {
   cachedOn: string | undefined
   /** The same node, if its last build had the same inputs. */
   builtOn: string | undefined
+  /** The answers of the app in a build with the same inputs. */
+  probed?: StoredAnswers | undefined
 }
 
 interface PlannedBuild {
@@ -87,9 +99,10 @@ export function projectBuilds(needs: PlanBuildNeeds): ProjectFeature {
     plan(request) {
       const builds: PlannedBuild[] = []
       return {
-        async prepare({ build }, own, assumed) {
+        async prepare({ build, hosts = [] }, own, assumed) {
           if (!build) return {}
-          const planned = await planBuild(needs, request, { own, build, assumed }, builds)
+          const target = { own, build, assumed, hosts: hosts.map(({ host }) => host) }
+          const planned = await planBuild(needs, request, target, builds)
           const { record, step, refusals, notes } = planned
           builds.push(planned)
           return { artifact: record.artifact, isPending: step !== undefined, refusals, notes }
@@ -136,9 +149,10 @@ async function planBuild(
   if (spec.secrets.length > 0) refusals.push(...(await checkSecretAccess(needs, target)))
 
   if (reusable && !request.force) {
-    const { artifact, cache, inputs, nodeId, unread = spec.unread } = reusable
+    const { artifact, cache, inputs, nodeId, probed, unread = spec.unread } = reusable
+    if (spec.probe && probed) warnings.push(...settingsWarnings(spec.probe, probed.answers))
     return {
-      record: { ...record, artifact, cache, inputs, nodeId, unread, state: 'reused' },
+      record: { ...record, artifact, cache, inputs, nodeId, unread, state: 'reused', ...(probed && { probed }) },
       refusals,
       warnings,
       notes: unreadNotes(unread, spec.unread),
@@ -160,7 +174,8 @@ async function planBuild(
   }
 }
 
-function resolveBuild({ artifacts }: PlanBuildNeeds, { own, build, assumed }: BuildTarget): BuildSpec {
+function resolveBuild({ artifacts }: PlanBuildNeeds, target: BuildTarget): BuildSpec {
+  const { own, build, assumed } = target
   const { service, artifact: source = '' } = own
   const bundle = artifacts.get(source)
 
@@ -179,7 +194,19 @@ function resolveBuild({ artifacts }: PlanBuildNeeds, { own, build, assumed }: Bu
     version: assumed.secretVersion(name) ?? 0,
   }))
 
-  return { service, source, build, platform, labels, env, withheld, read, unread, secrets }
+  const probe = probeOf(target, bundle?.manifest)
+  return { service, source, build, platform, labels, env, withheld, read, unread, secrets, probe }
+}
+
+function probeOf({ own, build, assumed, hosts }: BuildTarget, manifest: Manifest = {}): PlannedProbe | undefined {
+  if (!build.entry) return undefined
+
+  const deployed = (service: string): Deployment | undefined => {
+    const plan = assumed.plans.find((each) => each.service === service)
+    return plan && deploymentOf(plan)
+  }
+  const holdsTables = (service: string): boolean => SQL_KINDS.includes(deployed(service)?.database?.kind)
+  return planProbe(build.entry, { own, manifest, hosts, holdsTables, kept: keptAfter(own, deployed(own.service)) })
 }
 
 /** Hashes everything that decides a build's output. Revisions store the result, so its form must not change. */
@@ -211,8 +238,11 @@ function findReusableBundle(
   // A client before 3.13 sends no `reads`, so the key of its build covers all variables.
   const keys = [buildKey(spec, spec.source), buildKey(spec, spec.source, spec.env)]
 
-  return stored.find(({ key, artifact = '' }) => {
+  return stored.find(({ key, probed, artifact = '' }) => {
     if (!keys.includes(key)) return false
+
+    // The app has to be asked again. The node that has built it then only repeats the packing.
+    if (spec.probe && probed && !areCurrent(probed, spec.probe)) return false
 
     // A node of an earlier release may have joined since.
     const usesZstd = artifacts.get(artifact)?.output?.layers.some(isZstdLayer)
@@ -270,9 +300,9 @@ function planCaching(
   const hasOutput = (other: StoredBuild): boolean => other.artifact !== undefined || siblings.includes(other)
 
   // With the same variables as before, the node finds every command in its cache.
-  const unread = history.find((other) => other.inputs === inputs && hasOutput(other))?.unread ?? spec.unread
+  const { unread = spec.unread, probed } = history.find((other) => other.inputs === inputs && hasOutput(other)) ?? {}
   const isBuilt = last?.inputs === inputs && last.artifact !== undefined && spec.build.image?.cache !== false
-  return { cache, inputs, unread, cachedOn, builtOn: isBuilt ? cachedOn : undefined }
+  return { cache, inputs, unread, probed, cachedOn, builtOn: isBuilt ? cachedOn : undefined }
 }
 
 /**
@@ -334,6 +364,8 @@ function createStep(request: ProjectRequest, spec: BuildSpec, caching: Caching, 
   }
   // A Dockerfile receives the variables as build arguments.
   if (image) step.build = { ...build, image: { ...image, args: { ...env, ...image.args } } }
+  if (spec.probe) step.probe = spec.probe
+  if (spec.probe && caching.probed && areCurrent(caching.probed, spec.probe)) step.probed = caching.probed
   if (request.force) step.isFresh = true
   return step
 }

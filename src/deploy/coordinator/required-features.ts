@@ -9,6 +9,7 @@ import { outdatedText, type PlanNode, type ServicePlan, isEligible } from '../pl
 export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}, isBuilt = false): NodeFeature[] {
   const isUsed: Record<NodeFeature, boolean> = {
     // The leader checks this for each backup.
+    appProbes: false,
     backupResume: false,
     // The leader checks this for each build.
     buildKit: false,

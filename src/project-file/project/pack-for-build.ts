@@ -14,6 +14,7 @@ import { imageError, isImageError } from '../images/image-reference.ts'
 import { SpecError } from '../service/spec-keys.ts'
 import { type BuildSettings, buildSecretNames } from './build-key.ts'
 import { expectedVariables } from '../../builds/tool/expected-variables.ts'
+import { appEntry } from '../../builds/detect/app-entry.ts'
 
 /** The releases before 3.11, which give a Dockerfile neither variables nor secrets. */
 const OUTDATED_VERSION = /^3\.(\d|10)\./
@@ -21,6 +22,8 @@ const OUTDATED_VERSION = /^3\.(\d|10)\./
 const WITHOUT_READS = /^3\.(\d|1[0-2])\./
 /** These releases know `reads`, but reject a build with `expects`. */
 const WITHOUT_EXPECTS = /^3\.1[345]\./
+/** These releases know `reads`, but reject a build with `entry`. */
+const WITHOUT_ENTRY = /^3\.1[3-6]\./
 
 interface BuiltService {
   session: Session
@@ -58,7 +61,14 @@ export async function packForBuild(
     const reads = readVariables(source, build)
     const acceptsExpects = !nodes.some(({ metadata }) => WITHOUT_EXPECTS.test(metadata.version))
     const expects = acceptsExpects ? expectedVariables(source, build) : []
-    return { ...result, build: { ...packed.build, reads, ...(expects.length > 0 && { expects }) } }
+
+    const { command, listens } = options.project
+    const acceptsEntry = !nodes.some(({ metadata }) => WITHOUT_ENTRY.test(metadata.version))
+    const entry = acceptsEntry && (listens || command === undefined) && appEntry(folder, command)
+    return {
+      ...result,
+      build: { ...packed.build, reads, ...(expects.length > 0 && { expects }), ...(entry && { entry }) },
+    }
   }
   const withoutImage = async (note?: string): Promise<PackedBundle> => {
     if (build.packages?.length) {

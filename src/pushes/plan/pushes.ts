@@ -128,16 +128,19 @@ export interface AttemptResult {
   message?: string | undefined
   revision?: number | undefined
   revisionAtMs?: number | undefined
+  /** Those that became known only during the deploy. */
+  warnings?: string[]
   /** Why nothing was deployed: the commit's message has a marker such as `[skip ci]`, or the project is unchanged. */
   skip?: 'marker' | 'unchanged' | undefined
 }
 
 export function afterAttempt(
   push: Push,
-  { state, message, revision, revisionAtMs, skip }: AttemptResult,
+  { state, message, revision, revisionAtMs, skip, warnings: late = [] }: AttemptResult,
   atMs: number,
 ): Push {
   const ended = { ...push, message, revision, atMs, isReported: false }
+  if (late.length > 0) ended.warnings = [...new Set([...late, ...(push.warnings ?? [])])]
   const unasked = { approval: undefined, comparison: undefined, questions: undefined }
   if (state === 'interrupted')
     return { ...ended, ...unasked, state: push.attempts < ATTEMPTS_MAX ? 'waiting' : 'failed' }

@@ -89,7 +89,64 @@ def use_https_in_flask(module):
         return has_request_context() and request.is_secure if chosen is None else chosen
 
 
+def serve_static_files(get_response):
+    # A middleware for Django, which otherwise serves its static files only with DEBUG.
+    from django.conf import settings
+    from django.contrib.staticfiles import finders
+    from django.http import FileResponse
+    from django.utils._os import safe_join
+
+    def find(name):
+        collected = settings.STATIC_ROOT and safe_join(settings.STATIC_ROOT, name)
+        return collected if collected and os.path.isfile(collected) else finders.find(name)
+
+    def respond(request):
+        prefix = settings.STATIC_URL
+        is_static = prefix and request.path.startswith(prefix) and request.method in ("GET", "HEAD")
+        file = is_static and find(request.path[len(prefix):])
+        if not file or not os.path.isfile(file) or "/." in request.path:
+            return get_response(request)
+
+        response = FileResponse(open(file, "rb"))
+        response["Cache-Control"] = "max-age=60"
+        return response
+
+    return respond
+
+
+def replace_django_key(settings, key):
+    # Settings such as SIMPLE_JWT have already copied the key from the source.
+    replaced = settings.SECRET_KEY
+    top = vars(settings)
+    for group in [top, *(value for value in top.values() if isinstance(value, dict))]:
+        for name, value in group.items():
+            if replaced and value is replaced and str(name).endswith(("KEY", "SECRET")):
+                group[name] = key
+    settings.SECRET_KEY = key
+
+
+def override_django_settings(settings):
+    def given(name):
+        return os.environ.get("DJANGO_OVERRIDE_" + name, "")
+
+    def is_on(name):
+        return given(name).lower() in ("true", "1")
+
+    if given("SECRET_KEY"):
+        replace_django_key(settings, given("SECRET_KEY"))
+    if given("ALLOWED_HOSTS"):
+        settings.ALLOWED_HOSTS = [*settings.ALLOWED_HOSTS, *given("ALLOWED_HOSTS").replace(",", " ").split()]
+    if given("DEBUG"):
+        settings.DEBUG = is_on("DEBUG")
+    if given("MEDIA_ROOT"):
+        # The app may rely on it being a Path.
+        settings.MEDIA_ROOT = type(settings.MEDIA_ROOT or "")(given("MEDIA_ROOT"))
+    if is_on("SERVE_STATIC"):
+        settings.MIDDLEWARE = [__name__ + ".serve_static_files", *settings.MIDDLEWARE]
+
+
 def adjust_django_settings(settings):
+    override_django_settings(settings)
     if USES_DEFAULTS and not settings.is_overridden("SECURE_PROXY_SSL_HEADER"):
         settings.SECURE_PROXY_SSL_HEADER = ("HTTP_X_FORWARDED_PROTO", "https")
 

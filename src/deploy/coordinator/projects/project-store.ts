@@ -8,6 +8,7 @@ import type { Build, RevisionBuild } from '../../../builds/contract/build.ts'
 import { type ReleaseEvent, releaseEventOf } from '../../plan/data-history.ts'
 import { ReleaseLog } from '../release-log.ts'
 import type { TrialFailure } from '../../contract/trial.ts'
+import type { StoredAnswers } from '../../../builds/contract/probe.ts'
 
 const PROJECTS = 'deploy/project/'
 const REVISIONS = 'deploy/revision/'
@@ -59,6 +60,8 @@ export interface StoredBuild extends RevisionBuild {
   inputs?: string | undefined
   /** Builds with the same value share their caches on a node. Absent before 3.17. */
   cache?: string | undefined
+  /** What the app has said about its settings. */
+  probed?: StoredAnswers
   /** The variables that it got, but is not thought to read. */
   unread?: Readonly<Record<string, string>> | undefined
 }

@@ -7,6 +7,7 @@ import { firstFailure } from '../../../deploy/coordinator/operations/operation-t
 import type { AttemptResult } from '../../plan/pushes.ts'
 import type { Watched } from '../repositories/watcher-needs.ts'
 import type { AttemptLog } from './attempt-log.ts'
+import { bounded } from './push-review.ts'
 
 const FOLLOW_MS = 200
 
@@ -23,7 +24,9 @@ export async function followDeploy(
 ): Promise<AttemptResult> {
   const operation = started && (await followOperation(watched, started, log))
   const revision = watched.needs.projects.revisions(project).find(({ number }) => number === operation?.revision)
-  const facts = { revision: revision?.number, revisionAtMs: revision?.atMs }
+  const notes = operation?.steps.flatMap((step) => step.notes ?? []) ?? []
+  const warnings = bounded(notes.flatMap((note) => /^warning: (.+)/.exec(note)?.[1] ?? []))
+  const facts = { revision: revision?.number, revisionAtMs: revision?.atMs, ...(warnings && { warnings }) }
 
   // The operation's own message says what runs now, which a later rollback would make untrue.
   if (operation?.state === 'failed')

@@ -168,7 +168,7 @@ export function requestDigest({ services, isComplete, undo }: ProjectRequest, co
   return hash('sha256', JSON.stringify(asked).replaceAll(commit, '') + (undo ?? ''))
 }
 
-function bounded(texts: readonly string[]): string[] | undefined {
+export function bounded(texts: readonly string[]): string[] | undefined {
   return texts.length > 0
     ? [...new Set(texts)].slice(0, ITEMS_MAX).map((text) => cutText(text, QUESTION_CHARACTERS_MAX))
     : undefined

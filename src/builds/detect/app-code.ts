@@ -84,11 +84,15 @@ export function dataFolder(folder: string, code: readonly CodeFile[]): string | 
     })
 }
 
-/** Finds the first file with each sign. Migrations do not count, because they run only when a command applies them. */
-export function codeSigns(code: readonly CodeFile[]): CodeSigns {
+/**
+ * Finds the first file with each sign. Migrations do not count, because they run only when a command applies them.
+ * @param ofServer the part of the code that the server runs. Only that creates tables when it starts
+ */
+export function codeSigns(code: readonly CodeFile[], ofServer = code): CodeSigns {
   const signs = Object.entries(SIGNS).flatMap(([name, pattern]) => {
+    const files = name === 'createsTables' ? ofServer : code
     const [file, source = ''] =
-      code.find(([path, each]) => !/migrat(e|ions?)[/.]/.test(path) && pattern.test(each)) ?? []
+      files.find(([path, each]) => !/migrat(e|ions?)[/.]/.test(path) && pattern.test(each)) ?? []
     return file === undefined ? [] : [[name, { file, value: pattern.exec(source)?.[1] ?? '' }]]
   })
   return Object.fromEntries(signs) as CodeSigns

@@ -23,6 +23,8 @@ import { otherLanguageOf } from './other-languages.ts'
 import { expandScript, procfileOf } from './procfile.ts'
 import { has, names, shellScripts, text } from './project.ts'
 import { type Runtime, runtimesOf } from './runtime-pins.ts'
+import { pythonFacts, type PythonFacts } from './python-facts.ts'
+import { codeOfServer, flaskTableSetup } from './python-tables.ts'
 
 /** What an app's source says about its needs, whichever command starts it and whether or not it is a container. */
 export interface AppFacts {
@@ -34,6 +36,7 @@ export interface AppFacts {
   /** The variables that its build writes into its server. */
   inlinedVariables: string[]
   signs: CodeSigns
+  python: PythonFacts | undefined
   dataFolder: string | undefined
   migration: ReturnType<typeof migrationOf>
   scripts: Readonly<Record<string, string>>
@@ -65,6 +68,7 @@ export async function appFacts(folder: string): Promise<AppFacts> {
   const code = [...appCode(folder, paths), ...appCode(root, ofLibraries)]
   const [library] = libraries.filter((each) => migrationOf(join(root, each)))
   const dated = [folder, root].map((each) => datedPackage(each, 'node')).find(Boolean)
+  const signs = codeSigns(code, codeOfServer(code, start))
   return {
     framework,
     runtimes: runtimesOf(folder),
@@ -74,11 +78,13 @@ export async function appFacts(folder: string): Promise<AppFacts> {
     ),
     variables: appVariables({ folder, root, hasCommittedEnv: paths.includes('.env') }, code),
     inlinedVariables: inlinedVariables(code, dependencyNames(folder)),
-    signs: codeSigns(code),
+    signs,
+    python: runtimesOf(folder).includes('python') ? pythonFacts(folder, code, framework) : undefined,
     dataFolder: dataFolder(folder, code),
     migration:
       framework?.migration === undefined
         ? (migrationOf(folder) ??
+          (signs.createsTables ? undefined : flaskTableSetup(code)) ??
           (library === undefined ? undefined : { advice: `Set "release" to the one in ${library}` }))
         : { command: framework.migration },
     scripts,

@@ -5,14 +5,14 @@ import { dependencyNames } from './dependencies.ts'
 import { javaVariables } from './java-variables.ts'
 import { text } from './project.ts'
 import { failingReads, uncheckedReads } from './required-variables.ts'
+import { pydanticFields } from './pydantic-settings.ts'
 
 const READ = /(?:env\w{0,12}|environ|(?<!app\.)config(?:Service)?)(?:\.\w+)?(?:\.|(?:<\w+>)?[([]\s*["'])(\w+)/gi
 /** A tag of a Go struct, and a placeholder in the settings of Spring or Quarkus. */
 const BOUND = /(?:\b(?:env|envconfig|mapstructure):"|^[ \t]*[\w.%-]+ *[=:].{0,200}?\$\{)([A-Z]\w+)/gm
 const OF_SYMFONY = /%env\((?:\w+:)*([A-Z]\w+)\)%/g
 const UNPACKED = /\{([\w\s,]{1,400})\} *(?:= *process\.env|from ["']\$env)/g
-/** A field of a settings class or of a schema, with the lines that continue it. */
-const SETTINGS_FIELD = /^ {4}(\w+): *([A-Za-z].*)/gm
+/** A field of a schema, with the lines that continue it. */
 const SCHEMA_FIELD = /^[ \t]+([A-Z][A-Z\d_]+): *((?:z|Joi|joi|yup|v|Env)\b.*(?:\n\s+\..*)*|\w+\(.*)/gm
 const SCHEMA =
   /\b(createEnv|cleanEnv|Env\.create|envSchema|envVarsSchema|ConfigModule|(safeP|p)arse\((process|Bun)\.env)\b/
@@ -104,6 +104,7 @@ export function appVariables(
     for (const [, name = '', value = ''] of source.matchAll(SELECTS_POSTGRES)) selectors.set(name, value)
     for (const [, name = '', value = ''] of source.matchAll(DEFAULT_URL)) urls.push([name, value])
     if (/dj_database_url|env\.(dj_)?db(_url)?\(\)|["']DATABASE_URL["']/.test(source)) read.add('DATABASE_URL')
+    if (source.includes('.from_prefixed_env()')) read.add('FLASK_SECRET_KEY')
     if (source.includes('gin-gonic/gin') && /\b(r|router|engine)\.Run\(\)/.test(source)) read.add('PORT')
   }
   // Only the schemes of a developer's own .env are used.
@@ -131,7 +132,11 @@ export function appVariables(
 
 function defaultsIn(code: readonly CodeFile[]): Map<string, string> {
   const matches = code.flatMap(([, source]) => DEFAULTS.flatMap((pattern) => [...source.matchAll(pattern)]))
-  return new Map(matches.map(([, name = '', value = '']) => [name, value]))
+  const defaults = new Map(matches.map(([, name = '', value = '']) => [name, value]))
+
+  for (const { name, fallback } of code.flatMap(([, source]) => pydanticFields(source)))
+    if (fallback !== undefined) defaults.set(name, fallback)
+  return defaults
 }
 
 function addJavaVariables(
@@ -183,13 +188,8 @@ function valuesIn(source: string): Map<string, string> {
 
 /** Lists the fields of Pydantic's settings, or of a schema for the environment. */
 function fieldsIn(source: string): { name: string; isRequired: boolean }[] {
-  const prefix = /env_prefix *= *["'](\w+)/.exec(source)?.[1] ?? ''
-  const classes = source.match(/^class \w+\(\w*Settings\):\n(?:[ \t].*\n|\n)*/gm)?.join('') ?? ''
   return [
-    ...Array.from(classes.matchAll(SETTINGS_FIELD), ([, name = '', type = '']) => ({
-      name: (prefix + name).toUpperCase(),
-      isRequired: !/=|None|Optional|[[(,]$/.test(type),
-    })),
+    ...pydanticFields(source),
     ...Array.from(SCHEMA.test(source) ? source.matchAll(SCHEMA_FIELD) : [], ([, name = '', type = '']) => ({
       name,
       isRequired: /^joi/i.test(type) ? type.includes('required(') : !/optional|default|nullish|[({[]$/i.test(type),

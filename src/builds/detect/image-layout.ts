@@ -98,6 +98,9 @@ export async function dockerfileProblem(folder: string, dockerfile: string): Pro
   const { base, startup, steps } = imageLayout(folder, dockerfile)
   if (startup === '' && steps !== '' && RUNTIME_IMAGE.test(base)) return 'it has no CMD'
   if (/--without[ =]production/.test(steps)) return 'it leaves out the packages for production'
+  // Wagtail's template says so itself. It selects the settings for development, and keeps the database in the image.
+  if (/Wagtail instance can be started with a simple/.test(text(folder, dockerfile)) && /\bmigrate\b/.test(startup))
+    return "it is Wagtail's example for a trial with docker run"
   const server = DEVELOPMENT_SERVER.exec(startup.replace(/\n.*/s, ''))?.[0]
   return server && `it starts a server for development (${server})`
 }

@@ -32,6 +32,7 @@ import { proposeGo } from './propose-go.ts'
 import { proposeImagePort, proposeOwnPort } from './propose-port.ts'
 import { proposeQuestions } from './propose-questions.ts'
 import { proposeVariables } from './propose-variables.ts'
+import { proposePython } from './propose-python.ts'
 
 /** Packages that need something which p2p init does not provide. */
 const OTHER_NEEDS: readonly [RegExp, advice: string, isOptional?: true][] = [
@@ -76,6 +77,7 @@ export async function completeServices(proposal: Proposal): Promise<void> {
         addVariables(draft, Object.fromEntries(own))
         addVolumes(proposal, draft, app, image)
         proposeGo(proposal, draft, app, image)
+        proposePython({ proposal, draft, app, image, host })
         if (image) checkImage(proposal, draft, image, folder)
         if (image && draft.hosts) proposeImagePort(proposal, draft, app, image)
         const hasDatabase = connectDatabases(proposal, draft, app, image)
@@ -143,7 +145,7 @@ function runsOnlyServer({ startup, hasEntryPoint }: ImageLayout): boolean {
 function addVolumes(proposal: Proposal, draft: Draft, app: AppFacts, image: ImageLayout | undefined): void {
   const { guesses } = proposal
   const { framework, signs } = app
-  const { uploads } = signs
+  const uploads = signs.uploads?.file.endsWith('.py') ? undefined : signs.uploads
   const folders = framework?.volumes ?? (uploads && !app.holdsCode(uploads.value) ? { uploads: uploads.value } : {})
   const owner = framework?.volumes ? framework.name : uploads?.file
   for (const [name, path] of Object.entries(folders)) {

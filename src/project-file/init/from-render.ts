@@ -1,4 +1,5 @@
 import { join, posix } from 'node:path'
+import { coerce, satisfies } from 'semver'
 import { isAlias, isScalar, parseDocument, Scalar, visit } from 'yaml'
 import { z } from 'zod'
 import { dockerfileOf } from '../../builds/detect/detect-service.ts'
@@ -10,6 +11,8 @@ import { withPython3 } from '../../builds/detect/procfile.ts'
 import { extractSecrets, hasEmbeddedSecret, requireBuildSecret } from './build-secrets.ts'
 import { INTEGER, readPlatformFile, replaceDisk, SCALAR } from './platform-file.ts'
 import { addToBuild, addVariables, type Draft, isContainer, type Proposal, untilSet } from './proposal.ts'
+import { runtimePins } from '../../builds/detect/runtime-pins.ts'
+import { settingOf } from '../../builds/detect/settings-files.ts'
 
 const TEXT = z.string().trim()
 const KEYWORD = TEXT.toLowerCase()
@@ -75,7 +78,7 @@ const URL_PARTS = new Map(
 )
 const CHECKOUT = '/opt/render/project/src'
 const INSTALLS =
-  /^(set -|corepack |yarn( --\S+)*$|(python3? -m )?(pip3?|npm|yarn|pnpm|bun|bundle|poetry|pipenv|uv|composer) (install|ci|i|sync)\b(?!.*--(prefix|cwd)))/
+  /^(set -|corepack |yarn( --\S+)*$|(python3? -m )?(pip3?|npm|yarn|pnpm|bun|bundle|poetry|pipenv|pdm|uv|composer) (install|ci|i|sync)\b(?!.*--(prefix|cwd)))/
 const DETECTED = /collectstatic|assets:(precompile|clean)|^(npm|yarn|pnpm|bun)( run)? build$/
 
 function parseAsWritten(text: string): unknown {
@@ -148,13 +151,39 @@ export function addFromRender(proposal: Proposal): void {
           untilSet(draft, 'env', name),
         )
       else if (generateValue) proposal.generate(draft, name)
-      else if (/^(NODE|PYTHON|RUBY|BUN)_VERSION$/.test(name))
-        warnings.add(`${name} has no effect. Write ${value} into .${name.toLowerCase().replace('_', '-')}`)
+      else if (/^(NODE|PYTHON|RUBY|BUN)_VERSION$/.test(name)) adviseVersion(proposal, draft, name, value ?? '')
       else if (name === 'PORT' && isContainer(draft) && Number(value) > 0) draft.keys.port = Number(value)
       else proposal.importVariable(draft, name, value ?? undefined)
     }
     if (service.disk) addDisk(proposal, draft, service.disk)
   }
+}
+
+/** The project's own files are usually newer than the variable, and its lock file follows them. */
+function adviseVersion(
+  { folder, guesses, warnings }: Proposal,
+  { keys }: Draft,
+  variable: string,
+  value: string,
+): void {
+  const runtime = (['node', 'python', 'ruby'] as const).find((each) => variable.toLowerCase().startsWith(each))
+  const pins = runtime ? runtimePins(join(folder, keys.path ?? '.'), runtime) : []
+  const pin = pins.find(({ shown, range = '*' }) => /^\d/.test(shown) || !satisfies(coerce(value) ?? '', range))
+
+  if (pin) guesses.add(`Skipped ${variable}, because ${pin.file} asks for ${pin.written}`)
+  else warnings.add(`${variable} has no effect. Write ${value} into .${variable.toLowerCase().replace('_', '-')}`)
+}
+
+/** The name of a script of Pipenv or PDM does not show whether it migrates. */
+function expandPythonScript(folder: string, step: string): string {
+  const [, tool, name] = /^(pipenv|pdm) run ([\w-]+)$/.exec(step) ?? []
+  if (name === undefined) return step
+
+  const script =
+    tool === 'pipenv'
+      ? settingOf(folder, 'Pipfile', `scripts.${name}`)
+      : settingOf(folder, 'pyproject.toml', `tool.pdm.scripts.${name}`)
+  return typeof script === 'string' ? script : step
 }
 
 function addService(proposal: Proposal, service: Service): Draft {
@@ -224,7 +253,7 @@ function addBuildCommand(proposal: Proposal, draft: Draft, folder: string, line:
   }
   const steps = code
     .split(/&&|[;\n]/)
-    .map((step) => withPython3(step.trim()))
+    .map((step) => withPython3(expandPythonScript(folder, step.trim())))
     .filter(Boolean)
   const isInFolder = (index: number): boolean => !steps.slice(0, index).some((step) => step.startsWith('cd '))
   const { release = [], build = [] } = Object.groupBy(steps, (step, index) =>

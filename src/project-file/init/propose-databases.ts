@@ -1,4 +1,3 @@
-import { posix } from 'node:path'
 import { DATABASE_TITLES, type DatabaseKind } from '../../base/services/databases.ts'
 import type { AppFacts } from '../../builds/detect/app-facts.ts'
 import type { ImageLayout } from '../../builds/detect/image-layout.ts'
@@ -7,17 +6,9 @@ import { jdbcUrl } from '../../builds/detect/java-frameworks.ts'
 import { sqlStoreOf } from '../../builds/detect/database-drivers.ts'
 import { serverOf } from '../../databases/engines/engines.ts'
 import { parseDatabaseKey, usualDatabaseKey } from '../project/database-keys.ts'
-import {
-  addToBuild,
-  addVariables,
-  addVolume,
-  type Draft,
-  fixWith,
-  isContainer,
-  isSet,
-  type Proposal,
-} from './proposal.ts'
 import { connectEmbedded } from './propose-embedded.ts'
+import { addToBuild, addVariables, type Draft, fixWith, isSet, type Proposal } from './proposal.ts'
+import { connectSqlite, SQL_ALCHEMY } from './propose-sqlite.ts'
 
 type Url = (part?: string) => string
 type Use = keyof typeof USES
@@ -27,19 +18,18 @@ const USES = {
   sql: {
     key: 'db',
     usual: 'DATABASE_URL',
-    prefix: '(?:(?:\\w+_)?(?:DATABASE|DB|POSTGRES(?:QL)?|MYSQL)|JDBC|PG|SQL|TYPEORM)_?',
+    prefix: '(?:(?:\\w+_)?(?:DATABASE|DB|POSTGRES(?:QL)?|MYSQL)|JDBC|PG|SQL|TYPEORM)_{0,2}',
   },
   keyValue: {
     key: 'redis',
     usual: 'REDIS_URL',
-    prefix: '(?:(?:\\w+_)?REDIS(?:_(?:CACHE|QUEUE))?|VALKEY|(?:CELERY_)?BROKER)_',
+    prefix: '(?:(?:\\w+_)?REDIS(?:_(?:CACHE|QUEUE))?|VALKEY|(?:CELERY_)?BROKER)__?',
   },
 }
 /** Variables for another purpose, or another kind of server. */
 const OTHER_DATABASE =
   /(^|_)(TEST(ING)?|DEV(ELOPMENT)?|LOCAL|STAGING|CI|SHADOW|ROOT|REPLICA|MONGO|FIREBASE|UPSTASH|TURSO|INFLUX|VECTOR)(_|$)/
 const SELECTOR = /^(DB|DATABASE|SQL)(_(ENGINE|CLIENT|DIALECT|TYPE|DRIVER|CONNECTION))?$/
-const SQL_ALCHEMY = /^((flask-)?sqlalchemy|sqlmodel)$/
 const MONGO_DRIVER =
   /^(mongoose|mongodb|pymongo|(flask-)?(pymongo|mongoengine)|mongoid|motor|beanie|.*-data-mongodb(-reactive)?|go\.mongodb\.org.*|@payloadcms\/db-mongodb)$/
 const MONGO_PASSWORD = 'MONGO_INITDB_ROOT_PASSWORD'
@@ -70,9 +60,15 @@ export function connectDatabases(
   image: ImageLayout | undefined,
 ): boolean {
   const { opensDatabase, requiresTls } = app.signs
-  const hasServer = connectServer(proposal, draft, app, 'sql')
+  const hasServerDriver = [...app.drivers.keys()].some((store) => store !== 'sqlite' && useOf(store) === 'sql')
+  const isFixed = hasFixedSqlite(app)
+  const hasServer = !isFixed && connectServer(proposal, draft, app, 'sql')
+
+  const sqlite = { proposal, draft, app, image, variable: sqliteVariable(app) }
   const hasTables =
-    hasServer || connectEmbedded(proposal, draft, app, image) || connectSqlite(proposal, draft, app, image)
+    hasServer ||
+    connectEmbedded(proposal, draft, app, image) ||
+    ((isFixed || !hasServerDriver) && connectSqlite(sqlite))
   if (hasServer && requiresTls && JSON.stringify(draft.keys.env ?? {}).includes('{url:'))
     proposal.warnings.add(
       `${requiresTls.file} may insist on TLS for the database. Turn that off, because the nodes encrypt the connection themselves`,
@@ -86,6 +82,17 @@ export function connectDatabases(
   connectServer(proposal, draft, app, 'keyValue')
   connectMongo(proposal, draft, app, hasTables)
   return hasTables
+}
+
+/** Python's requirements often list a server's driver although the code can only open its SQLite file. */
+function hasFixedSqlite(app: AppFacts): boolean {
+  const hasVariable = variablesFor(app, 'sql', '\\w*').length > 0 || app.variables.schemes.size > 0
+  return !app.framework && Boolean(app.python?.sqliteFiles.length) && !hasVariable
+}
+
+function sqliteVariable(app: AppFacts): string | undefined {
+  const [usual] = variablesFor(app, 'sql', 'URL|URI|PATH|FILE(?:_?NAME)?')
+  return usual ?? [...app.variables.read].find((name) => /^SQLITE_(PATH|FILE)$/.test(name))
 }
 
 /** Lists the variables for a database that an app reads. @param ends a pattern for the rest of their names */
@@ -301,84 +308,3 @@ function driverUrl({ drivers, dependencies, runtimes }: AppFacts, kind: Database
   // Beside asyncpg, another driver is usually only for migrations.
   return urlWithScheme(`${serverOf(kind).url.scheme}+${dependencies.includes('asyncpg') ? 'asyncpg' : driver}`, url)
 }
-
-/** Puts the file of an app that supports only SQLite in a volume. @returns whether the app will find it there */
-function connectSqlite(proposal: Proposal, draft: Draft, app: AppFacts, image: ImageLayout | undefined): boolean {
-  const { drivers, framework, variables, signs, dependencies } = app
-  const { key, keys } = draft
-  const stores = [...drivers.keys()].filter((store) => useOf(store) === 'sql')
-  // Python has the driver built in.
-  const isBuiltIn =
-    stores.length === 0 && signs.opensDatabase !== undefined && dependencies.some((name) => SQL_ALCHEMY.test(name))
-  if (!isBuiltIn && (!drivers.has('sqlite') || stores.length > 1)) return false
-  const [volume, path = ''] =
-    keys.volumes?.find((each) => each.endsWith(Object.values(framework?.volumes ?? {})[0] ?? '\0'))?.split(':') ?? []
-  if (framework?.sqlite && volume !== undefined) {
-    addVariables(draft, framework.sqlite(isContainer(draft) ? path : `{volume:${volume}}`))
-    return true
-  }
-  const [variable] = [
-    ...variablesFor(app, 'sql', 'URL|URI|PATH|FILE(?:_?NAME)?'),
-    ...[...variables.read].filter((name) => /^SQLITE_(PATH|FILE)$/.test(name)),
-  ]
-  const ofImage = /^(?:[\w+]+:(?:\/\/\/)?)?(\/[\w/.-]+)\/[^/]+$/.exec(image?.variables.get(variable ?? '') ?? '')?.[1]
-  if (variable !== undefined && (isSet(draft, variable) || ofImage !== undefined) && keys.volumes) return true
-  if (ofImage !== undefined && ofImage !== image?.directory) {
-    proposal.guesses.add(`${key} keeps its SQLite database in the volume ${addVolume(draft, 'data', ofImage)}`)
-    return true
-  }
-  const example = variables.schemes.get(variable ?? '') ?? ''
-  const scheme =
-    isBuiltIn || example.startsWith('sqlite+') || drivers.get('sqlite') === 'aiosqlite'
-      ? `${example.startsWith('sqlite') ? example : drivers.has('sqlite') ? 'sqlite+aiosqlite' : 'sqlite'}:///`
-      : (SQLITE_SCHEMES.get(framework?.name ?? '') ?? SQLITE_SCHEMES.get(drivers.get('sqlite') ?? ''))
-  // In an image, a new volume belongs to root.
-  const isWritable = !isContainer(draft) || image?.hasUser === false
-  if (variable !== undefined && scheme !== undefined && isWritable && !isSet(draft, variable)) {
-    const isPathShown =
-      example === '' &&
-      (signs.takesSqlitePath !== undefined || /\.(db|sqlite3?)$/.test(variables.examples.get(variable) ?? ''))
-    const takesUrl = scheme === 'file:' ? app.prismaProvider !== undefined || !isPathShown : /UR[LI]$/.test(variable)
-    const prefix = takesUrl ? scheme : ''
-    const own = keys.path === '.' ? 'data' : `${key}-data`
-    keys.volumes = [...new Set([...(keys.volumes ?? []), image ? `${own}:/data` : own])]
-    addVariables(draft, { [variable]: `${prefix}${image ? '/data' : `{volume:${own}}`}/app.db` })
-    addToBuild(draft, { env: { [variable]: `${prefix}:memory:` } })
-    proposal.guesses.add(`${key} keeps a new SQLite database in the volume ${own}`)
-    return true
-  }
-  const folder = posix.dirname(signs.sqliteFile?.value ?? '.')
-  if (
-    folder !== '.' &&
-    !(image && keys.volumes) &&
-    !app.holdsCode(folder) &&
-    isWritable &&
-    (!image || image.directory !== undefined) &&
-    !dependencies.includes('flask-sqlalchemy')
-  ) {
-    proposal.guesses.add(
-      `${key} keeps ${signs.sqliteFile?.value} in the volume ${addVolume(draft, 'data', folder, image?.directory)}`,
-    )
-    return true
-  }
-  if (!isBuiltIn)
-    proposal.warnings.add(
-      `${key} uses SQLite, whose file is read-only or lost at each restart unless it is in a volume. Check "volumes" and the file's path, and migrate it in "release"`,
-    )
-  return false
-}
-
-/** What precedes the path of the file, by framework or driver. */
-const SQLITE_SCHEMES = new Map(
-  Object.entries({
-    Django: 'sqlite:///',
-    Symfony: 'sqlite:///',
-    'better-sqlite3': '',
-    sqlite3: '',
-    'gorm.io/driver/sqlite': '',
-    '@libsql/client': 'file:',
-    "Prisma's sqlite": 'file:',
-    'github.com/mattn/go-sqlite3': '',
-    'modernc.org/sqlite': '',
-  }),
-)

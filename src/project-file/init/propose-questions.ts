@@ -90,7 +90,7 @@ function whyNeeded(name: string, { variables }: AppFacts): string | undefined {
   const file = files.get(name) ?? 'the app'
 
   if (required.has(name)) return `${file} requires it`
-  if (FOR_BROWSERS.test(name) && LOCAL_URL.test(examples.get(name) ?? ''))
+  if (FOR_BROWSERS.test(name) && LOCAL_URL.test(examples.get(name) ?? '') && defaults.get(name) !== '[]')
     return `${exampleFile} has an address for development, which visitors cannot use`
   if (UNSAFE_WITH_DEFAULT.test(name) && defaults.get(name)) return 'anyone who can read the code knows its default'
   if (expected.has(name) && !USUALLY_OPTIONAL.test(name)) return `${exampleFile} lists it, and ${file} has no default`

@@ -1,0 +1,195 @@
+import assert from 'node:assert/strict'
+import { test, type TestContext } from 'node:test'
+import { parse } from 'yaml'
+import { proposeProject } from '../../../src/project-file/init/propose-project.ts'
+import { parseProjectFile } from '../../../src/project-file/project/project-file.ts'
+import { writeFolder } from '../bundles/archive/support.ts'
+import { fakeUser } from '../cli/fake-context.ts'
+
+type Files = Record<string, string>
+
+const SETTINGS = `BASE_DIR = Path(__file__).resolve().parent.parent
+SECRET_KEY = "django-insecure-1"
+DEBUG = True
+ALLOWED_HOSTS = []
+INSTALLED_APPS = ["django.contrib.staticfiles"]
+DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": BASE_DIR / "db.sqlite3"}}
+`
+const MEDIA = 'MEDIA_ROOT = os.path.join(BASE_DIR, "var", "media")\nMEDIA_URL = "files/"\n'
+
+async function propose(t: TestContext, files: Files) {
+  const { folder } = fakeUser(t)
+  await writeFolder(folder, files)
+
+  const proposed = await proposeProject(folder, { name: 'shop', domain: 'apps.example' })
+  parseProjectFile(proposed.text, 'p2p.yaml')
+  const { services } = parse(proposed.text) as { services: { web: Record<string, unknown> } }
+  return { ...proposed, web: services.web }
+}
+
+function django(settings: string, packages = 'django'): Files {
+  return {
+    'requirements.txt': packages,
+    'manage.py': 'os.environ.setdefault("DJANGO_SETTINGS_MODULE", "shop.settings")',
+    'shop/wsgi.py': '',
+    'shop/settings.py': settings,
+  }
+}
+
+function flask(code: string): Files {
+  return {
+    'requirements.txt': 'flask\nflask-sqlalchemy',
+    'app.py': `from flask_sqlalchemy import SQLAlchemy\napp = Flask(__name__)\ndb = SQLAlchemy(app)\n${code}\n`,
+  }
+}
+
+test('a new Django project gets a key, its host and a lasting database without an edit', async (t) => {
+  const { web, steps } = await propose(t, django(SETTINGS))
+
+  assert.deepEqual(steps, [])
+  assert.partialDeepStrictEqual(web, {
+    keep: { 'db.sqlite3': 'data' },
+    release: 'python3 manage.py migrate --noinput',
+    secrets: { DJANGO_OVERRIDE_SECRET_KEY: { generate: true } },
+    env: {
+      DJANGO_OVERRIDE_ALLOWED_HOSTS: '{host:web}',
+      DJANGO_OVERRIDE_DEBUG: 'false',
+      DJANGO_OVERRIDE_SERVE_STATIC: 'true',
+    },
+  })
+})
+
+test("an app's own Dockerfile gets warnings instead of overrides that it would ignore", async (t) => {
+  const { text, steps } = await propose(t, { ...django(SETTINGS), Dockerfile: 'FROM a\nWORKDIR /app\nCMD gunicorn' })
+
+  assert.doesNotMatch(text, /DJANGO_OVERRIDE/)
+  assert.match(steps.join(), /SECRET_KEY.*ALLOWED_HOSTS.*DEBUG/)
+})
+
+test('uploads are served and called public, except for those that the app guards itself', async (t) => {
+  const plain = await propose(t, django(SETTINGS + MEDIA))
+  assert.partialDeepStrictEqual(plain.web, { volumes: ['media:var/media'], serve: { '/files': 'media' } })
+  assert.match(plain.summary.join(), /makes those files public/)
+
+  const wagtail = await propose(t, django(SETTINGS + MEDIA, 'django\nwagtail'))
+  assert.ok(Object.keys(wagtail.web['serve'] as object).every((path) => path.endsWith('images')))
+
+  const guarded = await propose(t, {
+    ...django(SETTINGS + MEDIA),
+    'shop/urls.py': 'path("files/<path:name>", private)',
+  })
+  assert.equal(guarded.web['serve'], undefined)
+})
+
+test('file fields without MEDIA_ROOT get a volume, which stays private', async (t) => {
+  const { web } = await propose(t, { ...django(SETTINGS), 'shop/models.py': 'photo = models.ImageField()' })
+
+  assert.partialDeepStrictEqual(web, { volumes: ['media'], env: { DJANGO_OVERRIDE_MEDIA_ROOT: '{volume:media}' } })
+  assert.equal(web['serve'], undefined)
+})
+
+test('databases and upload folders are kept wherever the code computes their paths', async (t) => {
+  const here = 'here = os.path.abspath(os.path.dirname(__file__))\n'
+  const fixed = flask(`${here}SQLALCHEMY_DATABASE_URI = "sqlite:///" + \\\n  os.path.join(here, "app.db")`)
+  const cases: [Files, object][] = [
+    [flask('app.config["SQLALCHEMY_DATABASE_URI"] = "sqlite:///site.db"'), { volumes: ['data:instance'] }],
+    [fixed, { keep: { 'app.db': 'data' } }],
+    [{ ...fixed, 'requirements.txt': 'flask\nflask-sqlalchemy\npsycopg2' }, { keep: { 'app.db': 'data' } }],
+    [flask('UPLOAD_FOLDER = os.path.join(app.root_path, "static", "pics")'), { volumes: ['uploads:static/pics'] }],
+    [flask('SHOP_UPLOAD_PATH = Path(__file__).parents[0] / "uploads"'), { volumes: ['uploads:uploads'] }],
+    [flask('UPLOAD_DIR = os.getenv("FILES", "files")'), { volumes: ['uploads:files'] }],
+    [flask('UPLOAD_FOLDER = os.path.join(app.instance_path, "files")'), { volumes: ['instance:instance'] }],
+    [
+      {
+        'requirements.txt': 'fastapi\nsqlmodel',
+        'main.py': 'name = "heroes.db"\nurl = f"sqlite:///{name}"\nengine = create_engine(url)\napp = FastAPI()',
+      },
+      { keep: { 'heroes.db': 'data' } },
+    ],
+  ]
+  for (const [files, expected] of cases) assert.partialDeepStrictEqual((await propose(t, files)).web, expected)
+})
+
+test('a path that is circular, unknown or outside the app gets no volume', async (t) => {
+  for (const expression of ['A\nA = B + B\nB = A + A', 'choose("files")', '"../files"', '"/srv/files"', '(((']) {
+    const { web } = await propose(t, flask(`UPLOAD_FOLDER = ${expression}`))
+    assert.equal(web['volumes'], undefined, expression)
+  }
+})
+
+test("the variable that selects Flask's settings is set to the code's name for production", async (t) => {
+  const byKey = await propose(t, flask('all = {"prod": A}\nall[os.getenv("FLASK_CONFIG") or "default"]'))
+  assert.deepEqual(byKey.web['env'], { FLASK_CONFIG: 'prod' })
+
+  const byClass = await propose(t, flask('class ProdConfig: pass\nos.getenv("APP_SETTINGS", "config.DevConfig")'))
+  assert.deepEqual(byClass.web['env'], { APP_SETTINGS: 'config.ProdConfig' })
+})
+
+test('tables that the server does not create are created in the release, unless that could drop them', async (t) => {
+  const withCode = (code: string) => propose(t, flask(`SQLALCHEMY_DATABASE_URI = "sqlite:///a.db"\n${code}`))
+
+  const command = await withCode('@app.cli.command("init-app")\ndef prepare():\n    db.create_all()')
+  assert.equal(command.web['release'], 'python3 -m flask init-app')
+  assert.doesNotMatch(command.text, /when it starts/)
+
+  const main = await withCode('if __name__ == "__main__":\n    db.create_all()\n    app.run()')
+  assert.match(String(main.web['release']), /from app import app, db.*create_all/)
+
+  const called = await withCode(
+    'def prepare():\n  db.create_all()\nif __name__ == "__main__":\n  prepare()\n  app.run()',
+  )
+  assert.match(String(called.web['release']), /import app, prepare;.* prepare\(\)/)
+
+  for (const step of ['db.drop_all()', 'start_over()']) {
+    const risky = await withCode(`@app.cli.command()\ndef init_db():\n    ${step}\n    db.create_all()`)
+    assert.equal(risky.web['release'], undefined)
+    assert.match(risky.steps.join(), /run "flask init-db" once/)
+  }
+})
+
+test("Pydantic's nested settings get the database, a key and the host", async (t) => {
+  const config = `class Security(BaseModel):
+    jwt_secret_key: SecretStr = SecretStr("public")
+    allowed_hosts: list[str] = ["localhost"]
+    backend_cors_origins: list[AnyHttpUrl] = []
+class Database(BaseModel):
+    hostname: str = "postgres"
+    password: SecretStr
+    port: int = 5432
+class Settings(BaseSettings):
+    security: Security = Field(default_factory=Security)
+    database: Database
+    model_config = SettingsConfigDict(env_nested_delimiter="__")
+`
+  const { web, text } = await propose(t, {
+    'requirements.txt': 'fastapi\nsqlalchemy\nasyncpg',
+    'main.py': 'app = FastAPI()',
+    'config.py': config,
+    'alembic.ini': '',
+    '.env.example': 'SECURITY__BACKEND_CORS_ORIGINS=["http://localhost:3000"]',
+  })
+
+  assert.deepEqual(web['secrets'], { SECURITY__JWT_SECRET_KEY: { generate: true } })
+  assert.deepEqual(web['env'], {
+    DATABASE__HOSTNAME: '{url:db.host}',
+    DATABASE__PORT: '{url:db.port}',
+    DATABASE__PASSWORD: '{url:db.password}',
+    SECURITY__ALLOWED_HOSTS: '["{host:web}"]',
+  })
+  assert.doesNotMatch(text, /Before the first deploy/)
+})
+
+test("a Pipenv script in render.yaml's build becomes the release, and the Pipfile's version wins", async (t) => {
+  const { web, steps } = await propose(t, {
+    'app.py': 'app = Flask(__name__)',
+    Pipfile: '[packages]\nflask = "*"\n[requires]\npython_version = "3.13"\n[scripts]\nupgrade = "flask db upgrade"',
+    'render.yaml': `services:
+  - type: web
+    name: web
+    buildCommand: pipenv install && pipenv run upgrade
+    envVars: [{ key: PYTHON_VERSION, value: 3.10.6 }]`,
+  })
+
+  assert.partialDeepStrictEqual(web, { build: true, release: 'flask db upgrade' })
+  assert.doesNotMatch(steps.join(), /3\.10/)
+})

@@ -59,7 +59,9 @@ function spring(app: JavaApp): Framework {
   const { chosen, active, checks } = springProfiles(settings)
   const setting: Setting = (key) => settings.get(key, active)
   const schema = schemaRules(setting, ['spring.jpa.properties.hibernate.hbm2ddl.auto', 'spring.jpa.hibernate.ddl-auto'])
-  const url = setting('spring.datasource.url') ?? setting('spring.r2dbc.url')
+  const url = ['datasource.url', 'datasource.hikari.jdbc-url', 'r2dbc.url']
+    .map((key) => setting(`spring.${key}`))
+    .find(Boolean)
   const scriptMode = setting('spring.sql.init.mode') ?? setting('spring.datasource.initialization-mode')
   const implied = impliedBySpring(app, setting)
 

@@ -8,7 +8,7 @@ import { scriptRunner } from '../tool/javascript-commands.ts'
 import { packageCommands } from '../tool/package-commands.ts'
 import { type BuildSourceFiles, packageSource, pathsIn } from '../tool/source-files.ts'
 import { pathFrom } from '../workspaces/repository.ts'
-import { type Frontend, frontendsOf } from './frontends.ts'
+import { type EmbeddedFrontend, frontendsOf } from './frontends.ts'
 
 export interface AssetBuild {
   /** They need Node.js. */
@@ -48,7 +48,7 @@ function isMissing({ root, folder, paths }: BuildSourceFiles, output: string): b
   return !paths.some((path) => isAtOrBelow(path, top) && /\.(m?js|css)$/.test(path))
 }
 
-function frontendCommands(source: BuildSourceFiles, { folder: absolute, script }: Frontend): BuildCommand[] {
+function frontendCommands(source: BuildSourceFiles, { folder: absolute, script }: EmbeddedFrontend): BuildCommand[] {
   const folder = pathFrom(source.root, absolute).replace(/^\.$/, '')
   if (!source.paths.includes(posix.join(folder, 'package.json'))) return []
 

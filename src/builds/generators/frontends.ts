@@ -7,7 +7,7 @@ import { settingOf } from '../detect/settings-files.ts'
 import { javaBuildFile } from '../workspaces/java-modules.ts'
 import { foldersAbove, pathFrom } from '../workspaces/repository.ts'
 
-export interface Frontend {
+export interface EmbeddedFrontend {
   folder: string
   /** The script of package.json that builds it. */
   script: string
@@ -32,7 +32,7 @@ export function embeddedFrontends(server: string): string[] {
   return frontendsOf(server).map(({ folder }) => folder)
 }
 
-export function frontendsOf(server: string): Frontend[] {
+export function frontendsOf(server: string): EmbeddedFrontend[] {
   const buildFile = javaBuildFile(server)
   if (!has(server, 'go.mod') && buildFile === '') return []
 
@@ -40,7 +40,7 @@ export function frontendsOf(server: string): Frontend[] {
   if (packages.length === 0) return []
 
   if (RUNS_NODE.test(buildFile)) {
-    const isNamed = ({ folder }: Frontend): boolean =>
+    const isNamed = ({ folder }: EmbeddedFrontend): boolean =>
       isWithin(folder, join(server, 'src')) ||
       new RegExp(`[>/"']${RegExp.escape(basename(folder))}[</"']`).test(buildFile)
     return packages.filter(isNamed).map((each) => ({ ...each, outputs: [] }))
@@ -64,7 +64,7 @@ function packagesNear(server: string): string[] {
   return [...new Set([...below, ...around])].filter((folder) => has(folder, 'package.json')).slice(0, PACKAGES_MAX)
 }
 
-function describePackage(folder: string): Frontend | undefined {
+function describePackage(folder: string): EmbeddedFrontend | undefined {
   const scripts = Object.entries(settingOf(folder, 'package.json', 'scripts') ?? {})
     .map(([name, line]) => ({ name, line: String(line) }))
     .filter(({ name, line }) => /^\w[\w:.-]*$/.test(name) && !WATCHES.test(line))

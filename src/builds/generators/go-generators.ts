@@ -105,11 +105,14 @@ function swag({ folder, code, missing }: GoModule): Generator[] {
 
 /** Runs a tool at the version of its library, because generated code may not compile with another one. */
 function toolCommand(folder: string, module: string, name: string, usualVersion?: string): string | undefined {
-  if (toolPackage(text(folder, 'go.mod'), name) !== undefined) return `CGO_ENABLED=0 go tool ${name}`
+  // With the options of the app's own build, which `go tool` lacks, both share the compiled standard library.
+  const run = 'CGO_ENABLED=0 go run -trimpath'
+  const declared = toolPackage(text(folder, 'go.mod'), name)
+  if (declared !== undefined) return `${run} ${declared}`
 
   const pinned = new RegExp(String.raw`${RegExp.escape(module)}(?: |/cmd/${name}@)(v\d[\w.+-]*)`)
   const version = pinned.exec(text(folder, 'go.mod') + taskText(folder))?.[1] ?? usualVersion
-  return version && `CGO_ENABLED=0 go run ${module}/cmd/${name}@${version}`
+  return version && `${run} ${module}/cmd/${name}@${version}`
 }
 
 /** Finds a program among the `tool` lines of go.mod, or the imports of a tools.go. */
@@ -138,7 +141,7 @@ function directives(module: GoModule): string[] {
 
 /** Returns what a directive writes, if its command says so. */
 function outputOf(file: string, command: string): string | undefined {
-  const named = / (?:--?(?:o|out|output|destination|target)[ =]|> ?)([\w./-]+)(?=$|[ "'])/.exec(command)?.[1]
+  const named = / (?:--?(?:o|out|output|destination|target)[ =]|> ?)([\w./-]+)(?=$|[ ;"'])/.exec(command)?.[1]
   const type = /\bstringer\b.* --?type[ =](\w+)/.exec(command)?.[1]
   const ofWire = /\bwire(@\S+)?$/.test(command) ? 'wire_gen.go' : undefined
   const output = named ?? ofWire ?? (type && `${type.toLowerCase()}_string.go`)

@@ -16,7 +16,7 @@ import { isAtOrBelow, type ReservedFile } from '../packing/reserved-files.ts'
 import { imageVersion, lacksPackageSources } from './image-versions.ts'
 import { isCopyable, runLine } from './instructions.ts'
 
-export const APP_FOLDER = '/app'
+const APP_FOLDER = '/app'
 export const APP_HOME = '/home/app'
 /** The package managers' downloads, which stay out of the image. What a build puts in ~/.cache, such as a browser, belongs to the app. */
 export const PACKAGE_CACHE = '/var/cache/app'

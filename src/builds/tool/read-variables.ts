@@ -17,7 +17,7 @@ const NAME = /(?<![A-Za-z\d_])_*([A-Z][A-Z\d_]{0,127})(?!\w)/g
 
 /** Commands that run none of the app's code, apart from their own settings. */
 const INERT =
-  /^(?:(?:tsc|tsc-alias|esbuild|swc|tsup|tailwindcss|postcss|sass|vite build|nest build|prisma generate|husky|patch-package|go (?:build|install)|go (?:tool |run \S+\/)(?:templ|sqlc|swag)\S*|pip3? install|npm (?:ci|install)|rimraf|mkdir|cp|mv|rm|ln|cat|sed|echo|printf|date|sleep|touch|chmod|test|true|set -\w+|export)(?: |$)|$)/
+  /^(?:(?:tsc|tsc-alias|esbuild|swc|tsup|tailwindcss|postcss|sass|vite build|nest build|prisma generate|husky|patch-package|go (?:build|install)|go (?:tool |run -trimpath \S+\/)(?:templ|sqlc|swag)\S*|pip3? install|npm (?:ci|install)|rimraf|mkdir|cp|mv|rm|ln|cat|sed|echo|printf|date|sleep|touch|chmod|test|true|set -\w+|export)(?: |$)|$)/
 /** Commands that read only the variables that the source names, or that have their own prefix. Any other may read all. */
 const RUNS_SOURCE =
   /^(?:next|nux[ti]|astro|gatsby|remix|react-router|react-scripts|svelte-kit|ng|vue-tsc|webpack|rollup|node|python3?|ruby|php|go generate|mvn|gradle|bash \.\/(?:mvnw|gradlew)|command -v|cd)(?: |$)/

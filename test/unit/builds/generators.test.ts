@@ -31,11 +31,11 @@ async function stepsOf(t: TestContext, files: Files): Promise<string> {
 
 test('a generator runs only if its output is missing', async (t) => {
   const projects: [Files, output: string, RegExp][] = [
-    [TEMPL, 'views/home_templ.go', /go run github\.com\/a-h\/templ\/cmd\/templ@v0\.3\.960 generate$/],
+    [TEMPL, 'views/home_templ.go', /go run -trimpath github\.com\/a-h\/templ\/cmd\/templ@v0\.3\.960 generate$/],
     [
       { ...TEMPL, 'go.mod': 'module shop\ntool github.com/a-h/templ/cmd/templ' },
       'views/home_templ.go',
-      /go tool templ generate$/,
+      /cmd\/templ generate$/,
     ],
     [
       { 'sqlc.yaml': 'out: "store"', 'a.go': 'import "shop/store"' },

@@ -603,7 +603,11 @@ test('recognises a database by the examples and defaults of its variables', asyn
       { web: { release: 'python3 -m alembic upgrade head' } },
     ],
     [
-      { ...SPRING, 'src/main/resources/application-prod.yml': 'url: jdbc:mysql://a\nddl-auto: create-drop' },
+      {
+        ...SPRING,
+        'src/main/resources/application-prod.yml':
+          'spring.datasource.url: jdbc:mysql://a\nspring.jpa.hibernate.ddl-auto: create-drop',
+      },
       {
         db: { database: 'mysql:8.4' },
         web: { env: { SPRING_PROFILES_ACTIVE: 'prod', SPRING_JPA_HIBERNATE_DDLAUTO: 'update' } },

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { javaOptions } from '../../../../src/runtime/drivers/java-options.ts'
 
 const NEW = { P2P_PRODUCTION_DEFAULTS: '1' }
-const JAVA = { exec: { command: 'java', args: ['-jar', 'app.jar'] } }
+const JAVA = { exec: { command: 'java', args: ['-jar', 'app.jar'], env: {} } }
 
 test('the heap fits the memory limit, and is modest without one', () => {
   const heapOf = (limits: object, machineMb = 24_000) =>
@@ -28,5 +28,5 @@ test('JAVA_OPTS reaches the JVM once, and its heap takes precedence', () => {
 
 test('a service from an earlier release, or in another language, gets no options', () => {
   assert.deepEqual(javaOptions(JAVA, { JAVA_OPTS: '-Da=b' }, 24_000), {})
-  assert.deepEqual(javaOptions({ exec: { command: 'node', args: ['java.js'] } }, NEW, 24_000), {})
+  assert.deepEqual(javaOptions({ exec: { command: 'node', args: ['java.js'], env: {} } }, NEW, 24_000), {})
 })

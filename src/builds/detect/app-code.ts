@@ -20,6 +20,9 @@ const SIGNS = {
   /** The relative path of a SQLite file. */
   sqliteFile:
     /["'`](?:jdbc:sqlite:|sqlite(?:\+\w+)?:\/\/\/|file:)?(?:\.\/)?((?:\w[\w-]*\/)?\w[\w.-]*\.(?:db|sqlite3?))["'`?]/,
+  /** The same, where Go or Java opens it or has it as a default, so that it is not just the end of a path. */
+  wholeSqlitePath:
+    /(?:(?:"sqlite3?", *|sqlite\.Open\(|[dD]efault:|= *|\("[A-Z_]+", *)"(?:file:)?|"jdbc:sqlite:)(?:\.\/)?((?:\w[\w-]*\/)*\w[\w.-]*\.(?:db|sqlite3?))["?]/,
   /** The URL of a database that runs inside a Java app. */
   embeddedUrl: /[(=] *"(jdbc:(?:h2:(?!tcp|ssl)|hsqldb:(?:mem|file)|derby:(?!\/\/))[^"\n]+)"/,
   /** The code passes SQLite a path, or makes the URL from one. */

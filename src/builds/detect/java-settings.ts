@@ -85,6 +85,6 @@ function yamlDocuments(source: string): Property[][] {
 
 function flatten(value: unknown, keys: readonly string[]): Property[] {
   if (value === null || keys.length > DEPTH_MAX) return []
-  if (typeof value !== 'object' || Array.isArray(value)) return [[keys.join('.'), [value].flat().join()]]
+  if (typeof value !== 'object' || Array.isArray(value)) return [[keys.join('.'), [value].flat().map(String).join()]]
   return Object.entries(value).flatMap(([key, inner]) => flatten(inner, [...keys, key]))
 }

@@ -24,7 +24,10 @@ export function javaRoot(folder: string): string {
 
 /** Lists the projects from which a module inherits its settings, the nearest first. */
 export function javaParents(folder: string): string[] {
-  return has(folder, 'pom.xml') ? mavenParents(folder) : [javaRoot(folder)].filter((root) => root !== folder)
+  if (has(folder, 'pom.xml')) return mavenParents(folder)
+
+  const root = javaRoot(folder)
+  return root === folder ? [] : [root]
 }
 
 /** Lists the modules of its project that a module depends on, directly or not. */

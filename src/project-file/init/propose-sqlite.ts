@@ -19,6 +19,10 @@ const SQLITE_SCHEMES = new Map(
     "Prisma's sqlite": 'file:',
     'github.com/mattn/go-sqlite3': '',
     'modernc.org/sqlite': '',
+    'github.com/glebarez/sqlite': '',
+    'github.com/glebarez/go-sqlite': '',
+    'github.com/ncruces/go-sqlite3': '',
+    'sqlite-jdbc': 'jdbc:sqlite:',
   }),
 )
 
@@ -123,6 +127,9 @@ function keepInPlace(service: SqliteService): boolean {
 
   const files = app.python?.sqliteFiles ?? []
   if (files.length > 0) return files.every((file) => keepExactFile(service, file))
+
+  const whole = app.signs.wholeSqlitePath
+  if (whole && /\.(go|java|kt)$/.test(whole.file)) return keepExactFile(service, whole.value)
 
   // This name may be only the end of a path, so it counts only with a folder of its own.
   const named = app.signs.sqliteFile?.value

@@ -94,6 +94,19 @@ test('a database inside a Java app is kept in a volume', async (t) => {
   }
 })
 
+test('a SQLite file beside Go or Java code is kept, unless the code computes its folder', async (t) => {
+  const go = { 'go.mod': 'module shop\nrequire modernc.org/sqlite v1.0.0' }
+  const apps: [Files, keep: object | undefined][] = [
+    [{ ...go, 'main.go': 'sql.Open("sqlite", "file:./shop.db?_fk=1")' }, { 'shop.db': 'data' }],
+    [
+      { 'pom.xml': pom('sqlite-jdbc'), 'src/main/java/App.java': 'connect("jdbc:sqlite:shop.db")' },
+      { 'shop.db': 'data' },
+    ],
+    [{ ...go, 'main.go': 'filepath.Join(home, "shop.db")' }, undefined],
+  ]
+  for (const [files, keep] of apps) assert.deepEqual((await propose(t, files)).web?.keep, keep)
+})
+
 test('H2 still gets its tables after it has left memory', async (t) => {
   const { web, comments } = await propose(t, { ...H2, [`${RESOURCES}/schema.sql`]: 'create table a (n int);' })
   assert.partialDeepStrictEqual(web?.env, {

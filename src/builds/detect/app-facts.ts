@@ -76,7 +76,11 @@ export async function appFacts(folder: string): Promise<AppFacts> {
     drivers: new Map(
       [...libraries.map((each) => join(root, each)), folder].flatMap((each) => [...databaseDrivers(each)]),
     ),
-    variables: appVariables({ folder, root, hasCommittedEnv: paths.includes('.env') }, code),
+    variables: appVariables(
+      { folder, root, hasCommittedEnv: paths.includes('.env') },
+      code,
+      framework?.env?.['SPRING_PROFILES_ACTIVE'],
+    ),
     inlinedVariables: inlinedVariables(code, dependencyNames(folder)),
     signs,
     python: runtimesOf(folder).includes('python') ? pythonFacts(folder, code, framework) : undefined,

@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import type { CodeFile } from './app-code.ts'
 import { dependencyNames } from './dependencies.ts'
-import { javaVariables } from './java-variables.ts'
+import { type JavaVariable, javaVariables } from './java-variables.ts'
 import { text } from './project.ts'
 import { failingReads, uncheckedReads } from './required-variables.ts'
 import { pydanticFields } from './pydantic-settings.ts'
@@ -66,6 +66,7 @@ export interface AppVariables {
 export function appVariables(
   { folder, root, hasCommittedEnv }: { folder: string; root: string; hasCommittedEnv: boolean },
   code: readonly CodeFile[],
+  javaProfiles?: string,
 ): AppVariables {
   const candidates = [folder, root].flatMap((each) =>
     readdirSync(each)
@@ -125,7 +126,7 @@ export function appVariables(
     exampleFile,
     schemes: new Map(schemes),
   }
-  addJavaVariables(variables, code)
+  addJavaVariables(variables, javaVariables(folder, code, javaProfiles))
   addExpected(variables, code, text(folder, exampleFile ?? ''))
   return variables
 }
@@ -141,9 +142,9 @@ function defaultsIn(code: readonly CodeFile[]): Map<string, string> {
 
 function addJavaVariables(
   { read, required, files, defaults, overrides }: AppVariables,
-  code: readonly CodeFile[],
+  found: readonly JavaVariable[],
 ): void {
-  for (const { name, file, fallback, override = name } of javaVariables(code)) {
+  for (const { name, file, fallback, override = name } of found) {
     read.add(name)
     if (fallback !== undefined) {
       defaults.set(name, fallback)

@@ -9,6 +9,9 @@ interface Section {
   /** The profiles that it is for, such as `prod` or `!dev`. It always applies if there are none. */
   profiles: string[]
   values: Map<string, string>
+  /** With their keys as they are written. */
+  properties: Property[]
+  file: string
 }
 
 const SETTINGS_FILE = /^application(?:-([\w-]+))?\.(properties|ya?ml)$/
@@ -33,16 +36,35 @@ export class JavaSettings {
 
   /** Returns a property's value under these profiles, of which the last wins. A placeholder yields its default. */
   get(key: string, active: readonly string[] = []): string | undefined {
-    const isNegated = (name: string): boolean => name.startsWith('!') && !active.includes(name.slice(1))
-    const sections = [
-      ...active.toReversed().flatMap((name) => this.#sections.filter(({ profiles }) => profiles.includes(name))),
-      ...this.#sections.filter(({ profiles }) => profiles.length === 0 || profiles.some(isNegated)),
-    ]
+    const sections = this.#sectionsFor(active)
 
     // Quarkus writes the profile before the key.
     const keys = [...active.map((name) => `%${name}.${key}`), key].map(canonical)
     const [value] = sections.flatMap(({ values }) => keys.flatMap((each) => values.get(each) ?? []))
     return value?.replaceAll(/\$\{[\w.-]+:`?([^}`]*)`?\}/g, '$1')
+  }
+
+  /** Lists the properties that apply under these profiles, with their placeholders. */
+  list(active: readonly string[]): { key: string; value: string; file: string }[] {
+    const prefixes = [...active.map((name) => `%${name}.`), '']
+    const all = this.#sectionsFor(active).flatMap(({ properties, file }) =>
+      prefixes.flatMap((prefix) => {
+        const matching = properties.filter(([key]) => key.startsWith(prefix))
+        return matching.map(([key, value]) => ({ key: key.slice(prefix.length), value, file }))
+      }),
+    )
+
+    const applying = all.filter(({ key }) => !key.startsWith('%'))
+    return [...Map.groupBy(applying, ({ key }) => canonical(key)).values()].flatMap((same) => same.slice(0, 1))
+  }
+
+  /** The first section wins. */
+  #sectionsFor(active: readonly string[]): Section[] {
+    const isNegated = (name: string): boolean => name.startsWith('!') && !active.includes(name.slice(1))
+    return [
+      ...active.toReversed().flatMap((name) => this.#sections.filter(({ profiles }) => profiles.includes(name))),
+      ...this.#sections.filter(({ profiles }) => profiles.length === 0 || profiles.some(isNegated)),
+    ]
   }
 }
 
@@ -62,7 +84,7 @@ function sectionsOf(folder: string, path: string, name: string): Section[] {
   return [...documents.toReversed(), []].map((properties) => {
     const values = new Map(properties.map(([key, value]) => [canonical(key), value]))
     const written = ofFile ?? values.get('spring.config.activate.onprofile') ?? values.get('spring.profiles')
-    return { profiles: written?.match(/!?[\w-]+/g) ?? [], values }
+    return { profiles: written?.match(/!?[\w-]+/g) ?? [], values, properties, file: name }
   })
 }
 

@@ -1,7 +1,7 @@
 /* Finds the variables in the settings of Spring Boot and Quarkus, where a variable can override any property. */
 import type { CodeFile } from './app-code.ts'
+import { JavaSettings } from './java-settings.ts'
 
-const SETTINGS_FILE = /(^|\/)application(-prod\w*)?\.(properties|ya?ml)$/
 const PLACEHOLDER = /\$\{([A-Z][A-Z\d_]+)(?::([^}\n]{0,300}))?\}/g
 /** The fixed properties that should differ in production: the app's signing key and its address. */
 const REPLACED =
@@ -16,15 +16,11 @@ export interface JavaVariable {
   override?: string
 }
 
-type Property = [key: string, value: string]
-
-/** Leaves out the profiles that production does not use. */
-export function javaVariables(code: readonly CodeFile[]): JavaVariable[] {
-  // The file of a profile has the longer name, and overrides the general one.
-  const files = code.filter(([path]) => SETTINGS_FILE.test(path)).sort(([a], [b]) => a.length - b.length)
-  const properties = new Map<string, { file: string; value: string }>()
-  for (const [file, source] of files)
-    for (const [key, value] of productionProperties(file, source)) properties.set(variableOf(key), { file, value })
+/** @param profiles the value of SPRING_PROFILES_ACTIVE, if the proposal sets it */
+export function javaVariables(folder: string, code: readonly CodeFile[], profiles?: string): JavaVariable[] {
+  const settings = new JavaSettings(folder)
+  const active = (profiles ?? settings.get('spring.profiles.active') ?? 'prod').split(/, */)
+  const properties = new Map(settings.list(active).map((property) => [variableOf(property.key), property]))
 
   const found: JavaVariable[] = []
   for (const [override, { file, value }] of properties) {
@@ -43,34 +39,4 @@ export function javaVariables(code: readonly CodeFile[]): JavaVariable[] {
 
 function variableOf(key: string): string {
   return key.toUpperCase().replaceAll(/\W/g, '_')
-}
-
-function productionProperties(file: string, source: string): Property[] {
-  const documents = file.endsWith('.properties')
-    ? [lineProperties(source)]
-    : source.split(/^---.*/m).map(yamlProperties)
-  const isOtherProfile = ([key, value]: Property): boolean =>
-    /\.on-profile$|^spring\.profiles$/.test(key) && !/(?<!!)prod/.test(value)
-  const all = documents.filter((properties) => !properties.some(isOtherProfile)).flat()
-
-  const general = all.filter(([key]) => !key.startsWith('%'))
-  const ofProduction = all.filter(([key]) => key.startsWith('%prod.'))
-  return [...general, ...ofProduction.map(([key, value]): Property => [key.slice('%prod.'.length), value])]
-}
-
-function lineProperties(source: string): Property[] {
-  return Array.from(source.matchAll(/^[ \t]*([\w.%[\]-]+) *[=:] *(.*)/gm), ([, key = '', value = '']) => [key, value])
-}
-
-/** Goes by the indentation, because Maven's `@name@` makes many of these files invalid YAML until they are built. */
-function yamlProperties(source: string): Property[] {
-  const properties: Property[] = []
-  let parents: { indent: number; key: string }[] = []
-
-  for (const [, spaces = '', key = '', rest = ''] of source.matchAll(/^( *)["']?([\w.%-]+)["']? *:(.*)/gm)) {
-    parents = [...parents.filter(({ indent }) => indent < spaces.length), { indent: spaces.length, key }]
-    const value = rest.replace(/ #.*/, '').trim()
-    if (value !== '') properties.push([parents.map((each) => each.key).join('.'), value.replaceAll(/^["']|["']$/g, '')])
-  }
-  return properties
 }

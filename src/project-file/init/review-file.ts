@@ -115,7 +115,7 @@ function openWarning(
 
     const value = valueAt(keys, place.path)
     if (value === undefined) return false
-    if ('add' in place) return [value].flat().some((item) => covers(String(item), place))
+    if ('add' in place) return [value].flat().some((item) => typeof item === 'string' && covers(item, place))
     return !proposed.includes(digestAt(keys, place)) || ('set' in place && value === place.set)
   }
 

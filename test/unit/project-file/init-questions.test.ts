@@ -50,6 +50,11 @@ test('a required variable is a question in each language, and an optional one is
     go('a := os.Getenv("NEEDED")\nif a == "" {\nlog.Fatal()\n}\nb := os.Getenv("SPARE")\nif b == "" {\nb = "1"\n}'),
     go('A string `envconfig:"NEEDED" required:"true"`\nB string `env:"SPARE,required" envDefault:"1"`'),
     go('A string `env:"NEEDED" env-required:"true"`\nB string `json:"b" validate:"required"`'),
+    { ...spring('a: ${SPARE}'), 'src/main/resources/application-prod.properties': 'a=1\nb=${NEEDED}' },
+    {
+      'pom.xml': '<artifactId>quarkus-rest</artifactId>',
+      'src/main/resources/application.properties': '%prod.a=${NEEDED}\na=${SPARE}\n%dev.b=${LOCAL}',
+    },
     spring('a: ${NEEDED}\nb: ${SPARE:}\n---\nspring.config.activate.on-profile: dev\nc: ${LOCAL}'),
     { ...spring('spring:\n  datasource:\n    url: ${STORE}'), 'src/main/java/A.java': '@Value("${NEEDED}") String a;' },
   ]

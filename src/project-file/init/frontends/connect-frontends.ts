@@ -11,11 +11,11 @@ import { hostPlaceholder } from '../../project/host-placeholder.ts'
 import { addVariables, type Draft, isSet, type Proposal } from '../proposal.ts'
 import { pathOf } from './dev-proxies.ts'
 import { planRoutes, type RoutePlan, withGuessedPath } from './plan-routes.ts'
-import { type Api, readApi } from './read-api.ts'
+import { type ApiFacts, readApi } from './read-api.ts'
 import {
   type AddressVariable,
   codeOf,
-  type Frontend,
+  type FrontendFacts,
   frontendKind,
   LOCAL_ORIGIN,
   readFrontend,
@@ -23,7 +23,7 @@ import {
 
 interface Server {
   draft: Draft
-  api: Api
+  api: ApiFacts
   /** The frontends that call it. */
   sites: Draft[]
 }
@@ -137,7 +137,7 @@ async function connectSite(proposal: Proposal, site: Draft, servers: readonly Se
 }
 
 /** Returns the rules, variables and calls of a frontend that lead to one of the servers. */
-function partFor(frontend: Frontend, server: Server, servers: readonly Server[]): Frontend {
+function partFor(frontend: FrontendFacts, server: Server, servers: readonly Server[]): FrontendFacts {
   const isMain = serverAt(frontend.rules.find(({ path }) => path === '/')?.target ?? '', servers) === server
   const variables = frontend.variables.filter(({ example }) => serverAt(example, servers) === server)
   const rules = frontend.rules.filter(({ target = '' }) => !isForeign(target) && serverAt(target, servers) === server)
@@ -244,7 +244,7 @@ function nameConflicts(
   { warnings }: Proposal,
   site: Draft,
   { draft: { key }, api }: Server,
-  { rules, ownPaths, plan }: Frontend & { plan: RoutePlan },
+  { rules, ownPaths, plan }: FrontendFacts & { plan: RoutePlan },
 ): void {
   for (const { file, path } of rules.filter(({ rewrite }) => rewrite === 'other'))
     warnings.add(
@@ -276,7 +276,7 @@ function nameUnconnected(proposal: Proposal, site: Draft, servers: readonly Serv
   )
 }
 
-function nameOtherSites(proposal: Proposal, { key }: Draft, { rules, foreignVariables }: Frontend): void {
+function nameOtherSites(proposal: Proposal, { key }: Draft, { rules, foreignVariables }: FrontendFacts): void {
   for (const name of foreignVariables)
     proposal.warn(
       `the repository points ${name} at another site. To use this project's API, set it for ${key} under "env"`,
@@ -291,7 +291,7 @@ function nameOtherSites(proposal: Proposal, { key }: Draft, { rules, foreignVari
     )
 }
 
-function nameFixedAddress({ warnings }: Proposal, path: string, { fixedAddress }: Frontend): void {
+function nameFixedAddress({ warnings }: Proposal, path: string, { fixedAddress }: FrontendFacts): void {
   if (!fixedAddress) return
 
   const { file, origin } = fixedAddress

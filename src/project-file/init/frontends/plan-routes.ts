@@ -1,7 +1,7 @@
 /* Decides which paths of a frontend's hostname go to its API. */
 import { pathOf } from './dev-proxies.ts'
-import type { Api } from './read-api.ts'
-import type { AddressVariable, Frontend } from './read-frontend.ts'
+import type { ApiFacts } from './read-api.ts'
+import type { AddressVariable, FrontendFacts } from './read-frontend.ts'
 
 export interface RoutePlan {
   /** The paths that go to the API. */
@@ -19,7 +19,7 @@ const API_PATH = '/api'
 const SPARE_PATH = '/backend'
 
 /** @param isRendered whether the frontend has a server, which may answer its relative calls itself */
-export function planRoutes(frontend: Frontend, api: Api, isRendered: boolean): RoutePlan {
+export function planRoutes(frontend: FrontendFacts, api: ApiFacts, isRendered: boolean): RoutePlan {
   const { rules, variables, ownPaths } = frontend
   const named = rules.filter(
     ({ path }, index) => path !== '/' && rules.findIndex((each) => each.path === path) === index,
@@ -48,7 +48,11 @@ export function planRoutes(frontend: Frontend, api: Api, isRendered: boolean): R
 }
 
 /** Lists the paths that the frontend requests apart from those that a proxy names. */
-function neededPaths({ rules, variables, calls, fixedAddress }: Frontend, api: Api, isRendered: boolean): string[] {
+function neededPaths(
+  { rules, variables, calls, fixedAddress }: FrontendFacts,
+  api: ApiFacts,
+  isRendered: boolean,
+): string[] {
   const ofVariables = variables.flatMap(({ example }) => /^\/[^/]+/.exec(pathOf(example))?.[0] ?? [])
   const usual = api.hasApiPrefix ? [API_PATH] : []
 
@@ -68,7 +72,7 @@ function isBareOrigin({ name, example }: AddressVariable): boolean {
 }
 
 /** Gives a variable without an example the path `/api`, if the API has that prefix and the frontend never adds it. */
-export function withGuessedPath(variable: AddressVariable, { calls }: Frontend, api: Api): AddressVariable {
+export function withGuessedPath(variable: AddressVariable, { calls }: FrontendFacts, api: ApiFacts): AddressVariable {
   const isPrefixMissing = api.hasApiPrefix && calls.length > 0 && !calls.includes(API_PATH)
   if (variable.example !== '' || !isPrefixMissing || /SOCKET|WS/.test(variable.name)) return variable
 

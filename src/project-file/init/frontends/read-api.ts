@@ -9,7 +9,7 @@ export interface OriginVariable {
   isJsonList: boolean
 }
 
-export interface Api {
+export interface ApiFacts {
   /** The numbers in its code and examples that may be its port in development. */
   ports: string[]
   /** Whether it has routes below `/api`. */
@@ -38,7 +38,7 @@ const REQUIRED_MOUNT = /^\w+\.mount\(.*StaticFiles\((?!.*check_dir).*\b(dist|bui
 const LINKED_PATH = /["'`](\/(?:uploads|media|oauth2))["'`/]/g
 
 /** @param root the project's folder, whose files of variables may be shared */
-export function readApi(folder: string, root: string, code: readonly CodeFile[]): Api {
+export function readApi(folder: string, root: string, code: readonly CodeFile[]): ApiFacts {
   const source = code.map(([, each]) => each).join('\n')
   const written = writtenValues([folder, root])
   const { read } = appVariables({ folder, root: folder, hasCommittedEnv: false }, code)

@@ -16,7 +16,7 @@ export interface AddressVariable {
 }
 
 /** All paths here are first segments, such as `/api`. */
-export interface Frontend {
+export interface FrontendFacts {
   rules: ProxyRule[]
   /** The variables that hold the address of an API. */
   variables: AddressVariable[]
@@ -78,7 +78,7 @@ export async function codeOf(folder: string, excluded: readonly string[]): Promi
 }
 
 /** @param root the project's folder, whose files of variables may be shared */
-export function readFrontend(folder: string, root: string, code: readonly CodeFile[]): Frontend {
+export function readFrontend(folder: string, root: string, code: readonly CodeFile[]): FrontendFacts {
   const pages = code.filter(([path]) => !SETTINGS.test(path))
   const source = pages.map(([, each]) => each).join('\n')
 
@@ -106,7 +106,7 @@ export function writtenValues(folders: readonly string[]): Map<string, string[]>
 function addressVariables(
   folders: string[],
   source: string,
-): Pick<Frontend, 'variables' | 'foreignVariables' | 'ownAddressVariables'> {
+): Pick<FrontendFacts, 'variables' | 'foreignVariables' | 'ownAddressVariables'> {
   const written = writtenValues(folders)
   const words = new Set(source.match(/\b[A-Z][A-Z\d_]{2,127}\b/g))
   const read = new Set(matches(source, /\benv(?:\.|\[["'])(\w+)/g))
@@ -165,7 +165,7 @@ function ownPaths(folder: string, source: string): string[] {
   return [...declared, ...files, output].map((name) => `/${name.replace(/\..*/, '')}`)
 }
 
-function fixedAddress(pages: readonly CodeFile[]): Frontend['fixedAddress'] {
+function fixedAddress(pages: readonly CodeFile[]): FrontendFacts['fixedAddress'] {
   const hasProductionFile = pages.some(([file]) => /environment\.prod/.test(file))
 
   for (const [file, source] of pages) {

@@ -12,6 +12,14 @@ const NOT_SERVED =
   /(^|\/)(\.|(_*tests?_*|spec|e2e|cypress|docs?|examples?|vendor|static|scripts|tasks|seed(er)?s|stubs)\/|(conftest|seed|(playwright|vitest|jest|cypress)\.config)\.|(environments|settings|config)\/(dev|development|local|test|testing|ci|staging)\.)|[._](test|spec|min|d)\.|(^|\/)public\/.*(?<!\.php)$/
 export const COMMENT = /^[ \t]*(#|\/\/|\/?\*).*/gm
 
+/** What precedes the folder of uploads in Multer's options, in a constant, and in the settings of a Java app. */
+const BEFORE_UPLOADS = [
+  /(?:multer\(\{\s*dest:|\bdestination:|\bcb\(null,(?= *["'`][./\w-]*(?:uploads?|images)\b)) *["'`]/,
+  /(?:UPLOADS?_(?:FOLDER|DIR)|[uU]ploads?(?:Folder|Dir))\w*["'\]]* *:?= *(?:Paths?\.(?:get|of)\()?["'`]/,
+  /^ *(?:[\w-]+\.)*(?:uploads?[.-](?:dir|directory|folder|path)|storage\.location)(?:=|: +)["']?(?:\$\{\w+:)?/,
+]
+const RELATIVE_FOLDER = /(?:\.\/)?(\w[\w-]*(?:\/[\w-]+)*)\/?(?:["'`}]|$)/
+
 /** The first group that matches is the sign's value. */
 const SIGNS = {
   /** With a driver that its language or ORM has built in. */
@@ -46,8 +54,7 @@ const SIGNS = {
   listensOnLoopback:
     /(?:ListenAndServe|\.Run|\.Start|\.Listen)\("(?:localhost|127\.0\.0\.1):|\b(?:app|uvicorn)\.run\((?![^)]{0,200}(?:host|0\.0\.0\.0))/,
   /** The folder that receives uploads. */
-  uploads:
-    /(?:multer\(\{\s*dest: *|\bdestination: *|\bcb\(null, *(?=["'`][./\w-]*(?:uploads?|images)\b)|UPLOADS?_(?:FOLDER|DIR)\w*["'\]]* *= *)["'`](?:\.\/)?(\w[\w-]*(?:\/[\w-]+)*)\/?["'`]/,
+  uploads: new RegExp(`(?:${BEFORE_UPLOADS.map(({ source }) => source).join('|')})${RELATIVE_FOLDER.source}`, 'm'),
   writesFiles:
     /\b(?:writeFile|appendFile)(?:Sync)?\(|createWriteStream\(|transports\.File\(|DailyRotateFile\(|move_uploaded_file\(|file_put_contents\(/,
   needsEnvFile:

@@ -646,6 +646,15 @@ test('adds the workers and volumes that the code calls for', async (t) => {
       { scheduler: { command: 'php artisan schedule:work' } },
     ],
     [nodeApp('multer({ dest: "public/files/" })', ['multer']), { web: { volumes: ['uploads:public/files'] } }],
+    [goApp('const uploadDir = "./files"'), { web: { volumes: ['uploads:files'] } }],
+    [goApp('os.Getenv("SESSION_KEY")'), { web: { secrets: { SESSION_KEY: { generate: true } } } }],
+    [
+      {
+        'pom.xml': '<artifactId>spring-boot-starter-web</artifactId>',
+        'src/main/resources/application.properties': 'file.upload-dir=${FILES:./files}',
+      },
+      { web: { volumes: ['uploads:files'] } },
+    ],
     [nodeApp('writeFileSync("a")'), {}, /# - server\.js writes files/],
     [nodeApp('', ['express-session']), {}, /1 instance, because express-session keeps state in memory/],
     [goApp('err := godotenv.Load()\nif err != nil {\nlog.Fatal(err)'), { web: { build: { install: 'touch .env' } } }],

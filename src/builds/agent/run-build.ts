@@ -20,6 +20,7 @@ import type { OutputTail } from '../../deploy/output-tail.ts'
 import { pruneCaches, recordOwner, removeCache } from '../build-caches.ts'
 import { buildFailure, STALE_LOCK } from './build-failure.ts'
 import { buildImage, repackImage } from './build-image.ts'
+import { javaCacheVariables } from './java-caches.ts'
 import { BOOT_FILE, inputsFile, inputsKey, type PreviousBuildNeeds } from './previous-build.ts'
 import type { AppAnswers } from '../contract/probe.ts'
 import { askApp, type ProbeRunner, programProbe } from './run-probe.ts'
@@ -200,7 +201,8 @@ async function build(
       },
     )
     const pythonPath = [join(folder, PYTHON_PACKAGES), job.env['PYTHONPATH']].filter(Boolean).join(':')
-    const env = { CI: 'true', NO_COLOR: '1', ...variables, ...own, PYTHONPATH: pythonPath }
+    const caches = javaCacheVariables(home, variables)
+    const env = { CI: 'true', NO_COLOR: '1', ...variables, ...caches, ...own, PYTHONPATH: pythonPath }
     const path = [...builtPath(folder, root), join(home, '.local/bin')]
     if (prepared === KEPT_PACKAGES) log.add(['Keeping node_modules, because the packages have not changed'])
     for (const { line, folder: within, inputs, advice } of job.commands) {

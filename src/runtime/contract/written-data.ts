@@ -7,7 +7,7 @@ export const WRITTEN_DATA_TTL_MS = 7 * DAY_MS
 /** Name prefix of those files' directory, which is beside the service's data directory. The key is appended. */
 export const WRITTEN_DATA_PREFIX = 'data-replaced-written-'
 
-const PATH = z.string().max(4_096)
+const PATH = z.string().max(8_192)
 
 /** A database, or uploads. A container's paths are absolute, and a program's are relative to its folder. */
 const WRITTEN_ITEM = z.object({

@@ -32,15 +32,23 @@ export async function runToolInEngine(
   const targets = requests.flatMap(({ copy }) => copy?.directory ?? [])
   const entry = join(RELEASE_MOUNT, relative(releaseDirectory(), writesToolPath()))
 
-  const program = await runNodeContainer(engine, await engine.reserve('writes'), [entry], {
+  const settings = {
     Binds: [
       `${releaseDirectory()}:${RELEASE_MOUNT}:ro`,
       ...[...stores].map((store) => `${store}:${store}:ro`),
       ...targets.map((target) => `${target}:${target}`),
     ],
     CapAdd: targets.length > 0 ? ['DAC_OVERRIDE', 'CHOWN', 'FOWNER'] : ['DAC_OVERRIDE'],
-  })
-  return exchange(program, requests, signal)
+  }
+
+  await engine.client.ping()
+  const name = await engine.reserve('writes')
+  try {
+    return await exchange(await runNodeContainer(engine, name, [entry], settings), requests, signal)
+  } finally {
+    // If the engine is down, this name must not count as a container that may still run, which would delay a failover.
+    engine.release(name)
+  }
 }
 
 /** Docker, containerd and Podman all keep a layer at `STORE/ID/NAME`. */

@@ -4,8 +4,13 @@ import { dirname, join } from 'node:path'
 import { z } from 'zod'
 import { isServiceName } from '../../base/services/service-name.ts'
 import { runChild } from '../../platform/os/index.ts'
-import { type DataFindings, WRITTEN_DATA, WRITTEN_DATA_PREFIX, WRITTEN_DATA_TTL_MS } from '../contract/written-data.ts'
-import type { WrittenData } from '../contract/written-data.ts'
+import {
+  type DataFindings,
+  WRITTEN_DATA,
+  WRITTEN_DATA_PREFIX,
+  WRITTEN_DATA_TTL_MS,
+  type WrittenData,
+} from '../contract/written-data.ts'
 import { servicesStateOf, watchedRunsOf } from '../processes/service-directories.ts'
 
 const SETS_PER_SERVICE_MAX = 20

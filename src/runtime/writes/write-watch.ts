@@ -1,5 +1,6 @@
 import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import { Listeners } from '../../base/async/listeners.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { toHex } from '../../base/binary/bytes.ts'
@@ -26,6 +27,8 @@ export const COPY_LIMITS = { entriesMax: 250_000, durationMsMax: 8 * MINUTE_MS }
 const TOOL_MS_MAX = 15 * MINUTE_MS
 /** Scans through an engine's list of changes pause for this multiple of their duration. */
 const SLOW_SCAN_PAUSE_FACTOR = 50
+/** A container this young may have layers that are not known yet. */
+const STARTING_MS = 20_000
 /** After this many failures to set files aside, they are given up, because they may be what fills the disk. */
 const ATTEMPTS_MAX = 10
 /** How long a stopping node continues to set files aside. Its next process does the rest. */
@@ -161,8 +164,7 @@ export class WriteWatch implements Component {
       this.#slowScanDueMs = Math.max(this.#slowScanDueMs, clock.nowMs() - SCAN_INTERVAL_MS)
       for (const run of runs.filter((each) => this.#running.has(each))) {
         const findings = found.get(run) ?? (await this.#scanSlowly(run))
-        // Omissions matter only once the files are set aside, when the search goes much further.
-        if (findings) Object.assign(run.data, findings, { omissions: [] })
+        if (findings) this.#note(run, findings)
       }
       this.#listeners.emit()
     })
@@ -210,10 +212,20 @@ export class WriteWatch implements Component {
     this.#isChecking = false
   }
 
+  #note(run: WatchedRun, findings: DataFindings): void {
+    const hasOtherItems = !isDeepStrictEqual(run.data.items, findings.items)
+    // Omissions matter only once the files are set aside, when the search goes much further.
+    Object.assign(run.data, findings, { omissions: [] })
+
+    // If someone removes the container while the node is down, the record still names what was lost.
+    if (hasOtherItems) void this.#save(run)
+  }
+
   async #scanSlowly(run: WatchedRun): Promise<DataFindings | undefined> {
     const { clock } = this.#needs
     const beganMs = clock.nowMs()
-    if (beganMs < this.#slowScanDueMs) return undefined
+    const isStarting = clock.wallMs() - run.data.startedMs < STARTING_MS
+    if (isStarting || beganMs < this.#slowScanDueMs) return undefined
 
     if (this.#running.delete(run)) this.#running.add(run)
     try {

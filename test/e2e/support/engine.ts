@@ -48,7 +48,7 @@ export interface TestEngine {
   client: EngineClient
   /** Runs the `docker` command against this engine. */
   docker: (...args: string[]) => string
-  load(image: ContainerImage, name: string): Promise<void>
+  load: (image: ContainerImage, name: string) => Promise<void>
   /** Shuts the engine's service down. Docker also stops its containers. */
   stop(): Promise<void>
   start(): Promise<void>

@@ -1,5 +1,18 @@
-import { chmodSync, constants, copyFileSync, fstatSync, lchownSync, linkSync, mkdirSync } from 'node:fs'
-import { readlinkSync, rmSync, type Stats, statSync, symlinkSync, utimesSync } from 'node:fs'
+import {
+  chmodSync,
+  constants,
+  copyFileSync,
+  fstatSync,
+  lchownSync,
+  linkSync,
+  mkdirSync,
+  readlinkSync,
+  rmSync,
+  type Stats,
+  statSync,
+  symlinkSync,
+  utimesSync,
+} from 'node:fs'
 import { systemCode } from '../../../base/system/system-errors.ts'
 import type { OnOmission } from './find-data.ts'
 import { bytePathOf, bytesOf, type LayerEntry, type LayerStack, walk } from './layers.ts'

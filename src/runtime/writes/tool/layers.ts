@@ -2,8 +2,18 @@
  * Reads the layers of an overlay file system. The app may change its layer meanwhile, so no link is ever followed.
  * Paths are Latin-1 strings with one character for each byte, because a file's name need not be valid UTF-8.
  */
-import { closeSync, constants, type Dirent, lstatSync, opendirSync, openSync } from 'node:fs'
-import { readlinkSync, readSync, realpathSync, type Stats } from 'node:fs'
+import {
+  closeSync,
+  constants,
+  type Dirent,
+  lstatSync,
+  opendirSync,
+  openSync,
+  readlinkSync,
+  readSync,
+  realpathSync,
+  type Stats,
+} from 'node:fs'
 import { systemCode } from '../../../base/system/system-errors.ts'
 import { HEAD_BYTES, nameOf, parentOf } from './recognise.ts'
 

@@ -1,6 +1,4 @@
 /* The process that examines what instances have written. It reads a line of requests, and writes a line of results. */
-import { once } from 'node:events'
-import { createInterface } from 'node:readline'
 import type { DataFindings } from '../../contract/written-data.ts'
 import { examine, type ToolRequest } from './examine.ts'
 
@@ -15,6 +13,11 @@ function resultOf(request: ToolRequest): ExaminationResult {
   }
 }
 
-const [line] = (await once(createInterface(process.stdin), 'line')) as [string]
+let line = ''
+for await (const chunk of process.stdin.setEncoding('utf8')) {
+  line += chunk
+  if (line.endsWith('\n')) break
+}
+
 const results = (JSON.parse(line) as ToolRequest[]).map(resultOf)
 process.stdout.write(`${JSON.stringify(results)}\n`, () => process.exit())

@@ -6,9 +6,9 @@
 import { busyboxImage, startEngine } from '../test/e2e/support/engine.ts'
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
+import { setTimeout } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { silentLogger as log } from '../src/base/logging/log.ts'
-import { delay } from '../src/base/time.ts'
 import { systemClock as clock, systemRandom as random } from '../src/platform/index.ts'
 import { ContainerEngine, type ServiceSpec } from '../src/runtime/index.ts'
 import { SCAN_INTERVAL_MS, WriteWatch } from '../src/runtime/writes/write-watch.ts'
@@ -41,7 +41,7 @@ async function medianCpuMs(rounds: number, work: () => Promise<unknown>): Promis
   for (let round = 0; round < rounds; round++) {
     const beforeMs = totalCpuMs()
     await work()
-    await delay(clock, 1_000)
+    await setTimeout(1_000)
     results.push(totalCpuMs() - beforeMs)
   }
   return results.sort((a, b) => a - b)[Math.floor(rounds / 2)] as number

@@ -5,7 +5,7 @@ import { DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeIdentity } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
-import type { Timer } from '../../base/time.ts'
+import { type Timer, untilAborted } from '../../base/time.ts'
 import type { ReplicaRoutes } from '../../base/services/uses.ts'
 import type { HostCommand, ServiceHost, ServiceSpec, WriteWatch } from '../../runtime/index.ts'
 import type { ServiceDefinition } from '../../service/index.ts'
@@ -112,6 +112,7 @@ class VaultDeployAgent implements DeployAgent {
   #callerTimer: Timer | undefined
   #installation: string | undefined
   #isRunning = false
+  readonly #stopping = new AbortController()
   /** Ensures that plans are applied one at a time. */
   readonly #planQueue = new SerialQueue()
   #collecting: Promise<void> = Promise.resolve()
@@ -243,6 +244,7 @@ class VaultDeployAgent implements DeployAgent {
 
   async stop(): Promise<void> {
     this.#isRunning = false
+    this.#stopping.abort()
     for (const unsubscribe of this.#unsubscribe.splice(0)) unsubscribe()
     this.#callerTimer?.cancel()
     this.#leases.stop()
@@ -467,8 +469,18 @@ class VaultDeployAgent implements DeployAgent {
   #collectGarbage(before: () => Promise<void>): void {
     this.#collecting = this.#collecting
       .then(before)
-      .then(() => this.#needs.artifacts.keepOnly(() => this.#requiredArtifacts()))
+      .then(() => this.#removeArtifacts())
       .catch((error: unknown) => this.#log.warning('Failed to remove old artifacts', { reason: messageOf(error) }))
+  }
+
+  /** A program's folder of uploads is set aside together with the files that its build has there, so that comes first. */
+  async #removeArtifacts(): Promise<void> {
+    const { writes, artifacts } = this.#needs
+    if (writes) {
+      await untilAborted(writes.settle(), this.#stopping.signal).catch(() => {})
+      if (this.#stopping.signal.aborted) return
+    }
+    await artifacts.keepOnly(() => this.#requiredArtifacts())
   }
 
   #requiredArtifacts(): Set<ArtifactDigest> {

@@ -30,7 +30,7 @@ export interface ToolRequest extends Layers {
 /** Finds the data in an upper layer, and copies it if that is requested. It blocks, so it needs its own process. */
 export function examine(request: ToolRequest): DataFindings {
   const { base, entriesMax } = request
-  // A program's build may have been removed together with its service.
+  // A program's build may be gone if an earlier attempt has failed.
   const lowers = request.lowers.filter((path) => existsSync(path)).map((path) => new Layer(path))
   const overlay = new LayerStack(new Layer(request.upper), lowers)
   const shown = (path: string): string => {

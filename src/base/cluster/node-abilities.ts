@@ -1,3 +1,4 @@
+import { SERVER_LABEL_PREFIX } from '../services/databases.ts'
 import { ENGINE_LABEL } from './member.ts'
 
 /** What at least one node of a cluster can run. */
@@ -5,6 +6,8 @@ export interface NodeAbilities {
   hasEngine: boolean
   /** Such as `python`. Undefined if a node does not report its own. */
   runtimes?: string[] | undefined
+  /** The installed database servers, such as `postgres:15`. */
+  databases?: string[] | undefined
 }
 
 interface NodeFacts {
@@ -17,8 +20,11 @@ export function abilitiesOf(nodes: readonly NodeFacts[]): NodeAbilities | undefi
   if (nodes.length === 0) return undefined
 
   const hasEngine = nodes.some(({ labels }) => ENGINE_LABEL in labels)
-  if (nodes.some(({ runtimes }) => runtimes === undefined)) return { hasEngine }
+  const labels = [...new Set(nodes.flatMap((node) => Object.keys(node.labels)))]
+  const servers = labels.filter((label) => label.startsWith(SERVER_LABEL_PREFIX))
+  const databases = servers.map((label) => label.slice(SERVER_LABEL_PREFIX.length)).sort()
+  if (nodes.some(({ runtimes }) => runtimes === undefined)) return { hasEngine, databases }
 
   const installed = nodes.flatMap(({ runtimes = {} }) => Object.keys(runtimes))
-  return { hasEngine, runtimes: [...new Set(installed)].sort() }
+  return { hasEngine, databases, runtimes: [...new Set(installed)].sort() }
 }

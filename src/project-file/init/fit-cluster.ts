@@ -1,15 +1,20 @@
 /* Keeps a proposal within what the cluster's nodes can run. */
 import { join } from 'node:path'
 import { DeployError } from '../../base/errors.ts'
+import type { DatabaseKind } from '../../base/services/databases.ts'
 import { folderProcesses } from '../../builds/detect/folder-processes.ts'
 import { imageLayout } from '../../builds/detect/image-layout.ts'
 import { otherLanguageOf } from '../../builds/detect/other-languages.ts'
 import { RUNTIMES } from '../../builds/detect/runtime-pins.ts'
 import { languageOf } from '../../builds/languages/generate-dockerfile.ts'
+import { parseDatabaseKey } from '../project/database-keys.ts'
 import { isContainer, type Proposal } from './proposal.ts'
 
 const NO_ENGINE = 'no node has a container engine'
 const ADD_ENGINE = 'Install Docker on a node, set container_engine in its configuration, and restart it'
+
+/** The servers that work with the same drivers and URLs. Debian has only MariaDB. */
+const SUBSTITUTES: Partial<Record<DatabaseKind, DatabaseKind>> = { mysql: 'mariadb', redis: 'valkey', valkey: 'redis' }
 
 /** Whether a folder's Dockerfile has to be passed over for lack of an engine, and the app can run without it. */
 export async function runsWithoutEngine({ folder, nodes }: Proposal, path: string): Promise<boolean> {
@@ -57,5 +62,27 @@ export function nameUnrunnableServices({ folder, drafts, nodes, warnings }: Prop
     warnings.add(
       `${key} cannot run yet, because no node has ${title} or a container engine. ${ADD_ENGINE}, or install ${title} on the nodes`,
     )
+  }
+}
+
+/** Replaces each database that no node can run with a compatible one that is installed, or warns of it. */
+export function fitDatabases({ databases, databaseVersions, nodes, summary, warnings }: Proposal): void {
+  const installed = nodes?.databases
+  if (!installed || nodes.hasEngine) return
+
+  for (const [key, wanted] of databases) {
+    if (installed.includes(wanted)) continue
+
+    const { kind } = parseDatabaseKey(wanted)
+    const candidates = [kind, SUBSTITUTES[kind] ?? kind].map((each) => `${each}:${databaseVersions[each]}`)
+    const chosen = candidates.find((each) => installed.includes(each))
+    const cause = `no node has ${wanted} or a container engine`
+    if (chosen === undefined) {
+      warnings.add(`${key} cannot run yet, because ${cause}. ${ADD_ENGINE}, or install that server`)
+      continue
+    }
+
+    databases.set(key, chosen)
+    summary.add(`${key} is the installed ${chosen}, because ${cause}`)
   }
 }

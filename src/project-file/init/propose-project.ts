@@ -13,7 +13,7 @@ import { questionStep, type Setup } from '../../pushes/contract/setup.ts'
 import { parseProjectFile } from '../project/project-file.ts'
 import { readSource } from '../service/folder-source.ts'
 import { completeServices } from './complete-services.ts'
-import { nameUnrunnableServices } from './fit-cluster.ts'
+import { fitDatabases, nameUnrunnableServices } from './fit-cluster.ts'
 import { addFromFly } from './from-fly.ts'
 import { addFromFolder } from './from-folder.ts'
 import { applyHerokuFile, hasHerokuFile } from './from-heroku.ts'
@@ -145,6 +145,7 @@ async function propose(proposal: Proposal): Promise<void> {
   await connectFrontends(proposal)
   await completeServices(proposal)
   nameUnrunnableServices(proposal)
+  fitDatabases(proposal)
   for (const draft of drafts) nameOldAddresses(proposal, draft)
   const online = drafts.filter(({ keys }) => keys.grant).map(({ key }) => key)
   if (online.length > 0) guesses.add(`${online.join(', ')} may use the network`)

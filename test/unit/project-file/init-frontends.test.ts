@@ -167,3 +167,13 @@ test("gives Astro's build the key that it reads, and warns of a database's addre
   assert.deepEqual(services['web']?.build, { secrets: ['JWT_SECRET'] })
   assert.match(text, /reads DATABASE_URL during its build/)
 })
+
+test('proposes a database that is installed, or says that none is', async (t) => {
+  const folder = realpathSync(temporaryDirectory(t))
+  await writeFolder(folder, { ...FASTAPI, 'requirements.txt': 'fastapi\npymysql\nredis' })
+
+  const nodes = { hasEngine: false, databases: ['mariadb:10.11'] }
+  const { text } = await proposeProject(folder, { name: 'shop', nodes, databaseVersions: { mariadb: '10.11' } })
+  assert.match(text, /db: \{ database: "mariadb:10.11"/)
+  assert.match(text, /redis cannot run yet/)
+})

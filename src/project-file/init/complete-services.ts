@@ -340,7 +340,9 @@ async function describeImage(proposal: Proposal, draft: Draft, app: AppFacts, fo
   const { notes } = await generateDockerfile(folder, language, settings).catch((error: unknown) => ({
     notes: [`Warning: ${messageOf(error)}`],
   }))
-  for (const note of notes) proposal.addNote(note)
+  // Without an engine, the app gets the versions that are installed, and not those of the image.
+  const applies = (note: string): boolean => proposal.nodes?.hasEngine !== false || !note.startsWith('Using ')
+  for (const note of notes.filter(applies)) proposal.addNote(note)
   const choosesPort =
     language === 'go' ||
     (language === 'java' && !app.framework) ||

@@ -37,7 +37,7 @@ function djangoSite(folder: string): KnownProgram | undefined {
     name: 'a Django site',
     why: 'it has manage.py',
     exec: isAsgi ? uvicorn(`${project.join('.')}.asgi:application`) : gunicorn(`${project.join('.')}.wsgi`),
-    hint: 'ALLOWED_HOSTS must include the hostname. Gunicorn serves no static files: use WhiteNoise, or deploy what collectstatic writes to STATIC_ROOT as a site at HOST/static',
+    hint: 'Unless DJANGO_OVERRIDE_ variables see to it, ALLOWED_HOSTS must include the hostname, and gunicorn serves no static files: use WhiteNoise, or deploy what collectstatic writes to STATIC_ROOT as a site at HOST/static',
   }
 }
 

@@ -27,6 +27,8 @@ interface Generator {
 const SQLC_VERSION = 'v1.30.0'
 /** Each directive becomes a command, and a build has at most 64. */
 const DIRECTIVES_MAX = 24
+/** A directive may be outdated, and its output unused. If the output is needed, the compiler says so next. */
+const GO_ON = "echo 'Warning: this go:generate line failed, so the build goes on without its output'"
 /** Mocks are only for tests, and the other tools have steps of their own. */
 const SKIPPED_DIRECTIVE =
   /\b(mockgen|mockery|moq|counterfeiter|tailwindcss|(templ|sqlc)(@\S+)? generate|swag(@\S+)? init)\b|(^|[ "'])(npm|pnpm|yarn|bun) /
@@ -136,7 +138,7 @@ function directives(module: GoModule): string[] {
   return all
     .filter(({ output }) => (output === undefined ? hasGap : isNeeded(module, output)))
     .slice(0, DIRECTIVES_MAX)
-    .map(({ file, command }) => directiveCommand(module, file, command))
+    .map(({ file, command }) => `${directiveCommand(module, file, command)} || ${GO_ON}`)
 }
 
 /** Returns what a directive writes, if its command says so. */

@@ -5,6 +5,7 @@ import { utf8 } from '../../base/binary/bytes.ts'
 import { MAIN_FILES } from '../../runtime/index.ts'
 import { isWebAppManifest, type Manifest } from '../../service/index.ts'
 import { unbuildableError } from '../../bundles/archive/bundle-error.ts'
+import { GENERATED_START_MS } from '../languages/generated-form.ts'
 import { checkSubmodules, missingSubmodules, refuseLfsPointers } from '../packing/incomplete-checkout.ts'
 import { addSecretVariables, packBundle, type PackOptions } from '../packing/pack-bundle.ts'
 import { readJsonFile, readService } from '../packing/read-service.ts'
@@ -51,7 +52,8 @@ export async function packSource(
   options: PackOptions & { name: string; project: ProjectSettings },
   own: CommandSettings,
 ): Promise<PackedBundle> {
-  const { name: service, project } = options
+  const { name: service } = options
+  let { project } = options
   const absolute = await realpath(folder)
   if (await isContainer(absolute, options)) {
     const key = (['install', 'command'] as const).find((each) => own[each] !== undefined)
@@ -61,6 +63,11 @@ export async function packSource(
   }
   const { manifest } = await readService(absolute, { name: service, project: await standIn(absolute, project) })
   await addSecretVariables(manifest, options, true)
+  // Java starts as slowly outside a container as in one.
+  if (manifest.startTimeoutMs === undefined && runtimesOf(absolute).includes('java')) {
+    manifest.startTimeoutMs = GENERATED_START_MS
+    project = { ...project, manifest: { ...project.manifest, startTimeoutMs: GENERATED_START_MS } }
+  }
   const source = await findSource(absolute)
   const { root } = source
   const notes = await checkSubmodules(root, await missingSubmodules(root), manifest['files'])

@@ -72,8 +72,9 @@ export function splitNetworkWarnings(
   ]
 }
 
-/** Returns the defaults that a new service takes from its manifest. A container may need more time to start than a program. */
-export function containerDefaults(next: ArtifactFacts | undefined): { deadlineMs?: number } {
+/** Returns the defaults that a new service takes from its manifest. A container or a built program may need more time to start. */
+export function startDefaults(next: ArtifactFacts | undefined): { deadlineMs?: number } {
   const { container, startTimeoutMs = 0 } = next?.manifest ?? {}
-  return container && startTimeoutMs > DEPLOYMENT_DEFAULTS.deadlineMs ? { deadlineMs: startTimeoutMs } : {}
+  const mayBeSlow = container ?? next?.isSource ?? next?.output
+  return mayBeSlow && startTimeoutMs > DEPLOYMENT_DEFAULTS.deadlineMs ? { deadlineMs: startTimeoutMs } : {}
 }

@@ -3,7 +3,7 @@ import { type ArtifactFacts, fixedPorts, withoutUnusedPrivileges } from '../../b
 import type { Deployment, DeployRequest } from '../contract/deployment.ts'
 import { deploymentOf, jobProgress, type ServicePlan } from '../plan/index.ts'
 import { isFromSecret } from './check-variables.ts'
-import { containerDefaults, withEngineLabel } from './container-checks.ts'
+import { startDefaults, withEngineLabel } from './container-checks.ts'
 import { applyChanges, isSameProcess, keptFrom, nextDeployment, withProcessGeneration } from './next-deployment.ts'
 import { withProductionDefaults } from './production-defaults.ts'
 import { releaseSettings } from './release-command.ts'
@@ -72,7 +72,7 @@ function secretsFor(input: PreparationInput, kept: Deployment | undefined): Reco
 
 /** Adds the bundle's defaults to the request, and removes the variables and privileges that it will not use. */
 function adaptRequestToBundle({ request, artifact }: PreparationInput, kept: Deployment | undefined): DeployRequest {
-  const defaults = kept ? {} : containerDefaults(artifact)
+  const defaults = kept ? {} : startDefaults(artifact)
   const adapted: DeployRequest = { ...defaults, ...request }
   if (!artifact) return adapted
   const { manifest } = artifact

@@ -14,6 +14,7 @@ import { names, text as sourceText } from '../../builds/detect/project.ts'
 import { HOME_PATH } from '../../service/index.ts'
 import { hostPlaceholder } from '../project/host-placeholder.ts'
 import { addBuildSecrets, BUILD_SECRETS_MAX, proposeInlinedVariables } from './build-secrets.ts'
+import { addImageVolumes } from './fit-cluster.ts'
 import { withoutServerNeeds } from './frontends/connect-frontends.ts'
 import {
   addToBuild,
@@ -81,7 +82,10 @@ export async function completeServices(proposal: Proposal): Promise<void> {
         if (image) checkImage(proposal, draft, image, folder)
         if (image && draft.hosts) proposeImagePort(proposal, draft, app, image)
         const hasDatabase = connectDatabases(proposal, draft, app, image)
-        if (draft === main) addDataVolume(proposal, draft, app, hasDatabase)
+        if (draft === main) {
+          addImageVolumes(proposal, draft, app)
+          addDataVolume(proposal, draft, app, hasDatabase)
+        }
         proposeVariables(proposal, draft, app, host)
         const isMigrated =
           drafts.some(({ keys }) => keys.release) || /"release"\s*:/.test(sourceText(folder, 'manifest.json'))

@@ -1,14 +1,18 @@
 /* Keeps a proposal within what the cluster's nodes can run. */
-import { join } from 'node:path'
+import { join, posix } from 'node:path'
 import { DeployError } from '../../base/errors.ts'
 import type { DatabaseKind } from '../../base/services/databases.ts'
+import type { AppFacts } from '../../builds/detect/app-facts.ts'
+import { dockerfileOf } from '../../builds/detect/detect-service.ts'
 import { folderProcesses } from '../../builds/detect/folder-processes.ts'
-import { imageLayout } from '../../builds/detect/image-layout.ts'
+import { type ImageLayout, imageLayout } from '../../builds/detect/image-layout.ts'
 import { otherLanguageOf } from '../../builds/detect/other-languages.ts'
 import { RUNTIMES } from '../../builds/detect/runtime-pins.ts'
 import { languageOf } from '../../builds/languages/generate-dockerfile.ts'
+import { volumeName } from '../../builds/packing/image-defaults.ts'
+import { isInside } from '../../service/index.ts'
 import { parseDatabaseKey } from '../project/database-keys.ts'
-import { isContainer, type Proposal } from './proposal.ts'
+import { addVolume, type Draft, isContainer, type Proposal } from './proposal.ts'
 
 const NO_ENGINE = 'no node has a container engine'
 const ADD_ENGINE = 'Install Docker on a node, set container_engine in its configuration, and restart it'
@@ -35,13 +39,48 @@ export function nameUnusedImage({ folder, summary, warnings }: Proposal, path: s
   const file = join(path, dockerfile)
   summary.add(`${file} is not used, because ${NO_ENGINE}`)
 
-  const { volumes, steps } = imageLayout(join(folder, path), dockerfile)
+  const image = imageLayout(join(folder, path), dockerfile)
+  const volumes = image.volumes.filter((each) => !isBesideCode(image, each))
   if (volumes.length > 0)
     warnings.add(
       `${file} keeps data in ${volumes.join(', ')}, but is not used. Check that "volumes" has the folder in which the app saves that data`,
     )
-  if (/\b(apt(-get)? .*install|apk .*add)\b/.test(steps))
+  if (/\b(apt(-get)? .*install|apk .*add)\b/.test(image.steps))
     warnings.add(`${file} installs system packages, but is not used. Install those that the app needs on the nodes`)
+}
+
+/** Reads the Dockerfile that a service does not use for lack of an engine. It still says what the app expects. */
+export function unusedImageOf({ folder, nodes }: Proposal, draft: Draft): ImageLayout | undefined {
+  if (nodes?.hasEngine !== false || isContainer(draft)) return undefined
+
+  const absolute = join(folder, draft.keys.path ?? '.')
+  const dockerfile = dockerfileOf(absolute)
+  return dockerfile === undefined ? undefined : imageLayout(absolute, dockerfile)
+}
+
+/** Gives a program the volumes that its unused Dockerfile declares in the app's folder. */
+export function addImageVolumes(proposal: Proposal, draft: Draft, { holdsCode }: AppFacts): void {
+  const image = unusedImageOf(proposal, draft)
+  if (!image) return
+
+  for (const declared of image.volumes.filter((each) => isBesideCode(image, each))) {
+    const path = posix.relative(image.directory as string, declared)
+    const mounted = (draft.keys.volumes ?? []).flatMap((each) => each.split(':')[1] ?? [])
+    if (mounted.some((each) => each === path || isInside(path, each))) continue
+
+    if (holdsCode(path) || mounted.some((each) => isInside(each, path)))
+      proposal.warnings.add(
+        `the Dockerfile keeps data in ${path}. Check that "volumes" covers what the app saves there`,
+      )
+    else {
+      const volume = addVolume(draft, volumeName(path), path)
+      proposal.guesses.add(`${draft.key} gets the volume ${volume}, because its Dockerfile declares that folder`)
+    }
+  }
+}
+
+function isBesideCode({ directory }: ImageLayout, path: string): boolean {
+  return directory !== undefined && isInside(path, directory)
 }
 
 /** Warns of each service that no node can run. With an engine, every language gets an image. */

@@ -1,6 +1,7 @@
 import type { AppFacts } from '../../builds/detect/app-facts.ts'
 import { fixedPort } from '../../builds/languages/start-line.ts'
 import type { ImageLayout } from '../../builds/detect/image-layout.ts'
+import { unusedImageOf } from './fit-cluster.ts'
 import { addVariables, type Draft, type Proposal, untilSet } from './proposal.ts'
 
 /** The names besides PORT under which apps read their port. */
@@ -54,7 +55,8 @@ export function proposeOwnPort(proposal: Proposal, draft: Draft, app: AppFacts, 
   const { key, keys } = draft
   const { port, listensOnLoopback } = app.signs
   const read = [...app.variables.read]
-  if (isGenerated && listensOnLoopback)
+  const lacksEngine = proposal.nodes?.hasEngine === false
+  if (isGenerated && !lacksEngine && listensOnLoopback)
     warnings.add(
       `${listensOnLoopback.file} listens on localhost, which is not reachable in a container. Make it listen on 0.0.0.0`,
     )
@@ -72,6 +74,8 @@ export function proposeOwnPort(proposal: Proposal, draft: Draft, app: AppFacts, 
   if (variable) {
     addVariables(draft, Object.fromEntries([variable]))
     guesses.add(`${key} gets its port as ${variable[0]}`)
+  } else if (isGenerated && lacksEngine) {
+    proposeFixedPort(proposal, draft, Number(port?.value) || unusedImageOf(proposal, draft)?.ports[0])
   } else if (isGenerated && port) {
     keys.port = Number(port.value)
     guesses.add(`${key} serves HTTP on port ${keys.port} in its container, as ${port.file} says`)
@@ -81,4 +85,19 @@ export function proposeOwnPort(proposal: Proposal, draft: Draft, app: AppFacts, 
       untilSet(draft, 'port'),
     )
   else if (port) warnings.add(`${port.file} listens on port ${port.value}. Make it listen on process.env.PORT`)
+}
+
+/** Outside a container, an app's fixed port is a port of its machine. */
+function proposeFixedPort(proposal: Proposal, draft: Draft, port: number | undefined): void {
+  const { key, keys } = draft
+  if (keys.ports) return
+  if (port === undefined) {
+    const text = `no code was found that reads PORT. Pass $PORT to ${key} in "command", or name its own port, as in "ports: { http: 8080 }"`
+    return proposal.warn(text, untilSet(draft, 'ports'))
+  }
+
+  keys.ports = { http: port }
+  proposal.warnings.add(
+    `${key} takes port ${port} of its machine, because no code was found that reads PORT. Block that port in your firewall, or make the app listen on HOST and PORT and remove "ports"`,
+  )
 }

@@ -99,7 +99,7 @@ const FLAG_KEYS = {
   watch: DURATION,
   /** How long a new instance must stay healthy. Default: `5s`. */
   'healthy-for': DURATION,
-  /** The rollout fails if new instances are not healthy within this time. Default: `30s`, or a new container's `startTimeoutMs` if that is longer. */
+  /** The rollout fails if new instances are not healthy within this time. Default: `30s`, or the `startTimeoutMs` of a new container or built program if that is longer. */
   deadline: DURATION,
   /**
    * [Pages that must work](docs/reference/deployments.md#page-checks) before a new version gets visitors, or `false` for none. Default: each

@@ -318,7 +318,8 @@ const MANIFEST = z
     dependsOn: z.array(DEPENDENCY).max(64).optional(),
     /**
      * Timeout for loading the module, and separately for `initialize`. A program must pass its health check within this time. For a new
-     * container, it is also the default `--deadline`, if it exceeds 30 s. Default: 30,000, or 120,000 for a container with a volume or a generated Dockerfile.
+     * container or built program, it is also the default `--deadline`, if it exceeds 30 s. Default: 30,000, or 120,000 for Java with `build`, and
+     * for a container with a volume or a generated Dockerfile.
      */
     startTimeoutMs: MILLISECONDS.optional(),
     /**

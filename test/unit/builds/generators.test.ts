@@ -56,7 +56,7 @@ test('a generator runs only if its output is missing', async (t) => {
         'a.go': '//go:generate stringer -type=Size',
       },
       'size_string.go',
-      /go install golang\.org\/x\/tools\/cmd\/stringer && .* go generate .* \.\/a\.go$/,
+      /go install golang\.org\/x\/tools\/cmd\/stringer && .* go generate .* \.\/a\.go \|\| echo 'Warning/,
     ],
     [{ 'a.go': '//go:generate go run gen.go', '.gitignore': '*_gen.go' }, 'a_gen.go', /go generate/],
     [{ 'a.go': '//go:generate sh list.sh\n//go:embed list.txt' }, 'list.txt', /go generate/],

@@ -177,3 +177,14 @@ test('proposes a database that is installed, or says that none is', async (t) =>
   assert.match(text, /db: \{ database: "mariadb:10.11"/)
   assert.match(text, /redis cannot run yet/)
 })
+
+test('a program gets the port and the volume of the Dockerfile that it cannot use', async (t) => {
+  const files = {
+    'go.mod': 'module wiki',
+    'main.go': 'package main\nfunc main() { http.ListenAndServe(address, nil) }',
+    Dockerfile: 'FROM golang\nWORKDIR /wiki\nVOLUME /wiki/pages\nEXPOSE 8081\nCMD ["wiki"]',
+  }
+  const { services, text } = await propose(t, files, { hasEngine: false })
+  assert.deepEqual([services['web']?.ports, services['web']?.volumes], [{ http: 8081 }, ['pages:pages']])
+  assert.match(text, /takes port 8081 of its machine/)
+})

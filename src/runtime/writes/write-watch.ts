@@ -21,7 +21,8 @@ import { memoryDatabaseInOutput, memoryDatabaseInVariables } from './memory-data
 import { NO_FINDINGS, RunSources, type WatchedRun } from './run-sources.ts'
 import { namesIn, readJson, SetAsideStore, type StoredSet, writeJson } from './set-aside-store.ts'
 
-export const SCAN_INTERVAL_MS = MINUTE_MS
+/** Leaves a busy node time to report new data within two minutes. */
+export const SCAN_INTERVAL_MS = 75_000
 const SCAN_ENTRIES_MAX = 10_000
 export const COPY_LIMITS = { entriesMax: 250_000, durationMsMax: 8 * MINUTE_MS }
 const TOOL_MS_MAX = 15 * MINUTE_MS

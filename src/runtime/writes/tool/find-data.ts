@@ -65,21 +65,30 @@ export function findData(search: Search): FoundItem[] {
 /** Reads the beginning of each written file, breadth first. */
 function readHeads({ overlay: { upper }, entriesMax, omit }: Search): Map<string, string> {
   const heads = new Map<string, string>()
-  const pending: LayerEntry[] = [{ layer: upper, path: '', type: 'folder' }]
+  const folders = ['']
+  let left = entriesMax
 
-  for (const { path, type } of pending) {
+  const tryToRead = (path: string, read: () => void): void => {
     try {
-      if (type === 'file') heads.set(path, upper.head(path))
-      if (type !== 'folder' || isIgnoredFolder(path)) continue
-
-      const countMax = Math.floor((entriesMax - pending.length) * FOLDER_SHARE)
-      const entries = upper.list(path, countMax + 1)
-      if (entries.length > countMax) omit(path, 'too many files')
-      for (const entry of entries.slice(0, countMax)) pending.push(entry)
+      read()
     } catch (error) {
       omit(path, `unreadable: ${systemCode(error)}`)
     }
   }
+
+  const readFolder = (folder: string): void => {
+    const countMax = Math.floor(left * FOLDER_SHARE)
+    const entries = upper.list(folder, countMax + 1)
+    if (entries.length > countMax) omit(folder, 'too many files')
+
+    for (const { path, type } of entries.slice(0, countMax)) {
+      left--
+      if (type === 'file') tryToRead(path, () => heads.set(path, upper.head(path)))
+      else if (type === 'folder' && !isIgnoredFolder(path)) folders.push(path)
+    }
+  }
+
+  for (const folder of folders) tryToRead(folder, () => upper.within(folder, () => readFolder(folder)))
   return heads
 }
 
@@ -109,8 +118,8 @@ function databaseItem(
 
 function uploadItem(search: Search, folder: string, files: string[]): FoundItem {
   // Apps sort uploads into folders by date or user, and the volume must also hold the next of those.
-  const outermost = foldersAbove(folder).find((above) => shipsOnly(search, above, ({ path }) => isPlaceholder(path)))
-  const path = isNamedUploads(folder) ? folder : (outermost ?? folder)
+  const outer = isNamedUploads(folder) ? [] : foldersAbove(folder)
+  const path = outer.find((above) => shipsOnly(search, above, (file) => isPlaceholder(file.path))) ?? folder
   return { kind: 'uploads', path, files, folder: shipsOnly(search, path, isNotCode) ? path : undefined }
 }
 

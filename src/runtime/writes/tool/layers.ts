@@ -38,6 +38,7 @@ export function bytePathOf(text: string): string {
 /** A directory tree. Its methods treat whatever has vanished, or lies behind a link, as missing. */
 export class Layer {
   readonly #root: string
+  #open: { folder: string; pinned: string } | undefined
 
   constructor(directory: string) {
     this.#root = realpathSync.native(directory, 'latin1')
@@ -62,9 +63,19 @@ export class Layer {
   }
 
   head(path: string): string {
-    const buffer = Buffer.alloc(HEAD_BYTES)
-    const length = this.withFile(path, (descriptor) => readSync(descriptor, buffer)) ?? 0
-    return buffer.toString('latin1', 0, length)
+    return this.withFile(path, readHead) ?? ''
+  }
+
+  /** Keeps a folder open during `work`, which makes each access to one of its files much cheaper. */
+  within(folder: string, work: () => void): void {
+    this.#inFolder(folder, (pinned) => {
+      this.#open = { folder, pinned }
+      try {
+        work()
+      } finally {
+        this.#open = undefined
+      }
+    })
   }
 
   withFile<T>(path: string, use: (descriptor: number) => T): T | undefined {
@@ -79,6 +90,7 @@ export class Layer {
   #inFolder<T>(folder: string, use: (pinned: string) => T): T | undefined {
     const expected = folder === '' ? this.#root : `${this.#root}/${folder}`
     try {
+      if (this.#open?.folder === folder) return use(this.#open.pinned)
       return withOpen(bytesOf(expected), READ_FLAGS | constants.O_DIRECTORY, (descriptor) => {
         const pinned = `/proc/self/fd/${descriptor}`
         return readlinkSync(pinned, 'latin1') === expected ? use(pinned) : undefined
@@ -121,14 +133,19 @@ export function* walk(layers: readonly Layer[], folder: string, countMax: number
   for (const next of pending) {
     const entries = next.layers.flatMap((layer) => layer.list(next.folder, left))
     for (const [path, stack] of Map.groupBy(entries, (entry) => entry.path)) {
-      if (left-- === 0) return
       yield stack[0] as LayerEntry
+      if (--left === 0) return
 
       const end = stack.findIndex(({ type }) => type !== 'folder')
       const merged = end === -1 ? stack : stack.slice(0, end)
       if (merged.length > 0) pending.push({ folder: path, layers: merged.map(({ layer }) => layer) })
     }
   }
+}
+
+function readHead(descriptor: number): string {
+  const buffer = Buffer.allocUnsafe(HEAD_BYTES)
+  return buffer.toString('latin1', 0, readSync(descriptor, buffer))
 }
 
 function typeOf(entry: Dirent): LayerEntry['type'] {

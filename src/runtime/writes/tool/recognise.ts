@@ -116,7 +116,9 @@ export function isPlaceholder(path: string): boolean {
 
 /** Lists the folders that contain a path, outermost first, without the root. */
 export function foldersAbove(path: string): string[] {
-  return [...path.matchAll(/\//g)].map(({ index }) => path.slice(0, index))
+  const folders: string[] = []
+  for (let end = path.indexOf('/'); end !== -1; end = path.indexOf('/', end + 1)) folders.push(path.slice(0, end))
+  return folders
 }
 
 /** The root is the empty string. */

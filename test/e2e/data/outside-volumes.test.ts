@@ -16,6 +16,8 @@ import { pushImage, startRegistry } from '../support/registry.ts'
 
 /** It refuses to start with an upload named `poison`. */
 const APP = 'test -e uploads/poison && exit 1\ntrap exit TERM\nwhile :; do sleep 1; done\n'
+/** Without a check, the app would count as healthy until a busy node has noticed its exit. */
+const HEALTH = { kind: 'script', command: 'sh', args: ['-c', '! test -e uploads/poison'], timeoutMs: 30_000 }
 
 test('data outside volumes', { skip: NO_ENGINE }, async (t) => {
   const engine = await startEngine()
@@ -51,8 +53,8 @@ test('data outside volumes', { skip: NO_ENGINE }, async (t) => {
       shell(`umask 077; mkdir -p uploads/a; echo ${text} >uploads/a/page.html; (base64 -d seed; echo ${text}) >notes`)
 
     const deploy = (version: string, keys: object = {}): Promise<string> => {
-      const own = name === 'program' && { command: 'sh app.sh', health: { kind: 'none' } }
-      const app = { path: '.', build: true, grant: ['net'], 'healthy-for': '2s', ...own, ...keys }
+      const own = name === 'program' && { command: 'sh app.sh' }
+      const app = { path: '.', build: true, grant: ['net'], health: HEALTH, 'healthy-for': '0s', ...own, ...keys }
       writeFileSync(join(cwd, name, 'version'), version)
       writeFileSync(join(cwd, name, 'p2p.yaml'), stringify({ name, services: { app } }))
       return run('deploy', name, '--yes')

@@ -6,6 +6,8 @@ export interface NodeAbilities {
   hasEngine: boolean
   /** Such as `python`. Undefined if a node does not report its own. */
   runtimes?: string[] | undefined
+  /** The installed versions of each of those runtimes. */
+  versions?: Record<string, string[]> | undefined
   /** The installed database servers, such as `postgres:15`. */
   databases?: string[] | undefined
 }
@@ -26,5 +28,8 @@ export function abilitiesOf(nodes: readonly NodeFacts[]): NodeAbilities | undefi
   if (nodes.some(({ runtimes }) => runtimes === undefined)) return { hasEngine, databases }
 
   const installed = nodes.flatMap(({ runtimes = {} }) => Object.keys(runtimes))
-  return { hasEngine, databases, runtimes: [...new Set(installed)].sort() }
+  const names = [...new Set(installed)].sort()
+  const versionsOf = (name: string): string[] => [...new Set(nodes.flatMap(({ runtimes }) => runtimes?.[name] ?? []))]
+  const versions = Object.fromEntries(names.map((name) => [name, versionsOf(name).sort()]))
+  return { hasEngine, databases, runtimes: names, versions }
 }

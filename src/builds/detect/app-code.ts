@@ -42,7 +42,7 @@ const SIGNS = {
   usesPgVariables: /\bnew (?:(?:pg\.)?Pool|pg\.Client)\(\s*\)/,
   selectsByNodeEnv: /NODE_ENV *(?:\|\||\?\?) *["']development["']|\[process\.env\.NODE_ENV\b/,
   createsTables:
-    /\.create_all\b|\bAutoMigrate\(|\b(?:[sS]equelize|db)\s*\.sync\(|synchronize: *true|migrationsRun: *true|\bmigrate\.New\w*\(|goose\.Up|\.Schema\.Create\(|generate_schemas|^[^-\n]{0,200}CREATE TABLE IF NOT EXISTS/m,
+    /\.create_all\b|\bAutoMigrate\(|\b(?:[sS]equelize|db)\s*\.sync\(|synchronize: *true|migrationsRun: *true|\bmigrate\.New\w*\(|[mM]igrator(?:\(\))?\.up\(|goose\.Up|\.Schema\.Create\(|generate_schemas|^[^-\n]{0,200}CREATE TABLE IF NOT EXISTS/m,
   emptiesTables: /\.sync\(\{ *force: *true/,
   requiresTls:
     /ssl_require *= *True|\bssl["']?: *(?:true\b|["']require|\{[^}]{0,80}rejectUnauthorized)|sslmode["']? *[=:] *["']?require/,

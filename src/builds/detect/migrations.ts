@@ -26,6 +26,8 @@ const SCRIPTS = [
 /** These may drop data, ask questions, or need a file that is not deployed. */
 const FOR_DEVELOPMENT =
   /\b(dev|development|reset|fresh|push|seed|generate|make|rollback|undo|down|dotenv|docker|build)\b|--env-file\b/
+/** A release command gets the service's variables, so it needs no such file. */
+const USUAL_ENV_FILE = / --env-file(-if-exists)?[ =](\.\/)?\.env(?= )/g
 
 /** Whether a script does nothing but migrate, perhaps in another folder. */
 export function onlyMigrates(script: string): boolean {
@@ -50,7 +52,7 @@ export function migrationOf(folder: string): Migration | { advice: string } | un
   if (drizzle !== undefined && !has(folder, /\bout:\s*["']([^"']+)/.exec(text(folder, drizzle))?.[1] ?? 'drizzle'))
     return { advice: 'Run "drizzle-kit generate", commit its files, and set "release: drizzle-kit migrate"' }
   const own = SCRIPTS.filter((name) => name in scripts && (name !== 'prestart' || MIGRATES.test(String(scripts[name]))))
-    .map((name) => expandScript(folder, `npm run ${name}`))
+    .map((name) => expandScript(folder, `npm run ${name}`).replaceAll(USUAL_ENV_FILE, ''))
     .find((line) => !FOR_DEVELOPMENT.test(line))
   const prisma = prismaMigration(folder)
   const tools: [isUsed: unknown, command: string][] = [

@@ -161,6 +161,7 @@ function scriptProblem({ folder, json, script, words }: StartFacts): StartProble
   const needsOutput = words.some((word) => /^(\.\/)?(dist|build)\//.test(word) && !has(folder, word))
   if (!needsOutput || isBuilt) return undefined
 
-  const value = has(folder, 'tsconfig.json') ? 'npx tsc' : undefined
+  const compiler = json.devDependencies?.['@nestjs/cli'] ? 'npx nest build' : 'npx tsc'
+  const value = has(folder, 'tsconfig.json') ? compiler : undefined
   return { key: 'build.command', value, text: 'needs a build, and there is no script "build". Set "build.command"' }
 }

@@ -18,7 +18,8 @@ const FAILING_READS: readonly [file: RegExp, call: RegExp][] = [
   [SCRIPT, /\b(?:invariant|assert)\(\s*process\.env\.([A-Z]\w+) *[,)]/g],
   [SCRIPT, /\.get\(["']([A-Z]\w+)["']\)\s*\.required\(\)/g],
   [SCRIPT, /\{([\w\s,]{1,400})\} *from ["']\$env\/static/g],
-  [/./, /\b([A-Z]+_[A-Z\d_]+)(?: (?:env|environment) var\w*)? (?:must be set|is required)/g],
+  // A message such as "TOKEN or TOKEN_FILE must be set" does not make the alternative necessary.
+  [/./, /\b(?<![A-Z\d] or )([A-Z]+_[A-Z\d_]+)(?: (?:env|environment) var\w*)? (?:must be set|is required)/g],
   [
     /./,
     /\b(?:throw|raise|panic|Fatal|Errorf|errors\.New).{0,80}?\b([A-Z]+_[A-Z\d_]+)[ a-z]{0,25} not (?:set|defined)/g,
@@ -58,6 +59,7 @@ export function failingReads([path, source]: CodeFile): string[] {
     ...listed.filter((name) => !isOptional(name)),
     ...reads.flatMap(([name, handling]) => (handling === 'fails' ? name : [])),
     ...(path.endsWith('.go') ? requiredGoFields(source) : []),
+    ...requiredByJsonSchema(source),
     ...validatedProperties(source).flatMap((property) => (property.isOptional ? [] : property.name)),
   ]
 }
@@ -108,6 +110,15 @@ function validatedProperties(source: string): { name: string; isOptional: boolea
     name,
     isOptional: /IsOptional|ValidateIf/.test(decorators) || type.includes('='),
   }))
+}
+
+/** Reads the schema of @fastify/env or env-schema. They fill in the defaults before they check the list. */
+function requiredByJsonSchema(source: string): string[] {
+  if (!/["'](@fastify\/env|fastify-env|env-schema)["']/.test(source)) return []
+
+  const list = /\brequired["']?: *\[([^\]]*)\]/.exec(source)?.[1] ?? ''
+  const names = Array.from(list.matchAll(/["']([A-Z]\w+)["']/g), ([, name = '']) => name)
+  return names.filter((name) => !new RegExp(String.raw`\b${name}["']?: *\{[^}]*\bdefault\b`).test(source))
 }
 
 function optionalBySchema(source: string): string[] {

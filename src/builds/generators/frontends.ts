@@ -1,8 +1,9 @@
-/* Finds the JavaScript packages whose output a Go or Java server embeds or serves. All paths are absolute. */
+/* Finds the JavaScript packages whose output a server embeds or serves. All paths are absolute. */
 import { basename, join, resolve } from 'node:path'
 import { isWithin } from '../../base/system/is-within.ts'
 import { embeddedPaths, goCode } from '../detect/go-code.ts'
 import { filesBelow, has, matches, names, text } from '../detect/project.ts'
+import { runtimesOf } from '../detect/runtime-pins.ts'
 import { settingOf } from '../detect/settings-files.ts'
 import { javaBuildFile } from '../workspaces/java-modules.ts'
 import { foldersAbove, pathFrom } from '../workspaces/repository.ts'
@@ -25,6 +26,7 @@ const OUTPUT_OPTION =
 const OUTPUT_SETTING =
   /\b(?:outDir|outputDir|outputPath|distDir|pages|path(?=: *path\.))"?: *[^"'\n]{0,60}["']([\w./-]+)["']/g
 const USUAL_OUTPUTS = ['dist', 'build', 'out', '.output/public']
+const SERVED_BY_NODE = /^((src|server)\/)?(public|static|www|assets|dist|build)(\/|$)/
 const RUNS_NODE = /frontend-maven-plugin|node-gradle|quinoa|\b(npm|pnpm|yarn)\b/
 
 /** Lists the folders of the frontends that a server's own build includes, so that they need no service. */
@@ -34,7 +36,7 @@ export function embeddedFrontends(server: string): string[] {
 
 export function frontendsOf(server: string): EmbeddedFrontend[] {
   const buildFile = javaBuildFile(server)
-  if (!has(server, 'go.mod') && buildFile === '') return []
+  if (!has(server, 'go.mod') && buildFile === '') return nodeFrontends(server)
 
   const packages = packagesNear(server).flatMap((folder) => describePackage(folder) ?? [])
   if (packages.length === 0) return []
@@ -51,6 +53,21 @@ export function frontendsOf(server: string): EmbeddedFrontend[] {
   return packages
     .map((each) => ({ ...each, outputs: each.outputs.filter(isUsed) }))
     .filter(({ outputs }) => outputs.length > 0)
+}
+
+/** Finds the packages directly below a Node.js server that build into one of the server's own folders. */
+function nodeFrontends(server: string): EmbeddedFrontend[] {
+  if (runtimesOf(server).join() !== 'node' || !settingOf(server, 'package.json', 'dependencies')) return []
+
+  const packages = names(server, '.').filter((name) => has(server, `${name}/package.json`))
+  const isServed = (output: string): boolean =>
+    SERVED_BY_NODE.test(pathFrom(server, output)) && !packages.some((name) => isWithin(output, join(server, name)))
+
+  return packages
+    .filter((name) => /^\w[\w.-]*$/.test(name) && !NO_FRONTEND.test(`${name}/`))
+    .slice(0, PACKAGES_MAX)
+    .flatMap((name) => describePackage(join(server, name)) ?? [])
+    .filter(({ script, outputs }) => script === 'build' && outputs.some(isServed))
 }
 
 /** A frontend may be in the server's folder, beside it, or around it. */

@@ -37,7 +37,7 @@ export async function sourceRuntimeFindings(target: Target): Promise<BuildFindin
     if (lacking.length > 0 && (runtime !== 'go' || lacking.length === nodes.length))
       findings.push({
         problem: `the app needs ${RUNTIMES[runtime].title}, which ${someOf(lacking)} did not report at startup`,
-        fix: 'install it there, choose other nodes with "label", or add a Dockerfile',
+        fix: 'install it there, choose other nodes with "label", or run the app as a container on nodes with Docker',
         remainsWithBuild: true,
       })
     findings.push(...(await versionFindings(target, runtime)))

@@ -11,6 +11,8 @@ import { type BuildSourceFiles, pathsIn } from './source-files.ts'
 import { locked, type Toolchain } from './toolchain.ts'
 
 const TOOL_FOLDER = /(^|\/)(migrat\w+|seed(er|s)?|gen(erate)?|tools?|scripts?)$/
+/** This driver compiles without cgo, but then cannot open a database. */
+const CGO_DRIVER = /(mattn\/go-sqlite3|gorm\.io\/driver\/sqlite) v[^\s/]+(\s|$)/
 
 /** Lists a module's programs: its server, which is named after it, and the others in `cmd`. */
 export function goTargets({ folder, paths }: BuildSourceFiles, absolute: string): { name: string; from: string }[] {
@@ -36,20 +38,26 @@ export function goTargets({ folder, paths }: BuildSourceFiles, absolute: string)
 export const go: Toolchain = (source, absolute) => {
   if (goModuleName(absolute) === undefined) return undefined
 
-  // This driver compiles without cgo, but then cannot open a database.
-  const needsCgo = /mattn\/go-sqlite3 v\S+$|gorm\.io\/driver\/sqlite v\S+$/m.test(text(absolute, 'go.mod'))
-  const cgo = needsCgo ? '$(command -v gcc >/dev/null && echo 1 || echo 0)' : '0'
+  // Before Go 1.17, only go.sum lists the indirect dependencies.
+  const mayNeedCgo = ['go.mod', 'go.sum'].some((file) => CGO_DRIVER.test(text(absolute, file)))
   const build = goTargets(source, absolute).map(({ name, from }) => {
+    const cgo = mayNeedCgo ? cgoSetting(from) : '0'
     const line = `CGO_ENABLED=\${CGO_ENABLED:-${cgo}} go build -trimpath -o bin/${name} ${from}`
     return locked(line, source.folder, 'go.sum', 'go mod tidy')
   })
 
   const assets = assetBuild(source)
   return {
-    notes: needsCgo ? ['go-sqlite3 works only if the node that builds has gcc'] : [],
+    notes: mayNeedCgo ? ['go-sqlite3 works only if the node that builds has gcc'] : [],
     install: [],
     build: [...assets.commands, ...generatorCommands(source, assets), ...build],
   }
+}
+
+/** Many modules list the driver without importing it. Their programs stay static, and so run on any node. */
+function cgoSetting(program: string): string {
+  const importsDriver = `go list -deps ${program} | grep -q mattn/go-sqlite3`
+  return `$(command -v gcc >/dev/null && ${importsDriver} && echo 1 || echo 0)`
 }
 
 /** Returns the generators of the modules that a service uses, and then its own. */

@@ -24,7 +24,7 @@ import { type PackedBundle, packFiles } from '../../bundles/archive/write-bundle
 import { BUILT_LIST_NAME, type BuiltFile, type BundleOutput } from '../../bundles/contract/build.ts'
 import { APP_SHELL, usesSdk } from '../detect/detect-service.ts'
 import { knownProgram } from '../detect/known-program.ts'
-import { shellStartScript, siteFolder, startScriptName, startsPreview } from '../detect/node-apps.ts'
+import { shellStartScript, siteFolder, startScriptName, startsPreview, startWords } from '../detect/node-apps.ts'
 import { hasRouter } from '../detect/php-site.ts'
 import { commandTexts, has, isRunnable, text } from '../detect/project.ts'
 import { checkLimits, type LayerFileEntry, packLayers, STAMPS_NAME } from './layers.ts'
@@ -100,9 +100,16 @@ async function packDetected(
       throw error
     if (script !== undefined && error.details['reason'] === 'no-service' && !startsPreview(folder)) return packScript()
     throw new Error(
-      `the build has produced nothing to run, so correct it or set "command" or "web.files". ${error.message}`,
+      `the build has produced nothing to run, so correct it or set "command" or "web.files". ${causeAfterBuild(folder, error)}`,
     )
   })
+}
+
+/** Detection advises building the app, which the node has just done. */
+function causeAfterBuild(folder: string, { message }: DeployError): string {
+  const missing = startWords(folder).find((word) => /^[\w./][\w./-]*\.[cm]?js$/.test(word) && !has(folder, word))
+  const cause = missing === undefined ? '' : ` Its start script needs ${missing}, which the build has not written.`
+  return message.replace(/ Build it \(.*\) and deploy again\./, cause)
 }
 
 async function packSite(

@@ -17,7 +17,7 @@ export function checkRuntimes(folder: string, versionOf = installedVersion): voi
     const unmet = installed && pins.find(({ range = '*' }) => !satisfies(installed, range))
     if (unmet)
       throw new Error(
-        `${unmet.file} asks for ${RUNTIMES[runtime].title} ${unmet.shown}, but this node has ${installed}. Add a Dockerfile, install that version on the nodes, or correct ${unmet.file}`,
+        `${unmet.file} asks for ${RUNTIMES[runtime].title} ${unmet.shown}, but this node has ${installed}. Correct ${unmet.file}, install that version on the nodes, or run the app as a container on nodes with Docker`,
       )
   }
 }

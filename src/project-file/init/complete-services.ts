@@ -27,10 +27,11 @@ import {
   type Proposal,
   untilSet,
 } from './proposal.ts'
+import { clientSteps } from './frontends/client-steps.ts'
 import { proposeCount } from './propose-count.ts'
 import { connectDatabases } from './propose-databases.ts'
 import { proposeGo } from './propose-go.ts'
-import { proposeImagePort, proposeOwnPort } from './propose-port.ts'
+import { proposeImagePort, proposeOwnPort, proposeProcfilePort } from './propose-port.ts'
 import { proposeQuestions } from './propose-questions.ts'
 import { proposeVariables } from './propose-variables.ts'
 import { proposePython } from './propose-python.ts'
@@ -95,6 +96,7 @@ export async function completeServices(proposal: Proposal): Promise<void> {
       proposeInlinedVariables(proposal, draft, app.inlinedVariables)
       if (draft.hosts) proposeCount(proposal, draft, app, folder)
     }
+    proposeProcfilePort(proposal, main, folder)
     await describeImage(proposal, main, app, folder)
     nameFramework(proposal, main, app, folder)
     checkSettings(proposal, main, folder)
@@ -293,14 +295,9 @@ function nodeBuild(
     (name) => name in scripts && (name === 'build' || !onlyMigrates(scripts[name] ?? '')),
   )
   const existing = [own ?? '', 'prebuild', 'postinstall'].map((name) => scripts[name]).join('\n')
-  const client = signs.servedFolder?.value ?? ''
-  const hasClient = client !== '' && /"build"/.test(sourceText(join(folder, path), `${client}/package.json`))
-  const isBuiltAlready = existing.includes(client) && /\b(install|ci|yarn)\b/.test(existing)
   const before = [
     ...(prismaProvider !== undefined && !/generate/.test(existing) ? ['npx prisma generate'] : []),
-    ...(hasClient && !isBuiltAlready
-      ? [`(cd ${client} && npm install --include=dev${existing.includes(client) ? '' : ' && npm run build'})`]
-      : []),
+    ...clientSteps(join(folder, path), signs.servedFolder?.value, existing),
   ]
   // A build cannot reach the database.
   const steps = (scripts[own ?? '']?.split(' && ') ?? []).flatMap(

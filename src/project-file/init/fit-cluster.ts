@@ -1,5 +1,6 @@
 /* Keeps a proposal within what the cluster's nodes can run. */
 import { join, posix } from 'node:path'
+import { intersects, validRange } from 'semver'
 import { DeployError } from '../../base/errors.ts'
 import type { DatabaseKind } from '../../base/services/databases.ts'
 import type { AppFacts } from '../../builds/detect/app-facts.ts'
@@ -7,7 +8,7 @@ import { dockerfileOf } from '../../builds/detect/detect-service.ts'
 import { folderProcesses } from '../../builds/detect/folder-processes.ts'
 import { type ImageLayout, imageLayout } from '../../builds/detect/image-layout.ts'
 import { otherLanguageOf } from '../../builds/detect/other-languages.ts'
-import { RUNTIMES } from '../../builds/detect/runtime-pins.ts'
+import { type Language, runtimePins, RUNTIMES } from '../../builds/detect/runtime-pins.ts'
 import { languageOf } from '../../builds/languages/generate-dockerfile.ts'
 import { volumeName } from '../../builds/packing/image-defaults.ts'
 import { isInside } from '../../service/index.ts'
@@ -94,14 +95,31 @@ export function nameUnrunnableServices({ folder, drafts, nodes, warnings }: Prop
       continue
     }
 
-    const language = draft.isSite ? undefined : languageOf(join(folder, keys.path ?? '.'), keys.command)
-    if (language === undefined || nodes.runtimes?.includes(language) !== false) continue
+    const absolute = join(folder, keys.path ?? '.')
+    const language = draft.isSite ? undefined : languageOf(absolute, keys.command)
+    if (language === undefined) continue
+
+    const unmet = unmetPin(absolute, language, nodes.versions?.[language])
+    if (unmet !== undefined) warnings.add(`${key} cannot run yet, because ${unmet}`)
+    if (nodes.runtimes?.includes(language) !== false) continue
 
     const { title } = RUNTIMES[language]
     warnings.add(
       `${key} cannot run yet, because no node has ${title} or a container engine. ${ADD_ENGINE}, or install ${title} on the nodes`,
     )
   }
+}
+
+/** Describes a version that the app asks for and no node has, with the fix. */
+function unmetPin(folder: string, language: Language, installed: readonly string[] = []): string | undefined {
+  if (installed.length === 0) return undefined
+
+  const isInstalled = (range: string): boolean => installed.some((each) => intersects(range, validRange(each) ?? '*'))
+  const pin = runtimePins(folder, language).find(({ range = '*' }) => !isInstalled(range))
+  if (!pin) return undefined
+
+  const cause = `${pin.file} asks for ${RUNTIMES[language].title} ${pin.shown}, but the nodes have ${installed.join(', ')}`
+  return `${cause}. Change ${pin.file} if the app works with that, or install its version or Docker on the nodes`
 }
 
 /** Replaces each database that no node can run with a compatible one that is installed, or warns of it. */

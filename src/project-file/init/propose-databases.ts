@@ -37,7 +37,7 @@ const PARTS = {
   host: 'HOST|HOSTNAME|SERVER',
   port: 'PORT',
   user: 'USER|USERNAME',
-  password: 'PASSWORD|PASS',
+  password: 'PASSWORD|PASSWD|PASS|PWD',
   name: 'NAME|DATABASE|DB',
 }
 const PG_VARIABLES = { PGHOST: 'host', PGPORT: 'port', PGUSER: 'user', PGPASSWORD: 'password', PGDATABASE: 'name' }

@@ -1,19 +1,46 @@
 import type { AppFacts } from '../../builds/detect/app-facts.ts'
 import { fixedPort } from '../../builds/languages/start-line.ts'
 import type { ImageLayout } from '../../builds/detect/image-layout.ts'
+import { procfileOf, withPython3 } from '../../builds/detect/procfile.ts'
+import { has } from '../../builds/detect/project.ts'
+import { settingsModule } from '../../builds/detect/python-apps.ts'
 import { unusedImageOf } from './fit-cluster.ts'
-import { addVariables, type Draft, type Proposal, untilSet } from './proposal.ts'
+import { addVariables, type Draft, isContainer, type Proposal, untilSet } from './proposal.ts'
 
 /** The names besides PORT under which apps read their port. */
 export const PORT_VARIABLE = /^(APP|SERVER|HTTP|API|WEB|LISTEN)_PORT$/
 const SERVER_LINE =
   /\b(gunicorn|uvicorn|hypercorn|daphne|puma|rails s\w*|flask|fastapi|streamlit|next|serve)\b[^;&|\n]*/g
 const ADDRESS_VARIABLE = /^((APP|SERVER|HTTP|LISTEN|BIND|HTTP_SERVER)_)?ADDR(ESS)?$/
+/** Only the last command of a line is the server. An earlier one may name the port of a database. */
+const PORT_ARGUMENT =
+  /(?<=[ =]0\.0\.0\.0:| (?:-b|--bind|--listen)[ =][\w.]*:| (?:-p|--port|-[-D]server\.port)[ =])\d{2,5}(?=(?: [^;&|']*)?$)/
+const RUNSERVER = /\brunserver((?: --[\w-]+)*)(?: (?:\S+:)?\d+)?(?=(?: --[\w-]+)*$)/
 
 /** Returns the variable with its value, if it sets where an app listens. Only a container may listen on all addresses. */
-function portVariable(name: string, isContainer: boolean): Record<string, string> {
+function portVariable(name: string, isInContainer: boolean): Record<string, string> {
   if (PORT_VARIABLE.test(name)) return { [name]: '{port}' }
-  return isContainer && ADDRESS_VARIABLE.test(name) ? { [name]: ':{port}' } : {}
+  return isInContainer && ADDRESS_VARIABLE.test(name) ? { [name]: ':{port}' } : {}
+}
+
+/** Replaces the fixed port in a Procfile's "web" line, because each instance gets a port of its own. */
+export function proposeProcfilePort({ guesses, checks }: Proposal, draft: Draft, folder: string): void {
+  const { key, keys } = draft
+  const line = procfileOf(folder).get('web')
+  if (line === undefined || !draft.hosts || draft.isSite || isContainer(draft)) return
+  if ((keys.command ?? keys.port ?? keys.ports) !== undefined || has(folder, 'manifest.json')) return
+
+  if (/\brunserver\b/.test(line))
+    checks.add(`The Procfile starts a server for development. For production, start ${key} with gunicorn in "command"`)
+  if (/\$\{?PORT\b/.test(line)) return
+
+  // Flask-Script has a runserver too, which takes no address.
+  const withAddress = settingsModule(folder) ? line.replace(RUNSERVER, 'runserver$1 0.0.0.0:$$PORT') : line
+  const command = withAddress.replace(PORT_ARGUMENT, '$$PORT')
+  if (command === line) return
+
+  keys.command = withPython3(command)
+  guesses.add(`${key} runs the Procfile's "web" line with $PORT in place of its fixed port`)
 }
 
 /** Finds the port of an app with its own Dockerfile. */

@@ -118,6 +118,7 @@ const PORT_SCAN_MS = 2_000
 /** Adds the program's actual ports to a "connection refused" error, because many programs ignore the port in their manifest. */
 function withPortSeen(clock: Clock, run: InstanceRun, probe: HealthProbe): HealthProbe {
   let hint = ''
+  let earlierPorts: readonly number[] = []
   let lastCheckMs = Number.NEGATIVE_INFINITY
   return async (signal) => {
     try {
@@ -127,7 +128,11 @@ function withPortSeen(clock: Clock, run: InstanceRun, probe: HealthProbe): Healt
       if (run.pid === undefined || run.container || code !== 'ECONNREFUSED') throw error
       if (clock.nowMs() - lastCheckMs >= PORT_SCAN_MS) {
         lastCheckMs = clock.nowMs()
-        hint = listeningHint(port, await portsOf(run.pid))
+        const ports = await portsOf(run.pid)
+        // A program that is starting may have opened its port between the refusal and the lookup.
+        const hasJustOpened = port !== undefined && ports.includes(port) && !earlierPorts.includes(port)
+        hint = hasJustOpened ? '' : listeningHint(port, ports)
+        earlierPorts = ports
       }
       throw new Error(messageOf(error) + hint, { cause: error })
     }

@@ -27,7 +27,7 @@ const NO_TLS: readonly [RegExp, portName: string, query?: string][] = [
   [/^(?=.*redis).*(?:wrong.version.number|handshake operation timed out)|tls socket option is set to true/i, 'redis'],
 ]
 const MISSING_SCHEMA =
-  /\b(?:relation|table|column) \S+ (?:of relation \S+ )?does(?: not|n't) exist|no such (?:table|column)\b|Unknown column '|Migrations are pending/i
+  /\b(?:relation|table|column) \S+ (?:of relation \S+ )?does(?: not|n't) exist(?!, skipping)|no such (?:table|column)\b|Unknown column '|Migrations are pending/i
 /** How each framework rejects a `Host` header, and the setting that allows it. */
 const HOST_SETTINGS: readonly [RegExp, setting: string][] = [
   [/Invalid HTTP_HOST header.*ALLOWED_HOSTS/, 'ALLOWED_HOSTS, or to the variable from which the settings read that'],

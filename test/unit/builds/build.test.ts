@@ -344,7 +344,7 @@ test('refuses versions that are unknown, contradictory or not installed', async 
   })
   await assert.rejects(
     check({ '.tool-versions': 'python 3.13.1' }),
-    /Python 3\.13, but this node has 3\.11\.2\. Add a Dockerfile/,
+    /Python 3\.13, but this node has 3\.11\.2\. Correct \S+, install that version/,
   )
   await assert.rejects(check({ Gemfile: 'ruby "~> 2.7"' }), /Gemfile asks for Ruby ~> 2\.7, but this node/)
   await assert.rejects(check({ '.python-version': 'pypy3.11' }), /not a known version/)

@@ -294,11 +294,14 @@ function connectMongo(proposal: Proposal, draft: Draft, app: AppFacts, hasTables
 }
 
 /** Returns the address in the form that the app's driver takes. */
-function driverUrl({ drivers, dependencies, runtimes }: AppFacts, kind: DatabaseKind, url: Url, example = ''): string {
+function driverUrl(app: AppFacts, kind: DatabaseKind, url: Url, example = ''): string {
+  const { drivers, dependencies, runtimes, signs } = app
   const driver = drivers.get(kind)?.replace(/-binary$/, '') ?? ''
   if (runtimes.includes('java') && useOf(kind) === 'sql')
     return `${jdbcUrl(kind, url)}?user=${url('.user')}&password=${url('.password')}`
   if (/^(postgresql|mysql)\+\w+$/.test(example) && storeNamed(example) === kind) return urlWithScheme(example, url)
+  // In node-postgres, the URL takes precedence over the option "ssl".
+  if (driver === 'pg' && signs.requiresTls) return `${url()}?sslmode=disable`
   // lib/pq insists on TLS, and tools for migrations use it beside other drivers.
   if (/^(github\.com\/(lib\/pq|jackc\/pgx)|gorm\.io\/driver\/postgres)/.test(driver)) return `${url()}?sslmode=disable`
   if (/^(github\.com|gorm\.io)\/.*\/mysql$/.test(driver))

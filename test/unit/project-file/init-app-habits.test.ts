@@ -96,3 +96,14 @@ test('a notice that PostgreSQL skips a statement gets no advice', () => {
   assert.equal(appAdvice('constraint "a" of relation "b" does not exist, skipping', spec, true), undefined)
   assert.match(appAdvice('relation "b" does not exist', spec, true) ?? '', /lacks this table/)
 })
+
+test('the URL turns off the TLS that node-postgres would use in production', async (t) => {
+  const text = await propose(t, {
+    'package.json': '{"scripts":{"start":"node index.js"},"dependencies":{"express":"5","pg":"8"}}',
+    'index.js': `new Pool({
+      connectionString: process.env.DATABASE_URL,
+      ssl: process.env.NODE_ENV === 'production' ? { rejectUnauthorized: false } : false,
+    })`,
+  })
+  assert.match(text, /DATABASE_URL: "\{url:db\}\?sslmode=disable"/)
+})

@@ -168,8 +168,13 @@ def ask_django(target: str, place: Place) -> dict:
 
 def django_uploads(place: Place) -> list:
     from django.apps import apps
+    from django.conf import settings
     from django.core.files.storage import FileSystemStorage, default_storage
     from django.db.models import FileField
+
+    # An app without uploads may list only the storage of its static files.
+    if "default" not in getattr(settings, "STORAGES", ["default"]):
+        return []
 
     has_file_fields = any(isinstance(field, FileField) for model in apps.get_models() for field in model._meta.fields)
     if not isinstance(default_storage, FileSystemStorage) or not (default_storage.base_location or has_file_fields):

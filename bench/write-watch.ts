@@ -3,6 +3,7 @@
  * helper container's. The baseline is the engine's own list of changes.
  *   node --conditions=source bench/write-watch.ts [--containers 50] [--files 30000] [--rounds 5]
  */
+import './support/prepare.ts'
 import { busyboxImage, startEngine } from '../test/e2e/support/engine.ts'
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'

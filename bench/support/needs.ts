@@ -53,4 +53,5 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   tables: [],
   uses: [SERVERS],
   'zone-requests': ['knot, bind'],
+  'write-watch': ENGINE,
 }

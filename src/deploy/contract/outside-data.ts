@@ -20,7 +20,7 @@ export interface OutsideData extends WrittenData {
 export function itemsText(items: readonly WrittenItem[], unlisted = 0): string {
   const named = items.slice(0, ITEMS_NAMED_MAX).map(({ kind, path }) => {
     const place = plain(cutText(path, 200))
-    return kind === 'uploads' ? `the uploads in ${place}` : `the ${kind} database ${place}`
+    return kind === 'uploads' || kind === 'files' ? `the ${kind} in ${place}` : `the ${kind} database ${place}`
   })
   const more = items.length - named.length + unlisted
   return [...named, ...(more > 0 ? [`${more} more`] : [])].join(' and ')

@@ -11,7 +11,7 @@ const PATH = z.string().max(8_192)
 
 /** A database, or uploads. A container's paths are absolute, and a program's are relative to its folder. */
 const WRITTEN_ITEM = z.object({
-  /** `uploads`, or the name of a database engine. */
+  /** `uploads`, `files` for a data folder, or the name of a database engine. */
   kind: z.string().max(32),
   path: PATH,
   /** The folder that holds the item and no code, so that a volume can take its place. */

@@ -6,9 +6,11 @@ import {
   companionsOf,
   type DatabaseFormat,
   databaseFormatOf,
+  dataFolderOf,
   foldersAbove,
   isCode,
   isIgnoredFolder,
+  isNamedData,
   isNamedUploads,
   isPlaceholder,
   parentOf,
@@ -52,7 +54,7 @@ export function findData(search: Search): FoundItem[] {
       continue
     }
 
-    const folder = uploadFolderOf(path, head, generated)
+    const folder = uploadFolderOf(path, head, generated) ?? dataFolderOf(path, generated)
     if (folder === undefined) continue
     if (uploads.has(folder)) uploads.get(folder)?.push(path)
     else if (!search.overlay.isUnchanged(path)) uploads.set(folder, [path])
@@ -120,7 +122,8 @@ function uploadItem(search: Search, folder: string, files: string[]): FoundItem 
   // Apps sort uploads into folders by date or user, and the volume must also hold the next of those.
   const outer = isNamedUploads(folder) ? [] : foldersAbove(folder)
   const path = outer.find((above) => shipsOnly(search, above, (file) => isPlaceholder(file.path))) ?? folder
-  return { kind: 'uploads', path, files, folder: shipsOnly(search, path, isNotCode) ? path : undefined }
+  const kind = isNamedData(folder) ? 'files' : 'uploads'
+  return { kind, path, files, folder: shipsOnly(search, path, isNotCode) ? path : undefined }
 }
 
 /** A compiled program has no extension. */

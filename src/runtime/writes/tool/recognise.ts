@@ -31,6 +31,12 @@ const DATABASES: readonly DatabaseFormat[] = [
   { kind: 'MongoDB', layout: 'folder', head: /^WiredTiger/, name: /(^|\/)WiredTiger\.turtle$/ },
 ]
 
+/** The file of lowdb, NeDB, TinyDB and the like. Unlike other JSON, it has a name that suggests records. */
+const JSON_DATABASE: DatabaseFormat = { kind: 'JSON', layout: 'files', head: /^\s*[[{]/ }
+const JSON_DATABASE_NAME = /(^|[_.-])(db|database|data|store|users|accounts)\.(nd)?json$|\.(ne)?db$/i
+const DATA_FOLDER_NAME = /^[._]?(data|dbs?|databases?)$/i
+const RECORDS_FILE = /\.(jsonl?|ndjson|[ct]sv|md|txt|xml|ya?ml|gob|pickle|pkl)$/i
+
 /** Pictures, sound, video, PDF and office documents. */
 const MEDIA_HEAD =
   /^(\x89PNG|\xff\xd8\xff|GIF8[79]a|RIFF.{4}(WEBP|WAVE|AVI )|%PDF-|.{4}ftyp|ID3[^ -~]|OggS|\xd0\xcf.\xe0)/s
@@ -55,6 +61,7 @@ const CODE_FILE = /\.([cm]?[jt]sx?|py|rb|php|go|java|class|jar|sh|css|sql|prisma
 const PLACEHOLDER = /^(\.(git)?(keep|ignore)|\.p2p-.*|readme(\.\w+)?)$/i
 
 export function databaseFormatOf(path: string, head: string): DatabaseFormat | undefined {
+  if (JSON_DATABASE.head.test(head) && JSON_DATABASE_NAME.test(nameOf(path))) return JSON_DATABASE
   return DATABASES.find((format) => format.head.test(head) && (format.name?.test(path) ?? true))
 }
 
@@ -99,6 +106,19 @@ export function uploadFolderOf(path: string, head: string, generated: ReadonlySe
 
   // Deeper among collected static files, such a name belongs to a library, as in `static/vendor/file-upload`.
   return parentOf(named) === assets && isNamedUploads(named) ? named : undefined
+}
+
+/** If an app seems to keep its records in this plain file, returns its data folder. */
+export function dataFolderOf(path: string, generated: ReadonlySet<string>): string | undefined {
+  if (!RECORDS_FILE.test(path)) return undefined
+
+  const folders = foldersAbove(path)
+  if (folders.some((folder) => generated.has(folder))) return undefined
+  return folders.find(isNamedData)
+}
+
+export function isNamedData(folder: string): boolean {
+  return DATA_FOLDER_NAME.test(nameOf(folder))
 }
 
 export function isNamedUploads(folder: string): boolean {

@@ -203,3 +203,15 @@ test('a folder that a link has replaced is not read', (t) => {
   assert.deepEqual(new Layer(upper).list('folder/app', 10), [])
   assert.equal(new Layer(upper).head('folder/app/db'), '')
 })
+
+test('records in plain files are data, but other JSON and text is not', (t) => {
+  const records = { 'app/db.json': '{"posts":[]}', 'app/data/expenses.json': '[]', 'app/data/pages/home.md': '# Home' }
+  const others = { 'app/openapi.json': '{}', 'app/dist/data/page.json': '{}', 'app/dist/app.js': '', 'app/a.txt': '' }
+  const { copy, directory } = layersWith(t, { ...records, ...others })
+
+  assert.deepEqual(copy().items, [
+    { kind: 'JSON', path: '/app/db.json' },
+    { kind: 'files', path: '/app/data', folder: '/app/data' },
+  ])
+  assert.deepEqual(readTree(directory), records)
+})

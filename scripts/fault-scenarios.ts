@@ -1,7 +1,16 @@
 /* The fault scenarios in test/faults/. Most of them put three coordinators and a worker through one fault. */
 import { globSync } from 'node:fs'
 import { join } from 'node:path'
-import { APPS, type AppName, TEMPLATE_IMAGES, type TemplateName } from './gallery.ts'
+import {
+  APPS,
+  type AppName,
+  type Form,
+  type JourneyName,
+  JOURNEYS,
+  standInsOf,
+  TEMPLATE_IMAGES,
+  type TemplateName,
+} from './gallery.ts'
 
 /** Scenarios that are split into NAME-1, NAME-2 and so on. */
 export const PART_COUNTS = {
@@ -70,7 +79,7 @@ const WHOLE = {
   sqlite: ['round-trip', WITH_DJANGO],
   'new-server': ['real-server', SERVER],
   'upgraded-server': ['real-server', SERVER],
-  'package-managers': ['package-managers', ['go, composer, bundler', 'uv, pip', 'bubblewrap']],
+  'package-managers': ['package-managers', ['go', 'composer, bundler', 'uv, pip', 'bubblewrap']],
   'managed-postgres': [
     'managed-databases',
     [...WITH_DJANGO, 'nginx, mosquitto, gunicorn, postgres', 'postgis, pgvector'],
@@ -95,7 +104,11 @@ const WHOLE = {
 } satisfies Record<string, [file: string, needs?: string | string[]]>
 
 export type ScenarioName =
-  keyof typeof WHOLE | AppName | `template-${TemplateName}` | `${keyof typeof PART_COUNTS}-${number}`
+  | keyof typeof WHOLE
+  | Exclude<AppName, JourneyName>
+  | `${JourneyName}-${Form}`
+  | `template-${TemplateName}`
+  | `${keyof typeof PART_COUNTS}-${number}`
 
 export interface Scenario {
   name: string
@@ -107,12 +120,26 @@ export function partsOf(name: keyof typeof PART_COUNTS): ScenarioName[] {
   return Array.from({ length: PART_COUNTS[name] }, (_, index) => `${name}-${index + 1}` as const)
 }
 
+function journeyOf(name: JourneyName, form: Form): Scenario {
+  const app = JOURNEYS[name]
+  // Both forms run in the namespaces of test/e2e/support/engine.ts.
+  const needs = [name, 'container engines', 'current Docker', 'bubblewrap', 'gitea for repositories', 'curl']
+
+  if (form === 'container') needs.push('docker-registry', ...standInsOf(app).map((each) => `${each} image`))
+  if (form === 'program' && app.usesPostgres) needs.push('nginx, mosquitto, gunicorn, postgres')
+  if (app.needsChromium) needs.push('chromium')
+
+  return { name: `${name}-${form}`, file: 'journeys', needs }
+}
+
 export const SCENARIOS: readonly Scenario[] = [
   ...Object.entries(WHOLE).map(([name, [file, needs]]) => ({ name, file, needs })),
   ...(Object.keys(PART_COUNTS) as (keyof typeof PART_COUNTS)[]).flatMap((whole) =>
     partsOf(whole).map((name) => ({ name, file: 'changes' })),
   ),
-  ...APPS.map(([name, { standIns, parts = [] }]) => ({
+  journeyOf('flask', 'program'),
+  journeyOf('fastapi', 'program'),
+  ...APPS.filter(([name]) => !(name in JOURNEYS)).map(([name, { standIns, parts = [] }]) => ({
     name,
     file: standIns ? 'languages' : name.startsWith('new-') ? 'new-projects' : 'gallery',
     needs: standIns

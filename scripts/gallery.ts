@@ -29,6 +29,45 @@ interface GalleryApp {
   standIns?: readonly StandIn[]
   /** The other parts that a test with `standIns` needs (scripts/parts.ts). */
   parts?: readonly string[]
+  /** Set if scripts/download-packages.sh downloads its packages. */
+  language?: keyof typeof LANGUAGES
+}
+
+/** The part with each language's tools (scripts/parts.ts), and the base images of its generated Dockerfile. */
+export const LANGUAGES = {
+  python: { tools: 'uv, pip', standIns: ['python'] },
+  go: { tools: 'go', standIns: ['golang', 'debian'] },
+  java: { tools: 'maven', standIns: ['maven'] },
+} as const
+
+export type Form = 'program' | 'container'
+
+interface JourneyApp {
+  language: keyof typeof LANGUAGES
+  usesPostgres?: boolean
+  needsChromium?: boolean
+}
+
+const JOURNEY_APPS = {
+  wagtail: { language: 'python' },
+  fastapi: { language: 'python', usesPostgres: true },
+  flask: { language: 'python' },
+  streamlit: { language: 'python', needsChromium: true },
+  'spring-boot': { language: 'java', usesPostgres: true },
+  quarkus: { language: 'java', usesPostgres: true },
+  pocketbase: { language: 'go' },
+  templ: { language: 'go', usesPostgres: true },
+} satisfies Record<string, JourneyApp>
+
+export type JourneyName = keyof typeof JOURNEY_APPS
+
+/** The apps that go from the cluster's proposal to a restart, in each form (test/faults/builds/journeys.test.ts). */
+export const JOURNEYS: Record<JourneyName, JourneyApp> = JOURNEY_APPS
+
+/** Returns the images that an app needs as a container. */
+export function standInsOf({ language, usesPostgres }: JourneyApp): StandIn[] {
+  const { standIns } = LANGUAGES[language]
+  return usesPostgres ? [...standIns, 'postgres'] : [...standIns]
 }
 
 const RAILS = ['ruby-rails', 'ruby-bundler', 'ruby-sqlite3', 'puma']
@@ -53,6 +92,7 @@ const GALLERY = {
   'notes-laravel': { standIns: ['php', 'postgres'] },
   'notes-chi': { standIns: ['golang', 'debian', 'postgres'] },
   'notes-spring': { standIns: ['maven', 'postgres'] },
+  ...JOURNEY_APPS,
 } satisfies Record<string, GalleryApp>
 
 /** The stand-ins that each built-in template needs. One without any is installed from npm. */

@@ -1,7 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname, join, resolve } from 'node:path'
-import { APPS, type AppName, exampleOf, STAND_INS, type StandIn, TEMPLATE_IMAGES } from './gallery.ts'
+import { delimiter, dirname, join, resolve } from 'node:path'
+import { APPS, type AppName, exampleOf, LANGUAGES, STAND_INS, type StandIn, TEMPLATE_IMAGES } from './gallery.ts'
 
 /** An external program that the tests need, and how to install it. */
 export interface Part {
@@ -30,6 +30,8 @@ export interface Part {
   mountedAt?: string
   /** An application of the gallery, whose own fetch.sh runs in a copy of its folder. */
   app?: AppName | undefined
+  /** The name of another part that is installed with it. */
+  requires?: string | undefined
   /** Makes the part, once its packages are installed. */
   build?(): void
 }
@@ -92,6 +94,11 @@ export const GIT_LFS = join(condaFolder('git-lfs'), 'bin')
 /** Returns the copy of an example that has its application's code. */
 export function fetchedApp(name: AppName): string {
   return join(PARTS_DIRECTORY, 'gallery', name)
+}
+
+/** Returns the folder with an example's packages, in `python`, `go` or `maven`. */
+export function downloadedPackages(name: AppName): string {
+  return join(fetchedApp(name), 'packages')
 }
 
 /** Returns the folder with a lock file and an npm cache for a built-in template, whose test reaches no registry. */
@@ -338,14 +345,6 @@ export const PARTS: readonly Part[] = [
     isThere: () => existsSync(TRAEFIK) && hasCommand('wrk'),
     debianPackages: ['wrk'],
     condaPackage: 'traefik',
-  },
-  {
-    name: 'go',
-    tier: 'listed',
-    usedBy: 'the benchmark of Dockerfiles',
-    isThere: () => existsSync(join(GO, 'go')),
-    debianPackages: [],
-    condaPackage: 'go-nocgo',
   },
   {
     name: 'mongodump',
@@ -625,19 +624,33 @@ export const PARTS: readonly Part[] = [
     build: buildServerImage,
   },
   {
-    name: 'go, composer, bundler',
+    name: 'go',
+    tier: 'listed',
+    usedBy: 'builds of Go',
+    isThere: () => existsSync(join(GO, 'go')),
+    debianPackages: [],
+    condaPackage: 'go-nocgo',
+  },
+  {
+    name: 'maven',
+    tier: 'listed',
+    usedBy: 'builds of Java',
+    isThere: () => hasPackages(['maven', 'unzip']) && hasCommand('javac'),
+    debianPackages: ['maven', 'default-jdk-headless', 'unzip'],
+  },
+  {
+    name: 'composer, bundler',
     tier: 'listed',
     usedBy: 'builds with each package manager',
-    isThere: () => existsSync(join(GO, 'go')) && hasPackages(['composer', 'ruby-bundler']),
+    isThere: () => hasPackages(['composer', 'ruby-bundler']),
     debianPackages: ['composer', 'ruby-bundler'],
-    condaPackage: 'go-nocgo',
   },
   {
     name: 'uv, pip',
     tier: 'listed',
     usedBy: 'builds with each package manager',
-    isThere: () => existsSync(join(UV, 'uv')) && hasPackages(['python3-pip']),
-    debianPackages: ['python3-pip'],
+    isThere: () => existsSync(join(UV, 'uv')) && hasPackages(['python3-pip', 'python3-venv']),
+    debianPackages: ['python3-pip', 'python3-venv'],
     condaPackage: 'uv',
   },
   ...STAND_INS.map(
@@ -662,8 +675,8 @@ export const PARTS: readonly Part[] = [
         build: () => fetchTemplatePackages(name),
       }),
     ),
-  ...APPS.map(([name, { debianPackages = [], condaPackage }]): Part => {
-    const hasScript = existsSync(join(exampleOf(name), 'fetch.sh'))
+  ...APPS.map(([name, { debianPackages = [], condaPackage, language }]): Part => {
+    const hasScript = language !== undefined || existsSync(join(exampleOf(name), 'fetch.sh'))
     return {
       name,
       tier: 'listed',
@@ -671,9 +684,10 @@ export const PARTS: readonly Part[] = [
       isThere: () =>
         hasPackages(debianPackages) &&
         (condaPackage === undefined || existsSync(join(condaFolder(condaPackage), 'bin', name))) &&
-        (!hasScript || existsSync(fetchedApp(name))),
+        (!hasScript || existsSync(language ? downloadedPackages(name) : fetchedApp(name))),
       debianPackages,
       condaPackage,
+      requires: language && LANGUAGES[language].tools,
       app: hasScript ? name : undefined,
     }
   }),
@@ -684,12 +698,14 @@ export const PARTS: readonly Part[] = [
  * @returns those that are still unavailable
  */
 export function installMissing(parts: readonly Part[]): Part[] {
-  const missing = parts.filter((part) => !part.isThere())
+  const required = PARTS.filter(({ name }) => parts.some(({ requires }) => requires === name))
+  const missing = [...new Set([...required, ...parts])].filter((part) => !part.isThere())
   if (missing.length === 0) return []
   console.error(`Installing test dependencies: ${missing.map((part) => part.name).join(', ')}`)
   installPackages(missing)
   for (const part of missing) part.build?.()
-  for (const { app } of missing) if (app !== undefined && process.platform === 'linux') fetchApp(app)
+  for (const app of new Set(missing.map((part) => part.app)))
+    if (app !== undefined && process.platform === 'linux') fetchApp(app)
   return missing.filter((part) => !part.isThere())
 }
 
@@ -702,7 +718,10 @@ function fetchApp(name: AppName): void {
   const env = Object.fromEntries(
     Object.entries(process.env).filter(([key]) => !/^npm_config_(local_)?prefix$/.test(key)),
   )
-  const { status } = spawnSync('sh', ['fetch.sh'], { cwd: partial, env, stdio: ['ignore', 'ignore', 'inherit'] })
+  env['PATH'] = [GO, UV, env['PATH']].join(delimiter)
+
+  const script = new Map(APPS).get(name)?.language ? join(import.meta.dirname, 'download-packages.sh') : 'fetch.sh'
+  const { status } = spawnSync('sh', [script], { cwd: partial, env, stdio: ['ignore', 'ignore', 'inherit'] })
   if (status === 0) renameSync(partial, fetchedApp(name))
 }
 

@@ -14,7 +14,7 @@ import { plain } from '../../client/terminal/style.ts'
 import { DIGEST, DOCKER_HUB, type ImageReference, pullFailed } from './image-reference.ts'
 import { loginCommand, loginSource, type RegistryLogin, registryLogin } from './registry-login.ts'
 
-const DOCKER_HUB_API = 'registry-1.docker.io'
+export const DOCKER_HUB_API = 'registry-1.docker.io'
 const MANIFEST_TYPES = [
   'application/vnd.oci.image.index.v1+json',
   'application/vnd.oci.image.manifest.v1+json',

@@ -58,8 +58,6 @@ export interface TestEngine {
 export async function startEngine(kind = process.env['P2P_TEST_ENGINE'] ?? 'docker'): Promise<TestEngine> {
   if (kind !== 'docker' && kind !== 'docker-20' && kind !== 'podman')
     throw new Error('P2P_TEST_ENGINE must be docker, docker-20 or podman')
-  if (process.env[MARK] === undefined || process.ppid !== 1)
-    throw new Error('The engine must run in its own namespaces')
   const directory = prepareMachine(kind)
   const socketPath = '/run/test-engine/engine.sock'
   mkdirSync('/run/test-engine')
@@ -164,8 +162,11 @@ async function launch(
   return { kind, socketPath, client, docker, load, start, stop }
 }
 
-/** Makes the unpacked packages look installed, within this mount namespace. @returns a directory for the engine's data */
-function prepareMachine(kind: EngineKind): string {
+/** Makes the unpacked packages look installed and /etc private, within this mount namespace. @returns a directory for the engine's data */
+export function prepareMachine(kind: EngineKind): string {
+  if (process.env[MARK] === undefined || process.ppid !== 1)
+    throw new Error('The engine must run in its own namespaces')
+
   const run = (command: string, ...args: string[]): void => void execFileSync(command, args)
   const directory = mkdtempSync(join(tmpdir(), 'p2p-engine-'))
   process.on('exit', () => {

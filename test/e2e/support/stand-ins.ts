@@ -30,7 +30,12 @@ const IMAGES: Record<StandIn, { tags: string[]; settings?: string[] }> = {
   },
   golang: { tags: ['golang:1.24'], settings: ['ENV GOTOOLCHAIN=local', 'ENV GOPROXY=file:///srv/modules GOSUMDB=off'] },
   maven: {
-    tags: ['maven:3-eclipse-temurin-21', 'eclipse-temurin:21-jre'],
+    tags: [
+      'maven:3-eclipse-temurin-21',
+      'eclipse-temurin:21-jre',
+      'maven:3-eclipse-temurin-17',
+      'eclipse-temurin:17-jre',
+    ],
     settings: ['ENV MAVEN_ARGS=--quiet JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1'],
   },
   mariadb: {
@@ -78,6 +83,10 @@ const IMAGES: Record<StandIn, { tags: string[]; settings?: string[] }> = {
       'CMD ["postgres"]',
     ],
   },
+}
+
+export function tagsOf(name: StandIn): string[] {
+  return IMAGES[name].tags
 }
 
 /** Gives an engine a stand-in from scripts/stand-ins, so that a deploy finds the official names there. @returns its first name */

@@ -2,21 +2,27 @@
  * Deploys a new Next.js app with one instance, and then a one-line change. With --apart, one worker builds it and another runs it. Both are
  * timed until the gateway serves the page, and compared with the same commands by hand, at the build's priority. Then a site on the builder is visited while it is idle, and
  * while a build spins on every core until it runs out of memory. A changed run-time variable is compared with
- * the start of a small app by hand. Each round has a new cluster and empty caches.
- *   node --conditions=source bench/builds.ts [--rounds 3] [--only deploys|variable|visitors] [--apart]
+ * the start of a small app by hand.
+ * In Python, Go and Java, a one-line change of a program is compared in the same way, after a first deploy that is not timed.
+ * Each round has a new cluster and empty caches.
+ *   node --conditions=source bench/builds.ts [--rounds 3] [--only deploys,variable,visitors,python,go,java] [--apart]
  */
 import './support/prepare.ts'
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
-import { join } from 'node:path'
+import { delimiter, dirname, join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { fetchedApp } from '../scripts/parts.ts'
+import { fetchedApp, GO } from '../scripts/parts.ts'
 import { childEnvironment } from '../src/runtime/processes/child-environment.ts'
 import { freePort } from '../test/e2e/support/node-process.ts'
+import { INSTALLS_PACKAGES } from '../test/support/build-log.ts'
+import { withCleanup } from '../test/support/cleanup.ts'
+import { writeFolder } from '../test/unit/bundles/archive/support.ts'
+import { LANGUAGE_APPS, type LanguageApp } from './support/language-apps.ts'
 import {
   type BuildCluster,
   compare,
@@ -35,7 +41,7 @@ const { values: flags } = parseArgs({
     apart: { type: 'boolean', default: false },
   },
 })
-const isChosen = (part: string): boolean => (flags.only ?? part) === part
+const isChosen = (part: string): boolean => flags.only?.split(',').includes(part) ?? true
 const VISIT_EVERY_MS = 10
 const IDLE_MS = 10_000
 /** Together, these processes take about 100 MB a second. */
@@ -45,11 +51,14 @@ for (;;) {
   kept.push(Buffer.alloc(${Math.round(1e7 / availableParallelism())}, 1))
 }`
 
+// Both sides use the same tools. The sandbox would hide those in a home folder.
+process.env['PATH'] = [dirname(process.execPath), GO, '/usr/bin', process.env['PATH']].join(delimiter)
+
 /** @returns the seconds until the app's page has the words */
-async function byHand(cwd: string, commands: string, words: string): Promise<number> {
+async function byHand(cwd: string, commands: string, start: string, words: string): Promise<number> {
   const port = await freePort()
   const env = { ...childEnvironment(process.env), HOME: cwd, CI: 'true', PORT: String(port) }
-  const script = `nice -n 10 sh -c '${commands}' && exec node_modules/.bin/next start`
+  const script = `nice -n 10 sh -c '${commands}' && exec ${start}`
   const child = spawn('sh', ['-c', script], { cwd: join(cwd, 'by-hand'), env, stdio: ['ignore', 'ignore', 'inherit'] })
   const exited = once(child, 'exit')
   try {
@@ -71,8 +80,42 @@ async function measureDeploys(cluster: BuildCluster, round: number): Promise<voi
   const rows = { 'First build': 'npm ci --no-audit --no-fund && npm run build', 'One-line change': 'npm run build' }
   for (const [row, commands] of Object.entries(rows)) {
     for (const folder of folders) writeFileSync(join(folder, 'app/page.tsx'), page.replace('Hello world!', row))
-    await compare(cluster, { row, round, byHand: () => byHand(cluster.cwd, commands, row), isApart: flags.apart })
+    await compare(cluster, {
+      row,
+      round,
+      byHand: () => byHand(cluster.cwd, commands, 'node_modules/.bin/next start', row),
+      isApart: flags.apart,
+    })
   }
+}
+
+async function measureLanguage(
+  cluster: BuildCluster,
+  language: string,
+  app: LanguageApp,
+  round: number,
+): Promise<void> {
+  const { cwd } = cluster
+  const folders = ['by-hand', 'app'].map((name) => join(cwd, name))
+  for (const folder of folders) await writeFolder(folder, app.files)
+
+  await byHand(cwd, `${app.install} && ${app.build}`, app.start, 'TITLE')
+  if (app.lockFile) cpSync(join(cwd, 'by-hand', app.lockFile), join(cwd, 'app', app.lockFile))
+  const first = await cluster.deploy('app', { build: true })
+
+  const row = `One-line change in ${language}`
+  const [file = '', code = ''] = Object.entries(app.files)[0] ?? []
+  for (const folder of folders) writeFileSync(join(folder, file), code.replace('TITLE', row))
+  const second = await compare(cluster, {
+    row,
+    round,
+    byHand: () => byHand(cwd, app.build, app.start, row),
+    isApart: false,
+  })
+
+  const builder = /Building app-web on \S+/.exec(first)?.[0]
+  assert.ok(builder && second.includes(builder), `The build has not returned to its cache:\n${second}`)
+  assert.doesNotMatch(second, INSTALLS_PACKAGES)
 }
 
 async function measureVariable({ cwd, port, deploy }: BuildCluster): Promise<void> {
@@ -141,6 +184,12 @@ async function measureVisitors({ cwd, port, deploy }: BuildCluster): Promise<voi
 }
 
 await runRounds(Number(flags.rounds), async (cleanup, round) => {
+  for (const [language, app] of Object.entries(LANGUAGE_APPS)) {
+    if (!isChosen(language.toLowerCase())) continue
+    await withCleanup(async (own) => measureLanguage(await startBuildCluster(own), language, app, round))
+  }
+  if (!['deploys', 'variable', 'visitors'].some(isChosen)) return
+
   const cluster = await startBuildCluster(cleanup)
   if (isChosen('deploys')) await measureDeploys(cluster, round)
   if (isChosen('variable')) await measureVariable(cluster)

@@ -6,7 +6,7 @@ const SERVERS = 'nginx, mosquitto, gunicorn, postgres'
 /** The benchmarks that need a build or other programs, with the names of those programs in scripts/parts.ts. */
 export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   backups: [NAMESPACES, SERVERS, 'bubblewrap', 'current restic'],
-  builds: ['new-nextjs', 'bubblewrap'],
+  builds: ['new-nextjs', 'uv, pip', 'go', 'maven', 'bubblewrap'],
   commands: [],
   containers: ENGINE,
   'continuous-backups': [NAMESPACES, SERVERS, 'restic 0.14'],

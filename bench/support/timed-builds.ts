@@ -17,7 +17,7 @@ import { withCleanup } from '../../test/support/cleanup.ts'
 import { spread } from './spread.ts'
 
 const POLL_MS = 100
-const WORKERS = ['builder', 'second']
+const NODES = ['coordinator-1', 'builder', 'second']
 
 export const execute = promisify(execFile)
 const agent = new Agent({ keepAlive: true })
@@ -108,6 +108,7 @@ function fetchedBytes(log: string): number {
  * Times a deploy of the folder `app` and the same work by hand, each until the page has the row's name. They take turns at going first.
  * @param byHand returns its seconds
  * @param isApart whether one worker must build and the other run. Otherwise the cluster chooses
+ * @returns the deploy's output
  */
 export async function compare(
   { cwd, port, deploy, logOf }: BuildCluster,
@@ -117,20 +118,21 @@ export async function compare(
     byHand,
     isApart = true,
   }: { row: string; round: number; byHand: () => Promise<number>; isApart?: boolean },
-): Promise<void> {
+): Promise<string> {
   const bytesBefore = fetchedBytes(logOf('second'))
   let seconds = 0
   let baseline = 0
+  let output = ''
   const sides = Object.entries({
     'building by hand': async (): Promise<void> => void (baseline = await byHand()),
     async deploying() {
-      const logged = WORKERS.map((nodeId) => logOf(nodeId).length)
+      const logged = NODES.map((nodeId) => logOf(nodeId).length)
       const apart = { build: { label: { node: 'builder' } }, label: { node: 'second' } }
       const deployed = deploy('app', isApart ? apart : { build: true })
       // Requests to the previous version would take CPU time from the build, and the other side has no such version.
-      const isBuilt = (): boolean => WORKERS.some((nodeId, at) => logOf(nodeId).includes('Build ended', logged[at]))
+      const isBuilt = (): boolean => NODES.some((nodeId, at) => logOf(nodeId).includes('Build ended', logged[at]))
       seconds = await untilServed(port, row, deployed, isBuilt)
-      await deployed
+      output = await deployed
     },
   })
   for (const [name, side] of round % 2 === 0 ? sides : sides.toReversed()) {
@@ -146,4 +148,5 @@ export async function compare(
     [`${row}, s more`]: seconds - baseline,
     ...(isApart && { [`${row}, MB to the second node`]: (fetchedBytes(logOf('second')) - bytesBefore) / 1e6 }),
   })
+  return output
 }

@@ -5,6 +5,7 @@ import {
   APPS,
   type AppName,
   type Form,
+  FORMS,
   type JourneyName,
   JOURNEYS,
   standInsOf,
@@ -137,13 +138,12 @@ export const SCENARIOS: readonly Scenario[] = [
   ...(Object.keys(PART_COUNTS) as (keyof typeof PART_COUNTS)[]).flatMap((whole) =>
     partsOf(whole).map((name) => ({ name, file: 'changes' })),
   ),
-  journeyOf('flask', 'program'),
-  journeyOf('fastapi', 'program'),
-  ...APPS.filter(([name]) => !(name in JOURNEYS)).map(([name, { standIns, parts = [] }]) => ({
+  ...(Object.keys(JOURNEYS) as JourneyName[]).flatMap((name) => FORMS.map((form) => journeyOf(name, form))),
+  ...APPS.filter(([name]) => !(name in JOURNEYS)).map(([name, { standIns }]) => ({
     name,
     file: standIns ? 'languages' : name.startsWith('new-') ? 'new-projects' : 'gallery',
     needs: standIns
-      ? [name, ...parts, ...standIns.map((each) => `${each} image`), 'container engines', 'current Docker', 'curl']
+      ? [name, ...standIns.map((each) => `${each} image`), 'container engines', 'current Docker', 'curl']
       : [name, 'bubblewrap', 'restic 0.14', 'curl'],
   })),
   ...Object.entries(TEMPLATE_IMAGES).map(([name, images]) => ({

@@ -27,8 +27,6 @@ interface GalleryApp {
   condaPackage?: string
   /** The images that it needs, that of its language first. */
   standIns?: readonly StandIn[]
-  /** The other parts that a test with `standIns` needs (scripts/parts.ts). */
-  parts?: readonly string[]
   /** Set if scripts/download-packages.sh downloads its packages. */
   language?: keyof typeof LANGUAGES
 }
@@ -40,7 +38,9 @@ export const LANGUAGES = {
   java: { tools: 'maven', standIns: ['maven'] },
 } as const
 
-export type Form = 'program' | 'container'
+export const FORMS = ['program', 'container'] as const
+
+export type Form = (typeof FORMS)[number]
 
 interface JourneyApp {
   language: keyof typeof LANGUAGES
@@ -84,14 +84,16 @@ const GALLERY = {
   'new-pnpm-workspace': {},
   'new-vite': {},
   'new-django': {
-    debianPackages: ['python3-django', 'python3-whitenoise', 'python3-gunicorn', 'python3-pip'],
+    language: 'python',
+    // The scenario `breakages` runs it without a build.
+    debianPackages: ['python3-django', 'python3-whitenoise', 'python3-gunicorn'],
   },
   'new-rails': { debianPackages: RAILS },
-  'notes-django': { standIns: ['python', 'postgres'], parts: ['uv, pip'] },
+  'notes-django': { standIns: ['python', 'postgres'], language: 'python' },
   'notes-rails': { standIns: ['ruby', 'postgres'] },
   'notes-laravel': { standIns: ['php', 'postgres'] },
-  'notes-chi': { standIns: ['golang', 'debian', 'postgres'] },
-  'notes-spring': { standIns: ['maven', 'postgres'] },
+  'notes-chi': { standIns: ['golang', 'debian', 'postgres'], language: 'go' },
+  'notes-spring': { standIns: ['maven', 'postgres'], language: 'java' },
   ...JOURNEY_APPS,
 } satisfies Record<string, GalleryApp>
 

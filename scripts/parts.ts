@@ -639,6 +639,15 @@ export const PARTS: readonly Part[] = [
     debianPackages: ['maven', 'default-jdk-headless', 'unzip'],
   },
   {
+    name: 'django wheels',
+    tier: 'listed',
+    usedBy: 'the tutorial and the guides',
+    isThere: () => existsSync(downloadedPackages('new-django')),
+    debianPackages: [],
+    requires: LANGUAGES.python.tools,
+    app: 'new-django',
+  },
+  {
     name: 'composer, bundler',
     tier: 'listed',
     usedBy: 'builds with each package manager',

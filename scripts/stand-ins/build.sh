@@ -1,6 +1,6 @@
 #!/bin/sh
 # Writes the files of a stand-in for an official image to $1/$2.tar.gz, from the Debian mirror $3. The script $2.sh runs in a minimal Debian 13.
-# Tests reach no package registry, so each stand-in also holds the packages of its app in the gallery.
+# Tests reach no package registry, so the stand-ins for Ruby and PHP also hold the packages of their apps in the gallery.
 # Run it in a mount and PID namespace of its own.
 set -eu
 here=$(dirname "$(readlink -f "$0")")
@@ -13,7 +13,6 @@ printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$root/usr/sbin/policy-rc.d"
 echo 'APT::Install-Recommends "false"; APT::Get::Assume-Yes "true";' >"$root/tmp/apt.conf"
 echo "deb $3 trixie main" >"$root/etc/apt/sources.list"
 cp /etc/resolv.conf "$root/etc"
-cp "$here/../../examples/gallery/new-django/wheels.py" "$root/tmp"
 if [ "$2" != debian ]; then
   cp "$here/$2.sh" "$root/tmp/install.sh"
   env -i PATH=/usr/sbin:/usr/bin DEBIAN_FRONTEND=noninteractive APT_CONFIG=/tmp/apt.conf chroot "$root" sh -c 'apt-get update && sh -eu /tmp/install.sh'

@@ -11,11 +11,12 @@ import { delimiter, dirname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { parse, stringify } from 'yaml'
-import { exampleOf } from '../../../scripts/gallery.ts'
 import { findCommand } from '../../../src/runtime/processes/system-tools.ts'
 import { codeIn } from '../../support/markdown-code.ts'
 import { startCluster } from '../support/cluster.ts'
 import { eventually, makeHome, P2P } from '../support/node-process.ts'
+import { useWheels } from '../support/django-wheels.ts'
+import { isLeftOut } from '../support/left-out.ts'
 
 const SECRET = 'typed-at-the-prompt'
 
@@ -62,12 +63,6 @@ signal.pause()
   'api/index.html': 'api',
 }
 
-/** pip works without a network, with wheels of Debian's packages. Django would make each build slow, so the app gets the machine's. */
-const CREATE_APP = `django-admin startproject shop .
-mkdir wheels
-printf '%s\\n' --no-index '--find-links wheels' > requirements.txt
-python3 '${join(exampleOf('new-django'), 'wheels.py')}' wheels dj-database-url gunicorn >> requirements.txt`
-
 type Mapping = Record<string, unknown>
 
 const isMapping = (value: unknown): value is Mapping => value?.constructor === Object
@@ -92,6 +87,7 @@ function assertShown(shown: string, output: string): void {
 }
 
 function reasonToSkip(): string | false {
+  if (isLeftOut('django wheels')) return "Django's wheels are not downloaded"
   if (!existsSync('/usr/lib/postgresql/15/bin/postgres')) return 'PostgreSQL 15 is not installed'
   const missing = ['django-admin', 'gunicorn'].find((command) => findCommand(command, '/') === undefined)
   if (missing !== undefined) return `${missing} is not installed`
@@ -155,7 +151,8 @@ test('the guides deploy and operate a Django project', { skip: reasonToSkip() },
     assert.deepEqual(pending, [], `${page} no longer has these commands`)
   }
 
-  await run(CREATE_APP)
+  await run('django-admin startproject shop .')
+  useWheels(cwd)
   for (const [path, content] of Object.entries(APP)) {
     mkdirSync(dirname(join(cwd, path)), { recursive: true })
     writeFileSync(join(cwd, path), content)

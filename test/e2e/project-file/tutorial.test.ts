@@ -21,10 +21,11 @@ import { delimiter, dirname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
-import { exampleOf } from '../../../scripts/gallery.ts'
 import { RESTIC } from '../../../scripts/parts.ts'
 import { findCommand } from '../../../src/runtime/processes/system-tools.ts'
 import { P2P } from '../support/node-process.ts'
+import { useWheels } from '../support/django-wheels.ts'
+import { isLeftOut } from '../support/left-out.ts'
 import { POSTGRES_PROGRAM } from '../support/server-programs.ts'
 
 const PAGE = readFileSync(join(import.meta.dirname, '../../../docs/getting-started/tutorial.md'), 'utf8')
@@ -66,19 +67,12 @@ const logIn = (service: string): string =>
 const NODE_PORTS = 'portrange 8001-8003'
 
 function reasonToSkip(): string | false {
+  if (isLeftOut('django wheels')) return "Django's wheels are not downloaded"
   if (!existsSync('/usr/lib/postgresql/15/bin/postgres')) return 'PostgreSQL 15 is not installed'
   const missing = ['django-admin', 'gunicorn', 'tcpdump'].find((command) => findCommand(command, '/') === undefined)
   if (missing !== undefined) return `${missing} is not installed`
   if (!existsSync(join(RESTIC.oldest, 'restic'))) return 'restic is not installed'
   return process.env['P2P_TEST_OWN_NETWORK'] === undefined && 'the fixed ports need a network namespace'
-}
-
-/** Lets pip work without a network, with wheels of Debian's packages. The large ones would make each build slow, so the app gets the machine's. */
-function useWheels(cwd: string): void {
-  mkdirSync(join(cwd, 'wheels'))
-  const args = [join(exampleOf('new-django'), 'wheels.py'), 'wheels', 'dj-database-url', 'gunicorn']
-  const requirements = execFileSync('/usr/bin/python3', args, { cwd, encoding: 'utf8' })
-  writeFileSync(join(cwd, 'requirements.txt'), `--no-index\n--find-links wheels\n${requirements}`)
 }
 
 /** Starts capturing all loopback traffic. @returns a function that stops the capture */

@@ -28,6 +28,8 @@ const SETTINGS = {
   mavenrc: 'MAVEN_OPTS="$MAVEN_OPTS -XX:TieredStopAtLevel=1"\nset -- --global-settings /etc/maven/mirror.xml "$@"\n',
 }
 
+export const PYTHON_INDEX = `${ORIGIN}/simple`
+
 /** Serves a folder of packages, and makes this machine's package managers use it. @returns the paths of the downloads, as they happen */
 export async function startMirror(cleanup: Cleanup, packages: string): Promise<string[]> {
   assert.match(readFileSync('/proc/self/mounts', 'utf8'), /^overlay \/etc .*p2p-engine-/m, '/etc must be private')

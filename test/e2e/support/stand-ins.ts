@@ -11,7 +11,7 @@ import type { TestEngine } from './engine.ts'
 const PHP_SETTINGS = 'ENV PHP_INI_SCAN_DIR=:/usr/local/etc/php/conf.d'
 const PATH = '/usr/local/bin:/usr/sbin:/usr/bin'
 
-/** The official images that each stand-in replaces, and their settings. COMPOSER_HOME and GOPROXY lead to a stand-in's own packages. */
+/** The official images that each stand-in replaces, and their settings. COMPOSER_HOME leads to a stand-in's own packages. */
 const IMAGES: Record<StandIn, { tags: string[]; settings?: string[] }> = {
   debian: { tags: ['debian:stable-slim'] },
   python: { tags: ['python:3.13'] },
@@ -28,7 +28,7 @@ const IMAGES: Record<StandIn, { tags: string[]; settings?: string[] }> = {
       'ENV COMPOSER_HOME=/srv/composer',
     ],
   },
-  golang: { tags: ['golang:1.24'], settings: ['ENV GOTOOLCHAIN=local', 'ENV GOPROXY=file:///srv/modules GOSUMDB=off'] },
+  golang: { tags: ['golang:1.26'], settings: ['ENV GOTOOLCHAIN=local'] },
   maven: {
     tags: [
       'maven:3-eclipse-temurin-21',

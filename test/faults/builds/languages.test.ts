@@ -1,24 +1,27 @@
 /* Takes an app with a database in each language from `p2p init` to a stored form post, on a node without that language. */
 import { startEngine, type TestEngine } from '../../e2e/support/engine.ts'
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
+import { execFile } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
-import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import { APPS, type AppName, exampleOf } from '../../../scripts/gallery.ts'
-import { UV } from '../../../scripts/parts.ts'
+import { downloadedPackages } from '../../../scripts/parts.ts'
 import { startCluster } from '../../e2e/support/cluster.ts'
 import { type Cleanup, eventually, freePort, makeHome, p2pRunner } from '../../e2e/support/node-process.ts'
-import { loadNodeStandIn, loadStandIn } from '../../e2e/support/stand-ins.ts'
+import { PYTHON_INDEX, startMirror, useMirrorInImage } from '../../e2e/support/package-mirror.ts'
+import { loadNodeStandIn, loadStandIn, tagsOf } from '../../e2e/support/stand-ins.ts'
 import { scenario } from '../support/define-scenario.ts'
 import { Browser } from '../support/gallery/browser.ts'
+import { hideLanguages } from '../support/gallery/platform.ts'
 
 interface App {
   /** The file with the page's heading. */
   page: string
   /** Changes the copy of the app, or the engine's images. */
   prepare?(folder: string, engine: TestEngine): void
-  /** Writes the lock file, whose versions and checksums are those of the stand-in's packages. */
+  /** Writes the lock file, whose versions and checksums are those of the mirror or the stand-in. */
   lock?: string
   /** A line of the first build's log. */
   builds: RegExp
@@ -30,7 +33,7 @@ interface Site {
   cwd: string
   browser: Browser
   /** Runs a script in the app's folder, in the stand-in for its language. */
-  inImage: (script: string) => void
+  inImage: (script: string) => Promise<unknown>
   run: (...args: string[]) => Promise<string>
   deploy: () => Promise<string>
   edit: (file: string, from: string | RegExp, to: string) => void
@@ -43,28 +46,23 @@ let started: Promise<TestEngine> | undefined
 
 async function storeNote(cleanup: Cleanup, name: AppName, app: App): Promise<string> {
   const engine = await (started ??= startEngine('docker'))
-  const standIns = new Map(APPS).get(name)?.standIns ?? []
+  const { standIns = [], language } = new Map(APPS).get(name) ?? {}
   const [image = ''] = await Promise.all(standIns.map((each) => loadStandIn(engine, each)))
-  for (const path of ['python3', 'ruby', 'php', 'go', 'java'].map((program) => `/usr/bin/${program}`))
-    if (existsSync(path)) execFileSync('mount', ['--bind', '/dev/null', path])
+  if (language) {
+    await startMirror(cleanup, downloadedPackages(name))
+    for (const tag of standIns.slice(0, 1).flatMap(tagsOf)) useMirrorInImage(cleanup, engine, tag)
+  }
+  hideLanguages()
   const home = makeHome(cleanup)
   const cwd = join(home.directory, 'notes')
   const host = `unix://${engine.socketPath}`
   cpSync(exampleOf(name), cwd, { recursive: true })
   app.prepare?.(cwd, engine)
-  const inImage: Site['inImage'] = (script) =>
-    void engine.docker(
-      'run',
-      '--rm',
-      '--network=none',
-      `--volume=${cwd}:/app`,
-      '--workdir=/app',
-      image,
-      'sh',
-      '-ec',
-      script,
-    )
-  if (app.lock) inImage(app.lock)
+  const inImage: Site['inImage'] = (script) => {
+    const options = ['--rm', '--network=host', `--volume=${cwd}:/app`, '--workdir=/app']
+    return promisify(execFile)('/usr/bin/docker', [`--host=${host}`, 'run', ...options, image, 'sh', '-ec', script])
+  }
+  if (app.lock) await inImage(app.lock)
   const cluster = await startCluster(cleanup, home, {
     workers: {},
     config: { container_engine: host, rate_limit_enabled: false },
@@ -120,31 +118,19 @@ async function storeNote(cleanup: Cleanup, name: AppName, app: App): Promise<str
   }
 }
 
-/** Debian has no uv, so this makes a wheel of conda-forge's. */
-function addUv(engine: TestEngine): void {
-  const script = `mkdir /tmp/uv && cd /tmp/uv && mkdir -p uv-1.dist-info uv-1.data/scripts && cp /uv uv-1.data/scripts
-    printf 'Metadata-Version: 2.1\\nName: uv\\nVersion: 1\\n' >uv-1.dist-info/METADATA
-    echo 'Wheel-Version: 1.0' >uv-1.dist-info/WHEEL && touch uv-1.dist-info/RECORD
-    python -m zipfile -c /srv/wheels/uv-1-py3-none-any.whl * && rm -r /tmp/uv`
-  engine.docker('run', '--name=uv', '--network=none', `--volume=${UV}/uv:/uv`, 'python:3.13', 'sh', '-ec', script)
-  engine.docker('commit', 'uv', 'python:3.13')
-}
-
-/** The Django app's requirements, for uv and for Poetry, which finds packages only through a web page. */
+/** The Django app's requirements, for uv and for Poetry. */
 const PYPROJECT = `[project]
 name = "notes"
 version = "1"
 requires-python = ">=3.13,<4"
-dependencies = ["asgiref", "django", "packaging", "psycopg2", "shout", "sqlparse", "whitenoise"]
+dependencies = ["asgiref", "django", "packaging", "psycopg2-binary", "shout", "sqlparse", "whitenoise"]
 [tool.uv.sources]
 shout = { path = "shout" }
 [tool.poetry]
 package-mode = false
 dependencies = { shout = { path = "shout" } }
-source = [{ name = "wheels", url = "http://127.0.0.1:8000/index.html" }]
+source = [{ name = "mirror", url = "${PYTHON_INDEX}" }]
 `
-const SERVE_WHEELS = `cd /srv/wheels && ls *.whl | sed 's|.*|<a href="&">&</a>|' >index.html
-  python -m http.server --bind 127.0.0.1 2>/dev/null &`
 
 async function deployWithLockFiles({ cwd, inImage, deploy, edit }: Site): Promise<void> {
   rmSync(join(cwd, 'requirements.txt'))
@@ -154,7 +140,7 @@ async function deployWithLockFiles({ cwd, inImage, deploy, edit }: Site): Promis
   ] as const
   for (const [tool, installs, isStale] of tools) {
     writeFileSync(join(cwd, 'pyproject.toml'), PYPROJECT)
-    inImage(`${SERVE_WHEELS} cd /app; python -m venv /tools; /tools/bin/pip install ${tool}; /tools/bin/${tool} lock`)
+    await inImage(`python -m venv /tools; /tools/bin/pip install ${tool}; /tools/bin/${tool} lock`)
     assert.match(await deploy(), installs)
     edit('pyproject.toml', '"packaging",', '')
     await assert.rejects(deploy(), isStale)
@@ -165,7 +151,6 @@ async function deployWithLockFiles({ cwd, inImage, deploy, edit }: Site): Promis
 scenario('notes-django', 'a native extension, static files, a worker, pip, uv, Poetry and bad input', (cleanup) =>
   storeNote(cleanup, 'notes-django', {
     page: 'notes/templates/notes.html',
-    prepare: (_folder, engine) => addUv(engine),
     builds: /Successfully built shout/,
     async more(site) {
       const { run, deploy, edit } = site

@@ -31,8 +31,9 @@ scenario('new-pnpm-workspace', 'a server that imports another package of its wor
 
 scenario('new-django', 'requirements and collected static files', (cleanup) =>
   compareWithByHand(cleanup, 'new-django', {
-    build: 'python3 manage.py collectstatic --noinput',
-    start: 'python3 -m gunicorn --bind 127.0.0.1:$PORT shop.wsgi',
+    build:
+      'python3 -m venv .venv && .venv/bin/pip install -r requirements.txt && .venv/bin/python manage.py collectstatic --noinput',
+    start: '.venv/bin/gunicorn --bind 127.0.0.1:$PORT shop.wsgi',
     page: '/admin/login/',
     varies: /name="csrfmiddlewaretoken" value="\w+/g,
   }),

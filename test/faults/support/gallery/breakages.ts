@@ -73,7 +73,7 @@ const node: Subject = {
 
 const django: Subject = {
   create(folder) {
-    const filter = (path: string): boolean => !/\/(wheels|requirements\.txt)$/.test(path)
+    const filter = (path: string): boolean => !path.endsWith('/requirements.txt')
     cpSync(join(fetchedApp('new-django'), 'app'), folder, { recursive: true, filter })
     const settings = [
       "ALLOWED_HOSTS = ['django.example']",

@@ -107,7 +107,7 @@ const WHOLE = {
 export type ScenarioName =
   | keyof typeof WHOLE
   | Exclude<AppName, JourneyName>
-  | `${JourneyName}-${Form}`
+  | `${JourneyName | 'app-settings'}-${Form}`
   | `template-${TemplateName}`
   | `${keyof typeof PART_COUNTS}-${number}`
 
@@ -139,6 +139,7 @@ export const SCENARIOS: readonly Scenario[] = [
     partsOf(whole).map((name) => ({ name, file: 'changes' })),
   ),
   ...(Object.keys(JOURNEYS) as JourneyName[]).flatMap((name) => FORMS.map((form) => journeyOf(name, form))),
+  ...FORMS.map((form) => ({ ...journeyOf('flask', form), name: `app-settings-${form}`, file: 'app-settings' })),
   ...APPS.filter(([name]) => !(name in JOURNEYS)).map(([name, { standIns }]) => ({
     name,
     file: standIns ? 'languages' : name.startsWith('new-') ? 'new-projects' : 'gallery',

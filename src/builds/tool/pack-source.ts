@@ -5,7 +5,6 @@ import { utf8 } from '../../base/binary/bytes.ts'
 import { MAIN_FILES } from '../../runtime/index.ts'
 import { isWebAppManifest, type Manifest } from '../../service/index.ts'
 import { unbuildableError } from '../../bundles/archive/bundle-error.ts'
-import { GENERATED_START_MS } from '../languages/generated-form.ts'
 import { checkSubmodules, missingSubmodules, refuseLfsPointers } from '../packing/incomplete-checkout.ts'
 import { addSecretVariables, packBundle, type PackOptions } from '../packing/pack-bundle.ts'
 import { readJsonFile, readService } from '../packing/read-service.ts'
@@ -25,6 +24,9 @@ import { findSource, siblingNotes, slashed } from './source-files.ts'
 import { pinProblem, runtimePins, runtimesOf } from '../detect/runtime-pins.ts'
 import { wantedNode } from './runtimes.ts'
 import { readPackageJson } from '../packing/installed-packages.ts'
+
+/** Spring Boot needs more than the usual 30 s to start on a small or busy machine. */
+const JAVA_START_MS = 120_000
 
 /** What the build tool needs in order to restore the source, and to pack the output as the client would have. */
 export interface SourceSettings {
@@ -63,10 +65,9 @@ export async function packSource(
   }
   const { manifest } = await readService(absolute, { name: service, project: await standIn(absolute, project) })
   await addSecretVariables(manifest, options, true)
-  // Java starts as slowly outside a container as in one.
   if (manifest.startTimeoutMs === undefined && runtimesOf(absolute).includes('java')) {
-    manifest.startTimeoutMs = GENERATED_START_MS
-    project = { ...project, manifest: { ...project.manifest, startTimeoutMs: GENERATED_START_MS } }
+    manifest.startTimeoutMs = JAVA_START_MS
+    project = { ...project, manifest: { ...project.manifest, startTimeoutMs: JAVA_START_MS } }
   }
   const source = await findSource(absolute)
   const { root } = source

@@ -68,6 +68,12 @@ function instanceOf(status: () => number): InstanceSupervisor {
         done()
       },
     })
-  const instance = { isWithheld: true, mask: new SecretMask([]), settled: async () => undefined, openWeb }
+  const instance = {
+    isWithheld: true,
+    mask: new SecretMask([]),
+    settled: async () => undefined,
+    openWeb,
+    servedPaths: () => [],
+  }
   return instance as unknown as InstanceSupervisor
 }

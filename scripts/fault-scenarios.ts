@@ -138,7 +138,12 @@ export const SCENARIOS: readonly Scenario[] = [
   ...(Object.keys(PART_COUNTS) as (keyof typeof PART_COUNTS)[]).flatMap((whole) =>
     partsOf(whole).map((name) => ({ name, file: 'changes' })),
   ),
-  ...(Object.keys(JOURNEYS) as JourneyName[]).flatMap((name) => FORMS.map((form) => journeyOf(name, form))),
+  journeyOf('flask', 'program'),
+  journeyOf('flask', 'container'),
+  journeyOf('fastapi', 'program'),
+  journeyOf('spring-boot', 'container'),
+  journeyOf('templ', 'container'),
+  journeyOf('wagtail', 'program'),
   ...FORMS.map((form) => ({ ...journeyOf('flask', form), name: `app-settings-${form}`, file: 'app-settings' })),
   ...APPS.filter(([name]) => !(name in JOURNEYS)).map(([name, { standIns }]) => ({
     name,

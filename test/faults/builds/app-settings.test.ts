@@ -1,8 +1,9 @@
 /* Pushes a real Flask app whose settings disagree with its p2p.yaml, and follows the warnings until they are gone. */
 import { startPlatform } from '../support/gallery/platform.ts'
 import assert from 'node:assert/strict'
-import { FORMS } from '../../../scripts/gallery.ts'
+import type { Form } from '../../../scripts/gallery.ts'
 import { downloadedPackages } from '../../../scripts/parts.ts'
+import type { Cleanup } from '../../e2e/support/node-process.ts'
 import { scenario } from '../support/define-scenario.ts'
 
 const APP = `import os, flask
@@ -27,31 +28,34 @@ services:
 `
 }
 
-for (const form of FORMS)
-  scenario(`app-settings-${form}`, 'a build asks the app, and a reused build remembers', async (cleanup) => {
-    const options = { form, packages: downloadedPackages('flask'), standIns: ['python'] as const }
-    const { cluster, run, forge, create, push } = await startPlatform(cleanup, options)
-    const logAfter = async (variable: string): Promise<string> => {
-      await push('shop', 'Change a variable', { 'p2p.yaml': projectFile(variable) })
-      return run('repos', 'log', 'shop', '--follow')
-    }
+async function askAndRemember(cleanup: Cleanup, form: Form): Promise<string> {
+  const options = { form, packages: downloadedPackages('flask'), standIns: ['python'] as const }
+  const { cluster, run, forge, create, push } = await startPlatform(cleanup, options)
+  const logAfter = async (variable: string): Promise<string> => {
+    await push('shop', 'Change a variable', { 'p2p.yaml': projectFile(variable) })
+    return run('repos', 'log', 'shop', '--follow')
+  }
 
-    try {
-      await create('shop')
-      await push('shop', 'Begin', { 'app.py': APP, 'requirements.txt': 'flask\n', 'p2p.yaml': projectFile('TITLE: a') })
-      await run('repos', 'add', `${forge.url}/team/shop.git`, '--token')
-      assert.match(await run('repos', 'log', 'shop', '--follow'), IGNORED)
-      assert.match(await run('repos', 'list', '-o', 'json'), IGNORED)
+  try {
+    await create('shop')
+    await push('shop', 'Begin', { 'app.py': APP, 'requirements.txt': 'flask\n', 'p2p.yaml': projectFile('TITLE: a') })
+    await run('repos', 'add', `${forge.url}/team/shop.git`, '--token')
+    assert.match(await run('repos', 'log', 'shop', '--follow'), IGNORED)
+    assert.match(await run('repos', 'list', '-o', 'json'), IGNORED)
 
-      const reused = await logAfter('TITLE: b')
-      assert.match(reused, IGNORED)
-      assert.doesNotMatch(reused, /Asking Flask/)
+    const reused = await logAfter('TITLE: b')
+    assert.match(reused, IGNORED)
+    assert.doesNotMatch(reused, /Asking Flask/)
 
-      const fixed = await logAfter('APP_MODE: live')
-      assert.match(fixed, /Asking Flask/)
-      assert.doesNotMatch(fixed, /warning:.*Flask/)
-      return 'the warning ended with its cause'
-    } finally {
-      await cluster.coordinator.stop()
-    }
-  })
+    const fixed = await logAfter('APP_MODE: live')
+    assert.match(fixed, /Asking Flask/)
+    assert.doesNotMatch(fixed, /warning:.*Flask/)
+    return 'the warning ended with its cause'
+  } finally {
+    await cluster.coordinator.stop()
+  }
+}
+
+const TITLE = 'a build asks the app, and a reused build remembers'
+scenario('app-settings-program', TITLE, (cleanup) => askAndRemember(cleanup, 'program'))
+scenario('app-settings-container', TITLE, (cleanup) => askAndRemember(cleanup, 'container'))

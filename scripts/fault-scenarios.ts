@@ -128,7 +128,6 @@ function journeyOf(name: JourneyName, form: Form): Scenario {
 
   if (form === 'container') needs.push('docker-registry', ...standInsOf(app).map((each) => `${each} image`))
   if (form === 'program' && app.usesPostgres) needs.push('nginx, mosquitto, gunicorn, postgres')
-  if (app.needsChromium) needs.push('chromium')
 
   return { name: `${name}-${form}`, file: 'journeys', needs }
 }

@@ -11,6 +11,7 @@ import type { Transport, UpgradeHandler } from '../../transport/index.ts'
 import { SERVICE_HEADER } from '../tunnel/tunnel-protocol.ts'
 import { acceptTunnels, serveTunnels } from '../tunnel/upgrade-to-tunnels.ts'
 import type { LocalTargets } from './local-target.ts'
+import type { UseConnectionsNeeds } from './use-connections.ts'
 import { USE_STATUS, USES_PROTOCOL } from './use-protocol.ts'
 import type { RevocableConnections } from './revocable-connections.ts'
 
@@ -18,7 +19,7 @@ import type { RevocableConnections } from './revocable-connections.ts'
 const STANDBY_READ_AHEAD_BYTES = 2 * 1024 * 1024
 const REJOIN_GRACE_MS_MAX = 15_000
 
-export interface UseServerNeeds {
+export interface UseServerNeeds extends Pick<UseConnectionsNeeds, 'peers' | 'targetOf'> {
   clock: Clock
   transport: Pick<Transport, 'onUpgrade' | 'facts'>
   membership: Pick<Membership, 'get' | 'members' | 'onChange'>
@@ -62,6 +63,9 @@ export class UseServer {
       return
     }
     const { nodeId } = facts.identity
+    // The client cannot close its connections through a dead relay, and they may hold database locks.
+    this.#needs.peers.paths.watchRelay(socket, facts.via, this.#needs.targetOf(nodeId))
+
     const take = (): void => {
       const session = serveTunnels(socket, this.#needs.clock, () => this.#isDead(nodeId))
       this.#sessions.add(session)

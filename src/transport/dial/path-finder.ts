@@ -3,9 +3,10 @@ import type { Credentials, RevocationList } from '../../base/secrets/credentials
 import { codeOf, type ErrorCode, messageOf, TransportError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { PeerChannel, PeerTarget } from '../../base/cluster/peer.ts'
-import { abortAfter, type Clock } from '../../base/time.ts'
+import { abortAfter } from '../../base/time.ts'
 import type { PeersLimits } from '../peers/peers-limits.ts'
 import type { Relay } from '../streams/relay.ts'
+import { type RelayWatchNeeds, watchRelay } from '../streams/relay-watch.ts'
 import { unreachable } from './connect-tls.ts'
 import { connectToPeer, type PeerConnection } from './connect-to-peer.ts'
 import { raceAddresses } from './race-addresses.ts'
@@ -15,8 +16,7 @@ const ADDRESSES_MAX = 16
 /** Maximum number of nodes whose last dial is remembered. */
 const REMEMBERED_MAX = 4_096
 
-export interface PathFinderNeeds {
-  clock: Clock
+export interface PathFinderNeeds extends RelayWatchNeeds {
   credentials: Credentials
   revocations: RevocationList
   relay: Pick<Relay, 'channelsTo' | 'open'>
@@ -28,6 +28,9 @@ export interface PathFinderOptions {
   cluster: () => string
   limits: PeersLimits
 }
+
+/** A channel moves to a direct path later, whereas a tunnel keeps its first path for as long as it is open. */
+type Purpose = 'channel' | 'tunnels'
 
 /** Connects to nodes over mutual TLS, either directly or inside a stream of a channel. */
 export class PathFinder {
@@ -48,18 +51,19 @@ export class PathFinder {
 
   /**
    * Connects by the best path. The target's addresses get a head start over channels.
-   * @param isUsable whether a channel may carry the connection
    * @throws {TransportError} with the code of the direct failure; the message also explains why no relay helped
    */
   async best(
     target: PeerTarget,
     protocols: readonly string[],
     signal: AbortSignal,
-    isUsable: (channel: PeerChannel) => boolean = () => true,
+    purpose: Purpose,
   ): Promise<PeerConnection> {
     const { nodeId } = target
     if (nodeId === undefined) return this.direct(target, protocols, signal)
-    const { limits } = this.#options
+
+    // A channel never runs inside another channel to the same peer, because it would replace its own carrier.
+    const isUsable = ({ peer }: PeerChannel): boolean => purpose === 'tunnels' || peer.nodeId !== nodeId
     const attempts: ((ended: AbortSignal) => Promise<PeerConnection>)[] = [
       (ended: AbortSignal) => this.direct(target, protocols, ended),
       (ended: AbortSignal) =>
@@ -74,17 +78,17 @@ export class PathFinder {
           }),
         ),
     ]
-    const headStartMs = this.#indirect.has(nodeId) ? limits.relayAgainDelayMs : limits.relayDelayMs
     try {
       const connection = await raceAddresses<PeerConnection, (typeof attempts)[number]>(
         this.#needs.clock,
         attempts,
-        headStartMs * this.#timeoutFactor(nodeId),
+        this.#headStartMs(nodeId, purpose),
         (attempt, ended) => attempt(ended),
         (late) => late.socket.destroy(),
         signal,
       )
       if (connection.via) this.#remember(nodeId, 'carried')
+      if (purpose === 'tunnels') this.watchRelay(connection.socket, connection.via, target)
       return connection
     } catch (error) {
       if (!(error instanceof AggregateError)) throw error
@@ -128,8 +132,25 @@ export class PathFinder {
       () => true,
       signal,
       discard,
-      async (stream) => stream,
+      async (stream, via) => {
+        this.watchRelay(stream, via, { nodeId, addresses: [] })
+        return stream
+      },
     )
+  }
+
+  /** See {@link watchRelay}. Call this for accepted connections; those that this node opens are watched already. */
+  watchRelay(connection: Duplex, via: PeerChannel | undefined, farEnd: PeerTarget): void {
+    watchRelay(this.#needs, connection, via, farEnd)
+  }
+
+  #headStartMs(nodeId: NodeId, purpose: Purpose): number {
+    const { relayDelayMs, relayAgainDelayMs } = this.#options.limits
+    const factor = this.#timeoutFactor(nodeId)
+    if (!this.#indirect.has(nodeId)) return relayDelayMs * factor
+
+    // The last dial may have failed only because the node was restarting.
+    return purpose === 'tunnels' ? relayDelayMs : relayAgainDelayMs * factor
   }
 
   async #carried<T>(

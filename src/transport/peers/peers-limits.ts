@@ -14,7 +14,7 @@ export interface PeersLimits extends ChannelLimits, StreamLimits {
   dialHeadStartMs: number
   /** Head start of a node's addresses over the first relay, and of one relay over the next. */
   relayDelayMs: number
-  /** Head start of a node's addresses if they failed the last time. */
+  /** Head start of a node's addresses if they failed the last time. It applies only to channels. */
   relayAgainDelayMs: number
   /**
    * When a second process requests a channel under a connected peer's identity, the existing channel is probed. This is how long to wait for

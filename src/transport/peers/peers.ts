@@ -88,7 +88,7 @@ export interface MovablePeers extends ReleasablePeers {
    */
   connect(target: PeerTarget, protocols: readonly string[], signal: AbortSignal): Promise<PeerConnection>
   /** The individual paths that `connect` chooses from. */
-  readonly paths: Pick<PathFinder, 'direct' | 'stream' | 'hasFailed'>
+  readonly paths: Pick<PathFinder, 'direct' | 'stream' | 'hasFailed' | 'watchRelay'>
   /** Whether the peer replies to a ping on this channel within `limitMs`. */
   ping(channel: PeerChannel, limitMs: number): Promise<boolean>
 }
@@ -169,7 +169,7 @@ class ChannelRegistry implements MovablePeers, Component {
     this.#relay = new Relay({ ...needs, peers: this, accept }, this.#nodeId, this.#limits)
     this.#handlers[FRAME_KINDS.stream] = (channel, payload) => this.#relay.receive(channel, payload)
     this.paths = new PathFinder(
-      { ...needs, relay: this.#relay },
+      { ...needs, relay: this.#relay, respondsWithout: (target, relay) => this.#respondsWithout(target, relay) },
       { nodeId: this.#nodeId, cluster: this.#cluster, limits: this.#limits },
     )
   }
@@ -220,7 +220,7 @@ class ChannelRegistry implements MovablePeers, Component {
   }
 
   connect(target: PeerTarget, protocols: readonly string[], signal: AbortSignal): Promise<PeerConnection> {
-    return this.#isRunning ? this.paths.best(target, protocols, signal) : Promise.reject(this.#stopped())
+    return this.#isRunning ? this.paths.best(target, protocols, signal, 'tunnels') : Promise.reject(this.#stopped())
   }
 
   async ping(channel: PeerChannel, limitMs: number): Promise<boolean> {
@@ -269,9 +269,17 @@ class ChannelRegistry implements MovablePeers, Component {
     )
   }
 
-  /** A channel never runs inside another channel to the same peer, because it would replace its own carrier. */
   #connect(target: PeerTarget, signal: AbortSignal): Promise<PeerConnection> {
-    return this.paths.best(target, PROTOCOLS, signal, ({ peer }) => peer.nodeId !== target.nodeId)
+    return this.paths.best(target, PROTOCOLS, signal, 'channel')
+  }
+
+  async #respondsWithout(target: PeerTarget, relay: PeerChannel): Promise<boolean> {
+    // Other callers would share a dial that has no addresses, and fail with it.
+    if (target.addresses.length > 0) await this.open(target).catch(() => {})
+
+    const channel = this.get(target.nodeId ?? '')
+    if (!channel || channel.relay === relay.peer.nodeId) return false
+    return this.ping(channel, this.#limits.dialTimeoutMs)
   }
 
   /** Moves the channels that run inside a retired channel, before it closes. */

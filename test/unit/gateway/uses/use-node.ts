@@ -16,6 +16,8 @@ export interface UseNodeOptions {
   addresses: Map<string, string>
   permits: UsePermit[]
   clock?: Clock
+  /** The clock of the node's channels, which is the real one by default. */
+  channelClock?: Clock
   leaf?: IssuedLeaf
   /** By default, the service `db` runs the node's `instances`. */
   services?: () => LocalTargetHost
@@ -23,8 +25,8 @@ export interface UseNodeOptions {
 
 /** Starts a node's TLS port and its tunnels for `uses`. */
 export async function startUseNode(authority: TestAuthority, nodeId: string, options: UseNodeOptions) {
-  const { addresses, permits, clock = systemClock, leaf } = options
-  const node = await startTestNode(authority, nodeId, leaf && { leaf })
+  const { addresses, permits, clock = systemClock, channelClock = systemClock, leaf } = options
+  const node = await startTestNode(authority, nodeId, { clock: channelClock, ...(leaf && { leaf }) })
   addresses.set(nodeId, node.address)
   const membership = new StubMembers(nodeId, () => 0)
   membership.set(nodeId, 'worker')

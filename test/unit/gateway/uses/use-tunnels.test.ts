@@ -9,7 +9,7 @@ import { ManualClock } from '../../../support/manual-clock.ts'
 import { until } from '../../../support/until.ts'
 import { serviceRecord } from '../../deploy/members.ts'
 import { createTestAuthority } from '../../transport/certificates.ts'
-import { startUseNode, type UseNode } from './use-node.ts'
+import { startUseNode, type UseNode, type UseNodeOptions } from './use-node.ts'
 
 const authority = await createTestAuthority()
 
@@ -38,12 +38,16 @@ async function readAll(socket: Socket): Promise<Buffer> {
 }
 
 /** The app runs on node `a`. The database may run on `a`, `b` or `c`. */
-async function cluster(t: TestContext, clockOwner = 'a') {
+async function cluster(t: TestContext, clockOwner = 'a', options: Partial<UseNodeOptions> = {}) {
   const clock = new ManualClock(Date.now())
   const permits: UsePermit[] = [{ target: 'db:sql', from: ['a'], to: ['a', 'b', 'c'] }]
   const addresses = new Map<string, string>()
   const start = async (id: string): Promise<UseNode> => {
-    const node = await startUseNode(authority, id, { addresses, permits, ...(id === clockOwner && { clock }) })
+    const node = await startUseNode(authority, id, {
+      addresses,
+      permits,
+      ...(id === clockOwner && { clock, ...options }),
+    })
     t.after(node.stop)
     return node
   }
@@ -328,6 +332,40 @@ for (const dialler of ['a', 'b'] as const) {
       return line.bytes() - before > 100_000
     })
     assert.equal(String(await readAll(old.end('still open'))), 'still open')
+  })
+}
+
+for (const end of ['a', 'b'] as const) {
+  test(`${end} resets a connection whose relay has died, because the other end still responds`, async (t) => {
+    const channelClock = new ManualClock(Date.now())
+    const { a, b, c, addresses, run, dial } = await cluster(t, end, { channelClock })
+    const line = await lineTo(t, c)
+    for (const node of [a, b]) await node.peers.open({ addresses: [line.address] })
+    addresses.set('b', '')
+    const accepted: Socket[] = []
+    await run(b, (socket) => accepted.push(socket.pipe(socket)))
+    const client = dial().on('error', () => {})
+    assert.equal(await echo(client, 'relayed'), 'relayed')
+
+    addresses.set('b', b.address)
+    await a.peers.open({ addresses: [b.address] })
+    line.setSilent(true)
+    const [node, other, socket] = end === 'a' ? [a, b, client] : [b, a, accepted[0] as Socket]
+    // Gossip does this to the channel of a dead node.
+    node.peers.get('c')?.close('it is dead', { keepsStreams: true })
+    for (let second = 0; second < 10; second++) {
+      channelClock.advance(1_000)
+      await node.peers.ping(await node.peers.open({ nodeId: other.nodeId, addresses: [] }), 60_000)
+    }
+
+    await until(() => socket.destroyed)
+    assert.equal(
+      await echo(
+        dial().on('error', () => {}),
+        'direct',
+      ),
+      'direct',
+    )
   })
 }
 

@@ -76,6 +76,21 @@ test('prefers a direct connection to a relay', async (t) => {
   assert.equal((await a.peers.open({ nodeId: 'b', addresses: [b.address] })).relay, undefined)
 })
 
+test('gives a tunnel the direct path, although the last dial of its node needed a relay', async (t) => {
+  const clock = new ManualClock(Date.now())
+  const { a, b, relay } = await startTriangle(t, {}, { clock })
+  accepted(b)
+  await a.peers.open(hidden('b'))
+  const send = t.mock.method(a.peers.get(relay.nodeId) as PeerChannel, 'send')
+
+  const connecting = a.peers.connect({ nodeId: 'b', addresses: [b.address] }, ['test'], NEVER)
+  clock.advance(900)
+  assert.equal(send.mock.callCount(), 0)
+  const { socket, via } = await connecting
+  socket.destroy()
+  assert.equal(via, undefined)
+})
+
 test('does not wait for an address that never responds', async (t) => {
   const { a } = await startTriangle(t, {}, { peerLimits: { relayDelayMs: 10, dialTimeoutMs: 3_600_000 } })
   const silent = createServer((socket) => socket.on('error', () => {}).resume()).listen(0, HOST)

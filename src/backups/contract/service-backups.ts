@@ -251,6 +251,7 @@ export const SERVICE_BACKUP_STATUS = z
       z.string().optional(),
       'Set if the data is lost or offline: a node to restore it on, or `NODE`',
     ),
+    remedy: describe(z.string().optional(), 'Set if the data is lost or offline: how to continue with its best copy'),
     operations: describe(z.array(BACKUP_OPERATION), 'Recent operations, newest first'),
   })
   .register(SCHEMA_DOCS, { id: 'ServiceBackupStatus' })

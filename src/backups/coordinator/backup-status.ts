@@ -24,11 +24,11 @@ type RecoveryStatus = Pick<
   ServiceBackupStatus,
   'is_unavailable' | 'has_unrestored' | 'recoverable' | 'latest_recoverable'
 >
-type LostDataStatus = Pick<ServiceBackupStatus, 'awaits_deploy' | 'restore_node'>
+type LostDataStatus = Pick<ServiceBackupStatus, 'awaits_deploy' | 'restore_node' | 'remedy'>
 
 /** Reports the state of every directory's backups. */
 export function backupStatus(parts: BackupParts) {
-  const { needs, facts, records, stores, tasks, turns, operations, continuous, defaults, lost } = parts
+  const { needs, facts, records, turns, operations, continuous, defaults } = parts
 
   function list(): ServiceBackupStatus[] {
     const directories = facts.directories()
@@ -86,8 +86,7 @@ export function backupStatus(parts: BackupParts) {
     const status: RecoveryStatus = {}
 
     // A restore may still be tried, because the repository may be back.
-    const isMissing =
-      record?.settings !== undefined && (tasks.isMissing(name, record.settings) || stores.isUnavailable(record))
+    const isMissing = facts.isRepositoryUnavailable(name)
     if (isMissing) status.is_unavailable = true
     if (record?.hasUnrestored && awaitsRestore(record)) status.has_unrestored = true
     if (isMissing) return status
@@ -103,10 +102,11 @@ export function backupStatus(parts: BackupParts) {
     if (!directory) return { restore_node: undefined }
 
     const status: LostDataStatus = {}
-    if (awaitsDeploy(directory)) status.awaits_deploy = true
+    if (facts.awaitsDeploy(directory)) status.awaits_deploy = true
 
     const isRestorable = record?.backups[0] !== undefined || status.awaits_deploy
     status.restore_node = isRestorable && facts.isUnavailable(directory) ? facts.restoreNode(directory) : undefined
+    if (status.restore_node !== undefined) status.remedy = needs.reconciler.advice.remedy(directory.plan.service)
     return status
   }
 
@@ -204,24 +204,7 @@ export function backupStatus(parts: BackupParts) {
   }
 
   function isRestoredByDeploy(service: string): boolean {
-    return [...facts.directories().values()].some((each) => each.services.includes(service) && awaitsDeploy(each))
-  }
-
-  function awaitsDeploy(directory: DataDirectory): boolean {
-    const { name, deployment } = directory
-    return deployment.project !== undefined && lost.isLost(directory) && facts.record(name)?.settings !== undefined
-  }
-
-  /** Says how to restore each directory of a service whose data is unavailable. */
-  function restoreAdvice(service: string): string[] {
-    if (isRestoredByDeploy(service)) return []
-    return [...facts.directories().values()]
-      .filter((each) => each.services.includes(service) && each.hasData && facts.isUnavailable(each))
-      .filter(({ name }) => records.all.get(name)?.location)
-      .map(
-        (each) =>
-          `${service} cannot start without its data on ${each.nodes[0]}. If that is lost, restore a backup: p2p backups restore ${each.name} --node ${facts.restoreNode(each)}`,
-      )
+    return [...facts.directories().values()].some((each) => each.services.includes(service) && facts.awaitsDeploy(each))
   }
 
   /** Returns the commands that return a project's databases to a time, as far as their logs reach it. */
@@ -242,7 +225,6 @@ export function backupStatus(parts: BackupParts) {
     byNode,
     moveWarnings,
     isRestoredByDeploy,
-    restoreAdvice,
     restoreCommands,
   }
 }

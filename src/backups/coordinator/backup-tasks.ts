@@ -172,7 +172,7 @@ export class BackupTasks {
         signal.throwIfAborted()
         const mayReturn =
           heardMs !== undefined && clock.nowMs() - heardMs < RESUME_MS_MAX && membership.get(nodeId)?.status !== 'left'
-        if (!resume || !mayReturn || !isConnectionFailure(error) || operation.delaysRestore()) {
+        if (!resume || !mayReturn || !isConnectionFailure(error) || operation.delaysRecovery()) {
           this.#requireOnline(nodeId)
           throw callError(nodeId, error)
         }

@@ -17,8 +17,8 @@ export interface BackupWork {
   status: BackupOperation
   /** Aborted when its operation is cancelled, or this node stops leading. */
   signal: AbortSignal
-  /** Whether a restore is waiting for this work, which then no longer waits for a lost node. */
-  delaysRestore(): boolean
+  /** Whether a restore or a failover is waiting for this work, which then no longer waits for a lost node. */
+  delaysRecovery(): boolean
   /** Called if a node interrupts a task, because it is stopping. */
   onNodeStop?: () => void
   /** Called if a node finds a part of the log damaged. */
@@ -29,7 +29,7 @@ export interface BackupWork {
 
 export function newBackupWork(kind: BackupOperation['kind'], id: string, signal: AbortSignal): BackupWork {
   const status: BackupOperation = { id, kind, state: 'running', phase: 'waiting', bytes: 0, notes: [] }
-  return { status, signal, delaysRestore: () => false }
+  return { status, signal, delaysRecovery: () => false }
 }
 
 /** Lets the steps of operations work on each directory's backups one after another. */
@@ -69,7 +69,7 @@ export class BackupTurns {
     this.#byName.set(name, { queue, statuses })
     const work: BackupWork = {
       ...newBackupWork(kind, String(id), context.signal),
-      delaysRestore: () => statuses.slice(1).some((later) => later.kind === 'restore'),
+      delaysRecovery: () => statuses.slice(1).some((later) => later.kind === 'restore'),
     }
     const { status, signal } = work
     statuses.push(status)

@@ -6,6 +6,7 @@ import { BackupRecords } from './backup-records.ts'
 import { BackupRestores } from './backup-restores.ts'
 import { BackupStores } from './backup-stores.ts'
 import { LostData } from './lost-data.ts'
+import { createLostDataAdvice } from './lost-data-advice.ts'
 import { BackupTasks } from './backup-tasks.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { ContinuousBackups } from './continuous-backups.ts'
@@ -76,6 +77,8 @@ export function createClusterBackups(needs: ClusterBackupsNeeds) {
     handlers: backupStep(parts, schedule.relocations, (id) => id <= lastInherited),
     defaults,
     lost,
+    advice: createLostDataAdvice(parts),
+    standbyAdvice: (name: string) => facts.standbyAdvice(name),
     record: (name: string) => facts.record(name),
     disown: (name: string) => records.disown(name),
     flushLog: (name: string, signal: AbortSignal) => continuous.flush(facts.directories().get(name), signal),

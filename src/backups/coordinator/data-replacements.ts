@@ -50,7 +50,7 @@ export interface DataReplacementsNeeds {
   mover: ServiceMover
   runner: OperationRunner
   partialChanges: Pick<PartialChanges, 'compareRestore'>
-  backups: Pick<ClusterBackups, 'lost' | 'backedUpData'>
+  backups: Pick<ClusterBackups, 'standbyAdvice'>
 }
 
 export class DataReplacements {
@@ -72,8 +72,8 @@ export class DataReplacements {
     if (running && !isObsolete && !isWaitedFor(running)) throw busyError(running)
     const warnings = isObsolete ? [`This ends the ${running.kind} of ${running.subject}, which is still running`] : []
     const { backups } = this.#needs
-    for (const plan of plans) {
-      const advice = backups.lost.standbyAdvice(plan, backups.backedUpData())
+    for (const { directory } of replacements) {
+      const advice = backups.standbyAdvice(directory)
       if (advice !== undefined) warnings.push(`Warning: this restore also replaces the data of the standbys. ${advice}`)
     }
     const services = plans.map(({ service }) => service)

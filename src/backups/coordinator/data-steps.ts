@@ -9,6 +9,7 @@ import { healthOf, isRunning } from '../../deploy/plan/instance-health.ts'
 import { isGone, type PlanNode } from '../../deploy/plan/plan-node.ts'
 import { isKeptStopped } from '../../deploy/plan/rollout.ts'
 import type { ClusterBackups } from './cluster-backups.ts'
+import { reportOffline, requireWorthWaiting } from './offline-node.ts'
 import type { ClusterUnusedData } from '../../deploy/coordinator/cluster-unused-data.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
@@ -131,7 +132,10 @@ async function hold(needs: DataStepNeeds, step: Step<'hold'>, context: StepConte
   await context.until(
     () => {
       const busy = busyNode()
-      if (busy !== undefined && !isOnline(nodeOf(needs, busy))) context.report(offlineText(busy))
+      if (busy !== undefined && !isOnline(nodeOf(needs, busy))) {
+        if (swapsOn.includes(busy)) requireWorthWaiting(needs, context.operation(), busy)
+        reportOffline(needs, context, busy)
+      }
       return busy === undefined
     },
     () => (waitsForJob() ? JOB_WAIT_MS_MAX : exitLimitMs(needs, service)),
@@ -159,22 +163,20 @@ async function untilCommandsExit({ orchestrator }: DataStepNeeds, context: StepC
   })
 }
 
-function offlineText(nodeId: NodeId): string {
-  return `Waiting for ${nodeId}, which is offline. If it is lost, restore a backup on another node, with --node`
-}
-
 /** Waits for a node, because only it knows whether it has swapped. A lost response makes the work start again. */
 async function onNode<T>(
   needs: DataStepNeeds,
   nodeId: NodeId,
-  context: Pick<StepContext, 'until' | 'report' | 'complete'>,
+  context: Pick<StepContext, 'operation' | 'until' | 'report' | 'complete'>,
   work: () => Promise<T>,
 ): Promise<T> {
   const isAlive = (): boolean => nodeOf(needs, nodeId)?.status === 'alive'
   for (;;) {
     await context.until(() => {
-      if (!isOnline(nodeOf(needs, nodeId))) context.report(offlineText(nodeId))
-      return isAlive()
+      if (isOnline(nodeOf(needs, nodeId))) return isAlive()
+      requireWorthWaiting(needs, context.operation(), nodeId)
+      reportOffline(needs, context, nodeId)
+      return false
     })
     try {
       return await context.complete(work())
@@ -257,7 +259,7 @@ async function resume(needs: DataStepNeeds, step: Step<'resume'>, context: StepC
     const offline = plan.data?.find(({ nodeId }) => !isOnline(nodeOf(needs, nodeId)))?.nodeId
     if (offline !== undefined) {
       sinceMs = clock.nowMs()
-      return void context.report(offlineText(offline))
+      return void reportOffline(needs, context, offline)
     }
     if (
       leaseProblem !== undefined &&

@@ -4,7 +4,8 @@ import { isOnline, type Membership } from '../../base/cluster/member.ts'
 import { delay } from '../../base/time.ts'
 import { directoriesOf } from '../../deploy/contract/volumes.ts'
 import { busyError } from '../../deploy/coordinator/operations/operation-text.ts'
-import type { BackedUpData, BackupStore } from '../plan/backup-cover.ts'
+import { type DataSource, dataSource, standbyAdvice } from '../../databases/plan/data-source.ts'
+import { type BackedUpData, backupCover, type BackupStore } from '../plan/backup-cover.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
 import { beginGroupMove, groupPlans } from '../../deploy/plan/move-group.ts'
 import type { ConfiguredRecord } from './backup-maker.ts'
@@ -50,13 +51,16 @@ interface DirectoryFactsNeeds extends ClusterBackupsNeeds {
 /** Looks up a data directory, its backups, and the nodes that can work on it. */
 export class DirectoryFacts {
   readonly #needs: DirectoryFactsNeeds
+  #indexed: { plans: unknown; directories: Map<string, DataDirectory> } | undefined
 
   constructor(needs: DirectoryFactsNeeds) {
     this.#needs = needs
   }
 
-  directories(): Map<string, DataDirectory> {
-    return dataDirectories(this.#needs.state.plans())
+  directories(): ReadonlyMap<string, DataDirectory> {
+    const plans = this.#needs.state.plans()
+    if (this.#indexed?.plans !== plans) this.#indexed = { plans, directories: dataDirectories(plans) }
+    return this.#indexed.directories
   }
 
   directory(name: string): DataDirectory {
@@ -93,6 +97,35 @@ export class DirectoryFacts {
     return isLost || nodes.some((nodeId) => !this.isOnline(nodeId))
   }
 
+  isRepositoryUnavailable(name: string): boolean {
+    const { tasks, stores } = this.#needs
+    const record = this.record(name)
+    return record?.settings !== undefined && (tasks.isMissing(name, record.settings) || stores.isUnavailable(record))
+  }
+
+  /** Whether the data was lost with the coordinator, so that its project's next deploy restores it. */
+  awaitsDeploy(directory: DataDirectory): boolean {
+    const { name, deployment } = directory
+    if (deployment.project === undefined) return false
+    return this.#needs.lost.isLost(directory) && this.record(name)?.settings !== undefined
+  }
+
+  /** Chooses the best data that is left if the directory is lost. */
+  bestSource(directory: DataDirectory): DataSource {
+    const { reconciler } = this.#needs
+    const stores = this.storesOf(directory.name, directory)
+    const { state, latest } = backupCover({ nodes: directory.nodes, stores }, reconciler.planNodes())
+    const backupMs = latest === undefined || state === 'unavailable' ? undefined : Date.parse(latest)
+    return dataSource(directory.plan, { reports: reconciler.reports(), isGivenUp: () => false, backupMs })
+  }
+
+  /** Says how to use a standby instead of a backup, if a database has lost its primary and a standby may be better. */
+  standbyAdvice(name: string): string | undefined {
+    const directory = this.directories().get(name)
+    if (!directory || !this.isUnavailable(directory)) return undefined
+    return standbyAdvice(directory.plan.service, this.bestSource(directory))
+  }
+
   /** Returns the node that opens a directory's repository: its own, or else the one that it would be restored on, or else the leader. */
   reachableNode(directory: DataDirectory | undefined): NodeId {
     const nodeId = directory?.nodes[0] === undefined ? '' : this.restoreNode(directory)
@@ -119,10 +152,8 @@ export class DirectoryFacts {
     if (nodeId !== undefined && this.isOnline(nodeId)) return nodeId
     const problem =
       nodeId === undefined ? `${name} is on no node` : `${nodeId}, which has the data of ${name}, is offline`
-    const other = nodeId === undefined ? 'NODE' : this.restoreNode(directory)
-    const standby = this.#needs.lost.standbyAdvice(directory.plan, this.backedUpData())
-    const restore = `To restore it on another node: p2p backups restore ${name} --node ${other}`
-    throw refusal(name, [problem, standby, restore].filter(Boolean).join('. '))
+    const advice = this.#needs.reconciler.advice.bestCopy(directory.plan.service)
+    throw refusal(name, `${problem}. ${advice ?? `See: p2p why ${directory.plan.service}`}`)
   }
 
   serverNode(directory: DataDirectory): NodeId | undefined {

@@ -1,15 +1,13 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Recovery } from '../../base/cluster/recovery.ts'
-import { type BackedUpData, backupCover } from '../plan/backup-cover.ts'
-import type { ServicePlan } from '../../deploy/plan/index.ts'
-import { dataSource, standbyAdvice } from '../../databases/plan/data-source.ts'
+import { dataSource } from '../../databases/plan/data-source.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { BackupRecords } from './backup-records.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 
 interface LostDataNeeds {
   recovery: Pick<Recovery, 'backupNumber' | 'restoredAtMs'>
-  reconciler: Pick<Reconciler, 'installationOf' | 'reports' | 'planNodes'>
+  reconciler: Pick<Reconciler, 'installationOf' | 'reports'>
   records: BackupRecords
   isOnline(nodeId: NodeId): boolean
 }
@@ -50,18 +48,6 @@ export class LostData {
     const { recovery, records } = this.#needs
     if (this.#needs.isOnline(nodeId)) return false
     return !records.all.values().some(({ seen }) => seen?.recovery === recovery.backupNumber && seen.hasSurvived)
-  }
-
-  /** Says how to use a standby instead of a backup, if a database has lost its primary and a standby may be better. */
-  standbyAdvice(plan: ServicePlan | undefined, all: readonly BackedUpData[]): string | undefined {
-    const { reconciler } = this.#needs
-    if (!plan?.replication || !plan.data?.some(({ nodeId, isLost }) => isLost ?? !this.#needs.isOnline(nodeId)))
-      return undefined
-    const data = all.find(({ name }) => name === plan.service)
-    const { state, latest } = data ? backupCover(data, reconciler.planNodes()) : {}
-    const backupMs = latest === undefined || state === 'unavailable' ? undefined : Date.parse(latest)
-    const source = dataSource(plan, { reports: reconciler.reports(), isGivenUp: () => false, backupMs })
-    return standbyAdvice(plan.service, source)
   }
 
   /** Records the data that is in its place, so that no later outage counts as part of the disaster. */

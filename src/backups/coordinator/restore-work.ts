@@ -7,6 +7,7 @@ import { type BackupWork, newBackupWork, type TaskContext } from './backup-work.
 import type { Step, StepResult } from '../../deploy/coordinator/operations/operation.ts'
 import { differingAccounts, refusal } from './data-directories.ts'
 import { differencesOf } from './left-out.ts'
+import { delaysFailover } from './offline-node.ts'
 import { replayFor, type RestoreFacts, type RestorePart } from './plan-restore.ts'
 import type { BackupParts } from './backup-parts.ts'
 import type { BackupSource } from './data-actions.ts'
@@ -90,8 +91,14 @@ export function restoreWork(parts: BackupParts) {
   ): Promise<StepResult & { copy?: string | undefined }> {
     let result: TaskResult = {}
     const failure = await runStep(service, service, context, async (operation) => {
+      // A former primary may lack the latest commits.
+      const primary = needs.state.plan(service)?.replication?.primary.nodeId ?? nodeId
+      if (primary !== nodeId) throw new Error(`its primary has moved to ${primary}. Run the upgrade again`)
+
+      const delaysRecovery = (): boolean =>
+        operation.delaysRecovery() || delaysFailover(needs, context.operation(), nodeId)
       result = await facts.withService(nodeId, service, operation.signal, () =>
-        tasks.run(nodeId, { action, service }, operation),
+        tasks.run(nodeId, { action, service }, { ...operation, delaysRecovery }),
       )
       return `The data was ${action === 'dump_old' ? 'prepared' : 'converted'} for an upgrade`
     })

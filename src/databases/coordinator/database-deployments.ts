@@ -20,7 +20,7 @@ export const databaseDeployments: DeploymentFeature = {
     }
   },
   status(service): StatusPart {
-    const replication = replicationStatus(service.plan, service.reportOf, service.isOnline)
+    const replication = replicationStatus(service.plan, service.reportOf, service.isOnline, service.bestCopy)
     const { problem } = replication ?? {}
     return {
       ...(replication && { fields: { replication } }),
@@ -30,14 +30,11 @@ export const databaseDeployments: DeploymentFeature = {
   },
 }
 
-/** As long as a standby has the data, the advice to move or restore it would be wrong. One that is offline is mentioned. */
+/** As long as an online standby has the data, the service does not depend on the primary's node. */
 function withStandbys({ placement, plan, reports }: ObservedService): PlacementStatus {
-  const { wanted, problems, dataProblem } = placement
+  const { wanted, dataProblem } = placement
   if (!dataProblem) return placement
   const source = dataSource(plan, { reports, isGivenUp: () => false, backupMs: undefined })
   if (source.kind === 'backup' || source.kind === 'none') return placement
-  if (source.kind !== 'undecided' || source.online.length > 0) return { wanted, problems: [] }
-  const text = `${dataProblem.text}. Its offline standby on ${source.offline.join(' and ')} may have newer data than any backup`
-  const named = problems.map((each) => each.replace(dataProblem.text, () => text))
-  return { ...placement, problems: named, dataProblem: { ...dataProblem, text } }
+  return source.kind === 'undecided' && source.online.length === 0 ? placement : { wanted, problems: [] }
 }

@@ -9,7 +9,7 @@ import { isDiskFull, predictWrites } from '../plan/copies-verdict.ts'
 import { deploymentOf, healthyCount, placesOf, type ServicePlan } from '../../deploy/plan/index.ts'
 import { followers, lagOf, type Reports, streamingStandbys } from '../plan/copy-facts.ts'
 import { copyNodes } from '../plan/replicated-plan.ts'
-import { failoverObstacle, PHASE_MS_MAX } from '../plan/step-replication.ts'
+import { areStandbysStarting, failoverObstacle, PHASE_MS_MAX } from '../plan/step-replication.ts'
 import { REPLACE_STANDBY_AFTER_MS } from '../plan/step-standbys.ts'
 import { copyRisks, roomRemedy, roomRisk } from './copy-risks.ts'
 
@@ -41,6 +41,7 @@ export function replicationStatus(
   plan: ServicePlan,
   reportOf: (nodeId: NodeId) => AssignmentReport | undefined,
   isOnline: (nodeId: NodeId) => boolean,
+  bestCopy: ObservedDatabase['bestCopy'] = () => undefined,
 ): ReplicationStatus | undefined {
   const { database } = deploymentOf(plan)
   if (!database) return undefined
@@ -60,7 +61,7 @@ export function replicationStatus(
   const { waitingMs = 0 } = primary?.state === 'primary' ? primary : {}
   const writesWaitingMs = waitingMs >= WAITING_MS.reported ? waitingMs : undefined
   const problem = isRunning
-    ? withWaiting(service, problemOf(plan, replication, copies, reports), writesWaitingMs)
+    ? withWaiting(service, problemOf({ plan, replication, copies, reports, bestCopy }), writesWaitingMs)
     : undefined
   const withOutlook = (copy: Copy): Copy => ({
     ...copy,
@@ -107,8 +108,9 @@ function stateOf(
 }
 
 /** The first problem decides the kind and the cause. Nothing else matters while there is no primary. */
-function problemOf(plan: ServicePlan, replication: Replication, copies: readonly Copy[], reports: Reports): Problem {
-  const own = roleProblem({ plan, replication, copies, reports })
+function problemOf(database: ObservedDatabase): Problem {
+  const { plan, replication, copies, reports } = database
+  const own = roleProblem(database)
   if (copies[0]?.state !== 'serving' || replication.change) return own
   const risks = copyRisks(plan, copies, reports)
   // Room and settings can wait until the copies are well.
@@ -142,6 +144,8 @@ interface ObservedDatabase {
   /** The primary comes first, followed by the standbys in the order of `replication.standbys`. */
   copies: readonly Copy[]
   reports: Reports
+  /** See `LostDataAdvice.bestCopy`. */
+  bestCopy: () => string | undefined
 }
 
 /** Explains why a database lacks a serving primary or a full set of streaming standbys, if it does. */
@@ -183,29 +187,24 @@ function brokenPrimaryProblem(database: ObservedDatabase, primary: Copy): Proble
 }
 
 /** Explains why no standby is being promoted, or returns undefined if the failover is making progress. */
-function promotionObstacle({ plan, replication, reports }: ObservedDatabase): string | undefined {
+function promotionObstacle({ plan, replication, copies, reports }: ObservedDatabase): string | undefined {
+  const isOnline = (nodeId: NodeId): boolean => copies.some((copy) => copy.nodeId === nodeId && !isBroken(copy))
+  const revisionMs = plan.replicationTimers?.revisionMs
+  if (areStandbysStarting(replication, { ...reports, isOnline, revisionMs })) return undefined
+
   // A user who forces a failover has accepted that commits may be lost.
   if (replication.change?.kind !== 'forced') {
     const obstacle = failoverObstacle(replication, reports)
     if (obstacle !== undefined) return obstacle
   }
 
-  const revisionMs = plan.replicationTimers?.revisionMs ?? 0
-  const isElectionSlow = replication.phase === 'electing' && revisionMs > PHASE_MS_MAX
+  const isElectionSlow = replication.phase === 'electing' && (revisionMs ?? 0) > PHASE_MS_MAX
   return isElectionSlow ? 'a standby has not finished replaying its log' : undefined
 }
 
-function noPrimaryRemedy({ plan: { service }, replication, copies }: ObservedDatabase): string {
+function noPrimaryRemedy({ copies, bestCopy }: ObservedDatabase): string {
   const brokenNodes = copies.filter(isBroken).map(({ nodeId }) => nodeId)
-  const standbys = copies.slice(1)
-  const canForce = replication.standbys.some(
-    ({ state }, index) => state !== 'cloning' && !isBroken(standbys[index] as Copy),
-  )
-
-  const lastResort = canForce
-    ? `To continue with the best standby instead, which may lack confirmed commits: p2p db failover ${service} --accept-loss`
-    : `If the data is lost, restore it: p2p backups restore ${service} --node NODE`
-  return `Bring back ${brokenNodes.join(' or ')}. ${lastResort}`
+  return [`Bring back ${brokenNodes.join(' or ')}`, bestCopy()].filter(Boolean).join('. ')
 }
 
 /** Whether there are enough standbys, all of them are streaming, and the planner has nothing left to do. */

@@ -2,7 +2,8 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Replication, Standby } from '../contract/replication.ts'
 import type { PlanReport } from '../../deploy/model.ts'
-import { failoverObstacle } from './step-replication.ts'
+import type { Reports } from './copy-facts.ts'
+import { areStandbysStarting, failoverObstacle, PHASE_MS_MAX } from './step-replication.ts'
 import type { ServicePlan } from '../../deploy/plan/service-plan.ts'
 
 /** A revision runs ahead of the time only by the number of changes within one millisecond. */
@@ -28,17 +29,20 @@ export type DataSource =
 
 /** Chooses the best data that is left if the node in a service's `data` has lost its own. */
 export function dataSource(
-  { service, replication }: Pick<ServicePlan, 'service' | 'replication'>,
+  { service, replication, replicationTimers }: Pick<ServicePlan, 'service' | 'replication' | 'replicationTimers'>,
   { reports, isGivenUp, backupMs }: SourceFacts,
 ): DataSource {
   const otherwise = { kind: backupMs === undefined ? 'none' : 'backup' } as const
   if (!replication) return otherwise
-  const report = (nodeId: NodeId) => reports.get(nodeId)?.assignments.find((each) => each.service === service)?.replica
+  const assignmentOn = (nodeId: NodeId) => reports.get(nodeId)?.assignments.find((each) => each.service === service)
+  const report = (nodeId: NodeId) => assignmentOn(nodeId)?.replica
   const mayHaveData = ({ nodeId, state }: Standby): boolean => {
     if (state === 'cloning') return false
     if (!reports.has(nodeId)) return !isGivenUp(nodeId)
     const replica = report(nodeId)
     if (replica) return replica.state !== 'missing'
+    // It is still stopping.
+    if (assignmentOn(nodeId)?.hasData) return true
     // The standbys of a stopped database are in no node's plan.
     return reports.get(nodeId)?.unusedData?.some((each) => each.service === service) === true
   }
@@ -55,12 +59,33 @@ export function dataSource(
     .map(({ nodeId }) => nodeId)
   // While the primary adopts other data, the standbys have what a restore or an import has replaced.
   if (offline.length > 0 || replication.phase === 'adopting') return { kind: 'undecided', online, offline }
-  if (hasFollower)
-    return failoverObstacle(replication, { report }) === undefined ? { kind: 'failover' } : { kind: 'standby', online }
+  if (hasFollower) {
+    const isAutomatic = failsOver(
+      replication,
+      { report, isOnline: (nodeId) => online.includes(nodeId) },
+      replicationTimers,
+    )
+    return isAutomatic ? { kind: 'failover' } : { kind: 'standby', online }
+  }
+
   const detachedMs = Math.max(...present.map(({ ticket }) => ticket))
   return backupMs !== undefined && isFromPromotion(replication, detachedMs)
     ? { kind: 'undecided', online, offline }
     : { kind: 'standby', online, detachedMs }
+}
+
+/** Whether the planner promotes a standby without a user. */
+function failsOver(
+  replication: Replication,
+  facts: Reports & { isOnline(nodeId: NodeId): boolean },
+  timers: ServicePlan['replicationTimers'],
+): boolean {
+  // The timers follow a new revision one pass later.
+  const revisionMs = timers && (timers.revision === replication.revision ? timers.revisionMs : 0)
+  if (areStandbysStarting(replication, { ...facts, revisionMs })) return true
+
+  const isStalled = replication.phase === 'electing' && (revisionMs ?? 0) > PHASE_MS_MAX
+  return !isStalled && failoverObstacle(replication, facts) === undefined
 }
 
 /** A promotion renews the tickets of detached standbys too, which hides how long they have been detached. */
@@ -73,7 +98,7 @@ export function standbyAdvice(service: string, source: DataSource): string | und
   const failover = `p2p db failover ${service} --accept-loss`
   if (source.kind === 'failover') return `A standby of ${service} has its latest data, and takes over automatically`
   if (source.kind === 'standby')
-    return `${service} has a standby on ${source.online.join(' and ')} with newer data than any backup. To continue with it: ${failover}`
+    return `${service} has a standby on ${source.online.join(' and ')} with newer data than any backup. To continue with it, although it may lack confirmed commits: ${failover}`
   if (source.kind !== 'undecided') return undefined
   const online = source.online.join(' and ')
   const offline = source.offline.join(' and ')

@@ -8,14 +8,21 @@ import { type ReplicaReport, type Replication, type Standby, standbyOn } from '.
 import type { AssignmentReport } from '../../deploy/model.ts'
 import { withLagTimers } from './copies-verdict.ts'
 import { restartCount } from '../../deploy/plan/instance-health.ts'
-import { isEligible, isGone } from '../../deploy/plan/plan-node.ts'
+import { isEligible, isGone, isLost } from '../../deploy/plan/plan-node.ts'
 import type { PassFacts, ReplicationPlanner } from '../../deploy/plan/replication-planner.ts'
 import { waitingNode } from '../../deploy/plan/rollout.ts'
 import { deploymentOf, placeableDeployment, type ServicePlan } from '../../deploy/plan/service-plan.ts'
 import { type CopyFacts, currentReport } from './copy-facts.ts'
 import { primaryObstacle, standbyNodes } from './standby-nodes.ts'
 import { isPrimaryDue, rolloutHold, updateStandbys } from './standby-updates.ts'
-import { afterRecovery, beginReplication, stepReplication, suspend, withoutWaiting } from './step-replication.ts'
+import {
+  afterRecovery,
+  beforeSwap,
+  beginReplication,
+  stepReplication,
+  suspend,
+  withoutWaiting,
+} from './step-replication.ts'
 import { REPLACE_STANDBY_AFTER_MS } from './step-standbys.ts'
 
 const TICK_MS = 1_000
@@ -27,6 +34,7 @@ export const REPLICATION_PLANNER: ReplicationPlanner = {
   rolloutHold,
   dueMs: replicationDueMs,
   afterRecovery,
+  beforeSwap,
 }
 
 function withReplication(plan: ServicePlan, wallMs: number): ServicePlan {
@@ -141,10 +149,7 @@ function copyFacts(plan: ServicePlan, replication: Replication, timers: Timers, 
     revisionMs: timers.revisionMs,
     report: (nodeId) => reportOf(nodeId)?.replica,
     downForMs: (nodeId) => timers.downMs[nodeId] ?? 0,
-    isLost(nodeId) {
-      const node = cluster.node(nodeId)
-      return !node || (node.isRestarting || node.isUnseen ? isGone(node) : !isOnline(node))
-    },
+    isLost: (nodeId) => isLost(cluster.node(nodeId)),
     shouldYield: (nodeId) =>
       primaryObstacle(nodeId, deployment, cluster.input.nodes) !== undefined ||
       (nodeId === replication.primary.nodeId && isPrimaryDue(plan, replication, reportOf)),

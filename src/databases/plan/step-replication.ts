@@ -50,10 +50,15 @@ export function beginReplication(
   }
 }
 
-/** Rules out a failover, which would undo a restore. */
+/** Stops the standbys for an operation. They have every commit until it replaces the data. */
 export function suspend(replication: Replication, wallMs: number): Replication {
   if (replication.phase === 'suspended' || replication.phase === 'adopting') return replication
-  return { ...enter(replication, 'suspended', wallMs), isProtected: false }
+  return enter(replication, 'suspended', wallMs)
+}
+
+/** Rules out a failover, which would undo a restore. */
+export function beforeSwap(replication: Replication, wallMs: number): Replication {
+  return { ...suspend(replication, wallMs), isProtected: false }
 }
 
 /** Lets the primary confirm commits alone. Otherwise those in progress would hang when the standbys are removed. */
@@ -84,8 +89,11 @@ export function stepReplication(replication: Replication, facts: CopyFacts): Rep
       const next = enter(replication, 'serving', wallMs)
       return { ...next, standbys: standbys.map((standby) => newStandby(standby, next.revision)) }
     }
-    case 'suspended':
-      return state === 'primary' ? enter(replication, 'serving', wallMs) : replication
+    case 'suspended': {
+      // The standbys have to run again before one of them can be elected.
+      const needsFailover = replication.isProtected && hasPrimaryFailed(replication, facts)
+      return state === 'primary' || needsFailover ? enter(replication, 'serving', wallMs) : replication
+    }
     case 'serving':
       return serve(replication, facts)
     case 'stopping':
@@ -104,6 +112,16 @@ export function failoverObstacle(replication: Replication, facts: Reports): stri
   if (!absent) return undefined
   const state = facts.report(absent.nodeId)?.state === 'missing' ? 'has lost its data' : 'is not running'
   return `the standby on ${absent.nodeId} ${state}, and may have been the only one with the latest commits`
+}
+
+/** Whether a failover waits only for standbys that are starting, as they do after an operation has stopped them. */
+export function areStandbysStarting(
+  replication: Replication,
+  facts: Reports & { isOnline(nodeId: NodeId): boolean; revisionMs: number | undefined },
+): boolean {
+  const isRecent = replication.phase === 'suspended' || (facts.revisionMs ?? Infinity) < PHASE_MS_MAX
+  const mayStart = ({ nodeId }: Standby): boolean => facts.isOnline(nodeId) && facts.report(nodeId)?.state !== 'missing'
+  return replication.isProtected && isRecent && followers(replication).every(mayStart)
 }
 
 /** Says why a switchover would not be quick. */
@@ -128,13 +146,17 @@ function enter(
   return { ...replication, revision, phase, change, ...(phase === 'electing' && { epoch: revision }) }
 }
 
+function hasPrimaryFailed(replication: Replication, facts: CopyFacts): boolean {
+  const { nodeId } = replication.primary
+  const isMissing = currentReport(replication, facts, nodeId)?.state === 'missing'
+  return facts.isLost(nodeId) || isMissing || facts.downForMs(nodeId) >= PRIMARY_DOWN_MS_MAX
+}
+
 function serve(replication: Replication, facts: CopyFacts): Replication {
   const { nodeId } = replication.primary
   const report = currentReport(replication, facts, nodeId)
   if (report?.state !== 'primary') {
-    const hasFailed =
-      facts.isLost(nodeId) || report?.state === 'missing' || facts.downForMs(nodeId) >= PRIMARY_DOWN_MS_MAX
-    const failsOver = hasFailed && failoverObstacle(replication, facts) === undefined
+    const failsOver = hasPrimaryFailed(replication, facts) && failoverObstacle(replication, facts) === undefined
     return failsOver ? beginChange(replication, { kind: 'failover' }, facts.wallMs) : replication
   }
   const next = stepStandbys(replication, report, facts)

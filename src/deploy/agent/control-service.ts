@@ -2,7 +2,7 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { ServiceHost } from '../../runtime/index.ts'
-import { lostData } from '../plan/data-problem.ts'
+import { copyBackText, lostData } from '../plan/data-problem.ts'
 import type { ControlAction } from './agent-service.ts'
 import type { ServiceReconciler } from './service-reconciler.ts'
 
@@ -35,9 +35,8 @@ function whyNot(
   if (failure !== undefined) return failure
   if (waitsForLease)
     return `it is a singleton, and the node does not hold its lease. For details, run: p2p why ${service}`
-  if (lacksData) {
-    const { text, remedy } = lostData(service, nodeId)
-    return `${text}: ${remedy}`
-  }
+  // Only the coordinator knows which copies of the data are left.
+  if (lacksData)
+    return `${lostData(service, nodeId).text}: ${copyBackText(service, nodeId)}, or see: p2p why ${service}`
   return waitsFor === undefined ? undefined : `it is waiting for service ${waitsFor}`
 }

@@ -101,7 +101,18 @@ export class ClusterUnusedData implements UnusedDataAdmin {
 
   /** Swaps an unused directory in, for an operation that holds the directory's services. */
   async swapOn(nodeId: NodeId, directory: string, id: string): Promise<void> {
+    await this.#preventFailover(directory)
     await this.#call(nodeId, 'restore_copy', { service_name: directory, id, is_pinned: true }, DATA_CHANGE_MS_MAX)
+  }
+
+  /** This is stored first, because the node may die before it can report the swap. */
+  #preventFailover(directory: string): Promise<void> {
+    const { clock, state, reconciler } = this.#needs
+    return reconciler.inTurn(async () => {
+      const plan = state.plans().find((each) => each.replication && directoriesIn(each).includes(directory))
+      if (!plan?.replication) return
+      await state.setPlan({ ...plan, replication: reconciler.replication.beforeSwap(plan.replication, clock.wallMs()) })
+    })
   }
 
   async deleteOn(nodeId: NodeId, directory: string, id: string): Promise<void> {

@@ -4,6 +4,7 @@ import { isOnline } from '../../base/cluster/member.ts'
 import { type DeploymentStatus, type HistoryEntry, type RolloutStatus, secretNamesOf } from '../contract/deployment.ts'
 import type { DrainState } from '../contract/orchestrator.ts'
 import { deploymentOf, type ServicePlan } from '../plan/index.ts'
+import { withBestRemedy } from '../plan/data-problem.ts'
 import type { DeploymentPreviewNeeds } from './deployment-preview.ts'
 import { rolloutStatus, serviceStatus, stillWanted } from './service-status.ts'
 import type { DesiredState } from './desired-state.ts'
@@ -105,13 +106,15 @@ export class DeployedServices {
 
   #statusOf(plan: ServicePlan, reports = this.#needs.reconciler.reports()): DeploymentStatus {
     const { reconciler, state } = this.#needs
-    const placement = reconciler.placement(plan.service)
+    const { advice } = reconciler
+    const placement = withBestRemedy(plan.service, reconciler.placement(plan.service), advice)
     return serviceStatus({
       plan,
       reports,
       features: this.#needs.features,
       drained: state.drained(),
       placement,
+      advice,
       group: state.index().groups.get(plan.service),
       manifest: this.#needs.artifacts.get(deploymentOf(plan).artifact)?.manifest,
       leases: this.#needs.state.leases().leases,

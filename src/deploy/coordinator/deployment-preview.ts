@@ -37,8 +37,6 @@ export interface DeploymentPreviewNeeds {
   callers: CallerLedger
   /** Whether the name is reserved for a built-in service. */
   isReserved: (service: string) => boolean
-  /** Says how to restore the backups of a service whose data is unavailable. */
-  restoreAdvice: (service: string) => string[]
   /** Whether the deploy of its project restores a service's data, on another node if necessary. */
   isRestoredByDeploy: (service: string) => boolean
   lastBackupOf: (directory: string) => string | undefined
@@ -88,6 +86,7 @@ export class DeploymentPreview {
     const prepared = prepareDeployment({
       request,
       features,
+      advice: reconciler.advice,
       projectVariables:
         request.projectVariables ?? this.#needs.variablesOf(request.project ?? (plan && deploymentOf(plan).project)),
       plans: assumed?.plans ?? state.plans(),
@@ -120,7 +119,7 @@ export class DeploymentPreview {
     const start = checked.refusals.length === 0 && !request.preview && this.#emptyReturn(prepared)
     const preview = start ? withEmptyStart(checked, start, request) : checked
     const lost = lostPrivateCalls(preview, callers.calls(), this.#needs.membership.members())
-    const data = plan ? this.#dataAdvice(plan) : []
+    const data = this.#dataAdvice(request.service, preview)
     // A refused request may name secrets that are not the caller's.
     const urls = preview.refusals.length > 0 ? [] : this.#brokenUrls(prepared.deployment)
     const added =
@@ -175,11 +174,12 @@ export class DeploymentPreview {
     return { ...node, features: plan.deployments[0]?.requires ?? [] }
   }
 
-  #dataAdvice({ service, data = [] }: ServicePlan): string[] {
-    const isAvailable = data.every(
-      ({ nodeId, isLost }) => !isLost && this.#needs.membership.get(nodeId)?.status === 'alive',
-    )
-    return isAvailable ? [] : this.#needs.restoreAdvice(service)
+  /** The planner reports unavailable data only after a grace period. */
+  #dataAdvice(service: string, { warnings }: DeployPlan): string[] {
+    const remedy = this.#needs.reconciler.advice.remedy(service)
+    if (remedy === undefined || this.#needs.isRestoredByDeploy(service)) return []
+    if (warnings.some((warning) => warning.includes(remedy))) return []
+    return [`${service} cannot start without its data: ${remedy}`]
   }
 
   /** Renames a service account to `program:<name>`, because nodes report both users and service accounts as `person:<name>`. */

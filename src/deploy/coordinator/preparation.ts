@@ -10,6 +10,7 @@ import type { UseContext } from './use-checks.ts'
 import type { GroupCheck, VolumeContext } from './volume-checks.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { PlanReport } from '../model.ts'
+import type { LostDataAdvice } from '../plan/data-problem.ts'
 import type { DeploymentFeature, Remarks } from './deployment-features.ts'
 import type { checkClusterSecrets } from './cluster-secrets.ts'
 import type { ClusterUseOf } from '../secrets/secret-store.ts'
@@ -18,6 +19,7 @@ import type { ClusterUseOf } from '../secrets/secret-store.ts'
 export interface PreparationInput {
   request: DeployRequest
   features: readonly DeploymentFeature[]
+  advice?: LostDataAdvice
   projectVariables?: VariableSet | undefined
   /** Plans of all deployed services. */
   plans: readonly ServicePlan[]

@@ -83,6 +83,7 @@ function runChecks(input: PreparationInput, change: RequestedChange): Findings {
   const planned = planDeployment({
     next: deployment,
     dataPlace: group.place,
+    advice: input.advice,
     plans,
     nodes,
     services,

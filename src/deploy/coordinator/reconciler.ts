@@ -26,6 +26,7 @@ import {
   stepLeases,
   withoutNode,
 } from '../plan/index.ts'
+import type { LostDataAdvice } from '../plan/data-problem.ts'
 import type { SignedPlan } from '../signed-plan.ts'
 import { ClusterView, type ClusterViewNeeds } from './cluster-view.ts'
 import { heldPlan } from './held-plan.ts'
@@ -48,6 +49,7 @@ export interface ReconcilerNeeds extends ClusterViewNeeds, NodePlansNeeds {
   verifier: NodeVerifier
   recovery: Recovery
   replication: ReplicationPlanner
+  advice: LostDataAdvice
   /** See `ReconcileInput.backedUpMs`. */
   backedUpMs(service: string, nodes: readonly PlanNode[]): number | undefined
 }
@@ -71,6 +73,7 @@ export interface PlacementStatus {
  */
 export class Reconciler {
   readonly replication: ReplicationPlanner
+  readonly advice: LostDataAdvice
   readonly #needs: ReconcilerNeeds
   readonly #identity: NodeIdentity
   readonly #sender: PlanSender
@@ -95,6 +98,7 @@ export class Reconciler {
     this.#needs = needs
     this.#identity = identity
     this.replication = needs.replication
+    this.advice = needs.advice
     const reportOf = (nodeId: NodeId): PlanReport | undefined => this.#reports.get(nodeId)?.report
     this.#view = new ClusterView(needs, reportOf, (nodeId) => this.#sender.failure(nodeId))
     this.#nodePlans = new NodePlans(needs, reportOf, identity.cluster)
@@ -364,6 +368,7 @@ export class Reconciler {
       reports: this.reports(),
       services: this.servicesUp(),
       replication: this.replication,
+      advice: this.advice,
       backedUpMs: (service: string) => this.#needs.backedUpMs(service, this.planNodes()),
     }
     const { plans, changed, placements, nextMs } = reconcile(input, this.#placementCache)

@@ -108,9 +108,18 @@ export class ServiceMover {
     data?: GroupMove['data'],
     plans = this.#needs.state.plans(),
   ): ServicePlan[] {
+    if (data) this.#requireData(route)
     const begun = beginGroupMove({ ...route, plans, nodes: this.#needs.reconciler.planNodes(), data })
     if ('refusal' in begun) throw refusalError(route.service, begun.refusal)
     return begun
+  }
+
+  /** The planner would refuse too, but could only suggest starting without the data. */
+  #requireData({ service, from }: Pick<GroupMove, 'service' | 'from'>): void {
+    const { state, reconciler } = this.#needs
+    const hasOtherData = state.plan(service)?.data?.some(({ nodeId }) => nodeId !== from)
+    const remedy = hasOtherData ? undefined : reconciler.advice.remedy(service)
+    if (remedy !== undefined) throw refusalError(service, `its data on ${from} is unavailable. To fix that, ${remedy}`)
   }
 
   /** @throws {DeployError} whatever {@link place} would */

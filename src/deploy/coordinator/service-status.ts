@@ -6,7 +6,7 @@ import type { Manifest } from '../../service/index.ts'
 import type { AssignmentReport, Lease, PlanReport } from '../model.ts'
 import { type RolloutStatus, type DeploymentStatus, visibleDeployment } from '../contract/deployment.ts'
 import { deploymentOf, isKeptStopped, movePhase, type ServicePlan } from '../plan/index.ts'
-import { isPinnedToData } from '../plan/data-problem.ts'
+import { isPinnedToData, type LostDataAdvice } from '../plan/data-problem.ts'
 import { usesDataOn } from '../plan/move.ts'
 import type { DeploymentFeature, ObservedService, StatusPart } from './deployment-features.ts'
 import type { PlacementStatus } from './reconciler.ts'
@@ -21,6 +21,7 @@ export interface StatusInput {
   reports: ReadonlyMap<NodeId, PlanReport>
   drained: ReadonlySet<NodeId>
   placement: PlacementStatus
+  advice?: LostDataAdvice
   features?: readonly DeploymentFeature[]
   group?: readonly string[] | undefined
   manifest?: Pick<Manifest, 'data' | 'container' | 'exec'> | undefined
@@ -116,6 +117,7 @@ function featureParts(input: StatusInput, allReports: readonly NodeReport[]): St
     reports,
     reportOf: (nodeId) => allReports.find((each) => each.nodeId === nodeId)?.report,
     isOnline: (nodeId) => reports.has(nodeId) || isExpected(nodeId),
+    bestCopy: () => input.advice?.bestCopy(plan.service),
   }
   return features.flatMap((feature) => feature.status?.(observed) ?? [])
 }

@@ -6,6 +6,36 @@ import { bestHome, hasRoom } from './groups.ts'
 import type { NodeCapacity } from './node-capacity.ts'
 import { isGone } from './plan-node.ts'
 
+/** Advice gives a backup's age by default. Rollouts and steps ask for its time, because they take a new text for progress. */
+export type BackupDating = 'age' | 'time'
+
+/** Knows the standbys and backups, which the planner does not. It returns undefined if a service has neither. */
+export interface LostDataAdvice {
+  /** Says in whole sentences how to continue with the best copy, if the data in use is lost. */
+  bestCopy(service: string, dating?: BackupDating): string | undefined
+  /** Returns the remedy of a `DataProblem`, if the service's data is lost or offline. */
+  remedy(service: string, dating?: BackupDating): string | undefined
+}
+
+/** Replaces the planner's advice to start without the data, if a copy of it is left. */
+export function withBestRemedy<Placement extends { problems: readonly string[]; dataProblem?: DataProblem }>(
+  service: string,
+  placement: Placement,
+  advice: LostDataAdvice | undefined,
+  dating?: BackupDating,
+): Placement {
+  if (!placement.dataProblem) return placement
+  const remedy = advice?.remedy(service, dating)
+  if (remedy === undefined) return placement
+
+  const dataProblem = { ...placement.dataProblem, remedy }
+  return { ...placement, dataProblem, problems: [dataProblemText(dataProblem), ...placement.problems.slice(1)] }
+}
+
+export function dataProblemText({ text, remedy }: DataProblem): string {
+  return `${text}: ${remedy}.`
+}
+
 /**
  * Whether a service is pinned to the node that holds its data. This does not apply to jobs, which start fresh on each run, or to services that
  * run on every node, unless they mount a volume.
@@ -19,12 +49,16 @@ export function usesNodeFolders({ network, granted }: Deployment): boolean {
   return network !== undefined && granted.read.length + granted.write.length > 0
 }
 
+export function copyBackText(service: string, nodeId: NodeId, directory = service): string {
+  return `copy the data to services/${directory}/data in the state directory of ${nodeId} and run p2p start ${service}`
+}
+
 /** Explains why a service does not start on a reinstalled node, and how to fix it. */
 export function lostData(service: string, nodeId: NodeId, directory = service): DataProblem {
   return {
     nodeId,
     text: `${service} cannot start: its data is missing on ${nodeId}, which was reinstalled or has an unmounted disk`,
-    remedy: `copy the data to services/${directory}/data in the state directory of ${nodeId} and run p2p start ${service}, or start without the data: p2p move ${service} ${nodeId} --without-data`,
+    remedy: `${copyBackText(service, nodeId, directory)}, or start without the data: p2p move ${service} ${nodeId} --without-data`,
   }
 }
 

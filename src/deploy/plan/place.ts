@@ -3,7 +3,7 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'
 import type { DataProblem, Deployment } from '../contract/deployment.ts'
 import { DataAffinity, type DataRank, storesData } from './data-affinity.ts'
-import { isPinnedToData, dataProblemOf } from './data-problem.ts'
+import { isPinnedToData, dataProblemOf, dataProblemText } from './data-problem.ts'
 import { bestHome, currentHome, type GroupHome, groupsOf, hasRoom } from './groups.ts'
 import { NodeCapacity, type PortTable } from './node-capacity.ts'
 import {
@@ -50,7 +50,7 @@ export interface ServicePlacement {
   wanted: number
   /** Why instances are unplaced or on unsuitable nodes, including the fix; empty if there are no problems. */
   problems: string[]
-  /** The entry in `problems` that is caused by the service's data. */
+  /** The first entry in `problems`, if it is caused by the service's data. */
   dataProblem?: DataProblem
 }
 
@@ -382,7 +382,7 @@ class Draft {
     if (this.#groupProblem !== undefined) problems.push(this.#groupProblem)
     const dataNodes = new Map([...this.#dataNodes].filter(([capacity]) => this.#countOn(capacity) > 0))
     const dataProblem = dataProblemOf(this.deployment, dataNodes, this.#capacities, this.#affinity, members)
-    if (dataProblem) problems.unshift(`${dataProblem.text}: ${dataProblem.remedy}.`)
+    if (dataProblem) problems.unshift(dataProblemText(dataProblem))
     return { service, nodes: this.#counts, wanted: this.#desiredCount, problems, ...(dataProblem && { dataProblem }) }
   }
 

@@ -5,6 +5,7 @@ import { type Incompatibilities, incompatibilities } from './compatibility/incom
 import { scheduleProblem } from '../../base/text/cron.ts'
 import { startOrder } from './dependencies.ts'
 import { diffDeployments } from './diff-deployments.ts'
+import { type LostDataAdvice, withBestRemedy } from './data-problem.ts'
 import { place } from './place.ts'
 import { AWAY_GRACE_MS, type PlanNode } from './plan-node.ts'
 import { type DataPlace, deploymentOf, placedInstances, type ServicePlan } from './service-plan.ts'
@@ -12,6 +13,7 @@ import { usedServices } from './uses.ts'
 import { promisesCompatibility, versionGoesBackwards } from './version.ts'
 
 export interface PlanDeploymentInput {
+  advice?: LostDataAdvice | undefined
   next: Deployment
   /** Plans of all services. */
   plans: readonly ServicePlan[]
@@ -99,7 +101,7 @@ interface Move {
   to: number
 }
 
-function placementOf({ next, plans, nodes, dataPlace }: PlanDeploymentInput): {
+function placementOf({ next, plans, nodes, dataPlace, advice }: PlanDeploymentInput): {
   moves: Move[]
   problems: string[]
   isNowhere: boolean
@@ -120,7 +122,7 @@ function placementOf({ next, plans, nodes, dataPlace }: PlanDeploymentInput): {
   const nodeIds = [...new Set([...from.keys(), ...to.keys()])].sort()
   return {
     moves: nodeIds.map((nodeId) => ({ nodeId, from: from.get(nodeId) ?? 0, to: to.get(nodeId) ?? 0 })),
-    problems: ownPlacement?.problems ?? [],
+    problems: ownPlacement ? withBestRemedy(next.service, ownPlacement, advice).problems : [],
     isNowhere: to.size === 0 && !next.isStopped && next.count !== 0,
   }
 }

@@ -71,6 +71,12 @@ export function isGone(node: PlanNode): boolean {
   return !isOnline(node) && node.awayForMs >= AWAY_GRACE_MS
 }
 
+/** Whether the node is known to have stopped, other than for a restart of its process. */
+export function isLost(node: PlanNode | undefined): boolean {
+  if (!node) return true
+  return node.isRestarting || node.isUnseen ? isGone(node) : !isOnline(node)
+}
+
 /** Whether the node has failed, but still keeps its instances. A node that has left is usually restarting. */
 export function needsReplacements(node: PlanNode): boolean {
   return node.status === 'dead' && !node.isUnseen && node.awayForMs >= REPLACE_AFTER_MS && !isGone(node)

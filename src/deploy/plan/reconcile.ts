@@ -2,7 +2,7 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'
 import type { AssignmentReport, PlanReport } from '../model.ts'
 import { releaseNode } from './command-node.ts'
-import { usesNodeFolders } from './data-problem.ts'
+import { type LostDataAdvice, usesNodeFolders, withBestRemedy } from './data-problem.ts'
 import { type Presence, unmetDependency } from './dependencies.ts'
 import { handOver, neededTemporary } from './hand-over.ts'
 import { healthyCount } from './instance-health.ts'
@@ -42,6 +42,7 @@ export interface ReconcileInput {
   /** All services in the cluster by name, including services that were not installed with `p2p deploy`. Used to check dependencies. */
   services: ReadonlyMap<string, Presence>
   replication: ReplicationPlanner
+  advice?: LostDataAdvice
   /** Returns the latest time that a usable backup of a service's data can restore. */
   backedUpMs?: ((service: string) => number | undefined) | undefined
 }
@@ -166,13 +167,15 @@ function rolloutPass(before: ServicePlan, at: Place, facts: NodeFacts, elapsedMs
     const deployment = deploymentOf(before)
     return !!node && lacksEngine(node, deployment) && (node.engineOutage?.forMs ?? 0) < AWAY_GRACE_MS
   }
+  // The advice takes time to work out, and only a running rollout shows it.
+  const { problems } = before.rollout.state === 'running' ? withBestRemedy(service, at, facts.input.advice, 'time') : at
   const step = stepRollout(before.rollout, {
     elapsedMs,
     wallMs: facts.input.wallMs,
     slowdown: facts.input.slowdown ?? 1,
     target: at.nodes,
     wanted: at.wanted,
-    problems: at.problems,
+    problems,
     isUp: (nodeId) => facts.isUp(nodeId) && !awaitsEngine(nodeId),
     awaitsEngine,
     isGone: (nodeId) => facts.isGone(nodeId),

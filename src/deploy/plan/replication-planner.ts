@@ -16,6 +16,8 @@ export interface ReplicationPlanner {
   dueMs(plan: ServicePlan): number | undefined
   /** Returns the roles with which a coordinator continues after it was restored from a backup. */
   afterRecovery(replication: Replication, wallMs: number): Replication
+  /** Returns the roles that must be stored before a node replaces the data of a held database. */
+  beforeSwap(replication: Replication, wallMs: number): Replication
 }
 
 export interface PassFacts {

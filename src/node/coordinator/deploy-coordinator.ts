@@ -207,6 +207,10 @@ export function createDeployCoordinator(
       backupNodes: (): Map<NodeId, string[]> => serviceBackups.byNode(),
       backedUpMs: (service, nodes): number | undefined => backedUpMs(serviceBackups.backedUpData(), service, nodes),
       replication: REPLICATION_PLANNER,
+      advice: {
+        bestCopy: (...question): string | undefined => serviceBackups.advice.bestCopy(...question),
+        remedy: (...question): string | undefined => serviceBackups.advice.remedy(...question),
+      },
       upcomingBundles: () => operationStore.upcomingBundles(),
       sites: (): ReturnType<typeof planSites> =>
         planSites({
@@ -284,10 +288,6 @@ export function createDeployCoordinator(
     isReserved,
     backupWarnings: (service): string[] => serviceBackups.moveWarnings(service),
     isRestoredByDeploy: (service): boolean => serviceBackups.isRestoredByDeploy(service),
-    restoreAdvice(service): string[] {
-      const standby = serviceBackups.lost.standbyAdvice(state.plan(service), serviceBackups.backedUpData())
-      return standby === undefined ? serviceBackups.restoreAdvice(service) : [standby]
-    },
     lastBackupOf,
     releaseBackups: (service, isPruned): Promise<void> => serviceBackups.release(service, isPruned),
     versionsKept,

@@ -114,32 +114,22 @@ export function backupProblems(status: ServiceBackupStatus, nowMs: number): Find
 }
 
 /**
- * Offers a restore if a service's data is lost or its node is dead, and says how much would be lost.
+ * Offers a restore as soon as a service's node is dead. The planner reports that problem only after a grace period.
  * @param lost the directories that have a `restore_node`
  */
 export function withRestoreRemedy(
   deployed: DeployedService,
   lost: readonly ServiceBackupStatus[],
   dead: readonly Member[],
-  nowMs: number,
 ): DeployedService {
   const { service, isStopped } = deployed.deployment
-  const status = lost.find(({ services }) => services.includes(service))
-  if (status?.awaits_deploy && deployed.data?.problem) {
-    const remedy = `deploy or push ${status.project} again, which restores its latest backups first`
-    return { ...deployed, data: { ...deployed.data, problem: { ...deployed.data.problem, remedy } } }
-  }
-  if (status?.latest_recoverable === undefined) return deployed
-  const { name, latest_recoverable: latest, restore_node: node, node_id: nodeId = '' } = status
-  // The planner reports a problem only after a grace period.
-  const isDead = !isStopped && dead.some(({ record }) => record.nodeId === nodeId)
-  const waiting = { nodeId, text: `${service} is waiting for ${nodeId}, which has its data and is offline` }
-  // Only the coordinator knows whether a standby is left.
+  // A database with copies has a problem of its own.
   const hasCopies = (deployed.replication?.copies.length ?? 0) > 1
-  const problem = deployed.data?.problem ?? (isDead && !hasCopies && waiting)
-  if (!problem) return deployed
-  const age = spanText(nowMs - Date.parse(latest))
-  const first = node === nodeId ? 'mount its disk, or' : `start ${nodeId} again, or make sure that it is off and`
-  const remedy = `${first} restore the last backup, which loses the changes of the last ${age}: p2p backups restore ${name} --node ${node}`
-  return { ...deployed, data: { ...deployed.data, problem: { ...problem, remedy } } }
+  if (deployed.data?.problem || isStopped || hasCopies) return deployed
+
+  const { remedy, node_id: nodeId = '' } = lost.find(({ services }) => services.includes(service)) ?? {}
+  if (remedy === undefined || !dead.some(({ record }) => record.nodeId === nodeId)) return deployed
+
+  const text = `${service} is waiting for ${nodeId}, which has its data and is offline`
+  return { ...deployed, data: { ...deployed.data, problem: { nodeId, text, remedy } } }
 }

@@ -141,7 +141,7 @@ export class ClusterProblems implements ProblemSource {
     const deployed = new Map(
       deployments
         .list()
-        .map((status) => [status.deployment.service, withLeaseRemedy(withRestoreRemedy(status, lost, dead, nowMs))]),
+        .map((status) => [status.deployment.service, withLeaseRemedy(withRestoreRemedy(status, lost, dead))]),
     )
     const ofDeployments = [...deployed.values()].flatMap((status) => [
       ...copyProblems(status),

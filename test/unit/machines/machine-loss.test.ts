@@ -132,11 +132,8 @@ class Trial {
   /** Runs the first advised command until there is none, and every service runs. */
   async #follow(source: string, advice: () => string[] | Promise<string[]>): Promise<void> {
     const { world } = this
-    // What `p2p services NAME` adds. For lost data, the status has the better advice.
-    const details = (): string[] =>
-      world.cluster.orchestrator
-        .list()
-        .flatMap(({ problems, data }) => problems.map((text) => (data?.problem ? text.replace(/p2p .*/, '') : text)))
+    // What `p2p services NAME` adds.
+    const details = (): string[] => world.cluster.orchestrator.list().flatMap(({ problems }) => problems)
     for (let count = 0; count < COMMANDS_MAX; count++) {
       const texts = [...(await advice()), ...details()]
       // The simulation has one coordinator.

@@ -96,6 +96,7 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
     state: { plans: () => [plan] },
     artifacts: { get: () => undefined },
     reconciler: {
+      advice: { bestCopy() {}, remedy() {} },
       lend: () => () => {},
       inTurn: async () => {},
       isCurrent: () => true,

@@ -14,6 +14,7 @@ import {
   type ServicePlan,
 } from '../../../../src/deploy/plan/index.ts'
 import { LossPredictor } from '../../../../src/machines/plan/predict-loss.ts'
+import { dataSource, standbyAdvice } from '../../../../src/databases/plan/data-source.ts'
 import { copyNodes, REPLICATION_PLANNER } from '../../../../src/databases/plan/replicated-plan.ts'
 import { deployment, node, nodes } from '../../deploy/plan/fixture.ts'
 
@@ -51,6 +52,7 @@ class Cluster {
       this.plan,
       (id) => reports.get(id)?.assignments[0],
       (id) => reports.has(id),
+      () => standbyAdvice('db', dataSource(this.plan, { reports, isGivenUp: () => false, backupMs: undefined })),
     )
   }
 
@@ -104,6 +106,7 @@ class Cluster {
     const reportOf = (nodeId: string): PlanReport => ({
       nodeId,
       revision: 1,
+      ...(this.plan.replication?.phase === 'suspended' && { unusedData: [{ service: 'db', kind: 'left-behind' }] }),
       assignments: (indexPlans([this.plan]).assignments.get(nodeId) ?? []).map(({ generation, replication }) => {
         const hasCrashed = generation === this.crashingGeneration
         const instance = {
@@ -216,16 +219,29 @@ test('a database is not reported as settled just before its primary leaves the o
   assert.deepEqual([cluster.status?.failuresTolerated, cluster.copies.indexOf(primary as string) > 0], [1, true])
 })
 
-test('nothing is promoted without a second standby, or after a hold', () => {
+test('nothing is promoted without a second standby, or once an operation may have replaced the data', () => {
   for (const isHeld of [false, true]) {
     const cluster = new Cluster()
     const [a, b] = cluster.copies
-    if (isHeld) cluster.plan.hold = { operation: 1, by: 'ada', reason: 'a restore' }
-    else cluster.set(b, { status: 'dead' })
+    if (isHeld) {
+      cluster.plan.hold = { operation: 1, by: 'ada', reason: 'a restore' }
+      cluster.plan.replication = REPLICATION_PLANNER.beforeSwap(cluster.plan.replication as Replication, 0)
+    } else cluster.set(b, { status: 'dead' })
     delete cluster.set(a, { status: 'dead' }).run().plan.hold
     assert.equal(cluster.run(100).copies[0], a)
     assert.match(cluster.status?.problem?.remedy ?? '', /p2p db failover db --accept-loss/)
   }
+})
+
+test('a primary that dies while it is held is replaced when the hold ends, and nobody is told to force that', () => {
+  const cluster = new Cluster()
+  const [a] = cluster.copies
+  cluster.plan.hold = { operation: 1, by: 'ada', reason: 'an upgrade' }
+  assert.equal(cluster.run().set(a, { status: 'dead' }).run(60).copies[0], a)
+
+  delete cluster.plan.hold
+  for (let i = 0; i < 5; i++) assert.doesNotMatch(cluster.run(1).status?.problem?.remedy ?? '', /accept-loss/)
+  assert.equal(cluster.plan.replication?.lastChange?.kind, 'failover')
 })
 
 test('the copies are removed only after a failover that was due', () => {

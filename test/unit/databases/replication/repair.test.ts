@@ -6,6 +6,7 @@ import type { ReplicaReport, Replication, Standby } from '../../../../src/databa
 import { dataDirectories } from '../../../../src/deploy/coordinator/data-directories.ts'
 import { LostData } from '../../../../src/backups/coordinator/lost-data.ts'
 import { planRepair } from '../../../../src/backups/coordinator/plan-repair.ts'
+import { dataSource, standbyAdvice } from '../../../../src/databases/plan/data-source.ts'
 import { databaseDeployments } from '../../../../src/databases/coordinator/database-deployments.ts'
 import { serviceStatus } from '../../../../src/deploy/coordinator/service-status.ts'
 import type { PlanReport } from '../../../../src/deploy/model.ts'
@@ -65,12 +66,13 @@ function scene(fates: Record<string, Fate>, roles: Partial<Replication> = {}, co
   const backups = cover.state === 'elsewhere' ? [{ time: cover.latest }] : []
   const lostData = new LostData({
     recovery: { backupNumber: 1, restoredAtMs: 0 },
-    reconciler: { installationOf: (id) => reports.get(id)?.installation, reports: () => reports, planNodes: () => [] },
+    reconciler: { installationOf: (id) => reports.get(id)?.installation, reports: () => reports },
     records: { all: new Map([['db', { backups }]]) } as never,
     isOnline: (nodeId) => reports.has(nodeId),
   })
   const isRestoredByDeploy = [...dataDirectories([plan]).values()].some((each) => lostData.isLost(each))
-  return { plan, replication, reports, repair, isRestoredByDeploy, advice: lostData.standbyAdvice(plan, []) }
+  const source = dataSource(plan, { reports, isGivenUp: () => false, backupMs: undefined })
+  return { plan, replication, reports, repair, isRestoredByDeploy, advice: standbyAdvice('db', source) }
 }
 
 test('whichever machines are lost, no backup or empty start replaces better data', () => {
@@ -163,7 +165,7 @@ test('backups in a directory count only if the new machine has it', () => {
   assert.deepEqual([own.repair([])?.source, own.repair(['db'])?.source], ['none', 'backup'])
 })
 
-test('the status offers no restore while a standby is online, and mentions one that is offline', () => {
+test('the status offers no restore while a standby is online', () => {
   const problem = (b: Fate, c: Fate) => {
     const { plan, reports } = scene({ a: 'offline', b, c })
     const placement = { wanted: 1, problems: [], dataProblem: { nodeId: 'a', text: 'It waits', remedy: 'restore' } }
@@ -171,6 +173,11 @@ test('the status offers no restore while a standby is online, and mentions one t
       ?.problem?.text
   }
   assert.equal(problem('offline', 'alive'), undefined)
-  assert.match(problem('offline', 'empty') ?? '', /^It waits\. Its offline standby on b may have newer data/)
+  assert.equal(problem('offline', 'empty'), 'It waits')
   assert.equal(problem('empty', 'empty'), 'It waits')
+})
+
+test('the reinstalled standbys of a held database do not count as copies', () => {
+  const { isRestoredByDeploy } = scene({ a: 'empty', b: 'empty', c: 'empty' }, { phase: 'suspended' }, BACKUP, true)
+  assert.equal(isRestoredByDeploy, true)
 })

@@ -18,6 +18,8 @@ export interface ShopService {
   name?: string
   database?: DatabaseKind
   databaseName?: string
+  version?: string
+  copies?: 3
   /** The key of the database that its variable DB names. */
   url?: string
   /** `NAME` or `NAME=OLD`. The variable FILES, or the mount /0, names the first. */
@@ -126,7 +128,7 @@ export class Shop {
   }
 
   #upload(service: string, keys: ShopService, volumes: string[]): string {
-    const { database: kind, databaseName: name = 'app', url, hasData, isContainer } = keys
+    const { database: kind, databaseName: name = 'app', version = '15', copies, url, hasData, isContainer } = keys
     const options = { name, portName: 'sql', isAdopted: false, hasOwnImage: false, memoryMb: 0, settings: [] }
     const env = {
       ...(url && { DB: `{uses:${url}}` }),
@@ -134,7 +136,7 @@ export class Shop {
       ...(volumes[0] && { FILES: `{volume:${volumes[0]}}` }),
     }
     const written = kind
-      ? databaseManifest({ ...options, kind, version: '15', form: 'program' })
+      ? databaseManifest({ ...options, kind, version, copies, form: 'program' })
       : isContainer
         ? {
             container: { image: 'app', volumes: Object.fromEntries(volumes.map((each, index) => [`/${index}`, each])) },

@@ -1,0 +1,65 @@
+import { spanInWords } from '../../base/text/relative-time.ts'
+import { standbyAdvice } from '../../databases/plan/data-source.ts'
+import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
+import type { BackupDating, LostDataAdvice } from '../../deploy/plan/data-problem.ts'
+import { directoriesIn } from '../../deploy/plan/move-group.ts'
+import type { BackupParts } from './backup-parts.ts'
+
+/** Words the choice of `dataSource` for every status, plan, operation and refusal that concerns unavailable data. */
+export function createLostDataAdvice({ needs, facts }: Pick<BackupParts, 'needs' | 'facts'>): LostDataAdvice {
+  /** The own directory of a service with volumes is usually empty, so it comes last. */
+  function directoriesOf(service: string): DataDirectory[] {
+    const plan = needs.state.plan(service)
+    const names = plan ? directoriesIn(plan) : []
+    const directories = names.flatMap((name) => facts.directories().get(name) ?? [])
+    return directories.sort((a, b) => Number(b.hasData) - Number(a.hasData))
+  }
+
+  function restoreAdvice(directory: DataDirectory, dating: BackupDating): string | undefined {
+    const { name, nodes } = directory
+    const { latest } = facts.recoverable(name, directory)
+    if (!latest || facts.isRepositoryUnavailable(name)) return undefined
+
+    const offline = nodes.find((nodeId) => !facts.isOnline(nodeId))
+    const precaution = offline === undefined ? '' : `make sure that ${offline} is off and `
+    const age = spanInWords(needs.clock.wallMs() - Date.parse(latest.time))
+    const period = dating === 'age' ? `of the last ${age}` : `since ${latest.time}`
+    const command = `p2p backups restore ${name} --node ${facts.restoreNode(directory)}`
+    return `If the data is lost, ${precaution}restore the last backup, which loses the changes ${period}: ${command}`
+  }
+
+  function bestCopyOf(directory: DataDirectory, dating: BackupDating): string | undefined {
+    const source = facts.bestSource(directory)
+    const standby = standbyAdvice(directory.plan.service, source)
+    if (standby === undefined) return restoreAdvice(directory, dating)
+
+    // Standbys that are all offline may never return.
+    const needsLastResort = source.kind === 'undecided' && source.online.length === 0
+    const restore = needsLastResort ? restoreAdvice(directory, dating) : undefined
+    return restore === undefined ? standby : `${standby}. ${restore}`
+  }
+
+  /** One command is enough, because a restore on another node takes the other directories of its group along. */
+  function bestCopy(service: string, dating: BackupDating = 'age'): string | undefined {
+    return directoriesOf(service)
+      .values()
+      .map((directory) => bestCopyOf(directory, dating))
+      .find(Boolean)
+  }
+
+  function remedy(service: string, dating?: BackupDating): string | undefined {
+    const unavailable = directoriesOf(service).filter((directory) => facts.isUnavailable(directory))
+    const [first] = unavailable
+    if (!first) return undefined
+    if (unavailable.some((directory) => facts.awaitsDeploy(directory)))
+      return `deploy or push ${first.deployment.project} again, which restores its latest backups first`
+
+    const advice = bestCopy(service, dating)
+    if (advice === undefined) return undefined
+
+    const offline = first.nodes.find((nodeId) => !facts.isOnline(nodeId))
+    return offline === undefined ? `mount its disk. ${advice}` : `start ${offline} again. ${advice}`
+  }
+
+  return { bestCopy, remedy }
+}

@@ -57,6 +57,7 @@ export async function benchNodeCheck(options: { nodes: number; projects: number;
     reconciler: {
       planNodes: () => nodes,
       holdersOf: () => [],
+      spares: () => new Map(),
       hasHeardFromNodes: () => true,
       reports: () => new Map(),
     },

@@ -47,7 +47,7 @@ export interface NodePlan {
   assignments: readonly Assignment[]
   /** The permits for `uses` that name this node at either end. */
   permits?: readonly UsePermit[]
-  /** Bundles of services that wait for their dependencies, and will probably be assigned next. The node fetches them in the meantime. */
+  /** Bundles that the node fetches ahead: those that will probably be assigned next, and those for which it is a spare node. */
   upcoming?: readonly ArtifactDigest[]
   sites?: readonly Site[]
   /** Services with data on this node that an operation keeps stopped. Requests wait for them. */

@@ -138,7 +138,8 @@ class VaultDeployAgent implements DeployAgent {
       wake: (service) => this.#reconcilers.get(service)?.retryNow(),
     })
     shared.data = this.#replicas.watchedData()
-    this.#prefetcher = new Prefetcher(shared)
+    // A spare node may never start a service, and would otherwise keep every version that it has fetched.
+    this.#prefetcher = new Prefetcher({ ...shared, onFetched: () => this.#collectGarbage(async () => {}) })
     const users = new DataUsers({ ...needs, assignments: () => this.#plan.value?.assignments ?? [] })
     this.#pauses = new ServicePauses({
       host: needs.host,

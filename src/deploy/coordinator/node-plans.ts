@@ -3,11 +3,12 @@ import type { Membership } from '../../base/cluster/member.ts'
 import { parseUse, type UsePermit } from '../../base/services/uses.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Assignment, NodePlan, PlanReport } from '../model.ts'
-import { deploymentOf, idleAssignment, leasesOf, usePermits } from '../plan/index.ts'
+import { deploymentOf, idleAssignment, lastGood, leasesOf, usePermits } from '../plan/index.ts'
 import type { DesiredState } from './desired-state.ts'
 import type { PlanContent } from './plan-sender.ts'
 import type { planSites } from './plan-sites.ts'
 import { startsAlone } from '../plan/rollout.ts'
+import type { SpareNodes } from '../plan/plan-node.ts'
 
 const PREFETCHES_MAX = 4
 
@@ -68,12 +69,12 @@ export class NodePlans {
     ]
   }
 
-  all(): PlanContent[] {
+  all(spares: SpareNodes): PlanContent[] {
     const { membership, state } = this.#needs
     const nodeIds = new Set([...membership.members().map(({ record }) => record.nodeId), ...state.sentNodes()])
     const assigned = new Map([...nodeIds].map((nodeId) => [nodeId, this.assignmentsOf(nodeId)]))
     const all = this.#permits(assigned)
-    const bundles = this.#upcomingBundles()
+    const bundles = this.#upcomingBundles(spares)
     const sitesOf = this.#needs.sites()
     return [...assigned].map(([nodeId, planned]) => {
       const isDraining = state.drained().has(nodeId)
@@ -99,12 +100,22 @@ export class NodePlans {
     })
   }
 
-  /** Adds the bundles of the nodes that wait for a first instance, so that its head start does not delay their downloads. */
-  #upcomingBundles(): ReadonlyMap<NodeId, readonly ArtifactDigest[]> {
+  #upcomingBundles(spares: SpareNodes): ReadonlyMap<NodeId, readonly ArtifactDigest[]> {
     const bundles = new Map(this.#needs.upcomingBundles())
+    const add = (nodeId: NodeId, digest: ArtifactDigest): void => {
+      bundles.set(nodeId, [...(bundles.get(nodeId) ?? []), digest])
+    }
+
+    // The head start of a first instance must not delay the downloads of the other nodes.
     for (const plan of this.#needs.state.plans().filter(({ rollout }) => startsAlone(rollout))) {
       for (const { nodeId } of plan.rollout.nodes.slice(0, PREFETCHES_MAX).filter(({ isTouched }) => !isTouched))
-        bundles.set(nodeId, [...(bundles.get(nodeId) ?? []), deploymentOf(plan).artifact])
+        add(nodeId, deploymentOf(plan).artifact)
+    }
+
+    for (const [service, nodeIds] of spares) {
+      const plan = this.#needs.state.plan(service)
+      const running = plan && lastGood(plan)
+      if (running) for (const nodeId of nodeIds) add(nodeId, running.artifact)
     }
     return bundles
   }

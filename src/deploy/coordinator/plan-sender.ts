@@ -70,7 +70,8 @@ export class PlanSender {
     }
     this.#overfull.delete(nodeId)
     const provided = state.sent(nodeId)
-    if (!provided && content.assignments.length === 0 && !content.isDraining && !content.leases) return
+    const isEmpty = content.assignments.length === 0 && !content.isDraining && !content.leases && !content.upcoming
+    if (!provided && isEmpty) return
     const isNew = provided?.digest !== digest
     if (!this.#needs.isHeard(nodeId)) {
       this.#passedOver.add(nodeId)

@@ -10,6 +10,7 @@ import { firstVisitOf, hasEnded, stepsOf, type StoredOperation } from './operati
 import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 import { migrationAdvice } from './pages/migration-advice.ts'
 import { eventualHosts, HOSTS_MAX, SiteHosts, wildcardsLast } from './pages/site-hosts.ts'
+import { mayRunTwice } from './shared-data.ts'
 
 export interface SiteSources {
   routed: readonly ListedHost[]
@@ -63,6 +64,18 @@ export function planSites(sources: SiteSources): (assignments: readonly Assignme
       const proxy = assignments.find((other) => isProxyOf(other.deployment, deployment))?.service
       return proxy === undefined ? [] : { service, hostnames: [], ...gate, proxy }
     })
+}
+
+/** Returns a function that says whether a version has hosts, and may run twice. */
+export function statelessSites({
+  routed,
+  artifacts,
+}: Pick<SiteSources, 'routed' | 'artifacts'>): (deployment: Deployment) => boolean {
+  const services = new Set(routed.map(({ service }) => service))
+  return (deployment) => {
+    const manifest = services.has(deployment.service) ? artifacts.get(deployment.artifact)?.manifest : undefined
+    return manifest !== undefined && mayRunTwice({ deployment, manifest })
+  }
 }
 
 /**

@@ -12,7 +12,7 @@ import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { type Caller, contextOfNode } from '../../service/index.ts'
 import type { Assignment, AssignmentReport, PlanReport } from '../model.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
-import type { DataProblem } from '../contract/deployment.ts'
+import type { DataProblem, Deployment } from '../contract/deployment.ts'
 import {
   AWAY_GRACE_MS,
   deploymentOf,
@@ -27,6 +27,8 @@ import {
   withoutNode,
 } from '../plan/index.ts'
 import type { LostDataAdvice } from '../plan/data-problem.ts'
+import type { SpareNodes } from '../plan/plan-node.ts'
+import { spareNodes } from '../plan/spare-nodes.ts'
 import type { SignedPlan } from '../signed-plan.ts'
 import { ClusterView, type ClusterViewNeeds } from './cluster-view.ts'
 import { heldPlan } from './held-plan.ts'
@@ -50,6 +52,8 @@ export interface ReconcilerNeeds extends ClusterViewNeeds, NodePlansNeeds {
   recovery: Recovery
   replication: ReplicationPlanner
   advice: LostDataAdvice
+  /** Is called once for each pass. See {@link spareNodes}. */
+  statelessSites(): (deployment: Deployment) => boolean
   /** See `ReconcileInput.backedUpMs`. */
   backedUpMs(service: string, nodes: readonly PlanNode[]): number | undefined
 }
@@ -369,6 +373,7 @@ export class Reconciler {
       services: this.servicesUp(),
       replication: this.replication,
       advice: this.advice,
+      spares: this.spares(),
       backedUpMs: (service: string) => this.#needs.backedUpMs(service, this.planNodes()),
     }
     const { plans, changed, placements, nextMs } = reconcile(input, this.#placementCache)
@@ -378,7 +383,7 @@ export class Reconciler {
     await state.setPlans(replaced.filter(({ service }) => changed.has(service)))
     this.#placements = placements
     await this.#stepLeases()
-    await this.#sendAll()
+    await this.#sendAll(changed.size > 0 ? this.spares() : input.spares)
     this.#nextPass?.cancel()
     // Witnesses are first reviewed once all nodes have had time to report to this coordinator.
     const reviewMs = state.leases().leases.length > 0 ? this.#startedMs + AWAY_GRACE_MS - nowMs : 0
@@ -417,13 +422,17 @@ export class Reconciler {
     return this.#view.planNodes(this.#startedMs)
   }
 
+  spares(): SpareNodes {
+    return spareNodes(this.#needs.state.plans(), this.planNodes(), this.#needs.statelessSites())
+  }
+
   servicesUp(): ReadonlyMap<string, Presence> {
     return this.#view.servicesUp()
   }
 
   /** Waits for all nodes, even if one fails, because the next step must not overlap with them. */
-  async #sendAll(): Promise<void> {
-    const outcomes = await Promise.allSettled(this.#nodePlans.all().map((plan) => this.#sender.set(plan)))
+  async #sendAll(spares: SpareNodes): Promise<void> {
+    const outcomes = await Promise.allSettled(this.#nodePlans.all(spares).map((plan) => this.#sender.set(plan)))
     const failed = outcomes.find((outcome) => outcome.status === 'rejected')
     if (failed) throw failed.reason
   }

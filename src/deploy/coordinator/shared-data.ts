@@ -144,6 +144,12 @@ export function usesDataDirectory({ deployment: { volumes = {} }, manifest }: De
   return data !== 'ephemeral' && (hasFolders || JSON.stringify([exec, env]).includes('{data}'))
 }
 
+/** Whether a second instance is harmless, because the service stores nothing and each update starts one anyway. */
+export function mayRunTwice(described: DescribedDeployment): boolean {
+  if (usesDataDirectory(described) || writablePaths(described).length > 0) return false
+  return stopFirstReason(described.manifest, { hasFiles: false, write: [] }) === undefined
+}
+
 function writablePaths({ deployment, manifest }: DescribedDeployment): readonly string[] {
   return effectivePermissions(manifest.permissions ?? NO_PERMISSIONS, deployment.granted).write
 }

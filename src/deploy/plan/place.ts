@@ -16,8 +16,9 @@ import {
   nextChangeMs,
   outdatedText,
   type PlanNode,
+  type SpareNodes,
 } from './plan-node.ts'
-import { compareBest, compareRank, type RankedNode, RankedQueue } from './ranked-queue.ts'
+import { compareBest, compareRank, type RankedNode, RankedQueue, tieBreak } from './ranked-queue.ts'
 import { placementProblems } from './placement-problems.ts'
 import { usedServices, withUseRequirement } from './uses.ts'
 
@@ -39,6 +40,7 @@ export interface PlacementInput {
   }[]
   /** Further services, which are known to stay where they are. They only use up capacity. */
   fixed?: readonly { deployment: Deployment; nodes: ReadonlyMap<NodeId, number> }[]
+  spares?: SpareNodes | undefined
 }
 
 export interface ServicePlacement {
@@ -68,7 +70,7 @@ export interface Placement {
  * {@link DataAffinity}, then beside the databases that they use, and ties go to the least loaded node. Previews get only the capacity that
  * production does not need. The function is deterministic, and feeding its output back as `placed` changes nothing.
  */
-export function place({ deployments, nodes, placed, fixed = [] }: PlacementInput): Placement {
+export function place({ deployments, nodes, placed, fixed = [], spares }: PlacementInput): Placement {
   const localPorts: PortTable = new Map()
   const capacities = new Map(
     nodes.map((node) => [node.nodeId, new NodeCapacity(node, node.isLocal ? localPorts : new Map())]),
@@ -160,7 +162,7 @@ export function place({ deployments, nodes, placed, fixed = [] }: PlacementInput
   const services = drafts.map((draft) => results.get(draft) as ServicePlacement)
   // Temporary instances come last, so that they only get the capacity that is left.
   for (const [index, service] of services.entries()) {
-    const temporary = drafts[index]?.placeTemporary()
+    const temporary = drafts[index]?.placeTemporary(spares?.get(service.service))
     if (temporary) service.temporary = temporary
   }
   const changesMs = nodes.flatMap((node) => nextChangeMs(node) ?? [])
@@ -293,20 +295,28 @@ class Draft {
 
   /**
    * Adds a temporary instance for each replica on a failed node. If the node returns within the grace period, its own instances carry on, with
-   * their connections. Otherwise the temporary ones stay. A single instance gets none, because it may not expect a second one beside it.
+   * their connections. Otherwise the temporary ones stay.
+   * @param spares see {@link SpareNodes}. Any other single instance gets none, because it may not expect a second one beside it
    * @returns the temporary instances by node, including those that may no longer be needed
    */
-  placeTemporary(): ReadonlyMap<NodeId, number> | undefined {
+  placeTemporary(spares: readonly NodeId[] | undefined): ReadonlyMap<NodeId, number> | undefined {
     const { count, job, isSingleton } = this.deployment
-    if (count === 'every' || count < 2 || job || isSingleton || this.home || this.#dataNodes.size > 0) return undefined
+    if (count === 'every' || count === 0 || job || isSingleton || this.home || this.#dataNodes.size > 0)
+      return undefined
     const regular = this.#counts
     let failed = 0
     for (const [nodeId, instances] of regular)
       if (needsReplacements((this.#capacities.get(nodeId) as NodeCapacity).node)) failed += instances
+    // A new leader knows no spares until it has loaded the hosts, so a replacement that already runs is kept regardless.
+    if (count === 1 && !spares) failed = 0
     if (failed === 0 && this.#temporary.length === 0) return undefined
     this.#counts = new Map(regular)
     const total = this.#total + failed
     this.#keepTemporary(Number.POSITIVE_INFINITY)
+    if (spares) {
+      const prepared = this.#candidates().filter((each) => spares.includes(each.node.nodeId) && this.#canStart(each))
+      this.#fillCount(prepared, total)
+    }
     this.#fillTo(total)
     const added = [...this.#counts].map(([nodeId, all]) => [nodeId, all - (regular.get(nodeId) ?? 0)] as const)
     return new Map(added.filter(([, instances]) => instances > 0))
@@ -503,12 +513,4 @@ class Draft {
 
 function presence(node: PlanNode): number {
   return node.status === 'alive' ? 2 : node.status === 'suspect' ? 1 : 0
-}
-
-/** A deterministic, unbiased hash (32-bit FNV-1a) that breaks ties between nodes. */
-function tieBreak(service: string, nodeId: string): number {
-  let hash = 0x811c9dc5
-  const text = `${service}/${nodeId}`
-  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
-  return hash >>> 0
 }

@@ -1,5 +1,5 @@
 import { place, type Placement, type ServicePlacement } from './place.ts'
-import { AWAY_GRACE_MS, type PlanNode } from './plan-node.ts'
+import { AWAY_GRACE_MS, type PlanNode, type SpareNodes } from './plan-node.ts'
 import { deploymentOf, placeableDeployment, placedInstances, type ServicePlan } from './service-plan.ts'
 
 /** A placement, with lookups that stay valid for as long as it is reused. */
@@ -16,27 +16,32 @@ export interface CachedPlacement extends Placement {
 export class PlacementCache {
   #last: { plans: readonly ServicePlan[]; nodesText: string; placement: CachedPlacement } | undefined
 
-  place(plans: readonly ServicePlan[], provided: readonly PlanNode[]): CachedPlacement {
+  place(plans: readonly ServicePlan[], provided: readonly PlanNode[], spares: SpareNodes = new Map()): CachedPlacement {
     // Beyond the grace period, it makes no difference how long a node or its engine has been down.
     const nodes = provided.map(({ awayForMs, engineOutage: outage, ...node }) => ({
       ...node,
       awayForMs: Math.min(awayForMs, AWAY_GRACE_MS),
       engineOutage: outage && { ...outage, forMs: Math.min(outage.forMs, AWAY_GRACE_MS) },
     }))
-    const nodesText = JSON.stringify(nodes)
+    const nodesText = JSON.stringify([nodes, [...spares]])
     const last = this.#last
     const isSame =
       last?.nodesText === nodesText &&
       last.plans.length === plans.length &&
       plans.every((plan, i) => hasSamePlacement(plan, last.plans[i] as ServicePlan))
-    const placement = isSame ? last.placement : placeAll(plans, nodes)
+    const placement = isSame ? last.placement : placeAll(plans, nodes, spares)
     this.#last = { plans, nodesText, placement }
     return placement
   }
 }
 
-function placeAll(plans: readonly ServicePlan[], nodes: readonly PlanNode[]): CachedPlacement {
-  const placement = place({ deployments: plans.map(placeableDeployment), nodes, placed: placedInstances(plans) })
+function placeAll(plans: readonly ServicePlan[], nodes: readonly PlanNode[], spares: SpareNodes): CachedPlacement {
+  const placement = place({
+    deployments: plans.map(placeableDeployment),
+    nodes,
+    placed: placedInstances(plans),
+    spares,
+  })
   return {
     ...placement,
     byService: new Map(placement.services.map((service) => [service.service, service])),

@@ -39,6 +39,9 @@ export interface PlanNode {
   engineOutage?: { forMs: number; haveContainersExited: boolean } | undefined
 }
 
+/** The services whose only instance is replaced as soon as its node fails, with the nodes that keep their bundle for that. */
+export type SpareNodes = ReadonlyMap<string, readonly NodeId[]>
+
 /** An offline node keeps its instances for this long, so that a reboot does not cause rescheduling. So does one whose engine is down. */
 export const AWAY_GRACE_MS = 30_000
 /** Time for a node to refute its death before its replicas get temporary replacements. */

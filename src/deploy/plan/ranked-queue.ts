@@ -51,3 +51,11 @@ export function compareBest(a: RankedQueue | undefined, b: RankedQueue | undefin
   if (!a?.best || !b?.best) return Number(!a?.best) - Number(!b?.best)
   return compareRank(a.best, b.best)
 }
+
+/** A deterministic, unbiased hash (32-bit FNV-1a) that breaks ties between nodes. */
+export function tieBreak(service: string, nodeId: string): number {
+  let hash = 0x811c9dc5
+  const text = `${service}/${nodeId}`
+  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
+  return hash >>> 0
+}

@@ -10,7 +10,15 @@ import { type JobPlan, jobRunOn, jobProgress, stepJob } from './job.ts'
 import { moveDueMs, stepMoves } from './step-move.ts'
 import type { ServicePlacement } from './place.ts'
 import { PlacementCache } from './placement-cache.ts'
-import { AWAY_GRACE_MS, hasLostEngine, isGone, lacksEngine, type PlanNode, isEligible } from './plan-node.ts'
+import {
+  AWAY_GRACE_MS,
+  hasLostEngine,
+  isGone,
+  lacksEngine,
+  type PlanNode,
+  type SpareNodes,
+  isEligible,
+} from './plan-node.ts'
 import type { ReplicationPlanner } from './replication-planner.ts'
 import { isKeptStopped, startsAlone } from './rollout.ts'
 import {
@@ -42,6 +50,7 @@ export interface ReconcileInput {
   /** All services in the cluster by name, including services that were not installed with `p2p deploy`. Used to check dependencies. */
   services: ReadonlyMap<string, Presence>
   replication: ReplicationPlanner
+  spares?: SpareNodes
   advice?: LostDataAdvice
   /** Returns the latest time that a usable backup of a service's data can restore. */
   backedUpMs?: ((service: string) => number | undefined) | undefined
@@ -91,7 +100,7 @@ interface Round {
 }
 
 function pass(plans: readonly ServicePlan[], facts: NodeFacts, cache: PlacementCache, elapsedMs: number): Round {
-  const placement = cache.place(plans, facts.input.nodes)
+  const placement = cache.place(plans, facts.input.nodes, facts.input.spares)
   let services: ReadonlyMap<string, Presence> | undefined
   const dueMs = placement.nextMs === undefined ? [] : [placement.nextMs]
   let hasTurned = false

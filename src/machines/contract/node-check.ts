@@ -9,7 +9,7 @@ const NODE_LOSS = z
     is_offline: describe(z.boolean(), 'Whether the node is already lost'),
     stays_down: strings('Services that would be down or unreachable until the node returns or a user acts'),
     affected: strings('Services that would keep running, but need one that stays down'),
-    pauses: strings('Services that run only on this node, and would start on another after 30 s'),
+    pauses: strings('Services that run only on this node, and would start on another after at most 30 s'),
     loses_control: describe(z.boolean(), 'Whether the cluster would have no leader'),
     data_at_risk: z.array(
       z.object({

@@ -26,7 +26,7 @@ const SLICE_MS = 2
 export interface ClusterCheckNeeds {
   clock: Pick<Clock, 'nowMs' | 'wallMs'>
   state: Pick<DesiredState, 'plans' | 'leases'>
-  reconciler: Pick<Reconciler, 'planNodes' | 'holdersOf' | 'hasHeardFromNodes' | 'reports'>
+  reconciler: Pick<Reconciler, 'planNodes' | 'holdersOf' | 'hasHeardFromNodes' | 'reports' | 'spares'>
   artifacts: Pick<OrchestratorArtifacts, 'get'>
   backups: () => Pick<ClusterBackups, 'backedUpData'> & { defaults: Pick<DefaultBackups, 'settings'> }
   router: () => Pick<HostRouter, 'list' | 'gateways' | 'zones'> | undefined
@@ -131,6 +131,7 @@ export class ClusterCheck implements NodeCheck {
     return {
       plans,
       nodes,
+      spares: reconciler.spares(),
       leases: state.leases().leases,
       neededForControl: neededForControl(),
       gateways: router()?.gateways() ?? [],

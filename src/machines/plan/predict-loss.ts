@@ -23,6 +23,7 @@ export interface LossInput {
   routed: ReadonlySet<string>
   /** For each service whose bundle the coordinators lack: the nodes that have it. */
   codeHolders: ReadonlyMap<string, readonly NodeId[]>
+  spares?: PlacementInput['spares']
   /** What the copies of a database report. Without this, those on online nodes are assumed to be well. */
   copyReports?: (service: string) => Reports
 }
@@ -222,7 +223,9 @@ export class LossPredictor {
         if (!isOnline(node)) return { ...node, awayForMs: AWAY_GRACE_MS }
         return lost.includes(node.nodeId) ? { ...node, status: 'dead', awayForMs } : node
       })
-      return deployments.length > 0 ? place({ deployments, nodes, placed, fixed }).services : []
+      return deployments.length > 0
+        ? place({ deployments, nodes, placed, fixed, spares: this.#input.spares }).services
+        : []
     }
     // Replicas get temporary replacements first, which then stay where they are.
     for (const { service, temporary = [] } of after(REPLACE_AFTER_MS))

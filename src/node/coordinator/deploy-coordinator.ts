@@ -73,7 +73,7 @@ import { RetainedBundles } from '../../deploy/coordinator/retained-versions.ts'
 import { secretsForNode } from '../../deploy/coordinator/secrets-for-node.ts'
 import { ServiceMover } from '../../deploy/coordinator/service-mover.ts'
 import { SiteVisits } from '../../deploy/coordinator/pages/site-visits.ts'
-import { planSites } from '../../deploy/coordinator/plan-sites.ts'
+import { planSites, statelessSites } from '../../deploy/coordinator/plan-sites.ts'
 import { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
 import { createUpdateManagerService } from '../../deploy/coordinator/update-manager-service.ts'
 import { withNetwork } from '../../deploy/coordinator/volume-checks.ts'
@@ -212,6 +212,7 @@ export function createDeployCoordinator(
         remedy: (...question): string | undefined => serviceBackups.advice.remedy(...question),
       },
       upcomingBundles: () => operationStore.upcomingBundles(),
+      statelessSites: () => statelessSites({ routed: hosts?.list() ?? [], artifacts }),
       sites: (): ReturnType<typeof planSites> =>
         planSites({
           routed: hosts?.list() ?? [],

@@ -70,7 +70,7 @@ function Machine({ loss }: { loss: NodeLoss }) {
       {tone !== 'bad' && <p className="muted">Nothing stays down, and no data is at risk.</p>}
       <Services title="Down until you act" tone="bad" names={loss.stays_down} />
       <Services title="Missing a dependency" tone="warn" names={loss.affected} />
-      <Services title="Pauses for 30 s" tone="muted" names={loss.pauses} />
+      <Services title="Pauses up to 30 s" tone="muted" names={loss.pauses} />
       <Sentences title="Data at risk" texts={loss.data_at_risk.map(({ text }) => text)} />
       <Sentences title="Visitors" texts={loss.visitors ?? []} />
       <Sentences title="Why" texts={causes} />

@@ -14,7 +14,7 @@ export const checkNodesCommand = (command: Command) =>
 
 /** One line of the table. A node gets as many as its longest list needs, so that no name is cut off. */
 type Line = readonly string[]
-const COLUMNS = ['IF LOST', 'DOWN UNTIL YOU ACT', 'PAUSES FOR 30 S', 'DATA AT RISK'].map(
+const COLUMNS = ['IF LOST', 'DOWN UNTIL YOU ACT', 'PAUSES UP TO 30 S', 'DATA AT RISK'].map(
   (title, index): Column<Line> => ({ ...NAME, title, value: (line) => line[index] }),
 )
 

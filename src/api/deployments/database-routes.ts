@@ -46,9 +46,12 @@ export function registerDatabaseRoutes(app: App, needs: RouteNeeds): void {
       body: DATABASE_FORM_REQUEST,
       response: responses({ 200: DATABASE_FORM }),
     },
-    handler: async ({ body, rights }) => {
+    handler: async ({ body, params, rights }) => {
       rights.own().requireBundle(body.service, (needs.deployments?.list([body.service]).length ?? 0) > 0)
-      return databases().formOf(toCamelCase(body))
+      // The response must not reveal how close another project is to its limits.
+      const project = rights.own().hasProject(params.project) ? params.project : undefined
+      const { singleCopyReason, ...chosen } = databases().formOf(toCamelCase(body), project)
+      return { ...chosen, single_copy_reason: singleCopyReason }
     },
   })
 

@@ -73,3 +73,17 @@ export function serverLabels(servers: readonly string[] = []): Record<string, st
 export function cloneBytes(dataBytes: number): number {
   return Math.ceil(dataBytes * 1.1) + 64 * 2 ** 20
 }
+
+/**
+ * Returns the keys that a new database gets in p2p.yaml. Only PostgreSQL fails over without losing a write.
+ * @param database such as `postgres:17`
+ */
+export function newDatabaseKeys(database: string): { database: string; copies?: 'auto' } {
+  return database.startsWith('postgres:') ? { database, copies: 'auto' } : { database }
+}
+
+/** Returns {@link newDatabaseKeys} as one line of YAML. */
+export function newDatabaseText(database: string): string {
+  const { copies } = newDatabaseKeys(database)
+  return `{ database: ${JSON.stringify(database)}${copies ? `, copies: ${copies}` : ''} }`
+}

@@ -99,16 +99,36 @@ const DATABASE_OPTIONS = z.strictObject({
   copies: DATABASE.shape.copies,
 })
 
+const AUTO_COPIES = z.strictObject({
+  obstacle: describe(z.string().max(200).optional(), 'Why the file allows no copies to be added'),
+  services: describe(
+    z
+      .array(
+        z.strictObject({
+          service: z.string().max(63),
+          count: z.union([z.int().min(0), z.literal('every')]),
+          memory_mb: z.number().min(0),
+          cpus: z.number().min(0),
+        }),
+      )
+      .max(1_024),
+    'What the services of the file would reserve, with their copies',
+  ),
+})
+export type AutoCopies = Internal<typeof AUTO_COPIES>
+
 export const DATABASE_FORM_REQUEST = z.strictObject({
   ...KIND_AND_VERSION,
   service: z.string().max(63),
   form: describe(DATABASE.shape.form.optional(), 'Set if the file leaves no choice'),
   labels: describe(z.record(z.string().max(63), z.string().max(255)), 'The labels that the service requires'),
   options: describe(DATABASE_OPTIONS.optional(), 'Asks for the `manifest` too'),
+  auto_copies: describe(AUTO_COPIES.optional(), 'Lets the coordinator choose `options.copies`'),
 })
 
 export const DATABASE_FORM = DATABASE.pick({ form: true }).extend({
   reason: describe(z.string().optional(), 'Set if the form is chosen now, and not the one that the service has'),
+  single_copy_reason: describe(z.string().optional(), 'Why `auto_copies` gives the database one copy'),
   manifest: describe(z.record(z.string(), z.unknown()).optional(), 'The keys of manifest.json that run the database'),
 })
 

@@ -7,7 +7,7 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 /** The services with the key `database`; coordinators only. A method that takes a service throws P2P_DEPLOY_INVALID for any other. */
 export interface Databases {
   /** Decides how a database runs. @throws {DeployError} P2P_DEPLOY_REFUSED if no node can run it */
-  formOf(request: DatabaseFormRequest): Internal<typeof DATABASE_FORM>
+  formOf(request: DatabaseFormRequest, project?: string): Internal<typeof DATABASE_FORM>
   /** Returns the usual version of each kind, or the newest installed one if the usual one could not run. */
   suggestedVersions(): DatabaseVersions
   /** Asks the server. @throws {DeployError} P2P_DEPLOY_REFUSED if it does not answer */

@@ -1,4 +1,5 @@
 import {
+  DATABASE_COPIES,
   DATABASE_KINDS,
   DATABASE_SECRETS,
   type DatabaseVersions,
@@ -25,6 +26,8 @@ import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { OperationRunner } from '../../deploy/coordinator/operations/operation-runner.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
+import type { LimitChecks } from '../../deploy/coordinator/limits/limit-checks.ts'
+import { singleCopyReason } from './auto-copies.ts'
 import { CollationWatch } from './collation-watch.ts'
 import { callDatabase, callOnNode, runningWriter } from './database-calls.ts'
 import { databaseOfData, hasData } from '../../deploy/coordinator/data-directories.ts'
@@ -41,6 +44,7 @@ export interface ClusterDatabasesNeeds extends RotationNeeds {
   reconciler: Reconciler
   orchestrator: StoredOrchestrator
   operations: OperationRunner
+  limitChecks: Pick<LimitChecks, 'wouldFit'>
   /** Stores the rest of a database's log, if it has a continuous backup. */
   flushLog: (service: string, signal: AbortSignal) => Promise<void>
 }
@@ -65,15 +69,22 @@ export class ClusterDatabases implements Databases {
     })
   }
 
-  formOf(request: DatabaseFormRequest): ReturnType<Databases['formOf']> {
-    const { state, artifacts } = this.#needs
+  formOf(request: DatabaseFormRequest, project = ''): ReturnType<Databases['formOf']> {
+    const { state, artifacts, reconciler, limitChecks } = this.#needs
+    const { options, autoCopies } = request
     const chosen = this.#chooseForm(request)
+    if (!options) return chosen
+
     const plan = state.plan(request.service)
     const deployed = plan && artifacts.get(deploymentOf(plan).artifact)?.manifest
-    return {
-      ...chosen,
-      ...(request.options && { manifest: databaseManifest({ ...request, ...request.options, ...chosen }, deployed) }),
-    }
+    const settings = { ...request, ...options, ...chosen }
+    if (!autoCopies) return { ...chosen, manifest: databaseManifest(settings, deployed) }
+
+    const fitsLimits = limitChecks.wouldFit(project, autoCopies.services)
+    const cluster = { plans: state.plans(), nodes: reconciler.planNodes(), fitsLimits }
+    const reason = singleCopyReason({ ...request, ...chosen, autoCopies }, cluster)
+    const copies = reason === undefined ? DATABASE_COPIES : undefined
+    return { ...chosen, singleCopyReason: reason, manifest: databaseManifest({ ...settings, copies }, deployed) }
   }
 
   suggestedVersions(): DatabaseVersions {

@@ -67,8 +67,17 @@ export function copiesRemarks(
   return {
     refusals,
     warnings: warnings.filter((text) => text !== undefined),
-    notes: [`Copies: the primary on ${primary.join()}, and standbys probably on ${standbys.join(' and ')}`],
+    notes: [
+      `Copies: the primary on ${primary.join()}, and standbys probably on ${standbys.join(' and ')}`,
+      costNote(next, plan),
+    ],
   }
+}
+
+function costNote({ reserve }: Deployment, plan: ServicePlan | undefined): string {
+  const memory = reserve.memoryMb > 0 ? `${reserve.memoryMb} MB of memory` : 'memory'
+  const restart = plan?.data ? '. Adding them restarts the database once' : ''
+  return `Cost: each copy needs its own ${memory} and the disk space for all data, and writes depend on a standby${restart}. For one copy, set "copies: 1"`
 }
 
 function switchoverWarnings(next: Deployment, plan: ServicePlan, { nodes, reports }: Cluster): string[] {

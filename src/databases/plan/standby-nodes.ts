@@ -5,12 +5,14 @@ import { NodeCapacity } from '../../deploy/plan/node-capacity.ts'
 import { isEligible, isPreview, lacksEngine, type PlanNode } from '../../deploy/plan/plan-node.ts'
 import { deploymentOf, runningStandbys, type ServicePlan } from '../../deploy/plan/service-plan.ts'
 
+export type CopyNeeds = Pick<Deployment, 'service' | 'placement' | 'reserve' | 'requires' | 'ports'>
+
 /**
  * Lists the nodes that could take another copy of a database, best first.
  * @param taken the nodes that have one, beginning with the primary's
  */
 export function standbyNodes(
-  deployment: Deployment,
+  deployment: CopyNeeds,
   taken: readonly NodeId[],
   { nodes, plans }: { nodes: readonly PlanNode[]; plans: readonly ServicePlan[] },
 ): NodeId[] {

@@ -16,14 +16,16 @@ export type UseByService = ReadonlyMap<string, ServiceUse>
 /** The mean use of a service's instances. */
 export type MeanUse = Omit<ServiceUse, 'instances'>
 
+type Claimant = Pick<Deployment, 'count' | 'placement' | 'database' | 'reserve' | 'isStopped'>
+
 /** Counts a job as if it were running. A drain or an outage frees nothing, because it ends without a deploy. */
-export function instancesOf({ count, placement, database }: Deployment, nodes: readonly PlanNode[]): number {
+export function instancesOf({ count, placement, database }: Claimant, nodes: readonly PlanNode[]): number {
   if (count !== 'every') return count * (database?.copies ?? 1)
   return Math.max(1, nodes.filter((node) => isEligible({ ...node, isDraining: false }, { placement })).length)
 }
 
 /** @param versions what the service runs or may soon run. The largest counts. */
-export function claimOf(versions: readonly Deployment[], nodes: readonly PlanNode[], used?: MeanUse): ServiceUse {
+export function claimOf(versions: readonly Claimant[], nodes: readonly PlanNode[], used?: MeanUse): ServiceUse {
   const claims = versions.map((deployment): ServiceUse => {
     const { reserve, isStopped } = deployment
     const instances = isStopped ? 0 : instancesOf(deployment, nodes)

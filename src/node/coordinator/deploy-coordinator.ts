@@ -348,7 +348,12 @@ export function createDeployCoordinator(
     accounts: accountsStep(databaseNeeds),
     build: buildStep({ ...moverNeeds, identity, artifacts, isPreview, secrets: secretStore }),
   })
-  const databases = new ClusterDatabases({ ...databaseNeeds, operations: runner, flushLog: serviceBackups.flushLog })
+  const databases = new ClusterDatabases({
+    ...databaseNeeds,
+    limitChecks,
+    operations: runner,
+    flushLog: serviceBackups.flushLog,
+  })
   const projects = new StoredProjects({
     ...shared,
     partialChanges,

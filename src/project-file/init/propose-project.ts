@@ -5,7 +5,7 @@ import { stringify } from 'yaml'
 import type { NodeAbilities } from '../../base/cluster/node-abilities.ts'
 import { messageOf, usageError } from '../../base/errors.ts'
 import { PINNED_NODE } from '../../base/pinned-node.ts'
-import type { DatabaseVersions } from '../../base/services/databases.ts'
+import { type DatabaseVersions, newDatabaseText } from '../../base/services/databases.ts'
 import { nearServiceName } from '../../base/services/service-name.ts'
 import { text as sourceText } from '../../builds/detect/project.ts'
 import { plain } from '../../client/terminal/style.ts'
@@ -92,7 +92,7 @@ export async function proposeProject(
     entry('name', name),
     'undo: auto # undo a change that breaks the app within ten minutes',
     'services:',
-    ...Array.from(databases, ([key, database]) => `  ${key}: { database: ${JSON.stringify(database)} }`),
+    ...Array.from(databases, ([key, database]) => `  ${key}: ${newDatabaseText(database)}`),
     ...drafts.flatMap((draft) => linesOf(proposal, draft)),
   ]
   try {

@@ -15,11 +15,11 @@ export const DATABASE_KEY = z.string().superRefine((text, context) => {
   if (message !== undefined) context.addIssue({ code: 'custom', message })
 })
 
-export const COPIES_KEY = z.literal([1, DATABASE_COPIES], {
+export const COPIES_KEY = z.literal([1, DATABASE_COPIES, 'auto'], {
   error: ({ input }) =>
     input === 2
-      ? 'must be 1 or 3. With two copies, the loss of either would stop all writes'
-      : `must be 1 or 3${typeof input === 'string' ? ', without quotes' : ''}`,
+      ? 'must be 1 or 3, or auto. With two copies, the loss of either would stop all writes'
+      : `must be 1 or 3${input === '1' || input === '3' ? ', without quotes' : ', or auto'}`,
 })
 
 export const SETTINGS_KEY = z.record(DATABASE_SETTING.shape.name, DATABASE_SETTING.shape.value)

@@ -8,6 +8,7 @@ import {
 } from '../../base/services/databases.ts'
 import { CliError, codeOf, messageOf } from '../../base/errors.ts'
 import { toSnakeCase } from '../../base/json/field-names.ts'
+import type { AutoCopies } from '../../databases/contract/database-schemas.ts'
 import { conflictingSetting } from '../../databases/engines/replication.ts'
 import { databaseManifest } from '../../databases/engines/manifest.ts'
 import { serverOf } from '../../databases/engines/engines.ts'
@@ -62,7 +63,11 @@ export function databaseProblems(keys: ResolvedKeys, database: FileDatabase): [k
   const { kind, name, adoptedWith } = database
   const { reserved, passwordVariables, replication } = serverOf(kind)
   const hasCopies = keys.copies === DATABASE_COPIES
-  const conflict = hasCopies ? replication && conflictingSetting(replication, keys.settings ?? {}) : undefined
+  // With `auto`, the database may have copies already, or get them on another cluster.
+  const conflict =
+    hasCopies || keys.copies === 'auto'
+      ? replication && conflictingSetting(replication, keys.settings ?? {})
+      : undefined
   const { variables: nameVariables, adopted } = serverOf(kind).database
   const refused = REFUSED_KEYS.filter((key) => keys[key] !== undefined)
   const setting = Object.keys(keys.settings ?? {}).find((each) => reserved.test(each.toLowerCase()))
@@ -112,10 +117,17 @@ export function databaseProblems(keys: ResolvedKeys, database: FileDatabase): [k
   ]
 }
 
+interface DatabaseService {
+  project: string
+  service: string
+  labels: Record<string, string>
+  autoCopies?: AutoCopies | undefined
+}
+
 /** Asks the coordinator how a database runs. @param note receives what was chosen. @throws {CliError} */
 export async function manifestOf(
   session: Pick<Session, 'call'>,
-  { project, ...service }: { project: string; service: string; labels: Record<string, string> },
+  { project, autoCopies, ...service }: DatabaseService,
   { keys, database }: { keys: ResolvedKeys; database: FileDatabase },
   note: (text: string) => void,
 ): Promise<Manifest> {
@@ -136,7 +148,13 @@ export async function manifestOf(
       params: { project },
       body: { ...service, kind, version, form, ...more },
     })
-  const chosen = await ask(toSnakeCase({ options }))
+  const chosen = await ask(toSnakeCase({ options, autoCopies }))
+    .catch(async (error: unknown) => {
+      if (!autoCopies || !/Unrecognized key.*auto_copies/.test(messageOf(error))) throw error
+      note('the coordinator runs an earlier release, so "copies: auto" adds no copies. Run p2p upgrade')
+      const copies = await deployedCopies(session, service.service)
+      return ask(toSnakeCase({ options: { ...options, copies } }))
+    })
     .catch((error: unknown) => {
       throw options.copies && messageOf(error).includes('Unrecognized key') ? outdatedCoordinator('"copies"') : error
     })
@@ -149,9 +167,15 @@ export async function manifestOf(
       throw codeOf(error) === 'P2P_HTTP_NOT_FOUND' ? outdatedCoordinator('"database"') : error
     })
   if (chosen.reason !== undefined) note(chosen.reason)
+  if (chosen.single_copy_reason !== undefined) note(`it gets one copy, because ${chosen.single_copy_reason}`)
   if (!chosen.manifest)
     note('the coordinator runs an earlier release, so the database gets the scripts of this one, and may restart once')
   return chosen.manifest ?? databaseManifest({ ...options, kind, version, form: chosen.form })
+}
+
+async function deployedCopies(session: Pick<Session, 'call'>, service: string): Promise<number | undefined> {
+  const { deployments } = await session.call('GET /api/deployments')
+  return deployments.find(({ deployment }) => deployment.service === service)?.deployment.database?.copies
 }
 
 export function outdatedCoordinator(feature: string): CliError {

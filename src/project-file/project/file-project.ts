@@ -26,6 +26,7 @@ import { PREVIEW_ENVIRONMENT } from '../../pushes/contract/previews.ts'
 import { SpecError } from '../service/spec-keys.ts'
 import { withoutListenAddress } from '../service/variable-flags.ts'
 import { databaseProblems, expandedKeys, type FileDatabase, manifestOf } from './database-service.ts'
+import { autoCopiesOf } from './auto-copies.ts'
 import { hintWording } from './hint-wording.ts'
 import { hostnamesOf, hostnameWarnings, withHostnames } from './host-placeholder.ts'
 import { packForBuild } from './pack-for-build.ts'
@@ -341,6 +342,7 @@ async function databaseMember(
     project: context.file.name,
     service: member.name,
     labels: specOfKeys(context, keys, []).label ?? {},
+    autoCopies: autoCopiesOf(context, keys),
   }
   return {
     ...member,

@@ -134,7 +134,7 @@ const OWN_KEYS = {
    * as `postgres:17`.
    */
   database: DATABASE_KEY,
-  /** `3` gives a database [two standbys](docs/reference/database-copies.md) on other machines, one of which takes over if its machine dies. */
+  /** `3` gives a database [two standbys](docs/reference/database-copies.md) on other machines, one of which takes over if its machine dies. `auto` means 3 in production if the cluster can hold them, and otherwise 1. */
   copies: COPIES_KEY,
   /** Settings of a database's server. */
   settings: SETTINGS_KEY,

@@ -1,7 +1,7 @@
 name: PROJECT
 undo: auto
 services:
-  db: { database: "postgres:17" }
+  db: { database: "postgres:17", copies: auto }
   web:
     image: docker.gitea.com/gitea:28
     port: 3000

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { stringify } from 'yaml'
 import type { CliContext } from '../../../src/client/context.ts'
+import { autoCopiesOf } from '../../../src/project-file/project/auto-copies.ts'
 import { expandedKeys, manifestOf } from '../../../src/project-file/project/database-service.ts'
 import { readFileProject } from '../../../src/project-file/project/file-project.ts'
 import { parseProjectFile } from '../../../src/project-file/project/project-file.ts'
@@ -119,6 +120,8 @@ test('copies that would not protect the data are refused with their line', async
     [{ database: 'redis:8', copies: 3, settings: { 'min-replicas-to-write': 1 } }, /remove that setting/],
     [{ ...DB, copies: 3, settings: { max_wal_senders: 1 } }, /set it to at least 8/],
     [{ ...DB, copies: 3, settings: { promote_trigger_file: 'now' } }, /value of promote_trigger_file/],
+    [{ ...DB, copies: 'all' }, /must be 1 or 3, or auto/],
+    [{ ...DB, copies: 'auto', settings: { synchronous_commit: 'off' } }, /would not protect/],
     [{ ...DB, copies: '3' }, /must be 1 or 3, without quotes/],
     [{ path: '.', copies: 3 }, /use "count"/],
   ]
@@ -126,4 +129,35 @@ test('copies that would not protect the data are refused with their line', async
     await assert.rejects(read(t, { db }), new RegExp(`p2p.yaml\\D+\\d.*${message.source}`, 's'))
   await read(t, { db: { ...DB, copies: 3, settings: { synchronous_commit: 'remote_apply', fsync: true } } })
   assert.deepEqual((await expanded({ ...DB, copies: 1 })).managedDatabase, (await expanded(DB)).managedDatabase)
+})
+
+function withAutoCopies(more: object = {}, environment?: string) {
+  const { keys, database = assert.fail() } =
+    resolved({ db: { ...DB, copies: 'auto', ...more } }).get('db') ?? assert.fail()
+  const context = { file: { services: { db: keys } }, flags: { environment }, names: new Map([['db', 'shop-db']]) }
+  return { keys, database, autoCopies: autoCopiesOf(context, keys) }
+}
+
+test('"copies: auto" allows copies only in production, and without volumes or a fixed port', () => {
+  const services = [{ service: 'shop-db', count: 3, memoryMb: 512, cpus: 0 }]
+  for (const environment of [undefined, 'production'])
+    assert.deepEqual(withAutoCopies({ memory: 512 }, environment).autoCopies, { services, obstacle: undefined })
+
+  assert.match(withAutoCopies({}, 'staging').autoCopies?.obstacle ?? '', /not production/)
+  assert.match(withAutoCopies({ volumes: ['data:/data'] }).autoCopies?.obstacle ?? '', /volumes/)
+  assert.match(withAutoCopies({ ports: { sql: 5432 } }).autoCopies?.obstacle ?? '', /fixed port/)
+})
+
+test('with a coordinator of an earlier release, "copies: auto" keeps the copies that are deployed', async () => {
+  const { autoCopies, ...file } = withAutoCopies()
+  for (const copies of [undefined, 3]) {
+    const call = async (route: string, request?: { body: { options: object } }) => {
+      if (!request) return { deployments: [{ deployment: { service: 'shop-db', database: { copies } } }] }
+      if ('auto_copies' in request.body) throw new Error(`${route}: Unrecognized key: "auto_copies"`)
+      return { form: 'container', manifest: { managedDatabase: request.body.options } }
+    }
+    const service = { project: 'shop', service: 'shop-db', labels: {}, autoCopies }
+    const manifest = await manifestOf({ call } as never, service, file, () => {})
+    assert.equal(manifest.managedDatabase?.copies, copies)
+  }
 })

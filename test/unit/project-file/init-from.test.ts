@@ -258,7 +258,7 @@ services:
     'fly.toml': '',
   })
   assert.deepEqual(services, {
-    db: { database: 'postgres:16' },
+    db: { database: 'postgres:16', copies: 'auto' },
     site: {
       ...APP,
       build: { command: 'python3 css.py', dockerfile: false },
@@ -582,7 +582,7 @@ test('recognises a database by the examples and defaults of its variables', asyn
       },
       { web: { env: { SPRING_PROFILES_ACTIVE: 'postgres,jpa' } } },
     ],
-    [nodeApp('process.env.DATABASE_URL', ['pg', 'sqlite3']), { db: { database: 'postgres:17' } }],
+    [nodeApp('process.env.DATABASE_URL', ['pg', 'sqlite3']), { db: { database: 'postgres:17', copies: 'auto' } }],
     [nodeApp('new Pool({ ssl: { rejectUnauthorized: false } })', ['pg']), {}, /warning: server\.js may insist on TLS/],
     [nodeApp('sequelize.sync({ force: true })', ['pg']), {}, /warning: server\.js may empty the database/],
     [nodeApp('new Database("./data/a.db")', ['better-sqlite3']), { web: { volumes: ['data:data'] } }],

@@ -1,7 +1,12 @@
 import { Button, Checkbox, NativeSelect, TextInput } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import { type ChangeEvent, type FormEvent, useState } from 'react'
-import { DATABASE_KINDS, DATABASE_TITLES, type DatabaseKind } from '../../../../src/base/services/databases.ts'
+import {
+  DATABASE_KINDS,
+  DATABASE_TITLES,
+  type DatabaseKind,
+  newDatabaseText,
+} from '../../../../src/base/services/databases.ts'
 import { call } from '../../api/http.ts'
 import { useDeployments } from '../../live/use-deployments.ts'
 import type { ShownProject } from '../../live/use-projects.ts'
@@ -57,7 +62,7 @@ function DatabaseForm({ project, onClose }: { project: ShownProject; onClose: ()
         project={project}
         lines={[
           'services:',
-          `  ${key}: { database: "${database}" }`,
+          `  ${key}: ${newDatabaseText(database)}`,
           ...clients.flatMap((service) => [
             `  ${usualKey(project, service)}:`,
             '    env:',

@@ -4,6 +4,7 @@ import { deploymentOf, lastGood, type ServicePlan } from '../../plan/index.ts'
 import {
   addsStorage,
   type ServiceUse,
+  CLAIMED,
   claimOf,
   judgeChange,
   totalOf,
@@ -111,6 +112,27 @@ export class LimitChecks {
       refusals.push(refusal('diskMb', diskMb, effect, REDUCE.diskMb))
     }
     return { refusals, ...order }
+  }
+
+  /** Estimates whether a project would be within its limits with these services, before their bundles exist. */
+  wouldFit(
+    project: string,
+    services: readonly (Pick<Deployment, 'service' | 'count'> & Deployment['reserve'])[],
+  ): boolean {
+    const owner = this.ownerOf(project)
+    const { limits } = this.#needs.store.all().get(owner) ?? {}
+    if (!limits) return true
+
+    const nodes = this.#needs.reconciler.planNodes()
+    const claims = new Map<string, ServiceUse>(this.claimsOf(owner, project))
+    for (const { service, count, ...reserve } of services) {
+      const version = { count, reserve, placement: { labels: {} }, isStopped: false }
+      claims.set(service, claimOf([version], nodes, this.usage.get(owner)?.means.get(service)))
+    }
+
+    const total = totalOf(claims)
+    const { diskMb = 0 } = this.disks.get(owner) ?? {}
+    return diskMb <= (limits.diskMb ?? Infinity) && CLAIMED.every((each) => total[each] <= (limits[each] ?? Infinity))
   }
 
   /** Returns what no single instance of a project may exceed. */

@@ -63,7 +63,7 @@ import type * as servicesIn from './services/requests.ts'
 import type * as services from './services/schemas.ts'
 import type * as timelineIn from './timeline/requests.ts'
 import type * as timeline from './timeline/schemas.ts'
-import type { NODE_CHECK } from '../machines/contract/node-check.ts'
+import type { NODE_CHECK, PROJECT_CHECK } from '../machines/contract/node-check.ts'
 import type * as variables from '../deploy/contract/project-variables.ts'
 
 /** The schemas of each route that a client calls. A route without `response` returns no content, or a stream. */
@@ -203,6 +203,7 @@ export interface RouteSchemas {
   'POST /api/backups/{name}/restore': { body: typeof backups.RESTORE_BACKUP; response: typeof backups.BACKUP_OPERATION }
   'POST /api/backups/{name}/key': { response: typeof backups.BACKUP_KEY }
   'GET /api/node-check': { response: typeof NODE_CHECK }
+  'GET /api/projects/{project}/loss': { response: typeof PROJECT_CHECK }
   'GET /api/volumes': { response: typeof VOLUMES }
   'GET /api/data': { query: typeof servicesIn.UNUSED_DATA_QUERY; response: typeof UNUSED_DATA_LIST }
   'POST /api/data/{service}/{id}/restore': { body: typeof servicesIn.RESTORE_DATA_BODY }

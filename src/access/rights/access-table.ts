@@ -218,6 +218,7 @@ export const ACCESS = {
   'POST /api/projects/{project}/variables': { ...OPERATORS, scope: 'project' },
   'GET /api/projects/{project}/limits': { ...VIEWERS, scope: 'project' },
   'POST /api/projects/{project}/limits': ADMINS,
+  'GET /api/projects/{project}/loss': { ...VIEWERS, scope: 'project' },
   'GET /api/projects/{project}/definitions': { ...OPERATORS, scope: 'project' }, // may contain variables
   'POST /api/projects/{project}/plan': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
   'PUT /api/projects/{project}': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },

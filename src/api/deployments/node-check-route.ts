@@ -1,4 +1,6 @@
-import { NODE_CHECK } from '../../machines/contract/node-check.ts'
+import { z } from 'zod'
+import { PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
+import { NODE_CHECK, PROJECT_CHECK } from '../../machines/contract/node-check.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
@@ -16,5 +18,18 @@ export function registerNodeCheckRoute(app: App, needs: RouteNeeds): void {
       response: responses({ 200: NODE_CHECK }),
     },
     handler: async () => ({ nodes: await check().run() }),
+  })
+
+  app.route({
+    method: 'GET',
+    url: '/api/projects/:project/loss',
+    schema: {
+      operationId: 'getProjectLoss',
+      summary: 'Predict what the loss of a machine would cost a project',
+      tags: ['deployments'],
+      params: z.object({ project: PROJECT_NAME }),
+      response: responses({ 200: PROJECT_CHECK }),
+    },
+    handler: async ({ params }) => ({ loss: await check().ofProject(params.project) }),
   })
 }

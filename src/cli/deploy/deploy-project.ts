@@ -111,10 +111,19 @@ export async function deployProject(
     cli.stderr.write(loginWarnings(hosts, withNewAccess))
   }
   const services = body.services.map(({ service }) => service)
-  cli.stderr.write(
-    (await Promise.all([addressLines(session, services), checkedPages(cli, session, services)])).join(''),
-  )
+  const summary = await Promise.all([
+    project.preview ? '' : lossLine(session, project.name),
+    addressLines(session, services),
+    checkedPages(cli, session, services),
+  ])
+  cli.stderr.write(summary.join(''))
   return 0
+}
+
+/** Never rejects, because the deploy has succeeded, and coordinators before 3.17 lack the route. */
+async function lossLine(session: Session, project: string): Promise<string> {
+  const answer = await session.call('GET /api/projects/{project}/loss', { params: { project } }).catch(() => undefined)
+  return answer?.loss ? `${plain(answer.loss.text)}\n` : ''
 }
 
 /** @returns the exit code */

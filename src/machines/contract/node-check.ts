@@ -34,7 +34,24 @@ export type NodeLoss = z.infer<typeof NODE_LOSS>
 
 export const NODE_CHECK = z.object({ nodes: z.array(NODE_LOSS) })
 
+const PROJECT_LOSS = z.object({
+  survives: describe(
+    z.boolean(),
+    'Whether the project recovers from the loss of any one node by itself, with all its data',
+  ),
+  text: describe(z.string(), 'What the worst loss would cost, and what would change that'),
+})
+export type ProjectLoss = z.infer<typeof PROJECT_LOSS>
+
+export const PROJECT_CHECK = z.object({
+  loss: describe(
+    PROJECT_LOSS.optional(),
+    'Absent for a preview, for a project that runs nothing, and while a new leader does not know',
+  ),
+})
+
 export interface NodeCheck {
   /** Returns a row for every online node, and for every offline node that something is waiting for. */
   run(): Promise<NodeLoss[]>
+  ofProject(project: string): Promise<ProjectLoss | undefined>
 }

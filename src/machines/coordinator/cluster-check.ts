@@ -6,7 +6,7 @@ import { nodeList } from '../../base/cluster/peer-paths.ts'
 import type { Clock } from '../../base/time.ts'
 import type { DeployPlan } from '../../deploy/contract/deployment.ts'
 import type { HostRouter } from '../../deploy/contract/host-steps.ts'
-import type { NodeCheck, NodeLoss } from '../contract/node-check.ts'
+import type { NodeCheck, NodeLoss, ProjectLoss } from '../contract/node-check.ts'
 import type { AssignmentReport } from '../../deploy/model.ts'
 import { storesData } from '../../deploy/plan/data-affinity.ts'
 import { deploymentOf, type ServicePlan } from '../../deploy/plan/index.ts'
@@ -18,7 +18,8 @@ import { replicationStatus } from '../../databases/coordinator/replication-statu
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
-import { describeLoss } from './describe-loss.ts'
+import { describeLoss, type LossFacts } from './describe-loss.ts'
+import { projectLoss } from './project-loss.ts'
 
 /** The check yields to the event loop once it has run for this long. */
 const SLICE_MS = 2
@@ -49,12 +50,38 @@ export class ClusterCheck implements NodeCheck {
   }
 
   async #check(): Promise<NodeLoss[]> {
-    const { clock, reconciler, router } = this.#needs
-    if (!reconciler.hasHeardFromNodes() || !router())
+    const { router } = this.#needs
+    if (!this.#isInformed())
       throw new StorageError(
         'P2P_CLUSTER_NO_LEADER',
         'The leader has just started, and has not heard from all nodes yet. Try again in 30 s',
       )
+    const { facts, predictor } = this.#present()
+    const rows = await this.#inSlices(facts.nodes, ({ nodeId }) => {
+      const row = describeLoss(predictor.predict(nodeId), facts)
+      const visitors = router()?.zones?.visitorsWithout(nodeId, row.loses_control) ?? []
+      return visitors.length > 0 ? { ...row, visitors } : row
+    })
+    return rows.filter((row) => !row.is_offline || row.stays_down.length + row.data_at_risk.length > 0)
+  }
+
+  async ofProject(project: string): Promise<ProjectLoss | undefined> {
+    const isOwn = (plan: ServicePlan): boolean =>
+      deploymentOf(plan).project === project && !isPreview(deploymentOf(plan))
+    const isRunning = this.#needs.state.plans().some((plan) => isOwn(plan) && plan.nodes.length > 0)
+    if (!isRunning || !this.#isInformed()) return undefined
+
+    const { facts, predictor } = this.#present()
+    const losses = await this.#inSlices(facts.nodes, ({ nodeId }) => predictor.predict(nodeId))
+    return projectLoss(project, losses, facts)
+  }
+
+  #isInformed(): boolean {
+    return this.#needs.reconciler.hasHeardFromNodes() && this.#needs.router() !== undefined
+  }
+
+  #present(): { facts: LossFacts; predictor: LossPredictor } {
+    const { clock, reconciler } = this.#needs
     const input = this.#input()
     const backups = this.#needs.backups()
     const deployments = new Map(input.plans.map((plan) => [plan.service, deploymentOf(plan)]))
@@ -83,12 +110,7 @@ export class ClusterCheck implements NodeCheck {
       ...input,
       copyReports: (service) => ({ report: (nodeId) => reportOf(service, nodeId)?.replica }),
     })
-    const rows = await this.#inSlices(input.nodes, ({ nodeId }) => {
-      const row = describeLoss(predictor.predict(nodeId), facts)
-      const visitors = router()?.zones?.visitorsWithout(nodeId, row.loses_control) ?? []
-      return visitors.length > 0 ? { ...row, visitors } : row
-    })
-    return rows.filter((row) => !row.is_offline || row.stays_down.length + row.data_at_risk.length > 0)
+    return { facts, predictor }
   }
 
   /**

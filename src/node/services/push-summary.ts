@@ -17,6 +17,7 @@ import { formatHost } from '../../gateway/index.ts'
 import type { PlannedPush } from '../../pushes/contract/push-account.ts'
 import type { PushSummary } from '../../pushes/coordinator/repositories/watcher-needs.ts'
 import { parseHostPort } from '../../transport/index.ts'
+import type { NodeCheck } from '../../machines/contract/node-check.ts'
 import type { ControlPlaneNeeds } from '../control/coordinator-parts.ts'
 
 /** Enough for an error message and its stack. */
@@ -28,6 +29,7 @@ interface SummaryNeeds {
   deployments: Pick<Orchestrator, 'list'>
   serviceBackups: Pick<ServiceBackups, 'list'>
   gatewayAdmin: Pick<GatewayAdmin, 'hosts' | 'gateways' | 'certificateOf'>
+  nodeCheck: Pick<NodeCheck, 'ofProject'>
   zones: Pick<Zones, 'list'>
   logs: ControlPlaneNeeds['coordinator']['logs']
 }
@@ -40,7 +42,7 @@ export function createPushSummary(needs: SummaryNeeds): PushSummary {
   }
 }
 
-async function operationText({ logs }: SummaryNeeds, operation: OperationStatus): Promise<string> {
+async function operationText({ logs, nodeCheck }: SummaryNeeds, operation: OperationStatus): Promise<string> {
   const { state, steps, message, atMs: sinceMs } = operation
   const lines: string[] = []
 
@@ -55,6 +57,9 @@ async function operationText({ logs }: SummaryNeeds, operation: OperationStatus)
 
   const isDone = state === 'succeeded' && !steps.some(({ rollout }) => pageFailure(rollout?.pages))
   if (message !== undefined) lines.push(isDone ? `Done: ${message}` : message)
+
+  const loss = isDone ? await nodeCheck.ofProject(operation.subject) : undefined
+  if (loss) lines.push(loss.text)
   return lines.join('\n')
 }
 

@@ -917,6 +917,7 @@ function answersOf(options: StubOptions): Record<string, unknown> {
     },
     '/api/hosts': { hosts: HOSTS },
     '/api/node-check': NODE_CHECK,
+    '/api/projects/tickets/loss': { loss: { survives: true, text: 'tickets survives the loss of any one machine' } },
     '/api/coordinators': {
       store: 'etcd',
       leader: 'coordinator-1',

@@ -196,6 +196,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
         'projects/{project}',
         'projects/{project}/revisions',
         'projects/{project}/limits',
+        'projects/{project}/loss',
         'projects/{project}/variables',
         'projects/{project}/revisions/{revision}/builds',
         'operations',

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { CopiedShop } from '../databases/replication/copied-shop.ts'
 import { Shop, type ShopFile } from '../deploy/coordinator/shop-file.ts'
 
 test('a deploy has one note if the loss of a node would leave more down, and none otherwise', async (t) => {
@@ -25,4 +26,27 @@ test('a deploy has one note if the loss of a node would leave more down, and non
   assert.deepEqual(await harmful(), [[home, false, 'all of shop-db,all of shop-wiki']])
   await shop.cluster.killWorker(home)
   assert.deepEqual(await harmful(), [[home, true, 'all of shop-db,all of shop-wiki']])
+})
+
+test('a project is told its own worst loss and the next fix, until it survives any one machine', async (t) => {
+  const shop = await CopiedShop.create(t, 2)
+  const line = async () => (await shop.leader.nodeCheck.ofProject('shop'))?.text ?? ''
+  await shop.deploy({ db: { database: 'postgres' }, web: { url: 'db' } })
+  await shop.deploy({ wiki: { volumes: ['pages'] } }, { project: 'other' })
+  assert.match(
+    await line(),
+    /^Losing w\d would stop shop-db, shop-web until you act, and cost all of shop-db\. Back up shop-db to another/,
+  )
+
+  await shop.backUp()
+  await shop.startWorker()
+  assert.match(await line(), /and cost the last \d+ s of shop-db\. Add "copies: 3" to shop-db/)
+
+  await shop.deploy({ db: { database: 'postgres', copies: 3 }, web: { url: 'db' } })
+  assert.equal(await line(), 'shop survives the loss of any one machine, after a short pause')
+  assert.equal(await shop.leader.nodeCheck.ofProject('unknown'), undefined)
+
+  await shop.cluster.killWorker(shop.primary ?? '')
+  await shop.wait(40)
+  assert.match(await line(), /would stop shop-db, shop-web until you act.*Bring back all copies of shop-db/)
 })

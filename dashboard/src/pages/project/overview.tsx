@@ -8,6 +8,7 @@ import { Proposals } from '../../components/projects/proposals.tsx'
 import { Previews } from '../../components/projects/previews.tsx'
 import { ProjectActions } from '../../components/projects/project-actions.tsx'
 import { ProjectLimits } from '../../components/projects/project-limits.tsx'
+import { ProjectLoss } from '../../components/projects/project-loss.tsx'
 import { ProjectRepository } from '../../components/repositories/project-repository.tsx'
 import { Section } from '../../components/section.tsx'
 import { useOpenProject } from '../../live/use-open-project.ts'
@@ -58,6 +59,7 @@ export function OverviewTab() {
           ) : (
             <Empty title="No services">Any volumes and secrets are kept for the next deploy.</Empty>
           )}
+          {!project.preview && project.services.length > 0 && <ProjectLoss project={name} />}
         </Section>
         {!project.preview && project.services.length > 0 && <ProjectLimits project={name} />}
         <Previews project={project} />

@@ -163,6 +163,7 @@ export class NodeBackups {
 
   async #perform(task: BackupTask, run: Run): Promise<TaskResult> {
     if (task.action === 'probe') return this.#probe(run.signal)
+    if (task.action === 'survey') return this.#survey(task)
     if (task.action === 'try') return { trial: await (await this.#database(task.service, run.signal)).try(run.signal) }
     if (task.action === 'dump_old' || task.action === 'load_new') {
       const { service } = task
@@ -219,6 +220,12 @@ export class NodeBackups {
         WRITE_AHEAD_LOG.store({ run: script, repository, signal, onProgress }, task),
       )
     })
+  }
+
+  async #survey({ directory, entries_max: entriesMax }: TaskOf<'survey'>): Promise<TaskResult> {
+    const { data } = this.#needs
+    if (!(await data.has(directory))) return { survey: { entries: 0, bytes: 0, fingerprint: '' } }
+    return { survey: await data.live.survey(directory, entriesMax) }
   }
 
   async #probe(signal: AbortSignal): Promise<TaskResult> {
@@ -398,6 +405,7 @@ export class NodeBackups {
 }
 
 function queueOf(task: BackupTask): string | symbol {
+  if (task.action === 'survey') return Symbol()
   if (task.action === 'store_log') return task.repository.name
   if (task.action === 'dump_old' || task.action === 'load_new') return task.service
   return 'directory' in task ? task.directory : Symbol()

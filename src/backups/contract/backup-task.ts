@@ -88,6 +88,7 @@ export const BACKUP_TASK = z.discriminatedUnion('action', [
     /** Keeps the log after a physical backup. It continues `chain` if the server still has its slot, and otherwise begins `next`. */
     log: z.strictObject({ chain: LOG_CHAIN.optional(), next: LOG_CHAIN }).optional(),
   }),
+  z.strictObject({ action: z.literal('survey'), directory: DIRECTORY_NAME, entries_max: z.int().min(1) }),
   /** The halves of a major upgrade. The service is held, and has its old image for the first and its new one for the second. */
   z.strictObject({ action: z.literal('dump_old'), service: DIRECTORY_NAME }),
   z.strictObject({ action: z.literal('load_new'), service: DIRECTORY_NAME }),
@@ -164,6 +165,8 @@ const TASK_RESULT = z.object({
   is_log_missing: z.boolean().optional(),
   /** The time of each chain's last stored change. */
   log_ends: z.record(LOG_CHAIN, TIME).optional(),
+  /** See `LiveData.survey`. */
+  survey: z.object({ entries: z.number(), bytes: z.number(), fingerprint: z.string().max(64) }).optional(),
   check_ms: z.number().optional(),
   warning: TEXT.optional(),
   notes: z.array(TEXT).max(32).optional(),

@@ -26,6 +26,8 @@ import { hasChains, isContinuous, logRepository } from './log-periods.ts'
 import { databaseFolderOf, databaseFolderText } from './left-out.ts'
 import { configureBackups, type ConfigureRequest } from './configure-backups.ts'
 import type { BackupMakerNeeds } from './backup-maker-needs.ts'
+import { surveyFiles, wantsInterimBackups } from './interim-policy.ts'
+import { INTERIM_KEPT, pruneInterimBackups } from './prune-interim-backups.ts'
 import { canCopy } from './backup-method.ts'
 import {
   isAt,
@@ -44,16 +46,16 @@ export type ConfiguredRecord = BackupRecord & { settings: BackupSettings }
 export interface BackupRun {
   isScheduled: boolean
   /** The restore point that the backup belongs to. */
-  point: string | undefined
+  point?: string | undefined
+  isInterim?: true
 }
 
 /** What stays the same throughout one attempt at a backup, even if the directory's record changes. */
-interface BackupAttempt {
+interface BackupAttempt extends BackupRun {
   directory: DataDirectory
   settings: BackupSettings
   repository: RepositoryAccess
   format: BackupFormat
-  point: BackupRun['point']
   /** The node that has the data. */
   nodeId: NodeId
   /** The node that may delete from the repository. */
@@ -145,13 +147,14 @@ export class BackupMaker {
   }
 
   /** Records the outcome, unless this node stops leading. */
-  async backUp(directory: DataDirectory, { isScheduled, point }: BackupRun, operation: BackupWork): Promise<string> {
+  async backUp(directory: DataDirectory, run: BackupRun, operation: BackupWork): Promise<string> {
+    const { isScheduled, point } = run
     const { clock, records } = this.#needs
     const { name } = directory
     const attempt = (failedAttempts: number) =>
       isScheduled ? { attemptedMs: clock.wallMs(), attemptedPoint: point, failedAttempts } : {}
     try {
-      const message = await this.#backUp(directory, point, operation)
+      const message = await this.#backUp(directory, run, operation)
       await records.update(name, { begunMs: undefined, ...attempt(0) })
       return message
     } catch (error) {
@@ -167,7 +170,7 @@ export class BackupMaker {
   }
 
   /** Checks that there is something to back up, prepares the repository, and makes the backup. */
-  async #backUp(directory: DataDirectory, point: string | undefined, operation: BackupWork): Promise<string> {
+  async #backUp(directory: DataDirectory, run: BackupRun, operation: BackupWork): Promise<string> {
     const { records, tasks, leader } = this.#needs
     const { name, writer: nodeId, plan } = directory
     const { settings, password } = this.#record(name)
@@ -190,12 +193,11 @@ export class BackupMaker {
     // After a failure, pruning comes first: the destination may be full, and the policy may have been tightened since.
     // Any other cause fails the backup itself again.
     const record = this.#record(name)
-    if (record.failure && record.backups.length > 1) {
-      const attempted = { ...record, unfinished: (record.unfinished ?? 0) + 1 }
-      await this.#prune(pruner, repository, attempted, operation).catch(() => operation.signal.throwIfAborted())
-    }
+    const attempt = { ...run, directory, settings, repository, format, nodeId, pruner }
+    if (record.failure && record.backups.length > 1)
+      await this.#prune(attempt, (record.unfinished ?? 0) + 1, operation).catch(() => operation.signal.throwIfAborted())
 
-    return this.#runAttempt({ directory, settings, repository, format, point, nodeId, pruner }, operation)
+    return this.#runAttempt(attempt, operation)
   }
 
   /** Returns the current record. Other operations may replace it during any `await`. */
@@ -243,6 +245,10 @@ export class BackupMaker {
     const hasLog = physicalBackupsOf(format) !== undefined && isContinuous(this.#record(name))
     if (hasLog) await this.#needs.continuousBackups().prepare(directory, nodeId, operation)
 
+    // A file that changes during the backup must cause another one, so the fingerprint is taken first.
+    const survey = wantsInterimBackups(before)
+      ? await surveyFiles(tasks, directory, operation).catch(() => {})
+      : undefined
     const result = await this.#runBackupTask(attempt, hasLog, operation)
     const { backup, unreadable, warning, notes = [] } = result
     if (!backup) return this.#skipEmpty(name, operation)
@@ -258,6 +264,7 @@ export class BackupMaker {
     }
 
     await this.#recordBackup(attempt, before, backup, warning)
+    if (survey) await records.updateInterim(name, { fingerprint: survey.fingerprint })
     if (hasLog) {
       await this.#recordChain(name, result)
       // A new primary can continue the chain only from a piece that follows this backup.
@@ -298,7 +305,7 @@ export class BackupMaker {
 
   /** Adds a backup to the directory's record. @param before the record as it was when the attempt began */
   #recordBackup(
-    { directory, format, point }: BackupAttempt,
+    { directory, format, point, isInterim }: BackupAttempt,
     before: BackupRecord,
     backup: ServiceBackup,
     warning: string | undefined,
@@ -313,6 +320,10 @@ export class BackupMaker {
     // The service may have been removed meanwhile, which makes this its last backup.
     if (this.#record(name).inherited !== before.inherited) update.inherited = backups.map(({ id }) => id)
     if (backup.server) update.server = { artifact: deployment.artifact, majorVersion: backup.server.major_version }
+
+    // A node must not get an earlier backup pruned by reporting its ID again.
+    if (isInterim && before.backups.every(({ id }) => id !== backup.id))
+      update.interim = { ...before.interim, ids: [backup.id, ...(before.interim?.ids ?? [])] }
 
     return this.#needs.records.update(name, {
       ...update,
@@ -332,14 +343,34 @@ export class BackupMaker {
   }
 
   /** Returns a warning if pruning fails, because the new backup is good regardless. */
-  #tryToPrune({ directory, repository, pruner }: BackupAttempt, operation: BackupWork): Promise<string | undefined> {
-    return this.#prune(pruner, repository, this.#record(directory.name), operation).catch((error: unknown) =>
+  #tryToPrune(attempt: BackupAttempt, operation: BackupWork): Promise<string | undefined> {
+    const { unfinished = 1 } = this.#record(attempt.directory.name)
+    return this.#prune(attempt, unfinished, operation).catch((error: unknown) =>
       cutReason(`Old backups were not removed. ${messageOf(error)}`),
     )
   }
 
+  /**
+   * The retention policy must not see interim backups, or it would keep them in place of those that a project's other
+   * data was backed up with. So it waits for the scheduled backup that replaces them.
+   * @param unfinished see `BackupRecord.unfinished`; it includes this attempt
+   */
+  async #prune(attempt: BackupAttempt, unfinished: number, operation: BackupWork): Promise<undefined> {
+    const { directory, pruner, repository, isScheduled } = attempt
+    const record = this.#record(directory.name)
+    const interimCount = record.interim?.ids?.length ?? 0
+    if (isScheduled || interimCount === 0 || !wantsInterimBackups(record)) {
+      await pruneInterimBackups(this.#needs, attempt, 0, operation)
+      return this.#applyRetention(pruner, repository, { ...this.#record(directory.name), unfinished }, operation)
+    }
+
+    if (interimCount > INTERIM_KEPT.max) await pruneInterimBackups(this.#needs, attempt, INTERIM_KEPT.min, operation)
+    await this.#needs.records.update(directory.name, { unfinished: unfinished - 1 })
+    return undefined
+  }
+
   /** restic's policy counts every snapshot, so a node that may only add could otherwise push the good ones out with made-up ones. */
-  async #prune(
+  async #applyRetention(
     nodeId: NodeId,
     repository: RepositoryAccess,
     {

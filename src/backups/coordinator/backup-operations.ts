@@ -14,7 +14,7 @@ export const SCHEDULE = 'schedule'
 
 /** `open` completes a default schedule, and `relocate` continues one on another node. */
 export type BackupRequest =
-  | { type: 'backup'; point?: string | undefined }
+  | { type: 'backup'; point?: string | undefined; isInterim?: true }
   | { type: 'scan'; nodeId: NodeId }
   | { type: 'set'; change: Parameters<ServiceBackups['set']>[1] }
   | { type: 'verify' | 'open' | 'relocate' }

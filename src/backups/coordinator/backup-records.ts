@@ -81,6 +81,18 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   /** How a database is read, and why if that is not the best way. Absent for schedules from before 3.5, which keep their dumps. */
   method?: { kind: 'physical' | 'logical' | 'files'; reason?: string | undefined } | undefined
   log?: LogRecord | undefined
+  /** Set for volumes whose default schedule began with 3.17 or later. */
+  interim?: InterimRecord | undefined
+}
+
+/** The state of the backups between the scheduled ones. */
+interface InterimRecord {
+  /** The backups that the next scheduled one replaces, newest first. */
+  ids?: string[]
+  /** Of the files, just before the newest backup began. */
+  fingerprint?: string | undefined
+  /** Why there are none, as a clause. */
+  obstacle?: string | undefined
 }
 
 export interface NodeRepository extends Pick<BackupRecord, 'installation' | 'backups'> {
@@ -187,6 +199,10 @@ export class BackupRecords {
   /** Its `ends` are added to those of the other chains. */
   updateLog(name: string, change: Partial<LogRecord>): Promise<void> {
     return this.#change(name, ({ log }) => ({ log: { ...log, ...change, ends: { ...log?.ends, ...change.ends } } }))
+  }
+
+  updateInterim(name: string, change: InterimRecord): Promise<void> {
+    return this.#change(name, ({ interim }) => ({ interim: { ...interim, ...change } }))
   }
 
   #change(name: string, change: (before: Partial<BackupRecord>) => Partial<BackupRecord>): Promise<void> {

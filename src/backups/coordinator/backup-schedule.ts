@@ -3,6 +3,7 @@ import type { Timer } from '../../base/time.ts'
 import { SCHEDULE } from './backup-operations.ts'
 import { scheduleOf } from './backup-records.ts'
 import { BackupRelocations } from './backup-relocations.ts'
+import { InterimBackups } from './interim-backups.ts'
 import { scheduledPointId } from './restore-points.ts'
 import type { BackupParts } from './backup-parts.ts'
 
@@ -23,6 +24,7 @@ export function backupSchedule(parts: BackupParts) {
     isFullyBusy,
     startDue,
   })
+  const interim = new InterimBackups(parts, isFullyBusy)
   let timers: Timer[] = []
   let unsubscribe: (() => void) | undefined
 
@@ -39,6 +41,7 @@ export function backupSchedule(parts: BackupParts) {
       clock.every(CHECK_MS, () => {
         startDue()
         if (needs.recovery.pendingSinceMs !== undefined) return
+        interim.startDue()
         Promise.all([relocations.check(), lost.observe(() => facts.directories())]).catch((error: unknown) =>
           log.warning('Failed to check the destinations of backups', { reason: messageOf(error) }),
         )
@@ -50,7 +53,7 @@ export function backupSchedule(parts: BackupParts) {
   async function stop(): Promise<void> {
     unsubscribe?.()
     for (const timer of timers) timer.cancel()
-    await Promise.all([operations.stop(), continuous.stop()])
+    await Promise.all([operations.stop(), continuous.stop(), interim.stop()])
   }
 
   /** Opens the repositories of the new databases that have become healthy. */

@@ -29,7 +29,7 @@ export function backupStep(
     switch (request.type) {
       case 'backup':
         await relocations.relocate(name, work, true)
-        return maker.backUp(facts.directory(name), { isScheduled: by === SCHEDULE, point: request.point }, work)
+        return maker.backUp(facts.directory(name), { ...request, isScheduled: by === SCHEDULE }, work)
       case 'verify': {
         const part = facts.newest(name)
         return continuous.replaying(name, part.backup.server?.chain, work, (each) => restores.verify(part, each))

@@ -17,6 +17,7 @@ import type { BackupStores } from './backup-stores.ts'
 import type { BackupTasks } from './backup-tasks.ts'
 import { engineIn, holdsVolumes, refusal } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
+import { interimText } from './interim-policy.ts'
 import { databaseFolderOf, liveBackupText } from './left-out.ts'
 import { LOG_SUFFIX } from './log-periods.ts'
 
@@ -146,6 +147,7 @@ export class DefaultBackups {
         isScheduled: true,
         isDefault: true,
         isPending: true,
+        interim: settings.live ? { ...records.all.get(name)?.interim } : undefined,
         sinceMs: clock.wallMs(),
         attemptedMs: undefined,
         failure: undefined,
@@ -244,7 +246,7 @@ export class DefaultBackups {
     const to = record?.location ? settings.to : this.#destinationFor(settings.to, nodes)
     const reason = this.#destinationReason(to, settings, nodes)
     const note = `${name} will be backed up ${settings.continuous ? 'continuously ' : ''}to ${to}, ${reason}`
-    return database ? note : `${note}. ${liveBackupText(name)}`
+    return database ? note : `${note}. ${interimText(name, settings)}. ${liveBackupText(name)}`
   }
 
   #destinationReason(chosen: string, { to: preferred }: BackupSettings, nodes: readonly NodeId[]): string {

@@ -10,6 +10,7 @@ import {
 import { engineOfFormat, physicalBackupsOf } from '../../databases/engines/engines.ts'
 import type { Deployment } from '../../deploy/contract/deployment.ts'
 import type { BackupRecord } from './backup-records.ts'
+import { interimText } from './interim-policy.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 
 /** Returns the folder of the node in which a database's container keeps its files. No backup can restore those. */
@@ -37,8 +38,10 @@ export function unmountedDataWarnings({ job, env }: Deployment, service: PackedS
 export function adviceFor(
   name: string,
   format: BackupFormat,
-  { method, isFromFile, isDefault, settings }: BackupRecord,
+  { method, isFromFile, isDefault, settings, interim }: BackupRecord,
 ): string | undefined {
+  if (isDefault && settings?.live && interim)
+    return `${interimText(name, settings, interim.obstacle)}. ${liveBackupText(name)}`
   if (isDefault && settings?.live) return liveBackupText(name)
   if (method?.reason !== undefined) return fallbackText(name, method)
   if (method || physicalBackupsOf(format) || !engineOfFormat(format)?.physical) return undefined

@@ -51,6 +51,7 @@ export const NODE_FEATURES = {
   hostname: "a container's hostname or domainname",
   imageBuilds: 'building a Dockerfile',
   imageVariables: "recognising a database by its image's variables",
+  interimBackups: 'backing up a volume whenever it has changed',
   keptPaths: 'the key "keep" and p2p data keep',
   logTimelines: 'continuing a continuous backup on a new primary',
   name: '--name',

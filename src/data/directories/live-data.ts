@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import { mkdir } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { messageOf } from '../../base/errors.ts'
@@ -73,6 +74,30 @@ export class LiveData {
     } finally {
       await removeData(scratch).catch(() => {})
     }
+  }
+
+  /** Counts the files and links, up to one more than `entriesMax`. The fingerprint changes if one is written, renamed or deleted. */
+  async survey(
+    directoryName: string,
+    entriesMax: number,
+  ): Promise<{ entries: number; bytes: number; fingerprint: string }> {
+    const root = this.#needs.directoryOf(directoryName)
+    const engine = await this.#engineFor(directoryName)
+    await using tree = await DataTree.open(root, { engine, skipped: await skippedIn(root, true) })
+    const hash = createHash('sha256')
+    let entries = 0
+    let bytes = 0
+
+    for await (const entry of tree.list()) {
+      // Merely reading a SQLite database, as a backup does, touches its index file and its directory.
+      if (entry.kind === 'directory' || entry.path.endsWith('-shm')) continue
+
+      const state = entry.kind === 'file' ? [entry.sizeBytes, entry.modifiedMs] : 'target' in entry && entry.target
+      hash.update(JSON.stringify([entry.path, state]))
+      if (entry.kind === 'file') bytes += entry.sizeBytes
+      if (++entries > entriesMax) break
+    }
+    return { entries, bytes, fingerprint: hash.digest('hex') }
   }
 
   /** Makes the first pass of a backup. @throws if that is impossible, for example for lack of space */

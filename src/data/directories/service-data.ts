@@ -28,7 +28,7 @@ export interface ServiceData extends OutgoingMoves, IncomingMoves, DataImports {
   freeBytes(directoryName: string): Promise<number>
   /** Whether the service's data directory contains any data. */
   has(directoryName: string): Promise<boolean>
-  readonly live: Pick<LiveData, 'archive' | 'snapshot' | 'sendAhead'>
+  readonly live: Pick<LiveData, 'archive' | 'snapshot' | 'survey' | 'sendAhead'>
   /** Streams the data as a tar archive. It must not change meanwhile. */
   archive(directoryName: string, onNote: (note: string) => void, options?: ArchiveOptions): AsyncIterable<Uint8Array>
   /** Lists the services that have a directory on this node, including removed services. */

@@ -1,0 +1,77 @@
+import { messageOf } from '../../base/errors.ts'
+import { MINUTE_MS } from '../../base/time.ts'
+import type { BackupParts } from './backup-parts.ts'
+import { awaitsRestore } from './backup-records.ts'
+import { newBackupWork } from './backup-work.ts'
+import { interimObstacle, surveyFiles, wantsInterimBackups } from './interim-policy.ts'
+
+const EVERY_MS = 5 * MINUTE_MS
+
+/** Looks for changed volumes, one at a time, and starts their backups. */
+export class InterimBackups {
+  readonly #parts: BackupParts
+  readonly #isFullyBusy: () => boolean
+  readonly #checkedMs = new Map<string, number>()
+  readonly #stopping = new AbortController()
+  #checking: Promise<void> | undefined
+
+  constructor(parts: BackupParts, isFullyBusy: () => boolean) {
+    this.#parts = parts
+    this.#isFullyBusy = isFullyBusy
+  }
+
+  startDue(): void {
+    this.#checking ??= this.#checkAll().finally(() => (this.#checking = undefined))
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping.abort(new Error('The coordinator stopped leading'))
+    await this.#checking
+  }
+
+  /** Never rejects. */
+  async #checkAll(): Promise<void> {
+    const { needs, records } = this.#parts
+    const lastMs = (name: string): number => this.#checkedMs.get(name) ?? records.all.get(name)?.sinceMs ?? 0
+    const wanted = [...records.all].flatMap(([name, record]) => (wantsInterimBackups(record) ? name : []))
+
+    // The one that has waited longest comes first, so that none is starved on a busy cluster.
+    for (const name of wanted.sort((a, b) => lastMs(a) - lastMs(b))) {
+      const isDue = Math.abs(needs.clock.wallMs() - lastMs(name)) >= EVERY_MS
+      if (!isDue || !this.#mayStart(name)) continue
+
+      this.#checkedMs.set(name, needs.clock.wallMs())
+      await this.#check(name).catch((error: unknown) =>
+        needs.log.warning('Failed to look for changes to a volume', { service: name, reason: messageOf(error) }),
+      )
+    }
+  }
+
+  #mayStart(name: string): boolean {
+    const { facts, records, operations, stores, lost } = this.#parts
+    const record = records.all.get(name)
+    const directory = facts.directories().get(name)
+    if (!record || !directory || !wantsInterimBackups(record) || this.#stopping.signal.aborted) return false
+    // A backup of empty data would hide the one that the user is about to restore.
+    if (record.isPending || awaitsRestore(record) || lost.isLost(directory)) return false
+
+    const { hold, move } = directory.plan
+    if (hold || move || facts.isRestoring(name) || operations.running(name) > 0) return false
+    return !facts.isUnavailable(directory) && !stores.isUnavailable(record) && !this.#isFullyBusy()
+  }
+
+  async #check(name: string): Promise<void> {
+    const { facts, records, tasks, operations } = this.#parts
+    const { signal } = this.#stopping
+    const work = newBackupWork('backup', '', signal)
+    const survey = await surveyFiles(tasks, facts.directory(name), work).catch(() => void signal.throwIfAborted())
+
+    const { settings, interim } = facts.configured(name)
+    const obstacle = interimObstacle(survey, settings)
+    if (obstacle !== interim?.obstacle) await records.updateInterim(name, { obstacle })
+
+    const hasChanged = survey !== undefined && survey.entries > 0 && survey.fingerprint !== interim?.fingerprint
+    if (hasChanged && obstacle === undefined && this.#mayStart(name))
+      operations.startUnattended(name, { type: 'backup', isInterim: true }, 'interim backup')
+  }
+}

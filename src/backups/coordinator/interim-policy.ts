@@ -1,0 +1,47 @@
+/* Small volumes with a default schedule are also backed up between the scheduled times, whenever their files have changed. */
+import { formatBytes } from '../../base/binary/bytes.ts'
+import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
+import type { TaskResult } from '../contract/backup-task.ts'
+import { type BackupSettings, destinationOf } from '../contract/service-backups.ts'
+import type { BackupRecord } from './backup-records.ts'
+import type { BackupTasks } from './backup-tasks.ts'
+import type { BackupWork } from './backup-work.ts'
+
+const ENTRIES_MAX = 20_000
+/** Each backup reads all files and then the repository, which a provider of object storage may charge for. */
+const BYTES_MAX = { ownDisk: 512 * 2 ** 20, remote: 16 * 2 ** 20 }
+
+export function wantsInterimBackups({ isScheduled, isDefault, interim, settings }: BackupRecord): boolean {
+  return isScheduled === true && isDefault === true && interim !== undefined && settings?.live === true
+}
+
+/** Says how often a volume is backed up. @param obstacle why that is only at its scheduled times */
+export function interimText(name: string, settings: BackupSettings, obstacle?: string): string {
+  if (obstacle !== undefined)
+    return `${name} is backed up only on its schedule, and not every 5 minutes, because ${obstacle}`
+  return `Changes to ${name} are backed up every 5 minutes, as long as it holds at most ${formatBytes(bytesMaxAt(settings))}`
+}
+
+/** Asks a directory's node for the size and fingerprint of its files. @returns undefined if that node cannot tell */
+export async function surveyFiles(
+  tasks: BackupTasks,
+  { name, writer }: DataDirectory,
+  work: BackupWork,
+): Promise<TaskResult['survey']> {
+  if (writer === undefined || !tasks.supports(writer, 'interimBackups')) return undefined
+  const { survey } = await tasks.run(writer, { action: 'survey', directory: name, entries_max: ENTRIES_MAX }, work)
+  return survey
+}
+
+/** Says why frequent backups would not be cheap, if so. */
+export function interimObstacle(survey: TaskResult['survey'], settings: BackupSettings): string | undefined {
+  if (!survey) return 'its node could not list its files, or runs an earlier release'
+  if (survey.entries > ENTRIES_MAX) return `it has more than ${ENTRIES_MAX} files`
+
+  const bytesMax = bytesMaxAt(settings)
+  return survey.bytes > bytesMax ? `it holds more than ${formatBytes(bytesMax)}` : undefined
+}
+
+function bytesMaxAt({ to }: BackupSettings): number {
+  return destinationOf(to).kind === 'url' ? BYTES_MAX.remote : BYTES_MAX.ownDisk
+}

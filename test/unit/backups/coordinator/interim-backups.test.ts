@@ -1,0 +1,117 @@
+import assert from 'node:assert/strict'
+import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { DatabaseSync } from 'node:sqlite'
+import { type TestContext, test } from 'node:test'
+import type { BackupTask, TaskEvent } from '../../../../src/backups/contract/backup-task.ts'
+import type { ServiceBackup } from '../../../../src/backups/contract/service-backups.ts'
+import { createServiceData } from '../../../../src/data/index.ts'
+import { systemFiles } from '../../../../src/platform/index.ts'
+import { temporaryDirectory } from '../../../support/temporary-directory.ts'
+import { Shop } from '../../deploy/coordinator/shop-file.ts'
+
+const NAME = 'shop_volumes'
+
+/** Deploys a volume whose schedule keeps two backups, and is due 140 minutes later. Only restic and the files are simulated. */
+async function start(t: TestContext) {
+  const shop = new Shop()
+  const { cluster } = shop
+  t.after(() => cluster.stop())
+  const files = { entries: 1, bytes: 1, fingerprint: '' }
+  const repository = { backups: [] as ServiceBackup[], made: 0, failing: '' }
+  const perform = (task: BackupTask): TaskEvent => {
+    if (task.action === repository.failing) return { failure: 'The disk is full' }
+    if (task.action === 'survey') return { result: { survey: files } }
+    if (task.action === 'prune') repository.backups = repository.backups.filter(({ id }) => !task.ids.includes(id))
+
+    const { backups } = repository
+    if (task.action !== 'backup') return { result: { backups, expired: backups.slice(2).map(({ id }) => id) } }
+    backups.unshift({ id: String(++repository.made).padStart(8, '0'), time: task.time, format: 'files' })
+    return { result: { backup: backups[0] } }
+  }
+  cluster.backupTask = async function* (_nodeId, task) {
+    yield perform(task as BackupTask)
+  }
+
+  await shop.start()
+  await cluster.awaited(shop.leader.serviceBackups.setDefault({ to: '/nas', keep: 2, cron: '0 5 * * *' }, 'ada'))
+  await shop.deploy({ web: { volumes: ['uploads'] } })
+  const wait = async (minutes: number): Promise<void> => {
+    for (let i = 0; i < minutes; i++) await cluster.pass(60_000)
+  }
+  const change = (): Promise<void> => {
+    files.fingerprint += 'x'
+    return wait(5)
+  }
+  await wait(1)
+
+  const stored = (): number[] => repository.backups.map(({ id }) => Number(id))
+  return { shop, files, repository, wait, change, stored, status: () => shop.leader.serviceBackups.get(NAME) }
+}
+
+test('a volume is backed up every five minutes while it changes, without displacing the scheduled backups', async (t) => {
+  const { shop, wait, change, stored, status } = await start(t)
+  await shop.cluster.killCoordinator()
+  await shop.cluster.startCoordinator()
+  await wait(15)
+  assert.deepEqual(stored(), [1])
+
+  for (let i = 0; i < 13; i++) await change()
+  assert.deepEqual(stored(), [14, 13, 12, 11, 10, 9, 1])
+
+  await wait(65)
+  assert.deepEqual([stored(), status().backups.length, status().warning], [[15, 1], 2, undefined])
+})
+
+test('a failed interim backup is repeated, and so is failed pruning', async (t) => {
+  const { repository, wait, change, stored, status } = await start(t)
+  repository.failing = 'backup'
+  await change()
+  assert.match(status().failure?.reason ?? '', /disk is full/)
+
+  repository.failing = 'prune'
+  await wait(5)
+  assert.deepEqual([stored(), status().failure], [[2, 1], undefined])
+
+  for (let i = 0; i < 12; i++) await change()
+  assert.match(status().warning ?? '', /Old backups were not removed/)
+  repository.failing = ''
+  await wait(75)
+  assert.deepEqual([stored(), status().warning], [[15, 1], undefined])
+})
+
+test("a large volume says why it waits for its schedule, and a user's own schedule is left alone", async (t) => {
+  const { shop, files, change, stored, status } = await start(t)
+  files.bytes = 2 ** 30
+  await change()
+  assert.match(status().advice ?? '', /not every 5 minutes, because it holds more than 512/)
+
+  files.bytes = 1
+  const settings = { to: '/nas', live: true, cron: '0 5 * * *' }
+  await shop.cluster.awaited(shop.leader.serviceBackups.changeAll({ names: [NAME], set: { settings } }, 'ada'))
+  await change()
+  assert.deepEqual(stored(), [1])
+})
+
+test('a fingerprint changes with every kind of write, but not with a backup', async (t) => {
+  const root = join(temporaryDirectory(t), 'data')
+  mkdirSync(root)
+  const { live } = createServiceData({ files: systemFiles }, { directoryOf: () => root })
+  using database = new DatabaseSync(join(root, 'shop.db'))
+  const changes = [
+    () => database.exec('PRAGMA journal_mode = WAL; CREATE TABLE orders (id)'),
+    () => writeFileSync(join(root, 'photo'), 'one'),
+    () => database.exec('INSERT INTO orders VALUES (1)'),
+    () => renameSync(join(root, 'photo'), join(root, 'picture')),
+    () => rmSync(join(root, 'picture')),
+  ]
+  const seen = new Set<string>()
+  for (const change of changes) {
+    change()
+    seen.add((await live.survey(NAME, 100)).fingerprint)
+  }
+  assert.equal(seen.size, changes.length)
+
+  for await (const _ of live.archive(NAME, assert.fail)) continue
+  assert.equal((await live.survey(NAME, 100)).fingerprint, [...seen].at(-1))
+})

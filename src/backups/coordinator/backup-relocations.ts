@@ -62,7 +62,7 @@ export class BackupRelocations {
   #relocationOf(directory: DataDirectory | undefined, isDue: boolean): ReturnType<BackupStores['relocation']> {
     const record = directory && this.#needs.records.all.get(directory.name)
     if (!directory || !record) return undefined
-    const found = this.#needs.stores.relocation(record, directory.nodes, { preferred: this.#needs.preferred(), isDue })
+    const found = this.#needs.stores.relocation(record, directory, { preferred: this.#needs.preferred(), isDue })
     if (!found || this.#needs.needsRepository(directory)) return undefined
     const { hold, move } = directory.plan
     return hold || move?.state === 'copying' ? undefined : found

@@ -12,7 +12,7 @@ import { directoriesIn, groupPlans } from '../../deploy/plan/move-group.ts'
 import type { StoredOperation } from '../../deploy/coordinator/operations/operation.ts'
 import { awaitsRestore, type BackupRecord, lateSinceMs, scheduleOf } from './backup-records.ts'
 import { homeWarnings } from '../../deploy/coordinator/home-warnings.ts'
-import { formatOf, holdsData, noBackups } from './data-directories.ts'
+import { formatOf, holdsData, noBackups, soleHolders } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { adviceFor, leftOutOf } from './left-out.ts'
 import { hasChains, LOG_SUFFIX } from './log-periods.ts'
@@ -152,7 +152,7 @@ export function backupStatus(parts: BackupParts) {
     const stores = facts.storesOf(name, directory)
     const members = stores.flatMap((store) => needs.membership.get(storeNode(store) ?? '') ?? [])
     const nodes = members.map(({ record: { nodeId }, status }) => ({ nodeId, status }))
-    return backupCover({ nodes: directory?.nodes ?? [], stores }, nodes)
+    return backupCover({ nodes: directory ? soleHolders(directory) : [], stores }, nodes)
   }
 
   function statusOfRestore(id: number): BackupOperation {

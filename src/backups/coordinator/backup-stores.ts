@@ -1,9 +1,11 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline, type Membership } from '../../base/cluster/member.ts'
 import { type Clock, MINUTE_MS } from '../../base/time.ts'
+import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import { awaitsRestore, type BackupRecord, type NodeRepository } from './backup-records.ts'
+import { soleHolders } from './data-directories.ts'
 
 /** A new repository needs a full backup, so a reboot should not cause one. A node that has shut down cleanly is more likely to return. */
 const GIVE_UP_MS = { dead: MINUTE_MS, left: 3 * MINUTE_MS }
@@ -73,7 +75,7 @@ export class BackupStores {
    */
   relocation(
     record: BackupRecord,
-    dataNodes: readonly NodeId[],
+    directory: DataDirectory,
     { preferred, isDue }: { preferred: string | undefined; isDue: boolean },
   ): { reason: string; nodes: NodeId[] } | undefined {
     const nodeId = record.location?.node
@@ -81,8 +83,10 @@ export class BackupStores {
     const isGivenUp = this.#isGivenUp(nodeId, isDue)
     // The next backup would be one of empty data, and newer than the real ones.
     if (awaitsRestore(record) && !this.isReinstalled(record) && !isDue) return undefined
-    const nodes =
-      record.isDefault && (isGivenUp || dataNodes.includes(nodeId)) ? this.candidates(dataNodes, preferred) : []
+
+    // Another repository ends the period of a continuous backup, so a change of primary must not cause one.
+    const mustLeave = isGivenUp || soleHolders(directory).includes(nodeId)
+    const nodes = record.isDefault && mustLeave ? this.candidates(directory.nodes, preferred) : []
     if (nodes.length > 0) return { nodes, reason: `${nodeId} ${isGivenUp ? 'is offline' : 'has the data too'}` }
     return this.isReinstalled(record) ? { nodes: [nodeId], reason: `${nodeId} was reinstalled` } : undefined
   }

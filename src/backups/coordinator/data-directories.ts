@@ -106,3 +106,8 @@ export function refusal(name: string, message: string): DeployError {
 export function noBackups(name: string): DeployError {
   return refusal(name, `${name} has no backup yet. Make one with: p2p backups run ${name}`)
 }
+
+/** Lists the nodes with which a directory's data would be lost. A database with a standby depends on none, so any may store its backups. */
+export function soleHolders({ nodes, plan }: DataDirectory): DataDirectory['nodes'] {
+  return plan.replication?.standbys.some(({ state }) => state === 'following') ? [] : nodes
+}

@@ -4,6 +4,7 @@ import { type BackupSettings, destinationOf, repositoryAt, type ServiceBackup } 
 import { MISSING_REMEDY, type RepositoryAccess, type TaskOf } from '../contract/backup-task.ts'
 import type { BackupWork } from './backup-work.ts'
 import type { BackupRecord } from './backup-records.ts'
+import { soleHolders } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import type { BackupMakerNeeds } from './backup-maker-needs.ts'
 
@@ -79,8 +80,9 @@ export function lossNotes([newest]: readonly ServiceBackup[], { backups }: Backu
 }
 
 /** Warns if the repository is on a node that also has the data. */
-export function sameNodeNotes({ name, nodes }: DataDirectory, { to }: BackupSettings): string[] {
-  return nodes
+export function sameNodeNotes(directory: DataDirectory, { to }: BackupSettings): string[] {
+  const { name } = directory
+  return soleHolders(directory)
     .filter((nodeId) => to === `node:${nodeId}`)
     .map((nodeId) => `Warning: the data of ${name} is on ${nodeId} too, so losing that node loses the backups too`)
 }

@@ -119,3 +119,16 @@ test('a deploy, its plan and a move advise a restore and not an empty start, if 
     assert.doesNotMatch(text, /--without-data/)
   }
 })
+
+test('a failover onto the node that stores the backups leaves them there, so that their log has no gap', async (t) => {
+  const shop = await CopiedShop.create(t)
+  const { cluster, leader } = shop
+  await cluster.awaited(leader.serviceBackups.setDefault({ to: 'node:w2' }, 'ada'))
+  await shop.deploy({ db: DATABASE })
+  await shop.wait(15)
+  await cluster.killWorker(shop.primary ?? '')
+  await shop.wait(40)
+
+  const { settings, cover } = leader.serviceBackups.get(DB)
+  assert.deepEqual([shop.primary, settings?.to, cover?.state], ['w2', 'node:w2', 'elsewhere'])
+})

@@ -38,6 +38,13 @@ export async function untilCopiesSettle(needs: Needs, service: string, context: 
   return { state: 'succeeded', notes: [`Warning: ${service} tolerates no failure. ${problem.text}. ${problem.remedy}`] }
 }
 
+/** Like {@link untilCopiesSettle}, but fails if the primary was lost after its rollout, and nothing can take over. */
+export async function afterDatabaseRollout(needs: Needs, service: string, context: Context): Promise<StepResult> {
+  const result = await untilCopiesSettle(needs, service, context)
+  const { problem } = needs.orchestrator.list([service])[0]?.replication ?? {}
+  return problem?.kind === 'no-primary' ? { state: 'failed', message: `${problem.text}. ${problem.remedy}` } : result
+}
+
 export function handOverSteps(
   nodeId: NodeId,
   databases: readonly DeploymentStatus[],

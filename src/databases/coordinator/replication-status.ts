@@ -180,7 +180,13 @@ function brokenPrimaryProblem(database: ObservedDatabase, primary: Copy): Proble
 
   // A new leader has not heard from the standbys yet.
   const downMs = plan.replicationTimers?.downMs[primary.nodeId] ?? Infinity
-  if (downMs < SILENCE_MS_MAX) return changeInProgress(plan, copyText(primary))
+  if (downMs < SILENCE_MS_MAX) {
+    const broken = database.copies.filter(isBroken)
+    if (broken.length === 1) return changeInProgress(plan, copyText(primary))
+
+    // Waiting helps only if one of them is about to report.
+    return { kind: 'changing', text: broken.map(copyText).join('. '), remedy: noPrimaryRemedy(database) }
+  }
 
   const text = `${copyText(primary)}. Nothing is promoted, because ${obstacle}`
   return { kind: 'no-primary', text, remedy: noPrimaryRemedy(database) }

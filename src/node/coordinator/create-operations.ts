@@ -34,7 +34,7 @@ import {
 } from '../../deploy/coordinator/operations/service-steps.ts'
 import { withBuiltBundle } from '../../builds/coordinator/build-results.ts'
 import type { ProjectFeature } from '../../deploy/coordinator/projects/project-features.ts'
-import { handOver, handOverSteps, untilCopiesSettle } from '../../databases/coordinator/copy-steps.ts'
+import { handOver, handOverSteps, afterDatabaseRollout } from '../../databases/coordinator/copy-steps.ts'
 import { variableRules } from '../../deploy/coordinator/variables/variable-rules.ts'
 import type { SecretStore } from '../../deploy/secrets/secret-store.ts'
 import { KeepOperations } from '../../deploy/coordinator/written/keep-operation.ts'
@@ -90,7 +90,7 @@ export function createOperations(needs: OperationsNeeds): {
   const rollouts: RolloutHooks = {
     requestOf: withBuiltBundle,
     beforeRelease: (project, context) => backups.beginPeriods(project, context),
-    afterRollout: (service, context) => untilCopiesSettle(needs, service, context),
+    afterRollout: (service, context) => afterDatabaseRollout(needs, service, context),
   }
   const ofProjects = projectRules({ ...needs, restoreCommands })
   const ofServices = serviceSteps({ ...needs, holds, rollouts })

@@ -132,3 +132,18 @@ test('a failover onto the node that stores the backups leaves them there, so tha
   const { settings, cover } = leader.serviceBackups.get(DB)
   assert.deepEqual([shop.primary, settings?.to, cover?.state], ['w2', 'node:w2', 'elsewhere'])
 })
+
+test('a deploy that adds copies fails if the primary dies before the first clone', async (t) => {
+  const shop = await CopiedShop.create(t)
+  const { cluster, leader } = shop
+  await shop.deploy({ db: { database: 'postgres' } })
+  const clones = Promise.withResolvers<void>()
+  for (const nodeId of ['w2', 'w3']) (cluster.workers.get(nodeId) ?? assert.fail()).artifacts.gate = clones.promise
+
+  const id = await shop.send(shop.request({ db: DATABASE }))
+  assert.equal(await cluster.ended(DB), 'succeeded')
+  await cluster.killWorker('w1')
+  clones.resolve()
+  assert.equal(await shop.ended(id), 'failed')
+  assert.match(JSON.stringify(leader.operations.get(id ?? 0)), /The primary on w1 is offline. Nothing is promoted/)
+})

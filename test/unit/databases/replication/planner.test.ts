@@ -233,6 +233,13 @@ test('nothing is promoted without a second standby, or once an operation may hav
   }
 })
 
+test('the status never says to wait while two copies are dead', () => {
+  const cluster = new Cluster()
+  const [a, b] = cluster.copies
+  const { problem } = cluster.set(a, { status: 'dead' }).set(b, { status: 'dead' }).run(1).status ?? {}
+  assert.match(problem?.remedy ?? '', new RegExp(`^Bring back ${a} or ${b}`))
+})
+
 test('a primary that dies while it is held is replaced when the hold ends, and nobody is told to force that', () => {
   const cluster = new Cluster()
   const [a] = cluster.copies

@@ -1,6 +1,7 @@
 import { spanInWords } from '../../base/text/relative-time.ts'
 import { standbyAdvice } from '../../databases/plan/data-source.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
+import { stepsOf, type StoredOperation } from '../../deploy/coordinator/operations/operation.ts'
 import type { BackupDating, LostDataAdvice } from '../../deploy/plan/data-problem.ts'
 import { directoriesIn } from '../../deploy/plan/move-group.ts'
 import type { BackupParts } from './backup-parts.ts'
@@ -28,10 +29,25 @@ export function createLostDataAdvice({ needs, facts }: Pick<BackupParts, 'needs'
     return `If the data is lost, ${precaution}restore the last backup, which loses the changes ${period}: ${command}`
   }
 
+  /** Apps wait for the first clone of replaced data, so until then what the standbys have set aside lacks no commit. */
+  function setAsideAdvice({ name, plan }: DataDirectory): string | undefined {
+    const { awaitsStandby, standbys = [] } = plan.replication ?? {}
+    const holders = standbys.map(({ nodeId }) => nodeId).filter((nodeId) => facts.isOnline(nodeId))
+    if (!awaitsStandby || holders.length === 0) return undefined
+
+    const isSwapOf = (operation: StoredOperation): boolean =>
+      stepsOf(operation, 'swap').some(({ directory, hasBegun }) => directory === name && hasBegun)
+    const { kind } = needs.operations.all().findLast(isSwapOf) ?? {}
+    if (kind === undefined) return undefined
+
+    const version = kind === 'upgrade' ? 'deploy the previous version with --force and --detach, then ' : ''
+    return `The data from before the ${kind} is set aside on ${holders.join(' and ')}. To go back to it, ${version}find its ID with "p2p data ${name}", and run: p2p data restore ${name} ID`
+  }
+
   function bestCopyOf(directory: DataDirectory, dating: BackupDating): string | undefined {
     const source = facts.bestSource(directory)
     const standby = standbyAdvice(directory.plan.service, source)
-    if (standby === undefined) return restoreAdvice(directory, dating)
+    if (standby === undefined) return setAsideAdvice(directory) ?? restoreAdvice(directory, dating)
 
     // Standbys that are all offline may never return.
     const needsLastResort = source.kind === 'undecided' && source.online.length === 0

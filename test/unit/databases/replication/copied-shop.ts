@@ -23,6 +23,8 @@ const STANDBY = 'standby.signal'
  * simulated server stores each row as a file, beside one that names its version.
  */
 export class CopiedShop extends Shop {
+  /** Awaited by each clone, after the standby has set its data aside. */
+  beforeClone: () => Promise<void> = async () => {}
   readonly #backups: (ServiceBackup & { files: string[] })[] = []
   readonly #synchronous = new Set<string>()
 
@@ -111,7 +113,7 @@ export class CopiedShop extends Shop {
     }
     host.runCommand = async (_name, command) => {
       mkdirSync(this.cluster.dataOf(nodeId, DB), { recursive: true })
-      if (command.args.join(' ').endsWith("'clone'")) this.#clone(nodeId)
+      if (command.args.join(' ').endsWith("'clone'")) await this.#clone(nodeId)
       const output = Readable.from([])
       command.takeOutput(output, Readable.from([]))
       await once(output, 'end')
@@ -119,7 +121,8 @@ export class CopiedShop extends Shop {
     }
   }
 
-  #clone(nodeId: string): void {
+  async #clone(nodeId: string): Promise<void> {
+    await this.beforeClone()
     const primary = this.#upstreamOf(nodeId)
     if (primary === undefined) throw new Error('the primary does not respond')
     cpSync(this.cluster.dataOf(primary, DB), this.cluster.dataOf(nodeId, DB), { recursive: true })

@@ -85,6 +85,32 @@ for (const [name, begin] of Object.entries(OPERATIONS)) {
       })
     }
   })
+
+  test(`the advice leads to the set-aside data if the machine dies while the standbys are cloned after ${name}`, async (t) => {
+    const shop = await startShop(t)
+    const { cluster, leader, primary = '' } = shop
+    const clones = Promise.withResolvers<void>()
+    shop.beforeClone = () => clones.promise
+    const { id } = await cluster.awaited(begin(shop))
+    await shop.wait(10)
+    await cluster.killWorker(primary)
+    clones.resolve()
+    await shop.ended(id)
+    await shop.wait(35)
+
+    const advice = leader.orchestrator.get(DB).problems.join('\n')
+    assert.match(advice, /p2p data restore shop-db ID/)
+    assert.doesNotMatch(advice, /--without-data|backups restore/)
+    if (advice.includes('previous version with --force')) {
+      const request = shop.request({ db: DATABASE })
+      Object.assign(request.services[0]?.request ?? assert.fail(), { force: true })
+      await shop.send(request)
+    }
+    const { copies } = await cluster.awaited(leader.orchestrator.copies.list(DB))
+    await cluster.awaited(leader.orchestrator.copies.restore(DB, copies[0]?.id ?? '', 'ada'))
+    await shop.wait(60, () => shop.primary !== undefined)
+    assert.deepEqual(shop.filesOn(shop.primary ?? ''), ['order', 'version-15'])
+  })
 }
 
 test('if all copies are offline, the status names the standbys before the backup', async (t) => {

@@ -81,7 +81,7 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   /** How a database is read, and why if that is not the best way. Absent for schedules from before 3.5, which keep their dumps. */
   method?: { kind: 'physical' | 'logical' | 'files'; reason?: string | undefined } | undefined
   log?: LogRecord | undefined
-  /** Set for volumes whose default schedule began with 3.17 or later. */
+  /** Set for volumes whose default schedule began with 3.18 or later. */
   interim?: InterimRecord | undefined
 }
 

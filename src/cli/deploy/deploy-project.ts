@@ -120,7 +120,7 @@ export async function deployProject(
   return 0
 }
 
-/** Never rejects, because the deploy has succeeded, and coordinators before 3.17 lack the route. */
+/** Never rejects, because the deploy has succeeded, and coordinators before 3.18 lack the route. */
 async function lossLine(session: Session, project: string): Promise<string> {
   const answer = await session.call('GET /api/projects/{project}/loss', { params: { project } }).catch(() => undefined)
   return answer?.loss ? `${plain(answer.loss.text)}\n` : ''

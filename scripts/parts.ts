@@ -79,6 +79,9 @@ export const RESTIC = { oldest: join(PARTS_DIRECTORY, 'restic/usr/bin'), current
 /** A server that speaks S3. */
 export const SEAWEEDFS = join(condaFolder('seaweedfs'), 'bin/weed')
 
+/** The server of buckets. */
+export const GARAGE = join(condaFolder('garage'), 'bin/garage')
+
 export const TRAEFIK = join(condaFolder('traefik'), 'bin/traefik')
 
 /** Directory of `gitea`. */
@@ -296,6 +299,7 @@ export const PARTS: readonly Part[] = [
       debianPackages: [name],
     }),
   ),
+  { name: 'garage', usedBy: 'buckets', isThere: () => existsSync(GARAGE), debianPackages: [], condaPackage: 'garage' },
   {
     name: 'seaweedfs',
     usedBy: 'service backups to S3',

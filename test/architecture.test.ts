@@ -8,7 +8,7 @@ const root = resolve(import.meta.dirname, '..')
 const FOUNDATION = ['platform', 'config', 'storage', 'cache', 'audit', 'transport', 'pki', 'network', 'rpc']
 /** What the features build on. */
 const CORE = ['service', 'runtime', 'bundles', 'data', 'deploy']
-const FEATURES = ['builds', 'databases', 'backups', 'pushes', 'templates', 'upgrades', 'machines']
+const FEATURES = ['builds', 'databases', 'buckets', 'backups', 'pushes', 'templates', 'upgrades', 'machines']
 const IN_NODE = [...FOUNDATION, ...CORE, ...FEATURES, 'gateway', 'tasks', 'telemetry', 'access', 'api']
 const IN_CLIENT = ['config', ...CORE, 'builds', 'databases', 'upgrades', 'api', 'node']
 
@@ -34,11 +34,12 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   deploy: ['service', 'runtime', 'bundles', 'data'],
   builds: CORE,
   databases: CORE,
-  backups: [...CORE, 'builds', 'databases'],
+  buckets: [...CORE, 'databases'],
+  backups: [...CORE, 'builds', 'databases', 'buckets'],
   pushes: [...CORE, 'builds', 'backups'],
   templates: [...CORE, 'builds', 'pushes'],
   upgrades: ['config', ...CORE, 'builds'],
-  machines: [...CORE, 'databases', 'backups'],
+  machines: [...CORE, 'databases', 'buckets', 'backups'],
   gateway: ['transport', 'service', 'runtime', 'deploy'],
   tasks: ['rpc', 'service'],
   telemetry: ['rpc', 'service', 'runtime', 'tasks'],

@@ -4,6 +4,7 @@ import type { LeaseReport } from './contract/node-report.ts'
 import type { NodeId } from '../base/cluster/identity.ts'
 import type { UsePermit } from '../base/services/uses.ts'
 import type { Replication } from '../databases/contract/replication.ts'
+import type { BucketLayout } from '../buckets/contract/layout.ts'
 import type { Site } from '../base/services/pages.ts'
 
 export type { AssignmentReport, LeaseReport, MoveProgress, PlanReport, UnusedData } from './contract/node-report.ts'
@@ -24,6 +25,8 @@ export interface Assignment {
   dataOf?: string
   /** Set for a database with copies, on the primary and on the standbys. */
   replication?: Replication | undefined
+  /** Set for a bucket with copies. */
+  bucketLayout?: BucketLayout | undefined
   /** The job run that the node should start. Each ID is started at most once. Absent if no run is due. */
   run?: { id: string }
   /** A release command to run, which belongs to a newer deployment than the one that is running. Each ID is started at most once. */

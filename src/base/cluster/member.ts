@@ -41,6 +41,7 @@ export const SERVICE_ACCOUNTS_MAX = 50
 export const NODE_FEATURES = {
   appProbes: 'asking an app for its settings',
   backupResume: 'resuming a backup after a lost connection',
+  buckets: 'the key "bucket"',
   buildKit: 'building a Dockerfile with secrets',
   builds: 'builds',
   containerOptions: 'the container options that Compose files use',

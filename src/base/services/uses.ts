@@ -34,9 +34,12 @@ export interface ReplicaRoutes {
 /** No service has a name with a dot. */
 export const UPSTREAM = 'p2p.primary'
 
-/** Returns the target with which a copy reaches its primary. The node's name gives it a port of its own on a shared machine. */
-export function upstreamTarget(port: string, nodeId: NodeId): string {
-  return `${UPSTREAM}:${port}:${nodeId}`
+/**
+ * Returns the target with which a copy reaches its primary. The node's name gives it a port of its own on a shared machine.
+ * @param position chooses one of a bucket's copies, which have no primary
+ */
+export function upstreamTarget(port: string, nodeId: NodeId, position?: number): string {
+  return `${UPSTREAM}:${port}:${nodeId}${position === undefined ? '' : `:${position}`}`
 }
 
 export function parseUse(target: string): { service: string; port: string } {

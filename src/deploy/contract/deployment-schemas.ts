@@ -5,6 +5,7 @@ import { DEPLOYED_SERVICE } from '../../base/services/bounds.ts'
 import { DAY_MS, HOUR_MS } from '../../base/time.ts'
 import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base/services/uses.ts'
 import { VARIABLE_CHARACTERS_MAX, VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/text/variables.ts'
+import { BUCKET, BUCKET_STATUS } from '../../buckets/contract/bucket-schemas.ts'
 import { GRANTED } from '../../service/contract/permissions.ts'
 import { DATABASE, REPLICATION_STATUS } from '../../databases/contract/database-schemas.ts'
 import { COMPARISON } from './comparison.ts'
@@ -289,6 +290,7 @@ export const DEPLOYMENT = z
     job: JOB.optional(),
     is_singleton: describe(z.literal(true).optional(), 'Set if two instances never run at once'),
     database: describe(DATABASE.optional(), 'Set for a service with the key `database`'),
+    bucket: describe(BUCKET.optional(), 'Set for a service with the key `bucket`'),
     is_stopped: z.boolean(),
     source: describe(SOURCE.optional(), 'Where the bundle came from'),
     by: describe(z.string(), 'User who created this generation'),
@@ -427,6 +429,7 @@ export const DEPLOYMENT_STATUS = z
         .optional(),
       'Result of the last move. `failure` explains why it was rolled back, and `notes` lists what was not copied',
     ),
+    bucket: describe(BUCKET_STATUS.optional(), 'The copies and the size of a bucket'),
     replication: describe(
       REPLICATION_STATUS.optional(),
       'Set for a database. The other fields describe only its primary',

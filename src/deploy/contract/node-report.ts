@@ -3,6 +3,7 @@ import { DEPLOYED_SERVICE, RELEASE_OUTPUT, UNUSED_DATA_MAX } from '../../base/se
 import { cutReason } from '../../base/text/cut-text.ts'
 import { FAILURE_CAUSES } from '../../base/services/failure-cause.ts'
 import type { Internal } from '../../base/json/field-names.ts'
+import { BUCKET_REPORT } from '../../buckets/contract/layout.ts'
 import { RELEASE_STATES } from './deployment-schemas.ts'
 import { REPLICA_REPORT } from '../../databases/contract/replication.ts'
 import { PAGE_REPORT, PAGE_STATES } from './page-schemas.ts'
@@ -119,6 +120,7 @@ const ASSIGNMENT = z.object({
   move: optional(MOVE),
   /** Set for a database with copies. */
   replica: optional(REPLICA_REPORT),
+  bucket: optional(BUCKET_REPORT),
   /** Number of `p2p exec` commands that are running. */
   commands: optional(COUNT),
   /** Set if a user has stopped the service on this node only. */

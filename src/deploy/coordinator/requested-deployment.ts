@@ -111,6 +111,8 @@ function withDerivedSettings(
 
   const database = databaseOfManifest(manifest)
   if (database) next.database = database
+  if (manifest?.managedBucket)
+    next.bucket = { ...manifest.managedBucket, form: manifest.container ? 'container' : 'program' }
 
   next = { ...next, ...releaseSettings(request, keptFrom(request, base), manifest) }
   next = withNetwork(next, manifest)

@@ -11,6 +11,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     // The leader checks this for each backup.
     appProbes: false,
     backupResume: false,
+    buckets: manifest.managedBucket !== undefined,
     // The leader checks this for each build.
     buildKit: false,
     builds: isBuilt,

@@ -10,6 +10,7 @@ import type { PlacementInput } from './place.ts'
 import { beginRelease, isReleasing, type ReleaseRun } from './release.ts'
 import { beginRollout, immediateRollout, isKeptStopped, type Rollout } from './rollout.ts'
 import { cancelRollout } from './step-rollout.ts'
+import type { BucketLayout } from '../../buckets/contract/layout.ts'
 import type { Replication } from '../../databases/contract/replication.ts'
 
 /**
@@ -51,6 +52,8 @@ export interface ServicePlan {
   job?: JobPlan
   /** Set for a database with copies. `nodes` and `data` then name only its primary. */
   replication?: Replication | undefined
+  /** Set for a bucket with copies. `nodes` and `data` then name all of them. */
+  bucketLayout?: BucketLayout | undefined
   /** Nodes that still have a standby's data. Unlike other unused data, it holds no writes of its own. */
   formerStandbys?: readonly NodeId[] | undefined
   /** How long the revision has lasted, and how long each copy that is down has been so. `isIdle`: the last pass found nothing to do. */
@@ -148,6 +151,7 @@ function retainedState(plan: ServicePlan | undefined): Partial<ServicePlan> {
     lastMove: plan.lastMove,
     hold: plan.hold,
     replication: plan.replication,
+    bucketLayout: plan.bucketLayout,
     formerStandbys: plan.formerStandbys,
     strays: strays.length > 0 ? strays : undefined,
   })
@@ -253,6 +257,7 @@ export function assignmentOf(
     deployment: withoutJobs(deploymentOf(plan, generation), jobs),
     ...(isMoving && { move }),
     ...(plan.replication && { replication: plan.replication }),
+    ...(plan.bucketLayout && { bucketLayout: plan.bucketLayout }),
     ...(dataOf !== undefined && { dataOf }),
     ...(runId !== undefined && { run: { id: runId } }),
     ...(releases && { release: { id: run.id, deployment: deploymentOf(plan) } }),
@@ -266,7 +271,8 @@ export function idleAssignment(plan: ServicePlan): Assignment {
 
 /** Returns the installation ID that the node had when it held the service's data, or undefined if the service may start without data. */
 function dataOfNode(plan: ServicePlan, nodeId: NodeId): string | undefined {
-  if (!isPinnedToData(deploymentOf(plan))) return undefined
+  // A bucket's copy starts without its data, so that the others can fill it again.
+  if (plan.bucketLayout || !isPinnedToData(deploymentOf(plan))) return undefined
   return plan.data?.find((place) => place.nodeId === nodeId)?.installation
 }
 

@@ -179,6 +179,7 @@ const {
   instances: _instances,
   detectedScratch: _detected,
   managedDatabase: _managed,
+  managedBucket: _bucket,
   ...fields
 } = MANIFEST_FIELDS
 const { env: _env, secrets: _secrets, uses: _uses, config: _config, release: _release, ...MANIFEST_ONLY } = fields

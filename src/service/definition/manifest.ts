@@ -1,3 +1,4 @@
+import { BUCKET_ACCESS, BUCKET_COPIES } from '../../base/services/buckets.ts'
 import { DATABASE_COPIES, DATABASE_KINDS, DATABASE_NAME, DATABASE_VERSION } from '../../base/services/databases.ts'
 import {
   SERVED_FOLDER,
@@ -279,6 +280,18 @@ const MANIFEST = z
         copies: z.literal(DATABASE_COPIES).optional(),
       })
       .optional(),
+    /** The settings of a bucket. @hidden Set from `bucket` in `p2p.yaml`. */
+    managedBucket: z
+      .object({
+        access: z.enum(BUCKET_ACCESS),
+        copies: z.literal(BUCKET_COPIES).optional(),
+        quotaMb: z
+          .int()
+          .min(1)
+          .max(2 ** 30)
+          .optional(),
+      })
+      .optional(),
     /** Declares that the data directory and all files outside volumes may be lost. They then tie the service to no node, and raise no problem. */
     data: z.literal('ephemeral', 'must be "ephemeral" if the data is disposable; otherwise omit it').optional(),
     /** How a new version replaces the old one. */
@@ -347,7 +360,7 @@ export type Manifest = z.infer<typeof MANIFEST>
 export const MANIFEST_FIELDS = MANIFEST.shape
 
 /** Fields that the packer sets. */
-const GENERATED_FIELDS: readonly string[] = ['renamedFrom', 'detectedScratch', 'managedDatabase']
+const GENERATED_FIELDS: readonly string[] = ['renamedFrom', 'detectedScratch', 'managedDatabase', 'managedBucket']
 /**
  * Known manifest fields. `files` selects what goes into the bundle. An unknown field is accepted unless it looks like a misspelling of a known
  * field.

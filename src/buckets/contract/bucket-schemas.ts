@@ -1,0 +1,42 @@
+import { z } from 'zod'
+import type { Internal } from '../../base/json/field-names.ts'
+import { describe } from '../../base/json/schema-docs.ts'
+import { BUCKET_ACCESS, BUCKET_COPIES } from '../../base/services/buckets.ts'
+import { DATABASE_FORMS } from '../../base/services/databases.ts'
+
+export const BUCKET = z.object({
+  access: z.enum(BUCKET_ACCESS),
+  form: z.enum(DATABASE_FORMS),
+  copies: describe(z.literal(BUCKET_COPIES).optional(), 'Set if it should have several copies'),
+  quota_mb: describe(z.int().optional(), 'The most that its objects may take'),
+})
+
+const COPY = z.object({
+  node_id: z.string(),
+  state: describe(
+    z.enum(['serving', 'copying', 'starting', 'failing', 'lost', 'offline']),
+    'A copy is `lost` if its node is online without its data',
+  ),
+  is_complete: describe(z.boolean(), 'Whether it has received the objects from before it was added'),
+  reason: z.string().optional(),
+})
+
+export const BUCKET_STATUS = z.object({
+  copies: z.array(COPY),
+  objects: describe(z.int().optional(), 'Counted about once a minute'),
+  size_bytes: z.int().optional(),
+  problem: z
+    .object({
+      kind: describe(
+        z.enum(['down', 'degraded', 'changing', 'full']),
+        'While it is `degraded` or `changing`, it may not survive the loss of a machine',
+      ),
+      text: z.string(),
+      remedy: z.string(),
+    })
+    .optional(),
+})
+
+export type ServiceBucket = Internal<typeof BUCKET>
+export type BucketStatus = Internal<typeof BUCKET_STATUS>
+export type BucketCopyStatus = Internal<typeof COPY>

@@ -1,0 +1,6 @@
+/** Garage's ports in its container. `website` serves a public bucket without signatures, to requests with the bucket's name as their host. */
+export const CONTAINER_PORTS = { s3: 3900, rpc: 3901, website: 3902, admin: 3903 }
+
+/** The folder of the service's data directory that holds Garage's files, and its path in a container. */
+export const STORE_FOLDER = 'garage'
+export const CONTAINER_STORE = '/var/lib/garage'

@@ -1,3 +1,4 @@
+import { registerBucketRepairRoutes } from './deployments/bucket-repair-routes.ts'
 import { registerDatabaseRoutes } from './deployments/database-routes.ts'
 import type { App } from './server/fastify-app.ts'
 import type { RouteNeeds } from './http-needs.ts'
@@ -76,6 +77,7 @@ export function registerRoutes(app: App, needs: RouteNeeds, openApi: OpenApiSour
   registerDeleteProjectRoutes(app, needs)
   registerVariableRoutes(app, needs)
   registerDatabaseRoutes(app, needs)
+  registerBucketRepairRoutes(app, needs)
   registerPreviewRoutes(app, needs)
   registerProposalRoutes(app, needs)
   registerRepositoryRoutes(app, needs)

@@ -1,5 +1,6 @@
 import type { z } from 'zod'
 import type { Registry } from 'prom-client'
+import type { BucketRepairs } from '../buckets/contract/bucket-repairs.ts'
 import type { Databases } from '../databases/contract/database.ts'
 import type { NodeControl } from '../deploy/index.ts'
 import type { Acme, AcmeAdmin, AcmeCall, AcmeResult } from '../pki/contract/acme.ts'
@@ -159,6 +160,7 @@ export interface HttpApiNeeds {
   isClusterSecret?: (name: string) => boolean
   nodeCheck?: NodeCheck
   databases?: Databases
+  bucketRepairs?: BucketRepairs
   serviceBackups?: ServiceBackups
   recovery?: ClusterRecovery
   zones?: Zones

@@ -283,6 +283,8 @@ export interface RouteSchemas {
   'POST /api/databases/{service}/switchover': { body: typeof deployIn.SWITCHOVER_BODY }
   'POST /api/databases/{service}/failover': { body: typeof deployIn.FAILOVER_BODY }
   'POST /api/databases/{service}/rebuild': { body: typeof deployIn.REBUILD_BODY }
+  'POST /api/buckets/{service}/recover': { body: typeof deployIn.FAILOVER_BODY }
+  'POST /api/buckets/{service}/rebuild': { body: typeof deployIn.REBUILD_BODY }
   'POST /api/databases/{service}/reindex': object
   'POST /api/databases/{service}/rotate': { response: typeof OPERATION }
   'POST /api/databases/{service}/shell': { body: typeof deployIn.DATABASE_SHELL_BODY }

@@ -180,6 +180,12 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/databases/db.ts'),
     },
     {
+      name: 'bucket',
+      usage: '',
+      summary: "Show or repair a bucket's copies",
+      load: () => import('./commands/buckets/bucket.ts'),
+    },
+    {
       name: 'forward',
       usage: '[options] <target>',
       summary: "Reach a service's port from this machine",

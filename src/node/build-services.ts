@@ -120,6 +120,7 @@ export async function buildServices(
       engine: access.engine,
       writes: access.writes,
       enforceRoutes: uses.enforceRoutes,
+      useAddress: uses.addressOf,
       projects,
     },
     { identity, configuredRole: config.role, stateDirectory, artifactStoreBytesMax: config.artifactStoreBytesMax },

@@ -250,6 +250,8 @@ export const ACCESS = {
   'POST /api/databases/{service}/failover': ADMINS, // may lose commits
   'POST /api/databases/{service}/export': { ...OWNERS, scope: 'service', job: 'export a database' },
   'POST /api/databases/{service}/import': { ...OWNERS, scope: 'service', job: 'import a database' },
+  'POST /api/buckets/{service}/rebuild': { ...OPERATORS, scope: 'service' },
+  'POST /api/buckets/{service}/recover': ADMINS, // may lose objects
   'GET /api/previews': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
   'PUT /api/previews/{project}': ADMINS, // may hand out another project's data
   'DELETE /api/previews/{project}': ADMINS,

@@ -19,12 +19,14 @@ export interface UsePermit {
   to: readonly NodeId[]
   /** Set for a database with copies. `to` names only its primary, and connections to any other node are closed. */
   isExclusive?: true
+  /** Set for a bucket with copies. Any of them can answer, so connections to a dead node are closed at once. */
+  isRedundant?: true
 }
 
-/** Decides the connections of a database's copy on this node. */
+/** Decides the connections of this node's copy of a database or a bucket. Each copy of a bucket is a standby of the others. */
 export interface ReplicaRoutes {
-  /** Returns where the copy's own connections lead, unless it must receive nothing. */
-  upstream(): { nodeId: NodeId; ticket: number } | undefined
+  /** Returns where the copy's own connections lead, unless it must receive nothing. @param position see {@link upstreamTarget} */
+  upstream(position?: number): { nodeId: NodeId; ticket: number } | undefined
   admitsApps(): boolean
   admitsStandby(nodeId: NodeId, ticket: number): boolean
   /** Whether a standby's connection may stay open. */

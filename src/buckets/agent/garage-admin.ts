@@ -23,6 +23,7 @@ const BUCKET_INFO = z.object({
   keys: z.array(z.object({ accessKeyId: z.string(), name: z.string() })),
   objects: z.int(),
   bytes: z.int(),
+  unfinishedUploads: z.int(),
   quotas: z.object({ maxSize: z.int().nullish() }),
 })
 
@@ -57,6 +58,12 @@ export class GarageAdmin {
 
   async cluster(): Promise<GarageCluster> {
     return CLUSTER.parse(await this.call('GetClusterStatus'))
+  }
+
+  /** @returns whether the server is now connected to the other one */
+  async connect(serverId: string, address: string): Promise<boolean> {
+    const results = await this.call('ConnectClusterNodes', { body: [`${serverId}@${address}`] })
+    return z.tuple([z.object({ success: z.boolean() })]).parse(results)[0].success
   }
 
   /** Asks a majority of the servers, which also brings this one's record of the bucket up to date. */

@@ -40,3 +40,17 @@ export const BUCKET_STATUS = z.object({
 export type ServiceBucket = Internal<typeof BUCKET>
 export type BucketStatus = Internal<typeof BUCKET_STATUS>
 export type BucketCopyStatus = Internal<typeof COPY>
+
+/** Whether a service is a bucket whose objects are on several nodes. */
+export function hasBucketCopies(status: {
+  bucket?: unknown
+  data?: { nodeIds: readonly string[] } | undefined
+}): boolean {
+  return status.bucket !== undefined && (status.data?.nodeIds.length ?? 0) > 1
+}
+
+/** Whether most of a bucket's copies would still work without some nodes. */
+export function survivesWithout({ copies }: BucketStatus, nodeIds: readonly string[]): boolean {
+  const working = copies.filter(({ state, isComplete }) => isComplete && (state === 'serving' || state === 'copying'))
+  return 2 * working.filter(({ nodeId }) => !nodeIds.includes(nodeId)).length > copies.length
+}

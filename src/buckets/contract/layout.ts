@@ -13,6 +13,8 @@ export interface BucketLayout {
   phase: 'starting' | 'joined' | 'merging'
   /** A replacement takes the position of its predecessor, so that the others keep their tunnels. */
   copies: readonly BucketCopy[]
+  /** The node whose copy remains after a merge, and on which a bucket continues if it is removed and deployed again. */
+  kept: NodeId
 }
 
 export interface BucketCopy {
@@ -27,7 +29,6 @@ export interface BucketCopy {
   receives?: 'index' | 'blocks' | undefined
 }
 
-const COUNT = z.int().nonnegative()
 const SERVER_ID = z.string().regex(/^[0-9a-f]{64}$/)
 
 /** A node's report on its server. */
@@ -36,17 +37,23 @@ export const BUCKET_REPORT = z.object({
   duty: z.string().max(64),
   serverId: SERVER_ID.optional(),
   isServing: z.boolean(),
+  /** Whether it is about to serve, so that a rollout should wait for it. */
+  isStarting: z.boolean(),
   /** The servers to which it has sent its index since it last connected to them. */
   sentTo: z.array(SERVER_ID).max(8),
   /** Set once a copy that receives blocks has all of them. */
   hasBlocks: z.boolean(),
   failure: z.string().transform(cutReason).optional(),
-  usage: z.object({ objects: COUNT, sizeBytes: COUNT, freeBytes: COUNT.optional() }).optional(),
+  usage: z.object({ objects: z.int(), sizeBytes: z.int(), isDiskFull: z.boolean() }).optional(),
 })
 export type BucketReport = Internal<typeof BUCKET_REPORT>
 
 export function copyOn(layout: BucketLayout | undefined, nodeId: NodeId): BucketCopy | undefined {
   return layout?.copies.find((copy) => copy.nodeId === nodeId)
+}
+
+export function completeNodes(layout: BucketLayout | undefined): NodeId[] {
+  return layout?.copies.flatMap(({ nodeId, isComplete }) => (isComplete ? nodeId : [])) ?? []
 }
 
 /** Returns the layout under which a node's server runs, or undefined if it runs alone. */

@@ -28,6 +28,8 @@ export interface ServiceData extends OutgoingMoves, IncomingMoves, DataImports {
   freeBytes(directoryName: string): Promise<number>
   /** Whether the service's data directory contains any data. */
   has(directoryName: string): Promise<boolean>
+  /** Deletes or empties a file that a stopped service can create again. @param path within its data directory */
+  discardFile(directoryName: string, path: string): Promise<void>
   readonly live: Pick<LiveData, 'archive' | 'snapshot' | 'survey' | 'sendAhead'>
   /** Streams the data as a tar archive. It must not change meanwhile. */
   archive(directoryName: string, onNote: (note: string) => void, options?: ArchiveOptions): AsyncIterable<Uint8Array>
@@ -69,6 +71,7 @@ export function createServiceData(
     },
     freeBytes: (directoryName) => freeBytesOf(directoryOf(directoryName)),
     has,
+    discardFile: (directoryName, path) => volumes.discard(directoryOf(directoryName), path),
     live,
     async *archive(directoryName, onNote, options) {
       const root = directoryOf(directoryName)

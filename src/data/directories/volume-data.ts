@@ -1,4 +1,4 @@
-import { lstat, mkdir, unlink } from 'node:fs/promises'
+import { lstat, mkdir, realpath, unlink } from 'node:fs/promises'
 import { basename, dirname, posix } from 'node:path'
 import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
@@ -138,6 +138,19 @@ export class VolumeData {
     }
   }
 
+  /** Deletes a file below a directory that no program is using. If it belongs to another user, the engine empties it instead. */
+  async discard(root: string, path: string): Promise<void> {
+    try {
+      const file = join(await realpath(root), path)
+      if ((await realpath(file)) !== file) throw new Error(`${file} is behind a symbolic link`)
+      await unlink(file)
+    } catch (error) {
+      if (systemCode(error) === 'ENOENT') return
+      if (systemCode(error) !== 'EACCES' || !this.#files) throw error
+      await this.#files.write(root, emptyFile(path))
+    }
+  }
+
   /** Deletes a file or directory tree, through the engine if it belongs to another user. */
   async remove(path: string): Promise<void> {
     try {
@@ -152,18 +165,7 @@ export class VolumeData {
       )
         throw error
       // The API has no request to delete a directory, but a file can replace it.
-      async function* emptyFile(): AsyncGenerator<Uint8Array> {
-        yield encodeHeaders({
-          type: TAR_TYPES.file,
-          path: bytePathOf(basename(path)),
-          target: '',
-          mode: 0o600,
-          sizeBytes: 0,
-          modifiedMs: 0,
-        })
-        yield END
-      }
-      await this.#files.write(dirname(path), emptyFile())
+      await this.#files.write(dirname(path), emptyFile(basename(path)))
       await unlink(path)
     }
   }
@@ -198,4 +200,17 @@ function failure(error: unknown): unknown {
   return error instanceof DeployError
     ? error
     : new DeployError('P2P_DEPLOY_INVALID', `Cannot copy the volumes: ${messageOf(error)}`)
+}
+
+/** Creates an archive with one empty file. */
+async function* emptyFile(path: string): AsyncGenerator<Uint8Array> {
+  yield encodeHeaders({
+    type: TAR_TYPES.file,
+    path: bytePathOf(path),
+    target: '',
+    mode: 0o600,
+    sizeBytes: 0,
+    modifiedMs: 0,
+  })
+  yield END
 }

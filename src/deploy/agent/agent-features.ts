@@ -1,6 +1,7 @@
 import type { WriteChunk } from '../../base/binary/bytes.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { ReplicaRoutes } from '../../base/services/uses.ts'
+import type { BucketReport } from '../../buckets/contract/layout.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { ServiceData, StoredDirectory } from '../../data/index.ts'
 import type { ReplicaReport } from '../../databases/contract/replication.ts'
@@ -18,6 +19,7 @@ export interface AgentFeatures extends Pick<SpecNeeds, 'runnableManifest'> {
   /** Sums up what decides a replica's data and whether it runs. Returns undefined for other services. */
   replicaDuty(assignment: Assignment, nodeId: NodeId): string | undefined
   createReplicas(needs: ReplicasNeeds): AgentReplicas
+  createBuckets(needs: ReplicasNeeds): AgentBuckets
   createTasks(needs: TasksNeeds): AgentTasks
 }
 
@@ -26,7 +28,7 @@ export interface FeatureNeeds extends AgentClientNeeds {
   data: ServiceData
 }
 
-interface ReplicasNeeds extends FeatureNeeds {
+export interface ReplicasNeeds extends FeatureNeeds {
   nodeId: NodeId
   state: AgentState
   plan: CurrentPlan
@@ -47,11 +49,18 @@ export interface AgentReplicas {
   /** Returns when set-aside data will be deleted, if that is certain. */
   expiresMs(copy: StoredDirectory): number | undefined
   report(service: string): ReplicaReport | undefined
-  /** Returns undefined unless the service is a database with copies. */
+  /** Returns undefined for a service that it does not run. */
   routesOf(service: string): ReplicaRoutes | undefined
   /** Moves the primaries to other nodes. Call this before the node shuts down. */
   handOver(): Promise<void>
   stop(): void
+}
+
+/** Runs this node's copies of buckets. */
+export interface AgentBuckets extends Pick<AgentReplicas, 'applyPlan' | 'refresh' | 'prepare' | 'routesOf' | 'stop'> {
+  /** Is called when the membership has changed. */
+  peersChanged(): void
+  report(service: string): BucketReport | undefined
 }
 
 export interface TasksNeeds extends FeatureNeeds {

@@ -14,7 +14,14 @@ import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import { type Assignment, deploymentsIn, type NodePlan, type PlanReport } from '../model.ts'
 import { isRunning } from '../plan/instance-health.ts'
 import { AgentClient, type AgentClientNeeds } from './agent-client.ts'
-import type { AgentFeatures, AgentReplicas, AgentTasks, FeatureNeeds, TasksNeeds } from './agent-features.ts'
+import type {
+  AgentBuckets,
+  AgentFeatures,
+  AgentReplicas,
+  AgentTasks,
+  FeatureNeeds,
+  TasksNeeds,
+} from './agent-features.ts'
 import { createAgentService } from './agent-service.ts'
 import { AgentState } from './agent-state.ts'
 import { commandOutput } from './command-output.ts'
@@ -102,6 +109,7 @@ class VaultDeployAgent implements DeployAgent {
   readonly #transfers: DataTransfers
   readonly #copies: NodeUnusedData
   readonly #replicas: AgentReplicas
+  readonly #buckets: AgentBuckets
   readonly #tasks: AgentTasks
   /** The services and moves in the plan when the disk was last scanned for unused data, as JSON. */
   #scannedFor: string | undefined
@@ -131,12 +139,14 @@ class VaultDeployAgent implements DeployAgent {
       runnableManifest: needs.features.runnableManifest,
       secretsOf: (deployment, signal) => loadSecrets(this.#state, client, deployment, signal),
     }
-    this.#replicas = needs.features.createReplicas({
+    const forCopies = {
       ...shared,
       plan: this.#plan,
       onChange: () => this.#reports.request(),
-      wake: (service) => this.#reconcilers.get(service)?.retryNow(),
-    })
+      wake: (service: string) => this.#reconcilers.get(service)?.retryNow(),
+    }
+    this.#replicas = needs.features.createReplicas(forCopies)
+    this.#buckets = needs.features.createBuckets(forCopies)
     shared.data = this.#replicas.watchedData()
     // A spare node may never start a service, and would otherwise keep every version that it has fetched.
     this.#prefetcher = new Prefetcher({ ...shared, onFetched: () => this.#collectGarbage(async () => {}) })
@@ -252,6 +262,7 @@ class VaultDeployAgent implements DeployAgent {
     this.#replicas.stop()
     await Promise.all([this.#transfers.stop(), this.#tasks.stop()])
     await Promise.all([this.#prefetcher, ...this.#reconcilers.values()].map((each) => each.stop()))
+    this.#buckets.stop()
     await this.#copies.settled
     await this.#reports.stop()
     await Promise.all([...this.#releases.values()].map((runner) => runner.stop()))
@@ -280,7 +291,13 @@ class VaultDeployAgent implements DeployAgent {
       assignments: [...this.#reconcilers.values()].map((reconciler) => {
         const release = this.#releases.get(reconciler.service)?.report()
         const replica = this.#replicas.report(reconciler.service)
-        return { ...reconciler.report(), ...(release && { release }), ...(replica && { replica }) }
+        const bucket = this.#buckets.report(reconciler.service)
+        return {
+          ...reconciler.report(),
+          ...(release && { release }),
+          ...(replica && { replica }),
+          ...(bucket && { bucket }),
+        }
       }),
     }
   }
@@ -290,7 +307,7 @@ class VaultDeployAgent implements DeployAgent {
   }
 
   routesOf(service: string): ReplicaRoutes | undefined {
-    return this.#replicas.routesOf(service)
+    return this.#replicas.routesOf(service) ?? this.#buckets.routesOf(service)
   }
 
   handOver(): Promise<void> {
@@ -358,6 +375,7 @@ class VaultDeployAgent implements DeployAgent {
     // A report must never combine this plan's revision with an earlier plan's leases, even while the node is stopping.
     this.#leases.setPlanned(this.#plan.value?.leases ?? [])
     this.#replicas.applyPlan()
+    this.#buckets.applyPlan()
     if (!this.#isRunning) return
     const desired = new Map(this.#plan.value?.assignments.map((assignment) => [assignment.service, assignment]))
     const { held = [] } = this.#plan.value ?? {}
@@ -374,6 +392,7 @@ class VaultDeployAgent implements DeployAgent {
           ...assignment,
           release: undefined,
           replication: undefined,
+          bucketLayout: undefined,
           replicaDuty: this.#needs.features.replicaDuty(assignment, this.#identity.nodeId),
         },
       )
@@ -404,7 +423,9 @@ class VaultDeployAgent implements DeployAgent {
       ...this.#specNeeds,
       onInUse: (name, digest) => this.#inUse(name, digest),
       moves: this.#moves,
-      replicas: this.#replicas,
+      replicas: {
+        prepare: (spec, signal) => (spec.manifest.managedBucket ? this.#buckets : this.#replicas).prepare(spec, signal),
+      },
       lease: () => this.#leases.of(service),
       lacksData: (target) => this.#lacksData(target),
       run: (name) => this.#state.run(name),
@@ -437,6 +458,7 @@ class VaultDeployAgent implements DeployAgent {
   #hostChanged(): void {
     for (const reconciler of this.#reconcilers.values()) reconciler.hostChanged()
     this.#replicas.refresh()
+    this.#buckets.refresh()
     this.#reports.request()
   }
 
@@ -496,6 +518,7 @@ class VaultDeployAgent implements DeployAgent {
 
   /** Resumes work that was waiting for a membership change or for a service on another node. */
   #membersChanged(): void {
+    this.#buckets.peersChanged()
     for (const reconciler of this.#reconcilers.values()) if (reconciler.waitsForOthers) reconciler.retryNow()
     if (!this.#reports.updateLeadership()) return
     for (const reconciler of this.#reconcilers.values()) if (reconciler.failure !== undefined) reconciler.retryNow()

@@ -30,7 +30,7 @@ const USED_START_MS_MAX = 20_000
 const PROGRESS_INTERVAL_MS = 30_000
 const UNPACK_PROGRESS_INTERVAL_MS = 1_000
 
-/** `replicaDuty` is set for a database with copies. */
+/** `replicaDuty` is set for a database with copies, and for a bucket. */
 type Target = Assignment & { replicaDuty?: string | undefined }
 
 export interface ServiceReconcilerNeeds extends SpecNeeds {

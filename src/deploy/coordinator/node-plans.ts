@@ -137,7 +137,9 @@ export class NodePlans {
     }
     this.#permitted = places
     return usePermits(deployments, (service) => places.get(service) ?? []).map((permit) => {
-      const { primary, phase } = this.#needs.state.plan(parseUse(permit.target).service)?.replication ?? {}
+      const plan = this.#needs.state.plan(parseUse(permit.target).service)
+      if (plan?.bucketLayout) return { ...permit, isRedundant: true }
+      const { primary, phase } = plan?.replication ?? {}
       return primary ? { ...permit, to: phase === 'electing' ? [] : [primary.nodeId], isExclusive: true } : permit
     })
   }

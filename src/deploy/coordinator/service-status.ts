@@ -180,7 +180,7 @@ function nodesWithUnusedData(plan: ServicePlan, reports: StatusInput['reports'])
   const found: NodeId[] = []
   for (const [nodeId, { unusedData }] of reports) {
     if (nodeId === plan.move?.from || nodeId === plan.move?.to || standbyOn(plan.replication, nodeId)) continue
-    if (plan.formerStandbys?.includes(nodeId)) continue
+    if (plan.formerStandbys?.includes(nodeId) || plan.formerCopies?.includes(nodeId)) continue
     const isUnused = unusedData?.some(
       ({ service, kind }) => service === plan.service && (kind === 'unfinished-move' || !usesDataOn(plan, nodeId)),
     )

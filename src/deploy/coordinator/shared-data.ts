@@ -51,6 +51,7 @@ function splitData({ before, next, plans }: Change): string[] {
 function orderNotes({ before, next, placed, plans, nodes }: Change): string[] {
   const { service, job } = next.deployment
   if (job || !placed.some(({ replaces }) => replaces)) return []
+  if (next.deployment.bucket && placed.length > 1) return ['Update order: one copy at a time']
   if (before?.deployment.database?.copies && next.deployment.database?.copies) {
     const standbys = plans.find((plan) => plan.service === service)?.replication?.standbys ?? []
     const copies = [...placed, ...standbys].map(({ nodeId }) => nodeId)
@@ -89,7 +90,7 @@ function crowdedNodes({ before, next, placed }: Change): string[] {
 /** Warns when a service that stores files runs on several nodes. A request to a web service may then reach a node that lacks the file. */
 function separateData({ before, next, placed }: Change, hasWarned: boolean): string[] {
   const nodeIds = placed.filter(({ to }) => to > 0).map(({ nodeId }) => nodeId)
-  if (nodeIds.length < 2 || !usesDataDirectory(next)) return []
+  if (nodeIds.length < 2 || next.deployment.bucket || !usesDataDirectory(next)) return []
   if (!next.manifest.web) {
     const { service, count } = next.deployment
     // An agent on every node is meant to have data of its own.

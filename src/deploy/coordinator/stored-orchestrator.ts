@@ -250,6 +250,10 @@ export class StoredOrchestrator
       const message = `Cannot move service ${service}: it has copies. To change its primary, run p2p db switchover ${service} --to NODE. To take a copy off a node, drain that node`
       throw new DeployError('P2P_DEPLOY_REFUSED', message, { service })
     }
+    if (plan.bucketLayout) {
+      const message = `Cannot move service ${service}: it has copies. To take a copy off a node, drain that node`
+      throw new DeployError('P2P_DEPLOY_REFUSED', message, { service })
+    }
     const group = groupPlans(service, this.#needs.state.plans()) ?? [plan]
     // Moving back to the source cancels a move, which must always be possible.
     const needsEngine = group.some((member) => isContainer(deploymentOf(member))) && plan.move?.state !== 'copying'

@@ -82,7 +82,7 @@ export function healthOf(
       return { kind: 'bad', reason: reason ?? 'it exited unexpectedly (exit code unknown)', isFinal: true }
     }
   }
-  if (healthyCount(report, desired.processGeneration) >= desired.instances) return { kind: 'good' }
+  if (healthyCount(report, desired.processGeneration) >= desired.instances) return readiness(report)
   if (report.waitsForPages) return { kind: 'stopping', reason: 'checking its pages' }
   const failing = own.find(({ state, health }) => state === 'running' && health === 'failing')
   if (failing)
@@ -96,4 +96,10 @@ export function healthOf(
     return { kind: 'stopping', reason: `waiting for the ${own.length > 0 ? 'new' : 'previous'} instance to exit` }
   const reason = own.find(({ reason }) => reason !== undefined)?.reason
   return { kind: 'starting', ...(reason !== undefined && { reason }) }
+}
+
+/** A bucket's server passes its health check before it is set up and connected to its other copies. */
+function readiness({ bucket }: AssignmentReport): InstanceHealth {
+  if (!bucket?.isStarting) return { kind: 'good' }
+  return { kind: 'starting', reason: bucket.failure ?? 'preparing the bucket' }
 }

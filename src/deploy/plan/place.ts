@@ -37,6 +37,8 @@ export interface PlacementInput {
     temporary?: number
     data?: 'there' | 'lost'
     isStandby?: true
+    /** Set for the copies of a bucket, whose layout decides where they run. */
+    isFixed?: true
   }[]
   /** Further services, which are known to stay where they are. They only use up capacity. */
   fixed?: readonly { deployment: Deployment; nodes: ReadonlyMap<NodeId, number> }[]
@@ -202,6 +204,7 @@ class Draft {
   readonly #perNodeMax: number
   /** Nodes to which the service is pinned by its data. */
   readonly #dataNodes = new Map<NodeCapacity, 'there' | 'lost'>()
+  #isFixed = false
   #total = 0
   #desiredCount = 0
 
@@ -240,6 +243,7 @@ class Draft {
   keep(before: PlacementInput['placed']): void {
     const { count, isStopped } = this.deployment
     if (isStopped) return
+    if (count !== 0 && before[0]?.isFixed) return this.#keepFixed(before)
     for (const { nodeId, instances, temporary = 0, data } of before) {
       const capacity = this.#capacities.get(nodeId)
       if (!capacity) continue
@@ -267,10 +271,16 @@ class Draft {
     while (this.#total > count) this.#remove(this.#leastNeeded())
   }
 
+  #keepFixed(before: PlacementInput['placed']): void {
+    for (const capacity of before.flatMap(({ nodeId }) => this.#capacities.get(nodeId) ?? [])) this.#put(capacity)
+    this.#desiredCount = this.#total
+    this.#isFixed = true
+  }
+
   /** Places the missing instances. */
   fill(): void {
     const { count, isStopped } = this.deployment
-    if (isStopped || this.#waitsOn) return
+    if (isStopped || this.#waitsOn || this.#isFixed) return
     if (count !== 'every' && !this.home && isContainer(this.deployment)) this.#leaveLostEngines(count)
     this.#fillTo(count)
     if (storesData(this.deployment)) this.#affinity.note(this.deployment, this.#counts.keys())

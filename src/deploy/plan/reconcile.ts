@@ -394,6 +394,7 @@ function persistentState(plan: ServicePlan): string {
     [
       { generation, generations, rollout, nodes, data, move, hasRunAfterMove, job, strays, replication },
       plan.formerStandbys,
+      plan.bucketLayout,
     ],
     (key, value: unknown) => (MEASURED.has(key) ? undefined : value),
   )

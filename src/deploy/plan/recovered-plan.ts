@@ -29,6 +29,7 @@ export function recoveredPlan(
   planner: ReplicationPlanner,
 ): ServicePlan | undefined {
   const held = known.flatMap(({ assignments }) => assignments.filter((each) => each.service === service))
+  if (held.some(({ deployment }) => deployment.bucket)) return recoveredBucket(service, plan, known, wallMs)
   const newest = [...held, plan].flatMap((each) => each?.replication ?? []).sort((a, b) => b.revision - a.revision)[0]
   if (!newest) return withKnownNodes(service, plan, known, wallMs)
   const { nodeId } = newest.primary
@@ -46,6 +47,28 @@ export function recoveredPlan(
   const data = found.data?.[0]?.nodeId === writer ? found.data : [{ nodeId: writer, instances: 1 }]
   const standbys = newest.standbys.map((standby) => ({ ...standby, generation: found.generation }))
   return { ...found, data, replication: hasCopies ? planner.afterRecovery({ ...newest, standbys }, wallMs) : undefined }
+}
+
+/** Without its latest layout, each copy of a bucket would continue as a bucket of its own. */
+function recoveredBucket(
+  service: string,
+  plan: ServicePlan | undefined,
+  known: readonly KnownPlan[],
+  wallMs: number,
+): ServicePlan | undefined {
+  const found = withKnownNodes(service, plan, known, wallMs)
+  const newer = known
+    .flatMap(({ nodeId, isNewer, assignments }) => (isNewer ? assignments.map((each) => ({ nodeId, ...each })) : []))
+    .filter((each) => each.service === service && each.instances > 0)
+  if (!found || newer.length === 0) return found
+
+  const layouts = newer.flatMap(({ bucketLayout }) => bucketLayout ?? [])
+  const [bucketLayout] = layouts.sort((a, b) => b.epoch - a.epoch || b.revision - a.revision)
+  if (!bucketLayout && !plan?.bucketLayout) return found
+
+  const data = (bucketLayout?.copies ?? newer).map(({ nodeId }) => ({ nodeId, instances: 1 }))
+  const nodes = found.nodes.filter((node) => data.some(({ nodeId }) => nodeId === node.nodeId))
+  return { ...found, bucketLayout, nodes, data }
 }
 
 function withKnownNodes(
@@ -114,6 +137,7 @@ function planFor(
     rollout: from && !job ? beginRollout(beginning) : immediateRollout(beginning),
     nodes: nodes.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1)),
     ...(plan?.data && { data: plan.data }),
+    ...(plan?.bucketLayout && { bucketLayout: plan.bucketLayout }),
     ...(job && { job: resumeJob(desired, nodes, wallMs, plan?.job) }),
   }
 }

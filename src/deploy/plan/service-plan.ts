@@ -10,7 +10,7 @@ import type { PlacementInput } from './place.ts'
 import { beginRelease, isReleasing, type ReleaseRun } from './release.ts'
 import { beginRollout, immediateRollout, isKeptStopped, type Rollout } from './rollout.ts'
 import { cancelRollout } from './step-rollout.ts'
-import type { BucketLayout } from '../../buckets/contract/layout.ts'
+import { type BucketLayout, layoutFor } from '../../buckets/contract/layout.ts'
 import type { Replication } from '../../databases/contract/replication.ts'
 
 /**
@@ -54,6 +54,8 @@ export interface ServicePlan {
   replication?: Replication | undefined
   /** Set for a bucket with copies. `nodes` and `data` then name all of them. */
   bucketLayout?: BucketLayout | undefined
+  /** Nodes that had a copy of the bucket. What they keep of it is no reason for a warning. */
+  formerCopies?: readonly NodeId[] | undefined
   /** Nodes that still have a standby's data. Unlike other unused data, it holds no writes of its own. */
   formerStandbys?: readonly NodeId[] | undefined
   /** How long the revision has lasted, and how long each copy that is down has been so. `isIdle`: the last pass found nothing to do. */
@@ -152,6 +154,7 @@ function retainedState(plan: ServicePlan | undefined): Partial<ServicePlan> {
     hold: plan.hold,
     replication: plan.replication,
     bucketLayout: plan.bucketLayout,
+    formerCopies: plan.formerCopies,
     formerStandbys: plan.formerStandbys,
     strays: strays.length > 0 ? strays : undefined,
   })
@@ -207,6 +210,10 @@ export function placedInstances(plans: readonly ServicePlan[]): PlacementInput['
   const all: PlacementInput['placed'][number][] = []
   for (const plan of plans) {
     const { service, nodes, data = [], rollout } = plan
+    if (plan.bucketLayout) {
+      for (const { nodeId } of plan.bucketLayout.copies) all.push({ service, nodeId, instances: 1, isFixed: true })
+      continue
+    }
     const places = data.length > 0 ? new Map(data.map((place) => [place.nodeId, place])) : undefined
     // A first version starts where its release command runs, because the command may create data there.
     const releaseNode = rollout.state === 'running' ? rollout.release?.nodeId : undefined
@@ -272,7 +279,7 @@ export function idleAssignment(plan: ServicePlan): Assignment {
 /** Returns the installation ID that the node had when it held the service's data, or undefined if the service may start without data. */
 function dataOfNode(plan: ServicePlan, nodeId: NodeId): string | undefined {
   // A bucket's copy starts without its data, so that the others can fill it again.
-  if (plan.bucketLayout || !isPinnedToData(deploymentOf(plan))) return undefined
+  if (layoutFor(plan.bucketLayout, nodeId) || !isPinnedToData(deploymentOf(plan))) return undefined
   return plan.data?.find((place) => place.nodeId === nodeId)?.installation
 }
 

@@ -76,10 +76,10 @@ function hasVolumes({ volumes, unnamed = [] }: DirectoryRecord): boolean {
 
 /** Returns the records that change when a plan is stored. */
 export function changedRecords(
-  { service, deployments, data }: ServicePlan,
+  { service, deployments, data, bucketLayout }: ServicePlan,
   recordOf: (directory: string) => DirectoryRecord | undefined,
 ): DirectoryRecord[] {
-  const [held] = data ?? []
+  const held = data?.find(({ nodeId }) => !bucketLayout || nodeId === bucketLayout.kept)
   const project = deployments.findLast((deployment) => deployment.project !== undefined)?.project
   const mounted = deployments.flatMap(({ volumes = {} }) => Object.values(volumes))
   return [...new Set(deployments.flatMap(directoriesOf))].flatMap((directory) => {

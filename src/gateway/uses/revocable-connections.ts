@@ -2,7 +2,7 @@ import type { Http2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
 import { reset } from '../../runtime/index.ts'
 
-/** Connections to and between the copies of a database, which end as soon as their route does. */
+/** Connections to and between the copies of a database or a bucket, which end as soon as their route does. */
 export class RevocableConnections {
   readonly #open = new Map<Socket | Http2Stream, () => boolean>()
 

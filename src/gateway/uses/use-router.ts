@@ -43,6 +43,8 @@ export async function connectToTarget<Local>(
   const ranked = (permit?.to ?? [self]).map((nodeId) => ({ nodeId, rank: rankOf(nodeId) }))
   const openRemote = async (nodeId: NodeId): Promise<Http2Stream | undefined> => {
     const stream = await remote.open(nodeId, target, method)
+    if (permit?.isRedundant)
+      return needs.revocable.add(stream, () => isOnline(membership.get(nodeId))) ? stream : undefined
     const isAllowed = (): boolean => needs.permit(target)?.to.includes(nodeId) ?? true
     return !permit?.isExclusive || needs.revocable.add(stream, isAllowed) ? stream : undefined
   }

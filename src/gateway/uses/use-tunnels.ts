@@ -36,7 +36,7 @@ export type PortConnector = (target: string, nodes: readonly NodeId[]) => Promis
 /** Carries the connections of `uses`, at both ends. Start it before the services, so that it stops after them. */
 export function createUseTunnels(
   needs: UseTunnelsNeeds,
-): UseListeners & Component & { connectToPort: PortConnector; enforceRoutes: () => void } {
+): UseListeners & Component & Pick<UseTunnels, 'connectToPort' | 'enforceRoutes' | 'addressOf'> {
   return new UseTunnels(needs)
 }
 
@@ -46,6 +46,7 @@ class UseTunnels implements UseListeners, Component {
   readonly #server: UseServer
   readonly #listeners = new Map<string, UseListener>()
   readonly #changes = new Listeners()
+  #unsubscribe: (() => void) | undefined
 
   constructor(needs: UseTunnelsNeeds) {
     this.#needs = {
@@ -63,9 +64,13 @@ class UseTunnels implements UseListeners, Component {
   async start(): Promise<void> {
     this.#needs.remote.start()
     this.#server.start()
+    this.#unsubscribe = this.#needs.membership.onChange(({ member }) => {
+      if (!isOnline(member)) this.enforceRoutes()
+    })
   }
 
   async stop(): Promise<void> {
+    this.#unsubscribe?.()
     this.#needs.shim?.leave()
     for (const listener of this.#listeners.values()) listener.close(true)
     this.#needs.remote.stop()
@@ -106,6 +111,13 @@ class UseTunnels implements UseListeners, Component {
 
   readonly enforceRoutes = (): void => this.#needs.revocable.enforce()
 
+  /** Returns the local address at which a running service reaches a target. */
+  readonly addressOf = async (service: string, target: string): Promise<string | undefined> => {
+    const listener = this.#listeners.values().find((each) => each.service === service && each.target === target)
+    const [{ host = LOOPBACK } = {}] = listener?.holders ?? []
+    return listener && `${host}:${await listener.listen(host)}`
+  }
+
   problems(name: string): string[] {
     return [...this.#listeners.values()].flatMap(({ service, target, problem, holders }) =>
       service === name && problem !== undefined ? unreachableUse([...holders][0]?.name ?? '', target, problem) : [],
@@ -135,11 +147,14 @@ class UseTunnels implements UseListeners, Component {
   /** The primary is always on another node, so the shim would only add a hop. */
   #createUpstreamListener(service: string, target: string): UseListener {
     const { clock, log, remote, revocable, routesOf, membership } = this.#needs
+    const position = Number(target.split(':')[3] ?? 0)
+    const upstream = () => routesOf?.(service)?.upstream(position)
     const connect = async (): Promise<Http2Stream> => {
-      const route = routesOf?.(service)?.upstream()
+      const route = upstream()
       if (!route || !isOnline(membership.get(route.nodeId))) throw new Error('it has no primary to follow')
       const stream = await remote.open(route.nodeId, `${service}:${parseUse(target).port}:${route.ticket}`, 'POST')
-      if (revocable.add(stream, () => routesOf?.(service)?.upstream()?.ticket === route.ticket)) return stream
+      if (revocable.add(stream, () => upstream()?.ticket === route.ticket && upstream()?.nodeId === route.nodeId))
+        return stream
       throw new Error('its primary has changed')
     }
     return new UseListener(

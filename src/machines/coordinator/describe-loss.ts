@@ -2,6 +2,7 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'
 import { nodeList } from '../../base/cluster/peer-paths.ts'
 import { spanText } from '../../base/text/relative-time.ts'
+import { completeNodes } from '../../buckets/contract/layout.ts'
 import type { ReplicationStatus } from '../../databases/contract/database-schemas.ts'
 import type { Deployment } from '../../deploy/contract/deployment.ts'
 import type { NodeLoss } from '../contract/node-check.ts'
@@ -108,7 +109,8 @@ function dataRisks(
     const { name, nodes, stores } = data
     if (!nodes.includes(nodeId) && !stores.some((store) => storeNode(store) === nodeId)) continue
     const { state, latest } = backupCover(data, others)
-    if (!nodes.includes(nodeId)) {
+    const { bucketLayout } = facts.plans.find(({ service }) => service === name) ?? {}
+    if (!nodes.includes(nodeId) || completeNodes(bucketLayout).some((other) => other !== nodeId)) {
       if (state !== 'elsewhere' && backupCover(data, facts.nodes).state === 'elsewhere') uncovered.push(name)
     } else if (facts.plans.some(({ service, replication }) => service === name && replication?.isProtected)) {
       const { kind } = facts.deployments.get(name)?.database ?? {}
@@ -119,7 +121,7 @@ function dataRisks(
           ?.copies.some((copy) => copy.nodeId === nodeId && copy.state === 'serving' && copy.problem)
       )
         risks.push({ name, text: `the last commits of ${name}` })
-    } else if (nodes.length > 1) risks.push({ name, text: `this node's part of ${name}` })
+    } else if (nodes.length > 1 && !bucketLayout) risks.push({ name, text: `this node's part of ${name}` })
     else if (state === 'elsewhere' && latest !== undefined) {
       const age = spanText(Math.max(0, facts.wallMs - Date.parse(latest)))
       risks.push({ name, since: latest, text: `the last ${age} of ${name}` })
@@ -158,24 +160,27 @@ function controlFix({ nodes }: LossFacts): string {
 }
 
 function fixFor(cause: DownCause, deployment: Deployment, nodeId: NodeId, facts: LossFacts): string[] {
-  const { service, placement, database, volumes } = deployment
+  const { service, placement, database, bucket, volumes } = deployment
   switch (cause) {
     case 'data': {
-      if (database && serverOf(database.kind).replication && otherNodes(nodeId, facts).length + 1 >= DATABASE_COPIES)
+      const canHaveCopies = bucket ?? (database && serverOf(database.kind).replication)
+      if (canHaveCopies && otherNodes(nodeId, facts).length + 1 >= DATABASE_COPIES)
         return [`Add "copies: ${DATABASE_COPIES}" to ${service} in p2p.yaml, so that another machine takes over`]
       const names = Object.values(volumes ?? {}).map(({ name }) => name)
       const files = names.length > 0 ? `the volume ${names.join(', ')}` : service
       return [
         ...gatherFix(deployment, nodeId, facts),
-        database
-          ? `A database runs on one node. If ${nodeId} is lost, restore ${service} from its backup on another node`
+        (database ?? bucket)
+          ? `A ${bucket ? 'bucket' : 'database'} runs on one node. If ${nodeId} is lost, restore ${service} from its backup on another node`
           : `If the app supports it, store the data of ${files} in S3 or an external database`,
       ]
     }
     case 'copies':
     case 'lag':
       if (facts.copies?.get(service)?.problem?.cause) return []
-      return [`${cause === 'lag' ? 'Wait for' : 'Bring back'} all copies of ${service}. See: p2p db status ${service}`]
+      return [
+        `${cause === 'lag' ? 'Wait for' : 'Bring back'} all copies of ${service}. See: p2p ${bucket ? 'bucket' : 'db'} status ${service}`,
+      ]
     case 'labels': {
       const labels = Object.entries(placement.labels).map((pair) => pair.join('='))
       if (placement.labels['node'] !== undefined)

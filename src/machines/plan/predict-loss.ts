@@ -1,6 +1,9 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'
 import { onlyRelay } from '../../base/cluster/peer-paths.ts'
+import { BUCKET_COPIES } from '../../base/services/buckets.ts'
+import { completeNodes } from '../../buckets/contract/layout.ts'
+import { BUCKET_QUORUM } from '../../buckets/plan/bucket-copies.ts'
 import type { Deployment } from '../../deploy/contract/deployment.ts'
 import { neededBy } from '../../deploy/plan/dependencies.ts'
 import { type LeaseTable, quorumOf } from '../../deploy/plan/lease.ts'
@@ -197,10 +200,18 @@ export class LossPredictor {
     }
   }
 
-  /** Returns undefined for any service other than a database with copies. */
-  #survivingCopies({ service, database }: Deployment, alive: NodeId[]): ReturnType<typeof predictWrites> | undefined {
-    if (!database?.copies) return undefined
+  /** Returns undefined for any service without copies. */
+  #survivingCopies(
+    { service, database, bucket }: Deployment,
+    alive: NodeId[],
+  ): ReturnType<typeof predictWrites> | undefined {
+    if (!database?.copies && !bucket?.copies) return undefined
     const plan = this.#input.plans.find((each) => each.service === service)
+    if (plan?.bucketLayout) {
+      const on = completeNodes(plan.bucketLayout).filter((nodeId) => alive.includes(nodeId))
+      return { writes: on.length >= BUCKET_QUORUM ? 'continue' : 'stop', on }
+    }
+    if (bucket && this.#online.length < BUCKET_COPIES) return undefined
     // A deploy that is being planned has no standbys yet.
     if (!plan?.replication) return { writes: 'continue', on: alive }
     return predictWrites(plan, this.#input.copyReports?.(service), (nodeId) => alive.includes(nodeId))

@@ -1,3 +1,4 @@
+import { afterBucketRollout, bucketHandOverSteps, handOverBucket } from '../../buckets/coordinator/copy-steps.ts'
 import type { DataKeeping, Drains, Operations, ServiceRoutes } from '../../deploy/contract/operation.ts'
 import type { HostRouter } from '../../deploy/contract/host-steps.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
@@ -90,7 +91,8 @@ export function createOperations(needs: OperationsNeeds): {
   const rollouts: RolloutHooks = {
     requestOf: withBuiltBundle,
     beforeRelease: (project, context) => backups.beginPeriods(project, context),
-    afterRollout: (service, context) => afterDatabaseRollout(needs, service, context),
+    afterRollout: async (service, context) =>
+      (await afterBucketRollout(needs, service, context)) ?? afterDatabaseRollout(needs, service, context),
   }
   const ofProjects = projectRules({ ...needs, restoreCommands })
   const ofServices = serviceSteps({ ...needs, holds, rollouts })
@@ -110,7 +112,11 @@ export function createOperations(needs: OperationsNeeds): {
   })
   runner.register({ steps: { build: needs.build } })
   runner.register({
-    steps: { accounts: needs.accounts, 'hand-over': { run: (step, context) => handOver(needs, step, context) } },
+    steps: {
+      accounts: needs.accounts,
+      'hand-over-bucket': { run: (step, context) => handOverBucket(needs, step, context) },
+      'hand-over': { run: (step, context) => handOver(needs, step, context) },
+    },
     rules: { rotate: rotationRules },
   })
   runner.register({
@@ -135,7 +141,7 @@ export function createOperations(needs: OperationsNeeds): {
     routeAfter: (...request) => changes.routeAfter(...request),
     keepData: (...request) => keeping.keepData(...request),
     moveProblem: (route) => needs.visits.moveProblem(route),
-    ...createDrains(needs, runner, handOverSteps),
+    ...createDrains(needs, runner, (...drain) => [...handOverSteps(...drain), ...bucketHandOverSteps(...drain)]),
     ...createRestores(backups, replacements),
     planRepair: (request) =>
       planRepair(

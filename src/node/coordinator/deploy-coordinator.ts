@@ -83,6 +83,10 @@ import { pushVariables } from '../../pushes/coordinator/jobs/push-variables.ts'
 import { deploymentBackups, projectBackups } from '../../backups/coordinator/backups-in-deploys.ts'
 import { builtBundles } from '../../builds/coordinator/build-results.ts'
 import { projectBuilds } from '../../builds/coordinator/plan-build.ts'
+import type { BucketRepairs } from '../../buckets/contract/bucket-repairs.ts'
+import { CopyChanges } from '../../buckets/coordinator/copy-changes.ts'
+import { bucketCopies } from '../../buckets/coordinator/copy-checks.ts'
+import { withBuckets } from '../../buckets/plan/step-layout.ts'
 import { databaseDeployments } from '../../databases/coordinator/database-deployments.ts'
 import { serverOf } from '../../databases/engines/engines.ts'
 import { ClusterUpgrades, type ClusterUpgradesNeeds } from '../../upgrades/coordinator/cluster-upgrades.ts'
@@ -132,6 +136,7 @@ export interface DeployCoordinator extends Component {
   readonly upgrades: ClusterUpgrades
   readonly nodeCheck: NodeCheck
   readonly secrets: Secrets
+  readonly bucketRepairs: BucketRepairs
   readonly databases: Databases & Pick<ClusterDatabases, 'collations'>
   readonly serviceBackups: ServiceBackups
   readonly recovery: ClusterRecovery
@@ -206,7 +211,7 @@ export function createDeployCoordinator(
       recovery,
       backupNodes: (): Map<NodeId, string[]> => serviceBackups.byNode(),
       backedUpMs: (service, nodes): number | undefined => backedUpMs(serviceBackups.backedUpData(), service, nodes),
-      replication: REPLICATION_PLANNER,
+      replication: withBuckets(REPLICATION_PLANNER),
       advice: {
         bestCopy: (...question): string | undefined => serviceBackups.advice.bestCopy(...question),
         remedy: (...question): string | undefined => serviceBackups.advice.remedy(...question),
@@ -272,7 +277,7 @@ export function createDeployCoordinator(
     releaseLog: records.releaseLog,
     limitChecks,
     variablesOf: (project) => (project === undefined ? undefined : variableSetOf(variableNeeds, project)),
-    features: [databaseDeployments, deploymentBackups((): DefaultBackups => serviceBackups.defaults)],
+    features: [databaseDeployments, bucketCopies, deploymentBackups((): DefaultBackups => serviceBackups.defaults)],
     reviewPlan,
     clock,
     log,
@@ -440,6 +445,7 @@ export function createDeployCoordinator(
       renew: (names, by) => changes.renewSecrets(names, by),
     }),
     databases,
+    bucketRepairs: new CopyChanges({ state, reconciler }),
     secretValue,
     clusterUseOf: secretStore.clusterUseOf,
     zoneSecrets: {

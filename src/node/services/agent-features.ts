@@ -1,4 +1,6 @@
 import { createBackupAgent } from '../../backups/agent/backup-agent.ts'
+import type { BucketRunnerNeeds } from '../../buckets/agent/bucket-runner.ts'
+import { bucketDuty, NodeBuckets } from '../../buckets/agent/node-buckets.ts'
 import { databaseMethods } from '../../databases/agent/database-method.ts'
 import { NodeDatabases } from '../../databases/agent/node-databases.ts'
 import { NodeReplicas, type NodeReplicasNeeds, replicaDuty } from '../../databases/agent/node-replicas.ts'
@@ -6,16 +8,17 @@ import { withCurrentLibrary } from '../../databases/engines/library.ts'
 import type { AgentFeatures } from '../../deploy/index.ts'
 import type { ServiceDefinition } from '../../service/index.ts'
 
-interface RealNode extends Pick<NodeReplicasNeeds, 'enforceRoutes'> {
+interface RealNode extends Pick<NodeReplicasNeeds, 'enforceRoutes'>, Pick<BucketRunnerNeeds, 'useAddress'> {
   stateDirectory: string
   buildMethods: ServiceDefinition['methods']
 }
 
-/** Connects databases, backups and builds to the deploy agent. A simulated node passes nothing, and can neither back up nor build. */
+/** Connects databases, buckets, backups and builds to the deploy agent. A simulated node passes nothing, and can neither back up nor build. */
 export function agentFeatures(node?: RealNode): AgentFeatures {
   return {
     runnableManifest: withCurrentLibrary,
-    replicaDuty,
+    replicaDuty: (assignment, nodeId) => replicaDuty(assignment, nodeId) ?? bucketDuty(assignment, nodeId),
+    createBuckets: (needs) => new NodeBuckets({ ...needs, useAddress: node?.useAddress }),
     createReplicas: (needs) => new NodeReplicas({ ...needs, enforceRoutes: node?.enforceRoutes }),
     createTasks(needs) {
       const backups = node && createBackupAgent({ ...needs, stateDirectory: node.stateDirectory })

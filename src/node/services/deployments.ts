@@ -66,6 +66,8 @@ export interface DeploymentsNeeds {
   writes: WriteWatch
   /** Closes the connections to and between the copies of databases that the plan no longer allows. */
   enforceRoutes: () => void
+  /** Returns the local address at which a service reaches a target of its `uses`. */
+  useAddress: (service: string, target: string) => Promise<string | undefined>
   projects: NodeProjects
   /** This node's service runtime, which runs the deployed services and makes calls to other nodes. */
   services: ServiceDirectory & Caller & { readonly host: ServiceHost }
@@ -117,6 +119,7 @@ export async function createDeployments(
     engine,
     writes,
     enforceRoutes,
+    useAddress,
     projects,
   }: DeploymentsNeeds,
   { identity, configuredRole, stateDirectory, artifactStoreBytesMax }: DeploymentsOptions,
@@ -215,7 +218,7 @@ export async function createDeployments(
   const agent = createDeployAgent(
     {
       ...common,
-      features: agentFeatures({ stateDirectory, buildMethods: builds.methods, enforceRoutes }),
+      features: agentFeatures({ stateDirectory, buildMethods: builds.methods, enforceRoutes, useAddress }),
       removeBuildCaches: (project) => builds.removeCaches(project),
       store: vault.store,
       host: services.host,

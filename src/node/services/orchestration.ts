@@ -43,6 +43,7 @@ export interface Orchestration {
     nodeCheck: DeployCoordinator['nodeCheck']
     secrets: Secrets
     isClusterSecret: (name: string) => boolean
+    bucketRepairs: DeployCoordinator['bucketRepairs']
     databases: DeployCoordinator['databases']
     serviceBackups: ServiceBackups
     artifacts: ArtifactRepository
@@ -117,6 +118,7 @@ export function createOrchestration(
       nodeCheck: coordinator.nodeCheck,
       secrets: coordinator.secrets,
       isClusterSecret: (name) => coordinator.clusterUseOf(name) !== undefined,
+      bucketRepairs: coordinator.bucketRepairs,
       databases: coordinator.databases,
       serviceBackups: coordinator.serviceBackups,
       artifacts: repository,

@@ -190,8 +190,11 @@ function describe(
     detail: `${own.detail} ${outcome}${titles.length > 0 ? ` Related: ${sentence(listed(titles, '; '))}` : ''}`,
     remedy:
       restores[0] === undefined
-        ? (consequences.find(({ cause, severity }) => cause === 'database-copies' && severity === 'error') ?? own)
-            .remedy
+        ? (
+            consequences.find(
+              ({ cause, severity }) => (cause === 'database-copies' || cause === 'bucket') && severity === 'error',
+            ) ?? own
+          ).remedy
         : `${restores[0]}${others}${isDead ? ` With an empty machine, p2p setup --replace ${own.node_id} restores all of it.` : ''}`,
   }
 }

@@ -13,6 +13,7 @@ export const PROBLEM_CAUSE = z
     'data-outside-volume',
     'data-in-memory',
     'database-copies',
+    'bucket',
     'collation',
     'job-failed',
     'job-stuck',

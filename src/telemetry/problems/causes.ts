@@ -49,6 +49,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
     'Give the app a database service, or a file in a volume. If its data is disposable, set "data: ephemeral".',
   ],
   'database-copies': ['data', 'To see the state of each copy: p2p db status {service}'],
+  bucket: ['data', 'To see its size and the state of each copy: p2p bucket status {service}'],
   collation: ['data', 'Rebuild the indexes, which blocks queries of one table at a time: p2p db reindex {service}'],
   'job-failed': [
     'exit',

@@ -9,6 +9,7 @@ import type { DeployedService } from '../timeline/deployment-events.ts'
 import { serviceExitOf } from '../timeline/log-events.ts'
 import { AbsentNodes } from './absent-nodes.ts'
 import { backupProblems, withRestoreRemedy } from './backup-problems.ts'
+import { bucketProblems } from './bucket-problems.ts'
 import { copyProblems } from './copy-problems.ts'
 import { type Crash, CRASHES_KEPT_MS, CrashLoops } from './crash-loops.ts'
 import { ErrorSpikes } from './error-spikes.ts'
@@ -145,6 +146,7 @@ export class ClusterProblems implements ProblemSource {
     )
     const ofDeployments = [...deployed.values()].flatMap((status) => [
       ...copyProblems(status),
+      ...bucketProblems(status),
       ...deploymentProblems(status, nowMs),
       ...outsideDataProblems(status.deployment.service, status.outsideData ?? [], nowMs),
       ...imageAdvisories(status.deployment.service, status.container?.image),

@@ -19,6 +19,7 @@ export interface DeployedService
       | 'move'
       | 'hold'
       | 'replication'
+      | 'bucket'
       | 'lastMove'
       | 'problems'
       | 'strays'

@@ -409,6 +409,8 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     ['switchover', 'rebuild'].map((verb) => `POST /api/databases/{service}/${verb}`),
   ],
   ['force the failover of a database', ADMINS, ['POST /api/databases/{service}/failover']],
+  ["rebuild a bucket's copy", OPERATORS, ['POST /api/buckets/{service}/rebuild']],
+  ['give up two copies of a bucket', ADMINS, ['POST /api/buckets/{service}/recover']],
   ['move written data into volumes', OPERATORS, ['POST /api/deployments/{service}/data/keep']],
   ['list unused data', OPERATORS, ['GET /api/data']],
   [

@@ -1,4 +1,5 @@
 import type { NodeId } from '../../../base/cluster/identity.ts'
+import { hasBucketCopies } from '../../../buckets/contract/bucket-schemas.ts'
 import type { DeploymentStatus } from '../../contract/deployment.ts'
 import type { Drains, OperationStatus } from '../../contract/operation.ts'
 import { homesLeftOn } from '../home-warnings.ts'
@@ -12,8 +13,8 @@ import { allOf, type OperationRules, type PlannedStep, type StoredOperation } fr
 export function createDrains(
   { orchestrator, reconciler }: { orchestrator: StoredOrchestrator; reconciler: Reconciler },
   operations: OperationRunner,
-  /** Plans how the databases with copies leave the node, before the other services. */
-  handOverSteps: (nodeId: NodeId, databases: readonly DeploymentStatus[], keepsData: boolean) => PlannedStep[],
+  /** Plans how the databases and buckets with copies leave the node, before the other services. */
+  handOverSteps: (nodeId: NodeId, services: readonly DeploymentStatus[], keepsData: boolean) => PlannedStep[],
 ): Drains {
   return {
     drain(nodeId, by, keepsData = false) {
@@ -26,8 +27,8 @@ export function createDrains(
         // A switchover may begin as soon as the node is drained.
         const before = orchestrator.list()
         await orchestrator.drain(nodeId, by)
-        const replicated = before.filter(({ deployment }) => deployment.database?.copies)
-        const others = orchestrator.list().filter(({ deployment }) => !deployment.database?.copies)
+        const replicated = before.filter(hasCopies)
+        const others = orchestrator.list().filter((status) => !hasCopies(status))
         const first = handOverSteps(nodeId, replicated, keepsData)
         const rest = planDrain(nodeId, others, { keepsData, warnings })
         const steps = [
@@ -46,6 +47,10 @@ export function createDrains(
       return operations.enter({ scope: 'node', subject: nodeId }, end, () => true)
     },
   }
+}
+
+function hasCopies(status: DeploymentStatus): boolean {
+  return status.deployment.database?.copies !== undefined || hasBucketCopies(status)
 }
 
 /** Services without data leave by themselves. Those with data move one group at a time, so that they do not compete for the disk and the link. */
@@ -87,12 +92,14 @@ export function drainRules(orchestrator: StoredOrchestrator): OperationRules {
         .some(({ replication }) =>
           replication?.copies.some((copy) => copy.nodeId === nodeId && copy.role === 'standby'),
         )
+      const hasBucket = orchestrator.list().some((each) => hasBucketCopies(each) && each.data?.nodeIds.includes(nodeId))
+      const kept = [hasStandby && 'standbys', hasBucket && 'copies of buckets'].filter(Boolean).join(' and ')
       const left = servicesOn(orchestrator, nodeId).map(({ deployment }) => deployment.service)
       if (left.length > 0 && state === 'succeeded') return `Kept on ${nodeId}, with their data: ${left.join(', ')}`
       if (left.length > 0)
         return `Not empty: ${left.join(', ')} ${left.length === 1 ? 'remains' : 'remain'} on ${nodeId}`
       return state === 'succeeded'
-        ? `${nodeId} runs no deployed service${hasStandby ? ' other than standbys' : ''}`
+        ? `${nodeId} runs no deployed service${kept && ` other than ${kept}`}`
         : `Not empty: some data remains on ${nodeId}`
     },
   }

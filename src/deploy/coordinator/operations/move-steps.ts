@@ -2,6 +2,7 @@ import type { NodeId } from '../../../base/cluster/identity.ts'
 import { isOnline } from '../../../base/cluster/member.ts'
 import { codeOf, messageOf } from '../../../base/errors.ts'
 import type { Clock } from '../../../base/time.ts'
+import { hasBucketCopies } from '../../../buckets/contract/bucket-schemas.ts'
 import type { DeploymentStatus } from '../../contract/deployment.ts'
 import type { HostRouter } from '../../contract/host-steps.ts'
 import { moveProgress, placesOf } from '../../contract/move-progress.ts'
@@ -180,11 +181,11 @@ function leaveDns(
   }, JOB_WAIT_MS_MAX)
 }
 
-/** Lists the services with an instance on a node. A job keeps its instance between runs, which counts only if its data is there. */
+/** Lists the services that need an instance on a node. A job keeps its instance between runs, which counts only if its data is there. */
 export function servicesOn(orchestrator: StoredOrchestrator, nodeId: NodeId): DeploymentStatus[] {
   return orchestrator
     .list()
-    .filter(({ instances }) => instances.some((each) => each.nodeId === nodeId))
+    .filter((status) => status.instances.some((each) => each.nodeId === nodeId) && !hasBucketCopies(status))
     .filter((status) => !status.job || hasRunOn(status, nodeId) || status.data?.nodeIds.includes(nodeId))
 }
 

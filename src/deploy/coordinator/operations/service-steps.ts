@@ -331,7 +331,10 @@ function rolloutOf({ state }: ServiceStepNeeds, step: Step<'deploy'>): ServicePl
 
 /** Whether a step's new version is healthy on all its nodes, although it may still be watched. */
 function isHealthy(needs: ServiceStepNeeds, step: Step<'deploy'>): boolean {
-  if (needs.state.plan(step.service)?.replication?.awaitsStandby) return false
+  const plan = needs.state.plan(step.service)
+  if (plan?.replication?.awaitsStandby) return false
+  // A bucket restarts after its rollout if its number of copies changes.
+  if (plan && deploymentOf(plan).bucket?.copies !== plan.bucketLayout?.copies.length) return false
   const { nodes = [] } = rolloutOf(needs, step) ?? {}
   const isUp = nodes.every(({ state }) => state === 'watching' || state === 'done')
   return nodes.length > 0 && isUp && !isFailing(needs, step)

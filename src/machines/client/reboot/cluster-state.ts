@@ -34,7 +34,17 @@ export function obstaclesIn(now: ClusterState, before: ClusterState): string[] {
         : [],
     ),
     ...now.deployments.flatMap(
-      ({ deployment: { service, is_stopped: isStopped }, job, healthy, wanted, rollout, move, replication }) => {
+      ({
+        deployment: { service, is_stopped: isStopped },
+        job,
+        healthy,
+        wanted,
+        rollout,
+        move,
+        replication,
+        bucket,
+      }) => {
+        if (bucket?.problem && bucket.problem.kind !== 'full') return copiesText(service, bucket.problem)
         if (replication?.problem && !isHarmless(replication.problem)) return copiesText(service, replication.problem)
         if (move) return `${service} is being moved. Wait for that: p2p operations`
         if (rollout?.state === 'running') return `${service} is rolling out. Wait for that: p2p services ${service}`
@@ -66,7 +76,7 @@ function isHarmless({ cause }: CopiesProblem): boolean {
   return cause === 'memory' || cause === 'room' || cause === 'settings'
 }
 
-function copiesText(service: string, { text, remedy }: CopiesProblem): string {
+function copiesText(service: string, { text, remedy }: Pick<CopiesProblem, 'text' | 'remedy'>): string {
   return `${service} tolerates no failure. ${text}. ${remedy}`
 }
 

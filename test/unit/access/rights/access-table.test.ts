@@ -59,6 +59,7 @@ function startCoordinator(): Promise<StubNode> {
     projects: stubProjects,
     deletions: stubDeletions,
     databases: stubDatabases,
+    bucketRepairs: { recover: async () => {}, rebuild: async () => {} },
     previews: stubPreviews,
     proposals: new StoredProposals({
       records: { revisions: () => [] },
@@ -477,6 +478,16 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   }),
   'POST /api/databases/{service}/rebuild': () => ({
     path: '/api/databases/db/rebuild',
+    init: jsonBody({ node_id: 'worker-1' }),
+    status: 202,
+  }),
+  'POST /api/buckets/{service}/recover': () => ({
+    path: '/api/buckets/files/recover',
+    init: jsonBody({}),
+    status: 202,
+  }),
+  'POST /api/buckets/{service}/rebuild': () => ({
+    path: '/api/buckets/files/rebuild',
     init: jsonBody({ node_id: 'worker-1' }),
     status: 202,
   }),

@@ -1,0 +1,162 @@
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { isOnline } from '../../base/cluster/member.ts'
+import type { ReplicaRoutes } from '../../base/services/uses.ts'
+import type { ReplicasNeeds } from '../../deploy/agent/agent-features.ts'
+import type { ServiceSpec, ServiceState } from '../../runtime/index.ts'
+import { type BucketLayout, type BucketReport, completeNodes, copyOn, dutyOf, layoutFor } from '../contract/layout.ts'
+import { BucketServer, type BucketServerNeeds } from './bucket-server.ts'
+import { bucketSpec, LAYOUT_FILE, peerTarget } from './bucket-spec.ts'
+
+export interface BucketRunnerNeeds extends ReplicasNeeds {
+  /** Returns the local address at which a service reaches a target. */
+  useAddress?: ((service: string, target: string) => Promise<string | undefined>) | undefined
+}
+
+/** Runs this node's copy of a bucket: prepares its data for each start, and decides who may connect to it. */
+export class BucketRunner implements ReplicaRoutes {
+  readonly #service: string
+  readonly #needs: BucketRunnerNeeds
+  #prepared: { spec: ServiceSpec; duty: string; layout: BucketLayout | undefined } | undefined
+  #running: { server: BucketServer; run: string } | undefined
+  #published: string | undefined
+  #peersText: string | undefined
+
+  constructor(service: string, needs: BucketRunnerNeeds) {
+    this.#service = service
+    this.#needs = needs
+  }
+
+  /** Returns the spec to run. If the server's duty has changed, it is stopped first. */
+  async prepare(plain: ServiceSpec, signal: AbortSignal): Promise<ServiceSpec> {
+    const { nodeId, host, state } = this.#needs
+    const layout = this.#layout()
+    const duty = dutyOf(layout, nodeId)
+    const wanted = { epoch: layout?.epoch ?? 0, dataId: copyOn(layout, nodeId)?.dataId ?? 0 }
+    const mark = state.replicaMark(this.#service)
+    const isMarked = mark?.state === 'complete' && mark.epoch === wanted.epoch && mark.dataId === wanted.dataId
+
+    if (!isMarked || (this.#prepared && this.#prepared.duty !== duty)) {
+      this.#prepared = undefined
+      this.refresh()
+      if (this.#hostState()) await host.remove(this.#service)
+      signal.throwIfAborted()
+    }
+    if (!isMarked) {
+      await this.#resetData(layout)
+      await state.saveReplicaMark(this.#service, { ...wanted, state: 'complete' })
+    }
+
+    const spec = bucketSpec(plain, nodeId, layout)
+    this.#prepared = { spec, duty, layout }
+    this.refresh()
+    return spec
+  }
+
+  /** Call this when the instance may have changed. */
+  refresh(): void {
+    const spec = this.#prepared?.spec
+    const instance = spec && this.#hostState()?.instances.find(({ state }) => state === 'running')
+    const run = [instance?.id, instance?.startedAtMs, instance?.restarts].join()
+    if (this.#running?.run !== run) this.stop()
+
+    const port = instance?.ports?.['admin']
+    if (!this.#running && spec && port !== undefined && instance?.generation === spec.generation)
+      this.#running = { server: new BucketServer(this.#serverNeeds(), spec, port), run }
+    this.#publish()
+  }
+
+  /** Call this when the plan or the membership has changed. */
+  peersChanged(): void {
+    const { revision, copies = [] } = this.#layout() ?? {}
+    const text = [revision, copies.map(({ nodeId }) => this.#isOnline(nodeId))].join()
+    if (text !== this.#peersText) this.#running?.server.wake()
+    this.#peersText = text
+    this.#publish()
+  }
+
+  stop(): void {
+    this.#running?.server.stop()
+    this.#running = undefined
+  }
+
+  report(): BucketReport {
+    const facts = this.#running?.server.report() ?? { isServing: false, sentTo: [], hasBlocks: false }
+    return { duty: this.#prepared?.duty ?? 'none', isStarting: !facts.isServing && this.#couldServe(), ...facts }
+  }
+
+  admitsApps(): boolean {
+    return this.#running?.server.report().isServing ?? false
+  }
+
+  /** Garage would keep asking a dead server for a minute, so a route ends as soon as its node does. */
+  upstream(position = 0): ReturnType<ReplicaRoutes['upstream']> {
+    const layout = this.#layout()
+    const peer = layout?.copies[position]
+    return peer && this.#isOnline(peer.nodeId) ? { nodeId: peer.nodeId, ticket: layout.epoch } : undefined
+  }
+
+  admitsStandby(nodeId: NodeId, ticket: number): boolean {
+    return this.hasTicket(nodeId, ticket) && this.#prepared?.layout?.epoch === ticket
+  }
+
+  hasTicket(nodeId: NodeId, ticket: number): boolean {
+    const layout = this.#layout()
+    return layout?.epoch === ticket && copyOn(layout, nodeId) !== undefined
+  }
+
+  #couldServe(): boolean {
+    const layout = this.#layout()
+    if (!layout) return true
+    const online = completeNodes(layout).filter((nodeId) => this.#isOnline(nodeId))
+    return layout.phase === 'joined' && online.length > 1 && online.includes(this.#needs.nodeId)
+  }
+
+  async #resetData(layout: BucketLayout | undefined): Promise<void> {
+    const { data, log, nodeId } = this.#needs
+    const service = this.#service
+    if (!(await data.has(service))) return
+
+    // Garage refuses to start with a layout for another number of copies.
+    if (!layout || copyOn(layout, nodeId)?.isComplete) return data.discardFile(service, LAYOUT_FILE)
+
+    // An earlier copy would bring back the objects that were deleted since.
+    await (await data.beginImport(service)).clear()
+    log.warning(`Set earlier data aside to begin a new copy. See: p2p data ${service}`, { service })
+  }
+
+  #serverNeeds(): BucketServerNeeds {
+    const { nodeId, clock, data, useAddress } = this.#needs
+    const { duty, layout: initial } = this.#prepared ?? {}
+    return {
+      nodeId,
+      clock,
+      // Until it has stopped, a server must not act on a layout that needs a restart.
+      layout: () => (dutyOf(this.#layout(), nodeId) === duty ? this.#layout() : initial),
+      isOnline: (other) => this.#isOnline(other),
+      peerAddress: async (position) => useAddress?.(this.#service, peerTarget(nodeId, position)),
+      freeBytes: () => data.freeBytes(this.#service),
+      onChange: () => this.#running && this.#publish(),
+    }
+  }
+
+  #publish(): void {
+    const text = JSON.stringify(this.report())
+    if (text === this.#published) return
+    this.#published = text
+
+    this.#needs.host.setHidden(this.#service, !this.admitsApps())
+    this.#needs.onChange()
+  }
+
+  #layout(): BucketLayout | undefined {
+    return layoutFor(this.#needs.plan.assignment(this.#service)?.bucketLayout, this.#needs.nodeId)
+  }
+
+  #isOnline(nodeId: NodeId): boolean {
+    return nodeId === this.#needs.nodeId || isOnline(this.#needs.membership.get(nodeId))
+  }
+
+  #hostState(): ServiceState | undefined {
+    return this.#needs.host.states().find(({ name }) => name === this.#service)
+  }
+}

@@ -1,0 +1,58 @@
+import { isOnline } from '../../base/cluster/member.ts'
+import { BUCKET_COPIES } from '../../base/services/buckets.ts'
+import { standbyNodes } from '../../databases/plan/standby-nodes.ts'
+import type { DeploymentChange, DeploymentFeature } from '../../deploy/coordinator/deployment-features.ts'
+import { deploymentOf, outdatedText } from '../../deploy/plan/index.ts'
+import { bucketStatus } from './bucket-status.ts'
+
+/** Checks what a deploy does to the copies of a bucket, and adds them to its status. */
+export const bucketCopies: DeploymentFeature = {
+  check(change) {
+    const message = refusalOf(change)
+    return message === undefined
+      ? { notes: copyNotes(change) }
+      : { refusals: [{ code: 'P2P_DEPLOY_REFUSED', message }] }
+  },
+  status(service) {
+    if (!deploymentOf(service.plan).bucket) return {}
+    const bucket = bucketStatus(service)
+    const { problem } = bucket
+    return { fields: { bucket }, outages: problem?.kind === 'down' ? [`${problem.text}. ${problem.remedy}`] : [] }
+  },
+}
+
+function refusalOf(change: DeploymentChange): string | undefined {
+  const { deployment, plan, nodes } = change
+  const { service, bucket, count } = deployment
+  if (!bucket) return plan?.bucketLayout && `${service} is a bucket with copies. Give the new service another name`
+  if (count !== 1 && count !== 0) return `Each instance of ${service} would have objects of its own. Use "copies"`
+  if (!plan?.bucketLayout) return growthObstacle(change)
+
+  const restarts = plan.nodes.length > 0 && deployment.processGeneration !== deploymentOf(plan).processGeneration
+  const away = plan.bucketLayout.copies.find(({ nodeId }) => !isOnline(nodes.find((node) => node.nodeId === nodeId)))
+  if (!restarts || deployment.isStopped || !away) return undefined
+  return `Restarting ${service} would interrupt it, because its copy on ${away.nodeId} is offline. Start that node first, or add another and run: p2p drain ${away.nodeId}`
+}
+
+function growthObstacle(change: DeploymentChange): string | undefined {
+  const { deployment, plan, placed, nodes } = change
+  if (!deployment.bucket?.copies || (plan && deploymentOf(plan).bucket?.copies)) return undefined
+
+  // A leader of an earlier release would run the copies as three separate buckets.
+  const coordinators = nodes.filter(({ role }) => role === 'coordinator')
+  const [outdated] = coordinators.flatMap((node) => outdatedText(node, { requires: ['buckets'] }) ?? [])
+  if (outdated !== undefined) return `${outdated}. Run p2p upgrade`
+
+  const first = placed.flatMap(({ nodeId, to }) => (to > 0 ? nodeId : []))
+  if (first.length === 0 || standbyNodes(deployment, first, change).length >= BUCKET_COPIES - 1) return undefined
+  return `${deployment.service} needs ${BUCKET_COPIES} online nodes with the same architecture that can run it. Add nodes, or use "copies: auto"`
+}
+
+function copyNotes({ deployment: { bucket }, plan }: DeploymentChange): string[] {
+  const copiesBefore = plan && deploymentOf(plan).bucket?.copies
+  if (!bucket || bucket.copies === copiesBefore) return []
+  if (!bucket.copies) return ['Its requests pause for about 20 s, until the copy that remains has every object']
+
+  const cost = `It gets ${bucket.copies} copies. Each takes the size of its objects on disk, and 30 to 250 MB of memory`
+  return plan ? [cost, 'Its requests pause for a few seconds while the copies connect'] : [cost]
+}

@@ -1,0 +1,90 @@
+/* How operations wait for the copies of a bucket. */
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { DeploymentStatus } from '../../deploy/contract/deployment.ts'
+import type { MoveStepNeeds } from '../../deploy/coordinator/operations/move-steps.ts'
+import {
+  JOB_WAIT_MS_MAX,
+  type PlannedStep,
+  type Step,
+  type StepContext,
+  type StepResult,
+} from '../../deploy/coordinator/operations/operation.ts'
+import { type BucketStatus, hasBucketCopies, survivesWithout } from '../contract/bucket-schemas.ts'
+import { CopyChanges } from './copy-changes.ts'
+
+declare module '../../deploy/coordinator/operations/operation.ts' {
+  interface FeatureActions {
+    /** Waits until a bucket with copies works without a drained node. */
+    'hand-over-bucket': { bucket: string; nodeId: NodeId; keepsData: boolean }
+  }
+}
+
+type Waiting = Pick<StepContext, 'until' | 'report'>
+
+/** Waits until a bucket has the copies that it should have, or will not without a user. @returns undefined for other services */
+export async function afterBucketRollout(
+  needs: MoveStepNeeds,
+  service: string,
+  context: Waiting,
+): Promise<StepResult | undefined> {
+  if (!needs.orchestrator.list([service])[0]?.bucket) return undefined
+
+  // The planner changes the copies in the pass after the one that has ended the rollout.
+  await needs.reconciler.inTurn(() => needs.reconciler.passOrRetry())
+  const { copies, problem } = await untilSettled(needs, service, context)
+  if (problem?.kind === 'down') return { state: 'failed', message: `${problem.text}. ${problem.remedy}` }
+  if (problem) return { state: 'succeeded', notes: [`Warning: ${service}: ${problem.text}. ${problem.remedy}`] }
+  if (copies.length <= 1) return { state: 'succeeded' }
+
+  const nodes = copies.map(({ nodeId }) => nodeId).join(', ')
+  return { state: 'succeeded', notes: [`${service} tolerates the loss of a machine. Its copies are on ${nodes}`] }
+}
+
+export function bucketHandOverSteps(
+  nodeId: NodeId,
+  statuses: readonly DeploymentStatus[],
+  keepsData: boolean,
+): PlannedStep[] {
+  return statuses
+    .filter((status) => hasBucketCopies(status) && status.data?.nodeIds.includes(nodeId))
+    .map(({ deployment: { service } }) => ({
+      action: 'hand-over-bucket',
+      title: `Hand ${service} over to its other copies`,
+      bucket: service,
+      nodeId,
+      keepsData,
+    }))
+}
+
+export async function handOverBucket(
+  needs: MoveStepNeeds,
+  { bucket, nodeId, keepsData }: Step<'hand-over-bucket'>,
+  context: Waiting,
+): Promise<StepResult> {
+  const before = await untilSettled(needs, bucket, context)
+  if (before.copies.length === 0)
+    return { state: 'succeeded', notes: [`${bucket} is stopped, so its copy stays on ${nodeId}`] }
+  if (!keepsData && before.copies.length > 1) await new CopyChanges(needs).vacate(bucket, nodeId)
+
+  const status = await untilSettled(needs, bucket, context)
+  if (!survivesWithout(status, [nodeId]))
+    return { state: 'failed', message: `${bucket} does not work without ${nodeId}. See: p2p bucket status ${bucket}` }
+  if (status.copies.every((copy) => copy.nodeId !== nodeId)) return { state: 'succeeded' }
+
+  const reason = keepsData ? '' : ', because no other node can take it'
+  return {
+    state: 'succeeded',
+    notes: [`${bucket} keeps a copy on ${nodeId}${reason}. That machine may be switched off`],
+  }
+}
+
+function untilSettled({ orchestrator }: MoveStepNeeds, service: string, context: Waiting): Promise<BucketStatus> {
+  return context.until(() => {
+    const status = orchestrator.list([service])[0]?.bucket ?? { copies: [] }
+    const isStarting = status.copies.length === 1 && status.copies[0]?.state === 'starting'
+    if (status.problem?.kind !== 'changing' && !isStarting) return status
+
+    context.report(`${service}: ${status.problem?.text ?? 'It is starting'}`)
+    return undefined
+  }, JOB_WAIT_MS_MAX)
+}

@@ -1,0 +1,33 @@
+import type { Finding } from '../contract/problem.ts'
+import type { DeployedService } from '../timeline/deployment-events.ts'
+
+const BRIEFS = {
+  down: 'takes no uploads',
+  degraded: 'tolerates no further failure',
+  changing: 'tolerates no further failure',
+  full: 'is nearly full',
+}
+
+/** Finds the problem of a bucket's copies or size. */
+export function bucketProblems({ deployment: { service }, bucket, rollout }: DeployedService): Finding[] {
+  const { problem, copies = [] } = bucket ?? {}
+  // A rollout restarts the copies on purpose.
+  if (!problem || (problem.kind === 'changing' && rollout?.state === 'running')) return []
+
+  const { kind, text, remedy } = problem
+  const finding: Finding = {
+    id: `copies/${service}`,
+    cause: 'bucket',
+    service,
+    severity: 'warning',
+    title: `Bucket ${service} ${BRIEFS[kind]}`,
+    brief: BRIEFS[kind],
+    detail: `${text}.`,
+    remedy,
+  }
+  // An outage is listed by itself, because the remedy of a lost node would hide this one.
+  if (kind === 'down') return [{ ...finding, severity: 'error', impact: 'service-down' }]
+
+  const offline = copies.flatMap(({ state, nodeId }) => (state === 'offline' ? `node/${nodeId}` : []))
+  return [{ ...finding, causedBy: offline, isTransient: kind === 'changing' }]
+}

@@ -55,6 +55,7 @@ import type { WatcherSlots } from './server/watcher-slots.ts'
 import type { ProblemSource } from '../telemetry/contract/problem.ts'
 import type { WhySource } from '../telemetry/contract/why-schemas.ts'
 import type { NodeCheck } from '../machines/contract/node-check.ts'
+import type { BucketFormOf } from '../buckets/contract/bucket-form.ts'
 
 /** Shows and changes the set of coordinators. A change continues if its caller disconnects, and repeating it completes an interrupted one. */
 interface CoordinatorAdmin {
@@ -159,6 +160,7 @@ export interface HttpApiNeeds {
   /** Whether the cluster itself uses a secret, for example for backups or single sign-on. */
   isClusterSecret?: (name: string) => boolean
   nodeCheck?: NodeCheck
+  bucketFormOf?: BucketFormOf
   databases?: Databases
   bucketRepairs?: BucketRepairs
   serviceBackups?: ServiceBackups

@@ -65,6 +65,7 @@ import type * as timelineIn from './timeline/requests.ts'
 import type * as timeline from './timeline/schemas.ts'
 import type { NODE_CHECK, PROJECT_CHECK } from '../machines/contract/node-check.ts'
 import type * as variables from '../deploy/contract/project-variables.ts'
+import type { BUCKET_FORM, BUCKET_FORM_REQUEST } from '../buckets/contract/bucket-form.ts'
 
 /** The schemas of each route that a client calls. A route without `response` returns no content, or a stream. */
 export interface RouteSchemas {
@@ -274,6 +275,7 @@ export interface RouteSchemas {
     body: typeof databases.DATABASE_FORM_REQUEST
     response: typeof databases.DATABASE_FORM
   }
+  'POST /api/projects/{project}/bucket-form': { body: typeof BUCKET_FORM_REQUEST; response: typeof BUCKET_FORM }
   'GET /api/database-versions': { response: typeof databases.DATABASE_VERSIONS }
   'GET /api/databases/{service}': { response: typeof databases.DATABASE_FACTS }
   'POST /api/databases/{service}/url': {

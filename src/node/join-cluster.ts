@@ -29,6 +29,7 @@ import type { NodeOptions } from './options.ts'
 import type { MachineFacts } from './system/machine-facts.ts'
 import { plainRevocationList } from './trust/plain-revocation-list.ts'
 import { establishTrust, type Trust } from './trust/trust.ts'
+import { installedGarage } from '../buckets/agent/installed-garage.ts'
 
 /** The node's identity and its connections to other nodes. */
 export interface ClusterAccess extends NodeStorage {
@@ -143,7 +144,8 @@ export async function joinCluster(
   const host = createMachineFacts()
   const addresses = (): string[] => advertisedAddresses(config, transport.address().port)
   const signer = createRecordSigner(credentials)
-  const [runtimes, servers] = await Promise.all([installedRuntimes(), installedServers()])
+  const [runtimes, databases, garage] = await Promise.all([installedRuntimes(), installedServers(), installedGarage()])
+  const servers = [...databases, ...garage]
   let methodPriority: MethodPriority = () => 0
   const gossip = createGossip(
     {

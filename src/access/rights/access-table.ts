@@ -239,6 +239,7 @@ export const ACCESS = {
   'POST /api/projects/{project}/restart': { ...OPERATORS, scope: 'project' },
   'POST /api/projects/{project}/move': { ...OPERATORS, scope: 'project' },
   'POST /api/projects/{project}/database-form': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
+  'POST /api/projects/{project}/bucket-form': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
   'GET /api/database-versions': { ...VIEWERS, scope: 'shared' },
   'GET /api/databases/{service}': { ...VIEWERS, scope: 'service' },
   'POST /api/databases/{service}/url': { ...OPERATORS, scope: 'service' }, // shows the password, as a command could
@@ -344,6 +345,7 @@ const PACKING_ROUTES: ReadonlySet<RouteKey> = new Set([
   'POST /api/artifacts',
   'PUT /api/artifacts/{digest}',
   'POST /api/projects/{project}/database-form',
+  'POST /api/projects/{project}/bucket-form',
 ])
 
 /** Whether the caller is a push's sandbox, and asks for more than packing needs. The leader deploys in its place. */

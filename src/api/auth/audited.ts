@@ -9,6 +9,7 @@ const NOT_AUDITED: ReadonlySet<RouteKey> = new Set<RouteKey>([
   'POST /api/deployments/{service}/plan',
   'POST /api/projects/{project}/plan',
   'POST /api/projects/{project}/database-form',
+  'POST /api/projects/{project}/bucket-form',
   'POST /api/hosts/{host}/plan',
   'POST /api/audit/verify',
 ])

@@ -26,14 +26,24 @@ import {
   REBUILD_BODY,
   SWITCHOVER_BODY,
 } from './requests.ts'
+import { BUCKET_FORM, BUCKET_FORM_REQUEST } from '../../buckets/contract/bucket-form.ts'
+import type { Rights } from '../../access/rights/rights.ts'
 
 const ONLY_STARTS = 'This starts the change. `replication` in `GET /api/deployments/{service}` shows its progress.'
 const AS_EXEC = 'The response has the format of `POST /services/{name}/exec`'
 
-/** Routes for the services with the key `database`. Coordinator only. */
+/** Routes for the services with the key `database`, and for the form of a bucket. Coordinator only. */
 export function registerDatabaseRoutes(app: App, needs: RouteNeeds): void {
   const databases = coordinatorPart(needs.databases, needs.membership, 'manage databases')
   const shared = { tags: ['deployments'], params: z.object({ service: SERVICE_NAME }) }
+  const bucketFormOf = coordinatorPart(needs.bucketFormOf, needs.membership, 'manage buckets')
+
+  /** @throws {RpcError} P2P_RPC_ACCESS_DENIED if the caller may not deploy the service */
+  function projectForLimits(rights: Rights, project: string, service: string): string | undefined {
+    rights.own().requireBundle(service, (needs.deployments?.list([service]).length ?? 0) > 0)
+    // The response must not reveal how close another project is to its limits.
+    return rights.own().hasProject(project) ? project : undefined
+  }
 
   app.route({
     method: 'POST',
@@ -47,10 +57,26 @@ export function registerDatabaseRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: DATABASE_FORM }),
     },
     handler: async ({ body, params, rights }) => {
-      rights.own().requireBundle(body.service, (needs.deployments?.list([body.service]).length ?? 0) > 0)
-      // The response must not reveal how close another project is to its limits.
-      const project = rights.own().hasProject(params.project) ? params.project : undefined
+      const project = projectForLimits(rights, params.project, body.service)
       const { singleCopyReason, ...chosen } = databases().formOf(toCamelCase(body), project)
+      return { ...chosen, single_copy_reason: singleCopyReason }
+    },
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/projects/:project/bucket-form',
+    schema: {
+      ...shared,
+      operationId: 'getBucketForm',
+      summary: 'Ask how a bucket runs: as a container or as the installed server, and with which manifest',
+      params: z.object({ project: PROJECT_NAME }),
+      body: BUCKET_FORM_REQUEST,
+      response: responses({ 200: BUCKET_FORM }),
+    },
+    handler: async ({ body, params, rights }) => {
+      const project = projectForLimits(rights, params.project, body.service)
+      const { singleCopyReason, ...chosen } = bucketFormOf()(toCamelCase(body), project)
       return { ...chosen, single_copy_reason: singleCopyReason }
     },
   })

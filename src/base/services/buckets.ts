@@ -1,4 +1,5 @@
 /* What every layer knows about the buckets that the key `bucket` of p2p.yaml describes. How they work is in buckets/. */
+import { SERVER_LABEL_PREFIX } from './databases.ts'
 
 export const BUCKET_ACCESS = ['private', 'public'] as const
 
@@ -16,3 +17,13 @@ export const BUCKET_SECRETS = { admin: 'admin.token', key: 'app.key' } as const
 
 /** How a node's record lists an installed Garage. */
 export const INSTALLED_GARAGE = 'garage:2'
+
+/** The label that the planner gives to such a node. */
+export const GARAGE_LABEL = SERVER_LABEL_PREFIX + INSTALLED_GARAGE
+export const GARAGE_TITLE = 'Garage 2'
+
+/** The only port of a bucket that hosts and other services may name. */
+export const BUCKET_PORT = 's3'
+
+export const BUCKET_DEADLINE_MS = 120_000
+export const BUCKET_QUOTA_MB_MAX = 2 ** 30

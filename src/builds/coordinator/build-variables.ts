@@ -45,7 +45,7 @@ export function buildVariables(
 ): BuildVariables {
   const withStandIns = (value: string): string =>
     value
-      .replaceAll(/\{secret:[\w-]+\.(user|password)(\|url)?\}/g, 'none')
+      .replaceAll(/\{secret:[\w-]+\.(user|password)(\|url|\|key-id)?\}/g, 'none')
       .replaceAll(/\{uses:([\w-]+)(?:\.(host|port))?\}/g, (match, name: string, part: string | undefined) => {
         const target = own.uses?.[name]
         if (typeof target !== 'string' || !isDatabase(parseUse(target).service)) return match

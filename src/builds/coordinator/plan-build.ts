@@ -184,7 +184,7 @@ function resolveBuild({ artifacts }: PlanBuildNeeds, target: BuildTarget): Build
   if (platform) labels[ENGINE_LABEL] = platform
 
   const isDatabase = (name: string): boolean =>
-    assumed.plans.some((plan) => plan.service === name && deploymentOf(plan).database !== undefined)
+    assumed.plans.some((plan) => plan.service === name && (deploymentOf(plan).database ?? deploymentOf(plan).bucket))
   const { env, withheld } = buildVariables(own, bundle?.manifest ?? {}, build, isDatabase)
   const { read, unread } = splitVariables(env, build)
 

@@ -100,7 +100,7 @@ export function areCurrent(stored: StoredAnswers, probe: PlannedProbe): boolean 
 
 function withStandIns(value: string): string {
   return value
-    .replaceAll(/\{secret:([\w.-]+)(?:\|url)?\}/g, (_match, name: string) => secretStandIn(name))
+    .replaceAll(/\{secret:([\w.-]+)(?:\|url|\|key-id)?\}/g, (_match, name: string) => secretStandIn(name))
     .replaceAll(/\{uses:[\w-]+\.host\}/g, STAND_IN_HOST)
     .replaceAll(/\{uses:[\w-]+\}/g, `${STAND_IN_HOST}:1`)
     .replaceAll(/\{(uses:[\w-]+\.port|port(:[\w.-]+)?|instance)\}/g, '1')

@@ -305,7 +305,7 @@ export async function addSecretVariables(
   const all = new Set([...(manifest.secrets ?? []), ...((await secretsOf?.(manifest.name as string)) ?? [])])
   const isMentioned = (name: string): boolean =>
     manifest.secrets?.includes(name) === true ||
-    ['}', '|url}'].some((end) => JSON.stringify(manifest).includes(`{secret:${name}${end}`))
+    ['}', '|url}', '|key-id}'].some((end) => JSON.stringify(manifest).includes(`{secret:${name}${end}`))
   const names = [...all].filter((name) => /^[A-Za-z_]\w*$/.test(name) && (isDetected || !isMentioned(name))).sort()
   const program = programOf(manifest)
   if (!program || names.length === 0) return []

@@ -128,7 +128,7 @@ export const DATABASE_FORM_REQUEST = z.strictObject({
 
 export const DATABASE_FORM = DATABASE.pick({ form: true }).extend({
   reason: describe(z.string().optional(), 'Set if the form is chosen now, and not the one that the service has'),
-  single_copy_reason: describe(z.string().optional(), 'Why `auto_copies` gives the database one copy'),
+  single_copy_reason: describe(z.string().optional(), 'Why `auto_copies` gives it one copy'),
   manifest: describe(z.record(z.string(), z.unknown()).optional(), 'The keys of manifest.json that run the database'),
 })
 

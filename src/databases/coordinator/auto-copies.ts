@@ -1,6 +1,5 @@
 /* Decides what `copies: auto` means for one deploy. It adds copies only if they cannot get that deploy refused. See ADR 79. */
-import type { NodeId } from '../../base/cluster/identity.ts'
-import { ENGINE_LABEL } from '../../base/cluster/member.ts'
+import { ENGINE_LABEL, type NodeFeature } from '../../base/cluster/member.ts'
 import { DATABASE_COPIES, type DatabaseForm, databaseTitle, serverLabel } from '../../base/services/databases.ts'
 import { deploymentOf, outdatedText, type PlanNode, type ServicePlan } from '../../deploy/plan/index.ts'
 import { isEligible } from '../../deploy/plan/plan-node.ts'
@@ -9,6 +8,13 @@ import { serverOf } from '../engines/engines.ts'
 import { type CopyNeeds, standbyNodes } from '../plan/standby-nodes.ts'
 
 type Request = DatabaseFormRequest & { form: DatabaseForm; autoCopies: AutoCopies }
+
+interface CopiesRequest extends Pick<Request, 'service' | 'labels' | 'form' | 'autoCopies'> {
+  /** What the coordinators and the nodes of the copies must support. */
+  feature: NodeFeature
+  /** The label of the nodes on which the server is installed. */
+  installedLabel: string
+}
 
 interface Cluster {
   plans: readonly ServicePlan[]
@@ -28,26 +34,27 @@ export function singleCopyReason(request: Request, cluster: Cluster): string | u
     return `${databaseTitle(request)} cannot have more`
   if (request.autoCopies.obstacle !== undefined) return request.autoCopies.obstacle
   if (plan?.data && deployed?.version !== request.version) return 'its version is changing'
-  if (!cluster.fitsLimits) return `${DATABASE_COPIES} would exceed the limits of its project`
-  return clusterObstacle(request, plan?.data?.[0]?.nodeId, cluster)
+  return clusterObstacle({ ...request, feature: 'databaseCopies', installedLabel: serverLabel(request) }, cluster)
 }
 
-/** @param home the node that has its data */
-function clusterObstacle(
-  request: Request,
-  home: NodeId | undefined,
-  { plans, nodes: all }: Cluster,
+/** Returns why the cluster cannot hold three copies of a database or a bucket, as a clause. */
+export function clusterObstacle(
+  request: CopiesRequest,
+  { plans, nodes: all, fitsLimits }: Cluster,
 ): string | undefined {
+  if (!fitsLimits) return `${DATABASE_COPIES} would exceed the limits of its project`
+
   const coordinators = all.filter(({ role }) => role === 'coordinator')
-  const [outdated] = coordinators.flatMap((node) => outdatedText(node, { requires: ['databaseCopies'] }) ?? [])
+  const [outdated] = coordinators.flatMap((node) => outdatedText(node, { requires: [request.feature] }) ?? [])
   if (outdated !== undefined) return outdated
 
   const needs = needsOf(request)
-  const label = request.form === 'container' ? ENGINE_LABEL : serverLabel(request)
+  const label = request.form === 'container' ? ENGINE_LABEL : request.installedLabel
   const nodes = all.filter((node) => node.status === 'alive' && label in node.labels && isEligible(node, needs))
   if (nodes.length < DATABASE_COPIES) return `fewer than ${DATABASE_COPIES} online nodes can run it`
 
-  // The planner has yet to place a new database, and may choose a node of any architecture.
+  const home = plans.find(({ service }) => service === request.service)?.data?.[0]?.nodeId
+  // The planner has yet to place a new service, and may choose a node of any architecture.
   const primaries = nodes.filter(({ nodeId }) => home === undefined || nodeId === home)
   if (primaries.length === 0) return `${home}, which has its data, is unavailable`
 
@@ -62,12 +69,12 @@ function clusterObstacle(
   return `it needs ${DATABASE_COPIES} nodes with the same architecture, and enough free memory and CPU`
 }
 
-function needsOf({ service, labels, form, autoCopies }: Request): CopyNeeds {
+function needsOf({ service, labels, form, autoCopies, feature }: CopiesRequest): CopyNeeds {
   const { memoryMb = 0, cpus = 0 } = autoCopies.services.find((each) => each.service === service) ?? {}
   return {
     service,
     placement: { labels },
     reserve: { memoryMb, cpus },
-    requires: form === 'container' ? ['databaseCopies', 'containers'] : ['databaseCopies'],
+    requires: form === 'container' ? [feature, 'containers'] : [feature],
   }
 }

@@ -21,7 +21,7 @@ import { type OperationStatus, targetOf } from '../../deploy/contract/operation.
 import { databaseManifest } from '../engines/manifest.ts'
 import { databaseUrl, serverOf } from '../engines/engines.ts'
 import { withLibrary } from '../engines/library.ts'
-import { deploymentOf, isEligible } from '../../deploy/plan/index.ts'
+import { deploymentOf, type PlanNode } from '../../deploy/plan/index.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { OperationRunner } from '../../deploy/coordinator/operations/operation-runner.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
@@ -30,7 +30,7 @@ import type { LimitChecks } from '../../deploy/coordinator/limits/limit-checks.t
 import { singleCopyReason } from './auto-copies.ts'
 import { CollationWatch } from './collation-watch.ts'
 import { callDatabase, callOnNode, runningWriter } from './database-calls.ts'
-import { databaseOfData, hasData } from '../../deploy/coordinator/data-directories.ts'
+import { chooseForm } from './server-form.ts'
 import { type RotationNeeds, rotationSteps } from './rotation.ts'
 import { busyError } from '../../deploy/coordinator/operations/operation-text.ts'
 import { RoleChanges } from './role-changes.ts'
@@ -72,7 +72,11 @@ export class ClusterDatabases implements Databases {
   formOf(request: DatabaseFormRequest, project = ''): ReturnType<Databases['formOf']> {
     const { state, artifacts, reconciler, limitChecks } = this.#needs
     const { options, autoCopies } = request
-    const chosen = this.#chooseForm(request)
+    const chosen = chooseForm(this.#needs, request, {
+      title: databaseTitle(request),
+      label: serverLabel(request),
+      otherVersions: (nodes) => installedMajors(request.kind, nodes),
+    })
     if (!options) return chosen
 
     const plan = state.plan(request.service)
@@ -101,37 +105,6 @@ export class ClusterDatabases implements Databases {
       return [kind, canRun ? usual : (installed[0]?.join('.') ?? usual)]
     })
     return Object.fromEntries(entries) as DatabaseVersions
-  }
-
-  #chooseForm(request: DatabaseFormRequest): ReturnType<Databases['formOf']> {
-    const { state, reconciler, artifacts } = this.#needs
-    const { service, kind, labels, form } = request
-    const history = { plan: state.plan(service), directories: state.directories() }
-    const running = history.plan && hasData(service, history) && artifacts.get(deploymentOf(history.plan).artifact)
-    const kept =
-      databaseOfData(service, history)?.form ?? (running && (running.manifest.container ? 'container' : 'program'))
-    if (kept) return { form: form ?? kept }
-    const nodes = reconciler.planNodes().filter((node) => isEligible(node, { placement: { labels } }))
-    const title = databaseTitle(request)
-    const hasEngine = nodes.some((node) => ENGINE_LABEL in node.labels)
-    if (form === 'container') return { form }
-    if (form === undefined && hasEngine) return { form: 'container', reason: `${title} runs as a container` }
-    if (nodes.some((node) => serverLabel(request) in node.labels))
-      return {
-        form: 'program',
-        ...(!form && {
-          reason: `${title} runs as the installed server, because no node for it has a container engine`,
-        }),
-      }
-    const prefix = `${SERVER_LABEL_PREFIX}${kind}:`
-    const versions = nodes.flatMap((node) => Object.keys(node.labels).filter((label) => label.startsWith(prefix)))
-    const majors = [...new Set(versions.map((label) => `"${kind}:${Number.parseInt(label.slice(prefix.length), 10)}"`))]
-    const which = Object.keys(labels).length > 0 ? 'no node with its labels' : 'no node'
-    throw new DeployError(
-      'P2P_DEPLOY_REFUSED',
-      `${which} has ${form ? '' : 'a container engine or '}${title}. Install ${form ? 'it' : 'either'} and restart the node${majors.length > 0 ? `, or use a version that is installed: ${majors.join(', ')}` : ''}`,
-      { service },
-    )
   }
 
   facts(service: string): Promise<DatabaseFacts> {
@@ -234,6 +207,12 @@ export class ClusterDatabases implements Databases {
     const message = `${service} is not a service with the key "database". Databases: ${names.join(', ') || 'none'}`
     throw new DeployError(plan ? 'P2P_DEPLOY_INVALID' : 'P2P_DEPLOY_UNKNOWN_SERVICE', message, { service })
   }
+}
+
+function installedMajors(kind: string, nodes: readonly PlanNode[]): string[] {
+  const prefix = `${SERVER_LABEL_PREFIX}${kind}:`
+  const versions = nodes.flatMap((node) => Object.keys(node.labels).filter((label) => label.startsWith(prefix)))
+  return [...new Set(versions.map((label) => `"${kind}:${Number.parseInt(label.slice(prefix.length), 10)}"`))]
 }
 
 function late(): Error {

@@ -6,8 +6,9 @@ import type { ArtifactFacts } from '../../bundles/index.ts'
 import type { PlacementRule } from '../contract/deployment.ts'
 import { DEPLOYMENT_DEFAULTS } from '../deployment-defaults.ts'
 import { isKeptStopped, type ServicePlan } from '../plan/index.ts'
+import { GARAGE_LABEL } from '../../base/services/buckets.ts'
 
-/** Requires an engine of the image's platform, or a database's installed server. The requirement that the previous bundle added is dropped. */
+/** Requires an engine of the image's platform, or an installed server. The requirement that the previous bundle added is dropped. */
 export function withEngineLabel(
   placement: PlacementRule,
   before: ArtifactFacts | undefined,
@@ -16,10 +17,16 @@ export function withEngineLabel(
   const labels = { ...placement.labels }
   if (before?.image && labels[ENGINE_LABEL] === before.image.platform) delete labels[ENGINE_LABEL]
   if (next?.image) labels[ENGINE_LABEL] = next.image.platform
-  const [old, server] = [before, next].map((facts) => facts?.manifest.exec && facts.manifest.managedDatabase)
-  if (old) delete labels[serverLabel(old)]
-  if (server) labels[serverLabel(server)] = 'true'
+  const [old, server] = [before, next].map(installedServerLabel)
+  if (old) delete labels[old]
+  if (server) labels[server] = 'true'
   return { ...placement, labels }
+}
+
+function installedServerLabel(facts: ArtifactFacts | undefined): string | undefined {
+  const { exec, managedDatabase, managedBucket } = facts?.manifest ?? {}
+  if (!exec) return undefined
+  return managedBucket ? GARAGE_LABEL : managedDatabase && serverLabel(managedDatabase)
 }
 
 /** Refuses an explicit `engine` label that the image cannot satisfy. */

@@ -63,3 +63,10 @@ export function databaseOfData(service: string, history: ServiceDataState): Serv
   if (!hasData(service, history)) return undefined
   return plan ? deploymentOf(plan).database : directories.find(({ directory }) => directory === service)?.database
 }
+
+/** Returns the bucket that has written a service's data. */
+export function bucketOfData(service: string, history: ServiceDataState): Deployment['bucket'] {
+  const { plan, directories } = history
+  if (!hasData(service, history)) return undefined
+  return plan ? deploymentOf(plan).bucket : directories.find(({ directory }) => directory === service)?.bucket
+}

@@ -46,9 +46,10 @@ export async function removeService(
     const manifestOf = ({ artifact }: Deployment) => needs.artifacts.get(artifact)?.manifest
     const earlier = earlierRecord(knownPlan(state, service), { directories: state.directories(), manifestOf })
     if (earlier) await state.setDirectory(earlier)
-    const { database, secrets } = deploymentOf(knownPlan(state, service))
+    const { database, bucket, secrets } = deploymentOf(knownPlan(state, service))
     const own = state.directories().find(({ directory }) => directory === service)
-    if (own && (database ?? own.database)) await state.setDirectory({ ...own, database, secrets })
+    if (own && (database ?? own.database ?? bucket ?? own.bucket))
+      await state.setDirectory({ ...own, database, bucket, secrets })
     for (const record of recordsAfterRemoval(deploymentOf(knownPlan(state, service)), state.directories()))
       await state.setDirectory(record)
     await needs.releaseBackups(service, isPruned)

@@ -1,6 +1,6 @@
 import type { NodeFeature } from '../../base/cluster/member.ts'
 import { DeployError } from '../../base/errors.ts'
-import { encodesSecrets } from '../../runtime/index.ts'
+import { derivesKeyIds, encodesSecrets } from '../../runtime/index.ts'
 import { CONTAINER_OPTIONS, type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployPlan } from '../contract/deployment.ts'
 import { outdatedText, type PlanNode, type ServicePlan, isEligible } from '../plan/index.ts'
@@ -11,7 +11,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     // The leader checks this for each backup.
     appProbes: false,
     backupResume: false,
-    buckets: manifest.managedBucket !== undefined,
+    buckets: manifest.managedBucket !== undefined || derivesKeyIds(manifest),
     // The leader checks this for each build.
     buildKit: false,
     builds: isBuilt,

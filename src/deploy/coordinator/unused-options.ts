@@ -8,7 +8,7 @@ import { applyChanges } from './next-deployment.ts'
 export function hasPlaceholder(manifest: Manifest, kind: 'secret' | 'config', name: string): boolean {
   if (kind === 'secret' && manifest.container?.envSecret === name) return true
   const text = JSON.stringify([programOf(manifest), manifest.env])
-  return text.includes(`{${kind}:${name}}`) || text.includes(`{${kind}:${name}|url}`)
+  return ['', '|url', '|key-id'].some((filter) => text.includes(`{${kind}:${name}${filter}}`))
 }
 
 /** Warns about each requested option that has no effect on this kind of service. */

@@ -6,6 +6,7 @@ import { plural } from '../../base/text/plural.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import type { NodeCapacity } from './node-capacity.ts'
 import { isContainer, outdatedText } from './plan-node.ts'
+import { GARAGE_LABEL, GARAGE_TITLE } from '../../base/services/buckets.ts'
 
 /** Maximum number of nodes named in one sentence. */
 const NAMES_MAX = 3
@@ -121,6 +122,7 @@ function explainMissingLabels(nodes: Nodes, deployment: Deployment): string[] {
     const subject = `${names(group)} ${hasOrHave(group)}`
     const lacksOnlyServer = database && labels === `${serverLabel(database)}=true`
     if (lacksOnlyServer) return `${subject} no ${databaseTitle(database)}. Install it, and restart the node.`
+    if (labels === `${GARAGE_LABEL}=true`) return `${subject} no ${GARAGE_TITLE}. Install it, and restart the node.`
     return `${subject} no label ${labels}. Add the label to a suitable node's configuration, or require different labels.`
   })
 }

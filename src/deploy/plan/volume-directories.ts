@@ -17,7 +17,9 @@ export interface DirectoryRecord {
   unnamed?: readonly string[]
   /** Set once the database that has written it is removed. */
   database?: Deployment['database']
-  /** The names of that database's secrets. */
+  /** Set once the bucket that has written it is removed. */
+  bucket?: Deployment['bucket']
+  /** The names of the secrets of that database or bucket. */
   secrets?: Deployment['secrets']
   /** The kept paths of the removed services that have used it, by service. */
   kept?: Readonly<Record<string, Deployment['keep']>>

@@ -92,6 +92,8 @@ import { serverOf } from '../../databases/engines/engines.ts'
 import { ClusterUpgrades, type ClusterUpgradesNeeds } from '../../upgrades/coordinator/cluster-upgrades.ts'
 import { variableSetOf } from '../../deploy/coordinator/variables/stored-variables.ts'
 import { isDatabase } from '../../databases/engines/recognition.ts'
+import type { BucketFormOf } from '../../buckets/contract/bucket-form.ts'
+import { chooseBucketForm } from '../../buckets/coordinator/choose-bucket-form.ts'
 
 export interface DeployCoordinatorNeeds extends Pick<ClusterUpgradesNeeds, 'prepareRestart'> {
   clock: Clock
@@ -135,6 +137,7 @@ export interface DeployCoordinator extends Component {
   startOperations(router: HostRouter): void
   readonly upgrades: ClusterUpgrades
   readonly nodeCheck: NodeCheck
+  readonly bucketFormOf: BucketFormOf
   readonly secrets: Secrets
   readonly bucketRepairs: BucketRepairs
   readonly databases: Databases & Pick<ClusterDatabases, 'collations'>
@@ -374,7 +377,7 @@ export function createDeployCoordinator(
     hasBackups: (directory) => lastBackupOf(directory) !== undefined,
     serverOf,
     originalOf,
-    isDatabase,
+    isDatabase: (artifact) => isDatabase(artifact) || artifact.manifest.managedBucket !== undefined,
     isEmptyDatabase: async (service) => (await databases.facts(service).catch(() => undefined))?.isEmpty ?? true,
     restoreCommands: (project, atMs) => serviceBackups.restoreCommands(project, atMs),
   })
@@ -447,6 +450,7 @@ export function createDeployCoordinator(
     databases,
     bucketRepairs: new CopyChanges({ state, reconciler }),
     secretValue,
+    bucketFormOf: (request, project) => chooseBucketForm({ ...databaseNeeds, limitChecks }, request, project),
     clusterUseOf: secretStore.clusterUseOf,
     zoneSecrets: {
       value: (name) => secretStore.zoneCredential(name),

@@ -44,6 +44,7 @@ export interface Orchestration {
     secrets: Secrets
     isClusterSecret: (name: string) => boolean
     bucketRepairs: DeployCoordinator['bucketRepairs']
+    bucketFormOf: DeployCoordinator['bucketFormOf']
     databases: DeployCoordinator['databases']
     serviceBackups: ServiceBackups
     artifacts: ArtifactRepository
@@ -119,6 +120,7 @@ export function createOrchestration(
       secrets: coordinator.secrets,
       isClusterSecret: (name) => coordinator.clusterUseOf(name) !== undefined,
       bucketRepairs: coordinator.bucketRepairs,
+      bucketFormOf: coordinator.bucketFormOf,
       databases: coordinator.databases,
       serviceBackups: coordinator.serviceBackups,
       artifacts: repository,

@@ -3,6 +3,7 @@ import {
   DATABASE_LOGINS,
   DATABASE_NAME,
   DATABASE_SECRETS,
+  type DatabaseForm,
   type DatabaseVersion,
   databaseTitle,
 } from '../../base/services/databases.ts'
@@ -24,7 +25,7 @@ const PASSWORD_CHARACTERS = 40
 
 /** These would run something else than one server, or break the way in which its password is changed. */
 const REFUSED_KEYS =
-  'path build command exec kind files port hosts login sticky strip-prefix web serve keep once cron release health reload update data strategy env-file'.split(
+  'path build command exec kind files port hosts login sticky strip-prefix web serve keep once cron release health reload update data strategy env-file s3'.split(
     ' ',
   ) as (keyof ServiceKeys)[]
 
@@ -117,7 +118,8 @@ export function databaseProblems(keys: ResolvedKeys, database: FileDatabase): [k
   ]
 }
 
-interface DatabaseService {
+/** A database or a bucket, as the coordinator is asked about it. */
+export interface ServerRequest {
   project: string
   service: string
   labels: Record<string, string>
@@ -127,13 +129,13 @@ interface DatabaseService {
 /** Asks the coordinator how a database runs. @param note receives what was chosen. @throws {CliError} */
 export async function manifestOf(
   session: Pick<Session, 'call'>,
-  { project, autoCopies, ...service }: DatabaseService,
+  { project, autoCopies, ...service }: ServerRequest,
   { keys, database }: { keys: ResolvedKeys; database: FileDatabase },
   note: (text: string) => void,
 ): Promise<Manifest> {
-  const { image, container } = keys
+  const { image } = keys
   const { kind, version, name, portName } = database
-  const form = container === false ? 'program' : (image ?? container) ? 'container' : undefined
+  const form = requiredForm(keys)
   const options = {
     name,
     portName,
@@ -171,6 +173,12 @@ export async function manifestOf(
   if (!chosen.manifest)
     note('the coordinator runs an earlier release, so the database gets the scripts of this one, and may restart once')
   return chosen.manifest ?? databaseManifest({ ...options, kind, version, form: chosen.form })
+}
+
+/** Returns the form of a database or a bucket, if its keys leave no choice. */
+export function requiredForm({ image, container }: ResolvedKeys): DatabaseForm | undefined {
+  if (container === false) return 'program'
+  return (image ?? container) ? 'container' : undefined
 }
 
 async function deployedCopies(session: Pick<Session, 'call'>, service: string): Promise<number | undefined> {

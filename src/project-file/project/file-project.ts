@@ -40,6 +40,7 @@ import { resolveServices } from './resolve-keys.ts'
 import { MANIFEST_KEYS, type ResolvedKeys, type ServiceKeys } from './service-keys.ts'
 import { buildRequest, buildSettings, requireBuilds } from './build-key.ts'
 import { COMMIT_PLACEHOLDER, withCommit } from './commit-placeholder.ts'
+import { bucketManifestOf, bucketProblems, expandedBucketKeys } from './bucket-service.ts'
 
 const FILE_BYTES_MAX = 1_024 * 1_024
 
@@ -74,7 +75,7 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
   const { file: written, unrouted } = preview
     ? previewFile(cli, parsed, preview)
     : { file: { ...parsed, name: flags.name ?? parsed.name }, unrouted: [] }
-  const resolved = resolveServices(written.services)
+  const resolved = resolveServices(written.services, unrouted)
   const services = Object.fromEntries([...resolved].map(([key, { keys }]) => [key, keys]))
   const file = { ...written, services }
   const folder = dirname(absolute)
@@ -95,6 +96,7 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
   const members: ProjectFileService[] = []
   for (const [key, { keys, database, problems: unexpanded }] of resolved) {
     const found = [...unexpanded, ...(database ? databaseProblems(keys, database) : []), ...keyProblems(context, keys)]
+    if (keys.bucket) found.push(...bucketProblems(keys))
     const own = found.map(([name, text]) => problemAt(file, key, name, text))
     const backup = resolveBackup(file.name, file.backup, keys.backup)
     if (typeof backup === 'string') own.push(problemAt(file, key, 'backup', `backup: ${backup}`))
@@ -102,8 +104,8 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
     try {
       if (own.length === 0 && typeof backup !== 'string')
         members.push({
-          ...(await (database
-            ? databaseMember(context, key, keys, database)
+          ...(await (database || keys.bucket
+            ? serverMember(context, key, keys, database)
             : memberOf(context, key, await withCommit(withHostnames(keys, hostnames), folder)))),
           backup,
         })
@@ -212,7 +214,7 @@ function inheritanceWarnings({ file, flags }: FileContext): string[] {
 
 /** Returns the names in a service's placeholders of one kind. */
 function placeholdersOf({ command, env, exec, container }: ResolvedKeys, kind: 'volume' | 'secret'): string[] {
-  const found = JSON.stringify([command, env, exec, container]).matchAll(/\{(\w+):([\w.-]+)(?:\|url)?\}/g)
+  const found = JSON.stringify([command, env, exec, container]).matchAll(/\{(\w+):([\w.-]+)(?:\|url|\|key-id)?\}/g)
   return [...found].flatMap(([, each, name = '']) => (each === kind ? name : []))
 }
 
@@ -233,7 +235,7 @@ function keyProblems({ cli, file, flags }: FileContext, keys: ResolvedKeys): [ke
   const problems: [isProblem: unknown, key: string, text: string][] = [
     [path !== undefined && image !== undefined, 'image', '"path" and "image" cannot be combined; remove one'],
     [
-      (path ?? image ?? keys.database) === undefined,
+      (path ?? image ?? keys.database ?? keys.bucket) === undefined,
       'path',
       'it needs "path", such as "path: .", or "image" or "database"',
     ],
@@ -242,7 +244,12 @@ function keyProblems({ cli, file, flags }: FileContext, keys: ResolvedKeys): [ke
       'settings',
       '"settings" is for a service with "database"; use "env" or "config"',
     ],
-    [keys.copies && keys.database === undefined, 'copies', '"copies" is for a service with "database"; use "count"'],
+    [
+      keys.copies && !keys.database && !keys.bucket,
+      'copies',
+      '"copies" is for a service with "database" or "bucket"; use "count"',
+    ],
+    [keys.quota && !keys.bucket, 'quota', '"quota" is for a service with "bucket"; remove it'],
     [path !== undefined && !isFolder(cli, path), 'path', `the folder ${path} does not exist; correct "path"`],
     [
       command !== undefined && (exec?.command ?? exec?.args),
@@ -328,15 +335,15 @@ function withKey(error: unknown): never {
     : error
 }
 
-/** The coordinator decides how a database runs. Until then, only the user's own keys are checked. @throws {SpecError} */
-async function databaseMember(
+/** The coordinator decides how a database or a bucket runs. Until then, only the user's own keys are checked. @throws {SpecError} */
+async function serverMember(
   context: FileContext,
   key: string,
   keys: ResolvedKeys,
-  database: FileDatabase,
+  database: FileDatabase | undefined,
 ): Promise<ProjectFileService> {
   const memberAs = (manifest: Manifest): Promise<ProjectFileService> =>
-    memberOf(context, key, expandedKeys(keys, database, manifest))
+    memberOf(context, key, database ? expandedKeys(keys, database, manifest) : expandedBucketKeys(key, keys, manifest))
   const member = await memberAs({ container: {} })
   const request = {
     project: context.file.name,
@@ -348,7 +355,10 @@ async function databaseMember(
     ...member,
     async prepare(uploads) {
       const note = (text: string): void => uploads.note(`${member.name}: ${text}`)
-      return (await memberAs(await manifestOf(uploads.session, request, { keys, database }, note))).prepare(uploads)
+      const manifest = database
+        ? await manifestOf(uploads.session, request, { keys, database }, note)
+        : await bucketManifestOf(uploads.session, request, keys, note)
+      return (await memberAs(manifest)).prepare(uploads)
     },
   }
 }
@@ -366,7 +376,8 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
   for (const [variable] of expanded) delete body.env?.[variable]
   const manifest: Record<string, unknown> = Object.fromEntries(
     Object.entries(keys).filter(
-      ([each]) => (each in MANIFEST_KEYS && each !== 'dependsOn') || each === 'managedDatabase',
+      ([each]) =>
+        (each in MANIFEST_KEYS && each !== 'dependsOn') || each === 'managedDatabase' || each === 'managedBucket',
     ),
   )
   if (expanded.length > 0) manifest['env'] = Object.fromEntries(expanded)
@@ -533,7 +544,10 @@ function definitionOf(keys: ServiceKeys): object {
   )
   const own = { path, build, image, database, copies, settings, command, port, pull, platform, volumes, keep }
   return {
+    bucket: keys.bucket,
     ...own,
+    quota: keys.quota,
+    s3: keys.s3,
     ...Object.fromEntries(manifest),
     ...(env.length > 0 && { env: Object.fromEntries(env) }),
     ...(secrets.length > 0 && { secrets: Object.fromEntries(secrets) }),

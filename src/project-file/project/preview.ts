@@ -54,7 +54,7 @@ export function previewFile(
   const services = Object.entries(file.services).map(([key, { name, copies = 1, ...keys }]) => {
     const hosts = [keys.hosts ?? []].flat()
     if (name !== undefined) leaveOut(`the name ${name} of ${key}`)
-    if (copies !== 1 && copies !== 'auto') leaveOut(`the standbys of ${key}`)
+    if (copies !== 1 && copies !== 'auto') leaveOut(`the ${keys.bucket ? 'other copies' : 'standbys'} of ${key}`)
     if (hosts.length > 0 && file.inherits(['services', key, 'hosts'])) {
       unrouted.push(key)
       leaveOut(`${hosts.join(', ')}. To give it a host, set "hosts" under environments.preview.services.${key}`)

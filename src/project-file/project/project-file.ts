@@ -112,13 +112,13 @@ interface Overrides {
 }
 
 /**
- * Gives each service, except a database, the variables of the whole project. From lowest to highest precedence: the project, the service, the environment, and the
+ * Gives each service, except a database or a bucket, the variables of the whole project. From lowest to highest precedence: the project, the service, the environment, and the
  * environment's service.
  */
 function withSharedVariables(project: ProjectFile, overrides: Overrides): ProjectFile {
   if (!project.env) return project
   const services = Object.entries(project.services).map(([key, service]) => {
-    if (service.database !== undefined) return [key, service] as const
+    if ((service.database ?? service.bucket) !== undefined) return [key, service] as const
     const shared = Object.entries(project.env ?? {}).filter(([name]) => !Object.hasOwn(service.secrets ?? {}, name))
     const layers = [service.env, overrides.env, overrides.services?.[key]?.env]
     const env = layers.reduce<Mapping>((all, layer) => merged(all, layer ?? {}), Object.fromEntries(shared))

@@ -3,8 +3,12 @@ import { USE_NAME } from '../../base/services/uses.ts'
 import { databaseUrl, serverOf } from '../../databases/engines/engines.ts'
 import { fileDatabase, type FileDatabase } from './database-service.ts'
 import type { ProjectFile, ResolvedKeys, ServiceKeys } from './service-keys.ts'
+import { BUCKET_NAME, BUCKET_PORT, BUCKET_REGION } from '../../base/services/buckets.ts'
+import { bucketPassword } from './bucket-service.ts'
+import { hostnamesOf } from './host-placeholder.ts'
+import { bucketOfS3Key, s3Variables } from './s3-variables.ts'
 
-/* Rewrites `{ generate: true }` and `{url:…}` as the secrets, uses and placeholders that they stand for. */
+/* Rewrites `{ generate: true }`, `s3` and `{url:…}` as the secrets, uses and placeholders that they stand for. */
 
 const GENERATED_CHARACTERS = 64
 const URL_PLACEHOLDER = /\{url:([\w-]+)(?:\.([\w.-]*))?\}/g
@@ -15,21 +19,94 @@ export interface ResolvedService {
   problems: [key: string, text: string][]
 }
 
-/** @returns the services by key */
-export function resolveServices(services: ProjectFile['services']): Map<string, ResolvedService> {
+/** Each function returns a placeholder, and gives the service the use or the secret that it needs. */
+interface Connection {
+  use: (port: string, suffix?: string) => string
+  secret: (role: string, name: string, filter?: string) => string
+}
+
+/** Returns the parts of `{url:KEY.PART}` that a database or a bucket has. The whole URL has an empty name. */
+type UrlParts = (connection: Connection) => Record<string, () => string>
+
+/** @param unrouted the keys of the services whose hosts are left out, as in a preview. @returns the services by key */
+export function resolveServices(
+  services: ProjectFile['services'],
+  unrouted: readonly string[] = [],
+): Map<string, ResolvedService> {
   const all = Object.entries(services).map(([key, written]) => {
     const keys = withGeneratedSecrets(written)
     const { database } = keys
     return { key, keys, database: database === undefined ? undefined : fileDatabase(key, { ...keys, database }) }
   })
-  const databases = new Map(all.map(({ key, database }) => [key, database]))
-  return new Map(all.map(({ key, keys, database }) => [key, { database, ...withUrls(keys, databases) }]))
+
+  const hostnames = hostnamesOf(services, unrouted)
+  const servers = new Map<string, UrlParts | undefined>()
+  for (const { key, keys, database } of all)
+    servers.set(key, keys.bucket ? bucketParts(key, hostnames.get(key)) : database && databaseParts(database))
+
+  const resolved = new Map<string, ResolvedService>()
+  for (const { key, keys, database } of all) {
+    const problem = s3Problem(keys, services)
+    const env = keys.s3 && !problem ? { ...s3Variables(keys), ...keys.env } : undefined
+    const expanded = withUrls(env ? { ...keys, env } : keys, servers)
+    if (problem) expanded.problems.push(['s3', problem])
+    resolved.set(key, { database, ...expanded })
+  }
+  return resolved
 }
 
-/** Whether a name under `secrets` or `uses` of a deployment only exists because of a `{url:…}` in the service's keys. */
+/** Whether a name under `secrets` or `uses` of a deployment only exists because of `s3` or a `{url:…}` in the service's keys. */
 export function isImpliedByUrl(name: string, definition: object): boolean {
-  const keys = [...JSON.stringify(definition).matchAll(URL_PLACEHOLDER)].map(([, key = '']) => localName(key))
+  const text = JSON.stringify([definition, s3Variables(definition)])
+  const keys = [...text.matchAll(URL_PLACEHOLDER)].map(([, key = '']) => localName(key))
   return keys.some((key) => [key, `url-${key}`, `${key}.user`, `${key}.password`].includes(name))
+}
+
+function s3Problem({ s3 }: ResolvedKeys, services: ProjectFile['services']): string | undefined {
+  if (s3 === undefined) return undefined
+
+  const key = bucketOfS3Key(s3)
+  const buckets = Object.keys(services).filter((each) => services[each]?.bucket)
+  if (buckets.includes(key)) return undefined
+
+  const fix = buckets.length > 0 ? `use ${buckets.join(' or ')}` : 'add one, such as "files: { bucket: private }"'
+  return `${key} is not a service with "bucket"; ${fix}`
+}
+
+function databaseParts({ kind, name, portName, secrets }: FileDatabase): UrlParts {
+  return ({ use, secret }) => {
+    const user = (): string => serverOf(kind).fixedUser ?? secret('user', secrets.user ?? '')
+    const password = (filter = ''): string => secret('password', secrets.password, filter)
+    return {
+      '': () => databaseUrl(kind, { user: user(), password: password('|url'), address: use(portName), name }),
+      host: () => use(portName, '.host'),
+      port: () => use(portName, '.port'),
+      user,
+      password,
+      name: () => name,
+    }
+  }
+}
+
+function bucketParts(key: string, hostname: string | undefined): UrlParts {
+  return ({ use, secret }) => {
+    const local = (): string => `http://${use(BUCKET_PORT)}`
+    const credential = (filter?: string): string => {
+      // Whichever endpoint the app takes, it starts after its bucket and may use the network.
+      use(BUCKET_PORT)
+      return secret('password', bucketPassword(key), filter)
+    }
+    return {
+      '': () => (hostname === undefined ? local() : `https://${hostname}`),
+      local,
+      host: () => use(BUCKET_PORT, '.host'),
+      port: () => use(BUCKET_PORT, '.port'),
+      user: () => credential('|key-id'),
+      password: credential,
+      name: () => BUCKET_NAME,
+      region: () => BUCKET_REGION,
+    }
+  }
 }
 
 function withGeneratedSecrets(written: ServiceKeys): ResolvedKeys {
@@ -46,42 +123,38 @@ function localName(key: string): string {
   return USE_NAME.test(key) ? key : `db${key}`
 }
 
-/** @param databases has every service of the file */
+/** @param servers has every service of the file */
 function withUrls(
   keys: ResolvedKeys,
-  databases: ReadonlyMap<string, FileDatabase | undefined>,
+  servers: ReadonlyMap<string, UrlParts | undefined>,
 ): Omit<ResolvedService, 'database'> {
   const problems: ResolvedService['problems'] = []
   const secrets = { ...keys.secrets }
   const uses = { ...keys.uses }
-  const known = [...databases].flatMap(([key, database]) => (database ? key : []))
-  const partsOf = (key: string, database: FileDatabase): Record<string, () => string> => {
+  const known = [...servers].flatMap(([key, parts]) => (parts ? key : []))
+  const connectionTo = (key: string): Connection => {
     const local = localName(key)
-    const target = `${key}:${database.portName}`
-    const use = (suffix: string): string => {
-      const name = (keys.uses?.[local] ?? target) === target ? local : `url-${local}`
-      uses[name] = target
-      return `{uses:${name}${suffix}}`
+    return {
+      use(port, suffix = '') {
+        const target = `${key}:${port}`
+        const name = (keys.uses?.[local] ?? target) === target ? local : `url-${local}`
+        uses[name] = target
+        return `{uses:${name}${suffix}}`
+      },
+      secret(role, name, filter = '') {
+        secrets[`${local}.${role}`] = name
+        return `{secret:${local}.${role}${filter}}`
+      },
     }
-    const secret = (role: string, name: string, filter: string): string => {
-      secrets[`${local}.${role}`] = name
-      return `{secret:${local}.${role}${filter}}`
-    }
-    const user = (): string => serverOf(database.kind).fixedUser ?? secret('user', database.secrets.user ?? '', '')
-    const password = (filter = ''): string => secret('password', database.secrets.password, filter)
-    const { kind, name } = database
-    const url = (): string => databaseUrl(kind, { user: user(), password: password('|url'), address: use(''), name })
-    return { '': url, host: () => use('.host'), port: () => use('.port'), user, password, name: () => name }
   }
   const expand = (place: string, text: string, isArgument: boolean): string =>
     text.replace(URL_PLACEHOLDER, (match, key: string, part: string | undefined = '') => {
-      const database = databases.get(key)
-      const parts = database && partsOf(key, database)
-      // A file without databases may use this text for something else.
-      if (!parts && known.length === 0 && !databases.has(key)) return match
+      const parts = servers.get(key)?.(connectionTo(key))
+      // A file without databases or buckets may use this text for something else.
+      if (!parts && known.length === 0 && !servers.has(key)) return match
       const meant = didYouMean(key, known)
       const problem = !parts
-        ? `${key} is not a service with "database"${meant ? `; did you mean ${meant}?` : ''}`
+        ? `${key} is not a service with "database" or "bucket"${meant ? `; did you mean ${meant}?` : ''}`
         : !Object.hasOwn(parts, part)
           ? `the parts are ${Object.keys(parts).filter(Boolean).join(', ')}`
           : isArgument

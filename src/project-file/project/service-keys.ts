@@ -14,6 +14,7 @@ import { PROJECT_BACKUP, SERVICE_BACKUP_KEYS } from './project-backups.ts'
 import { BUILD_KEY } from './build-key.ts'
 import { CHECK_PATH, CHECK_PATHS } from '../../deploy/contract/page-schemas.ts'
 import { UNDO_MODE } from '../../deploy/contract/trial.ts'
+import { BUCKET_KEY, QUOTA_KEY, S3_KEY } from './bucket-keys.ts'
 
 const NAME = z.string().refine(isServiceName, 'must be 1 to 63 letters, digits, "_" or "-", starting with a letter')
 const TEXT = z.string().trim().min(1)
@@ -57,7 +58,7 @@ const FLAG_KEYS = {
   cpus: z.number().min(0).max(DEPLOYED_SERVICE.cpusMax),
   /**
    * Environment variables. Numbers and booleans are passed as written. [Placeholders](docs/reference/manifest.md#placeholders) are expanded, as
-   * are `{url:NAME}` for a database's URL, `{host:NAME}` for the first hostname in a service's `hosts`, and
+   * are `{url:NAME}` for the URL of a database or a bucket, `{host:NAME}` for the first hostname in a service's `hosts`, and
    * `{git:commit}` for the checkout's commit. A value that starts with a placeholder needs quotes.
    */
   env: z.record(z.string().regex(VARIABLE_NAME, VARIABLE_NAME_RULE), SCALAR),
@@ -134,7 +135,16 @@ const OWN_KEYS = {
    * as `postgres:17`.
    */
   database: DATABASE_KEY,
-  /** `3` gives a database [two standbys](docs/reference/database-copies.md) on other machines, one of which takes over if its machine dies. `auto` means 3 in production if the cluster can hold them, and otherwise 1. */
+  /** A [bucket](docs/guides/buckets.md) for uploads, instead of `path`. Anyone can read the objects of a `public` one at its `hosts`. */
+  bucket: BUCKET_KEY,
+  /** The most that a bucket's objects may take, such as `20GB`. Default: no limit. */
+  quota: QUOTA_KEY,
+  /**
+   * A bucket of this file, for which the service gets the [variables of S3 clients](docs/guides/buckets.md#variables). With `NAME.local`,
+   * requests stay within the cluster even if the bucket has a host.
+   */
+  s3: S3_KEY,
+  /** `3` keeps a [database](docs/reference/database-copies.md) or a bucket on three machines, so that it survives the loss of one. `auto` means 3 in production if the cluster can hold them, and otherwise 1. */
   copies: COPIES_KEY,
   /** Settings of a database's server. */
   settings: SETTINGS_KEY,
@@ -201,7 +211,9 @@ export const SERVICE = z.strictObject({ ...OWN_KEYS, ...FLAG_KEYS, ...MANIFEST_K
 export type ServiceKeys = z.input<typeof SERVICE>
 
 /** A service's keys without `{ generate: true }` and `{url:…}`. */
-export interface ResolvedKeys extends Omit<ServiceKeys, 'secrets'>, Pick<Manifest, 'managedDatabase'> {
+export interface ResolvedKeys
+  extends Omit<ServiceKeys, 'secrets'>,
+    Pick<Manifest, 'managedDatabase' | 'managedBucket'> {
   secrets?: Record<string, string> | undefined
   /** The secrets that the coordinator creates, as the file would name them. */
   generated: NonNullable<ApiProjectRequest['services'][number]['generated_secrets']>
@@ -224,7 +236,7 @@ export const PROJECT_FILE = z.strictObject({
   /** Up to 128 services. Each runs as `PROJECT-KEY`. Required. */
   services: SERVICES,
   /**
-   * Variables for every service except databases. A service's own `env` or `secrets` overrides them. An environment's `env` overrides the `env`
+   * Variables for every service except databases and buckets. A service's own `env` or `secrets` overrides them. An environment's `env` overrides the `env`
    * of both.
    */
   env: FLAG_KEYS.env.optional(),

@@ -1,6 +1,7 @@
 import { RpcError } from '../../base/errors.ts'
 import { ownValue } from '../../base/json/own-value.ts'
 import type { UseAddresses } from './use-addresses.ts'
+import { accessKeyIdOf } from '../../base/secrets/access-key-id.ts'
 
 /** Values for the placeholders in a program's arguments, environment and files. */
 export interface Placeholders {
@@ -16,7 +17,7 @@ export interface Placeholders {
   instance: string
   /** `{config:name}` */
   config: Readonly<Record<string, unknown>>
-  /** `{secret:name}`, or `{secret:name|url}` to percent-encode it */
+  /** `{secret:name}`, `{secret:name|url}` to percent-encode it, or `{secret:name|key-id}` for a bucket's access key ID */
   secrets: Readonly<Record<string, string>>
   /** `{file:name}`: the path of a file from `exec.files`. */
   files: Readonly<Record<string, string>>
@@ -26,7 +27,7 @@ export interface Placeholders {
 
 /** Other text in braces is left as it is. `{brace}` expands to `{`. */
 const PLACEHOLDER =
-  /\{(port|folder|data|instance|config|secret|file|brace)(?::([\w.-]+))?((?<=\{secret:[\w.-]+)\|url)?\}/g
+  /\{(port|folder|data|instance|config|secret|file|brace)(?::([\w.-]+))?((?<=\{secret:[\w.-]+)\|(?:url|key-id))?\}/g
 const USE_PLACEHOLDER = /\{uses:([\w.-]+)\}/g
 
 /**
@@ -38,9 +39,10 @@ const USE_PLACEHOLDER = /\{uses:([\w.-]+)\}/g
 export function expandPlaceholders(text: string, values: Placeholders, where: string): string {
   const expanded = text.replace(
     PLACEHOLDER,
-    (match, kind: string, name: string | undefined, inUrl: string | undefined) => {
+    (match, kind: string, name: string | undefined, filter: string | undefined) => {
       const value = valueOf(kind, name, values) ?? noValue(match, where)
-      return inUrl ? encodeURIComponent(value.toWellFormed()) : value
+      if (filter === '|key-id') return accessKeyIdOf(value)
+      return filter ? encodeURIComponent(value.toWellFormed()) : value
     },
   )
   return expandUses(expandVolumes(expanded, values), values.uses, where)
@@ -49,6 +51,11 @@ export function expandPlaceholders(text: string, values: Placeholders, where: st
 /** Whether a manifest, or a part of one, has a placeholder that percent-encodes a secret. */
 export function encodesSecrets(manifest: object): boolean {
   return /\{secret:[\w.-]+\|url\}/.test(JSON.stringify(manifest))
+}
+
+/** Whether a manifest has a placeholder for a bucket's access key ID. */
+export function derivesKeyIds(manifest: object): boolean {
+  return /\{secret:[\w.-]+\|key-id\}/.test(JSON.stringify(manifest))
 }
 
 /** Expands only `{volume:…}`, and only for the service's volumes, because a service without any may use that text for something else. */

@@ -1,4 +1,4 @@
-import { BUCKET_ACCESS, BUCKET_COPIES } from '../../base/services/buckets.ts'
+import { BUCKET_ACCESS, BUCKET_COPIES, BUCKET_QUOTA_MB_MAX } from '../../base/services/buckets.ts'
 import { DATABASE_COPIES, DATABASE_KINDS, DATABASE_NAME, DATABASE_VERSION } from '../../base/services/databases.ts'
 import {
   SERVED_FOLDER,
@@ -285,11 +285,7 @@ const MANIFEST = z
       .object({
         access: z.enum(BUCKET_ACCESS),
         copies: z.literal(BUCKET_COPIES).optional(),
-        quotaMb: z
-          .int()
-          .min(1)
-          .max(2 ** 30)
-          .optional(),
+        quotaMb: z.int().min(1).max(BUCKET_QUOTA_MB_MAX).optional(),
       })
       .optional(),
     /** Declares that the data directory and all files outside volumes may be lost. They then tie the service to no node, and raise no problem. */

@@ -77,6 +77,7 @@ test('audits every restricted route that changes something', () => {
     'POST /api/deployments/{service}/plan',
     'POST /api/hosts/{host}/plan',
     'POST /api/projects/{project}/database-form',
+    'POST /api/projects/{project}/bucket-form',
     'POST /api/projects/{project}/plan',
     'POST /p2p/v1/channel',
     'POST /rpc',

@@ -29,7 +29,12 @@ test("a sandbox's token can upload, but cannot plan or deploy", () => {
   const allowedFor = (name: string) =>
     changes.filter((key) => !exceedsSandbox(key, { kind: 'person', name, role: 'viewer', rights: 'deploy' }))
 
-  const packing = ['POST /api/projects/{project}/database-form', 'POST /api/artifacts', 'PUT /api/artifacts/{digest}']
+  const packing = [
+    'POST /api/projects/{project}/database-form',
+    'POST /api/projects/{project}/bucket-form',
+    'POST /api/artifacts',
+    'PUT /api/artifacts/{digest}',
+  ]
   assert.deepEqual(allowedFor('push:shop'), packing)
   assert.deepEqual(allowedFor('ci'), changes)
 })

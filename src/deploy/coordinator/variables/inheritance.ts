@@ -69,7 +69,10 @@ export function withInherited(deployment: Deployment, inheritance: Inheritance):
   const { projectVariables, artifact, features, secretVersion } = inheritance
   if (!artifact || (!deployment.inherited && namesIn(projectVariables).length === 0)) return deployment
   const { inherited: _earlier, requires: required = [], ...own } = deployment
-  const isHeir = hasEnvironment(artifact.manifest) && !features.some((each) => each.isDatabase?.(artifact))
+  const isHeir =
+    hasEnvironment(artifact.manifest) &&
+    !artifact.manifest.managedBucket &&
+    !features.some((each) => each.isDatabase?.(artifact))
   const inherited = inheritedBy(own, artifact.manifest, isHeir ? projectVariables : undefined)
   const hasAny = namesIn(inherited).length > 0
   const requires = [...required.filter((each) => each !== FEATURE), ...(hasAny ? [FEATURE] : [])]

@@ -59,6 +59,7 @@ function startCoordinator(): Promise<StubNode> {
     projects: stubProjects,
     deletions: stubDeletions,
     databases: stubDatabases,
+    bucketFormOf: () => ({ form: 'container', manifest: {} }),
     bucketRepairs: { recover: async () => {}, rebuild: async () => {} },
     previews: stubPreviews,
     proposals: new StoredProposals({
@@ -462,6 +463,10 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'POST /api/projects/{project}/database-form': () => ({
     path: '/api/projects/shop/database-form',
     init: jsonBody({ service: 'db', kind: 'postgres', version: '17', labels: {} }),
+  }),
+  'POST /api/projects/{project}/bucket-form': () => ({
+    path: '/api/projects/shop/bucket-form',
+    init: jsonBody({ service: 'db', labels: {}, options: { access: 'private' } }),
   }),
   'GET /api/database-versions': () => ({ path: '/api/database-versions' }),
   'GET /api/databases/{service}': () => ({ path: '/api/databases/db' }),

@@ -1,0 +1,109 @@
+/* Turns a service with the key `bucket` into the keys that any other service has. */
+import { codeOf, messageOf } from '../../base/errors.ts'
+import { toSnakeCase } from '../../base/json/field-names.ts'
+import { BUCKET_COPIES, BUCKET_DEADLINE_MS, BUCKET_SECRETS } from '../../base/services/buckets.ts'
+import type { Session } from '../../client/session/connect.ts'
+import type { Manifest } from '../../service/index.ts'
+import { SpecError } from '../service/spec-keys.ts'
+import { quotaMbOf } from './bucket-keys.ts'
+import { outdatedCoordinator, requiredForm, type ServerRequest } from './database-service.ts'
+import type { ResolvedKeys, ServiceKeys } from './service-keys.ts'
+
+/** Garage accepts no other length for a secret access key. */
+const SECRET_DIGITS = 64
+
+/** The node writes the server's command, ports and configuration, so every other key is refused. */
+const ALLOWED_KEYS: readonly string[] = [
+  'bucket',
+  'copies',
+  'quota',
+  'hosts',
+  'backup',
+  'name',
+  'description',
+  'image',
+  'container',
+  'pull',
+  'platform',
+  'label',
+  'spread-by',
+  'memory',
+  'cpus',
+  'limits',
+  'healthy-for',
+  'deadline',
+  'start-empty',
+] satisfies (keyof ServiceKeys)[]
+
+const REFUSAL_REASONS: Readonly<Record<string, string>> = {
+  count: 'a bucket has no count; use "copies: 3" to keep it on three machines',
+  login: 'S3 clients cannot sign in, and a private bucket accepts only signed requests anyway; remove "login"',
+}
+
+/** Returns the name under which a file knows the secret access key of a bucket. */
+export function bucketPassword(key: string): string {
+  return `${key}.password`
+}
+
+/** Returns the keys that a bucket cannot have, each with the fix. */
+export function bucketProblems({ written }: ResolvedKeys): [key: string, text: string][] {
+  const { container, image, hosts = [] } = written
+  const refused = Object.keys(written).filter((key) => !ALLOWED_KEYS.includes(key))
+  const problems = refused.map((key): [string, string] => [
+    key,
+    REFUSAL_REASONS[key] ?? `"${key}" does not apply to a bucket; remove it`,
+  ])
+
+  if (container) problems.push(['container', 'a bucket takes only "container: false", which runs the installed Garage'])
+  if (container === false && image)
+    problems.push(['image', '"image" needs a container; remove it or "container: false"'])
+
+  const partial = [hosts].flat().find((host) => /^\*|\/./.test(host))
+  if (partial)
+    problems.push(['hosts', `a bucket needs a hostname of its own, such as files.example.com, and not ${partial}`])
+  return problems
+}
+
+/** Asks the coordinator how a bucket runs. @param note receives what was chosen. @throws {CliError} */
+export async function bucketManifestOf(
+  session: Pick<Session, 'call'>,
+  { project, autoCopies, ...service }: ServerRequest,
+  keys: ResolvedKeys,
+  note: (text: string) => void,
+): Promise<Manifest> {
+  const { bucket: access = 'private', copies, quota = '' } = keys
+  const options = { access, copies: copies === BUCKET_COPIES ? copies : undefined, quotaMb: quotaMbOf(quota) }
+  const body = { ...service, form: requiredForm(keys), ...toSnakeCase({ options, autoCopies }) }
+  const chosen = await session
+    .call('POST /api/projects/{project}/bucket-form', { params: { project }, body })
+    .catch((error: unknown) => {
+      if (codeOf(error) === 'P2P_DEPLOY_REFUSED') throw new SpecError('bucket', messageOf(error), { cause: error })
+      throw codeOf(error) === 'P2P_HTTP_NOT_FOUND' ? outdatedCoordinator('"bucket"') : error
+    })
+
+  if (chosen.reason !== undefined) note(chosen.reason)
+  if (chosen.single_copy_reason !== undefined) note(`it gets one copy, because ${chosen.single_copy_reason}`)
+  return chosen.manifest
+}
+
+/** Returns the keys that run a bucket with its manifest. */
+export function expandedBucketKeys(
+  key: string,
+  keys: ResolvedKeys,
+  { container, ...manifest }: Manifest,
+): ResolvedKeys {
+  const { bucket: _bucket, copies: _copies, quota: _quota, container: _container, ...own } = keys
+  const { image, ...program } = container ?? {}
+  const secrets = { [BUCKET_SECRETS.admin]: `${key}.admin-token`, [BUCKET_SECRETS.key]: bucketPassword(key) }
+  return {
+    ...(manifest as ServiceKeys),
+    description: 'S3 bucket',
+    deadline: `${BUCKET_DEADLINE_MS / 1_000}s`,
+    // A bucket has no page at the root of its host.
+    check: false,
+    ...own,
+    ...(container && { image: keys.image ?? image, container: program }),
+    secrets,
+    generated: Object.values(secrets).map((name) => ({ name, length: SECRET_DIGITS })),
+  }
+}

@@ -190,6 +190,8 @@ export class ServiceReconciler {
     const callers = this.#needs.callers(this.service)
     const move = this.#needs.moves.progress(this.service)
     const commands = this.#needs.commands(this.service)
+    // A bucket's server is stopped before it starts with another number of copies.
+    const isStopped = state?.isStopped && !(this.#running && this.#target?.deployment.bucket)
     return {
       service: this.service,
       generation: this.#target?.generation ?? state?.generation ?? 0,
@@ -222,7 +224,7 @@ export class ServiceReconciler {
       ...(move && { move }),
       ...(commands !== undefined && { commands }),
       // Do not report "stopped by a user" for a service that the plan is removing, or for a job that succeeded.
-      ...(state?.isStopped && this.#target && run?.state !== 'succeeded' && { isStoppedHere: true }),
+      ...(isStopped && this.#target && run?.state !== 'succeeded' && { isStoppedHere: true }),
       ...(callers && { callers }),
     }
   }

@@ -9,6 +9,11 @@ export function isWithin(path: string, directory: string): boolean {
   return segmentsOf(directory, isPosix).every((segment, index) => segment === inner[index])
 }
 
+/** Like {@link isWithin}, for normalised paths with slashes, which may be relative. An empty `top` holds every path. */
+export function isAtOrBelow(path: string, top: string): boolean {
+  return top === '' || path === top || path.startsWith(`${top}/`)
+}
+
 function segmentsOf(path: string, isPosix: boolean): string[] {
   const segments: string[] = []
   for (const segment of isPosix ? path.split('/') : path.toLowerCase().split(/[/\\]/)) {

@@ -1,5 +1,6 @@
 /* Compares an app's answers with its deployment. Each warning starts with the framework's name, and ends with the fix. */
 import { posix } from 'node:path'
+import { isAtOrBelow } from '../../base/system/is-within.ts'
 import { plain } from '../../base/text/plain.ts'
 import type { AppAnswers, AppSettings } from '../contract/probe.ts'
 import { STAND_IN_HOST } from './build-variables.ts'
@@ -87,7 +88,7 @@ function outermost(folders: readonly UploadFolder[]): UploadFolder[] {
 }
 
 function unkeptUploads(comparison: Comparison, { setting, path }: UploadFolder): string | undefined {
-  const isTemporary = ['/tmp', ...comparison.provided.scratch].some((folder) => isAtOrIn(path, folder))
+  const isTemporary = ['/tmp', ...comparison.provided.scratch].some((folder) => isAtOrBelow(path, folder))
   if (isTemporary || isKept(comparison, path)) return undefined
 
   if (path === '.')
@@ -165,7 +166,7 @@ function isKept(comparison: Comparison, path: string): boolean {
   if (path.includes(STAND_IN) || placeInVolume(comparison, path) !== undefined) return true
 
   const absolute = (each: string): string => posix.resolve(comparison.app.folder, each)
-  return ['{data}', ...comparison.provided.kept].some((kept) => isAtOrIn(absolute(path), absolute(kept)))
+  return ['{data}', ...comparison.provided.kept].some((kept) => isAtOrBelow(absolute(path), absolute(kept)))
 }
 
 /** Returns VOLUME or VOLUME/SUBFOLDER, as `serve` takes it. */
@@ -175,11 +176,7 @@ function placeInVolume({ app, provided }: Comparison, path: string): string | un
   const absolute = posix.resolve(app.folder, path)
   for (const [mount, volume] of Object.entries(provided.mounts)) {
     const top = posix.resolve(app.folder, mount)
-    if (isAtOrIn(absolute, top)) return volume + absolute.slice(top.length)
+    if (isAtOrBelow(absolute, top)) return volume + absolute.slice(top.length)
   }
   return undefined
-}
-
-function isAtOrIn(path: string, folder: string): boolean {
-  return path === folder || path.startsWith(`${folder}/`)
 }

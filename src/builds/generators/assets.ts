@@ -1,9 +1,9 @@
 /* Builds the scripts and stylesheets of a Go or Java server, unless they are in its source. */
 import { join, posix } from 'node:path'
+import { isAtOrBelow } from '../../base/system/is-within.ts'
 import type { BuildCommand } from '../../bundles/contract/build.ts'
 import { goCode, taskText } from '../detect/go-code.ts'
 import { statsOf, text } from '../detect/project.ts'
-import { isAtOrBelow } from '../packing/reserved-files.ts'
 import { scriptRunner } from '../tool/javascript-commands.ts'
 import { packageCommands } from '../tool/package-commands.ts'
 import { type BuildSourceFiles, packageSource, pathsIn } from '../tool/source-files.ts'

@@ -1,10 +1,10 @@
 /* Finds the generators that a Go module declares, and whose output is not in its source. */
 import { posix } from 'node:path'
+import { isAtOrBelow } from '../../base/system/is-within.ts'
 import { shellWord } from '../../base/text/shell-words.ts'
 import type { CodeFile } from '../detect/app-code.ts'
 import { embeddedPaths, goCode, taskText } from '../detect/go-code.ts'
 import { matches, text } from '../detect/project.ts'
-import { isAtOrBelow } from '../packing/reserved-files.ts'
 import { modulePath } from '../workspaces/go-modules.ts'
 import { foldersAbove } from '../workspaces/repository.ts'
 

@@ -1,6 +1,7 @@
 /* What the Dockerfiles of all languages share. They use nothing that Docker's classic builder lacks, apart from secrets. */
 import { readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
+import { isAtOrBelow } from '../../base/system/is-within.ts'
 import { shellWord } from '../../base/text/shell-words.ts'
 import { unbuildableError } from '../../bundles/archive/bundle-error.ts'
 import type { BuildCommand } from '../../bundles/contract/build.ts'
@@ -12,7 +13,7 @@ import { frameworkOf } from '../detect/frameworks.ts'
 import { has, statsOf, text } from '../detect/project.ts'
 import type { Runtime } from '../detect/runtime-pins.ts'
 import { ALL_ARGUMENTS, WANTS_VARIABLES } from '../dockerfile/syntax.ts'
-import { isAtOrBelow, type ReservedFile } from '../packing/reserved-files.ts'
+import { type ReservedFile } from '../packing/reserved-files.ts'
 import { imageVersion, lacksPackageSources } from './image-versions.ts'
 import { isCopyable, runLine } from './instructions.ts'
 

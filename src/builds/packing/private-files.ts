@@ -1,11 +1,12 @@
 import { posix } from 'node:path'
 import { isCredentialName } from '../../base/secrets/credential-name.ts'
+import { isAtOrBelow } from '../../base/system/is-within.ts'
 import { credentialIn, findServerCode, type Manifest, SITE_PAGE, serverCodeText } from '../../service/index.ts'
 import { documentRootIn, hasRouter, phpRouter } from '../detect/php-site.ts'
 import { commandTexts } from '../detect/project.ts'
 import { wordsOf } from './ignored-files.ts'
 import { readable } from '../../bundles/archive/packed-file.ts'
-import { isAtOrBelow, leaveOut } from './reserved-files.ts'
+import { leaveOut } from './reserved-files.ts'
 import type { Selection } from './service-folder.ts'
 
 const WARNINGS_MAX = 8

@@ -1,5 +1,6 @@
 import { realpathSync } from 'node:fs'
 import { relative, sep } from 'node:path'
+import { isAtOrBelow } from '../../base/system/is-within.ts'
 import type { Manifest } from '../../service/index.ts'
 import { commandTexts } from '../detect/project.ts'
 import { wordsOf } from './ignored-files.ts'
@@ -11,10 +12,6 @@ export interface ReservedFile {
   path: string
   /** A file of variables is not even packed, because the service receives its content as variables. */
   hasVariables?: boolean
-}
-
-export function isAtOrBelow(path: string, top: string): boolean {
-  return top === '' || path === top || path.startsWith(`${top}/`)
 }
 
 /** Removes a file or folder from the selection, and reports it as excluded. */

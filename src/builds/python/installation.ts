@@ -1,11 +1,11 @@
 /* Plans a Python app's installation. A program's build and a generated Dockerfile run the same commands. */
 import { realpathSync } from 'node:fs'
 import { join, posix, relative } from 'node:path'
+import { isAtOrBelow } from '../../base/system/is-within.ts'
 import { dependencyNames } from '../detect/dependencies.ts'
 import { procfileOf } from '../detect/procfile.ts'
 import { has, isRunnable, text } from '../detect/project.ts'
 import { pythonApp } from '../detect/python-apps.ts'
-import { isAtOrBelow } from '../packing/reserved-files.ts'
 import { filesOfVariables } from '../tool/download-settings.ts'
 import { type BuildSourceFiles, slashed } from '../tool/source-files.ts'
 import { type CommandSettings, unusedLocks } from '../tool/toolchain.ts'

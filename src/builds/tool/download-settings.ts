@@ -1,8 +1,8 @@
 /* Passes a private CA and other settings for downloads to each step of a build. See docs/guides/private-packages.md. */
 import { posix } from 'node:path'
+import { isAtOrBelow } from '../../base/system/is-within.ts'
 import { shellWord } from '../../base/text/shell-words.ts'
 import type { BuildCommand } from '../../bundles/contract/build.ts'
-import { isAtOrBelow } from '../packing/reserved-files.ts'
 import type { BuildSourceFiles } from './source-files.ts'
 import type { CommandSettings } from './toolchain.ts'
 

@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { appendFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
+import { removeFolder } from '../../platform/os/index.ts'
 import { PYTHON_PACKAGES, RUNTIME_PROGRAMS } from '../../service/index.ts'
 import { readBundle } from '../../bundles/archive/read-bundle.ts'
 import { has, text } from '../detect/project.ts'
@@ -42,7 +43,7 @@ export async function prepareFolder(
 ): Promise<boolean> {
   const root = join(work, 'app')
   const previous = join(work, 'previous')
-  for (const path of [previous, join(work, 'tmp')]) removeTree(path)
+  for (const path of [previous, join(work, 'tmp')]) await removeFolder(path)
   if (has(work, 'app')) renameSync(root, previous)
   for (const name of ['app', 'tmp', 'home']) mkdirSync(join(work, name), { recursive: true })
   const place = (path: string): string => {
@@ -81,16 +82,6 @@ export async function prepareFolder(
   const environment = join(folder, PYTHON_PACKAGES)
   if (kept !== 'none' && has(previous, join(environment, 'inputs')))
     renameSync(join(previous, environment), place(`${environment}-previous`))
-  removeTree(previous)
+  await removeFolder(previous)
   return keeps
-}
-
-function removeTree(path: string): void {
-  try {
-    rmSync(path, { recursive: true, force: true })
-  } catch {
-    // Go makes its directories read-only.
-    execFileSync('chmod', ['-R', 'u+rwX', path])
-    rmSync(path, { recursive: true, force: true })
-  }
 }

@@ -2,11 +2,11 @@ import { hash } from 'node:crypto'
 import { lstatSync, readdirSync } from 'node:fs'
 import { dirname, join, posix, relative, sep } from 'node:path'
 import { isCredentialName } from '../../base/secrets/credential-name.ts'
+import { isAtOrBelow } from '../../base/system/is-within.ts'
 import { BUNDLE_MANIFEST_NAME, exclusionOf, PROJECT_FILES } from '../../bundles/archive/exclusions.ts'
 import { git, isInCheckout } from '../packing/git.ts'
 import { readPackageJson } from '../packing/installed-packages.ts'
 import { has, text } from '../detect/project.ts'
-import { isAtOrBelow } from '../packing/reserved-files.ts'
 import { findSiblings, type Siblings } from '../workspaces/siblings.ts'
 
 /** What a build starts from. */

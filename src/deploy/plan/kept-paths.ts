@@ -2,6 +2,7 @@
  * A deployment's `keep` lists paths that are in volumes although its bundle does not say so. Unlike other settings, an
  * entry outlasts every request that does not name it, so that no deploy, push or rollback can drop the data.
  */
+import { isAtOrBelow } from '../../base/system/is-within.ts'
 import type { Manifest } from '../../service/index.ts'
 import type { Deployment, DeployRequest } from '../contract/deployment.ts'
 import { ownValue } from '../../base/json/own-value.ts'
@@ -100,8 +101,8 @@ export function storedPathsOf(
 }
 
 /** Whether a path is another, or inside it. Only a node knows the folder in which a container's relative paths begin. */
-export function isAtOrBelow(path: string, outer: string): boolean {
-  if (path.startsWith('/') === outer.startsWith('/')) return `${path}/`.startsWith(`${outer}/`)
+export function isCoveredBy(path: string, outer: string): boolean {
+  if (path.startsWith('/') === outer.startsWith('/')) return isAtOrBelow(path, outer)
   if (path.startsWith('/')) return path.endsWith(`/${outer}`)
   return [...`${path}/`.matchAll(/\//g)].some(({ index }) => outer.endsWith(`/${path.slice(0, index)}`))
 }
@@ -132,9 +133,9 @@ export function keepRefusals({ keep = [] }: Deployment, manifest: Manifest): str
 function conflicts(kept: KeptPath, other: KeptPath): boolean {
   const isSameVolume = kept.volume === other.volume
   const nameOf = (path: string): string | undefined => path.split('/').at(-1)
-  if (!isAtOrBelow(kept.path, other.path))
+  if (!isCoveredBy(kept.path, other.path))
     return isSameVolume && !kept.isFolder && !other.isFolder && nameOf(kept.path) === nameOf(other.path)
 
   // The project's file may list what is kept anyway.
-  return !isSameVolume || !isAtOrBelow(other.path, kept.path)
+  return !isSameVolume || !isCoveredBy(other.path, kept.path)
 }

@@ -21,6 +21,7 @@ export {
   reportOwnCrashes,
   useCrashExitCode,
 } from './report-crash.ts'
+export { removeFolder } from './remove-folder.ts'
 export { canReplaceProcess, needsSupervisor, replaceProcess, supervise } from './replace-process.ts'
 export { runScript } from './run-script.ts'
 export { openWindowsGroup, type WindowsGroup } from './windows-group.ts'

@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs'
-import { lstat, mkdir, realpath, rm } from 'node:fs/promises'
+import { lstat, mkdir, realpath } from 'node:fs/promises'
 import { join } from 'node:path'
 import { RpcError } from '../../base/errors.ts'
 import { ownValue } from '../../base/json/own-value.ts'
-import { runChild } from '../../platform/os/index.ts'
+import { removeFolder } from '../../platform/os/index.ts'
 import { HOME_PATH, isInside, scratchOf } from '../../service/definition/program-folders.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 import {
@@ -167,18 +167,12 @@ function runDirectoryOf({ stateDirectory, spec }: LayoutRequest, id: string): st
 function scratchFolders({ folder, user }: LayoutRequest, paths: readonly string[], directory: string): RunFolders {
   const binds = paths.map((path, index) => ({ source: join(directory, String(index)), target: join(folder, path) }))
   const fillScratch = async (): Promise<void> => {
-    await removeTree(directory)
+    await removeFolder(directory)
     for (const { source, target } of binds) {
       await mkdir(source, { recursive: true, mode: 0o700 })
       await copyFolder(target, source, WRITABLE_COPY)
       if (user) await chownTree(user, source)
     }
   }
-  return { scratch: binds.map(({ source }) => source), binds, fillScratch, remove: () => removeTree(directory) }
-}
-
-async function removeTree(directory: string): Promise<void> {
-  const remove = (): Promise<void> => rm(directory, { recursive: true, force: true })
-  // The program may have made a directory read-only.
-  await remove().catch(() => runChild('chmod', ['-R', 'u+rwX', directory]).then(remove))
+  return { scratch: binds.map(({ source }) => source), binds, fillScratch, remove: () => removeFolder(directory) }
 }

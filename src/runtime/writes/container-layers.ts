@@ -4,7 +4,7 @@ import { type ContainerPath, readContainerFile } from '../containers/container-f
 import type { DataFindings } from '../contract/written-data.ts'
 import { findingsOf, layerStoreOf, runTool } from './run-tool.ts'
 import type { Layers, ToolRequest } from './tool/examine.ts'
-import { foldersAbove, isIgnoredFolder, parentOf } from './tool/recognise.ts'
+import { enclosingFolders, isIgnoredFolder, parentOf } from './tool/recognise.ts'
 
 /** Each file costs a request to the engine. */
 const FETCHED_FILES_MAX = { running: 200, stopped: 5_000 }
@@ -97,7 +97,7 @@ async function listChanges(
 
 /** Derby keeps its transaction log in a folder named `log`. */
 function isIgnored(path: string): boolean {
-  return foldersAbove(path).some(isIgnoredFolder) && !/\/log\/log\w*\.(dat|ctrl)$/.test(path)
+  return enclosingFolders(path).some(isIgnoredFolder) && !/\/log\/log\w*\.(dat|ctrl)$/.test(path)
 }
 
 async function* parseChanges(chunks: AsyncIterable<string>): AsyncGenerator<{ Path: string; Kind: number }> {

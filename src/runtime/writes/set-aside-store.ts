@@ -3,7 +3,7 @@ import { mkdir, readdir, readFile, rename, statfs, writeFile } from 'node:fs/pro
 import { dirname, join } from 'node:path'
 import { z } from 'zod'
 import { isServiceName } from '../../base/services/service-name.ts'
-import { runChild } from '../../platform/os/index.ts'
+import { removeFolder, runChild } from '../../platform/os/index.ts'
 import {
   type DataFindings,
   WRITTEN_DATA,
@@ -135,13 +135,6 @@ function surplusOf(sets: readonly StoredSet[]): StoredSet[] {
   const [largest] = sets.toSorted((a, b) => b.sizeBytes - a.sizeBytes)
   const candidates = sets.slice(1, -1).filter((set) => set !== largest)
   return candidates.sort((a, b) => runMs(a) - runMs(b)).slice(0, Math.max(0, sets.length - SETS_PER_SERVICE_MAX))
-}
-
-/** Runs in another process, because the folder may hold a million files, some of them in read-only folders. */
-export async function removeFolder(path: string): Promise<void> {
-  if (!existsSync(path)) return
-  const remove = (): Promise<unknown> => runChild('rm', ['-rf', path])
-  await remove().catch(() => runChild('chmod', ['-R', 'u+rwX', path]).then(remove))
 }
 
 export function namesIn(directory: string): Promise<string[]> {

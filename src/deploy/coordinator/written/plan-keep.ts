@@ -3,7 +3,7 @@ import { DeployError } from '../../../base/errors.ts'
 import type { WrittenItem } from '../../../runtime/contract/written-data.ts'
 import { KEPT_PATH } from '../../contract/deployment-schemas.ts'
 import { byValue, itemsText, keepCommand, type OutsideData, OWN_FOLDER_ADVICE } from '../../contract/outside-data.ts'
-import { isAtOrBelow, type KeptPath } from '../../plan/kept-paths.ts'
+import { isCoveredBy, type KeptPath } from '../../plan/kept-paths.ts'
 
 export interface KeepPlan {
   /** The paths that get new volumes. */
@@ -62,7 +62,7 @@ export function planKeep(
   const plan: KeepPlan = { added: [], refilled: [], left: [] }
 
   for (const item of items) {
-    const holders = stored.filter(({ path }) => isAtOrBelow(item.path, path))
+    const holders = stored.filter(({ path }) => isCoveredBy(item.path, path))
     const [holder] = holders.sort((a, b) => b.path.length - a.path.length)
     const place = placeOf(item, stored)
 
@@ -82,7 +82,7 @@ function placeOf(
   stored: readonly KeptPath[],
 ): Omit<KeptPath, 'volume'> | undefined {
   const isUsable = (place: string): boolean =>
-    KEPT_PATH.safeParse(place).success && !stored.some((other) => isAtOrBelow(other.path, place))
+    KEPT_PATH.safeParse(place).success && !stored.some((other) => isCoveredBy(other.path, place))
 
   if (folder !== undefined && isUsable(folder)) return { path: folder, isFolder: true }
   return isLinkable && isUsable(path) ? { path } : undefined

@@ -4,7 +4,7 @@ import { byValue, dataText, keepCommand, type OutsideData } from '../../contract
 import type { DeployPlan } from '../../contract/deployment.ts'
 import type { PlanReport } from '../../model.ts'
 import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
-import { isAtOrBelow, type KeptPath } from '../../plan/kept-paths.ts'
+import { isCoveredBy, type KeptPath } from '../../plan/kept-paths.ts'
 
 const WARNINGS_MAX = 3
 
@@ -12,7 +12,7 @@ type Reports = ReadonlyMap<NodeId, PlanReport>
 
 /** @param stored the service's paths that are in volumes */
 export function outsideDataOf(data: WrittenData, nodeId: NodeId, stored: readonly KeptPath[]): OutsideData {
-  const isStored = ({ path }: { path: string }): boolean => stored.some((each) => isAtOrBelow(path, each.path))
+  const isStored = ({ path }: { path: string }): boolean => stored.some((each) => isCoveredBy(path, each.path))
   const hasVolumes = data.items.length > 0 && data.items.every(isStored)
   return { ...data, id: `${nodeId}-${data.key}`, nodeId, hasVolumes }
 }

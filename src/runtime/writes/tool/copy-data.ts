@@ -16,7 +16,7 @@ import {
 import { systemCode } from '../../../base/system/system-errors.ts'
 import type { OnOmission } from './find-data.ts'
 import { bytePathOf, bytesOf, type LayerEntry, type LayerStack, walk } from './layers.ts'
-import { foldersAbove } from './recognise.ts'
+import { enclosingFolders } from './recognise.ts'
 
 const BLOCK_BYTES = 4_096
 
@@ -74,7 +74,7 @@ export class DataCopy {
     if (this.#handled.has(path)) return
     if (this.#isExhausted) return this.#omit(path, 'too many files')
 
-    for (const folder of foldersAbove(path)) this.#add({ layer, path: folder, type: 'folder' })
+    for (const folder of enclosingFolders(path)) this.#add({ layer, path: folder, type: 'folder' })
     this.#handled.add(path)
     if (type === 'other') return
 

@@ -4,7 +4,7 @@ import type { DataFindings } from '../../contract/written-data.ts'
 import { type CopyRequest, DataCopy } from './copy-data.ts'
 import { type FoundItem, findData, type OnOmission } from './find-data.ts'
 import { bytePathOf, bytesOf, Layer, LayerStack } from './layers.ts'
-import { foldersAbove, parentOf } from './recognise.ts'
+import { enclosingFolders, parentOf } from './recognise.ts'
 
 const ITEMS_LISTED_MAX = 16
 const OMISSIONS_LISTED_MAX = 8
@@ -63,7 +63,7 @@ export function examine(request: ToolRequest): DataFindings {
 
 function forgetWithin(omitted: Map<string, string>, folders: ReadonlySet<string | undefined>): void {
   for (const path of omitted.keys()) {
-    if ([...foldersAbove(path), path].some((folder) => folders.has(folder))) omitted.delete(path)
+    if ([...enclosingFolders(path), path].some((folder) => folders.has(folder))) omitted.delete(path)
   }
 }
 

@@ -7,7 +7,7 @@ import {
   type DatabaseFormat,
   databaseFormatOf,
   dataFolderOf,
-  foldersAbove,
+  enclosingFolders,
   isCode,
   isIgnoredFolder,
   isNamedData,
@@ -120,7 +120,7 @@ function databaseItem(
 
 function uploadItem(search: Search, folder: string, files: string[]): FoundItem {
   // Apps sort uploads into folders by date or user, and the volume must also hold the next of those.
-  const outer = isNamedUploads(folder) ? [] : foldersAbove(folder)
+  const outer = isNamedUploads(folder) ? [] : enclosingFolders(folder)
   const path = outer.find((above) => shipsOnly(search, above, (file) => isPlaceholder(file.path))) ?? folder
   const kind = isNamedData(folder) ? 'files' : 'uploads'
   return { kind, path, files, folder: shipsOnly(search, path, isNotCode) ? path : undefined }
@@ -147,7 +147,7 @@ function shipsOnly({ overlay, unknownFolders }: Search, folder: string, test: (f
 function mergeNested(items: readonly FoundItem[]): FoundItem[] {
   const folders = new Set(items.map(({ folder }) => folder))
   const outermostOf = ({ path }: FoundItem): string | undefined =>
-    [...foldersAbove(path), path].find((folder) => folders.has(folder))
+    [...enclosingFolders(path), path].find((folder) => folders.has(folder))
 
   const groups = Map.groupBy(items, (item) => outermostOf(item) ?? item)
   return [...groups.values()].map((group) => {

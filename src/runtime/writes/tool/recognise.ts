@@ -83,7 +83,7 @@ export function isIgnoredFolder(path: string): boolean {
 export function assetsFolderOf(path: string): string | undefined {
   if (!ASSET_FILE.test(path)) return undefined
 
-  const folders = foldersAbove(path)
+  const folders = enclosingFolders(path)
   const isUploaded = folders.some(isNamedUploads)
   if (isUploaded) return undefined
 
@@ -97,7 +97,7 @@ export function assetsFolderOf(path: string): string | undefined {
 export function uploadFolderOf(path: string, head: string, generated: ReadonlySet<string>): string | undefined {
   if (IGNORED_FILE.test(nameOf(path))) return undefined
 
-  const folders = foldersAbove(path)
+  const folders = enclosingFolders(path)
   const named = folders.find((folder) => isNamedUploads(folder) || MEDIA_NAME.test(nameOf(folder)))
   const assets = folders.find((folder) => generated.has(folder))
   if (assets === undefined)
@@ -112,7 +112,7 @@ export function uploadFolderOf(path: string, head: string, generated: ReadonlySe
 export function dataFolderOf(path: string, generated: ReadonlySet<string>): string | undefined {
   if (!RECORDS_FILE.test(path)) return undefined
 
-  const folders = foldersAbove(path)
+  const folders = enclosingFolders(path)
   if (folders.some((folder) => generated.has(folder))) return undefined
   return folders.find(isNamedData)
 }
@@ -135,7 +135,7 @@ export function isPlaceholder(path: string): boolean {
 }
 
 /** Lists the folders that contain a path, outermost first, without the root. */
-export function foldersAbove(path: string): string[] {
+export function enclosingFolders(path: string): string[] {
   const folders: string[] = []
   for (let end = path.indexOf('/'); end !== -1; end = path.indexOf('/', end + 1)) folders.push(path.slice(0, end))
   return folders

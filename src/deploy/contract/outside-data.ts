@@ -16,11 +16,11 @@ export interface OutsideData extends WrittenData {
   hasVolumes: boolean
 }
 
-/** For example, `the SQLite database /app/db.sqlite3 and the uploads in /app/media`. */
+/** For example, `the SQLite database /app/db.sqlite3 and the uploads in "/app/media"`. */
 export function itemsText(items: readonly WrittenItem[], unlisted = 0): string {
   const named = items.slice(0, ITEMS_NAMED_MAX).map(({ kind, path }) => {
     const place = plain(cutText(path, 200))
-    return kind === 'uploads' || kind === 'files' ? `the ${kind} in ${place}` : `the ${kind} database ${place}`
+    return kind === 'uploads' || kind === 'files' ? `the ${kind} in "${place}"` : `the ${kind} database ${place}`
   })
   const more = items.length - named.length + unlisted
   return [...named, ...(more > 0 ? [`${more} more`] : [])].join(' and ')
@@ -46,8 +46,12 @@ export function isKeepable({ folder, isLinkable }: WrittenItem): boolean {
 
 export const OWN_FOLDER_ADVICE = 'Make the app write to a folder without code, and list that under "volumes"'
 
-/** Sorts the data that users have most likely filled to the front: the largest, and then that of the longest run. */
+/**
+ * Sorts the data that users have most likely filled to the front: the largest, and then that of the longest run. What a
+ * release command has written comes last, because no user has seen it.
+ */
 export function byValue(a: WrittenData, b: WrittenData): number {
   const runMs = ({ startedMs, endedMs = startedMs }: WrittenData): number => endedMs - startedMs
+  if (a.isRelease !== b.isRelease) return a.isRelease ? 1 : -1
   return b.sizeBytes - a.sizeBytes || runMs(b) - runMs(a)
 }

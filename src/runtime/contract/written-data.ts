@@ -27,6 +27,8 @@ export const WRITTEN_DATA = z.object({
   /** Stays the same when the files are set aside. */
   key: z.string().regex(/^[\da-f]{8}$/),
   generation: z.number(),
+  /** Set if a release command has written the files. */
+  isRelease: z.literal(true).optional(),
   startedMs: z.number(),
   /** Set once the files have been set aside. */
   endedMs: z.number().optional(),

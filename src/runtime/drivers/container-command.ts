@@ -6,8 +6,9 @@ import type { MountNeeds } from '../containers/container-mounts.ts'
 import { type EngineClient, ignoreStatuses } from '../containers/engine-client.ts'
 import { withSignal } from '../processes/exit-text.ts'
 import { familyOf, innerPidOf } from '../processes/linux-processes.ts'
+import { isWatched, type RunWatch } from '../writes/write-watch.ts'
 import { signalScript } from './children-first.ts'
-import { Container } from './container.ts'
+import { Container, localPidOf } from './container.ts'
 import type { DriverNeeds } from './driver-needs.ts'
 import type { ExecResult, ExecRequest, RunSpec } from './instance-run.ts'
 import { commandOutput } from './exec-command.ts'
@@ -129,11 +130,19 @@ export async function runInNewContainer(
   const { isRelease = false, signal } = request
   const hasInput = request.takeInput !== undefined
   const container = new Container(needs, runSpec, await needs.engine.reserve(`${runSpec.spec.name}-command`))
+  const writes =
+    isRelease && isWatched(runSpec.spec)
+      ? await needs.writes?.watch({ ...runSpec, isRelease }, { container: container.name })
+      : undefined
+  container.isWatched = writes !== undefined
+
   let socket: Socket | undefined
   try {
     await container.create({}, signal, { command, args, env, isRelease, hasInput, isTerminal })
     socket = await container.attach(hasInput)
-    await container.start()
+    const pid = localPidOf(await container.start())
+    if (pid !== undefined) void writes?.started(pid)
+
     return await follow(needs, runSpec.spec.name, request, {
       socket,
       path: `/containers/${container.name}`,
@@ -147,7 +156,16 @@ export async function runInNewContainer(
     })
   } finally {
     socket?.destroy()
-    await container.remove()
+    await (writes ? retire(container, writes) : container.remove())
+  }
+}
+
+/** The deploy does not wait while the files are set aside. The watch retries whatever the engine fails to do. */
+async function retire(container: Container, writes: RunWatch): Promise<void> {
+  try {
+    await container.retire()
+  } finally {
+    await writes.ended(() => container.remove())
   }
 }
 

@@ -1,5 +1,6 @@
 import { PassThrough, type Readable } from 'node:stream'
 import { silentLogger } from '../../base/logging/log.ts'
+import { isWatched, programSource, type RunWatch } from '../writes/write-watch.ts'
 import type { DriverNeeds, DriverOptions } from './driver-needs.ts'
 import type { ProcessTable } from '../processes/process-table.ts'
 import { readLines } from '../processes/output/output-lines.ts'
@@ -23,10 +24,15 @@ export async function execCommand(
   const { command, args, env, isRelease, ports, signal, takeInput, takeSignals } = request
   const needs = await processes.needs()
   const setting = await ProgramEnvironment.prepare(files, stateDirectory, order, ports, { command: id })
+  let writes: RunWatch | undefined
   try {
     await setting.fillScratch()
+    const { spec } = order
+    if (isRelease && isWatched(spec))
+      writes = await driverNeeds.writes?.watch({ id, spec, isRelease }, programSource(spec, setting.written))
+
     signal.throwIfAborted()
-    const { log, take } = commandOutput(driverNeeds, order.spec.name, request)
+    const { log, take } = commandOutput(driverNeeds, spec.name, request)
     const program = setting.beside(command, isRelease ? setting.releaseArguments(args) : args)
     const own = { ...program, env: { ...program.env, ...env } }
     const takeOutput = isRelease ? take : request.takeOutput
@@ -54,6 +60,7 @@ export async function execCommand(
     signal.throwIfAborted()
     return { exit, tail: log.tail }
   } finally {
+    await writes?.ended()
     await setting.remove()
   }
 }

@@ -1,4 +1,3 @@
-import { relative } from 'node:path'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { ServiceMetricsSnapshot } from '../../service/definition/descriptor.ts'
 import { chosenPorts } from './chosen-ports.ts'
@@ -16,7 +15,7 @@ import { ProgramEnvironment } from './program-environment.ts'
 import { type Driver, exitOf, type RunEvents, type RunSpec, type InstanceRun } from './instance-run.ts'
 import type { RunExit } from '../supervision/run-exit.ts'
 import { type RunUsage, type SpawnedProcess, spawnProcess } from '../processes/spawn-process.ts'
-import { isWatched, type RunWatch } from '../writes/write-watch.ts'
+import { isWatched, programSource, type RunWatch } from '../writes/write-watch.ts'
 
 /** Runs an arbitrary program. A program has no methods, and is ready once its health check passes. */
 export class ExecDriver implements Driver {
@@ -206,9 +205,7 @@ class ExecRun implements InstanceRun {
     if (!isWatched(spec)) return
 
     // A program with a read-only folder may still have its database in memory.
-    const layers = written && { upper: written.directory, lowers: [written.shownAt] }
-    const base = relative(spec.root ?? spec.folder, spec.folder)
-    this.#writes = await this.#needs.writes?.watch(this.#runSpec, { layers, base }, this.log)
+    this.#writes = await this.#needs.writes?.watch(this.#runSpec, programSource(spec, written), this.log)
   }
 
   #folderAdvice(line: string): string | undefined {

@@ -1,5 +1,5 @@
 import { mkdir, rm } from 'node:fs/promises'
-import { join } from 'node:path'
+import { join, relative } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { Listeners } from '../../base/async/listeners.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
@@ -12,6 +12,7 @@ import { type Clock, MINUTE_MS, type Timer, untilAborted } from '../../base/time
 import type { ContainerEngine } from '../containers/container-engine.ts'
 import type { DataFindings, WrittenData } from '../contract/written-data.ts'
 import type { ServiceLog } from '../processes/output/service-log.ts'
+import type { ProgramLayout } from '../processes/program-layout.ts'
 import { watchedRunFileOf, watchedRunsOf } from '../processes/service-directories.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 import { survivorsOf } from '../shim/run-record.ts'
@@ -126,9 +127,9 @@ export class WriteWatch implements Component {
 
   /** Begins to watch a run, or continues after an earlier node process. Never rejects. */
   async watch(
-    { id, spec }: { id: string; spec: ServiceSpec },
+    { id, spec, isRelease }: { id: string; spec: ServiceSpec; isRelease?: true },
     source: Source,
-    output: Pick<ServiceLog, 'onLine'>,
+    output?: Pick<ServiceLog, 'onLine'>,
   ): Promise<RunWatch> {
     const { clock, random } = this.#needs
     const { container, layers, base } = source
@@ -138,8 +139,9 @@ export class WriteWatch implements Component {
     const data = { ...NO_FINDINGS, service, generation, base, key: toHex(random.bytes(4)), startedMs: clock.wallMs() }
     const adopted = siblings.find((each) => each.instance === id && each.container === container)
     const run: WatchedRun = adopted ?? { data, instance: id, container, layers }
+    if (isRelease) run.data.isRelease = true
     this.#running.add(run)
-    this.#watchForMemoryDatabase(run, spec, output)
+    if (output) this.#watchForMemoryDatabase(run, spec, output)
     await this.#save(run)
 
     // The rollout that replaces the other instances may end before they do, and has to say what they have written.
@@ -371,4 +373,10 @@ export class WriteWatch implements Component {
 export function isWatched({ manifest, generation, root, isIsolated }: ServiceSpec): boolean {
   const isBuilt = manifest.container ? manifest.container.image === undefined : root !== undefined
   return isBuilt && generation !== undefined && !isIsolated && manifest.data !== 'ephemeral'
+}
+
+/** Returns where a program writes. It has no layers if its folder is read-only. */
+export function programSource({ root, folder }: ServiceSpec, written: ProgramLayout['written']): Source {
+  const layers = written && { upper: written.directory, lowers: [written.shownAt] }
+  return { layers, base: relative(root ?? folder, folder) }
 }

@@ -71,8 +71,9 @@ function filesProblem(
 function setAsideDetails(best: OutsideData, all: readonly OutsideData[], nowMs: number): string[] {
   const details: string[] = []
   const leftMs = Math.max(0, (best.endedMs ?? nowMs) + WRITTEN_DATA_TTL_MS - nowMs)
+  const writer = best.isRelease ? 'The release command' : 'An earlier instance'
   if (best.items.length > 0)
-    details.push(`An earlier instance left ${dataText(best)}, set aside for another ${spanText(leftMs)}.`)
+    details.push(`${writer} left ${dataText(best)}, set aside for another ${spanText(leftMs)}.`)
   if (all.length > 1) details.push(`In all, ${all.length} instances have left files.`)
 
   const { omissions } = all.find((each) => each.omissions.length > 0) ?? {}

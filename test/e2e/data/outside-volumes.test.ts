@@ -73,7 +73,14 @@ test('data outside volumes', { skip: NO_ENGINE }, async (t) => {
     }
 
     await writeFolder(join(cwd, name), { ...files, seed, 'app.sh': APP, 'uploads/default': 'shipped\n', counter: '1' })
-    await deploy('v1')
+    await deploy('v1', { release: 'test -e notes || (base64 -d seed; echo release) >notes' })
+
+    await t.test(`the database that the release command of a ${name} has created is set aside`, async () => {
+      await idOfSetAside('release')
+
+      const why = async (): Promise<string> => (await p2p(['why', service], { cwd })).stdout
+      await eventually(why, (text) => text.includes('The release command left'))
+    })
 
     await t.test(`a restart sets aside what a ${name} has just written, and that is a problem`, async () => {
       await write('one')

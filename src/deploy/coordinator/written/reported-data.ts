@@ -73,10 +73,11 @@ export function removalNote(all: readonly OutsideData[]): string | undefined {
 function setAsideTexts(data: OutsideData): string[] {
   const { service, items, omissions, endedMs } = data
   const texts: string[] = []
+  const cause = data.isRelease
+    ? `the release command of ${service} wrote ${dataText(data)} outside its volumes, where the app cannot see that`
+    : `${service} had ${dataText(data)} outside its volumes`
   if (items.length > 0)
-    texts.push(
-      `${service} had ${dataText(data)} outside its volumes. The files are set aside for a week. To bring them back in a volume: ${keepCommand(data)}`,
-    )
+    texts.push(`${cause}. The files are set aside for a week. To bring them back in a volume: ${keepCommand(data)}`)
   if (endedMs !== undefined && omissions.length > 0)
     texts.push(`${service} had files that could not be set aside: ${omissions.join(', ')}`)
   return texts

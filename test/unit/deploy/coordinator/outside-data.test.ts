@@ -32,6 +32,12 @@ test('the files in use are kept by default, and only a choice replaces the conte
   assert.throws(() => chooseData('web', [{ ...EARLIER, hasVolumes: true }], undefined), /--from a-00000002/)
 })
 
+test('a database of the release command is a problem, but is never preferred to that of an instance', () => {
+  const seeded: OutsideData = { ...EARLIER, id: 'a-00000003', sizeBytes: 900, isRelease: true }
+  assert.match(outsideDataProblems('web', [seeded], 2)[0]?.detail ?? '', /^The release command left the SQLite/)
+  assert.equal(chooseData('web', [seeded, EARLIER], undefined), EARLIER)
+})
+
 test('an instance is not stopped if its data could not be kept', () => {
   assert.throws(() => requireRoom(RUNNING, 120), /Free up disk space/)
   assert.throws(() => requireRoom({ ...RUNNING, omissions: ['/x (too many files)'] }, 1e9), /would lose \/x/)

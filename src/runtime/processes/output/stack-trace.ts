@@ -1,5 +1,6 @@
 import { plainLines } from '../../../base/services/error-lines.ts'
 import { mayContinue, PYDANTIC_HEADING, pythonCauseIndex, wholeMessage } from '../../../base/services/error-message.ts'
+import { continuesGoPanic, startsGoPanic, withPanicFirst } from './go-trace.ts'
 import { continuesJavaMessage, isJavaTrace, JAVA_LINES_MAX, withFewerFrames } from './java-trace.ts'
 
 /** An error with its stack, in the log's error format. */
@@ -22,7 +23,6 @@ const CRASH_HEAD_LINES_MAX = 24
 const FRAME =
   /^\s+(?:at |File ".*", line \d+|from \S+:\d+|\.\.\. \d+ (?:more|common frames))|^\t\S+\.go:\d+|^Caused by: |^\s*Suppressed: /
 const PYTHON = /^(?:Traceback \(most recent call last\):|\s*[+|] Exception Group Traceback)/
-const GO = /^(?:panic: |fatal error: )/
 const RUST = /^thread '.*' (?:\(\d+\) )?panicked at /
 /** The source location that Node.js prints first when it crashes. */
 const NODE_PLACE = /^(?:node:|file:\/\/|\/|[A-Za-z]:\\)\S.*:\d+$/
@@ -31,7 +31,6 @@ const CARET = /^\s*\^+\s*$/
 const TRACE_PART =
   /^(?:[}\])]+[,;]?$|Emitted '\w+' event |Node\.js v\d|During handling of the above|The above exception was|note: run with |Stack trace:|#\d+ |goroutine \d+ |created by |\[signal |exit status \d+$)/
 const CAUSE = /^(?:Caused by|\s+\[?cause\]?): (?!undefined|null|[{[])/
-const GO_FRAME = /^[\w./-]+\.[\w(]/
 const ERROR_TEXT =
   /^(?:Exception in thread "[^"]*" |Unhandled exception\. |Uncaught )?([\w.$]+)(?: \[\w+\])?(?:: (.*))?$/s
 
@@ -53,11 +52,11 @@ export function mayStartTrace(text: string): boolean {
 export function continuesTrace(lines: readonly string[], line: string, isErrorLine: boolean): boolean {
   const [first = ''] = lines
   if (lines.length === 0 || isFull(lines)) return false
+  if (startsGoPanic(first)) return continuesGoPanic(lines, line)
   if (FRAME.test(line) || continuesJavaMessage(lines, line)) return true
   if (lines.length === 1 && !isTraceStart(first))
     return (isErrorLine && PYTHON.test(line)) || (/^\s/.test(line) && mayContinue(first))
   if (/^\s/.test(line) || TRACE_PART.test(line)) return true
-  if (GO.test(first)) return line.endsWith(')') && GO_FRAME.test(line)
   if (RUST.test(first)) return lines.length === 1
   if (NODE_PLACE.test(first)) return lines.length < CRASH_HEAD_LINES_MAX && !lines.some((each) => FRAME.test(each))
   // Pydantic names each rejected field on a line of its own.
@@ -74,10 +73,11 @@ function isFull(lines: readonly string[]): boolean {
  * Parses the error from the lines of a trace.
  * @returns undefined if the lines are not a trace; `headline` is the line to use as the log message
  */
-export function parseTrace(lines: readonly string[]): { headline: string; error: TracedError } | undefined {
+export function parseTrace(printed: readonly string[]): { headline: string; error: TracedError } | undefined {
+  const lines = withPanicFirst(printed)
   const [first = ''] = lines
   const isTrace = lines.some((line) => FRAME.test(line) || PYTHON.test(line) || CARET.test(line))
-  if (!isTrace && !GO.test(first) && !RUST.test(first)) return undefined
+  if (!isTrace && !startsGoPanic(first) && !RUST.test(first)) return undefined
   const at = errorIndex(lines)
   const errorLine = wholeMessage(lines, at).text
   const cause = causeIn(lines, at)
@@ -104,7 +104,7 @@ function causeIn(lines: readonly string[], at: number): string | undefined {
 }
 
 function isTraceStart(line: string): boolean {
-  return PYTHON.test(line) || GO.test(line) || RUST.test(line) || NODE_PLACE.test(line)
+  return PYTHON.test(line) || startsGoPanic(line) || RUST.test(line) || NODE_PLACE.test(line)
 }
 
 /** Position of the line that names the error. */

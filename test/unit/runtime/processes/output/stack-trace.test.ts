@@ -76,6 +76,43 @@ exit status 2`,
     message: 'panic: runtime error: invalid memory address or nil pointer dereference',
     level: 'CRITICAL',
   },
+  'a panic that net/http has recovered from': {
+    text: `2027/01/02 10:00:00 http: panic serving 127.0.0.1:4000: no basket
+goroutine 7 [running]:
+net/http.(*conn).serve.func1()
+\tnet/http/server.go:1947 +0xbe
+panic({0x6614a0?, 0x71cf10?})
+\truntime/panic.go:792 +0x132
+main.order({0x0?, 0x0?}, 0x0?)
+\tshop/main.go:9 +0x25
+created by net/http.(*Server).Serve in goroutine 1
+\tnet/http/server.go:3454 +0x485`,
+    message: '2027/01/02 10:00:00 http: panic serving 127.0.0.1:4000: no basket',
+  },
+  'a panic that Gin has recovered from': {
+    text: `\u001b[31m2027/01/02 10:00:00 [Recovery] 2027/01/02 - 10:00:00 panic recovered:
+POST /orders HTTP/1.1\r
+Host: shop.example\r
+\r
+no basket
+shop/main.go:9 (0x7a1b24)
+\torder: panic("no basket")
+runtime/asm_amd64.s:1700 (0x47b8a0)
+\u001b[0m`,
+    message: 'panic: no basket',
+  },
+  'a panic that chi has recovered from': {
+    text: `
+ panic: no basket
+
+ -> main.order
+ ->   shop/main.go:9
+
+    net/http.HandlerFunc.ServeHTTP
+      net/http/server.go:2294`,
+    message: 'panic: no basket',
+    level: 'CRITICAL',
+  },
   'a Python traceback with another one before it': {
     text: `Traceback (most recent call last):
   File "/srv/main.py", line 4, in <module>

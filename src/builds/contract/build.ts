@@ -21,6 +21,15 @@ export const BUILD_LACKS = 'The build does not get'
 
 export const EXPECTS_MAX = 128
 
+export const PIN_CHARACTERS_MAX = 256
+
+const VERSION_PIN = z.strictObject({
+  runtime: z.string().max(32),
+  range: describe(z.string().max(PIN_CHARACTERS_MAX), "The compatible versions, in npm's notation"),
+  file: z.string().max(64),
+  title: describe(z.string().max(PIN_CHARACTERS_MAX), 'Such as `Python 3.12`'),
+})
+
 /** How a service's source becomes its bundle. */
 export const BUILD = z.strictObject({
   commands: z.array(BUILD_COMMAND).max(64),
@@ -39,6 +48,10 @@ export const BUILD = z.strictObject({
   expects: describe(
     z.array(z.string().max(128)).max(EXPECTS_MAX).optional(),
     'The variables that the build is known to read without a default. They only cause warnings',
+  ),
+  pins: describe(
+    z.array(VERSION_PIN).max(64).optional(),
+    "The versions of the nodes' runtimes that a program's source asks for",
   ),
   entry: describe(APP_ENTRY.optional(), 'Set if the node should load the built app, and ask it for its settings'),
   folder: describe(INNER_FOLDER, "The service's folder within the source"),

@@ -1,6 +1,8 @@
 /* Which nodes can run a build, and which of them should. */
 import { hash } from 'node:crypto'
+import { intersects, validRange } from 'semver'
 import { isOnline, NODE_FEATURES, type NodeFeature } from '../../base/cluster/member.ts'
+import { ownValue } from '../../base/json/own-value.ts'
 import type { Step } from '../../deploy/coordinator/operations/operation.ts'
 import {
   deploymentOf,
@@ -46,6 +48,21 @@ export function builderProblem(
   if (matching.length > 0) return undefined
   const wanted = Object.entries(labels).map((pair) => pair.join('='))
   return `no node is available for ${NODE_FEATURES[featureOf(build)]}${wanted.length > 0 ? ` with the labels ${wanted.join(', ')}: correct "build.label" or "label"` : ': see p2p nodes'}`
+}
+
+/** Explains a pinned version that every builder is known to lack. If a version is unknown, the build finds out. */
+export function unmetPinProblem(
+  builders: readonly Pick<PlanNode, 'runtimes'>[],
+  { pins = [] }: Pick<Build, 'pins'>,
+): string | undefined {
+  for (const { runtime, range, file, title } of pins) {
+    const versions = [...new Set(builders.map(({ runtimes = {} }) => ownValue(runtimes, runtime) ?? '*'))]
+    const mayFit = (version: string): boolean => intersects(validRange(range) ?? '*', validRange(version) ?? '*')
+    if (versions.length === 0 || versions.some(mayFit)) continue
+
+    return `${file} asks for ${title}, but the nodes that can build it have ${versions.join(' and ')}. Correct ${file}, install that version and restart the nodes, or run the app as a container on nodes with Docker`
+  }
+  return undefined
 }
 
 /**

@@ -20,7 +20,7 @@ import {
   splitVariables,
   unreadNotes,
 } from './build-variables.ts'
-import { ableBuilders, allReadZstd, builderProblem } from './choose-builder.ts'
+import { ableBuilders, allReadZstd, builderProblem, unmetPinProblem } from './choose-builder.ts'
 import { areCurrent, type PlannedProbe, planProbe } from './plan-probe.ts'
 import { settingsWarnings } from './settings-warnings.ts'
 import { keptAfter } from '../../deploy/plan/kept-paths.ts'
@@ -159,15 +159,21 @@ async function planBuild(
     }
   }
 
-  const problem = builderProblem(needs.reconciler.planNodes(), spec.labels, build)
-  if (problem !== undefined) refusals.push({ code: 'P2P_DEPLOY_REFUSED', message: problem, key: 'build' })
-
   const otherBuilds = siblings.map((sibling) => sibling.record)
   const caching = planCaching(needs, request, spec, otherBuilds)
   const { cache, inputs, unread, builtOn } = caching
+  const step = createStep(request, spec, caching, target.assumed)
+
+  // The build would fail for the same reason, but only after its time in the queue.
+  const checksPins = STRICT_VERSIONS in step.env && !request.force
+  const nodes = needs.reconciler.planNodes()
+  const pinProblem = checksPins ? unmetPinProblem(ableBuilders(nodes, spec.labels, build), build) : undefined
+  const problem = builderProblem(nodes, spec.labels, build) ?? pinProblem
+  if (problem !== undefined) refusals.push({ code: 'P2P_DEPLOY_REFUSED', message: problem, key: 'build' })
+
   return {
     record: { ...record, cache, inputs, unread, state: 'waiting' },
-    step: createStep(request, spec, caching, target.assumed),
+    step,
     refusals,
     warnings,
     notes: [...workNotes(build, builtOn), ...unreadNotes(unread, spec.unread)],

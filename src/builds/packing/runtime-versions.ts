@@ -1,4 +1,5 @@
 import { intersects, validRange } from 'semver'
+import { type Build, PIN_CHARACTERS_MAX } from '../contract/build.ts'
 import { type Runtime, runtimePins, RUNTIMES, runtimesOf } from '../detect/runtime-pins.ts'
 import { type BuildFinding, type LocalBuild, runsNode, someOf } from './local-build.ts'
 
@@ -24,8 +25,8 @@ export async function runtimeFindings(build: LocalBuild): Promise<BuildFinding[]
 }
 
 /**
- * Finds runtimes that a node's build will lack. None is fatal, because nodes report only what they had when they started. The build decides,
- * and installs Node.js itself.
+ * Finds runtimes that a node's build will lack. None is fatal, because nodes report only what they had when they started. The coordinator
+ * and the build decide, and the build installs Node.js itself.
  */
 export async function sourceRuntimeFindings(target: Target): Promise<BuildFinding[]> {
   if ('PATH' in target.variables) return []
@@ -43,6 +44,19 @@ export async function sourceRuntimeFindings(target: Target): Promise<BuildFindin
     findings.push(...(await versionFindings(target, runtime)))
   }
   return findings
+}
+
+/** Lists the pins that a node's own runtimes have to meet. The build fetches Node.js, and reports any pin that is left out. */
+export function installedRuntimePins(folder: string): NonNullable<Build['pins']> {
+  const installed = runtimesOf(folder).filter((runtime) => runtime !== 'node')
+
+  return installed.flatMap((runtime) =>
+    runtimePins(folder, runtime).flatMap(({ file, shown, range }) => {
+      const title = `${RUNTIMES[runtime].title} ${shown}`
+      const isUsable = range !== undefined && Math.max(range.length, title.length) <= PIN_CHARACTERS_MAX
+      return isUsable ? { runtime, range, file, title } : []
+    }),
+  )
 }
 
 async function versionFindings(target: Target, runtime: Runtime): Promise<BuildFinding[]> {

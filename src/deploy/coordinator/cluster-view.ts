@@ -41,7 +41,7 @@ export class ClusterView {
     const drained = state.drained()
     const backups = this.#needs.backupNodes()
     const nodes = membership.members().map(({ record, status }): PlanNode => {
-      const { nodeId, role, capacity, features, addresses, paths, platform } = record
+      const { nodeId, role, capacity, features, addresses, paths, platform, runtimes } = record
       const labels = record.servers?.length ? { ...record.labels, ...serverLabels(record.servers) } : record.labels
       const awayForMs = this.#awayForMs(nodeId, status)
       const backupsOf = backups.get(nodeId)
@@ -54,6 +54,7 @@ export class ClusterView {
         ...(backupsOf && { backupsOf }),
         ...(paths && { paths }),
         ...(platform !== undefined && { platform }),
+        ...(runtimes && { runtimes }),
         ...(record.isRestarting && { isRestarting: true }),
         ...(planFailure !== undefined && { planFailure }),
         ...(engineOutage && { engineOutage }),

@@ -17,6 +17,8 @@ export interface PlanNode {
   features?: readonly string[] | undefined
   /** Such as `linux-x64`. */
   platform?: string | undefined
+  /** The versions that were installed when the node started. */
+  runtimes?: Readonly<Record<string, string>> | undefined
   status: MemberStatus
   /** Set if the node has left only to restart its process, so its services still run. */
   isRestarting?: true

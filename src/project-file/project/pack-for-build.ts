@@ -2,6 +2,7 @@ import { realpath } from 'node:fs/promises'
 import { messageOf } from '../../base/errors.ts'
 import { ENGINE_LABEL } from '../../base/cluster/member.ts'
 import { generatedForm } from '../../builds/languages/generated-form.ts'
+import { installedRuntimePins } from '../../builds/packing/runtime-versions.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
 import { packBundle } from '../../builds/packing/pack-bundle.ts'
 import { packSource } from '../../builds/tool/pack-source.ts'
@@ -24,6 +25,8 @@ const WITHOUT_READS = /^3\.(\d|1[0-2])\./
 const WITHOUT_EXPECTS = /^3\.1[345]\./
 /** These releases know `reads`, but reject a build with `entry`. */
 const WITHOUT_ENTRY = /^3\.1[3-6]\./
+/** These releases know `reads`, but reject a build with `pins`. */
+const WITHOUT_PINS = /^3\.1[3-7]\./
 
 interface BuiltService {
   session: Session
@@ -65,9 +68,18 @@ export async function packForBuild(
     const { command, listens } = options.project
     const acceptsEntry = !nodes.some(({ metadata }) => WITHOUT_ENTRY.test(metadata.version))
     const entry = acceptsEntry && (listens || command === undefined) && appEntry(folder, command)
+
+    const acceptsPins = !nodes.some(({ metadata }) => WITHOUT_PINS.test(metadata.version))
+    const pins = acceptsPins && !isGenerated ? installedRuntimePins(folder) : []
     return {
       ...result,
-      build: { ...packed.build, reads, ...(expects.length > 0 && { expects }), ...(entry && { entry }) },
+      build: {
+        ...packed.build,
+        reads,
+        ...(expects.length > 0 && { expects }),
+        ...(entry && { entry }),
+        ...(pins.length > 0 && { pins }),
+      },
     }
   }
   const withoutImage = async (note?: string): Promise<PackedBundle> => {

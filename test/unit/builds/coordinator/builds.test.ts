@@ -10,7 +10,7 @@ import { type BuildNeeds, runBuild } from '../../../../src/builds/agent/run-buil
 import { OutputTail } from '../../../../src/deploy/output-tail.ts'
 import { BUILD_OUTPUT, type BuildJob } from '../../../../src/builds/contract/build.ts'
 import { buildStep, type BuildStepNeeds } from '../../../../src/builds/coordinator/build-step.ts'
-import { builderProblem, chooseBuilder } from '../../../../src/builds/coordinator/choose-builder.ts'
+import { builderProblem, chooseBuilder, unmetPinProblem } from '../../../../src/builds/coordinator/choose-builder.ts'
 import type { PlanNode, ServicePlan } from '../../../../src/deploy/plan/index.ts'
 import { systemClock as clock } from '../../../../src/platform/index.ts'
 import { buildVariables } from '../../../../src/builds/coordinator/build-variables.ts'
@@ -50,6 +50,16 @@ test('a build goes to a current worker without data, unless its labels say other
   const image = { image: { args: {}, labels: {} } }
   assert.match(builderProblem(nodes, {}, image) ?? '', /^leader runs .* does not support building a Dockerfile/)
   assert.match(builderProblem([node('leader', { features: [] }), node('free')], {}) ?? '', /^leader runs an earlier/)
+})
+
+test('a pinned version is refused only if every builder is known to have another', () => {
+  const pins = [{ runtime: 'python', range: '3.10', file: 'runtime.txt', title: 'Python 3.10' }]
+  const problemWith = (runtimes?: Record<string, string>): string | undefined =>
+    unmetPinProblem([{ runtimes: { python: '3.11' } }, { runtimes }], { pins })
+
+  assert.match(problemWith({ python: '3.12' }) ?? '', /^runtime\.txt asks for Python 3\.10, .* have 3\.11 and 3\.12\./)
+  for (const runtimes of [{ python: '3.10' }, { python: 'unknown' }, undefined])
+    assert.equal(problemWith(runtimes), undefined)
 })
 
 test('a build goes to a suspected node only if no other can build it', () => {

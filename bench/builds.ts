@@ -3,7 +3,7 @@
  * timed until the gateway serves the page, and compared with the same commands by hand, at the build's priority. Then a site on the builder is visited while it is idle, and
  * while a build spins on every core until it runs out of memory. A changed run-time variable is compared with
  * the start of a small app by hand.
- * In Python, Go and Java, a one-line change of a program is compared in the same way, after a first deploy that is not timed.
+ * In Python, Go and Java, three one-line changes of a program are compared in the same way, after a first deploy that is not timed.
  * Each round has a new cluster and empty caches.
  *   node --conditions=source bench/builds.ts [--rounds 3] [--only deploys,variable,visitors,python,go,java] [--apart]
  */
@@ -42,6 +42,7 @@ const { values: flags } = parseArgs({
   },
 })
 const isChosen = (part: string): boolean => flags.only?.split(',').includes(part) ?? true
+const CHANGES_PER_ROUND = 3
 const VISIT_EVERY_MS = 10
 const IDLE_MS = 10_000
 /** Together, these processes take about 100 MB a second. */
@@ -105,17 +106,22 @@ async function measureLanguage(
 
   const row = `One-line change in ${language}`
   const [file = '', code = ''] = Object.entries(app.files)[0] ?? []
-  for (const folder of folders) writeFileSync(join(folder, file), code.replace('TITLE', row))
-  const second = await compare(cluster, {
-    row,
-    round,
-    byHand: () => byHand(cwd, app.build, app.start, row),
-    isApart: false,
-  })
-
   const builder = /Building app-web on \S+/.exec(first)?.[0]
-  assert.ok(builder && second.includes(builder), `The build has not returned to its cache:\n${second}`)
-  assert.doesNotMatch(second, INSTALLS_PACKAGES)
+
+  for (let change = 0; change < CHANGES_PER_ROUND; change++) {
+    const words = `Change ${change}`
+    for (const folder of folders) writeFileSync(join(folder, file), code.replace('TITLE', words))
+    const output = await compare(cluster, {
+      row,
+      words,
+      round: round + change,
+      byHand: () => byHand(cwd, app.build, app.start, words),
+      isApart: false,
+    })
+
+    assert.ok(builder && output.includes(builder), `The build has not returned to its cache:\n${output}`)
+    assert.doesNotMatch(output, INSTALLS_PACKAGES)
+  }
 }
 
 async function measureVariable({ cwd, port, deploy }: BuildCluster): Promise<void> {

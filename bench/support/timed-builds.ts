@@ -105,7 +105,7 @@ function fetchedBytes(log: string): number {
 }
 
 /**
- * Times a deploy of the folder `app` and the same work by hand, each until the page has the row's name. They take turns at going first.
+ * Times a deploy of the folder `app` and the same work by hand, each until the page has the words. They take turns at going first.
  * @param byHand returns its seconds
  * @param isApart whether one worker must build and the other run. Otherwise the cluster chooses
  * @returns the deploy's output
@@ -114,10 +114,11 @@ export async function compare(
   { cwd, port, deploy, logOf }: BuildCluster,
   {
     row,
+    words = row,
     round,
     byHand,
     isApart = true,
-  }: { row: string; round: number; byHand: () => Promise<number>; isApart?: boolean },
+  }: { row: string; words?: string; round: number; byHand: () => Promise<number>; isApart?: boolean },
 ): Promise<string> {
   const bytesBefore = fetchedBytes(logOf('second'))
   let seconds = 0
@@ -131,7 +132,7 @@ export async function compare(
       const deployed = deploy('app', isApart ? apart : { build: true })
       // Requests to the previous version would take CPU time from the build, and the other side has no such version.
       const isBuilt = (): boolean => NODES.some((nodeId, at) => logOf(nodeId).includes('Build ended', logged[at]))
-      seconds = await untilServed(port, row, deployed, isBuilt)
+      seconds = await untilServed(port, words, deployed, isBuilt)
       output = await deployed
     },
   })

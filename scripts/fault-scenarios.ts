@@ -128,6 +128,7 @@ function journeyOf(name: JourneyName, form: Form): Scenario {
 
   if (form === 'container') needs.push('docker-registry', ...standInsOf(app).map((each) => `${each} image`))
   if (form === 'program' && app.usesPostgres) needs.push('nginx, mosquitto, gunicorn, postgres')
+  if (app.needsChromium) needs.push('chromium')
 
   return { name: `${name}-${form}`, file: 'journeys', needs }
 }
@@ -139,10 +140,14 @@ export const SCENARIOS: readonly Scenario[] = [
   ),
   journeyOf('flask', 'program'),
   journeyOf('flask', 'container'),
-  journeyOf('fastapi', 'program'),
+  journeyOf('spring-boot', 'program'),
   journeyOf('spring-boot', 'container'),
+  journeyOf('quarkus', 'program'),
   journeyOf('templ', 'container'),
+  journeyOf('fastapi', 'program'),
+  journeyOf('pocketbase', 'program'),
   journeyOf('wagtail', 'program'),
+  journeyOf('streamlit', 'program'),
   ...FORMS.map((form) => ({ ...journeyOf('flask', form), name: `app-settings-${form}`, file: 'app-settings' })),
   ...APPS.filter(([name]) => !(name in JOURNEYS)).map(([name, { standIns }]) => ({
     name,

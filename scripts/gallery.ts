@@ -45,13 +45,17 @@ export type Form = (typeof FORMS)[number]
 interface JourneyApp {
   language: keyof typeof LANGUAGES
   usesPostgres?: boolean
+  needsChromium?: boolean
 }
 
 const JOURNEY_APPS = {
   wagtail: { language: 'python' },
   fastapi: { language: 'python', usesPostgres: true },
   flask: { language: 'python' },
+  streamlit: { language: 'python', needsChromium: true },
   'spring-boot': { language: 'java', usesPostgres: true },
+  quarkus: { language: 'java', usesPostgres: true },
+  pocketbase: { language: 'go' },
   templ: { language: 'go', usesPostgres: true },
 } satisfies Record<string, JourneyApp>
 

@@ -4,7 +4,11 @@ import { scenario } from '../support/define-scenario.ts'
 
 scenario('flask-program', 'keeps its data', (cleanup) => takeJourney(cleanup, 'flask', 'program'))
 scenario('flask-container', 'keeps its data', (cleanup) => takeJourney(cleanup, 'flask', 'container'))
+scenario('spring-boot-program', 'keeps its data', (cleanup) => takeJourney(cleanup, 'spring-boot', 'program'))
 scenario('spring-boot-container', 'keeps its data', (cleanup) => takeJourney(cleanup, 'spring-boot', 'container'))
+scenario('quarkus-program', 'keeps its data', (cleanup) => takeJourney(cleanup, 'quarkus', 'program'))
 scenario('templ-container', 'keeps its data', (cleanup) => takeJourney(cleanup, 'templ', 'container'))
 scenario('fastapi-program', 'keeps its data', (cleanup) => takeJourney(cleanup, 'fastapi', 'program'))
+scenario('pocketbase-program', 'keeps its data', (cleanup) => takeJourney(cleanup, 'pocketbase', 'program'))
 scenario('wagtail-program', 'keeps its data', (cleanup) => takeJourney(cleanup, 'wagtail', 'program'))
+scenario('streamlit-program', 'keeps its data', (cleanup) => takeJourney(cleanup, 'streamlit', 'program'))

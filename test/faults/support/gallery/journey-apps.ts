@@ -3,9 +3,13 @@ import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { chromium, type Page } from 'playwright-core'
 import type { JourneyName } from '../../../../scripts/gallery.ts'
+import { BROWSER_FLAGS, chromiumPath } from '../../../e2e/support/browser.ts'
+import { useMirrorInWrapper } from '../../../e2e/support/package-mirror.ts'
 import type { Browser } from './browser.ts'
 import { runScript } from './from-source.ts'
+import { GATEWAY_PORT } from './platform.ts'
 
 export const PROJECT = 'files'
 export const SERVICE = `${PROJECT}-web`
@@ -87,6 +91,13 @@ const springBoot: Journey = {
   use: useForms,
 }
 
+/** Covers the generator's wrapper and .dockerignore, and a schema that development drops. */
+const quarkus: Journey = {
+  title: ['src/main/java/org/acme/FilesResource.java', TITLE],
+  prepare: useMirrorInWrapper,
+  use: useForms,
+}
+
 /** Covers generated code that git ignores, a fixed port and a session key. */
 const templ: Journey = {
   title: ['main.go', TITLE],
@@ -111,6 +122,26 @@ const fastapi: Journey = {
     return async () => {
       await checkHome(browser)
       assert.equal(await browser.open('/files/note.txt', ...(await signIn())), NOTE)
+    }
+  },
+}
+
+/** Covers a program that needs arguments to serve, and keeps its data beside itself. */
+const pocketbase: Journey = {
+  title: ['main.go', TITLE],
+  async use(site) {
+    const browser = site.newBrowser()
+    const users = '/api/collections/users'
+    const { password } = ACCOUNT
+    const fields = { email: EMAIL, password, passwordConfirm: password, avatar: `@${fileWith(site, 'ada.png', PHOTO)}` }
+    await browser.open(`${users}/records`, ...Object.entries(fields).flatMap((field) => ['--form', field.join('=')]))
+
+    return async () => {
+      await checkHome(browser)
+      const { record } = JSON.parse(
+        await browser.send('POST', `${users}/auth-with-password`, { identity: EMAIL, password }),
+      )
+      assert.equal(await browser.open(`/api/files/users/${record.id}/${record.avatar}`), PHOTO.toString())
     }
   },
 }
@@ -142,10 +173,40 @@ const wagtail: Journey = {
   },
 }
 
+/** Streamlit's pages arrive over a WebSocket, so they need a real browser. @param button submits the account's form */
+async function inStreamlit(site: Site, button: string, use: (page: Page) => Promise<void>): Promise<void> {
+  const args = [...BROWSER_FLAGS, `--host-resolver-rules=MAP * 127.0.0.1:${GATEWAY_PORT}`]
+  await using browser = await chromium.launch({ executablePath: chromiumPath(), args })
+  const page = await browser.newPage({ ignoreHTTPSErrors: true })
+  page.setDefaultTimeout(120_000)
+
+  await page.goto(site.newBrowser().origin)
+  await page.getByLabel('Username').fill(ACCOUNT.username)
+  await page.getByLabel('Password', { exact: true }).fill(ACCOUNT.password)
+  await page.getByRole('button', { name: button }).click()
+
+  await use(page)
+  await page.getByText(NOTE).waitFor()
+}
+
+/** Covers a WebSocket, and a script that opens its own database. */
+const streamlit: Journey = {
+  title: ['streamlit_app.py', TITLE],
+  async use(site) {
+    const file = fileWith(site, 'note.txt', NOTE)
+    await inStreamlit(site, 'Sign up', (page) => page.locator('input[type=file]').setInputFiles(file))
+
+    return () => inStreamlit(site, 'Sign in', (page) => page.getByRole('heading', { name: NEW_TITLE }).waitFor())
+  },
+}
+
 export const JOURNEY_STEPS: Record<JourneyName, Journey> = {
   flask,
   'spring-boot': springBoot,
+  quarkus,
   templ,
   fastapi,
+  pocketbase,
   wagtail,
+  streamlit,
 }

@@ -51,6 +51,7 @@ const FEW_SEEDS: Record<string, number> = {
 const DATA_FILES = [
   'test/e2e/access/delete-project.test.ts',
   'test/e2e/access/owners.test.ts',
+  'test/e2e/backups/bucket-objects.test.ts',
   'test/e2e/backups/ca-backup.test.ts',
   'test/e2e/backups/postgres-log.test.ts',
   'test/e2e/backups/postgres-timelines.test.ts',

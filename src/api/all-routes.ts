@@ -43,6 +43,7 @@ import { registerTimelineRoutes } from './timeline/timeline-routes.ts'
 import { registerTrustRoutes } from './certificates/trust-routes.ts'
 import { registerUserRoutes } from './users/user-routes.ts'
 import { registerVariableRoutes } from './deployments/variable-routes.ts'
+import { registerBucketImportRoute } from './deployments/bucket-import-route.ts'
 
 /**
  * Registers all routes. This is done both to serve the routes and to generate the OpenAPI document. `needs` is not used when generating the
@@ -77,6 +78,7 @@ export function registerRoutes(app: App, needs: RouteNeeds, openApi: OpenApiSour
   registerDeleteProjectRoutes(app, needs)
   registerVariableRoutes(app, needs)
   registerDatabaseRoutes(app, needs)
+  registerBucketImportRoute(app, needs)
   registerBucketRepairRoutes(app, needs)
   registerPreviewRoutes(app, needs)
   registerProposalRoutes(app, needs)

@@ -56,6 +56,7 @@ import type { ProblemSource } from '../telemetry/contract/problem.ts'
 import type { WhySource } from '../telemetry/contract/why-schemas.ts'
 import type { NodeCheck } from '../machines/contract/node-check.ts'
 import type { BucketFormOf } from '../buckets/contract/bucket-form.ts'
+import type { VolumeImporting } from '../buckets/contract/volume-import.ts'
 
 /** Shows and changes the set of coordinators. A change continues if its caller disconnects, and repeating it completes an interrupted one. */
 interface CoordinatorAdmin {
@@ -152,7 +153,7 @@ export interface HttpApiNeeds {
   deletions?: ProjectDeletions
   previews?: Previews
   proposals?: Proposals
-  operations?: Operations & Drains & ServiceRoutes & Restores & Repairs & DataKeeping
+  operations?: Operations & Drains & ServiceRoutes & Restores & Repairs & DataKeeping & VolumeImporting
   repositories?: Repositories
   templates?: Templates
   artifacts?: ArtifactUploads

@@ -66,6 +66,7 @@ import type * as timeline from './timeline/schemas.ts'
 import type { NODE_CHECK, PROJECT_CHECK } from '../machines/contract/node-check.ts'
 import type * as variables from '../deploy/contract/project-variables.ts'
 import type { BUCKET_FORM, BUCKET_FORM_REQUEST } from '../buckets/contract/bucket-form.ts'
+import type { IMPORT_VOLUME } from '../buckets/contract/volume-import.ts'
 
 /** The schemas of each route that a client calls. A route without `response` returns no content, or a stream. */
 export interface RouteSchemas {
@@ -209,6 +210,7 @@ export interface RouteSchemas {
   'GET /api/data': { query: typeof servicesIn.UNUSED_DATA_QUERY; response: typeof UNUSED_DATA_LIST }
   'POST /api/data/{service}/{id}/restore': { body: typeof servicesIn.RESTORE_DATA_BODY }
   'DELETE /api/data/{service}/{id}': object
+  'POST /api/buckets/{service}/import': { body: typeof IMPORT_VOLUME; response: typeof OPERATION }
   'POST /api/deployments/{service}/data/keep': { body: typeof servicesIn.KEEP_DATA_BODY; response: typeof OPERATION }
   'POST /api/deployments/{service}/data/export': { body: typeof servicesIn.TRANSFER_DATA_BODY }
   'POST /api/deployments/{service}/data/import': { body: typeof servicesIn.TRANSFER_DATA_BODY }

@@ -180,6 +180,7 @@ export const ACCESS = {
   'POST /api/deployments/{service}/scale': { ...OPERATORS, scope: 'service' },
   'POST /api/deployments/{service}/move': { ...OPERATORS, scope: 'service' },
   'POST /api/deployments/{service}/data/export': { ...OWNERS, scope: 'service', job: "export a service's data" },
+  'POST /api/buckets/{service}/import': { ...OWNERS, scope: 'service', job: 'copy a volume into a bucket' }, // may publish its files
   'POST /api/deployments/{service}/data/import': { ...OWNERS, scope: 'service', job: "import a service's data" },
   'GET /api/default-backups': { ...VIEWERS, scope: 'handler', tokens: ['agent'] },
   'PUT /api/default-backups': ADMINS,

@@ -60,6 +60,7 @@ export function registerDataRoutes(app: App, needs: RouteNeeds): void {
         const { service } = request.params
         const { volume } = request.body
         const deployments = coordinatorPart(needs.deployments, needs.membership, 'manage deployments')()
+        requireFiles(deployments, service)
         const node = nodeWithData(deployments, service, request.body.node)
         return streamTransfer(needs, { service, direction, node, volume }, request, reply)
       },
@@ -217,6 +218,12 @@ function registerUnusedDataRoutes(app: App, needs: RouteNeeds): void {
       return reply.code(204).send(undefined)
     },
   })
+}
+
+function requireFiles(deployments: Orchestrator, service: string): void {
+  if (!deployments.get(service).deployment.bucket) return
+  const message = `${service} is a bucket, so it has objects instead of files. Use an S3 client, "p2p backups restore ${service} --into BUCKET", or "p2p bucket import ${service} VOLUME"`
+  throw new DeployError('P2P_DEPLOY_REFUSED', message, { service })
 }
 
 /** Picks the node that has the service's data. If several nodes have data, the caller must name one. */

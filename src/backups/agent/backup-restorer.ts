@@ -18,6 +18,7 @@ import { isolated, isolationGap, NO_PRIVATE_NETWORK } from '../../databases/engi
 import { openPrivateNetwork } from '../../databases/engines/private-network.ts'
 import { checkTestRestore } from './restore-check.ts'
 import { TemporaryServer, type TemporaryServerNeeds } from '../../databases/engines/temporary-server.ts'
+import { loadObjects, testObjects } from './object-backups.ts'
 
 const COPY_PREFIX = 'p2p-restore-'
 const INIT_SCRIPTS = '/docker-entrypoint-initdb.d'
@@ -34,6 +35,7 @@ export interface BackupRestorerNeeds extends TemporaryServerNeeds {
 /** A backup, and the service that it is restored for. */
 export interface Restore extends RecoveryInput {
   spec: ServiceSpec
+  sizeBytes?: number | undefined
   isIsolated: boolean
   /** Runs in the temporary server after the load. */
   check?: (server: TemporaryServer) => Promise<void>
@@ -139,6 +141,7 @@ export class BackupRestorer {
     const { directory, format } = task
     if (format === 'files')
       return use(() => incoming.unpack(restore.read(), clock.wallMs(), { freesChunks: true }), incoming.needsStop)
+    if (format === 'objects') return use(() => this.#unpackObjects(restore, incoming), incoming.needsStop)
     const volumes = spec.manifest.container
       ? foldersIn(directory, spec, volumesBesideDatabase(spec))
       : await entriesBeside(dataDirectoryOf(stateDirectory, directory), task.server?.path)
@@ -173,8 +176,29 @@ export class BackupRestorer {
     })
   }
 
+  #unpackObjects(restore: Restore, incoming: DataImport): Promise<void> {
+    const { clock, data } = this.#needs
+    return this.#withEmptyDirectory(restore, async (directory) => {
+      await loadObjects(this.#needs, restore, directory)
+      if (await incoming.take(directory)) return
+
+      const archive = data.archive(directory, () => {})
+      await incoming.unpack(archive, clock.wallMs())
+    })
+  }
+
+  /** A bucket needs no workspace: its server runs no code of the user's, and the node itself must reach it. */
+  async #withEmptyDirectory<T>({ task }: Restore, work: (directory: string) => Promise<T>): Promise<T> {
+    const directory = temporaryNameOf(task.directory)
+    await this.#discard(directory)
+    return work(directory).finally(() => this.#discard(directory))
+  }
+
   /** @returns what was tested */
   verify(restore: Restore, mayStart: boolean): Promise<string> {
+    if (restore.task.format === 'objects')
+      return this.#withEmptyDirectory(restore, (directory) => testObjects(this.#needs, restore, directory, mayStart))
+
     return this.#withWorkspace(restore, async (workspace) => {
       const { task, spec, signal } = restore
       const obstacle = mayStart ? await whyNotTested(restore, workspace) : 'verify is set to read'

@@ -31,7 +31,7 @@ import {
   type TaskProgress,
   type TaskResult,
 } from '../contract/backup-task.ts'
-import { DatabaseBackups } from './database-backups.ts'
+import { DatabaseBackups, type PreparedDump } from './database-backups.ts'
 import { BackupRestorer, type BackupRestorerNeeds } from './backup-restorer.ts'
 import { copyFiles, type CopyFilesNeeds } from './copy-files.ts'
 import type { Destinations, OpenRepository } from './destinations.ts'
@@ -43,6 +43,7 @@ import { RunningTask } from './running-task.ts'
 import { withLogDeadline, withQueryDeadline } from './log-deadlines.ts'
 import { WRITE_AHEAD_LOG } from '../../databases/engines/engines.ts'
 import type { TemporaryServer } from '../../databases/engines/temporary-server.ts'
+import { backUpObjects } from './object-backups.ts'
 
 const OPENING: TaskProgress = { phase: 'opening', bytes: 0 }
 /** A backup that stops the services lets a job finish first, because both are often scheduled for the same hour. */
@@ -261,8 +262,7 @@ export class NodeBackups {
     if (format === 'files' && !task.is_live) await this.#untilNoJobRuns(directory, run)
     // This fails before the service is stopped if the destination is unavailable.
     await open.repository.unlock()
-    const database = format === 'files' ? undefined : await this.#database(task.service, run.signal, true)
-    const dump = await database?.prepare(task, run.signal)
+    const dump = format === 'files' ? undefined : await this.#prepareDump(task, run.signal)
     const notes = dump?.notes ?? []
     const progress = enter(run, 'storing')
     let endedMs = 0
@@ -294,6 +294,18 @@ export class NodeBackups {
       run.signal.throwIfAborted()
       return { backup, unreadable: cutReason(messageOf(error)) }
     }
+  }
+
+  async #prepareDump(task: TaskOf<'backup'>, signal: AbortSignal): Promise<PreparedDump> {
+    const { service, format } = task
+    if (format !== 'objects') return (await this.#database(service, signal, true)).prepare(task, signal)
+
+    const { spec } = await this.#needs.planned(service, signal)
+    const notes: string[] = []
+    const produce: PreparedDump['produce'] = async (write, gone) => {
+      notes.push(...(await backUpObjects(this.#needs, spec, write, gone)))
+    }
+    return { format, notes, produce }
   }
 
   async #untilNoJobRuns(directory: string, run: Run): Promise<void> {
@@ -379,6 +391,7 @@ export class NodeBackups {
     const restore = {
       task,
       spec,
+      sizeBytes: task.size_bytes,
       isOtherService,
       isIsolated,
       isSelfContained,

@@ -24,6 +24,7 @@ const FILE_NAMES: Readonly<Record<BackupFormat, string>> = {
   mysql: 'mysql.sql',
   mongodb: 'mongodb.archive',
   redis: 'dump.rdb',
+  objects: 'objects.tar',
 }
 
 /** Snapshots without this tag belong to other programs, and are neither listed nor removed. */

@@ -48,6 +48,8 @@ const SOURCE = {
   load: z.string().optional(),
   server: COPIED_SERVER.optional(),
   tables: z.int().optional(),
+  /** Only for the objects of a bucket. */
+  size_bytes: z.number().optional(),
   /** Replays the log after a physical backup that was complete at `from`. The log's last change is known to be at `changed` or later. */
   replay: z.strictObject({ repository: REPOSITORY, from: TIME, until: TIME, changed: TIME.optional() }).optional(),
 }

@@ -104,8 +104,8 @@ export function resticProblem(version: string): string | undefined {
 const DATABASES = ['postgres', 'mysql', 'mongodb', 'redis'] as const
 export type Database = (typeof DATABASES)[number]
 
-/** What a backup holds: the files of a data directory, the output of the user's `dump`, a database's own dump, or that of pg_basebackup. */
-export const BACKUP_FORMAT = z.enum(['files', 'dump', ...DATABASES, 'postgres-copy'])
+/** What a backup holds: the files of a data directory, the output of the user's `dump`, a database's own dump, that of pg_basebackup, or a bucket's objects. */
+export const BACKUP_FORMAT = z.enum(['files', 'dump', ...DATABASES, 'postgres-copy', 'objects'])
 export type BackupFormat = z.infer<typeof BACKUP_FORMAT>
 
 /** Names one unbroken history of a server's write-ahead log. A restore or a gap begins a new one. */
@@ -282,7 +282,10 @@ export const DEFAULT_BACKUPS = z.object({
     z.array(z.object({ name: z.string(), database: z.enum(DATABASES) })),
     'The data directories of existing databases without backups, which the default does not change',
   ),
-  unscheduled_volumes: describe(z.array(z.string()).optional(), 'The same for the volumes of existing projects'),
+  unscheduled_volumes: describe(
+    z.array(z.string()).optional(),
+    'The same for the volumes and buckets of existing projects',
+  ),
   notes: describe(z.array(z.string()), 'Warnings from the check of a new destination'),
 })
 

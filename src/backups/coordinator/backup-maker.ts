@@ -172,7 +172,8 @@ export class BackupMaker {
   /** Checks that there is something to back up, prepares the repository, and makes the backup. */
   async #backUp(directory: DataDirectory, run: BackupRun, operation: BackupWork): Promise<string> {
     const { records, tasks, leader } = this.#needs
-    const { name, writer: nodeId, plan } = directory
+    const { name, writer, plan, deployment } = directory
+    const nodeId = deployment.bucket ? await this.#needs.bucketReader(directory, operation.signal) : writer
     const { settings, password } = this.#record(name)
     if (nodeId === undefined) {
       if (plan.data?.length) throw new Error(separateDataText(directory))

@@ -54,6 +54,7 @@ export function methodText(format: BackupFormat, { live, continuous }: BackupSet
   const physical = physicalBackupsOf(format)
   if (physical)
     return `as a physical backup of ${physical.title}${continuous ? ' and its write-ahead log' : ''}, without downtime`
+  if (format === 'objects') return 'object by object, without downtime'
   if (format === 'dump') return 'with your dump command'
   if (format !== 'files') return `as a dump of ${engineOfFormat(format)?.dumps.title}, without downtime`
   return live

@@ -13,7 +13,7 @@ import {
 } from '../contract/service-backups.ts'
 import { separateDataText } from './backup-maker.ts'
 import type { Step, StepContext, StepResult } from '../../deploy/coordinator/operations/operation.ts'
-import { engineIn, holdsVolumes, noBackups, refusal } from './data-directories.ts'
+import { engineIn, hasSeparateData, holdsVolumes, noBackups, refusal } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { mayBeForeign } from './backup-records.ts'
 import { LOG_SUFFIX } from './log-periods.ts'
@@ -33,7 +33,7 @@ export function backupRequests(parts: BackupParts, open: (name: string) => void)
     const { settings } = request
     requireValid(settings)
     const directory = facts.directory(name)
-    if (directory.hasData && directory.nodes.length > 1) throw refusal(name, separateDataText(directory))
+    if (directory.hasData && hasSeparateData(directory)) throw refusal(name, separateDataText(directory))
     const { project } = directory.deployment
     const ofProject = [...facts.directories().values()].filter((each) => project && each.deployment.project === project)
     requireLog(settings, [directory, ...ofProject])
@@ -78,7 +78,8 @@ export function backupRequests(parts: BackupParts, open: (name: string) => void)
     for (const name of names) void (action === 'run' ? facts.requireRunnable(name) : facts.newest(name))
     const point = action === 'run' && names.length > 1 ? toHex(needs.random.bytes(POINT_BYTES)) : undefined
     const start = (name: string) => (action === 'run' ? run(name, by, point) : verify(name, by))
-    return { operations: await startEach(names, start), restore_point: point }
+    const ordered = names.toSorted((a, b) => facts.bucketsLast(a, b))
+    return { operations: await startEach(ordered, start), restore_point: point }
   }
 
   async function scan(name: string, { node }: Request<'scan'>, by: string): Promise<BackupOperation> {
@@ -96,7 +97,9 @@ export function backupRequests(parts: BackupParts, open: (name: string) => void)
         : []
     })
     const volumes = [...facts.directories().values()]
-      .filter((each) => holdsVolumes(each, needs.artifacts) && !engineIn(each, needs.artifacts))
+      .filter(
+        (each) => each.deployment.bucket ?? (holdsVolumes(each, needs.artifacts) && !engineIn(each, needs.artifacts)),
+      )
       .flatMap(({ name, deployment }) => (facts.record(name)?.isScheduled || deployment.callsOnly ? [] : name))
     return {
       settings: defaults.settings,

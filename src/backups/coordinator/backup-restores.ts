@@ -73,6 +73,13 @@ export class BackupRestores {
       )
     if (database && engineOfSoleUser(target, artifacts) !== database)
       throw refusal(name, `Backup ${id} is of ${database.name}, but ${target.name} is not recognised as that database`)
+    if (format === 'objects' && !target.deployment.bucket)
+      throw refusal(name, `Backup ${id} holds objects, but ${target.name} is not a bucket. Choose one with --into`)
+    if (format !== 'objects' && target.deployment.bucket)
+      throw refusal(
+        name,
+        `Backup ${id} is not of a bucket. To copy a volume into ${target.name}, use p2p bucket import`,
+      )
     const isCurrent = tasks.supports(nodeId, 'physicalBackups')
     if (physicalBackupsOf(format) && !isCurrent)
       throw refusal(name, `Node ${nodeId} runs an earlier release, which cannot read backup ${id}. Run p2p upgrade`)
@@ -89,6 +96,7 @@ export class BackupRestores {
       format,
       load: record.load,
       ...(isCurrent && { server, tables }),
+      ...(format === 'objects' && { size_bytes: backup.size_bytes }),
       ...(replay && { replay: { ...replay, repository: logRepository(repository), from: completedAt(backup) } }),
     }
   }

@@ -92,7 +92,7 @@ export function backupSchedule(parts: BackupParts) {
       .filter(([, record]) => record.isScheduled && !record.isPending)
       .map(([name, record]) => ({ name, ...scheduleOf(record) }))
       .filter(({ name, backupMs, verifyMs }) => Math.min(backupMs, verifyMs) <= nowMs && !operations.running(name))
-      .sort((a, b) => a.backupMs - b.backupMs)
+      .sort((a, b) => facts.bucketsLast(a.name, b.name) || a.backupMs - b.backupMs)
     if (due.length === 0 || recovery.pendingSinceMs !== undefined) return
     const directories = facts.directories()
     for (const { name, backupMs, verifyMs, isRetry } of due) {
@@ -101,7 +101,8 @@ export function backupSchedule(parts: BackupParts) {
       if (!directory || facts.isRestoring(name) || lost.isLost(directory)) continue
       const { project = directory.deployment.service } = directory.deployment
       const point = isRetry ? all.get(name)?.attemptedPoint : scheduledPointId(project, backupMs)
-      const mayVerify = verifyMs <= nowMs && directory.writer !== undefined && !facts.isUnavailable(directory)
+      const hasNode = directory.writer !== undefined || directory.plan.bucketLayout !== undefined
+      const mayVerify = verifyMs <= nowMs && hasNode && !facts.isUnavailable(directory)
       const isReadable = !stores.isUnavailable(facts.configured(name))
       if (mayVerify && isReadable && facts.recoverable(name, directory).latest)
         operations.startUnattended(name, { type: 'verify' }, SCHEDULE)

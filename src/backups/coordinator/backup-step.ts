@@ -1,6 +1,6 @@
 import { messageOf } from '../../base/errors.ts'
 import { cutReason } from '../../base/text/cut-text.ts'
-import { HOUR_MS, isoTime } from '../../base/time.ts'
+import { HOUR_MS, isoTime, untilAborted } from '../../base/time.ts'
 import type { OperationHandlers, Step, StoredOperation } from '../../deploy/coordinator/operations/operation.ts'
 import type { ConfiguredRecord } from './backup-maker.ts'
 import { kindOf, SCHEDULE } from './backup-operations.ts'
@@ -18,7 +18,7 @@ const REPEAT_MS_MAX = 12 * HOUR_MS
  * @param isInherited whether an earlier leader began an operation
  */
 export function backupStep(
-  { needs, facts, records, turns, maker, restores, continuous, defaults }: BackupParts,
+  { needs, facts, records, turns, operations, maker, restores, continuous, defaults }: BackupParts,
   relocations: BackupRelocations,
   isInherited: (id: number) => boolean,
 ): OperationHandlers {
@@ -28,6 +28,7 @@ export function backupStep(
     const { notes } = work.status
     switch (request.type) {
       case 'backup':
+        await untilDatabasesAreStored(facts.directory(name), work)
         await relocations.relocate(name, work, true)
         return maker.backUp(facts.directory(name), { ...request, isScheduled: by === SCHEDULE }, work)
       case 'verify': {
@@ -59,6 +60,15 @@ export function backupStep(
         await relocations.relocate(name, work, false)
         return notes.at(-1) ?? 'The destination stays'
     }
+  }
+
+  /** Apps store an object before the row that names it. So if a bucket comes last, every restored row finds its object. */
+  async function untilDatabasesAreStored({ deployment }: DataDirectory, { signal }: BackupWork): Promise<void> {
+    if (!deployment.bucket) return
+
+    // A volume counts too, because it may hold a SQLite database.
+    for (const { name, deployment: other } of facts.directories().values())
+      if (other.project === deployment.project && !other.bucket) await untilAborted(operations.settled(name), signal)
   }
 
   /** Completes a default schedule as `set` would. A failure counts as that of the first backup. */

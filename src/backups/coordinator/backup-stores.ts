@@ -85,8 +85,10 @@ export class BackupStores {
     if (awaitsRestore(record) && !this.isReinstalled(record) && !isDue) return undefined
 
     // Another repository ends the period of a continuous backup, so a change of primary must not cause one.
-    const mustLeave = isGivenUp || soleHolders(directory).includes(nodeId)
-    const nodes = record.isDefault && mustLeave ? this.candidates(directory.nodes, preferred) : []
+    // A bucket with a layout has other copies, or is getting them.
+    const hasCopies = directory.plan.bucketLayout !== undefined
+    const mustLeave = isGivenUp || (!hasCopies && soleHolders(directory).includes(nodeId))
+    const nodes = record.isDefault && mustLeave ? this.candidates(hasCopies ? [] : directory.nodes, preferred) : []
     if (nodes.length > 0) return { nodes, reason: `${nodeId} ${isGivenUp ? 'is offline' : 'has the data too'}` }
     return this.isReinstalled(record) ? { nodes: [nodeId], reason: `${nodeId} was reinstalled` } : undefined
   }

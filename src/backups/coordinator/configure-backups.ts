@@ -189,12 +189,14 @@ function methodNotes(
   artifacts: BackupMakerNeeds['artifacts'],
 ): string[] {
   const { name, hasData } = directory
-  const { continuous, live } = request.settings
+  const { continuous, live, files, dump } = request.settings
   const notes: string[] = []
 
   if (method.reason !== undefined) notes.push(`Warning: ${fallbackText(name, method)}`)
   if (continuous && hasData && !engineIn(directory, artifacts)?.log)
     notes.push(`${name} is not PostgreSQL, so it is backed up on the schedule only, not continuously`)
+  if (directory.deployment.bucket && (files || dump !== undefined))
+    notes.push(`${name} is a bucket, so --files and --dump do not apply to it`)
   if (live && engineIn(directory, artifacts))
     notes.push('Warning: a live backup of the files of a database may not be usable. Omit --live')
   return notes

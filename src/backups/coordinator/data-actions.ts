@@ -1,5 +1,7 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { BackupSettings } from '../contract/service-backups.ts'
+import type { BucketLayout } from '../../buckets/contract/layout.ts'
+import type { DataPlace } from '../../deploy/plan/service-plan.ts'
 
 /* The stored form of the steps that schedule backups and replace data. */
 
@@ -32,7 +34,15 @@ declare module '../../deploy/coordinator/operations/operation.ts' {
       /** The IDs of the unused directories that existed before. The swap adds one, with the data that it replaces. */
       earlierCopies?: readonly string[]
     }
-    place: { directory: string; to: NodeId; from?: NodeId | undefined; previous?: NodeId | undefined }
+    place: {
+      directory: string
+      to: NodeId
+      from?: NodeId | undefined
+      previous?: NodeId | undefined
+      isBucket?: true
+      /** The copies that a bucket gives up. As an undo step, it gets them back. */
+      copies?: BucketCopies
+    }
     /** `wasHealthy` is false if the previous data is lost, because going back would then not help. */
     resume: { service: string; wasHealthy: boolean; isUnchecked?: boolean }
     unswap: {
@@ -44,6 +54,11 @@ declare module '../../deploy/coordinator/operations/operation.ts' {
     }
     discard: { directory: string; nodeId: NodeId; copy: string }
   }
+}
+
+export interface BucketCopies {
+  layout: BucketLayout
+  data: readonly DataPlace[]
 }
 
 export interface RecoveredDirectory {

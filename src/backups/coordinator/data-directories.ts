@@ -7,6 +7,7 @@ import type { BackupRecord } from './backup-records.ts'
 import type { DatabaseEngine } from '../../databases/engines/engine.ts'
 import { engineOf, holdsDatabase } from '../../databases/engines/recognition.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
+import { completeNodes } from '../../buckets/contract/layout.ts'
 
 interface AccountNeeds {
   artifacts: Pick<OrchestratorArtifacts, 'get'>
@@ -55,6 +56,7 @@ export function formatOf(
   { settings, method }: Pick<BackupRecord, 'settings' | 'method'>,
   artifacts: Pick<OrchestratorArtifacts, 'get'>,
 ): BackupFormat {
+  if (directory?.deployment.bucket) return 'objects'
   if (settings?.dump !== undefined) return 'dump'
   if (!directory || settings?.files || settings?.live || method?.kind === 'files') return 'files'
   const { isStopped, count } = directory.deployment
@@ -107,7 +109,16 @@ export function noBackups(name: string): DeployError {
   return refusal(name, `${name} has no backup yet. Make one with: p2p backups run ${name}`)
 }
 
-/** Lists the nodes with which a directory's data would be lost. A database with a standby depends on none, so any may store its backups. */
+/** Lists the nodes with which a directory's data would be lost. Data with a standby or another copy depends on none, so any may store its backups. */
 export function soleHolders({ nodes, plan }: DataDirectory): DataDirectory['nodes'] {
+  if (plan.bucketLayout) {
+    const complete = completeNodes(plan.bucketLayout)
+    return complete.length > 1 ? [] : complete
+  }
   return plan.replication?.standbys.some(({ state }) => state === 'following') ? [] : nodes
+}
+
+/** Whether each of several nodes has data of its own, unlike the copies of a bucket. */
+export function hasSeparateData({ nodes, plan }: DataDirectory): boolean {
+  return nodes.length > 1 && !plan.bucketLayout
 }

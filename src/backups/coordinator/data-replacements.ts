@@ -26,6 +26,7 @@ import {
 } from '../../deploy/coordinator/operations/operation.ts'
 import type { BackupSource } from './data-actions.ts'
 import { replacementEvent } from './data-rules.ts'
+import { hasEnoughCopies } from '../plan/best-source.ts'
 
 /* Replaces data directories: stages the new data, holds the services, swaps, checks, and on failure swaps everything back. See ADR 37. */
 
@@ -74,7 +75,9 @@ export class DataReplacements {
     const { backups } = this.#needs
     for (const { directory } of replacements) {
       const advice = backups.standbyAdvice(directory)
-      if (advice !== undefined) warnings.push(`Warning: this restore also replaces the data of the standbys. ${advice}`)
+      const others = this.#needs.state.plan(directory)?.bucketLayout ? 'other copies' : 'standbys'
+      if (advice !== undefined)
+        warnings.push(`Warning: this restore also replaces the data of the ${others}. ${advice}`)
     }
     const services = plans.map(({ service }) => service)
     if (target.scope !== 'project') return { services, warnings }
@@ -123,8 +126,9 @@ export class DataReplacements {
     return isStuck && running.scope !== 'node'
   }
 
-  #hasItsData({ data = [] }: ServicePlan): boolean {
-    return data.every(({ nodeId, isLost }) => !isLost && this.#isOnline(nodeId))
+  #hasItsData(plan: ServicePlan): boolean {
+    if (plan.bucketLayout) return hasEnoughCopies(plan, this.#needs.reconciler.reports())
+    return (plan.data ?? []).every(({ nodeId, isLost }) => !isLost && this.#isOnline(nodeId))
   }
 
   #isOnline(nodeId: NodeId): boolean {
@@ -180,22 +184,27 @@ export class DataReplacements {
     }
     for (const { directory, nodeId: to, from } of replacements) {
       const [user] = plans.filter((plan) => directoriesIn(plan).includes(directory))
-      const previous = from ?? user?.data?.[0]?.nodeId ?? user?.nodes[0]?.nodeId
       steps.push({
         action: 'place',
         title: `Use ${directory} on ${to}`,
         directory,
         to,
         from,
-        previous,
+        previous: from ?? (user && previousNode(user, to)),
+        ...(user && deploymentOf(user).bucket && { isBucket: true }),
         needs: allOf(steps),
       })
     }
     const placed = allOf(steps)
     const canReturn = plans.every((plan) => this.#hasItsData(plan))
     const starts = new Map<string, number>()
-    for (const service of [...clientsOf.keys()].toReversed()) {
-      const used = [...starts].flatMap(([other, index]) => (clientsOf.get(other)?.includes(service) ? index : []))
+    const databases = plans.flatMap((plan) => (deploymentOf(plan).database ? plan.service : []))
+    const buckets = plans.flatMap((plan) => (plan.bucketLayout ? plan.service : []))
+    // Once a bucket has started, its former copies are set aside. So it waits to see whether a database causes an undo.
+    const waitsFor = (service: string, other: string): boolean =>
+      clientsOf.get(other)?.includes(service) || (buckets.includes(service) && databases.includes(other))
+    for (const service of new Set([...(buckets.length > 0 ? databases : []), ...[...clientsOf.keys()].toReversed()])) {
+      const used = [...starts].flatMap(([other, index]) => (waitsFor(service, other) ? index : []))
       const wasHealthy = canReturn && orchestrator.get(service).healthy > 0
       steps.push({ action: 'resume', title: `Start ${service}`, service, wasHealthy, needs: [...placed, ...used] })
       // Its version may have failed only because of the data.
@@ -205,4 +214,10 @@ export class DataReplacements {
     }
     return steps
   }
+}
+
+/** Returns the node whose data an undo would use. */
+function previousNode(plan: ServicePlan, to: NodeId): NodeId | undefined {
+  if (plan.bucketLayout) return usesDataOn(plan, to) ? to : plan.bucketLayout.kept
+  return plan.data?.[0]?.nodeId ?? plan.nodes[0]?.nodeId
 }

@@ -153,9 +153,7 @@ function undoSteps(operation: StoredOperation): PlannedStep[] {
   if (stepsOf(operation, 'resume').some(hasRun))
     for (const { service, swapsOn } of holds)
       add({ action: 'hold', title: `Stop ${service} again`, service, swapsOn, waitsFor: swapsOn })
-  for (const { directory, to, previous, state } of stepsOf(operation, 'place'))
-    if (state === 'succeeded' && previous !== undefined && previous !== to)
-      add({ action: 'place', title: `Use ${directory} on ${previous} again`, directory, to: previous, from: to })
+  for (const step of stepsOf(operation, 'place').flatMap((place) => undoPlace(operation, place) ?? [])) add(step)
   // A service that cannot return to its node must not start with the empty directory that the other node had before.
   const needs = allOf(steps).map((index) => operation.steps.length + index)
   for (const { directory, nodeId, copy, hasBegun, earlierCopies } of stepsOf(operation, 'swap'))
@@ -179,4 +177,17 @@ function undoSteps(operation: StoredOperation): PlannedStep[] {
     if (backup && copy !== undefined && !steps.some((step) => step.action === 'discard' && step.copy === copy))
       add({ action: 'discard', title: `Delete the prepared data of ${directory}`, directory, nodeId, copy })
   return steps
+}
+
+function undoPlace(operation: StoredOperation, step: Step<'place'>): PlannedStep | undefined {
+  const { directory, to, previous, state, isBucket, copies } = step
+  const hasStarted = stepsOf(operation, 'resume').some((each) => each.service === directory && each.state !== 'skipped')
+  if (copies && !hasStarted)
+    return { action: 'place', title: `Use the copies of ${directory} again`, directory, to, copies }
+  if (state !== 'succeeded' || previous === undefined) return undefined
+
+  const back = { action: 'place', title: `Use ${directory} on ${previous} again`, directory, to: previous } as const
+  if (previous !== to) return { ...back, from: to }
+  // A bucket that has started may have new copies, which hold the restored objects.
+  return isBucket && back
 }

@@ -9,7 +9,7 @@ import { healthOf, isRunning } from '../../deploy/plan/instance-health.ts'
 import { isGone, type PlanNode } from '../../deploy/plan/plan-node.ts'
 import { isKeptStopped } from '../../deploy/plan/rollout.ts'
 import type { ClusterBackups } from './cluster-backups.ts'
-import { reportOffline, requireWorthWaiting } from './offline-node.ts'
+import { isSpareCopyLost, reportOffline, requireWorthWaiting } from './offline-node.ts'
 import type { ClusterUnusedData } from '../../deploy/coordinator/cluster-unused-data.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
@@ -27,13 +27,16 @@ import {
 } from '../../deploy/coordinator/operations/operation.ts'
 import { exitLimitMs, type ServiceStepNeeds } from '../../deploy/coordinator/operations/service-steps.ts'
 import { untilCopiesSettle } from '../../databases/coordinator/copy-steps.ts'
+import { returnToCopies, untilBucketIsCopied } from './bucket-restores.ts'
+import { hasEnoughCopies } from '../plan/best-source.ts'
+import type { MoveStepNeeds } from '../../deploy/coordinator/operations/move-steps.ts'
 
 /** Added to a service's own deadline, because its node may have to load an image first. */
 const START_MARGIN_MS = 60_000
 const BUSY_MESSAGE = 'Waiting for a command or a job that is using the data'
 const DONE: StepResult = { state: 'succeeded' }
 
-export interface DataStepNeeds extends Pick<ServiceStepNeeds, 'artifacts'> {
+export interface DataStepNeeds extends Pick<ServiceStepNeeds, 'artifacts'>, Pick<MoveStepNeeds, 'router'> {
   clock: Clock
   state: DesiredState
   reconciler: Reconciler
@@ -48,7 +51,7 @@ export interface DataStepNeeds extends Pick<ServiceStepNeeds, 'artifacts'> {
 export function dataSteps(
   needs: DataStepNeeds,
 ): Pick<StepRunners, 'stage' | 'convert' | 'hold' | 'swap' | 'place' | 'resume' | 'unswap' | 'discard'> {
-  const { backups, mover, copies } = needs
+  const { state, backups, copies } = needs
   return {
     stage: {
       async run(step, context) {
@@ -71,20 +74,27 @@ export function dataSteps(
     hold: { run: (step, context) => hold(needs, step, context) },
     // The node may still be swapping for the previous leader. An undo would then come too early to find any change.
     swap: { run: (step, context) => swap(needs, step, context), busyMessage: BUSY_MESSAGE },
-    place: {
-      async run({ directory, to, from }, context) {
-        await onNode(needs, to, context, () => mover.place(directory, { to, from }))
-        return DONE
-      },
-    },
+    place: { run: (step, context) => place(needs, step, context) },
     resume: {
       async run(step, context) {
         const result = await resume(needs, step, context)
-        return result === DONE && !step.isUnchecked ? untilCopiesSettle(needs, step.service, context) : result
+        if (result !== DONE || step.isUnchecked) return result
+
+        const plan = state.plan(step.service)
+        if (plan && deploymentOf(plan).bucket) return untilBucketIsCopied(needs, step.service, context)
+        return untilCopiesSettle(needs, step.service, context)
       },
     },
     // Giving up on one directory would leave a project with data from two different times.
-    unswap: { run: (step, context) => unswap(needs, step, context), busyMessage: BUSY_MESSAGE },
+    unswap: {
+      run: (step, context) =>
+        unswap(needs, step, context).catch((error: unknown) => {
+          context.signal.throwIfAborted()
+          if (!isSpareCopyLost(needs, state.plan(step.directory), step.nodeId)) throw error
+          return { ...DONE, notes: [`${step.directory} continues without its copy on ${step.nodeId}`] }
+        }),
+      busyMessage: BUSY_MESSAGE,
+    },
     discard: {
       async run({ directory, nodeId, copy }, context) {
         // Once a service has run on it, it may hold writes that exist nowhere else.
@@ -142,6 +152,8 @@ async function hold(needs: DataStepNeeds, step: Step<'hold'>, context: StepConte
   )
   const hasStopped = (node: PlanNode | undefined): boolean => node?.status === 'left' && !node.isRestarting
   const unreachable = planned.filter((nodeId) => !isOnline(nodeOf(needs, nodeId)) && !hasStopped(nodeOf(needs, nodeId)))
+  // One copy of a bucket can confirm no write on its own.
+  if (state.plan(service)?.bucketLayout?.phase === 'joined' && unreachable.length === 1) return DONE
   for (const nodeId of unreachable) await mover.noteStray(service, nodeId)
   const notes = (state.plan(service)?.strays ?? [])
     .filter(({ nodeId }) => unreachable.includes(nodeId))
@@ -217,6 +229,16 @@ async function swap(needs: DataStepNeeds, step: Step<'swap'>, context: StepConte
   }
 }
 
+async function place(needs: DataStepNeeds, step: Step<'place'>, context: StepContext<'place'>): Promise<StepResult> {
+  const { directory, to, from, copies, isUndo } = step
+  if (isUndo && copies) return returnToCopies(needs, directory, copies).then(() => DONE)
+
+  const { bucketLayout: layout, data = [] } = needs.state.plan(directory) ?? {}
+  if (layout && !isUndo) await context.save({ copies: { layout, data } })
+  await onNode(needs, to, context, () => needs.mover.place(directory, { to, from }))
+  return DONE
+}
+
 async function unswap(needs: DataStepNeeds, step: Step<'unswap'>, context: StepContext<'unswap'>): Promise<StepResult> {
   const { copies } = needs
   const { directory, nodeId, swapped, earlierCopies } = step
@@ -290,7 +312,10 @@ function lostAmong(needs: DataStepNeeds, services: readonly string[]): string | 
   const all = new Set(services)
   for (const service of all) {
     const plan = needs.state.plan(service)
-    if (plan?.data?.some(({ nodeId, isLost }) => isLost ?? !isOnline(nodeOf(needs, nodeId)))) return service
+    const isUnavailable = plan?.bucketLayout
+      ? !hasEnoughCopies(plan, needs.reconciler.reports())
+      : plan?.data?.some(({ nodeId, isLost }) => isLost ?? !isOnline(nodeOf(needs, nodeId)))
+    if (isUnavailable) return service
     for (const next of plan ? neededBy(deploymentOf(plan)) : []) all.add(next)
   }
   return undefined

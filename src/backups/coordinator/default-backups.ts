@@ -54,10 +54,11 @@ interface Trial {
 /** A data directory of the service that is being deployed. */
 interface PlannedDirectory {
   name: string
-  /** The nodes that will run the service. */
+  /** See {@link nodesToAvoid}. */
   nodes: readonly NodeId[]
   /** Undefined if the directory has ordinary files. */
   database: DatabaseEngine | undefined
+  isBucket: boolean
   record: BackupRecord | undefined
 }
 
@@ -68,7 +69,7 @@ interface Decision {
   note: string
 }
 
-/** Stores the default destination, and decides which databases and volumes get it. */
+/** Stores the default destination, and decides which databases, buckets and volumes get it. */
 export class DefaultBackups {
   readonly #needs: DefaultBackupsNeeds
   #settings: DefaultSettings | undefined
@@ -156,8 +157,10 @@ export class DefaultBackups {
   }
 
   /** Returns the settings with which a new repository is created. One that exists stays where it is, because it may hold the only copy. */
-  async placed({ name, nodes }: DataDirectory, nodeId: NodeId, work: BackupWork): Promise<BackupSettings> {
+  async placed(directory: DataDirectory, nodeId: NodeId, work: BackupWork): Promise<BackupSettings> {
     const { records, tasks } = this.#needs
+    const { name } = directory
+    const nodes = nodesToAvoid(directory.deployment, directory.nodes)
     const { settings, password, location } = records.all.get(name) as BackupRecord & { settings: BackupSettings }
     const to = this.#destinationFor(settings.to, nodes)
     if (to === settings.to || location) return settings
@@ -185,7 +188,8 @@ export class DefaultBackups {
     if (request.skipsDefaultBackups || request.rollback || preview.changes.length === 0) return []
 
     const { service, artifact } = deployment
-    const nodes = preview.nodes.flatMap(({ nodeId, to }) => (to > 0 ? nodeId : []))
+    const planned = preview.nodes.flatMap(({ nodeId, to }) => (to > 0 ? nodeId : []))
+    const nodes = nodesToAvoid(deployment, planned)
     const packed = artifacts.get(artifact)
     const { container } = packed?.manifest ?? {}
     // A container without a volume keeps nothing that could be backed up.
@@ -194,8 +198,9 @@ export class DefaultBackups {
 
     return directoriesOf(deployment).flatMap((name) => {
       const database = engineIn({ name, services: [service], deployment }, artifacts)
-      if (!database && !this.#coversVolumes(name, deploy)) return []
-      return this.#decideDirectory({ name, nodes, database, record: records.all.get(name) }, deploy) ?? []
+      const isBucket = deployment.bucket !== undefined
+      if (!database && !isBucket && !this.#coversVolumes(name, deploy)) return []
+      return this.#decideDirectory({ name, nodes, database, isBucket, record: records.all.get(name) }, deploy) ?? []
     })
   }
 
@@ -207,20 +212,24 @@ export class DefaultBackups {
 
   /** Gives a directory the default schedule, or says why it has no backups. Returns undefined if it keeps its own. */
   #decideDirectory(directory: PlannedDirectory, deploy: PlannedDeploy): Decision | undefined {
-    const { nodes, database, record } = directory
+    const { nodes, database, isBucket, record } = directory
     const { project, artifact } = deploy.deployment
     const isNew = this.#isNew(directory, deploy)
     if (record && keepsSchedule(record, project, isNew)) return undefined
 
     if (database && databaseFolderOf(this.#needs.artifacts.get(artifact)) !== undefined)
       return withoutBackups(directory, 'Its files are in a folder of the node: move them into a volume')
-    if (nodes.length > 1) return withoutBackups(directory, 'It has separate data on several nodes: run it on one')
+    if (nodes.length > 1 && !isBucket)
+      return withoutBackups(directory, 'It has separate data on several nodes: run it on one')
 
     const hadCustomSettings = record?.settings !== undefined && !record.isDefault
     if (!isNew || hadCustomSettings)
       return withoutBackups(directory, `To set them up: ${setupCommand(directory, this.#settings)}`)
     if (!this.#settings)
-      return withoutBackups(directory, 'To back up every new database: p2p backups default --to DESTINATION')
+      return withoutBackups(
+        directory,
+        `To back up every new ${isBucket ? 'bucket' : 'database'}: p2p backups default --to DESTINATION`,
+      )
 
     const settings = settingsFor(directory, this.#settings)
     return { name: directory.name, settings, note: this.#scheduleNote(directory, settings) }
@@ -242,11 +251,11 @@ export class DefaultBackups {
   }
 
   /** Says where a directory will be backed up, and why there. */
-  #scheduleNote({ name, nodes, database, record }: PlannedDirectory, settings: BackupSettings): string {
+  #scheduleNote({ name, nodes, database, isBucket, record }: PlannedDirectory, settings: BackupSettings): string {
     const to = record?.location ? settings.to : this.#destinationFor(settings.to, nodes)
     const reason = this.#destinationReason(to, settings, nodes)
     const note = `${name} will be backed up ${settings.continuous ? 'continuously ' : ''}to ${to}, ${reason}`
-    return database ? note : `${note}. ${interimText(name, settings)}. ${liveBackupText(name)}`
+    return database || isBucket ? note : `${note}. ${interimText(name, settings)}. ${liveBackupText(name)}`
   }
 
   #destinationReason(chosen: string, { to: preferred }: BackupSettings, nodes: readonly NodeId[]): string {
@@ -261,6 +270,11 @@ export class DefaultBackups {
   }
 }
 
+/** Lists the nodes that should not store the backups. A bucket with copies may be on every node, and outlives any one of them. */
+function nodesToAvoid({ bucket }: Deployment, nodes: readonly NodeId[]): readonly NodeId[] {
+  return bucket?.copies ? [] : nodes
+}
+
 /** Whether a schedule resumes or continues as it is. Only a default schedule starts again for new data. */
 function keepsSchedule(record: BackupRecord, project: string | undefined, isNew: boolean): boolean {
   const resumes = project !== undefined && record.pausedFor === project
@@ -269,23 +283,28 @@ function keepsSchedule(record: BackupRecord, project: string | undefined, isNew:
   return record.isScheduled === true
 }
 
-function withoutBackups({ name, database }: PlannedDirectory, reason: string): Decision {
+function withoutBackups({ name, database, isBucket }: PlannedDirectory, reason: string): Decision {
+  if (isBucket) return { name, note: `${name} is a bucket without backups. ${reason}` }
   return { name, note: `${name} ${database ? 'is a database' : 'has volumes'} without backups. ${reason}` }
 }
 
-function setupCommand({ name, database }: PlannedDirectory, defaults: DefaultSettings | undefined): string {
+function setupCommand({ name, database, isBucket }: PlannedDirectory, defaults: DefaultSettings | undefined): string {
   let command = `p2p backups set ${name} --to ${defaults?.to ?? 'DESTINATION'}`
   if (defaults?.credentials) command += ` --credentials ${defaults.credentials}`
-  if (!database) command += ' --live'
+  if (!database && !isBucket) command += ' --live'
   return command
 }
 
 /** Combines the destination and schedule with the kind of backup that suits the directory. */
-function settingsFor({ name, database, record }: PlannedDirectory, defaults: DefaultSettings): BackupSettings {
+function settingsFor(
+  { name, database, isBucket, record }: PlannedDirectory,
+  defaults: DefaultSettings,
+): BackupSettings {
   // Data that was removed continues its repository.
   const earlier = record?.location ? record.settings : undefined
   const base: BackupSettings = earlier ?? defaults
   const { continuous: _continuous, live: _live, verify: _verify, ...schedule } = base
+  if (isBucket) return schedule
 
   // An application's temporary server may not become healthy without a network, which would raise an alert that nobody
   // asked for. Its backups are therefore verified only by reading them.

@@ -4,7 +4,7 @@ import { isOnline, type Membership } from '../../base/cluster/member.ts'
 import { delay } from '../../base/time.ts'
 import { directoriesOf } from '../../deploy/contract/volumes.ts'
 import { busyError } from '../../deploy/coordinator/operations/operation-text.ts'
-import { type DataSource, dataSource, standbyAdvice } from '../../databases/plan/data-source.ts'
+import type { DataSource } from '../../databases/plan/data-source.ts'
 import { type BackedUpData, backupCover, type BackupStore } from '../plan/backup-cover.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
 import { beginGroupMove, groupPlans } from '../../deploy/plan/move-group.ts'
@@ -27,6 +27,9 @@ import type { ControlStore } from '../../base/store/control-store.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { BackupOperationsNeeds } from './backup-operations.ts'
+import { bestSource, copyAdvice, hasEnoughCopies, survivingCopies } from '../plan/best-source.ts'
+import { isUpToDate, reportsOn, withSingleCopy } from '../../buckets/plan/bucket-copies.ts'
+import { untilServing } from '../../buckets/coordinator/serving-nodes.ts'
 
 const PLAN_WAIT = { pollMs: 50, msMax: 15_000 }
 
@@ -93,7 +96,8 @@ export class DirectoryFacts {
     return isOnline(this.#needs.membership.get(nodeId))
   }
 
-  isUnavailable({ nodes, isLost }: DataDirectory): boolean {
+  isUnavailable({ nodes, isLost, plan }: DataDirectory): boolean {
+    if (plan.bucketLayout) return !hasEnoughCopies(plan, this.#needs.reconciler.reports())
     return isLost || nodes.some((nodeId) => !this.isOnline(nodeId))
   }
 
@@ -116,14 +120,14 @@ export class DirectoryFacts {
     const stores = this.storesOf(directory.name, directory)
     const { state, latest } = backupCover({ nodes: directory.nodes, stores }, reconciler.planNodes())
     const backupMs = latest === undefined || state === 'unavailable' ? undefined : Date.parse(latest)
-    return dataSource(directory.plan, { reports: reconciler.reports(), isGivenUp: () => false, backupMs })
+    return bestSource(directory.plan, { reports: reconciler.reports(), isGivenUp: () => false, backupMs })
   }
 
   /** Says how to use a standby instead of a backup, if a database has lost its primary and a standby may be better. */
   standbyAdvice(name: string): string | undefined {
     const directory = this.directories().get(name)
     if (!directory || !this.isUnavailable(directory)) return undefined
-    return standbyAdvice(directory.plan.service, this.bestSource(directory))
+    return copyAdvice(directory.plan, this.bestSource(directory))
   }
 
   /** Returns the node that opens a directory's repository: its own, or else the one that it would be restored on, or else the leader. */
@@ -133,9 +137,14 @@ export class DirectoryFacts {
   }
 
   /** Suggests a node to restore on. The node that stores the backups comes last, because they would then be beside the data. */
-  restoreNode({ name, nodes: [from = ''], deployment: { service } }: DataDirectory): string {
+  restoreNode(directory: DataDirectory): string {
+    const { name, plan } = directory
+    const { service } = plan
+    const from = this.#onlineCopies(directory)[0] ?? directory.nodes[0] ?? ''
     if (this.isOnline(from)) return from
-    const plans = this.#needs.state.plans()
+
+    const alone = plan.bucketLayout && withSingleCopy(plan, from)
+    const plans = this.#needs.state.plans().map((each) => (each.service === service ? (alone ?? each) : each))
     const nodes = this.#needs.reconciler.planNodes()
     const store = this.#needs.records.all.get(name)?.location?.node
     const rank = ({ nodeId, role }: (typeof nodes)[number]): number =>
@@ -148,12 +157,46 @@ export class DirectoryFacts {
   }
 
   onlineNode(directory: DataDirectory): NodeId {
-    const { name, nodes, writer: nodeId = nodes[0] } = directory
+    const { name, nodes, writer: nodeId = this.#onlineCopies(directory)[0] ?? nodes[0] } = directory
     if (nodeId !== undefined && this.isOnline(nodeId)) return nodeId
     const problem =
       nodeId === undefined ? `${name} is on no node` : `${nodeId}, which has the data of ${name}, is offline`
     const advice = this.#needs.reconciler.advice.bestCopy(directory.plan.service)
     throw refusal(name, `${problem}. ${advice ?? `See: p2p why ${directory.plan.service}`}`)
+  }
+
+  bucketReader(directory: DataDirectory, signal: AbortSignal): Promise<NodeId> {
+    return untilServing(this.#needs, directory.plan.service, this.#onlineCopies(directory), signal)
+  }
+
+  /** Lists the online nodes of a bucket's layout, with the best for its backups and restores first. */
+  #onlineCopies({ name, plan }: DataDirectory): NodeId[] {
+    const { bucketLayout: layout, service } = plan
+    if (!layout) return []
+
+    const reports = this.#needs.reconciler.reports()
+    const surviving = survivingCopies(plan, reports)
+    const { onDiskOf, location } = this.#needs.records.all.get(name) ?? {}
+    const mostImportantFirst: ((nodeId: NodeId) => boolean)[] = [
+      (nodeId) => surviving.includes(nodeId),
+      // No other node may be able to open a repository in a directory.
+      (nodeId) => nodeId === onDiskOf,
+      // A restore keeps this copy as the previous data, and the node then has the only copy for a while.
+      (nodeId) => isUpToDate(plan, nodeId, reportsOn(service, reports)),
+      (nodeId) => nodeId !== location?.node,
+      (nodeId) => nodeId === layout.kept,
+    ]
+
+    const online = layout.copies.map(({ nodeId }) => nodeId).filter((nodeId) => this.isOnline(nodeId))
+    for (const isPreferred of mostImportantFirst.toReversed())
+      online.sort((a, b) => Number(isPreferred(b)) - Number(isPreferred(a)))
+    return online
+  }
+
+  /** Orders directories whose backups begin together. A bucket's backup waits for those that have begun before it. */
+  bucketsLast(a: string, b: string): number {
+    const rank = (name: string): number => (this.directories().get(name)?.deployment.bucket ? 1 : 0)
+    return rank(a) - rank(b)
   }
 
   serverNode(directory: DataDirectory): NodeId | undefined {

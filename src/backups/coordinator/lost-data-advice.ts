@@ -1,12 +1,12 @@
 import { spanInWords } from '../../base/text/relative-time.ts'
-import { standbyAdvice } from '../../databases/plan/data-source.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { stepsOf, type StoredOperation } from '../../deploy/coordinator/operations/operation.ts'
 import type { BackupDating, LostDataAdvice } from '../../deploy/plan/data-problem.ts'
 import { directoriesIn } from '../../deploy/plan/move-group.ts'
 import type { BackupParts } from './backup-parts.ts'
+import { copyAdvice } from '../plan/best-source.ts'
 
-/** Words the choice of `dataSource` for every status, plan, operation and refusal that concerns unavailable data. */
+/** Words the choice of `bestSource` for every status, plan, operation and refusal that concerns unavailable data. */
 export function createLostDataAdvice({ needs, facts }: Pick<BackupParts, 'needs' | 'facts'>): LostDataAdvice {
   /** The own directory of a service with volumes is usually empty, so it comes last. */
   function directoriesOf(service: string): DataDirectory[] {
@@ -21,8 +21,9 @@ export function createLostDataAdvice({ needs, facts }: Pick<BackupParts, 'needs'
     const { latest } = facts.recoverable(name, directory)
     if (!latest || facts.isRepositoryUnavailable(name)) return undefined
 
-    const offline = nodes.find((nodeId) => !facts.isOnline(nodeId))
-    const precaution = offline === undefined ? '' : `make sure that ${offline} is off and `
+    const offline = nodes.filter((nodeId) => !facts.isOnline(nodeId))
+    const verb = offline.length > 1 ? 'are' : 'is'
+    const precaution = offline.length === 0 ? '' : `make sure that ${offline.join(' and ')} ${verb} off and `
     const age = spanInWords(needs.clock.wallMs() - Date.parse(latest.time))
     const period = dating === 'age' ? `of the last ${age}` : `since ${latest.time}`
     const command = `p2p backups restore ${name} --node ${facts.restoreNode(directory)}`
@@ -46,7 +47,7 @@ export function createLostDataAdvice({ needs, facts }: Pick<BackupParts, 'needs'
 
   function bestCopyOf(directory: DataDirectory, dating: BackupDating): string | undefined {
     const source = facts.bestSource(directory)
-    const standby = standbyAdvice(directory.plan.service, source)
+    const standby = copyAdvice(directory.plan, source)
     if (standby === undefined) return setAsideAdvice(directory) ?? restoreAdvice(directory, dating)
 
     // Standbys that are all offline may never return.

@@ -1,9 +1,9 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Recovery } from '../../base/cluster/recovery.ts'
-import { dataSource } from '../../databases/plan/data-source.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { BackupRecords } from './backup-records.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
+import { bestSource, survivingCopies } from '../plan/best-source.ts'
 
 interface LostDataNeeds {
   recovery: Pick<Recovery, 'backupNumber' | 'restoredAtMs'>
@@ -29,18 +29,24 @@ export class LostData {
   /** Whether nothing better than a backup is left of a directory. */
   isLost({ name, plan }: DataDirectory): boolean {
     const { reconciler, records } = this.#needs
-    const [place, other] = plan.data ?? []
-    if (!place || other || !this.isUnseen(name)) return false
-    const { nodeId, installation } = place
-    const isReinstalled = (reconciler.installationOf(nodeId) ?? installation) !== installation
-    if (!(installation !== undefined && isReinstalled) && !this.#isGivenUp(nodeId)) return false
+    if (!this.isUnseen(name)) return false
+    if (!plan.bucketLayout && !this.#hasLostItsNode(plan)) return false
+
     const time = records.all.get(name)?.backups[0]?.time
-    const { kind } = dataSource(plan, {
+    const { kind } = bestSource(plan, {
       reports: reconciler.reports(),
       isGivenUp: (id) => this.#isGivenUp(id),
       backupMs: time === undefined ? undefined : Date.parse(time),
     })
     return kind === 'backup' || kind === 'none'
+  }
+
+  #hasLostItsNode({ data: [place, other] = [] }: DataDirectory['plan']): boolean {
+    if (!place || other) return false
+
+    const { nodeId, installation } = place
+    const isReinstalled = (this.#needs.reconciler.installationOf(nodeId) ?? installation) !== installation
+    return (installation !== undefined && isReinstalled) || this.#isGivenUp(nodeId)
   }
 
   /** If other data has survived, a node that is offline may have survived too. */
@@ -56,7 +62,11 @@ export class LostData {
     const unseen = [...records.all].filter(([name]) => this.isUnseen(name))
     const deployed = unseen.length > 0 ? directories() : undefined
     for (const [name, { sinceMs }] of unseen) {
-      const { data = [], hold } = deployed?.get(name)?.plan ?? {}
+      const plan = deployed?.get(name)?.plan
+      // The server of a bucket's copy also starts on an empty disk.
+      if (plan?.bucketLayout && survivingCopies(plan, reconciler.reports()).length === 0) continue
+
+      const { data = [], hold } = plan ?? {}
       const isThere = data.some(
         ({ nodeId, installation }) => installation !== undefined && installation === reconciler.installationOf(nodeId),
       )

@@ -6,10 +6,11 @@ import { type StepContext, stepsOf, type StoredOperation } from '../../deploy/co
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { ServicePlan } from '../../deploy/plan/index.ts'
 import { isLost } from '../../deploy/plan/plan-node.ts'
+import { hasEnoughCopies } from '../plan/best-source.ts'
 
 interface OfflineNodeNeeds {
   state: Pick<DesiredState, 'plan'>
-  reconciler: Pick<Reconciler, 'planNodes' | 'advice'>
+  reconciler: Pick<Reconciler, 'planNodes' | 'advice' | 'reports'>
 }
 
 /** Whether waiting for a node would only keep a database down, because its other copies have every commit. */
@@ -19,13 +20,22 @@ export function delaysFailover(needs: OfflineNodeNeeds, operation: StoredOperati
 }
 
 /**
- * Ends the wait for an offline node if the standbys of a database are to take over.
+ * Ends the wait for an offline node if the standbys of a database are to take over, or the other copies of a bucket.
  * @throws {DeployError} P2P_DEPLOY_REFUSED, which fails the step
  */
 export function requireWorthWaiting(needs: OfflineNodeNeeds, operation: StoredOperation, nodeId: NodeId): void {
   const isGivenUp = operation.isUndoing && isNodeLost(needs, nodeId) && hasStandbys(needs, operation, nodeId)
-  if (isGivenUp || delaysFailover(needs, operation, nodeId))
+  const onNode = plansOf(needs, operation).filter(({ data }) => data?.some((place) => place.nodeId === nodeId))
+  const isSpare = onNode.length > 0 && onNode.every((plan) => isSpareCopyLost(needs, plan, nodeId))
+  if (isGivenUp || isSpare || delaysFailover(needs, operation, nodeId))
     throw new DeployError('P2P_DEPLOY_REFUSED', `${nodeId} is offline`)
+}
+
+/** Whether a node is lost, but the other copies of a bucket have all of its previous objects. */
+export function isSpareCopyLost(needs: OfflineNodeNeeds, plan: ServicePlan | undefined, nodeId: NodeId): boolean {
+  return (
+    plan?.bucketLayout !== undefined && isNodeLost(needs, nodeId) && hasEnoughCopies(plan, needs.reconciler.reports())
+  )
 }
 
 /** Tells the user which node a step waits for, and how to continue without it. */

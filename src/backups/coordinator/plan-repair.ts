@@ -3,9 +3,11 @@ import { isoTime } from '../../base/time.ts'
 import type { RepairPlan, RepairRequest } from '../contract/restores.ts'
 import type { ServiceBackupStatus } from '../contract/service-backups.ts'
 import type { PlanReport } from '../../deploy/model.ts'
-import { type DataSource, dataSource, standbyAdvice } from '../../databases/plan/data-source.ts'
+import type { DataSource } from '../../databases/plan/data-source.ts'
 import { deploymentOf, type ServicePlan } from '../../deploy/plan/index.ts'
 import { groupPlans } from '../../deploy/plan/move-group.ts'
+import { bestSource, copyAdvice, hasEnoughCopies, survivingCopies } from '../plan/best-source.ts'
+import { copyOn } from '../../buckets/contract/layout.ts'
 
 type Repair = RepairPlan['directories'][number]
 type Directory = Pick<ServiceBackupStatus, 'name' | 'services' | 'has_data' | 'format' | 'cover'>
@@ -27,17 +29,17 @@ export function planRepair({ plans, directories, reports }: RepairFacts, request
     .toSorted((a, b) => Number(a.format === 'files') - Number(b.format === 'files'))
     .flatMap((directory) => {
       const users = plans.filter(({ service }) => directory.services.includes(service))
-      return request.nodes.flatMap((nodeId): Repair | [] => {
+      return nodesToRepair(users[0], request.nodes).flatMap((nodeId): Repair | [] => {
         const own = users.filter(({ data }) => data?.some((place) => place.nodeId === nodeId))
-        if (!own[0] || own.some((plan) => hasItsData(plan, reports.get(nodeId)))) return []
-        const lacking = own.find(({ data }) => data?.some((place) => place.nodeId === nodeId && place.isLost))
+        if (!own[0] || own.some((plan) => hasItsData(plan, nodeId, reports))) return []
+        const lacking = own.find((each) => isKnownToLack(each, nodeId, reports))
         const plan = lacking ?? own[0]
         const { state, to = '', latest } = directory.cover ?? {}
         const isFolder = to.startsWith('/')
         // A disk of the lost machine may have been attached to the new one.
         const isMounted = isFolder && request.mounted?.includes(directory.name) === true
         const backup = latest !== undefined && (state === 'elsewhere' || isMounted) ? { to, latest } : undefined
-        const source = dataSource(plan, {
+        const source = bestSource(plan, {
           reports,
           isGivenUp: (id) => request.nodes.includes(id),
           backupMs: backup && Date.parse(backup.latest),
@@ -57,7 +59,7 @@ export function planRepair({ plans, directories, reports }: RepairFacts, request
           source: lacksMount ? 'undecided' : source.kind,
           text,
           state: isDue && source.kind !== 'failover' ? 'due' : isIdle ? 'idle' : 'waiting',
-          advice: standbyAdvice(plan.service, source),
+          advice: copyAdvice(plan, source),
           ...(isFolder && { backup_directory: to }),
         }
       })
@@ -65,9 +67,25 @@ export function planRepair({ plans, directories, reports }: RepairFacts, request
   return { directories: repairs }
 }
 
+/** A bucket is restored once, however many of its copies are lost. */
+function nodesToRepair(plan: ServicePlan | undefined, lost: readonly NodeId[]): readonly NodeId[] {
+  const layout = plan?.bucketLayout
+  return layout ? lost.filter((nodeId) => copyOn(layout, nodeId)).slice(0, 1) : lost
+}
+
+function isKnownToLack(plan: ServicePlan, nodeId: NodeId, reports: RepairFacts['reports']): boolean {
+  if (plan.bucketLayout) return reports.has(nodeId) && survivingCopies(plan, reports).length === 0
+  return plan.data?.some((place) => place.nodeId === nodeId && place.isLost) ?? false
+}
+
 /** A node looks for the data only when it has to start the service, so another disk counts as empty until the service has run on it. */
-function hasItsData({ service, data = [] }: ServicePlan, report: PlanReport | undefined): boolean {
-  const place = data.find(({ nodeId }) => nodeId === report?.nodeId)
+function hasItsData(plan: ServicePlan, nodeId: NodeId, reports: RepairFacts['reports']): boolean {
+  const { service, data = [] } = plan
+  const report = reports.get(nodeId)
+  // The planner fills an empty copy of a bucket, if enough others are left.
+  if (plan.bucketLayout) return report !== undefined && hasEnoughCopies(plan, reports)
+
+  const place = data.find((each) => each.nodeId === nodeId)
   if (!report || !place || place.isLost) return false
   const own = report.assignments.find((each) => each.service === service)
   if (own?.replica?.state === 'missing') return false
@@ -76,10 +94,12 @@ function hasItsData({ service, data = [] }: ServicePlan, report: PlanReport | un
 
 function textOf(
   { name, has_data: hasData }: Directory,
-  { service, replication }: ServicePlan,
+  plan: ServicePlan,
   source: DataSource,
   backup: { to: string; latest: string } | undefined,
 ): string {
+  const { service, replication, bucketLayout } = plan
+  if (source.kind === 'failover' && bucketLayout) return `${name} is filled again from its other copies`
   if (source.kind === 'failover') return `${name} continues with a standby, which takes over automatically`
   if (source.kind === 'standby') {
     const loss =
@@ -93,8 +113,8 @@ function textOf(
     const instead = backup
       ? `To go back to the backup of ${backup.latest} instead: p2p backups restore ${name} --node NODE`
       : `To start empty instead: p2p move ${service} NODE --without-data`
-    const hasBetter = source.online.length > 0 && source.offline.length > 0
-    return `${standbyAdvice(service, source)}${replace}${hasBetter ? '' : `. ${instead}`}`
+    const hasBetter = source.online.length > 0 && (source.offline.length > 0 || bucketLayout !== undefined)
+    return `${copyAdvice(plan, source)}${replace}${hasBetter ? '' : `. ${instead}`}`
   }
   const unused = replication ? '. None of its standbys has a complete copy that is newer' : ''
   if (backup) return `${name} is restored from ${backup.to}, and loses its changes since ${backup.latest}${unused}`

@@ -5,7 +5,7 @@ import { periodsText } from '../contract/backup-progress.ts'
 import type { RestorePlan, RestoreRequest } from '../contract/restores.ts'
 import { type BackupFormat, type ServiceBackup, unloggedNotes } from '../contract/service-backups.ts'
 import { separateDataText } from './backup-maker.ts'
-import { noBackups, refusal } from './data-directories.ts'
+import { hasSeparateData, noBackups, refusal } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { isAfter } from './log-periods.ts'
 import { baseFor, periodOf, type Recoverable } from './recoverable.ts'
@@ -24,6 +24,7 @@ export interface RestoreFacts {
   /** @throws {DeployError} with another node to use, if the directory's own is offline */
   onlineNode(directory: DataDirectory): NodeId
   isOnline(nodeId: NodeId): boolean
+  isUnavailable(directory: DataDirectory): boolean
   /**
    * Says what a directory's backups can restore into another, or into itself.
    * @param isFlushed whether the period of a running server reaches the present
@@ -118,18 +119,21 @@ export function planRestore(
   }
   for (const [source, { backup, isGuess }] of [...chosen].sort(([a], [b]) => a.localeCompare(b))) {
     const target = targetOf(source)
-    if (target.nodes.length > 1) throw refusal(target.name, separateDataText(target))
+    if (hasSeparateData(target)) throw refusal(target.name, separateDataText(target))
     if (isGuess)
       warn(
         at === undefined
           ? `Warning: ${source} was not backed up together with ${id}, so it gets its nearest backup`
           : `Warning: ${source} has no continuous backup, so it gets its backup of ${backup.time}`,
       )
-    add(source, backup, target, node ?? facts.onlineNode(target))
+    const nodeId = nodeFor(facts, target, node)
+    add(source, backup, target, nodeId)
+    if (target.deployment.bucket?.copies)
+      warn(`${target.name} continues with one copy on ${nodeId}, and gets the other two once three nodes are online`)
   }
   const mentioned = new Set(parts.map(({ target }) => target.name))
   for (const { target, nodeId } of parts.slice()) {
-    const isAvailable = !target.isLost && target.nodes.every((each) => facts.isOnline(each))
+    const isAvailable = !facts.isUnavailable(target)
     if (isAvailable && target.nodes.includes(nodeId)) continue
     const others = facts.groupOf(target).filter((other) => !mentioned.has(other.name))
     if (isAvailable && target.nodes.length > 0 && others.length > 0) {
@@ -148,7 +152,10 @@ export function planRestore(
   )
   if (skipped.length > 0)
     warn(`These have no known backup, so any data of theirs stays as it is: ${skipped.join(', ')}`)
-  for (const nodeId of new Set(parts.flatMap(({ target }) => target.nodes.filter((each) => !facts.isOnline(each)))))
+  const unavailable = parts.filter(({ target }) => facts.isUnavailable(target))
+  for (const nodeId of new Set(
+    unavailable.flatMap(({ target }) => target.nodes.filter((each) => !facts.isOnline(each))),
+  ))
     warn(switchOffText(nodeId))
   const replaced = parts.map(({ target }) => target.name).join(', ')
   const age = ageText(facts, parts)
@@ -156,6 +163,14 @@ export function planRestore(
     ? `The changes of the last ${age} are lost in ${replaced}`
     : `All data in ${replaced} is replaced with data of ${name} that is ${age} old`
   return { parts, consequences, summary, warnings }
+}
+
+/** A working bucket with copies stays on its nodes, even if the rest of its project is restored on another. */
+function nodeFor(facts: RestoreFacts, target: DataDirectory, requested: NodeId | undefined): NodeId {
+  if (requested === undefined) return facts.onlineNode(target)
+
+  const stays = target.plan.bucketLayout && !facts.isUnavailable(target) && facts.isOnline(requested)
+  return stays && !target.nodes.includes(requested) ? facts.onlineNode(target) : requested
 }
 
 export function switchOffText(nodeId: NodeId): string {

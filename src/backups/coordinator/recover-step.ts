@@ -38,7 +38,8 @@ export function recoverStep(needs: DataStepNeeds): StepRunner<'recover'> {
       for (const { name, nodeId } of await withBackups(needs, parts, { mayStartEmpty, notes }, context))
         notes.push(...(await restore(needs, name, nodeId, context)))
       const left = parts.flatMap(({ name, nodeId }) => directoryOf(needs, name).nodes.filter((old) => old !== nodeId))
-      notes.push(...[...new Set(left)].map(switchOffText))
+      const offline = left.filter((nodeId) => !reconciler.reports().has(nodeId))
+      notes.push(...[...new Set(offline)].map(switchOffText))
       for (const { name, nodeId } of parts) await mover.place(name, { to: nodeId })
       // Otherwise a reinstalled node would refuse a directory that is empty on purpose.
       await reconciler.inTurn(() =>

@@ -82,6 +82,7 @@ export function lossNotes([newest]: readonly ServiceBackup[], { backups }: Backu
 /** Warns if the repository is on a node that also has the data. */
 export function sameNodeNotes(directory: DataDirectory, { to }: BackupSettings): string[] {
   const { name } = directory
+  if (directory.deployment.bucket?.copies) return []
   return soleHolders(directory)
     .filter((nodeId) => to === `node:${nodeId}`)
     .map((nodeId) => `Warning: the data of ${name} is on ${nodeId} too, so losing that node loses the backups too`)

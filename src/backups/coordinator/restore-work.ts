@@ -27,6 +27,7 @@ export function restoreWork(parts: BackupParts) {
       directory: (name) => facts.directory(name),
       onlineNode: (directory) => facts.onlineNode(directory),
       isOnline: (nodeId) => facts.isOnline(nodeId),
+      isUnavailable: (directory) => facts.isUnavailable(directory),
       groupOf: (directory) => facts.groupOf(directory),
       recoverable: facts.recoverable.bind(facts),
       differingAccounts: (source, target) => differingAccounts(source, target, needs),

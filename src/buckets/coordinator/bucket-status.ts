@@ -5,7 +5,14 @@ import type { ObservedService } from '../../deploy/coordinator/deployment-featur
 import { deploymentOf } from '../../deploy/plan/index.ts'
 import type { BucketCopyStatus, BucketStatus } from '../contract/bucket-schemas.ts'
 import type { BucketCopy } from '../contract/layout.ts'
-import { BUCKET_QUORUM, hasLostData, intactCopies, serverReport, servingNodes } from '../plan/bucket-copies.ts'
+import {
+  BUCKET_QUORUM,
+  hasLostData,
+  intactCopies,
+  isUpToDate,
+  serverReport,
+  servingNodes,
+} from '../plan/bucket-copies.ts'
 
 type BucketProblem = NonNullable<BucketStatus['problem']>
 
@@ -48,9 +55,7 @@ function stateOf(service: ObservedService, copy: BucketCopy): Pick<BucketCopySta
   if (!report?.isServing) return { state: 'starting' }
 
   // A copy that was away answers correctly at once, with the help of another, but has yet to receive what it missed.
-  const others = servingNodes(plan, reportOf).filter((nodeId) => nodeId !== copy.nodeId)
-  const isCurrent = others.every((nodeId) => reportOf(nodeId)?.bucket?.sentTo.includes(report.serverId ?? ''))
-  return { state: isCurrent ? 'serving' : 'copying' }
+  return { state: isUpToDate(plan, copy.nodeId, reportOf) ? 'serving' : 'copying' }
 }
 
 function serverFailure({ plan, reportOf }: ObservedService, nodeId: string): string | undefined {

@@ -10,6 +10,7 @@ import {
   isReplaceable,
   nodeForCopy,
   type ReportSource,
+  reportsOn,
   withReplacement,
   withSingleCopy,
 } from '../plan/bucket-copies.ts'
@@ -69,18 +70,13 @@ export class CopyChanges implements BucketRepairs {
     const { state, reconciler } = this.#needs
     const refusal = (reason: string): DeployError =>
       new DeployError('P2P_DEPLOY_REFUSED', `Cannot ${verb} ${service}: ${reason}`, { service })
-    const reportOf: ReportSource = (nodeId) =>
-      reconciler
-        .reports()
-        .get(nodeId)
-        ?.assignments.find((each) => each.service === service)
 
     return reconciler.inTurn(async () => {
       const plan = knownPlan(state, service)
       if (!plan.bucketLayout) throw refusal(`it is not a bucket with copies. See: p2p why ${service}`)
       if (plan.nodes.length === 0) throw refusal(plan.hold?.reason ?? `it is stopped. Run p2p start ${service}`)
 
-      const next = change(plan, plan.bucketLayout, reportOf)
+      const next = change(plan, plan.bucketLayout, reportsOn(service, reconciler.reports()))
       if (typeof next === 'string') throw refusal(next)
       await state.setPlan(next)
       await reconciler.passOrRetry()

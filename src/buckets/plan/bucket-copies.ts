@@ -1,7 +1,7 @@
 /* Reads and edits the copies in a bucket's plan. */
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { standbyNodes } from '../../databases/plan/standby-nodes.ts'
-import type { AssignmentReport } from '../../deploy/model.ts'
+import type { AssignmentReport, PlanReport } from '../../deploy/model.ts'
 import type { PlanNode } from '../../deploy/plan/plan-node.ts'
 import { deploymentOf, type ServicePlan } from '../../deploy/plan/service-plan.ts'
 import { type BucketCopy, type BucketLayout, type BucketReport, copyOn, dutyOf } from '../contract/layout.ts'
@@ -12,6 +12,10 @@ export const BUCKET_QUORUM = 2
 /** Returns a node's report on the bucket's service, if the node is online. */
 export type ReportSource = (nodeId: NodeId) => AssignmentReport | undefined
 
+export function reportsOn(service: string, reports: ReadonlyMap<NodeId, PlanReport>): ReportSource {
+  return (nodeId) => reports.get(nodeId)?.assignments.find((each) => each.service === service)
+}
+
 /** Returns the report of a node's server, unless that server has yet to restart for the present layout. */
 export function serverReport(plan: ServicePlan, nodeId: NodeId, reportOf: ReportSource): BucketReport | undefined {
   const report = reportOf(nodeId)?.bucket
@@ -21,6 +25,13 @@ export function serverReport(plan: ServicePlan, nodeId: NodeId, reportOf: Report
 /** Lists the nodes that answer requests for the bucket now. */
 export function servingNodes(plan: ServicePlan, reportOf: ReportSource): NodeId[] {
   return plan.nodes.flatMap(({ nodeId }) => (serverReport(plan, nodeId, reportOf)?.isServing ? nodeId : []))
+}
+
+/** Whether the other serving copies have sent this one what it missed while it was away. */
+export function isUpToDate(plan: ServicePlan, nodeId: NodeId, reportOf: ReportSource): boolean {
+  const { serverId = '' } = serverReport(plan, nodeId, reportOf) ?? {}
+  const others = servingNodes(plan, reportOf).filter((other) => other !== nodeId)
+  return others.every((other) => reportOf(other)?.bucket?.sentTo.includes(serverId))
 }
 
 /** Whether a copy's server has started without its data, and has therefore generated another ID. */

@@ -31,6 +31,7 @@ interface LayoutFacts extends Pick<PassFacts, 'input' | 'node'> {
 export function withBuckets(planner: ReplicationPlanner): ReplicationPlanner {
   return {
     ...planner,
+    withSingleCopy,
     beforePlacement: (plan, facts) =>
       hasCopies(plan) ? stepLayout(plan, facts) : planner.beforePlacement(plan, facts),
     dueMs: (plan) => (hasCopies(plan) ? RECHECK_MS : planner.dueMs(plan)),

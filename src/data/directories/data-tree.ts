@@ -69,6 +69,11 @@ export class DataTree implements AsyncDisposable {
     return this.#request({ action: 'copy', skipped: this.#skipped }, onNote)
   }
 
+  /** Reads one folder while it is in use. No link is followed, not even on the way to the folder. */
+  folder(path: BytePath): AsyncGenerator<TreeItem> {
+    return this.#request({ action: 'folder', path })
+  }
+
   /** Reads those of the files that still exist, in order. */
   async *read(paths: readonly BytePath[]): AsyncGenerator<TreeItem> {
     for (let at = 0; at < paths.length; at += PATHS_PER_REQUEST)

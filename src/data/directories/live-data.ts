@@ -5,10 +5,10 @@ import { messageOf } from '../../base/errors.ts'
 import type { EngineFiles } from '../../runtime/index.ts'
 import { aheadArchive, aheadItems, isCopiedAhead, type MoveItem } from './copy-ahead.ts'
 import { disksOf, openTemporaryFile, removeData, skipsIn, temporaryPathIn } from './data-disks.ts'
-import { type BytePath, namesIn } from './data-entries.ts'
+import { type BytePath, bytePathOf, namesIn } from './data-entries.ts'
 import { isLeftOver, LOST_AND_FOUND } from './data-names.ts'
 import { DataSnapshot } from './data-snapshot.ts'
-import { DataTree } from './data-tree.ts'
+import { DataTree, type TreeItem } from './data-tree.ts'
 import { changesSince, type CopiedEntries, firstPass, listAll } from './first-pass.ts'
 import type { VolumeData } from './volume-data.ts'
 import { writeArchive } from './write-archive.ts'
@@ -74,6 +74,15 @@ export class LiveData {
     } finally {
       await removeData(scratch).catch(() => {})
     }
+  }
+
+  /** Reads everything below a folder, with paths that are relative to it. */
+  async *filesIn(directoryName: string, folder: string): AsyncGenerator<TreeItem> {
+    const root = this.#needs.directoryOf(directoryName)
+    const path = bytePathOf(folder)
+    await using tree = await DataTree.open(root, { engine: await this.#engineFor(directoryName) })
+    for await (const { entry, content } of tree.folder(path))
+      yield { entry: { ...entry, path: entry.path.slice(path.length + 1) }, content }
   }
 
   /** Counts the files and links, up to one more than `entriesMax`. The fingerprint changes if one is written, renamed or deleted. */

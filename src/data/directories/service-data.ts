@@ -30,7 +30,7 @@ export interface ServiceData extends OutgoingMoves, IncomingMoves, DataImports {
   has(directoryName: string): Promise<boolean>
   /** Deletes or empties a file that a stopped service can create again. @param path within its data directory */
   discardFile(directoryName: string, path: string): Promise<void>
-  readonly live: Pick<LiveData, 'archive' | 'snapshot' | 'survey' | 'sendAhead'>
+  readonly live: Pick<LiveData, 'archive' | 'filesIn' | 'snapshot' | 'survey' | 'sendAhead'>
   /** Streams the data as a tar archive. It must not change meanwhile. */
   archive(directoryName: string, onNote: (note: string) => void, options?: ArchiveOptions): AsyncIterable<Uint8Array>
   /** Lists the services that have a directory on this node, including removed services. */

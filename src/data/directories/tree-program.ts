@@ -15,6 +15,8 @@ export type TreeRequest =
   | { action: 'list'; skipped: readonly BytePath[] }
   /** Like `list`, but a file's content follows its entry. SQLite databases are copied consistently. */
   | { action: 'copy'; skipped: readonly BytePath[] }
+  /** Like `copy`, but only for what is really in one folder. Databases are ordinary files. */
+  | { action: 'folder'; path: BytePath }
   /** Sends the current entry and content of each file that still exists. */
   | { action: 'read'; paths: readonly BytePath[] }
   /** Applies a directory of changes to an earlier copy, and leaves the changes intact, so that it can be repeated. */
@@ -203,6 +205,25 @@ export async function treeProgram(): Promise<void> {
     }
   }
 
+  function sendFolder(folder: BytePath): void {
+    current = ''
+    for (const name of folder.split('/')) {
+      current = child(current, name)
+      if (!statsOf(current)?.isDirectory()) throw new Error('there is no such folder, or it is a link')
+    }
+
+    const realRoot = fs.realpathSync.native(root, 'latin1')
+    for (const [path] of walk(folder, new Set()))
+      withFile(path, (descriptor, stats) => {
+        // The service may have replaced a parent directory with a link since the walk passed it.
+        const expected = `${realRoot}/${path}`
+        const opened =
+          process.platform === 'linux' ? fs.readlinkSync(`/proc/self/fd/${descriptor}`, 'latin1') : expected
+        if (opened === expected) sendContent(descriptor, fileEntry(path, stats))
+        else send({ entry: { kind: 'skipped', path, what: 'file that was moved meanwhile' } })
+      })
+  }
+
   function list(skipped: ReadonlySet<BytePath>): void {
     const firstNames = new Map<string, BytePath>()
     for (const [path, stats] of walk('', skipped)) {
@@ -272,6 +293,7 @@ export async function treeProgram(): Promise<void> {
       if (request.action === 'list') list(new Set(request.skipped))
       else if (request.action === 'copy') await copyAll(new Set(request.skipped))
       else if (request.action === 'read') request.paths.forEach(sendFile)
+      else if (request.action === 'folder') sendFolder(request.path)
       else merge(request)
       finish()
     }

@@ -1,5 +1,5 @@
 import { lstat, mkdir, realpath, unlink } from 'node:fs/promises'
-import { basename, dirname, posix } from 'node:path'
+import { basename, dirname, join, posix } from 'node:path'
 import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
 import type { EngineFiles } from '../../runtime/index.ts'

@@ -131,7 +131,7 @@ export class ServiceMover {
   place(directory: string, route: Place): Promise<void> {
     // A new leader may repeat this.
     return this.#change(this.#userOf(directory, route.to).service, (plan) =>
-      usesDataOn(plan, route.to) && plan.data ? plan : this.#placed(plan, route),
+      usesDataOn(plan, route.to) && plan.data && !plan.bucketLayout ? plan : this.#placed(plan, route),
     )
   }
 
@@ -148,19 +148,28 @@ export class ServiceMover {
     throw new DeployError('P2P_DEPLOY_UNKNOWN_SERVICE', message, { service: directory })
   }
 
-  #placed(plan: ServicePlan, { to, from: requested }: Place): ServicePlan[] {
+  /** The other copies of a bucket would bring its previous objects back, so it continues with one. */
+  #withOneCopy(plan: ServicePlan, to: NodeId): ServicePlan {
+    if (!plan.bucketLayout) return plan
+    const kept = usesDataOn(plan, to) ? to : plan.bucketLayout.kept
+    return this.#needs.reconciler.replication.withSingleCopy?.(plan, kept) ?? plan
+  }
+
+  #placed(current: ServicePlan, { to, from: requested }: Place): ServicePlan[] {
+    const plan = this.#withOneCopy(current, to)
     const { service } = plan
     if (usesDataOn(plan, to)) {
       if (requested === undefined) return [plan]
       throw refusalError(service, `it is already on ${to}, which holds the unused data. Omit --from`)
     }
-    const group = groupPlans(service, this.#needs.state.plans()) ?? [plan]
+    const plans = this.#needs.state.plans().map((each) => (each.service === service ? plan : each))
+    const group = groupPlans(service, plans) ?? [plan]
     const places = group.flatMap(({ data = [], nodes }) => [...data, ...nodes])
     // A stopped service without data is on no node.
     if (places.length === 0 && !plan.job) return [{ ...plan, data: [{ nodeId: to, instances: 1 }] }]
     const from = requested ?? onlyPlace(plan, group)
     const instances = [...(plan.data ?? []), ...plan.nodes].find(({ nodeId }) => nodeId === from)?.instances ?? 1
-    return (from === to ? [plan] : this.#plansAfterMove({ service, from, to })).map((moved) => {
+    return (from === to ? [plan] : this.#plansAfterMove({ service, from, to }, undefined, plans)).map((moved) => {
       const elsewhere = moved.data?.filter(({ nodeId }) => nodeId !== to) ?? []
       return moved.service === service ? { ...moved, data: [...elsewhere, { nodeId: to, instances }] } : moved
     })

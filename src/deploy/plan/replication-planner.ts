@@ -18,6 +18,8 @@ export interface ReplicationPlanner {
   afterRecovery(replication: Replication, wallMs: number): Replication
   /** Returns the roles that must be stored before a node replaces the data of a held database. */
   beforeSwap(replication: Replication, wallMs: number): Replication
+  /** Gives up all copies of a bucket except one, before that gets other data. */
+  withSingleCopy?(plan: ServicePlan, nodeId: NodeId): ServicePlan
 }
 
 export interface PassFacts {

@@ -39,9 +39,12 @@ import { handOver, handOverSteps, afterDatabaseRollout } from '../../databases/c
 import { variableRules } from '../../deploy/coordinator/variables/variable-rules.ts'
 import type { SecretStore } from '../../deploy/secrets/secret-store.ts'
 import { KeepOperations } from '../../deploy/coordinator/written/keep-operation.ts'
+import type { VolumeImporting } from '../../buckets/contract/volume-import.ts'
+import { VolumeImports, type VolumeImportsNeeds } from '../../buckets/coordinator/volume-imports.ts'
 
 export interface OperationsNeeds
   extends Omit<OperationRunnerNeeds, 'holds' | 'serviceRules' | 'describe' | 'restoreCommands' | 'withChecks'>,
+    Pick<VolumeImportsNeeds, 'random' | 'calls' | 'identity'>,
     Pick<DataStepNeeds, 'mover' | 'copies'>,
     Pick<ServiceStepNeeds, 'artifacts' | 'releaseLog'> {
   partialChanges: PartialChanges
@@ -67,7 +70,7 @@ export function createOperations(needs: OperationsNeeds): {
   replacements: DataReplacements
   changes: ServiceChanges
   imports: Imports
-  operations: Operations & Drains & ServiceRoutes & Restores & Repairs & DataKeeping
+  operations: Operations & Drains & ServiceRoutes & Restores & Repairs & DataKeeping & VolumeImporting
 } {
   const { orchestrator, records, backups, router } = needs
   const holds = new Holds(needs)
@@ -132,6 +135,8 @@ export function createOperations(needs: OperationsNeeds): {
   runner.register(backups.handlers)
   const keeping = new KeepOperations({ ...needs, runner })
   runner.register(keeping.handlers)
+  const volumeImports = new VolumeImports({ ...needs, runner })
+  runner.register(volumeImports.handlers)
   const replacements = new DataReplacements({ ...needs, runner })
   const operations = {
     list: () => runner.list(),
@@ -140,6 +145,7 @@ export function createOperations(needs: OperationsNeeds): {
     cancel: (id, cancellation) => runner.cancel(id, cancellation),
     routeAfter: (...request) => changes.routeAfter(...request),
     keepData: (...request) => keeping.keepData(...request),
+    importVolume: (...request) => volumeImports.importVolume(...request),
     moveProblem: (route) => needs.visits.moveProblem(route),
     ...createDrains(needs, runner, (...drain) => [...handOverSteps(...drain), ...bucketHandOverSteps(...drain)]),
     ...createRestores(backups, replacements),
@@ -148,7 +154,7 @@ export function createOperations(needs: OperationsNeeds): {
         { plans: needs.state.plans(), directories: backups.list(), reports: needs.reconciler.reports() },
         request,
       ),
-  } satisfies Operations & ServiceRoutes & Repairs & DataKeeping
+  } satisfies Operations & ServiceRoutes & Repairs & DataKeeping & VolumeImporting
   return { runner, replacements, changes, imports, operations }
 }
 

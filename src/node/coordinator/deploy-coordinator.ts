@@ -94,6 +94,7 @@ import { variableSetOf } from '../../deploy/coordinator/variables/stored-variabl
 import { isDatabase } from '../../databases/engines/recognition.ts'
 import type { BucketFormOf } from '../../buckets/contract/bucket-form.ts'
 import { chooseBucketForm } from '../../buckets/coordinator/choose-bucket-form.ts'
+import type { VolumeImporting } from '../../buckets/contract/volume-import.ts'
 
 export interface DeployCoordinatorNeeds extends Pick<ClusterUpgradesNeeds, 'prepareRestart'> {
   clock: Clock
@@ -130,7 +131,7 @@ export interface DeployCoordinator extends Component {
   readonly deletions: ProjectDeletions
   readonly previews: Previews
   readonly proposals: Proposals
-  readonly operations: Operations & Drains & ServiceRoutes & Restores & Repairs & DataKeeping
+  readonly operations: Operations & Drains & ServiceRoutes & Restores & Repairs & DataKeeping & VolumeImporting
   /** For the features that are created elsewhere. They register their steps before {@link startOperations}. */
   readonly runner: OperationRunner
   /** Resumes the stored operations and accepts new ones. They need the hosts, which are loaded after this component has started. */
@@ -342,6 +343,9 @@ export function createDeployCoordinator(
   const partialChanges = new PartialChanges({ ...shared, ...variableNeeds, artifacts })
   const { runner, replacements, changes, imports, operations } = createOperations({
     ...shared,
+    random: needs.random,
+    calls: needs.calls,
+    identity,
     partialChanges,
     releaseLog: records.releaseLog,
     features,

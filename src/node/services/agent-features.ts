@@ -7,6 +7,7 @@ import { NodeReplicas, type NodeReplicasNeeds, replicaDuty } from '../../databas
 import { withCurrentLibrary } from '../../databases/engines/library.ts'
 import type { AgentFeatures } from '../../deploy/index.ts'
 import type { ServiceDefinition } from '../../service/index.ts'
+import { volumeImportMethods } from '../../buckets/agent/objects/import-methods.ts'
 
 interface RealNode extends Pick<NodeReplicasNeeds, 'enforceRoutes'>, Pick<BucketRunnerNeeds, 'useAddress'> {
   stateDirectory: string
@@ -24,7 +25,12 @@ export function agentFeatures(node?: RealNode): AgentFeatures {
       const backups = node && createBackupAgent({ ...needs, stateDirectory: node.stateDirectory })
       const databases = new NodeDatabases({ ...needs, restorer: backups?.restorer })
       return {
-        methods: { ...backups?.methods, ...node?.buildMethods, ...databaseMethods(needs.membership, databases) },
+        methods: {
+          ...backups?.methods,
+          ...node?.buildMethods,
+          ...volumeImportMethods(needs),
+          ...databaseMethods(needs.membership, databases),
+        },
         dumps: databases,
         load: async () => backups?.load(),
         stop: async () => backups?.stop(),

@@ -14,6 +14,7 @@ const SENTENCES: Readonly<Record<string, string>> = {
   'POST /api/deployments/{service}/move': 'moved {} to another node',
   'POST /api/deployments/{service}/data/export': 'started an export of the data of {}',
   'POST /api/deployments/{service}/data/import': 'started an import of the data of {}',
+  'POST /api/buckets/{service}/import': 'started to copy a volume into {}',
   'POST /api/data/{service}/{id}/restore': 'restored the unused data {}',
   'DELETE /api/data/{service}/{id}': 'deleted the unused data {}',
   'DELETE /api/nodes/{id}': 'removed {} from the cluster',

@@ -413,6 +413,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
   ['force the failover of a database', ADMINS, ['POST /api/databases/{service}/failover']],
   ["rebuild a bucket's copy", OPERATORS, ['POST /api/buckets/{service}/rebuild']],
   ['give up two copies of a bucket', ADMINS, ['POST /api/buckets/{service}/recover']],
+  ['copy a volume into a bucket', ADMINS, ['POST /api/buckets/{service}/import']],
   ['move written data into volumes', OPERATORS, ['POST /api/deployments/{service}/data/keep']],
   ['list unused data', OPERATORS, ['GET /api/data']],
   [
@@ -568,6 +569,9 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['deploy_agent/read_data', { ...NAMED, entries: 0, offset: 0 }],
       ['deploy_agent/read_files', { ...NAMED, entries: 0, offset: 0 }],
       ['deploy_agent/read_upload', { upload: '00000000-0000-4000-8000-000000000000' }],
+      ['deploy_agent/offer_volume', { directory: 'x', folder: 'x', reader: 'x' }],
+      ['deploy_agent/read_volume', { ticket: 'x' }],
+      ['deploy_agent/import_volume', { bucket: 'x', source: 'x', ticket: 'x', prefix: '' }],
       ['deploy_agent/renew_lease', { id: 'x' }],
       ['deploy_agent/restore_copy', COPY],
       ['deploy_agent/inspect_written', { service: 'x' }],

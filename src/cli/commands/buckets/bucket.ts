@@ -10,6 +10,7 @@ import { connect, type Session } from '../../../client/session/connect.ts'
 import { BUCKET_ARGUMENT, findBucket } from '../../../client/session/find-database.ts'
 import { facts, show, table } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
+import { registerImport } from './bucket-import.ts'
 
 type ShownBucket = NonNullable<ApiDeploymentStatus['bucket']>
 
@@ -24,11 +25,13 @@ These commands are for services with the key "bucket" in p2p.yaml.
 
 Examples:
   p2p bucket status shop-files
+  p2p bucket import shop-files uploads/avatars --prefix avatars
   p2p bucket rebuild shop-files worker-2
   p2p bucket recover shop-files --accept-loss
 `,
   )
   statusCommand(command).action(wrap(status))
+  registerImport(command, wrap)
   rebuildCommand(command).action(wrap(rebuild))
   recoverCommand(command).action(wrap(recover))
 }

@@ -82,6 +82,9 @@ export class KeepOperations implements DataKeeping {
   async keepData(service: string, from: string | undefined, by: string): Promise<OperationStatus> {
     const { state, reconciler, runner, records, partialChanges } = this.#needs
     requireUpgradedCoordinators(reconciler.planNodes(), 'keptPaths')
+    if (deploymentOf(knownPlan(state, service)).bucket)
+      throw keepRefusal(service, 'it is a bucket, which keeps its objects without a volume')
+
     const { data, hasOthers } = await this.#findData(service, from)
     const target = targetOf(deploymentOf(knownPlan(state, service)))
 

@@ -291,6 +291,11 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     init: jsonBody({ names: ['shop'], action: 'run' }),
     status: 202,
   }),
+  'POST /api/buckets/{service}/import': () => ({
+    path: '/api/buckets/shop/import',
+    init: jsonBody({ volume: 'uploads' }),
+    status: 202,
+  }),
   'POST /api/deployments/{service}/data/keep': () => ({
     path: '/api/deployments/shop/data/keep',
     init: jsonBody({}),

@@ -478,6 +478,7 @@ export function stubOperations(
     planRestore: () => ({ backups: {}, services: [], consequences: [], summary: '', warnings: [] }),
     restore: async () => OPERATION,
     keepData: async () => OPERATION,
+    importVolume: async () => OPERATION,
     upgradeData: async () => OPERATION,
     restoreDirectory: async () => ({
       id: '1',

@@ -1,0 +1,108 @@
+/* Real Garage servers without a node, and a client whose signatures come from aws4fetch. */
+import assert from 'node:assert/strict'
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { type IncomingMessage, request } from 'node:http'
+import { join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
+import { AwsV4Signer } from 'aws4fetch'
+import { GARAGE } from '../../../scripts/parts.ts'
+import { accessKeyIdOf } from '../../../src/base/secrets/access-key-id.ts'
+import { BUCKET_SECRETS } from '../../../src/base/services/buckets.ts'
+import { adminTokenOf, bucketSpec } from '../../../src/buckets/agent/bucket-spec.ts'
+import { GarageAdmin } from '../../../src/buckets/agent/garage-admin.ts'
+import { startAlone } from '../../../src/buckets/agent/garage-layout.ts'
+import { setUpBucket } from '../../../src/buckets/agent/set-up-bucket.ts'
+import { bucketManifest } from '../../../src/buckets/coordinator/bucket-manifest.ts'
+import type { ServiceSpec, ServiceState } from '../../../src/runtime/index.ts'
+import { freePort } from '../../support/free-port.ts'
+import { type Cleanup, eventually } from './node-process.ts'
+
+const SECRET = 'a1'.repeat(32)
+
+export function specOf(name: string, quotaMb?: number): ServiceSpec {
+  const manifest = bucketManifest({ access: 'private', ...(quotaMb && { quotaMb }) }, 'program')
+  const secrets: ServiceSpec['secrets'] = { [BUCKET_SECRETS.admin]: 'admin', [BUCKET_SECRETS.key]: SECRET }
+  return { name, manifest, secrets } as ServiceSpec
+}
+
+/** Stands in for a node's `ServiceHost`. Each server keeps its data in the folder with its name. */
+export class GarageHost {
+  readonly #root: string
+  readonly #servers = new Map<string, { child: ChildProcess; ports: Record<string, number> }>()
+
+  constructor(cleanup: Cleanup, root: string) {
+    this.#root = root
+    cleanup.after(() => Promise.all([...this.#servers.keys()].map((name) => this.remove(name))))
+  }
+
+  /** Starts a bucket with one copy, as a node would. */
+  async serve(plain: ServiceSpec): Promise<void> {
+    const spec = bucketSpec(plain, 'node')
+    await this.deploy(spec)
+    await startAlone(this.#adminOf(spec))
+    await setUpBucket(this.#adminOf(spec), spec, true)
+  }
+
+  async deploy(spec: ServiceSpec): Promise<void> {
+    const data = join(this.#root, spec.name)
+    const ports: Record<string, number> = { s3: await freePort(), rpc: await freePort(), admin: await freePort() }
+    const text = (spec.manifest.exec?.files?.['garage.toml'] ?? '')
+      .replaceAll('{data}', data)
+      .replace(/\{(?:port|secret):(.+?)\}/g, (_, name: string) => String(ports[name] ?? spec.secrets[name]))
+    mkdirSync(data, { recursive: true })
+    writeFileSync(`${data}.toml`, text)
+
+    const child = spawn(GARAGE, ['-c', `${data}.toml`, 'server'], { stdio: 'ignore' })
+    this.#servers.set(spec.name, { child, ports })
+    const admin = this.#adminOf(spec)
+    await eventually(() => admin.health().catch(() => undefined), Boolean)
+  }
+
+  async remove(name: string): Promise<void> {
+    const { child } = this.#servers.get(name) ?? {}
+    this.#servers.delete(name)
+    if (child?.kill('SIGKILL')) await once(child, 'exit')
+  }
+
+  states(): ServiceState[] {
+    const states = [...this.#servers].map(([name, { ports }]) => ({ name, instances: [{ state: 'running', ports }] }))
+    return states as unknown as ServiceState[]
+  }
+
+  portOf(name: string, port = 's3'): number {
+    return this.#servers.get(name)?.ports[port] ?? assert.fail(`${name} is not running`)
+  }
+
+  /** Sends a presigned request, which must succeed. Garage takes `x-amz-` parameters for headers. */
+  async send(
+    name: string,
+    method: string,
+    key: string,
+    { query = {}, headers = {}, body }: { query?: object; headers?: Record<string, string>; body?: Buffer } = {},
+  ): Promise<{ headers: IncomingMessage['headers']; body: Buffer }> {
+    const port = this.portOf(name)
+    const url = `http://127.0.0.1:${port}/?${new URLSearchParams({ ...query }).toString()}`
+    const credentials = { accessKeyId: accessKeyIdOf(SECRET), secretAccessKey: SECRET }
+    const signer = new AwsV4Signer({ ...credentials, url, method, service: 's3', region: 'auto', signQuery: true })
+    signer.encodedPath = `/s3.app/${encodeURIComponent(key)}`
+    const path = signer.encodedPath + (await signer.sign()).url.search
+
+    const outgoing = request({ host: '127.0.0.1', port, method, path, headers, agent: false }).end(body)
+    const [response] = (await once(outgoing, 'response')) as [IncomingMessage]
+    const received = await buffer(response)
+    assert.ok(Number(response.statusCode) < 300, `${method} ${key}: ${received.toString('utf8', 0, 500)}`)
+    return { headers: response.headers, body: received }
+  }
+
+  async keys(name: string): Promise<string[]> {
+    const { body } = await this.send(name, 'GET', '', { query: { 'encoding-type': 'url' } })
+    assert.match(body.toString(), /<IsTruncated>false/)
+    return [...body.toString().matchAll(/<Key>(.*?)</g)].map(([, key = '']) => decodeURIComponent(key))
+  }
+
+  #adminOf(spec: ServiceSpec): GarageAdmin {
+    return new GarageAdmin(this.portOf(spec.name, 'admin'), adminTokenOf(spec), new AbortController().signal)
+  }
+}

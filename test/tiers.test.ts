@@ -48,7 +48,7 @@ test('every path in the scripts and workflows matches a file, and so does each a
   const top = '(?:\\.ci|bench|bin|dashboard|docs|examples|scripts|services|src|templates|test)'
   const path = new RegExp(`(?<![\\w./$}-])(?:${top}|\\{${top}[\\w,/]*\\})/[\\w./*{},-]*[\\w/*}](?![\\w$])`, 'g')
   // Placeholders, and paths inside a built package.
-  const isElsewhere = /TIER|^bin\/(p2p|node|bwrap|etcd|actionlint|weed|traefik|postgres|mysqld|valkey-server)$/
+  const isElsewhere = /TIER|^bin\/(p2p|node|bwrap|etcd|actionlint|weed|garage|traefik|postgres|mysqld|valkey-server)$/
   const files = filesOf(['scripts/**/*.{ts,mjs}', '.github/workflows/*.yml', '.ci/run'])
   const unmatched = files.flatMap((file) =>
     (readFileSync(join(root, file), 'utf8').match(path) ?? [])

@@ -82,6 +82,9 @@ export const SEAWEEDFS = join(condaFolder('seaweedfs'), 'bin/weed')
 /** The server of buckets. */
 export const GARAGE = join(condaFolder('garage'), 'bin/garage')
 
+/** The AWS SDK for JavaScript in `node_modules`, and boto3 and django-storages in `python`. */
+export const S3_CLIENTS = join(PARTS_DIRECTORY, 's3-clients')
+
 export const TRAEFIK = join(condaFolder('traefik'), 'bin/traefik')
 
 /** Directory of `gitea`. */
@@ -643,6 +646,14 @@ export const PARTS: readonly Part[] = [
     debianPackages: ['maven', 'default-jdk-headless', 'unzip'],
   },
   {
+    name: 's3 clients',
+    tier: 'listed',
+    usedBy: 'buckets',
+    isThere: () => existsSync(S3_CLIENTS),
+    debianPackages: ['python3-pip'],
+    build: fetchS3Clients,
+  },
+  {
     name: 'django wheels',
     tier: 'listed',
     usedBy: 'the tutorial and the guides',
@@ -745,6 +756,16 @@ function fetchTemplatePackages(name: string): void {
   const script = `${npm} install --package-lock-only; ${npm} ci --cache npm-cache; rm -r node_modules package.json`
   const { status } = spawnSync('sh', ['-ec', script], { cwd: partial, stdio: ['ignore', 'ignore', 'inherit'] })
   if (status === 0) renameSync(partial, templatePackages(name))
+}
+
+function fetchS3Clients(): void {
+  const partial = `${S3_CLIENTS}.partial`
+  mkdirSync(partial, { recursive: true })
+  const sdk = ['client-s3', 'lib-storage', 's3-request-presigner'].map((name) => `@aws-sdk/${name}`)
+  const script = `npm install --prefix . --no-audit --no-fund --ignore-scripts --loglevel=error ${sdk.join(' ')}
+    /usr/bin/python3 -m pip install --quiet --no-compile --target python boto3 django-storages`
+  const { status } = spawnSync('sh', ['-ec', script], { cwd: partial, stdio: ['ignore', 'ignore', 'inherit'] })
+  if (status === 0) renameSync(partial, S3_CLIENTS)
 }
 
 function installPackages(parts: readonly Part[]): void {

@@ -111,8 +111,9 @@ export class HostTable {
 }
 
 /** Returns all hosts of a plan, without the placeholders for older gateways. */
-export function hostsOf({ hosts, guardedHosts = [], newerHosts = [] }: GatewayPlan): Host[] {
-  return [...new Map([...hosts, ...guardedHosts, ...newerHosts].map((host) => [formatHost(host), host])).values()]
+export function hostsOf({ hosts, guardedHosts = [], newerHosts = [], bucketHosts = [] }: GatewayPlan): Host[] {
+  const all = [...hosts, ...guardedHosts, ...newerHosts, ...bucketHosts]
+  return [...new Map(all.map((host) => [formatHost(host), host])).values()]
 }
 
 /** Strips the host's path from a request target: `/api/a?b` becomes `/a?b`, and `/api?b` becomes `/?b`. */

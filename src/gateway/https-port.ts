@@ -12,3 +12,10 @@ export function httpsPortOf(gateway: Gateway): string {
 export function isBehindProxy({ trustedProxies, proxyProtocol }: Gateway): boolean {
   return trustedProxies.length > 0 || proxyProtocol !== undefined
 }
+
+/** @param isCertified whether the name has or will get a certificate that clients trust. An HTTP proxy is assumed to have one */
+export function originAt(gateway: Gateway | undefined, name: string, isCertified: boolean): string {
+  if (!gateway) return `${isCertified ? 'https' : 'http'}://${name}`
+  if (isCertified || gateway.trustedProxies.length > 0) return `https://${name}${httpsPortOf(gateway)}`
+  return gateway.httpPort === 80 || isBehindProxy(gateway) ? `http://${name}` : `http://${name}:${gateway.httpPort}`
+}

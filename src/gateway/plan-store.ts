@@ -91,5 +91,5 @@ export class PlanStore {
 
 /** Returns the parts of a plan that decide who may reach what. The other parts change with every delivery. */
 function rulesOf(plan: GatewayPlan | undefined): string {
-  return JSON.stringify([plan?.gateway, plan?.hosts, plan?.guardedHosts, plan?.newerHosts])
+  return JSON.stringify([plan?.gateway, plan?.hosts, plan?.guardedHosts, plan?.newerHosts, plan?.bucketHosts])
 }

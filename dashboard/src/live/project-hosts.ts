@@ -24,6 +24,10 @@ export function redirectsOf(sites: readonly ApiHost[], hosts: readonly ApiHost[]
   )
 }
 
+export function isBucket({ status }: ShownService): boolean {
+  return status?.deployment.bucket !== undefined
+}
+
 export function isDatabase({ status }: ShownService): boolean {
   return status?.deployment.database !== undefined || DATABASE_IMAGE.test(status?.container?.image ?? '')
 }

@@ -17,7 +17,15 @@ export interface ShownService extends ServiceSummary {
   reason: string
 }
 
-const COPY_TONES = { changing: 'busy', unprotected: 'warn', 'no-standby': 'bad', 'no-primary': 'bad' } as const
+const COPY_TONES = {
+  changing: 'busy',
+  unprotected: 'warn',
+  'no-standby': 'bad',
+  'no-primary': 'bad',
+  down: 'bad',
+  degraded: 'warn',
+  full: 'warn',
+} as const
 
 type ShownState = Pick<ShownService, 'tone' | 'word'>
 
@@ -78,7 +86,7 @@ function stateOf(
   if (rollout === 'failed' && summary.running === 0) return { tone: 'bad', word: 'failed to start' }
   if (summary.wanted === 0) return { tone: trouble?.tone ?? 'off', word: 'stopped' }
 
-  const copyProblem = replicationOf(status)?.problem
+  const copyProblem = replicationOf(status)?.problem ?? status?.bucket?.problem
   if (copyProblem) return { tone: COPY_TONES[copyProblem.kind], word: counts }
 
   if (trouble) return problemState(summary, trouble, counts)
@@ -90,8 +98,12 @@ function replicationOf(status: ApiDeploymentStatus | undefined): ApiDeploymentSt
   return status?.deployment.database?.copies ? status.replication : undefined
 }
 
-/** Counts the healthy instances, or the working copies of a replicated database. */
+/** Counts the healthy instances, or the working copies of a replicated database or bucket. */
 function countsText({ healthy, wanted }: ServiceSummary, status: ApiDeploymentStatus | undefined): string {
+  const bucketCopies = status?.deployment.bucket?.copies
+  const serving = status?.bucket?.copies.filter(({ state }) => state === 'serving')
+  if (bucketCopies && serving) return `${serving.length} of ${bucketCopies} copies`
+
   const replication = replicationOf(status)
   if (!replication) return `${healthy} of ${wanted}`
 

@@ -8,6 +8,7 @@ import { PageHeader } from '../components/page-header.tsx'
 import { DeployButton } from '../components/deploy/deploy.tsx'
 import { Empty } from '../components/empty.tsx'
 import { ServiceAddresses } from '../components/hosts/host-links.tsx'
+import { BucketFacts } from '../components/services/bucket-facts.tsx'
 import { DatabaseFacts } from '../components/services/databases.tsx'
 import { Instances } from '../components/services/instances.tsx'
 import { PageLoading } from '../components/loading.tsx'
@@ -242,6 +243,7 @@ function Now({
     <>
       {status && <JobRuns status={status} />}
       {status && <DatabaseFacts status={status} />}
+      {status && <BucketFacts status={status} />}
       <ShortLog of={{ service: name }} />
       <Instances service={name} status={status} />
       <BackupSummary of={({ services }) => services.includes(name)} />

@@ -77,7 +77,8 @@ export function registerDatabaseRoutes(app: App, needs: RouteNeeds): void {
     handler: async ({ body, params, rights }) => {
       const project = projectForLimits(rights, params.project, body.service)
       const { singleCopyReason, ...chosen } = bucketFormOf()(toCamelCase(body), project)
-      return { ...chosen, single_copy_reason: singleCopyReason }
+      const origin = body.hostname && needs.gatewayAdmin?.originOf(body.hostname)
+      return { ...chosen, origin, single_copy_reason: singleCopyReason }
     },
   })
 

@@ -6,6 +6,7 @@ import type { ClusterBackups } from './cluster-backups.ts'
 import { directoriesNamed, planRestore, type RestoreFacts, type RestorePart } from './plan-restore.ts'
 import { mayBeForeign } from './backup-records.ts'
 import { restorePoints } from './restore-points.ts'
+import { isPreview } from '../../deploy/plan/plan-node.ts'
 
 /** Turns requests for restores into operations. */
 export function createRestores(backups: ClusterBackups, replacements: DataReplacements): Restores {
@@ -25,7 +26,9 @@ export function createRestores(backups: ClusterBackups, replacements: DataReplac
     const facts = backups.restoreFacts()
     const named = (name: string): string[] => (isExact ? [name] : directoriesNamed(facts, name))
     const { name, into, without_isolation: withoutIsolation } = request
-    const { parts, ...texts } = planRestore(facts, request, named(name), into === undefined ? into : named(into))
+    const targets = into === undefined ? into : named(into)
+    const sources = withoutPreviewBuckets(facts, named(name), name, targets)
+    const { parts, ...texts } = planRestore(facts, request, sources, targets)
     if (limit) for (const part of parts) requireOwn(part, facts, limit)
     for (const part of parts) backups.requireRestorable(part)
     const replaced = parts.map(
@@ -62,4 +65,16 @@ export function createRestores(backups: ClusterBackups, replacements: DataReplac
       return backups.restoreStatus(id)
     },
   }
+}
+
+/** No login covers a preview's bucket, and a branch can make it public, so it gets a backup only if the request names the bucket. */
+export function withoutPreviewBuckets(
+  { directories }: RestoreFacts,
+  sources: string[],
+  named: string,
+  targets: readonly string[] = [],
+): string[] {
+  const receivers = targets.flatMap((name) => directories.get(name)?.deployment ?? [])
+  if (!receivers.some(isPreview)) return sources
+  return sources.filter((name) => name === named || !directories.get(name)?.deployment.bucket)
 }

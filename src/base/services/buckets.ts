@@ -27,3 +27,29 @@ export const BUCKET_PORT = 's3'
 
 export const BUCKET_DEADLINE_MS = 120_000
 export const BUCKET_QUOTA_MB_MAX = 2 ** 30
+
+/** Garage accepts only a secret access key of this many hexadecimal digits. */
+export const BUCKET_SECRET_DIGITS = 64
+
+/** What the gateways have to know of a deployed bucket. */
+export interface DeployedBucket {
+  service: string
+  isPublic: boolean
+  /** The services of its project, other than buckets. */
+  apps: readonly string[]
+}
+
+type Access = { access: (typeof BUCKET_ACCESS)[number] } | undefined
+
+export function becomesPublic(before: Access, after: Access): boolean {
+  return before?.access === 'private' && after?.access === 'public'
+}
+
+export function publicationText(service: string): string {
+  return `${service} is no longer private: anyone can read its objects, including those that it already has`
+}
+
+/** Recognises a bucket in a project's request, which names its bundle only by a digest. It is not for decisions about access. */
+export function requestsBucket({ request }: { request: { secrets?: object | undefined } }): boolean {
+  return BUCKET_SECRETS.admin in (request.secrets ?? {}) && BUCKET_SECRETS.key in (request.secrets ?? {})
+}

@@ -6,6 +6,7 @@ import { DATABASE_FORM, DATABASE_FORM_REQUEST } from '../../databases/contract/d
 import { BUCKET } from './bucket-schemas.ts'
 
 export const BUCKET_FORM_REQUEST = DATABASE_FORM_REQUEST.omit({ kind: true, version: true }).extend({
+  hostname: describe(z.string().max(253).optional(), 'Asks for its `origin`'),
   options: z.strictObject({
     access: BUCKET.shape.access,
     copies: BUCKET.shape.copies,
@@ -14,6 +15,7 @@ export const BUCKET_FORM_REQUEST = DATABASE_FORM_REQUEST.omit({ kind: true, vers
 })
 
 export const BUCKET_FORM = DATABASE_FORM.extend({
+  origin: describe(z.string().optional(), 'The endpoint for S3 clients, such as `https://files.shop.example`'),
   manifest: describe(z.record(z.string(), z.unknown()), 'The keys of manifest.json that run the bucket'),
 })
 

@@ -36,6 +36,7 @@ import { unlessMissing } from '../../client/session/unless-missing.ts'
 import type { ProjectFlags } from '../../project-file/project/project-flags.ts'
 import type { ProjectFileService, Project } from '../../project-file/project/project.ts'
 import { withSharedLists } from '../../project-file/project/uploads.ts'
+import { requestsBucket } from '../../base/services/buckets.ts'
 
 type PlanFlags = ProjectFlags & FlagsOf<typeof withConnection> & FlagsOf<typeof withOutput>
 
@@ -104,13 +105,15 @@ export async function deployProject(
   if (project.preview) exitCode = await waitUntilSeeded(cli, session, project.name)
   else if (addsData) await reportNewBackups(cli, session, project.name, withVolumes)
   if (exitCode !== 0) return exitCode
+  // A bucket has no page to open.
+  const services = body.services.filter((each) => !requestsBucket(each)).map(({ service }) => service)
   if (withNewAccess.length > 0) {
     const { hosts } = await session.call('GET /api/hosts')
     const added = hosts.filter(({ service = '' }) => routed.includes(service))
+    added.sort((a, b) => Number(services.includes(b.service ?? '')) - Number(services.includes(a.service ?? '')))
     if (routed.length > 0) cli.stderr.write(await hostAdvice(cli, session, added))
     cli.stderr.write(loginWarnings(hosts, withNewAccess))
   }
-  const services = body.services.map(({ service }) => service)
   const summary = await Promise.all([
     project.preview ? '' : lossLine(session, project.name),
     addressLines(session, services),

@@ -528,8 +528,10 @@ export const DEPLOY_PLAN = z
     ),
     comparison: describe(COMPARISON.optional(), 'Only if one service of a project is changed on its own'),
     confirmations: describe(
-      z.array(z.object({ code: z.enum(['SPLITS_DATA', 'EMPTY_VOLUMES']), message: z.string() })).optional(),
-      'What a user should agree to first. `SPLITS_DATA` is also a warning; `EMPTY_VOLUMES` is also a refusal, until `empty_volumes` is set. Absent before 3.5',
+      z
+        .array(z.object({ code: z.enum(['SPLITS_DATA', 'EMPTY_VOLUMES', 'PUBLISHES_BUCKET']), message: z.string() }))
+        .optional(),
+      'What a user should agree to first. `SPLITS_DATA` and `PUBLISHES_BUCKET` are also warnings; `EMPTY_VOLUMES` is also a refusal, until `empty_volumes` is set. Absent before 3.5',
     ),
     warnings: z.array(z.string()),
     notes: describe(

@@ -38,6 +38,7 @@ export interface Remarks {
   /** What is wrong with the request itself. */
   invalid?: readonly string[]
   refusals?: DeployPlan['refusals']
+  confirmations?: DeployPlan['confirmations']
   warnings?: readonly string[]
   notes?: readonly string[]
 }

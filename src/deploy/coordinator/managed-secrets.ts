@@ -8,6 +8,7 @@ import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 import type { Reconciler } from './reconciler.ts'
 import type { StoredOrchestrator } from './stored-orchestrator.ts'
 import { brokenUrlWarnings } from './url-secrets.ts'
+import { BUCKET_SECRET_DIGITS, BUCKET_SECRETS } from '../../base/services/buckets.ts'
 
 export interface ManagedSecretsNeeds {
   store: SecretStore
@@ -40,6 +41,7 @@ export class ManagedSecrets implements Secrets {
   async setAll(values: readonly SecretValue[], by: string, mode: SecretMode = 'rollout'): Promise<SecretFacts[]> {
     const { store, orchestrator, reconciler, renew } = this.#needs
     const results = await reconciler.inTurn(async () => {
+      for (const value of values) this.#requireValidBucketKey(value)
       const changes = values.map(({ name, value }) => ({
         name,
         ...(store.isLatest(name, value) && { isUnchanged: true as const }),
@@ -60,6 +62,17 @@ export class ManagedSecrets implements Secrets {
         by,
       )
     return results
+  }
+
+  /** The apps would get a key that their bucket cannot accept. */
+  #requireValidBucketKey({ name, value }: SecretValue): void {
+    const { orchestrator, state } = this.#needs
+    const users = orchestrator.usersOf(name).map((service) => deploymentOf(state.plan(service) as ServicePlan))
+    const owner = users.find(({ bucket, secrets }) => bucket && secrets[BUCKET_SECRETS.key] === name)
+    if (!owner || (value.length === BUCKET_SECRET_DIGITS && /^[\da-f]+$/i.test(value))) return
+
+    const message = `${name} is the key of the bucket ${owner.service}, so it must be ${BUCKET_SECRET_DIGITS} hexadecimal digits. Run: openssl rand -hex 32 | p2p secrets set ${name}`
+    throw new DeployError('P2P_DEPLOY_INVALID', message, { name })
   }
 
   #warningsOf({ name, value }: SecretValue): Pick<SecretFacts, 'warnings'> {

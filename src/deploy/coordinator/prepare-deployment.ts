@@ -37,7 +37,9 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     ...findings.planned,
     changes: listChanges(input, change, findings),
     refusals: collectRefusals(input, change, findings),
-    confirmations: [...(findings.group.confirmations ?? []), ...findings.sharedData.confirmations],
+    confirmations: [findings.group, findings.sharedData, ...findings.featureRemarks].flatMap(
+      (remarks) => remarks.confirmations ?? [],
+    ),
     warnings: collectWarnings(input, change, findings),
   }
   const notes = collectNotes(input, change, findings)

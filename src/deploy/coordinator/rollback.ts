@@ -18,6 +18,7 @@ import { abandonedVolumes } from './volume-checks.ts'
 import { withCurrentVariables } from './variables/inheritance.ts'
 import { checkClusterSecrets } from './cluster-secrets.ts'
 import { withCurrentKeptPaths } from '../plan/kept-paths.ts'
+import { becomesPublic, publicationText } from '../../base/services/buckets.ts'
 
 interface RollbackNeeds extends DeploymentPreviewNeeds {
   /** Number of versions of each service for which the bundle is retained. */
@@ -204,6 +205,7 @@ export function restoredAccess(
   const uses = Object.values(result.uses ?? {}).filter((use) => !Object.values(current.uses ?? {}).includes(use))
   return [
     ...ofSecrets,
+    ...(becomesPublic(current.bucket, result.bucket) ? [publicationText(service)] : []),
     ...missingGrants(result.granted, current.granted).map((grant) => `${service} is granted ${grant} again`),
     ...uses.map((use) => `${service} can reach ${use} again`),
   ]
@@ -245,9 +247,10 @@ function versionIn({ secretVersions = {} }: Deployment, secret: string): number 
   return ownValue(secretVersions, secret) ?? 0
 }
 
-/** A database and its apps must agree on a password, so the rollback of one of them never brings an earlier one back. */
+/** A database or a bucket and its apps must agree on a password, so the rollback of one of them never brings an earlier one back. */
 function withCurrentLogins({ state, secrets }: RollbackNeeds, earlier: Deployment): Deployment {
-  const logins = state.plans().flatMap((plan) => (deploymentOf(plan).database ? secretsOf(deploymentOf(plan)) : []))
+  const all = state.plans().map((plan) => deploymentOf(plan))
+  const logins = all.filter(({ database, bucket }) => database ?? bucket).flatMap(secretsOf)
   const current = secretsOf(earlier).flatMap((name) =>
     logins.includes(name)
       ? [[name, secrets.version(name, loginVersion(state, earlier.service, name)) ?? 0] as const]

@@ -7,6 +7,8 @@ import { applyChanges } from './next-deployment.ts'
 /** Whether a manifest contains the placeholder for a secret or configuration value. */
 export function hasPlaceholder(manifest: Manifest, kind: 'secret' | 'config', name: string): boolean {
   if (kind === 'secret' && manifest.container?.envSecret === name) return true
+  // The node itself gives a bucket its secrets.
+  if (kind === 'secret' && manifest.managedBucket) return true
   const text = JSON.stringify([programOf(manifest), manifest.env])
   return ['', '|url', '|key-id'].some((filter) => text.includes(`{${kind}:${name}${filter}}`))
 }

@@ -4,6 +4,7 @@ import { type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployRequest } from '../contract/deployment.ts'
 import { isFromFile, settingTextOf } from '../contract/setting-text.ts'
 import { deploymentOf, outdatedText, type PlanNode, type ServicePlan } from '../plan/index.ts'
+import { BUCKET_PORT } from '../../base/services/buckets.ts'
 
 /** The cluster in which a deployment's `uses` are checked. */
 export interface UseContext {
@@ -49,7 +50,7 @@ export function brokenUses(deployment: Deployment, { plans, manifestOf }: UseCon
       if (service !== deployment.service || plan.service === service || !manifest) return []
       if (deployment.job)
         return `${plan.service} uses ${target}, but this deployment makes ${service} a job, and "uses" requires a long-running service. Change ${plan.service} first`
-      if (Object.hasOwn(manifest.ports ?? {}, port)) return []
+      if (deployment.bucket ? port === BUCKET_PORT : Object.hasOwn(manifest.ports ?? {}, port)) return []
       return `${plan.service} uses ${target}, but this version has no port named ${port}. Keep the port, or change ${plan.service} first`
     }),
   )
@@ -102,6 +103,8 @@ function targetProblem(target: string, { plans, nodes, manifestOf }: UseContext)
   }
   const deployment = deploymentOf(plan)
   if (deployment.job) return `${service} is a job, which does not run all the time. Use a long-running service`
+  if (deployment.bucket && port !== BUCKET_PORT)
+    return `the other ports of a bucket are private. Use ${service}:${BUCKET_PORT}`
   const manifest = manifestOf(deployment)
   const ports = Object.keys(manifest?.ports ?? {})
   if (manifest && !ports.includes(port)) {

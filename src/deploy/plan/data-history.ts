@@ -56,7 +56,8 @@ export function migratedDirectories(deployment: Deployment, project: readonly De
   const needed = neededBy(deployment)
   const isReachable = ({ service, network }: Deployment): boolean =>
     needed.includes(service) || (network !== undefined && network === deployment.network)
-  const hasNoSchema = ({ database }: Deployment): boolean => database !== undefined && !HAS_SCHEMA[database.kind]
+  const hasNoSchema = ({ database, bucket }: Deployment): boolean =>
+    database ? !HAS_SCHEMA[database.kind] : bucket !== undefined
 
   const others = project.filter((other) => isReachable(other) && !hasNoSchema(other))
   return [...new Set([deployment, ...others].flatMap(directoriesOf))]

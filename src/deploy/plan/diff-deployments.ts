@@ -13,6 +13,7 @@ const TEXT_MAX = 80
 const ALWAYS_SHOWN: ReadonlySet<string> = new Set(['version', 'artifact', 'count', 'job'])
 /** Optional fields, which have no default value and are therefore shown for a new service whenever they are set. */
 const UNSET = {
+  bucket: undefined,
   check: undefined,
   database: undefined,
   env: undefined,
@@ -53,8 +54,17 @@ function displayText(path: string, value: string | undefined): string | undefine
   return isHidden ? '(hidden)' : shorten(value)
 }
 
+function serverFields({ database, bucket }: Deployment): Record<string, unknown> {
+  return {
+    database: database && `${database.kind}:${database.version} (${database.form})`,
+    bucket: bucket?.access,
+    quota: bucket?.quotaMb && `${bucket.quotaMb} MB`,
+    copies: (database ?? bucket)?.copies,
+  }
+}
+
 function fieldsOf(deployment: Deployment): Map<string, string> {
-  const { version, artifact, count, placement, reserve, job, granted, isStopped, release, releaseTimeoutMs, database } =
+  const { version, artifact, count, placement, reserve, job, granted, isStopped, release, releaseTimeoutMs } =
     deployment
   const fields = new Map<string, string>([
     ['version', version],
@@ -66,8 +76,7 @@ function fieldsOf(deployment: Deployment): Map<string, string> {
     if (value !== undefined) fields.set(path, typeof value === 'string' ? value : JSON.stringify(value))
   }
   add('project', deployment.project)
-  if (database) add('database', `${database.kind}:${database.version} (${database.form})`)
-  if (database?.copies) add('copies', String(database.copies))
+  for (const [path, value] of Object.entries(serverFields(deployment))) add(path, value)
   for (const [name, value] of sorted(placement.labels))
     if (!name.startsWith(SERVER_LABEL_PREFIX)) add(`placement.labels.${name}`, value)
   add('placement.spreadBy', placement.spreadBy)

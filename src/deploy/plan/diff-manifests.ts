@@ -12,6 +12,7 @@ const IN_DEPLOYMENT: ReadonlySet<string> = new Set([
   'dependsOn',
   'secrets',
   'managedDatabase',
+  'managedBucket',
 ])
 const HIDDEN = '(hidden)'
 /** Characters that are shown before the first difference of two long values. */

@@ -16,11 +16,11 @@ export type UseByService = ReadonlyMap<string, ServiceUse>
 /** The mean use of a service's instances. */
 export type MeanUse = Omit<ServiceUse, 'instances'>
 
-type Claimant = Pick<Deployment, 'count' | 'placement' | 'database' | 'reserve' | 'isStopped'>
+type Claimant = Pick<Deployment, 'count' | 'placement' | 'database' | 'bucket' | 'reserve' | 'isStopped'>
 
 /** Counts a job as if it were running. A drain or an outage frees nothing, because it ends without a deploy. */
-export function instancesOf({ count, placement, database }: Claimant, nodes: readonly PlanNode[]): number {
-  if (count !== 'every') return count * (database?.copies ?? 1)
+export function instancesOf({ count, placement, database, bucket }: Claimant, nodes: readonly PlanNode[]): number {
+  if (count !== 'every') return count * ((database ?? bucket)?.copies ?? 1)
   return Math.max(1, nodes.filter((node) => isEligible({ ...node, isDraining: false }, { placement })).length)
 }
 

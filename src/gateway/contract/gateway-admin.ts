@@ -64,9 +64,17 @@ export interface Host extends HostSettings {
   redirect?: string
   /** The project whose owners manage the redirect. */
   project?: string
+  /** Set if the service is a bucket. It is not stored, and only a gateway's plan has it. */
+  bucket?: HostBucket
   /** Who last changed the host, and when (Unix milliseconds). */
   by: string
   atMs: number
+}
+
+export interface HostBucket {
+  isPublic: boolean
+  /** The hostnames and wildcards of its project, whose pages may send requests to it. */
+  sites: readonly string[]
 }
 
 /** A hostname's certificate and key, in PEM format. */
@@ -125,6 +133,8 @@ export interface GatewayPlan {
    * only a paused placeholder in `hosts` or `guardedHosts`.
    */
   newerHosts?: readonly Host[]
+  /** The hosts of buckets. They have placeholders too, because a gateway before 3.18 would run uploaded pages. */
+  bucketHosts?: readonly Host[]
   /** The dashboard where users sign in. Present if `guardedHosts` is not empty. */
   signIn?: SignInEndpoint
   certificates: readonly HostCertificate[]
@@ -214,6 +224,8 @@ export interface GatewayAdmin {
   setHost(change: HostChange, options?: SetHostOptions): Promise<Host>
   /** Returns the status of a hostname's certificate. If the certificate is not publicly trusted, `problem` gives the reason. */
   certificateOf(name: string): { beganMs?: number; endsMs?: number; isPublic: boolean; problem?: string } | undefined
+  /** Returns the scheme, name and port at which a client that verifies certificates can reach a present or future host. */
+  originOf(name: string): string
   /** Lists the custom certificates. If a custom certificate covers a host's name, the host uses that certificate. */
   certificates(): CustomCertificate[]
   /**

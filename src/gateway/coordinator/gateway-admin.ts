@@ -26,7 +26,7 @@ import { Listeners } from '../../base/async/listeners.ts'
 import { contextOfNode } from '../../service/index.ts'
 import { formatHost, isAddress } from '../host-name.ts'
 import { HostTable } from '../host-table.ts'
-import { isBehindProxy } from '../https-port.ts'
+import { isBehindProxy, originAt } from '../https-port.ts'
 import { validityOf } from './certificate-validity.ts'
 import { collectFailingRoutes, collectMissStreaks, collectRoutes } from './collect-routes.ts'
 import { planOfGateway } from './gateway-plan.ts'
@@ -38,11 +38,12 @@ import { OWN_CERTIFICATES, OwnCertificates, type OwnCertificatesNeeds } from './
 import { PlanRevisions, type PlanRevisionsNeeds } from './plan-revisions.ts'
 import { type PublicAuthority, PublicCertificates } from './public-certificates.ts'
 import { FORMER_GATEWAYS, GATEWAYS, StoredGateways, type StoredGatewaysNeeds } from './stored-gateways.ts'
-import { HOSTS, StoredHosts } from './stored-hosts.ts'
+import { HOSTS, StoredHosts, type StoredHostsNeeds } from './stored-hosts.ts'
 import { ClusterZones, type ZoneSecrets } from './zones/cluster-zones.ts'
 import type { GatewayHealthFacts } from './zones/gateway-health.ts'
 import { type KnownProjects, ProjectIndex } from '../../base/services/project-index.ts'
 import { encodePath } from '../../base/net/web-paths.ts'
+import { withBuckets } from './bucket-hosts.ts'
 
 const THUMBPRINT = 'gateway/thumbprint'
 const DEFAULT_DOMAIN = 'gateway/default-domain'
@@ -51,6 +52,7 @@ const RENEWAL_CHECK_MS = 3_600_000
 
 export interface GatewayAdminNeeds
   extends Omit<StoredGatewaysNeeds, 'ownCertificates' | 'planOf' | 'authority' | 'revisions' | 'recovery'>,
+    StoredHostsNeeds,
     PlanRevisionsNeeds {
   probes: HostProbes
   secrets: ZoneSecrets
@@ -162,9 +164,25 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     this.#thumbprint = publicAuthority?.thumbprint ?? (await this.#ownThumbprint())
     await this.zones.start()
     this.#unsubscribe = [authority.onTrustChange(() => this.#sendAll()), recovery.onChange(() => this.#sendAll())]
+    this.#watchBuckets()
     this.#renewal = clock.every(RENEWAL_CHECK_MS, () => this.#sendAll())
     this.#gateways.start()
     this.#sendAll()
+  }
+
+  #watchBuckets(): void {
+    const { buckets } = this.#needs
+    if (!buckets) return
+
+    let known = JSON.stringify(buckets.list())
+    const sendIfChanged = (): void => {
+      const current = JSON.stringify(buckets.list())
+      if (current === known) return
+      known = current
+      this.#gateways.onHostsChange()
+      this.#sendAll()
+    }
+    this.#unsubscribe.push(buckets.onChange(sendIfChanged))
   }
 
   async stop(): Promise<void> {
@@ -370,6 +388,11 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     }
   }
 
+  originOf(name: string): string {
+    const canOrder = this.#public !== undefined && !isAddress(name) && !name.endsWith('.localhost')
+    return originAt(this.gateways()[0], name, canOrder || this.#custom.for(name) !== undefined)
+  }
+
   #orderedName(name: string): string {
     return this.#wildcards.get(name) ?? name
   }
@@ -441,8 +464,8 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
   }
 
   #planOf(gateway: Gateway): Promise<GatewayPlan> {
-    const { signer, membership } = this.#needs
-    return planOfGateway(gateway, this.hosts(), {
+    const { signer, membership, buckets } = this.#needs
+    return planOfGateway(gateway, withBuckets(this.hosts(), buckets?.list() ?? []), {
       signer,
       identity: this.#identity,
       dashboardAddress: membership.self().record.addresses[0],

@@ -7,7 +7,7 @@ import { HostTable } from '../host-table.ts'
 import { httpsPortOf } from '../https-port.ts'
 import { needsNewerGateway } from '../older-gateways.ts'
 import { signPermit } from '../permit.ts'
-import { targetOf } from '../tunnel/tunnel-target.ts'
+import { PUBLIC_OBJECTS_PORT, targetOf } from '../tunnel/tunnel-target.ts'
 import type { OwnCertificates } from './own-certificates.ts'
 
 export interface GatewayPlanNeeds {
@@ -31,13 +31,16 @@ export async function planOfGateway(
 ): Promise<GatewayPlan> {
   const { signer, identity, ownCertificates, thumbprint, isDrained } = needs
   const table = new HostTable(hosts)
-  const newerHosts = hosts.filter((host) => needsNewerGateway(host, table))
-  const forAnyVersion = hosts.map((host) => (newerHosts.includes(host) ? placeholderFor(host) : host))
+  const bucketHosts = hosts.filter(({ bucket }) => bucket)
+  const newerHosts = hosts.filter((host) => !host.bucket && needsNewerGateway(host, table))
+  const forAnyVersion = hosts.map((host) => (host.bucket || newerHosts.includes(host) ? placeholderFor(host) : host))
   // A sign-in requirement applies to the whole hostname, because pages with the same origin can read each other's content.
   const isGuarded = (host: Host): boolean =>
     table.loginOf(host.name) !== undefined || host.passwordHash !== undefined || isDashboard(host)
   const guardedHosts = forAnyVersion.filter(isGuarded)
   const targets = new Set(hosts.filter(({ service }) => service !== undefined).map(targetOf))
+  for (const host of bucketHosts)
+    if (host.bucket?.isPublic) targets.add(targetOf({ ...host, port: PUBLIC_OBJECTS_PORT }))
   const names = new Set(hosts.map(({ name }) => name).filter((name) => !isAddress(name)))
   const certificates: HostCertificate[] = []
   for (const name of names) certificates.push(await certificateFor(name, needs))
@@ -48,6 +51,7 @@ export async function planOfGateway(
     identity: { certificateChainPem, keyPem, trustPem },
     hosts: forAnyVersion.filter((host) => !isGuarded(host)),
     ...(newerHosts.length > 0 && { newerHosts }),
+    ...(bucketHosts.length > 0 && { bucketHosts }),
     ...(guardedHosts.length > 0 && { guardedHosts, signIn: signInEndpoint(gateway, hosts, needs) }),
     certificates,
     permits: Object.fromEntries(permits) as Record<string, string>,
@@ -58,7 +62,7 @@ export async function planOfGateway(
 }
 
 function placeholderFor(original: Host): Host {
-  const { allow: _, headers: __, ...host } = original
+  const { allow: _, headers: __, bucket: _bucket, ...host } = original
   return { ...host, pause: {} }
 }
 

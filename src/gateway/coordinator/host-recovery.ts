@@ -43,7 +43,7 @@ export class GatewayRecovery implements HostRecovery {
     const { newer, removed, silent } = await this.#survey()
     const [newest] = newer
     return {
-      hosts: newest ? hostDifferences(this.#needs.hosts.list(), hostsOf(newest)) : [],
+      hosts: newest ? hostDifferences(this.#needs.hosts.list(), storedHostsOf(newest)) : [],
       gateways: [
         ...newer.flatMap(({ gateway }) => this.#gatewayDifference(gateway)),
         ...removed.map((nodeId) => ({ node_id: nodeId, change: 'removed' as const })),
@@ -62,7 +62,7 @@ export class GatewayRecovery implements HostRecovery {
     }
     const [newest] = newer
     if (isAdopting && newest) {
-      await hosts.replaceAll(hostsOf(newest))
+      await hosts.replaceAll(storedHostsOf(newest))
       for (const certificate of newest.certificates) await this.#needs.adoptCertificate(certificate)
     }
     for (const { gateway } of newer) await gateways.rediscover(gateway, isAdopting)
@@ -120,6 +120,10 @@ function hostDifferences(inBackup: readonly Host[], onNodes: readonly Host[]): H
     if (targetOf(old) === targetOf(current) && changed.length === 0) return []
     return { host, in_backup: targetOf(old), on_nodes: targetOf(current), changed_settings: changed.map(settingName) }
   })
+}
+
+function storedHostsOf(plan: GatewayPlan): Host[] {
+  return hostsOf(plan).map(({ bucket: _bucket, ...host }) => host)
 }
 
 function targetOf(host: Host | undefined): string | null {

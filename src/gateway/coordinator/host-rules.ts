@@ -23,22 +23,26 @@ const HEADERS_LENGTH_MAX = 8_192
  * @param others all other hosts
  * @throws {RpcError} P2P_GATEWAY_HOST_INVALID with a suggested fix
  */
-export function validateHost(host: Host, others: readonly Host[]): void {
+export function validateHost(host: Host, others: readonly Host[], isBucket = false): void {
   const problem =
     (isDashboard(host) ? dashboardProblem(host, others) : (loginProblem(host) ?? neighbourProblem(host, others))) ??
-    optionProblem(host) ??
+    optionProblem(host, isBucket) ??
     allowProblem(host) ??
     headerProblem(host)
   if (problem === undefined) return
   throw new RpcError('P2P_GATEWAY_HOST_INVALID', problem, { host: formatHost(host) })
 }
 
-function optionProblem(host: Host): string | undefined {
+function optionProblem(host: Host, isBucket: boolean): string | undefined {
   const shown = formatHost(host)
   const flags = Object.entries(SERVICE_OPTIONS).flatMap(([key, flag]) => (host[key as keyof Host] ? flag : []))
-  if (flags.length > 0 && (host.redirect !== undefined || isDashboard(host))) {
+  if (flags.length > 0 && (host.redirect !== undefined || isDashboard(host) || isBucket)) {
+    const other = isBucket ? 'a bucket' : 'a redirect'
     const [on, off] = ['--', '--no-'].map((prefix) => flags.map((flag) => prefix + flag).join(' '))
-    return `${on} cannot be used with ${isDashboard(host) ? 'the dashboard' : 'a redirect'}; run the command for ${shown} with ${off}`
+    return `${on} cannot be used with ${isDashboard(host) ? 'the dashboard' : other}; run the command for ${shown} with ${off}`
+  }
+  if (isBucket && (host.path !== '/' || host.name.startsWith('*'))) {
+    return `${host.service} is a bucket, so it needs a hostname of its own, without a path or wildcard`
   }
   if (host.stripPrefix && host.path === '/') {
     return `${shown} has no path to strip; use --strip-prefix on a host with a path, such as ${shown}/api`

@@ -5,19 +5,27 @@ import { transactSteps } from '../../base/store/transact-steps.ts'
 import { type Host, type HostChange, HOSTS_MAX, type SetHostOptions } from '../contract/gateway-admin.ts'
 import { formatHost } from '../host-name.ts'
 import { validateHost } from './host-rules.ts'
+import type { DeployedBucket } from '../../base/services/buckets.ts'
 
 /** Store key prefix, followed by the hostname and path. */
 export const HOSTS = 'gateway/hosts/'
 
+export interface StoredHostsNeeds {
+  store: ControlStore
+  buckets?: { list(): DeployedBucket[]; onChange(listener: () => void): () => void }
+}
+
 /** The hosts of the cluster. */
 export class StoredHosts {
   readonly #store: ControlStore
+  readonly #buckets: StoredHostsNeeds['buckets']
   readonly #hosts = new Map<string, Host>()
   readonly #changes = new SerialQueue()
   readonly #onChange: () => void
 
-  constructor({ store }: { store: ControlStore }, onChange: () => void) {
+  constructor({ store, buckets }: StoredHostsNeeds, onChange: () => void) {
     this.#store = store
+    this.#buckets = buckets
     this.#onChange = onChange
   }
 
@@ -46,6 +54,7 @@ export class StoredHosts {
       validateHost(
         host,
         [...this.#hosts].flatMap(([other, each]) => (other === key ? [] : each)),
+        this.#buckets?.list().some(({ service }) => service === host.service),
       )
       if (!move && existing?.service !== undefined && existing.service !== host.service) {
         const message = `${key} already routes to ${existing.service}. To move it: p2p hosts set ${key} --service ${host.service ?? 'NAME'}`

@@ -13,7 +13,7 @@ import { CLIENT_GONE, passResponse, type ResponseInspector } from './pass-respon
 import { passHttp2 } from './pass-http2.ts'
 import { BodyError, isTimeout } from './refusals.ts'
 import { RequestBody } from './request-body.ts'
-import type { ResponseFilter } from './response-relay.ts'
+import type { ResponseFilter, ResponseHead } from './response-relay.ts'
 import type { Traffic } from './traffic.ts'
 import type { Tunnel } from './tunnel.ts'
 import { STREAM_GRACE_MS, type Tunnels } from './tunnels.ts'
@@ -57,6 +57,8 @@ export interface ProxiedRequest {
   path?: string
   /** Set if the host uses sticky sessions. */
   affinity?: Affinity | undefined
+  /** Changes the instance's status and headers, before the host's own headers apply. */
+  adjust?: (head: ResponseHead) => void
 }
 
 /**
@@ -89,7 +91,7 @@ export async function passRequest(needs: Needs, incoming: ProxiedRequest): Promi
   for (let attempt = 1; ; attempt++) {
     try {
       // An upload may have a hash in its name too, but must be gone once it is deleted.
-      if (isAsset(request) && !tunnel.isForFiles)
+      if (isAsset(request) && !tunnel.isForFiles && !host.bucket)
         await passAsset(needs, incoming, tunnel, attempt === 1 ? ASSET_NODES_MAX : 1)
       else await exchange(needs, incoming, tunnel)
       return
@@ -157,7 +159,7 @@ async function passAsset(needs: Needs, request: ProxiedRequest, first: Tunnel, n
  */
 async function exchange(
   { tunnels, traffic, compression, clock }: Needs,
-  { host, request, response, headers, path = request.url ?? '/', affinity }: ProxiedRequest,
+  { host, request, response, headers, path = request.url ?? '/', affinity, adjust }: ProxiedRequest,
   tunnel: Tunnel,
   { body, inspector }: { body?: RequestBody; inspector?: ResponseInspector } = {},
 ): Promise<boolean> {
@@ -178,6 +180,7 @@ async function exchange(
   })
   const filter: ResponseFilter = (head) => {
     respondedMs = clock.nowMs()
+    adjust?.(head)
     applyHostHeaders(head.headers, host)
     if (tunnel.sticky) affinity?.pin(tunnel.sticky, head.headers)
     return host.compress ? compression.encoderFor(host.name, response, head) : undefined

@@ -30,6 +30,7 @@ import { behindCloudflare, type Client, clientOf, dashboardHeaders, instanceHead
 import type { Traffic } from './traffic.ts'
 import type { Tunnels } from './tunnels.ts'
 import { encodePath } from '../../base/net/web-paths.ts'
+import { bucketRequest, isFromS3Client, setCorsHeaders } from './bucket-requests.ts'
 
 /** Readiness endpoint for upstream load balancers. It is served for any hostname. */
 const READY_PATH = '/.well-known/p2p/ready'
@@ -152,13 +153,15 @@ export class Proxy {
     const { host, rules, name, client } = routed
     const { address } = client
     this.#needs.traffic.began(withPause(routed), request, response, address)
+    if (host.bucket) setCorsHeaders(host.bucket, request, response)
     setHostHeaders(response, host)
-    const secured = this.#securedAddress(routed)
+    const secured = keepsProtocol(routed, request) ? undefined : this.#securedAddress(routed)
     const refusal =
       secured === undefined ? await this.#access.refusalOf(rules, { name, address }, request, response) : undefined
     // Browsers send no password with a CORS preflight request, so the gateway responds itself instead of forwarding the request to the
     // service.
-    if (refusal === PASSWORD_REQUIRED && handlesPreflight(host, request)) {
+    const isBucketPreflight = host.bucket && !refusal && request.method === 'OPTIONS'
+    if (isBucketPreflight || (refusal === PASSWORD_REQUIRED && handlesPreflight(host, request))) {
       response.statusCode = 204
       response.end()
       return
@@ -180,7 +183,8 @@ export class Proxy {
       return
     }
     try {
-      await passRequest(this.#needs, { host, request, response, ...this.#forInstance(routed, request) })
+      const proxied = { host, request, response, ...this.#forInstance(routed, request) }
+      await passRequest(this.#needs, host.bucket ? bucketRequest(host.bucket, proxied) : proxied)
     } catch (error) {
       if (isGone(response)) return
       this.#needs.traffic.failed(response, messageOf(error))
@@ -193,7 +197,11 @@ export class Proxy {
   async upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
     socket.on('error', () => {})
     const routed = this.#route(request)
-    if (routed?.host.service === undefined || request.headers.upgrade?.toLowerCase() !== 'websocket') {
+    if (
+      routed?.host.service === undefined ||
+      routed.host.bucket ||
+      request.headers.upgrade?.toLowerCase() !== 'websocket'
+    ) {
       socket.end(refusalText(NO_SITE))
       return
     }
@@ -298,6 +306,11 @@ export class Proxy {
 /** Returns the host, marked as paused if it inherits a pause from another host. This keeps maintenance pages from counting as failures. */
 function withPause({ host, rules: { pause } }: RoutedRequest): Host {
   return pause ? { ...host, pause } : host
+}
+
+/** S3 clients follow no redirect, so an app with an HTTP endpoint would fail once its bucket's host gets a certificate. */
+function keepsProtocol({ host, rules }: RoutedRequest, request: GatewayRequest): boolean {
+  return host.bucket !== undefined && rules.login === undefined && isFromS3Client(request)
 }
 
 function withoutQuery(url: string): string {

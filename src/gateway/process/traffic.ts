@@ -26,6 +26,7 @@ interface TrackedRequest {
   host: string
   /** Whether the host is deliberately serving a maintenance page. */
   isPaused: boolean
+  isBucket: boolean
   service: string | undefined
   client: string
   beganMs: number
@@ -138,6 +139,7 @@ export class Traffic {
     const visit = {
       host: formatHost(host),
       isPaused: host.pause !== undefined,
+      isBucket: host.bucket !== undefined,
       service: host.service,
       client,
       beganMs: this.#clock.nowMs(),
@@ -153,11 +155,11 @@ export class Traffic {
     request: GatewayRequest,
     { status, receivedBytes }: { status: number; receivedBytes: number },
   ): void {
-    const { host, isPaused, service, client, beganMs, answeredMs, sentBytes, nodeId, traceId, failure } = visit
+    const { host, service, client, beganMs, answeredMs, sentBytes, nodeId, traceId, failure } = visit
     const traffic = this.#of(host)
     const durationMs = (answeredMs ?? this.#clock.nowMs()) - beganMs
     // A failure with a status below 400 means a truncated response. A 4xx status is the client's fault.
-    const isError = status >= 500 ? !isPaused : status < 400 && failure !== undefined
+    const isError = status >= 500 ? !isExpected(visit, status) : status < 400 && failure !== undefined
     const hasFailed = this.#isHanging(visit, request, durationMs) || isError
     traffic.open--
     add(traffic.requests, Math.min(4, Math.max(0, Math.floor(status / 100) - 1)))
@@ -225,9 +227,14 @@ export class Traffic {
   }
 }
 
-function isMiss({ answeredMs, nodeId }: TrackedRequest, status: number, durationMs: number): boolean {
-  // The gateway's own refusals say nothing about the app.
-  if (nodeId === undefined) return false
+/** A bucket responds with 501 to the parts of S3 that it lacks, such as ACLs. */
+function isExpected({ isPaused, isBucket }: TrackedRequest, status: number): boolean {
+  return isPaused || (isBucket && status === 501)
+}
+
+function isMiss({ answeredMs, nodeId, isBucket }: TrackedRequest, status: number, durationMs: number): boolean {
+  // The gateway's own refusals say nothing about the app, and neither do expired links and deleted objects.
+  if (nodeId === undefined || isBucket) return false
   if (status === CLIENT_LEFT) return answeredMs === undefined && durationMs >= GIVE_UP_MS_MIN
   return status >= 400 && status < 500 && status !== 401 && status !== 429
 }

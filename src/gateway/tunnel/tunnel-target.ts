@@ -9,6 +9,9 @@ export function targetOf({ service = '', port }: Pick<Host, 'service' | 'port'>)
   return port === undefined ? service : `${service}:${port}`
 }
 
+/** The port at which a public bucket serves its objects without signatures. */
+export const PUBLIC_OBJECTS_PORT = 'website'
+
 export function parseTarget(target: string): { service: string; port: string | undefined } {
   const [service = '', port] = target.split(':')
   return { service, port }

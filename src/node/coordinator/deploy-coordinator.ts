@@ -95,6 +95,8 @@ import { isDatabase } from '../../databases/engines/recognition.ts'
 import type { BucketFormOf } from '../../buckets/contract/bucket-form.ts'
 import { chooseBucketForm } from '../../buckets/coordinator/choose-bucket-form.ts'
 import type { VolumeImporting } from '../../buckets/contract/volume-import.ts'
+import type { DeployedBucket } from '../../base/services/buckets.ts'
+import { bucketDeployments, deployedBuckets } from '../../buckets/coordinator/bucket-deployments.ts'
 
 export interface DeployCoordinatorNeeds extends Pick<ClusterUpgradesNeeds, 'prepareRestart'> {
   clock: Clock
@@ -139,6 +141,7 @@ export interface DeployCoordinator extends Component {
   readonly upgrades: ClusterUpgrades
   readonly nodeCheck: NodeCheck
   readonly bucketFormOf: BucketFormOf
+  readonly deployedBuckets: () => DeployedBucket[]
   readonly secrets: Secrets
   readonly bucketRepairs: BucketRepairs
   readonly databases: Databases & Pick<ClusterDatabases, 'collations'>
@@ -281,7 +284,12 @@ export function createDeployCoordinator(
     releaseLog: records.releaseLog,
     limitChecks,
     variablesOf: (project) => (project === undefined ? undefined : variableSetOf(variableNeeds, project)),
-    features: [databaseDeployments, bucketCopies, deploymentBackups((): DefaultBackups => serviceBackups.defaults)],
+    features: [
+      databaseDeployments,
+      bucketDeployments,
+      bucketCopies,
+      deploymentBackups((): DefaultBackups => serviceBackups.defaults),
+    ],
     reviewPlan,
     clock,
     log,
@@ -392,6 +400,7 @@ export function createDeployCoordinator(
     projects,
     runner,
     changes,
+    artifacts,
     store: previewStore,
     secrets: secretStore,
     restores: operations,
@@ -454,6 +463,7 @@ export function createDeployCoordinator(
     databases,
     bucketRepairs: new CopyChanges({ state, reconciler }),
     secretValue,
+    deployedBuckets: () => deployedBuckets(state.plans()),
     bucketFormOf: (request, project) => chooseBucketForm({ ...databaseNeeds, limitChecks }, request, project),
     clusterUseOf: secretStore.clusterUseOf,
     zoneSecrets: {

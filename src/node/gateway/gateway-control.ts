@@ -53,7 +53,7 @@ export interface GatewayControl {
 /** @throws {ConfigError} P2P_CONFIG_INVALID if `acme.ca_file` cannot be read */
 export async function createGatewayControl(
   { node, coordinator, authority: { ca, tokenIssuer, recovery }, term: { store } }: ControlPlaneNeeds,
-  { admin: { deployments, projects }, zoneSecrets, isPreviewService }: Orchestration,
+  { admin: { deployments, projects }, zoneSecrets, isPreviewService, deployedBuckets }: Orchestration,
   { config: { acme }, log, projects: { known } }: NodeOptions,
 ): Promise<GatewayControl> {
   const { identity, signer, verifier } = node
@@ -71,6 +71,7 @@ export async function createGatewayControl(
       probes: createHostProbes(),
       secrets: zoneSecrets,
       isPreview: isPreviewService,
+      buckets: { list: deployedBuckets, onChange: (listener) => deployments.onChange(listener) },
       projects: known,
       hasFailed: (nodeId) => coordinator.metrics.gatewayProblem(nodeId) !== undefined,
       publicAuthority: acme && (await publicAuthority(store, acme)),

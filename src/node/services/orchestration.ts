@@ -24,6 +24,7 @@ export interface Orchestration {
   secretValue: (name: string) => string | undefined
   zoneSecrets: DeployCoordinator['zoneSecrets']
   isPreviewService: DeployCoordinator['isPreviewService']
+  deployedBuckets: DeployCoordinator['deployedBuckets']
   essentials: DeployCoordinator['essentials']
   pushVariables: DeployCoordinator['pushVariables']
   /** Returns the services whose bundle exists only on this coordinator. */
@@ -103,6 +104,7 @@ export function createOrchestration(
     secretValue: (name) => coordinator.secretValue(name),
     zoneSecrets: coordinator.zoneSecrets,
     isPreviewService: coordinator.isPreviewService,
+    deployedBuckets: coordinator.deployedBuckets,
     essentials: () => coordinator.essentials(),
     pushVariables: (...target) => coordinator.pushVariables(...target),
     servicesOnlyHere: () => coordinator.servicesOnlyHere(),

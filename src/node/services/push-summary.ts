@@ -64,7 +64,9 @@ async function operationText({ logs, nodeCheck }: SummaryNeeds, operation: Opera
 }
 
 function siteText({ projects, deployments, gatewayAdmin }: SummaryNeeds, project: string): string {
-  const services = projects.servicesOf(project)
+  // A bucket has no page to open.
+  const apps = deployments.list(projects.servicesOf(project)).filter(({ deployment }) => !deployment.bucket)
+  const services = apps.map(({ deployment }) => deployment.service)
   const [gateway] = gatewayAdmin.gateways()
 
   const hosts = gatewayAdmin.hosts().filter(({ service = '' }) => services.includes(service))
@@ -73,7 +75,7 @@ function siteText({ projects, deployments, gatewayAdmin }: SummaryNeeds, project
     return addressLine(formatHost(host), isSecure, gateway)
   })
 
-  const checked = deployments.list(services).map(({ deployment: { service }, pages }) => ({ service, pages }))
+  const checked = apps.map(({ deployment: { service }, pages }) => ({ service, pages }))
   return addresses.join('') + pageLines(checked, unstyled)
 }
 

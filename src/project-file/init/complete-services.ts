@@ -35,6 +35,7 @@ import { proposeImagePort, proposeOwnPort, proposeProcfilePort } from './propose
 import { proposeQuestions } from './propose-questions.ts'
 import { proposeVariables } from './propose-variables.ts'
 import { proposePython } from './propose-python.ts'
+import { proposeBucket } from './propose-bucket.ts'
 
 /** Packages that need something which p2p init does not provide. */
 const OTHER_NEEDS: readonly [RegExp, advice: string, isOptional?: true][] = [
@@ -87,6 +88,7 @@ export async function completeServices(proposal: Proposal): Promise<void> {
           addImageVolumes(proposal, draft, app)
           addDataVolume(proposal, draft, app, hasDatabase)
         }
+        proposeBucket(proposal, draft, app)
         proposeVariables(proposal, draft, app, host)
         const isMigrated =
           drafts.some(({ keys }) => keys.release) || /"release"\s*:/.test(sourceText(folder, 'manifest.json'))
@@ -418,7 +420,7 @@ function nameGaps(proposal: Proposal, main: Draft, app: AppFacts): void {
     if (name !== undefined) (isOptional ? checks : warnings).add(`${main.key} depends on ${name}. ${advice}`)
   }
   const uploader = dependencies.find((each) => UPLOADERS.test(each))
-  if (uploader !== undefined && !main.keys.volumes?.some((each) => each.includes('uploads')))
+  if (uploader !== undefined && !main.keys.s3 && !main.keys.volumes?.some((each) => each.includes('uploads')))
     proposal.warn(
       `${main.key} depends on ${uploader}. If it saves uploads to a folder, add that to "volumes"`,
       untilSet(main, 'volumes'),

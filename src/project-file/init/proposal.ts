@@ -10,6 +10,7 @@ import type { Remedy, VariableQuestion } from '../../pushes/contract/setup.ts'
 import { escapePlaceholders } from '../../runtime/index.ts'
 import { usualDatabaseKey } from '../project/database-keys.ts'
 import type { ServiceKeys } from '../project/service-keys.ts'
+import { s3Variables } from '../project/s3-variables.ts'
 
 /** An address that stops working when the app leaves another platform. */
 export const OLD_ADDRESS = /\.(fly\.dev|flycast|internal|onrender\.com|herokuapp\.com|railway\.app)(?![\w-]|\.\w)/i
@@ -47,6 +48,12 @@ export interface Draft {
   countComment?: string
 }
 
+interface ProposedBucket {
+  key: string
+  /** Set if browsers have to reach it. */
+  host?: string
+}
+
 interface QuestionDetails {
   why: string
   isSecret?: boolean | undefined
@@ -62,6 +69,7 @@ export class Proposal {
   readonly drafts: Draft[] = []
   /** The value of `database`, by the key of its service. */
   readonly databases = new Map<string, string>()
+  bucket: ProposedBucket | undefined
   /** The versions that the cluster can run, for an app that names none. */
   readonly databaseVersions: DatabaseVersions = {}
   /** Undefined if no cluster was asked. */
@@ -131,6 +139,12 @@ export class Proposal {
     const key = this.#freeKey(name)
     this.databases.set(key, version === undefined ? usualDatabaseKey(kind) : `${kind}:${version}`)
     return key
+  }
+
+  /** All the apps of a project share one bucket. */
+  addBucket(): ProposedBucket {
+    this.bucket ??= { key: this.#freeKey('files') }
+    return this.bucket
   }
 
   /** Takes over a variable from another platform. One without a value, or with a credential, becomes a secret that the user sets. */
@@ -217,7 +231,7 @@ function hasOwnHost({ hosts, mounts, keepsHost = false }: Draft): boolean {
 }
 
 export function isSet({ keys }: Draft, variable: string): boolean {
-  return Object.hasOwn({ ...keys.env, ...keys.secrets }, variable)
+  return Object.hasOwn({ ...s3Variables(keys), ...keys.env, ...keys.secrets }, variable)
 }
 
 /** What the project says is added before what is guessed, so the first value stays. */

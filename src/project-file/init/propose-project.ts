@@ -23,6 +23,7 @@ import { nameOmittedParts } from './omitted-parts.ts'
 import { type Draft, isSet, Proposal } from './proposal.ts'
 import { openQuestions } from './propose-questions.ts'
 import { setupOf } from './review-file.ts'
+import { bucketLines } from './propose-bucket.ts'
 
 /** Files that say how an app is deployed elsewhere. */
 const PLATFORM_FILES =
@@ -94,6 +95,7 @@ export async function proposeProject(
     'services:',
     ...Array.from(databases, ([key, database]) => `  ${key}: ${newDatabaseText(database)}`),
     ...drafts.flatMap((draft) => linesOf(proposal, draft)),
+    ...bucketLines(proposal),
   ]
   try {
     parseProjectFile(lines.join('\n'), 'p2p.yaml')
@@ -118,6 +120,7 @@ export async function proposeProject(
     text,
     summary: [
       ...Array.from(databases, ([key, database]) => `${key}: a new database, ${database}`),
+      ...(proposal.bucket ? [`${proposal.bucket.key}: a new private bucket for uploads`] : []),
       ...drafts.map((draft) => summaryOf(proposal, draft)),
       ...proposal.summary,
     ],

@@ -21,6 +21,7 @@ import {
 import { parseProjectFile } from '../project/project-file.ts'
 import type { ServiceKeys } from '../project/service-keys.ts'
 import type { Proposal } from './proposal.ts'
+import { s3Variables } from '../project/s3-variables.ts'
 
 type Services = ReadonlyMap<string, ServiceKeys>
 type Place = NonNullable<Remedy['until']>
@@ -137,7 +138,7 @@ function covers(item: string, { path, add }: Place & { add: string }): boolean {
 
 /** A variable counts wherever the service sets it. */
 function valueAt(keys: ServiceKeys = {}, path: readonly string[]): unknown {
-  const variables = { ...keys.env, ...keys.secrets }
+  const variables = { ...s3Variables(keys), ...keys.env, ...keys.secrets }
   let value: unknown = { ...keys, env: variables, secrets: variables }
 
   for (const key of path) {
@@ -158,16 +159,17 @@ function cardOf(key: string, keys: ServiceKeys, services: Services, title?: stri
 
   return {
     key: cut(key),
-    title: cut(databaseTitle(keys) ?? keys.image ?? title ?? keys.command ?? 'an app'),
+    title: cut(serverTitle(keys) ?? keys.image ?? title ?? keys.command ?? 'an app'),
     hosts: list(keys.hosts),
-    databases: list([...new Set(used)].filter((other) => services.has(other))),
+    databases: list([...new Set(used)].filter((other) => services.get(other)?.database)),
     volumes: list(keys.volumes),
     publicPaths: list(Object.keys(valueAt(keys, ['serve']) ?? {})),
     release: keys.release ? cut(keys.release) : undefined,
   }
 }
 
-function databaseTitle({ database }: ServiceKeys): string | undefined {
+function serverTitle({ database, bucket }: ServiceKeys): string | undefined {
+  if (bucket) return `a ${bucket} bucket`
   if (database === undefined) return undefined
   const [kind = '', version = ''] = database.split(':')
   return `${ownValue(DATABASE_TITLES, kind) ?? kind} ${version}`

@@ -1,7 +1,7 @@
 /* Turns a service with the key `bucket` into the keys that any other service has. */
 import { codeOf, messageOf } from '../../base/errors.ts'
 import { toSnakeCase } from '../../base/json/field-names.ts'
-import { BUCKET_COPIES, BUCKET_DEADLINE_MS, BUCKET_SECRETS } from '../../base/services/buckets.ts'
+import { BUCKET_COPIES, BUCKET_DEADLINE_MS, BUCKET_SECRETS, BUCKET_SECRET_DIGITS } from '../../base/services/buckets.ts'
 import type { Session } from '../../client/session/connect.ts'
 import type { Manifest } from '../../service/index.ts'
 import { SpecError } from '../service/spec-keys.ts'
@@ -9,8 +9,7 @@ import { quotaMbOf } from './bucket-keys.ts'
 import { outdatedCoordinator, requiredForm, type ServerRequest } from './database-service.ts'
 import type { ResolvedKeys, ServiceKeys } from './service-keys.ts'
 
-/** Garage accepts no other length for a secret access key. */
-const SECRET_DIGITS = 64
+const ORIGIN_PLACEHOLDER = /\{p2p-origin:([\w-]+)\}/g
 
 /** The node writes the server's command, ports and configuration, so every other key is refused. */
 const ALLOWED_KEYS: readonly string[] = [
@@ -65,12 +64,12 @@ export function bucketProblems({ written }: ResolvedKeys): [key: string, text: s
 }
 
 /** Asks the coordinator how a bucket runs. @param note receives what was chosen. @throws {CliError} */
-export async function bucketManifestOf(
+export async function askBucketForm(
   session: Pick<Session, 'call'>,
-  { project, autoCopies, ...service }: ServerRequest,
+  { project, autoCopies, ...service }: ServerRequest & { hostname?: string | undefined },
   keys: ResolvedKeys,
-  note: (text: string) => void,
-): Promise<Manifest> {
+  note: (text: string) => void = () => {},
+): Promise<{ manifest: Manifest; origin?: string | undefined }> {
   const { bucket: access = 'private', copies, quota = '' } = keys
   const options = { access, copies: copies === BUCKET_COPIES ? copies : undefined, quotaMb: quotaMbOf(quota) }
   const body = { ...service, form: requiredForm(keys), ...toSnakeCase({ options, autoCopies }) }
@@ -83,7 +82,23 @@ export async function bucketManifestOf(
 
   if (chosen.reason !== undefined) note(chosen.reason)
   if (chosen.single_copy_reason !== undefined) note(`it gets one copy, because ${chosen.single_copy_reason}`)
-  return chosen.manifest
+  if (chosen.origin?.startsWith('http:'))
+    note(`its address is ${chosen.origin}, because that host gets no trusted certificate`)
+  return chosen
+}
+
+/** Stands for the URL of a bucket's host, until the coordinator has chosen its scheme and port. */
+export function originPlaceholder(key: string): string {
+  return `{p2p-origin:${key}}`
+}
+
+/** Returns the keys of the buckets whose {@link originPlaceholder} a service has. */
+export function neededOrigins(keys: ResolvedKeys): string[] {
+  return [...new Set(Array.from(JSON.stringify(keys).matchAll(ORIGIN_PLACEHOLDER), ([, key = '']) => key))]
+}
+
+export function withOrigin(keys: ResolvedKeys, bucket: string, origin: string): ResolvedKeys {
+  return JSON.parse(JSON.stringify(keys).replaceAll(originPlaceholder(bucket), origin)) as ResolvedKeys
 }
 
 /** Returns the keys that run a bucket with its manifest. */
@@ -104,6 +119,6 @@ export function expandedBucketKeys(
     ...own,
     ...(container && { image: keys.image ?? image, container: program }),
     secrets,
-    generated: Object.values(secrets).map((name) => ({ name, length: SECRET_DIGITS })),
+    generated: Object.values(secrets).map((name) => ({ name, length: BUCKET_SECRET_DIGITS })),
   }
 }

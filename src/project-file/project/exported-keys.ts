@@ -6,6 +6,8 @@ import { DATABASE_START_MS } from '../../databases/engines/manifest.ts'
 import { DEPLOYMENT_DEFAULTS } from '../../deploy/index.ts'
 import { missingGrants, NO_PERMISSIONS } from '../../bundles/index.ts'
 import { isImpliedByUrl } from './resolve-keys.ts'
+import { BUCKET_DEADLINE_MS, GARAGE_LABEL } from '../../base/services/buckets.ts'
+import { s3Variables } from './s3-variables.ts'
 
 export interface ExportedService {
   project: string
@@ -26,7 +28,7 @@ type FileKeys = Record<string, unknown>
 /** Returns the keys of `p2p.yaml` that give a running deployment. Defaults are omitted. */
 export function exportedKeys(exported: ExportedService): object {
   const { keys, deployment, definition } = exported
-  const impliedGrants = { ...NO_PERMISSIONS, net: deployment.database !== undefined }
+  const impliedGrants = { ...NO_PERMISSIONS, net: (deployment.database ?? deployment.bucket) !== undefined }
 
   const all: FileKeys = {
     name: hasDefaultName(exported) ? undefined : deployment.service,
@@ -83,16 +85,17 @@ function hostKeys({ deployment, hosts, note }: ExportedService): FileKeys {
 
   return {
     hosts: hosts.map(({ host }) => host),
-    login: logins.size === 1 ? hosts[0]?.login : undefined,
+    login: logins.size === 1 && !deployment.bucket ? hosts[0]?.login : undefined,
     sticky: sticky.size === 1 ? hosts[0]?.sticky : undefined,
     'strip-prefix': stripped.length > 0 ? stripped : undefined,
   }
 }
 
 function placementKeys({ count, placement, reserve, database }: ApiDeployment): FileKeys {
-  // A deploy adds the labels for the container engine and the database server automatically.
+  // A deploy adds the labels for the container engine and an installed server automatically.
   const label = { ...placement.labels }
   delete label[ENGINE_LABEL]
+  delete label[GARAGE_LABEL]
   if (database) delete label[serverLabel(database)]
 
   return {
@@ -110,12 +113,14 @@ function exportedVariables({ definition, env }: ExportedService): object {
   const defined = (definition['env'] ?? {}) as object
   // `{url:db.host}` is deployed as a plain variable with `{uses:db.host}`.
   const withPlaceholders = Object.entries(defined).filter(([, text]) => /\{(url|git):/.test(String(text)))
-  return { ...defined, ...env, ...Object.fromEntries(withPlaceholders) }
+  const implied = s3Variables(definition)
+  const running = Object.entries(env).filter(([name]) => !Object.hasOwn(implied, name))
+  return { ...defined, ...Object.fromEntries(running), ...Object.fromEntries(withPlaceholders) }
 }
 
 /** Omits the secrets that a deploy adds automatically, for a database or for a `{url:…}`. */
 function exportedSecrets({ project, deployment, definition }: ExportedService): object {
-  const deployed = deployment.database ? {} : deployment.secrets
+  const deployed = (deployment.database ?? deployment.bucket) ? {} : deployment.secrets
   const explicit = Object.entries(deployed)
     .filter(([name]) => !isImpliedByUrl(name, definition))
     .map(([name, secret]) => [name, secretInFile(secret, project)] as const)
@@ -155,14 +160,15 @@ function rolloutKeys(deployment: ApiDeployment): FileKeys {
     watch: update.kind === 'canary' ? durationText(update.watch_ms) : undefined,
     'healthy-for': healthyMs === DEPLOYMENT_DEFAULTS.healthyMs ? undefined : durationText(healthyMs),
     deadline: deadlineMs === defaultDeadlineMs(deployment) ? undefined : durationText(deadlineMs),
-    check: deployment.check,
+    check: deployment.bucket ? undefined : deployment.check,
     release: release?.is_from_manifest ? undefined : release?.command,
     'release-timeout': deployment.release_timeout_ms && durationText(deployment.release_timeout_ms),
   }
 }
 
 /** Returns undefined for a container, whose default depends on its image. */
-function defaultDeadlineMs({ database, placement }: ApiDeployment): number | undefined {
+function defaultDeadlineMs({ database, bucket, placement }: ApiDeployment): number | undefined {
+  if (bucket) return BUCKET_DEADLINE_MS
   if (database) return DATABASE_START_MS
 
   const isContainer = placement.labels[ENGINE_LABEL] !== undefined

@@ -25,7 +25,13 @@ import { asFileKey } from '../../deploy/contract/setting-text.ts'
 import { PREVIEW_ENVIRONMENT } from '../../pushes/contract/previews.ts'
 import { SpecError } from '../service/spec-keys.ts'
 import { withoutListenAddress } from '../service/variable-flags.ts'
-import { databaseProblems, expandedKeys, type FileDatabase, manifestOf } from './database-service.ts'
+import {
+  databaseProblems,
+  expandedKeys,
+  type FileDatabase,
+  manifestOf,
+  type ServerRequest,
+} from './database-service.ts'
 import { autoCopiesOf } from './auto-copies.ts'
 import { hintWording } from './hint-wording.ts'
 import { hostnamesOf, hostnameWarnings, withHostnames } from './host-placeholder.ts'
@@ -40,7 +46,8 @@ import { resolveServices } from './resolve-keys.ts'
 import { MANIFEST_KEYS, type ResolvedKeys, type ServiceKeys } from './service-keys.ts'
 import { buildRequest, buildSettings, requireBuilds } from './build-key.ts'
 import { COMMIT_PLACEHOLDER, withCommit } from './commit-placeholder.ts'
-import { bucketManifestOf, bucketProblems, expandedBucketKeys } from './bucket-service.ts'
+import { askBucketForm, neededOrigins, withOrigin, bucketProblems, expandedBucketKeys } from './bucket-service.ts'
+import { s3Variables } from './s3-variables.ts'
 
 const FILE_BYTES_MAX = 1_024 * 1_024
 
@@ -56,6 +63,7 @@ interface FileContext {
   reserved: readonly ReservedFile[]
   /** The keys of the services whose hosts a preview leaves out. */
   unrouted: readonly string[]
+  hostnames: ReturnType<typeof hostnamesOf>
   /** The keys of the services that have turned out not to be containers. */
   programs: Set<string>
 }
@@ -82,6 +90,7 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
   const entries = Object.entries(file.services)
   const names = new Map(entries.map(([key, { name }]) => [key, name ?? `${file.name}-${key}`]))
   const reserved = reservedFiles(absolute, file.variants)
+  const hostnames = hostnamesOf(written.services, unrouted)
   const context = {
     cli: { ...cli, workingDirectory: folder },
     file,
@@ -89,9 +98,9 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
     names,
     reserved,
     unrouted,
+    hostnames,
     programs: new Set<string>(),
   }
-  const hostnames = hostnamesOf(written.services, unrouted)
   const problems = [...nameProblems(context), ...cycleProblems(file)]
   const members: ProjectFileService[] = []
   for (const [key, { keys, database, problems: unexpanded }] of resolved) {
@@ -106,7 +115,7 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
         members.push({
           ...(await (database || keys.bucket
             ? serverMember(context, key, keys, database)
-            : memberOf(context, key, await withCommit(withHostnames(keys, hostnames), folder)))),
+            : appMember(context, key, await withCommit(withHostnames(keys, hostnames), folder)))),
           backup,
         })
     } catch (error) {
@@ -121,6 +130,9 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
   for (const [key, keys] of entries)
     if (keys['strip-prefix'] && !listOf(keys.hosts).some((host) => stripsPrefix(keys, host)))
       cli.stderr.write(`warning: "strip-prefix" has no effect until ${key} has a host with that path\n`)
+  for (const [key, { bucket, hosts }] of entries)
+    if (bucket === 'public' && listOf(hosts).length === 0)
+      cli.stderr.write(`warning: "bucket: public" has no effect until ${key} has "hosts"\n`)
   const warnings = [...hostnameWarnings(written.services, hostnames), ...(preview ? [] : inheritanceWarnings(context))]
   for (const warning of warnings) cli.stderr.write(`warning: ${plain(warning)}\n`)
   return {
@@ -345,20 +357,47 @@ async function serverMember(
   const memberAs = (manifest: Manifest): Promise<ProjectFileService> =>
     memberOf(context, key, database ? expandedKeys(keys, database, manifest) : expandedBucketKeys(key, keys, manifest))
   const member = await memberAs({ container: {} })
-  const request = {
-    project: context.file.name,
-    service: member.name,
-    labels: specOfKeys(context, keys, []).label ?? {},
-    autoCopies: autoCopiesOf(context, keys),
-  }
+  const request = serverRequest(context, key, keys)
   return {
     ...member,
     async prepare(uploads) {
       const note = (text: string): void => uploads.note(`${member.name}: ${text}`)
       const manifest = database
         ? await manifestOf(uploads.session, request, { keys, database }, note)
-        : await bucketManifestOf(uploads.session, request, keys, note)
+        : (await askBucketForm(uploads.session, { ...request, hostname: context.hostnames.get(key) }, keys, note))
+            .manifest
       return (await memberAs(manifest)).prepare(uploads)
+    },
+  }
+}
+
+function serverRequest(context: FileContext, key: string, keys: ResolvedKeys): ServerRequest {
+  return {
+    project: context.file.name,
+    service: context.names.get(key) as string,
+    labels: specOfKeys(context, keys, []).label ?? {},
+    autoCopies: autoCopiesOf(context, keys),
+  }
+}
+
+/** The coordinator completes the addresses of buckets, because it knows the gateways. @throws {SpecError} */
+async function appMember(context: FileContext, key: string, keys: ResolvedKeys): Promise<ProjectFileService> {
+  const member = await memberOf(context, key, keys)
+  const needed = neededOrigins(keys)
+  const buckets = Object.entries(context.file.services).filter(([other]) => needed.includes(other))
+  if (buckets.length === 0) return member
+
+  return {
+    ...member,
+    async prepare(uploads) {
+      let complete = keys
+      for (const [bucket, bucketKeys] of buckets) {
+        const hostname = context.hostnames.get(bucket)
+        const request = { ...serverRequest(context, bucket, bucketKeys), hostname }
+        const { origin = `https://${hostname}` } = await askBucketForm(uploads.session, request, bucketKeys)
+        complete = withOrigin(complete, bucket, origin)
+      }
+      return (await memberOf(context, key, complete)).prepare(uploads)
     },
   }
 }
@@ -539,6 +578,9 @@ function definitionOf(keys: ServiceKeys): object {
   const { path, build, image, database, copies, settings, command, port, pull, platform, volumes, keep } = keys
   const manifest = Object.entries(keys).filter(([key]) => key in MANIFEST_KEYS && key !== 'dependsOn')
   const env = Object.entries(keys.env ?? {}).filter(([, value]) => hasPlaceholders(String(value)))
+  // The export takes these values from the deployment, and has to know only that they do not come from `s3`.
+  const overridden = Object.keys(s3Variables({ s3: keys.s3 })).filter((name) => keys.env?.[name] !== undefined)
+  env.unshift(...overridden.map((name): [string, string] => [name, '']))
   const secrets = Object.entries(keys.secrets ?? {}).filter(
     ([, value]) => database !== undefined || typeof value !== 'string',
   )

@@ -4,7 +4,7 @@ import { databaseUrl, serverOf } from '../../databases/engines/engines.ts'
 import { fileDatabase, type FileDatabase } from './database-service.ts'
 import type { ProjectFile, ResolvedKeys, ServiceKeys } from './service-keys.ts'
 import { BUCKET_NAME, BUCKET_PORT, BUCKET_REGION } from '../../base/services/buckets.ts'
-import { bucketPassword } from './bucket-service.ts'
+import { bucketPassword, originPlaceholder } from './bucket-service.ts'
 import { hostnamesOf } from './host-placeholder.ts'
 import { bucketOfS3Key, s3Variables } from './s3-variables.ts'
 
@@ -97,7 +97,7 @@ function bucketParts(key: string, hostname: string | undefined): UrlParts {
       return secret('password', bucketPassword(key), filter)
     }
     return {
-      '': () => (hostname === undefined ? local() : `https://${hostname}`),
+      '': () => (hostname === undefined ? local() : originPlaceholder(key)),
       local,
       host: () => use(BUCKET_PORT, '.host'),
       port: () => use(BUCKET_PORT, '.port'),

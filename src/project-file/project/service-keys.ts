@@ -140,7 +140,7 @@ const OWN_KEYS = {
   /** The most that a bucket's objects may take, such as `20GB`. Default: no limit. */
   quota: QUOTA_KEY,
   /**
-   * A bucket of this file, for which the service gets the [variables of S3 clients](docs/guides/buckets.md#variables). With `NAME.local`,
+   * A bucket of this file, for which the service gets the [variables of S3 clients](docs/reference/buckets.md#variables). With `NAME.local`,
    * requests stay within the cluster even if the bucket has a host.
    */
   s3: S3_KEY,

@@ -14,12 +14,9 @@ import { servedFolders } from '../../base/services/served-paths.ts'
 import { openRealPath } from '../processes/open-real-path.ts'
 import { volumePathOf } from '../processes/volume-folders.ts'
 import type { ServiceSpec } from '../service-spec.ts'
+import { uploadHeaders } from '../../base/net/upload-headers.ts'
 
 const MISSING_CODES = ['ENOENT', 'ENOTDIR', 'ENAMETOOLONG', 'ELOOP']
-/** Browsers show these in viewers of their own, which do not work in a sandbox and cannot reach the site. */
-const HAS_OWN_VIEWER = /^(application\/(pdf|mp4)|video\/(mp4|webm|ogg|quicktime)|audio\/[\w-]+)$/
-/** Even without scripts, a page could imitate the site's sign-in. */
-const IS_PAGE = /html|xml|xsl|^message\//
 /** The gateway has already limited the headers, and adds its own. */
 const HEADER_BYTES_MAX = 256 * 1_024
 
@@ -112,9 +109,7 @@ async function openRegularFile(path: string): Promise<FileHandle | undefined> {
 function setContentHeaders(response: ServerResponse, path: string): void {
   const type = contentType(extname(path)) || 'application/octet-stream'
   response.setHeader('content-type', type)
-  response.setHeader('x-content-type-options', 'nosniff')
-  if (!HAS_OWN_VIEWER.test(type)) response.setHeader('content-security-policy', 'sandbox')
-  if (IS_PAGE.test(type)) response.setHeader('content-disposition', 'attachment')
+  for (const [name, value] of Object.entries(uploadHeaders(type))) response.setHeader(name, value)
 }
 
 async function sendFile(file: FileHandle, request: IncomingMessage, response: ServerResponse): Promise<void> {

@@ -45,8 +45,8 @@ function DatabaseForm({ project, onClose }: { project: ShownProject; onClose: ()
     queryFn: async ({ signal }) => (await call('GET /api/repos', { signal })).database_versions,
   })
   const deployments = useDeployments().data
-  const apps = (deployments ?? []).flatMap(({ deployment: { service, database } }) =>
-    project.services.includes(service) && !database ? service : [],
+  const apps = (deployments ?? []).flatMap(({ deployment: { service, database, bucket } }) =>
+    project.services.includes(service) && !database && !bucket ? service : [],
   )
   const [kind, setKind] = useState<DatabaseKind>('postgres')
   const [typed, setTyped] = useState<Partial<Fields>>({})

@@ -1,7 +1,7 @@
 import { Link } from '@tanstack/react-router'
 import { type ReactNode, useEffect, useRef, useState } from 'react'
 import { parseUse } from '../../../../src/base/services/uses.ts'
-import { isDatabase } from '../../live/project-hosts.ts'
+import { isBucket, isDatabase } from '../../live/project-hosts.ts'
 import { nodesOf, type ShownService } from '../../live/shown-service.ts'
 import { hostState } from '../../live/use-hosts.ts'
 import { useOpenProject } from '../../live/use-open-project.ts'
@@ -30,13 +30,15 @@ export function AppMap() {
   const { project: shown, services, sites } = useOpenProject()
   const { name: project, problems } = shown
   const isRouted = ({ name }: ShownService): number => Number(sites.some(({ service }) => service === name))
-  const apps = services.filter((service) => !isDatabase(service)).sort((a, b) => isRouted(b) - isRouted(a))
-  const databases = services.filter(isDatabase)
+  const stores = services.filter((service) => isDatabase(service) || isBucket(service))
+  const apps = services.filter((service) => !stores.includes(service)).sort((a, b) => isRouted(b) - isRouted(a))
   const volumes = [...new Set(services.flatMap(volumesOf))]
   const short = (name: string): string =>
     escapeInvisible(name.startsWith(`${project}-`) ? name.slice(project.length + 1) : name)
+  // A line from a host to a bucket would pass behind the apps, and seem to end there.
+  const appSites = sites.filter(({ service }) => !stores.some(({ name }) => name === service))
   const edges = [
-    ...sites.map(({ host, service = '' }): Edge => [`host ${host}`, service]),
+    ...appSites.map(({ host, service = '' }): Edge => [`host ${host}`, service]),
     ...services.flatMap((service) =>
       [...usedServices(service), ...volumesOf(service).map((name) => `volume ${name}`)].map(
         (used): Edge => [service.name, used],
@@ -51,7 +53,7 @@ export function AppMap() {
         key={name}
         id={name}
         tone={tone}
-        icon={isDatabase(service) ? <DatabaseIcon /> : status?.job ? <EventsIcon /> : <ServicesIcon />}
+        icon={stores.includes(service) ? <DatabaseIcon /> : status?.job ? <EventsIcon /> : <ServicesIcon />}
       >
         <Link className="card-link" to="/services/$service" params={{ service: name }} aria-label={name}>
           {short(name)}
@@ -105,7 +107,7 @@ export function AppMap() {
       </Column>
       <Column title="Services">{apps.map(serviceBox)}</Column>
       <Column title="Data" action={<AddDatabaseButton project={shown} />}>
-        {databases.map(serviceBox)}
+        {stores.map(serviceBox)}
         {volumes.map((name) => {
           const user = services.find((service) => volumesOf(service).includes(name) && nodesOf(service).length > 0)
           return (
@@ -124,7 +126,7 @@ export function AppMap() {
             </Box>
           )
         })}
-        {databases.length + volumes.length === 0 && (
+        {stores.length + volumes.length === 0 && (
           <li className="drop muted">
             <Link to="/projects/$project/data" params={{ project }}>
               No database or volume

@@ -59,6 +59,7 @@ export function ProjectServices({ services }: { services: readonly ShownService[
 export function codeText({ status }: ShownService): string {
   if (!status) return '–'
   const { container, deployment } = status
+  if (deployment.bucket) return `${deployment.bucket.access} bucket`
   if (!container && deployment.database) return `${deployment.database.kind} ${deployment.database.version}, installed`
   const version = deployment.version !== UNVERSIONED && deployment.version
   const words = [container && 'built image', version, commitText(deployment.source)]

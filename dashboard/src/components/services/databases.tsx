@@ -44,7 +44,7 @@ export function DatabaseFacts({ status, actions }: { status: ApiDeploymentStatus
   )
 }
 
-function Recoverable({ service }: { service: string }) {
+export function Recoverable({ service }: { service: string }) {
   const { data, error } = useBackups()
   if (!data) return <span className="muted">{error ? 'unknown' : 'loading…'}</span>
   const { recoverable = [], latest_recoverable: latest } = data.find(({ name }) => name === service) ?? {}

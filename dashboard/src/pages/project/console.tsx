@@ -45,7 +45,9 @@ function Console() {
   })
   const service =
     services.find(({ name }) => name === chosen) ??
-    services.find(({ status }) => !status?.deployment.database && !status?.deployment.job) ??
+    services.find(
+      ({ status }) => !status?.deployment.database && !status?.deployment.bucket && !status?.deployment.job,
+    ) ??
     services[0]
   const isDatabase = service?.status?.deployment.database !== undefined
   const connect = (): void => {

@@ -4,15 +4,17 @@ import { LatestOperation } from '../../components/operation-progress.tsx'
 import { AddDatabaseButton } from '../../components/project-file/add-database-button.tsx'
 import { RestorePoints } from '../../components/projects/restore-points.tsx'
 import { Facts, Section } from '../../components/section.tsx'
+import { BucketFacts } from '../../components/services/bucket-facts.tsx'
 import { DatabaseFacts } from '../../components/services/databases.tsx'
 import { escapeInvisible } from '../../components/visible-text.ts'
-import { isDatabase } from '../../live/project-hosts.ts'
+import { isBucket, isDatabase } from '../../live/project-hosts.ts'
 import { useOpenProject } from '../../live/use-open-project.ts'
 import { MissingReleases } from '../../components/projects/missing-releases.tsx'
 
 export function DataTab() {
   const { project, services, isOperator } = useOpenProject()
   const databases = services.filter(isDatabase)
+  const buckets = services.filter(isBucket)
   return (
     <div className="page">
       <MissingReleases />
@@ -22,6 +24,7 @@ export function DataTab() {
           isRow
           facts={[
             ['Databases', databases.map(({ name }) => name).join(', ') || 'none'],
+            ['Buckets', buckets.map(({ name }) => name).join(', ') || 'none'],
             ['Volumes', escapeInvisible(project.volumes.join(', ')) || 'none'],
           ]}
         />
@@ -47,6 +50,7 @@ export function DataTab() {
             />
           ),
       )}
+      {buckets.map(({ name, status }) => status && <BucketFacts key={name} status={status} />)}
       <BackupSummary of={({ project: owner }) => owner === project.name} />
       {(project.services.length > 0 || project.deploy) && <RestorePoints project={project.name} />}
     </div>

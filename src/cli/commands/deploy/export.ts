@@ -54,10 +54,10 @@ async function exportFile(cli: CliContext, names: string[], flags: FlagsOf<typeo
     service.startsWith(`${project}-`) ? service.slice(project.length + 1) : service
   const all = deployments.map(({ service }) => service)
   const keys = new Map(all.map((service) => [service, all.includes(shortened(service)) ? service : shortened(service)]))
-  // A database with `name` has the key by which its apps refer to it.
+  // A database or a bucket with `name` has the key by which its apps refer to it.
   for (const { service, uses = {} } of deployments) {
     const { definition = '' } = definitions.find((each) => each.service === service) ?? {}
-    for (const [, key = ''] of definition.matchAll(/\{url:([\w-]+)/g)) {
+    for (const [, key = ''] of definition.matchAll(/(?:\{url:|"s3":")([\w-]+)/g)) {
       const { service: database } = parseUse(uses[`url-${key}`] ?? uses[key] ?? '')
       if (keys.has(database)) keys.set(database, key)
     }

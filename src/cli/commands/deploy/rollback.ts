@@ -68,7 +68,10 @@ async function rollBackService(
   // Coordinators before 3.1.0 have no preview.
   const preview = await session.call('GET /api/deployments/{service}/rollback', { params, query }).catch(unlessMissing)
   cli.stderr.write(preview ? rollbackText(preview, styler(cli.stderr, cli.environment)) : NO_PREVIEW)
-  if (preview?.refusals.length === 0 && preview.restored.length > 0) await ask(cli, flags)
+  const restored = preview?.refusals.length === 0 ? preview.restored : []
+  // Objects that have been public cannot be taken back, so a script has to agree too.
+  const publishes = preview?.changes.some(({ path, to }) => path === 'bucket' && to === 'public')
+  if (restored.length > 0) await ask(cli, flags, publishes)
   // A refused rollback is sent too, so that the coordinator audits the attempt and words the error.
   const body = { generation, force, fingerprint: preview?.fingerprint }
   return reportRollout(
@@ -121,8 +124,8 @@ async function rollBackProject(
   return 0
 }
 
-async function ask(cli: CliContext, { yes }: Flags): Promise<void> {
-  if (cli.input.isTTY && !yes) await confirm(cli, 'Roll back anyway?', '--yes')
+async function ask(cli: CliContext, { yes }: Flags, isRequired = false): Promise<void> {
+  if ((cli.input.isTTY || isRequired) && !yes) await confirm(cli, 'Roll back anyway?', '--yes')
 }
 
 const NO_PREVIEW =

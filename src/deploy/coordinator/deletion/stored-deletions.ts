@@ -56,7 +56,9 @@ export class StoredDeletions implements ProjectDeletions {
     const { records, state } = this.#needs
     if (records.all().some((record) => variableSecrets(record).includes(name))) return 'a project variable uses it'
 
-    const isPassword = state.directories().some(({ secrets = {} }) => Object.values(secrets).includes(name))
+    const isPassword = state
+      .directories()
+      .some(({ bucket, secrets = {} }) => !bucket && Object.values(secrets).includes(name))
     return isPassword ? 'the data of a removed database needs it' : undefined
   }
 

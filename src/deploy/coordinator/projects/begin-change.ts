@@ -17,6 +17,7 @@ import { deploySteps, withFirstSteps } from './project-steps.ts'
 import type { Revision } from './project-store.ts'
 import { changesSecrets, isSameRevision, kindOf } from './revisions.ts'
 import { undoModeOf } from '../trials/undo-mode.ts'
+import { requestsBucket } from '../../../base/services/buckets.ts'
 
 export interface ChangeNeeds extends ProjectNeeds {
   random: Random
@@ -146,8 +147,7 @@ async function storeFile(
     definitions,
     knownServices: ownersOf(needs, request),
     secrets: [...new Set([...record.secrets, ...values.map(({ name }) => name)])],
-    // A host stays the project's until it has been removed, which a failed deploy does not do.
-    hosts: [...new Set([...hosts.owned.map(({ host }) => host), ...hosts.removed])].sort(),
+    hosts: projectHosts(request, hosts),
     ...(!isIdle && { file, source }),
   }))
   await adopt(needs, project, [...services.map(({ service }) => service), ...ownedServices(needs, project)], values, by)
@@ -173,4 +173,14 @@ function adopt(
     }
     for (const { name, value } of values) await secrets.set(name, value, by)
   })
+}
+
+/** The first host is shown as the project's address, so those of buckets come last. */
+function projectHosts({ services }: ProjectRequest, { owned, removed }: HostSteps): string[] {
+  const buckets = services.filter(requestsBucket).map(({ service }) => service)
+  const ofBuckets = owned.filter(({ service }) => buckets.includes(service)).map(({ host }) => host)
+
+  // A host stays the project's until it has been removed, which a failed deploy does not do.
+  const all = [...new Set([...owned.map(({ host }) => host), ...removed])].sort()
+  return all.sort((a, b) => Number(ofBuckets.includes(a)) - Number(ofBuckets.includes(b)))
 }

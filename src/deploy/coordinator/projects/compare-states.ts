@@ -13,6 +13,7 @@ import { changedSettings } from '../prepare-deployment.ts'
 import { missingReleaseText, newerDataText } from '../release-command.ts'
 import { dataAgeIn, deploymentIn, type ProjectState } from './project-state.ts'
 import type { Revision } from './project-store.ts'
+import { publicationText } from '../../../base/services/buckets.ts'
 
 export interface ComparisonContext {
   artifacts: Pick<OrchestratorArtifacts, 'get'>
@@ -136,8 +137,8 @@ function compareService(
   if (!before) rows.push({ kind: 'service', service, subject: 'Service', after: summaryOf(after, context) })
   else if (hasOtherCode(before, after, changes, context)) rows.push(compareCode(before, after, context))
 
-  // The settings of a new database follow from its kind.
-  if (!before && after.database) return rows
+  // The settings of a new database or bucket follow from its kind.
+  if (!before && (after.database ?? after.bucket)) return rows
 
   for (const change of changes) {
     if (COVERED_SETTINGS.test(change.path) || (!before && IN_SUMMARY.test(change.path))) continue
@@ -156,7 +157,7 @@ function hasOtherCode(
   context: ComparisonContext,
 ): boolean {
   if (codeOf(before) === codeOf(after)) return false
-  const isReadyMade = after.database !== undefined || imageOf(after, context) !== undefined
+  const isReadyMade = (after.database ?? after.bucket) !== undefined || imageOf(after, context) !== undefined
   return !isReadyMade || changes.length === 1
 }
 
@@ -168,6 +169,7 @@ export function settingRow(service: string, { path, from, to }: Change): Compari
 
   const row: ComparisonRow = { kind, service, subject, current: textOf(from), after: textOf(to) }
   if (from === to) row.after = '(another value)'
+  if (path === 'bucket' && from === 'private' && to === 'public') row.takesBack = publicationText(service)
   if (to === undefined && /^(uses|volumes)\./.test(path)) row.takesBack = `${service} no longer uses ${from}`
   return row
 }
@@ -232,12 +234,18 @@ function imageOf({ artifact }: Deployment, { artifacts }: ComparisonContext): st
 }
 
 function summaryOf(deployment: Deployment, context: ComparisonContext): string {
-  const { database, job, count, source } = deployment
+  const { database, bucket, job, count, source } = deployment
+  if (bucket) return bucketSummary(bucket)
   if (database) return `${database.kind}:${database.version}${database.copies ? `, ${database.copies} copies` : ''}`
 
   const instances = count === 'every' ? 'on every node' : plural(count, 'instance')
   const code = imageOf(deployment, context) ?? sourceText(source)
   return [job ? 'job' : instances, code].filter(Boolean).join(', ')
+}
+
+function bucketSummary({ access, copies, quotaMb }: NonNullable<Deployment['bucket']>): string {
+  const kind = access === 'public' ? 'public bucket, which anyone can read' : 'private bucket'
+  return [kind, copies && `${copies} copies`, quotaMb && `up to ${quotaMb} MB`].filter(Boolean).join(', ')
 }
 
 /** Says whether a service's release command runs, and warns if its code and its data will not match. */

@@ -8,6 +8,7 @@ import { type SecretStore, secretProblem } from '../../secrets/secret-store.ts'
 import { databaseOfData, hasData } from '../data-directories.ts'
 import type { DesiredState } from '../desired-state.ts'
 import type { ProjectStore } from './project-store.ts'
+import { BUCKET_SECRETS, requestsBucket } from '../../../base/services/buckets.ts'
 
 export type GeneratedSecret = NonNullable<RequestedService['generatedSecrets']>[number]
 
@@ -32,7 +33,7 @@ export function missingSecrets({ secrets }: GenerationNeeds, services: readonly 
 
 /**
  * A file names a database's generated secrets after its key, but they belong to its data. Returns the request with the names that each database
- * already has, and with names of its own for a new database that has taken another's key.
+ * already has, and with names of its own for a new database that has taken another's key. Buckets count as databases.
  */
 export function withDatabaseSecrets(
   { state, records }: GenerationNeeds & { records: ProjectStore },
@@ -43,10 +44,10 @@ export function withDatabaseSecrets(
     ...state.plans().map((plan) => deploymentOf(plan)),
     ...state.directories().map((record) => ({ ...record, service: record.directory })),
     ...records.revisions(project).flatMap(({ deployments }) => deployments),
-  ].filter((each) => each.project === project && each.database && each.secrets)
+  ].filter((each) => each.project === project && (each.database ?? each.bucket) && each.secrets)
   const names = new Map<string, string>()
   for (const { service, request: own, generatedSecrets = [] } of services)
-    for (const role of Object.values(DATABASE_SECRETS)) {
+    for (const role of [...Object.values(DATABASE_SECRETS), ...Object.values(BUCKET_SECRETS)]) {
       const name = own.secrets?.[role]
       if (!name || !generatedSecrets.some((each) => each.name === name)) continue
       const suffix = name.slice(name.lastIndexOf('.'))
@@ -100,7 +101,8 @@ export function generationRefusals(
       state.plans().some((plan) => plan.data?.length && deploymentOf(plan).project === project)
   const problemOf = ({ name }: GeneratedSecret): string | undefined => {
     if (!name.startsWith(`${project}/`)) return `the name of the generated secret ${name} must start with ${project}/`
-    if (!mayNeedIt) return secretProblem(name, '')
+    // A bucket's objects do not depend on its secrets.
+    if (!mayNeedIt || requestsBucket(wanted)) return secretProblem(name, '')
     // An earlier preview of the same name may have had it.
     if (secrets.isLost(name) && !preview)
       return `the secret ${name} was deleted, and the existing data may depend on it. Set it again with p2p secrets set ${name}, or delete the data with p2p data`

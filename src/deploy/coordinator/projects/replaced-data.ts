@@ -31,8 +31,10 @@ interface Data {
   /** Only for a volume. */
   folder?: string
   /** `undeclared` is the directory of a program whose manifest does not show whether it uses one. */
-  kind: 'files' | 'undeclared' | 'tables' | 'keys'
+  kind: 'files' | 'undeclared' | 'tables' | 'keys' | 'objects'
 }
+
+const COPY_TOOLS: Partial<Record<Data['kind'], string>> = { files: 'p2p data import', objects: 'an S3 client' }
 
 /** A service's access to data: its own, a volume's or a database's. */
 interface Access extends Data {
@@ -75,9 +77,9 @@ export async function findEmptyStarts(
     return [...Object.values(record?.volumes ?? {}), ...(record?.unnamed ?? []), ...mounted].includes(folder)
   }
   // The records also know what is older than the revisions.
-  const recorded = directories.flatMap(({ directory, volumes, database }) =>
+  const recorded = directories.flatMap(({ directory, volumes, database, bucket }) =>
     Object.keys(volumes).length === 0 || database
-      ? ownData(serverOf, { service: directory, database })
+      ? ownData(serverOf, { service: directory, database, bucket })
       : Object.entries(volumes).map(([name, folder]) => volumeData({ name, directory, folder })),
   )
   const known = [...Map.groupBy([...history, ...recorded], ({ title }) => title).values()].flatMap(([one]) => one ?? [])
@@ -143,7 +145,7 @@ function carryOver(
   if (next.folder !== undefined && old.folder !== undefined)
     return isCompose ? `give the volume "name: ${old.name}"` : `write the volume as "${next.name}=${old.name}"`
   if ((next.folder ?? old.folder) !== undefined || isListed || (old.kind !== next.kind && old.kind !== 'undeclared'))
-    return `go on using it until you have copied it with p2p ${next.kind === 'files' ? 'data' : 'db'} import`
+    return `go on using it until you have copied it with ${COPY_TOOLS[next.kind] ?? 'p2p db import'}`
   const key = isCompose ? `x-p2p-old-key: ${old.name.slice(project.length + 1)}` : `name: ${old.name}`
   return `give ${next.name} the key "${key}"`
 }
@@ -166,11 +168,11 @@ function changedDatabase(
 
 function ownData(
   serverOf: ServerOf,
-  { service, database }: Pick<Deployment, 'service' | 'database'>,
+  { service, database, bucket }: Pick<Deployment, 'service' | 'database' | 'bucket'>,
   isDeclared = true,
 ): Data {
   const kind = database ? serverOf(database.kind).holds : isDeclared ? 'files' : 'undeclared'
-  return { title: `the data of ${service}`, name: service, directory: service, kind }
+  return { title: `the data of ${service}`, name: service, directory: service, kind: bucket ? 'objects' : kind }
 }
 
 function volumeData(volume: Required<Pick<Data, 'name' | 'directory' | 'folder'>>): Data {
@@ -200,6 +202,7 @@ function accessesOf(
   }
   for (const [local, target] of Object.entries(uses)) {
     const used = others.find(({ service }) => service === parseUse(target).service)
+    if (used?.bucket) accesses.push({ ...ownData(serverOf, used), user, slots: naming(`{secret:${local}.password`) })
     if (!used?.database) continue
     const [volume] = used.database.form === 'container' ? Object.values(used.volumes ?? {}) : []
     const slots = naming(`{uses:${local}}`, `{uses:${local}.`)

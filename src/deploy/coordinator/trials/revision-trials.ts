@@ -118,6 +118,13 @@ function undoObstacle(revision: Revision, history: History): string | undefined 
   const own = migrationOf(revision, history)
   if (own !== undefined) return `${own} may have migrated data`
   if (isValueChange(revision)) return undefined
+
+  const earlier = revision.replaced?.deployment ? [revision.replaced.deployment] : previous.deployments
+  const published = earlier.find(({ service, bucket }) => {
+    const current = revision.deployments.find((each) => each.service === service)
+    return bucket?.access === 'public' && current?.bucket?.access !== 'public'
+  })
+  if (published) return `that would make the bucket ${published.service} public again`
   if (hasFailedCode(previous, history)) return 'the code before it has failed its trial too'
 
   // Earlier code would also meet the data that later deploys have left, even failed ones.

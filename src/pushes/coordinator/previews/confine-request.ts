@@ -7,6 +7,7 @@ export interface ConfinementFacts {
   settings: PreviewSettings
   /** The preview's current services. */
   services: readonly string[]
+  isBucket(artifact: string): boolean
   hasSecret(name: string): boolean
   isForeignSecret(name: string): boolean
 }
@@ -43,11 +44,13 @@ export function confineRequest(request: ProjectRequest, name: string, facts: Con
         limited.reserve = { ...reserve, memoryMb }
         lowered.push(`the memory of ${wanted.service} to ${memoryMb} MB`)
       }
+      // S3 clients cannot sign in. A preview's bucket starts empty, and checks signatures itself.
+      const isOpen = settings.isPublic || facts.isBucket(limited.artifact ?? '')
       return {
         ...wanted,
         request: { ...limited, ...(secrets && { secrets: renamed(secrets, resolve) }) },
         build: wanted.build && { ...wanted.build, secrets: renamed(wanted.build.secrets ?? {}, resolve) },
-        hosts: wanted.hosts?.map((host) => (settings.isPublic ? host : { ...host, login: host.login ?? 'viewer' })),
+        hosts: wanted.hosts?.map((host) => (isOpen ? host : { ...host, login: host.login ?? 'viewer' })),
         backup: false,
         adopts: false,
       }

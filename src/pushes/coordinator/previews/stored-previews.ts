@@ -23,12 +23,14 @@ import { confineRequest } from './confine-request.ts'
 import type { ProjectErasureNeeds } from '../../../deploy/coordinator/deletion/project-erasure.ts'
 import { PreviewRemoval } from './preview-removal.ts'
 import type { PreviewRecord, PreviewStore } from './preview-store.ts'
+import type { ArtifactStore } from '../../../bundles/index.ts'
 
 /** How often previews are checked for expiry, and a removal that had to wait is continued. */
 const CHECK_MS = 5_000
 
 export interface StoredPreviewsNeeds extends ProjectErasureNeeds {
   store: PreviewStore
+  artifacts: Pick<ArtifactStore, 'get'>
   projects: Projects
   runner: OperationRunner
   restores: Pick<Restores, 'restore' | 'restorePoints'>
@@ -136,6 +138,7 @@ export class StoredPreviews implements Previews {
     if (runsAs !== request.project)
       throw new DeployError('P2P_DEPLOY_INVALID', `This preview must be deployed as the project ${runsAs}`)
     return confineRequest(request, preview.name, {
+      isBucket: (artifact) => this.#needs.artifacts.get(artifact)?.manifest.managedBucket !== undefined,
       settings: this.#check(preview.project, preview.name, request.isAgent),
       services: projects.servicesOf(runsAs),
       hasSecret: (name) => secrets.version(name) !== undefined,

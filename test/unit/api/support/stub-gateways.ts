@@ -23,6 +23,10 @@ export class StubGatewayAdmin implements GatewayAdmin {
   certificates = (): CustomCertificate[] => []
   addCertificate = async (): Promise<CustomCertificate> => ({ names: [], issuer: '', endsMs: 0, by: '', atMs: 0 })
   removeCertificate = async (): Promise<boolean> => true
+  originOf(name: string): string {
+    return `https://${name}`
+  }
+
   renewCertificate = (): boolean => true
   async routes() {
     return { routes: [], spanMs: 0, missing: [] }

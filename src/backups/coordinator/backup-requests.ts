@@ -79,7 +79,11 @@ export function backupRequests(parts: BackupParts, open: (name: string) => void)
     const point = action === 'run' && names.length > 1 ? toHex(needs.random.bytes(POINT_BYTES)) : undefined
     const start = (name: string) => (action === 'run' ? run(name, by, point) : verify(name, by))
     const ordered = names.toSorted((a, b) => facts.bucketsLast(a, b))
-    return { operations: await startEach(ordered, start), restore_point: point }
+    const started = await startEach(ordered, start)
+
+    // Clients expect the order of their request.
+    started.sort((a, b) => names.indexOf(a.name) - names.indexOf(b.name))
+    return { operations: started, restore_point: point }
   }
 
   async function scan(name: string, { node }: Request<'scan'>, by: string): Promise<BackupOperation> {

@@ -54,3 +54,10 @@ export function survivesWithout({ copies }: BucketStatus, nodeIds: readonly stri
   const working = copies.filter(({ state, isComplete }) => isComplete && (state === 'serving' || state === 'copying'))
   return 2 * working.filter(({ nodeId }) => !nodeIds.includes(nodeId)).length > copies.length
 }
+
+/** Whether a bucket may give up its copies and begin again on a node, because no complete one is available. */
+export function mayStartEmpty(status: BucketStatus | undefined, nodeId: string): boolean {
+  const { copies = [] } = status ?? {}
+  if (copies.length === 0 || copies.some((copy) => copy.nodeId === nodeId && copy.state === 'offline')) return false
+  return copies.every(({ state, isComplete }) => !isComplete || state === 'lost' || state === 'offline')
+}

@@ -60,6 +60,11 @@ export class ServiceMover {
       log.info('Move cancelled', { service, to, by })
       return []
     }
+    if (plan.bucketLayout && withoutData) {
+      await this.place(service, { to })
+      log.warning('A bucket starts without its copies', { service, to, by })
+      return this.#startsWithData(service, to)
+    }
     const group = groupPlans(service, state.plans()) ?? [plan]
     const isLostOnTarget = group.some(({ data }) => data?.some(({ nodeId, isLost }) => nodeId === to && isLost))
     const from = requested ?? (isLostOnTarget ? to : onlyPlace(plan, group))

@@ -28,6 +28,7 @@ import { prepareCommand } from './prepare-command.ts'
 import { type ServiceRemovalNeeds, removeOldBundles, removeService } from './remove-service.ts'
 import { withCurrentVariables } from './variables/inheritance.ts'
 import { withProcessGeneration } from './next-deployment.ts'
+import { mayStartEmpty } from '../../buckets/contract/bucket-schemas.ts'
 
 export interface StoredOrchestratorNeeds extends DeployPlannerNeeds, ServiceRemovalNeeds {
   mover: ServiceMover
@@ -224,7 +225,7 @@ export class StoredOrchestrator
 
   async move(service: string, request: MoveRequest, by: string): Promise<DeploymentStatus> {
     const plan = this.#known(service)
-    await this.#checkMovable(plan, request.to)
+    await this.#checkMovable(plan, request)
     const { mover, state, artifacts } = this.#needs
     const warnings = [
       ...(await mover.move(this.#known(service), request, by)),
@@ -236,21 +237,21 @@ export class StoredOrchestrator
 
   /** Checks the moves of several groups to one node before the first begins. @throws the same errors as {@link move} */
   async checkMoves(services: readonly string[], request: MoveRequest): Promise<void> {
-    for (const service of services) await this.#checkMovable(this.#known(service), request.to)
+    for (const service of services) await this.#checkMovable(this.#known(service), request)
     await this.#needs.mover.check(
       services.map((service) => this.#known(service)),
       request,
     )
   }
 
-  async #checkMovable(plan: ServicePlan, to: NodeId): Promise<void> {
+  async #checkMovable(plan: ServicePlan, { to, withoutData }: MoveRequest): Promise<void> {
     const { service } = plan
     const copies = plan.replication && this.get(service).replication?.copies
     if (copies?.some(({ state }) => state !== 'offline' && state !== 'failing')) {
       const message = `Cannot move service ${service}: it has copies. To change its primary, run p2p db switchover ${service} --to NODE. To take a copy off a node, drain that node`
       throw new DeployError('P2P_DEPLOY_REFUSED', message, { service })
     }
-    if (plan.bucketLayout) {
+    if (plan.bucketLayout && !(withoutData && mayStartEmpty(this.get(service).bucket, to))) {
       const message = `Cannot move service ${service}: it has copies. To take a copy off a node, drain that node`
       throw new DeployError('P2P_DEPLOY_REFUSED', message, { service })
     }

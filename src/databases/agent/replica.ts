@@ -227,9 +227,13 @@ export class Replica implements ReplicaRoutes {
     await files.stop()
     const mark = this.#needs.mark()
     const isIntact = mark?.state === 'complete' && mark.dataId !== this.#lostId
+    // The primary has changed again before this copy could follow it, so its files are still as they were demoted.
+    if (isIntact && reuse && mark.demotedFrom === reuse.dataId) return this.#amend(mark, { epoch, dataId })
+
     const isFormerPrimary = isIntact && mark.dataId === reuse?.dataId
     if (isFormerPrimary && (mark.end ? comparePositions(reuse.upTo, mark.end) >= 0 : await files.demote(reuse.upTo)))
-      return this.#amend(mark, { epoch, dataId, end: undefined })
+      return this.#amend(mark, { epoch, dataId, end: undefined, demotedFrom: mark.dataId })
+
     const isDisposable = isIntact ? discardsData : mark?.state === 'cloning' && mark.dataId === dataId
     const old = !isDisposable && (await files.exist()) ? await files.setAside() : undefined
     const added = old && isFormerPrimary && reuse.isRedundant ? [{ ...old, dataId }] : []

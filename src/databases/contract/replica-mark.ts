@@ -11,6 +11,8 @@ export interface ReplicaMark {
   history?: number | undefined
   /** Where the log of that history ends, from a switchover until the server is the primary again. */
   end?: LogPosition | undefined
+  /** The ID that this data had as a primary's, if it became a standby's without a clone. */
+  demotedFrom?: number | undefined
   /** Set-aside data whose confirmed commits were all on the next primary. An import clears this list, because that data may be in use again. */
   redundant?: readonly RedundantData[] | undefined
 }

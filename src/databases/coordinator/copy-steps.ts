@@ -2,6 +2,7 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { ReplicationStatus } from '../contract/database-schemas.ts'
 import { DATABASE_COPIES } from '../../base/services/databases.ts'
+import { type Clock, MINUTE_MS } from '../../base/time.ts'
 import type { DeploymentStatus } from '../../deploy/contract/deployment.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
 import { primaryObstacle } from '../plan/standby-nodes.ts'
@@ -23,12 +24,19 @@ declare module '../../deploy/coordinator/operations/operation.ts' {
   }
 }
 
+/** A primary on a busy machine may miss a query or two, which must not fail its deploy. */
+const NO_PRIMARY_MS_MAX = MINUTE_MS
+
 type Needs = Pick<MoveStepNeeds, 'orchestrator'>
 type Context = Pick<StepContext, 'until' | 'report'>
 
 /** Waits until a database tolerates a failure, or will not without a user. Other services succeed at once. */
 export async function untilCopiesSettle(needs: Needs, service: string, context: Context): Promise<StepResult> {
-  const { problem, failuresTolerated, copies = [] } = await untilSettled(needs, service, context, () => true)
+  return settledResult(service, await untilSettled(needs, service, context, () => true))
+}
+
+function settledResult(service: string, status: Partial<ReplicationStatus>): StepResult {
+  const { problem, failuresTolerated, copies = [] } = status
   if (failuresTolerated)
     return {
       state: 'succeeded',
@@ -39,10 +47,23 @@ export async function untilCopiesSettle(needs: Needs, service: string, context: 
 }
 
 /** Like {@link untilCopiesSettle}, but fails if the primary was lost after its rollout, and nothing can take over. */
-export async function afterDatabaseRollout(needs: Needs, service: string, context: Context): Promise<StepResult> {
-  const result = await untilCopiesSettle(needs, service, context)
-  const { problem } = needs.orchestrator.list([service])[0]?.replication ?? {}
-  return problem?.kind === 'no-primary' ? { state: 'failed', message: `${problem.text}. ${problem.remedy}` } : result
+export async function afterDatabaseRollout(
+  needs: Needs & { clock: Clock },
+  service: string,
+  context: Context,
+): Promise<StepResult> {
+  let deadlineMs: number | undefined
+  const status = await untilSettled(needs, service, context, ({ problem }) => {
+    if (problem?.kind !== 'no-primary') return true
+
+    context.report(`${service}: ${problem.text}`)
+    deadlineMs ??= needs.clock.nowMs() + NO_PRIMARY_MS_MAX
+    return needs.clock.nowMs() >= deadlineMs
+  })
+
+  const { problem } = status
+  if (problem?.kind === 'no-primary') return { state: 'failed', message: `${problem.text}. ${problem.remedy}` }
+  return settledResult(service, status)
 }
 
 export function handOverSteps(

@@ -131,6 +131,9 @@ async function reportFailedJobs(
   for (const { service, state, rollout } of steps) {
     if (state !== 'failed' || rollout?.state !== 'succeeded' || service === undefined) continue
     const status = await session.call('GET /api/deployments/{service}', { params: { service } })
+    // A database fails after its rollout too, if it loses its primary.
+    if (!status.deployment.job) continue
+
     const result = await followJobRun(cli, session, status, flags)
     exitCode ||= result.exitCode
   }

@@ -36,9 +36,10 @@ export function createLostDataAdvice({ needs, facts }: Pick<BackupParts, 'needs'
     const holders = standbys.map(({ nodeId }) => nodeId).filter((nodeId) => facts.isOnline(nodeId))
     if (!awaitsStandby || holders.length === 0) return undefined
 
-    const isSwapOf = (operation: StoredOperation): boolean =>
-      stepsOf(operation, 'swap').some(({ directory, hasBegun }) => directory === name && hasBegun)
-    const { kind } = needs.operations.all().findLast(isSwapOf) ?? {}
+    const hasReplaced = (operation: StoredOperation): boolean =>
+      stepsOf(operation, 'swap').some(({ directory, hasBegun }) => directory === name && hasBegun) ||
+      stepsOf(operation, 'import').some(({ directories }) => directories.includes(name))
+    const { kind } = needs.operations.all().findLast(hasReplaced) ?? {}
     if (kind === undefined) return undefined
 
     const version = kind === 'upgrade' ? 'deploy the previous version with --force and --detach, then ' : ''

@@ -208,8 +208,10 @@ function promotionObstacle({ plan, replication, copies, reports }: ObservedDatab
   return isElectionSlow ? 'a standby has not finished replaying its log' : undefined
 }
 
-function noPrimaryRemedy({ copies, bestCopy }: ObservedDatabase): string {
-  const brokenNodes = copies.filter(isBroken).map(({ nodeId }) => nodeId)
+function noPrimaryRemedy({ replication, copies, bestCopy }: ObservedDatabase): string {
+  // An unfinished clone fails for lack of a primary, and could not replace it.
+  const isComplete = ({ nodeId }: Copy): boolean => standbyOn(replication, nodeId)?.state !== 'cloning'
+  const brokenNodes = copies.filter((copy) => isBroken(copy) && isComplete(copy)).map(({ nodeId }) => nodeId)
   return [`Bring back ${brokenNodes.join(' or ')}`, bestCopy()].filter(Boolean).join('. ')
 }
 

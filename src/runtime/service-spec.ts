@@ -245,6 +245,8 @@ export interface ServiceHost {
   drained(name: string): Promise<void>
   /** Leaves a service out of the node's gossip record, because its instance serves nobody, as with a database's standby. */
   setHidden(name: string, isHidden: boolean): void
+  /** Checks and measures a service less often, while the caller sees that it responds and that nothing changes in it. */
+  setIdle(name: string, isIdle: boolean): void
   /** Call this when the sites in the node's plan may have changed. */
   sitesChanged(): void
   /** Visits pages of a running service. The results do not become part of its state. */

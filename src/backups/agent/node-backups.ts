@@ -40,6 +40,7 @@ import { MajorUpgrades } from './major-upgrades.ts'
 import { startRestic } from './restic-process.ts'
 import { checkRestore } from './restore-check.ts'
 import { RunningTask } from './running-task.ts'
+import { IdleLogs, type IdleLogsNeeds } from './idle-logs.ts'
 import { withLogDeadline, withQueryDeadline } from './log-deadlines.ts'
 import { WRITE_AHEAD_LOG } from '../../databases/engines/engines.ts'
 import type { TemporaryServer } from '../../databases/engines/temporary-server.ts'
@@ -49,7 +50,7 @@ const OPENING: TaskProgress = { phase: 'opening', bytes: 0 }
 /** A backup that stops the services lets a job finish first, because both are often scheduled for the same hour. */
 const JOB_WAIT = { pollMs: 1_000, msMax: 2 * HOUR_MS }
 
-export interface NodeBackupsNeeds extends BackupRestorerNeeds, CopyFilesNeeds {
+export interface NodeBackupsNeeds extends Pick<IdleLogsNeeds, 'idleMarkOf'>, BackupRestorerNeeds, CopyFilesNeeds {
   log: Logger
   destinations: Destinations
   /** Returns a service as this node's plan has it. @throws {DeployError} if the plan lacks it */
@@ -76,6 +77,7 @@ interface Run {
 /** Performs the leader's backup tasks on this node. It stores nothing, and a task ends when the leader stops listening. */
 export class NodeBackups {
   readonly #needs: NodeBackupsNeeds
+  readonly #idleLogs: IdleLogs
   readonly restorer: BackupRestorer
   readonly #upgrades: MajorUpgrades
   readonly #stopping = new AbortController()
@@ -87,6 +89,7 @@ export class NodeBackups {
 
   constructor(needs: NodeBackupsNeeds) {
     this.#needs = needs
+    this.#idleLogs = new IdleLogs(needs)
     this.restorer = new BackupRestorer(needs)
     this.#upgrades = new MajorUpgrades(needs, this.restorer)
   }
@@ -175,8 +178,8 @@ export class NodeBackups {
         return {}
       })
     }
-    if (task.action === 'store_log' || task.action === 'scan_log' || task.action === 'end_log')
-      return this.#performOnLog(task, run)
+    if (task.action === 'store_log') return this.#idleLogs.unlessIdle(task, () => this.#performOnLog(task, run))
+    if (task.action === 'scan_log' || task.action === 'end_log') return this.#performOnLog(task, run)
     return this.#needs.destinations.use(task.repository, run.signal, async (open): Promise<TaskResult> => {
       const { repository } = open
       switch (task.action) {

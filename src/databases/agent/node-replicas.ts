@@ -110,6 +110,11 @@ export class NodeReplicas {
     return this.#runners.get(service)?.report()
   }
 
+  /** See {@link ReplicaRunner.idleMark}. */
+  async idleMarkOf(service: string): Promise<string | undefined> {
+    return this.#runners.get(service)?.idleMark()
+  }
+
   /** See {@link ReplicaRunner.prepare}. */
   prepare(spec: ServiceSpec, signal: AbortSignal): Promise<ServiceSpec | undefined> {
     return this.#runnerOf(spec.name).prepare(spec, signal)

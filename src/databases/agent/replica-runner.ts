@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { cutReason } from '../../base/text/cut-text.ts'
 import { DATABASE_SECRETS } from '../../base/services/databases.ts'
 import { assert } from '../../base/assert.ts'
@@ -11,6 +12,7 @@ import { serverOf } from '../engines/engines.ts'
 import type { ServiceData } from '../../data/index.ts'
 import type { InstanceFacts, ServiceHost, ServiceSpec } from '../../runtime/index.ts'
 import type { ReplicaReport } from '../contract/replication.ts'
+import { IdleWatch } from './idle-watch.ts'
 import { ReplicaDisk } from './replica-disk.ts'
 import { Replica, type ReplicaFiles, type ReplicaNeeds } from './replica.ts'
 
@@ -26,6 +28,8 @@ const RECONNECT_MS = 10_000
 const LAG_REPORT_MS = 5_000
 /** A survey reads the list of the database's files, so it gets at most this share of the time. */
 const SURVEY = { minMs: 2_000, share: 0.02 }
+/** Watching a server costs far more than running it without work, so an idle one gets these longer intervals. */
+const IDLE = { pollMs: 5_000, reconnectMs: { primary: 30_000, standby: 120_000 }, surveyMs: 300_000 }
 const TABLES_NAMED_MAX = 10
 
 export interface ReplicaRunnerNeeds extends Omit<ReplicaNeeds, 'nowMs' | 'runId'> {
@@ -50,6 +54,8 @@ export class ReplicaRunner {
   readonly #needs: ReplicaRunnerNeeds
   readonly #queue = new SerialQueue()
   readonly #server: ReplicaServer
+  readonly #idleWatch = new IdleWatch()
+  #writeMark: string | undefined
   #spec: ServiceSpec | undefined
   #open:
     | { connection: Promise<ServerConnection>; closing: AbortController; runId: string | undefined; atMs: number }
@@ -59,6 +65,8 @@ export class ReplicaRunner {
   #published: { key: string; atMs: number; report: ReplicaReport | undefined } | undefined
   #endPause: (() => void) | undefined
   #surveyed: { survey: DataSurvey | undefined; dueMs: number } = { survey: undefined, dueMs: 0 }
+  /** What the node was last told about. It is cleared whenever the report changes. */
+  #notified: string | undefined
   #isLookDue = false
   #isStopped = false
 
@@ -68,7 +76,11 @@ export class ReplicaRunner {
     this.replica = new Replica({ ...needs, nowMs: () => needs.clock.nowMs(), runId: () => this.#runId() })
     this.disk = new ReplicaDisk(service, needs)
     this.#server = {
-      inspect: () => this.#ask(QUERY_MS_MAX, (server) => server.inspect()),
+      inspect: async () => {
+        const state = await this.#ask(QUERY_MS_MAX, (server) => server.inspect())
+        this.#writeMark = state.writeMark
+        return state
+      },
       finalPosition: () => this.#ask(QUERY_MS_MAX, (server) => server.finalPosition()),
       oldestOffset: () => this.#ask(QUERY_MS_MAX, (server) => server.oldestOffset()),
       keepLogFor: (names) => this.#ask(QUERY_MS_MAX, (server) => server.keepLogFor(names)),
@@ -83,6 +95,8 @@ export class ReplicaRunner {
   async prepare(plain: ServiceSpec, signal: AbortSignal): Promise<ServiceSpec | undefined> {
     const spec = replicaSpec(plain, this.#needs.nodeId)
     this.#spec = spec
+    // The health check has to apply any new secrets.
+    this.#idleWatch.reset()
     // A former primary that is about to be switched off becomes a standby when it returns.
     if (this.#needs.isShuttingDown() && this.replica.report()?.state === 'stopped') return undefined
     const mayRun = await this.#queue
@@ -115,13 +129,25 @@ export class ReplicaRunner {
     }
     const key = JSON.stringify(report, roughly)
     const atMs = this.#needs.clock.nowMs()
-    if (!this.#published || this.#published.key !== key || atMs - this.#published.atMs >= LAG_REPORT_MS)
-      this.#published = { key, atMs, report }
-    return this.#published.report
+    const last = this.#published
+    if (last && last.key === key && atMs - last.atMs < LAG_REPORT_MS) return last.report
+
+    if (!isDeepStrictEqual(report, last?.report)) this.#notified = undefined
+    this.#published = { key, atMs, report }
+    return report
+  }
+
+  /** Asks an idle primary for a text that changes with every commit, restart and change of roles. Never rejects. */
+  async idleMark(): Promise<string | undefined> {
+    if (!this.#idleWatch.isIdle) return undefined
+
+    const state = await this.#queue.run(() => this.#server.inspect()).catch(() => undefined)
+    return state?.isPrimary ? `${this.#changed.key} ${state.writeMark}` : undefined
   }
 
   stop(): void {
     this.#isStopped = true
+    this.#needs.host.setIdle(this.#service, false)
     this.#timer?.cancel()
     this.#disconnect()
     this.#resume()
@@ -144,10 +170,15 @@ export class ReplicaRunner {
     const state = this.replica.report()?.state
     if (state === 'missing' && before !== state) this.#needs.wake()
     if (state === 'streaming' || this.replica.admitsApps()) this.#resume()
-    this.#needs.onChange()
+    this.#notifyIfChanged()
+
+    this.#idleWatch.note(this.replica.report(), this.#writeMark, this.#needs.clock.nowMs())
+    if (!this.#isStopped) this.#needs.host.setIdle(this.#service, this.#idleWatch.isIdle)
     if (!this.#needs.replication()?.change) await this.#measure(state)
+
     const sinceMs = this.#needs.clock.nowMs() - this.#changed.atMs
-    this.#lookAfter(Math.min(POLL.maxMs, Math.max(POLL.minMs, sinceMs / POLL.divisor)))
+    const maxMs = this.#idleWatch.isIdle ? IDLE.pollMs : POLL.maxMs
+    this.#lookAfter(Math.min(maxMs, Math.max(POLL.minMs, sinceMs / POLL.divisor)))
   }
 
   /** Never rejects. */
@@ -156,11 +187,24 @@ export class ReplicaRunner {
     const beganMs = clock.nowMs()
     // The first seconds after a change belong to the writes that are waiting.
     if (beganMs < Math.max(this.#surveyed.dueMs, this.#surveyed.survey ? this.#changed.atMs + SURVEY.minMs : 0)) return
+    // Other services can still fill the disk. The next look publishes that.
+    if (this.#idleWatch.isIdle && beganMs < this.#surveyed.dueMs + IDLE.surveyMs) return this.disk.refresh(true)
+
     const isRunning = state === 'primary' || state === 'streaming'
     const survey = isRunning ? await this.#ask(QUERY_MS_MAX, (server) => server.survey()).catch(() => {}) : undefined
     const delayMs = Math.max(SURVEY.minMs, (clock.nowMs() - beganMs) / SURVEY.share)
     this.#surveyed = { survey: survey ?? this.#surveyed.survey, dueMs: beganMs + (isRunning ? delayMs : 0) }
     await this.disk.refresh(isRunning)
+    this.#notifyIfChanged()
+  }
+
+  /** Each notification makes the node work out the report and the routes of all its services. */
+  #notifyIfChanged(): void {
+    const { replica } = this
+    const key = JSON.stringify([this.report(), this.#runId(), replica.admitsApps(), replica.upstream()])
+    if (key === this.#notified) return
+
+    this.#notified = key
     this.#needs.onChange()
   }
 
@@ -201,7 +245,7 @@ export class ReplicaRunner {
     const { clock } = this.#needs
     const runId = this.#runId()
     const atMs = clock.nowMs()
-    if (!this.#open || this.#open.runId !== runId || atMs - this.#open.atMs > RECONNECT_MS) {
+    if (!this.#open || this.#open.runId !== runId || atMs - this.#open.atMs > this.#reconnectMs()) {
       this.#disconnect()
       const closing = new AbortController()
       this.#open = { connection: this.#connect(closing.signal), closing, runId, atMs }
@@ -213,6 +257,11 @@ export class ReplicaRunner {
       this.#disconnect()
       throw error
     }
+  }
+
+  #reconnectMs(): number {
+    if (!this.#idleWatch.isIdle) return RECONNECT_MS
+    return this.replica.upstream() ? IDLE.reconnectMs.standby : IDLE.reconnectMs.primary
   }
 
   async #connect(signal: AbortSignal): Promise<ServerConnection> {

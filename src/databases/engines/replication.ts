@@ -57,6 +57,8 @@ export interface ServerState {
   isStalled?: boolean
   /** The end of a primary's log. */
   offset: number
+  /** Changes when data is written, also on a standby. A server without it never counts as idle. */
+  writeMark?: string
   /** Those that a primary streams to. `offset` is how much of the log each has stored. */
   standbys: readonly { name: string; offset: number; lagBytes: number; lagMs: number }[]
   /** Describes commits that a setting leaves unprotected. */

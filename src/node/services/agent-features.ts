@@ -16,13 +16,19 @@ interface RealNode extends Pick<NodeReplicasNeeds, 'enforceRoutes'>, Pick<Bucket
 
 /** Connects databases, buckets, backups and builds to the deploy agent. A simulated node passes nothing, and can neither back up nor build. */
 export function agentFeatures(node?: RealNode): AgentFeatures {
+  let replicas: NodeReplicas | undefined
+  const idleMarkOf = async (service: string): Promise<string | undefined> => replicas?.idleMarkOf(service)
+
   return {
     runnableManifest: withCurrentLibrary,
     replicaDuty: (assignment, nodeId) => replicaDuty(assignment, nodeId) ?? bucketDuty(assignment, nodeId),
     createBuckets: (needs) => new NodeBuckets({ ...needs, useAddress: node?.useAddress }),
-    createReplicas: (needs) => new NodeReplicas({ ...needs, enforceRoutes: node?.enforceRoutes }),
+    createReplicas(needs) {
+      replicas = new NodeReplicas({ ...needs, enforceRoutes: node?.enforceRoutes })
+      return replicas
+    },
     createTasks(needs) {
-      const backups = node && createBackupAgent({ ...needs, stateDirectory: node.stateDirectory })
+      const backups = node && createBackupAgent({ ...needs, idleMarkOf, stateDirectory: node.stateDirectory })
       const databases = new NodeDatabases({ ...needs, restorer: backups?.restorer })
       return {
         methods: {

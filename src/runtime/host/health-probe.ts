@@ -16,6 +16,7 @@ import { httpProbe } from './http-probe.ts'
 import { closeGracefully, firstOf, LOCALHOST } from '../../platform/os/index.ts'
 
 const TRACE_ID_BYTES = 16
+const IDLE_SCRIPT_MS = 5 * 60_000
 
 export interface ProbeNeeds {
   clock: Clock
@@ -23,6 +24,8 @@ export interface ProbeNeeds {
   identity: NodeIdentity
   /** Returns the hostnames that are routed to the service. */
   hostnames: () => readonly string[]
+  /** See `ServiceHost.setIdle`. */
+  isIdle(): boolean
   /** Runs a program with the service's settings and permissions. */
   execCommand(request: ExecRequest): Promise<ExecResult>
 }
@@ -62,9 +65,21 @@ function probeOf(needs: ProbeNeeds, check: HealthCheck, service: string, run: In
     case 'tcp':
       return withPortSeen(needs.clock, run, tcpProbe(Number(portOf(run.ports, check.port))))
     case 'script':
-      return (signal) => runScript(needs, { ...check, ports: run.ports, signal })
+      return rarelyWhileIdle(needs, (signal) => runScript(needs, { ...check, ports: run.ports, signal }))
     case 'none':
       return async () => {}
+  }
+}
+
+/** Lets a passed check stand while the service is idle. One that has failed is always repeated. */
+function rarelyWhileIdle(needs: ProbeNeeds, probe: HealthProbe): HealthProbe {
+  let passedMs = Number.NEGATIVE_INFINITY
+  return async (signal) => {
+    if (needs.isIdle() && needs.clock.nowMs() - passedMs < IDLE_SCRIPT_MS) return
+
+    passedMs = Number.NEGATIVE_INFINITY
+    await probe(signal)
+    passedMs = needs.clock.nowMs()
   }
 }
 

@@ -33,6 +33,7 @@ export class InstanceFactory {
   readonly #defaults: TimeLimits
   /** Last instance number by service. */
   readonly #numbers = new Map<string, number>()
+  readonly #idle = new Set<string>()
 
   constructor(needs: InstanceFactoryNeeds, drivers: Drivers, defaults: TimeLimits) {
     this.#needs = needs
@@ -46,10 +47,17 @@ export class InstanceFactory {
     this.#numbers.set(service, Math.max(...numbers))
   }
 
+  /** See `ServiceHost.setIdle`. */
+  setIdle(service: string, isIdle: boolean): void {
+    if (isIdle) this.#idle.add(service)
+    else this.#idle.delete(service)
+  }
+
   create(spec: ServiceSpec, owner: InstanceOwner, slot: number, kept?: KeptRun): InstanceSupervisor {
     const { clock, random, log, identity } = this.#needs
     const number = (this.#numbers.get(spec.name) ?? 0) + (kept ? 0 : 1)
     this.#numbers.set(spec.name, number)
+    const isIdle = (): boolean => this.#idle.has(spec.name)
     return new InstanceSupervisor(
       {
         clock,
@@ -59,12 +67,14 @@ export class InstanceFactory {
         visitors: this.#needs.visitors,
         shim: this.#needs.shim,
         openFiles: (current) => this.#drivers.openFiles(current),
+        isIdle,
         probe: (check, run, runSpec) =>
           healthProbe(
             {
               clock,
               random,
               identity,
+              isIdle,
               hostnames: () => this.#needs.siteOf?.(spec.name)?.hostnames ?? [],
               execCommand: (script) => {
                 const request = { ...script, mask: runSpec().mask }

@@ -42,6 +42,7 @@ const EXIT_MARGIN_MS = 1_000
 const WEB_DRAIN_MS_MAX = 30_000
 /** Interval for sampling memory and CPU usage. */
 const SAMPLE_MS = 5_000
+const IDLE_SAMPLE = { everyMs: 30_000, cpuPercentMax: 2 }
 /** Longest delay between the script checks of a starting container. In Podman, each command leaves two processes behind for minutes. */
 const CONTAINER_SCRIPT_MS = 1_000
 /** How often an instance gets new ports without counting a crash. A program may also report a conflict that new ports do not solve. */
@@ -51,6 +52,8 @@ const MIB = 1024 * 1024
 export interface SupervisedNeeds {
   clock: Clock
   random: Random
+  /** See `ServiceHost.setIdle`. */
+  isIdle?(): boolean
   log: Logger
   driver: Driver
   /** Creates the probe for a health check. A run's settings may change without a restart, so each check asks for them. */
@@ -600,7 +603,18 @@ export class InstanceSupervisor {
   }
 
   /** Never rejects. */
+  /** A memory limit that the kernel does not enforce depends on the samples. */
+  #maySkipSample(): boolean {
+    if (!this.#usage || !this.#needs.isIdle?.()) return false
+
+    const { atMs, cpuPercent = Infinity, isMemoryLimited } = this.#usage
+    if (this.#spec.manifest.limits?.memoryMb !== undefined && !isMemoryLimited) return false
+    return cpuPercent <= IDLE_SAMPLE.cpuPercentMax && this.#needs.clock.nowMs() - atMs < IDLE_SAMPLE.everyMs
+  }
+
   async #sample(): Promise<void> {
+    if (this.#maySkipSample()) return
+
     const run = this.#run
     try {
       const usage = await run?.usage()

@@ -268,6 +268,10 @@ export class NodeServiceHost implements ServiceHost {
     this.#changed()
   }
 
+  setIdle(name: string, isIdle: boolean): void {
+    this.#factory.setIdle(name, isIdle)
+  }
+
   sitesChanged(): void {
     for (const pool of this.#pools.all()) pool.pages.update()
   }

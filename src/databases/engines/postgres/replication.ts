@@ -11,6 +11,11 @@ import { script } from '../script.ts'
 
 const STATE = script('postgres/scripts/replica-state.sql')
 const SLOTS = script('postgres/scripts/replica-slots.sql')
+/** Planning these frequent queries takes much longer than running them. */
+const PREPARED = new Map([
+  [STATE, 'state'],
+  [SLOTS, 'slots'],
+])
 /** The startup process waits for more only after it has replayed everything on its disk. */
 const RECEIVED_WHEN_IDLE = `SELECT coalesce(pg_last_wal_receive_lsn() - '0/0', 0)::float8 FROM pg_stat_activity
   WHERE backend_type = 'startup' AND wait_event IN ('RecoveryWalStream', 'RecoveryRetrieveRetryInterval')
@@ -23,7 +28,7 @@ const SURVEY = `SELECT datname AS name, pg_database_size(oid)::float8 AS size,
   FROM pg_database WHERE datallowconn`
 const UNLOGGED_TABLES = `SELECT replace(oid::regclass::text, 'public.', '') AS name FROM pg_class WHERE relpersistence = 'u' AND relkind = 'r' ORDER BY 1`
 const OPTIONS =
-  '-c log_statement=none -c log_min_duration_statement=-1 -c statement_timeout=0 -c default_transaction_isolation=read\\ committed -c search_path=pg_catalog'
+  '-c log_statement=none -c log_min_duration_statement=-1 -c statement_timeout=0 -c default_transaction_isolation=read\\ committed -c plan_cache_mode=force_generic_plan -c search_path=pg_catalog'
 /** A wrong password, a missing or closed database, and too many connections. */
 const REFUSALS = /^(28...|3D000|55000|53300)$/
 
@@ -52,7 +57,7 @@ export const POSTGRES_REPLICATION: ServerReplication = {
   async connect(access): Promise<ServerConnection> {
     const client = await open(access)
     const value = async <T>(text: string, ...values: unknown[]): Promise<T | undefined> =>
-      (await client.query<[T]>({ text, values, rowMode: 'array' })).rows[0]?.[0]
+      (await client.query<[T]>({ name: PREPARED.get(text), text, values, rowMode: 'array' })).rows[0]?.[0]
     /** The unlogged tables, by the name and files of their database. */
     const known = new Map<string, string[]>()
     const unloggedIn = async (database: string): Promise<string[]> => {

@@ -83,6 +83,8 @@ export class StubHost implements ServiceHost {
 
   setHidden(): void {}
 
+  setIdle(): void {}
+
   isBlocked(): boolean {
     return false
   }

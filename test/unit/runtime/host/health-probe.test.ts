@@ -24,3 +24,28 @@ test('a TCP check does not reset the connection of a program that sends a greeti
   socket.write('hello', () => socket.end('again'))
   assert.deepEqual(await closed, [false])
 })
+
+test('the script of an idle service runs rarely, unless it has failed', async () => {
+  const state = { nowMs: 0, isIdle: true, code: 0, runs: 0 }
+  const execCommand = async () => {
+    state.runs++
+    return { exit: { code: state.code, signal: null }, tail: [] }
+  }
+  const needs = {
+    clock: { nowMs: () => state.nowMs },
+    isIdle: () => state.isIdle,
+    execCommand,
+  } as unknown as ProbeNeeds
+  const probe = healthProbe(needs, { kind: 'script' } as HealthCheck, 'db', {} as InstanceRun)
+  const runsAfter = async (change: Partial<typeof state>): Promise<number> => {
+    Object.assign(state, change)
+    await probe(new AbortController().signal).catch(() => {})
+    return state.runs
+  }
+
+  assert.equal(await runsAfter({}), 1)
+  assert.equal(await runsAfter({ nowMs: 10_000 }), 1)
+  assert.equal(await runsAfter({ nowMs: 300_000 }), 2)
+  assert.equal(await runsAfter({ isIdle: false, code: 1 }), 3)
+  assert.equal(await runsAfter({ isIdle: true }), 4)
+})

@@ -8,6 +8,8 @@ SELECT json_strip_nulls(json_build_object(
   'isStalled', CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() END,
   'blocked', (SELECT 'waiting' FROM pg_stat_activity WHERE wait_event = 'SyncRep' LIMIT 1),
   'offset', lsn - '0/0',
+  -- The position shows a large transaction before it ends. It is rounded, because an idle server logs a few bytes too.
+  'writeMark', pg_current_snapshot() || ' ' || div(greatest(lsn, pg_last_wal_replay_lsn()) - '0/0', 65536),
   'standbys', (
     SELECT coalesce(json_agg(json_build_object(
       'name', slot_name,

@@ -18,7 +18,7 @@ write_settings() {
   limit=$((limit < 128 ? 128 : limit > 16384 ? 16384 : limit))
   names=''; [ "$1" = off ] || names='ANY 1 (p2p_standby)'
   printf '%s\n' "max_slot_wal_keep_size = ${limit}MB" "wal_keep_size = $((limit > 4096 ? 1024 : limit / 4))MB" \
-    'wal_sender_timeout = 20s' 'wal_receiver_timeout = 20s' 'wal_receiver_status_interval = 1s' 'wal_retrieve_retry_interval = 250ms' \
+    'wal_sender_timeout = 20s' 'wal_receiver_timeout = 20s' 'wal_receiver_status_interval = 5s' 'wal_retrieve_retry_interval = 250ms' \
     "include '$(printf %s "$PGDATA" | sed "s/['\\\\]/&&/g")/postgresql.conf'" "synchronous_standby_names = '$names'" >"$settings.new" &&
     chmod 644 "$settings.new" && mv "$settings.new" "$settings"
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, globSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import type { TestContext } from 'node:test'
@@ -11,7 +11,9 @@ import { encodeHeaders } from '../../../../src/data/directories/tar-format.ts'
 import { createServiceData } from '../../../../src/data/index.ts'
 import { serverOf } from '../../../../src/databases/engines/engines.ts'
 import { type ServerConnection, standbyName } from '../../../../src/databases/engines/replication.ts'
+import type { CommandEvent } from '../../../../src/deploy/contract/service-command.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'
+import { callMethod, PERSON } from '../../deploy/agent/node.ts'
 import type { StubHost } from '../../deploy/agent/stub-host.ts'
 import { Shop } from '../../deploy/coordinator/shop-file.ts'
 
@@ -25,7 +27,10 @@ const STANDBY = 'standby.signal'
 export class CopiedShop extends Shop {
   /** Awaited by each clone, after the standby has set its data aside. */
   beforeClone: () => Promise<void> = async () => {}
+  /** Whether new connections to the servers time out. */
+  isOverloaded = false
   readonly #backups: (ServiceBackup & { files: string[] })[] = []
+  readonly #paused = new Set<string>()
   readonly #synchronous = new Set<string>()
 
   static async create(t: TestContext, workers = 3): Promise<CopiedShop> {
@@ -51,7 +56,59 @@ export class CopiedShop extends Shop {
 
   /** The node whose copy admits apps. */
   get primary(): string | undefined {
-    return [...this.cluster.workers].find(([, { agent }]) => agent?.routesOf(DB)?.admitsApps())?.[0]
+    return Object.keys(this.cluster.running(DB)).find((nodeId) => {
+      const { instances = 0, manifest } = this.cluster.host(nodeId).specs.get(DB) ?? {}
+      const isSingle = instances > 0 && !manifest?.managedDatabase?.copies
+      return this.cluster.agent(nodeId).routesOf(DB)?.admitsApps() ?? isSingle
+    })
+  }
+
+  /** Whether a commit would be confirmed. */
+  get isWritable(): boolean {
+    const { primary } = this
+    if (primary === undefined || this.#paused.has(primary)) return false
+    return !this.#synchronous.has(primary) || this.#standbysOf(primary).length > 0
+  }
+
+  /** The coordinator starts again immediately. */
+  async cutPower(nodeId: string): Promise<void> {
+    if (nodeId === 'c1') return this.cluster.loseCoordinatorsPower()
+    this.cluster.cut.add(nodeId)
+    await this.cluster.killWorker(nodeId)
+  }
+
+  /** Lists the files of the data directory, and of each one that was set aside. */
+  copiesOn(nodeId: string): string[][] {
+    return globSync(`${this.cluster.dataOf(nodeId, DB)}{,-replaced-*}/`).map((directory) => readdirSync(directory))
+  }
+
+  /** Follows the advice to go back to the data that the standbys have set aside. */
+  async restoreSetAside(advice: string): Promise<void> {
+    if (advice.includes('previous version with --force')) {
+      const request = this.request({ db: { database: 'postgres', copies: 3 } })
+      Object.assign(request.services[0]?.request ?? assert.fail(), { force: true })
+      await this.send(request)
+    }
+    const { copies } = await this.cluster.awaited(this.leader.orchestrator.copies.list(DB))
+    await this.cluster.awaited(this.leader.orchestrator.copies.restore(DB, copies[0]?.id ?? '', 'ada'))
+  }
+
+  /** Sends an archive of these files to a node, as the CLI does. @returns the exit code, unless the node is lost */
+  async importOn(nodeId: string, files: readonly string[]): Promise<number | undefined> {
+    await this.cluster.onCall('deploy_agent/import_data', nodeId)
+    if (this.cluster.cut.has(nodeId)) return undefined
+
+    const { service } = this.cluster.agent(nodeId)
+    const events = await callMethod(service, 'import_data', { service_name: DB }, PERSON)
+    for await (const event of events as AsyncIterable<CommandEvent>) {
+      if (this.cluster.cut.has(nodeId)) break
+      if (event.exit_code !== undefined) return event.exit_code
+      if (event.run === undefined) continue
+
+      const input = { run: event.run, offset: 0, data: archiveOf(files).toString('base64'), is_last: true }
+      await callMethod(service, 'give_command_input', input, PERSON)
+    }
+    return undefined
   }
 
   filesOn(nodeId: string): string[] {
@@ -62,7 +119,8 @@ export class CopiedShop extends Shop {
   /** Stores a row on the primary and its streaming standbys. */
   commit(row: string): void {
     const primary = this.primary ?? assert.fail(JSON.stringify(this.cluster.orchestrator.get(DB).replication))
-    for (const nodeId of [primary, ...this.#standbysOf(primary)]) this.#write(nodeId, row)
+    this.#write(primary, row)
+    this.#stream(primary)
   }
 
   async backUp(): Promise<void> {
@@ -93,6 +151,16 @@ export class CopiedShop extends Shop {
     return running.filter((nodeId) => this.#upstreamOf(nodeId) === primary)
   }
 
+  /** Sends each streaming standby the rows that it lacks. @returns those standbys */
+  #stream(primary: string): string[] {
+    const standbys = this.#standbysOf(primary)
+    for (const nodeId of standbys) {
+      const missing = new Set(this.filesOn(primary)).difference(new Set(this.filesOn(nodeId)))
+      for (const row of missing) this.#write(nodeId, row)
+    }
+    return standbys
+  }
+
   #simulate(nodeId: string, host: StubHost): void {
     const deploy = host.deploy.bind(host)
     const states = host.states.bind(host)
@@ -104,8 +172,15 @@ export class CopiedShop extends Shop {
         if (this.filesOn(nodeId).length === 0) this.#write(nodeId, version)
         if (!this.filesOn(nodeId).includes(version)) throw new Error('its data is of another version')
         if (!host.specs.has(DB)) starts++
+        if (!spec.uses?.['p2p-primary']) this.#synchronous.delete(nodeId)
       }
       return deploy(spec, options)
+    }
+    host.whileStopped = async (_name, work) => {
+      this.#paused.add(nodeId)
+      await work().finally(() => this.#paused.delete(nodeId))
+      starts++
+      return undefined
     }
     host.states = () => {
       const own = { ports: { sql: Number(nodeId.slice(1)) }, pid: starts }
@@ -114,7 +189,10 @@ export class CopiedShop extends Shop {
     host.runCommand = async (_name, command) => {
       mkdirSync(this.cluster.dataOf(nodeId, DB), { recursive: true })
       if (command.args.join(' ').endsWith("'clone'")) await this.#clone(nodeId)
-      const output = Readable.from([])
+      // A server that was running when the machine lost power has not shut down cleanly.
+      const isDemoted = command.args.join(' ').includes("'demote'") && starts > 0
+      if (isDemoted) this.#write(nodeId, STANDBY)
+      const output = Readable.from(isDemoted ? [Buffer.from('demoted')] : [])
       command.takeOutput(output, Readable.from([]))
       await once(output, 'end')
       return { code: 0, signal: null }
@@ -123,6 +201,7 @@ export class CopiedShop extends Shop {
 
   async #clone(nodeId: string): Promise<void> {
     await this.beforeClone()
+    await this.cluster.onCall('postgres/clone', nodeId)
     const primary = this.#upstreamOf(nodeId)
     if (primary === undefined) throw new Error('the primary does not respond')
     cpSync(this.cluster.dataOf(primary, DB), this.cluster.dataOf(nodeId, DB), { recursive: true })
@@ -130,6 +209,7 @@ export class CopiedShop extends Shop {
   }
 
   #serverOn(nodeId: string): ServerConnection {
+    if (this.isOverloaded) throw new Error('it does not respond')
     return {
       inspect: async () => ({
         identity: 'shop',
@@ -137,7 +217,7 @@ export class CopiedShop extends Shop {
         isStreaming: this.#upstreamOf(nodeId) !== undefined,
         isSynchronous: this.#synchronous.has(nodeId),
         offset: 0,
-        standbys: this.#standbysOf(nodeId).map((id) => ({ name: standbyName(id), offset: 0, lagBytes: 0, lagMs: 0 })),
+        standbys: this.#stream(nodeId).map((id) => ({ name: standbyName(id), offset: 0, lagBytes: 0, lagMs: 0 })),
       }),
       survey: async () => ({ dataBytes: 1, unloggedTables: [] }),
       finalPosition: async () => ({ timeline: 1, offset: this.filesOn(nodeId).length }),
@@ -161,10 +241,13 @@ export class CopiedShop extends Shop {
 
   async #stage(nodeId: string, files: readonly string[]): Promise<TaskResult> {
     const data = createServiceData({ files: systemFiles }, { directoryOf: (name) => this.cluster.dataOf(nodeId, name) })
-    const entry = { type: '0', target: '', mode: 0o600, sizeBytes: 0, modifiedMs: 0 } as const
-    const headers = files.map((path) => encodeHeaders({ ...entry, path }))
     const incoming = await data.beginImport(DB)
-    await incoming.unpack(Readable.from([...headers, Buffer.alloc(1_024)]), 0)
+    await incoming.unpack(Readable.from([archiveOf(files)]), 0)
     return { copy: await incoming.keep() }
   }
+}
+
+function archiveOf(files: readonly string[]): Buffer {
+  const entry = { type: '0', target: '', mode: 0o600, sizeBytes: 0, modifiedMs: 0 } as const
+  return Buffer.concat([...files.map((path) => encodeHeaders({ ...entry, path })), Buffer.alloc(1_024)])
 }

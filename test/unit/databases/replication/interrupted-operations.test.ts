@@ -1,113 +1,82 @@
-/* Cuts the primary's machine at each step of the operations that replace data, and then runs only what is printed. */
+/* Cuts a machine at each step of every operation that touches data, and then runs only what is printed. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import type { OperationStatus } from '../../../../src/deploy/contract/operation.ts'
-import { advisedCommands } from '../../../support/generated-projects.ts'
+import { SimulatedRandom } from '../../../../src/testing/simulated-random.ts'
+import { SEED } from '../../../support/seed.ts'
 import { CopiedShop, DB } from './copied-shop.ts'
+import { DATA_OPERATIONS, type DataOperation, RESTORE, THREE, UPGRADE } from './data-operations.ts'
+import { type Cut, InterruptedRun } from './interrupted-run.ts'
 
-const DATABASE = { database: 'postgres', copies: 3 } as const
-const OPERATIONS: Record<string, (shop: CopiedShop) => Promise<OperationStatus>> = {
-  'an upgrade'(shop) {
-    const [next] = shop.request({ db: { ...DATABASE, version: '16' } }).services
-    return shop.leader.operations.upgradeData(DB, next?.request?.artifact ?? '', 'ada')
-  },
-  'a restore': (shop) => shop.leader.operations.restore({ name: DB }, 'ada'),
-}
+/** The data begins on w1. The next machine has a standby or receives the data, and c1 is the coordinator. */
+const MACHINES = ['w1', 'w2', 'c1']
+/** w1 is cut at every step. The seed picks this share of the other machines and moments, so ten rounds try all. */
+const OTHER_CUTS_SHARE = Number(process.env['P2P_TEST_ROUNDS'] ?? 1) / 10
 
 /** Starts a database with a row that its backup lacks. */
 async function startShop(t: TestContext): Promise<CopiedShop> {
   const shop = await CopiedShop.create(t)
-  await shop.deploy({ db: DATABASE })
+  await shop.deploy({ db: THREE })
   await shop.backUp()
   shop.commit('order')
   return shop
 }
 
-/** @returns the commands that it took until the database served again */
-async function followAdvice(shop: CopiedShop, id: number): Promise<string[]> {
-  const { operations, databases, orchestrator } = shop.leader
-  const commands: Record<string, () => Promise<unknown>> = {
-    [`operations cancel ${id}`]: () =>
-      operations.cancel(id, { by: 'ada', mayRestorePrivileges: true, isForced: false }),
-    [`db failover ${DB} --accept-loss`]: () => databases.failover(DB, true),
-  }
-  const isBack = (): boolean => shop.primary !== undefined && operations.get(id)?.state !== 'running'
-  const followed: string[] = []
+/** Runs an operation without a fault, to learn where it can be cut. */
+async function cutsOf(t: TestContext, subject: DataOperation): Promise<Cut[]> {
+  const run = await InterruptedRun.create(t, subject)
+  await run.play()
+  const { state = 'succeeded', message, steps = [] } = run.operation ?? {}
+  assert.equal(state, 'succeeded', message ?? '')
+  assert.deepEqual(run.followed, [])
 
-  for (await shop.wait(20, isBack); !isBack(); await shop.wait(20, isBack)) {
-    const texts = [...(operations.get(id)?.steps.map(({ message }) => message) ?? []), ...orchestrator.get(DB).problems]
-    const advised = advisedCommands(texts.join('\n')).map((words) => words.join(' '))
-    const [command = ''] = advised
-    assert.ok(followed.length < 2 && advised.every((each) => each in commands), texts.join('\n'))
-    await shop.cluster.awaited(commands[command]?.() ?? assert.fail(`No advice: ${texts.join('\n')}`))
-    followed.push(command)
-  }
-  return followed
+  // A last step may call no node.
+  const atSteps = steps.map(({ title }) => ({ nodeId: 'w1', atCall: run.stages.get(title) ?? run.calls, stage: title }))
+  const random = new SimulatedRandom(SEED + run.calls)
+  const moments = [...run.stages, ['a random moment', Math.floor(random.float() * run.calls)] as const]
+  const others = moments.flatMap(([stage, atCall]) => MACHINES.map((nodeId) => ({ nodeId, atCall, stage })))
+  const cuts = [...others.filter(() => random.float() < OTHER_CUTS_SHARE), ...atSteps]
+  return [...new Map(cuts.map((cut) => [`${cut.nodeId} ${cut.atCall}`, cut])).values()]
 }
 
-for (const [name, begin] of Object.entries(OPERATIONS)) {
-  test(`no row is lost if the primary's machine dies during ${name}`, async (t) => {
-    let steps: OperationStatus['steps'] = []
-    await t.test('it succeeds if nothing dies', async (own) => {
-      const shop = await startShop(own)
-      const operation = await shop.cluster.awaited(begin(shop))
-      assert.equal(await shop.ended(operation.id), 'succeeded')
-      steps = operation.steps
+for (const [name, subject] of Object.values(DATA_OPERATIONS).flatMap((group) => Object.entries(group))) {
+  test(`no row is lost if a machine dies during ${name}`, async (t) => {
+    let cuts: Cut[] = []
+    await t.test(`${name} succeeds if nothing dies`, async (own) => {
+      cuts = await cutsOf(own, subject)
     })
 
-    for (const [index, { title }] of steps.entries()) {
-      await t.test(`at the step "${title}"`, async (own) => {
-        const shop = await startShop(own)
-        const { cluster, primary = '' } = shop
-        let hasSwapBegun = false
-        cluster.onCall = async (method) => {
-          const running = shop.leader.operations.list().find(({ state }) => state === 'running')
-          if (cluster.cut.has(primary)) return
-          hasSwapBegun ||= method.endsWith('/restore_copy')
-          if ((running?.steps[index]?.state ?? 'waiting') === 'waiting') return
-          cluster.cut.add(primary)
-          void cluster.killWorker(primary)
-        }
-
-        const { id } = await cluster.awaited(begin(shop))
-        const followed = await followAdvice(shop, id)
-        assert.equal(followed.length, hasSwapBegun ? 2 : 0)
-        assert.equal(shop.leader.operations.get(id)?.state, 'failed')
-
-        // Whatever data the machine has, it returns as a standby.
-        shop.commit('second-order')
-        cluster.onCall = async () => {}
-        cluster.cut.clear()
-        await shop.startWorker(primary)
-        await shop.wait(60, () => cluster.orchestrator.get(DB).replication?.failuresTolerated === 1)
-        assert.deepEqual(shop.filesOn(shop.primary ?? ''), ['order', 'second-order', 'version-15'])
-        assert.deepEqual(shop.filesOn(primary), ['order', 'second-order', 'standby.signal', 'version-15'])
+    for (const cut of cuts) {
+      await t.test(`${cut.nodeId} dies at call ${cut.atCall} of ${name}: ${cut.stage}`, async (own) => {
+        const run = await InterruptedRun.create(own, subject)
+        await run.play(cut)
+        const needsNoUser = (subject === UPGRADE || subject === RESTORE) && !run.hasSwapBegun
+        if (needsNoUser) assert.deepEqual(run.followed, [])
       })
     }
   })
+}
 
+for (const [name, subject] of Object.entries({
+  'an upgrade': UPGRADE,
+  'a restore': RESTORE,
+  ...DATA_OPERATIONS.import,
+})) {
   test(`the advice leads to the set-aside data if the machine dies while the standbys are cloned after ${name}`, async (t) => {
     const shop = await startShop(t)
     const { cluster, leader, primary = '' } = shop
     const clones = Promise.withResolvers<void>()
     shop.beforeClone = () => clones.promise
-    const { id } = await cluster.awaited(begin(shop))
+    await cluster.awaited(subject.begin(shop))
     await shop.wait(10)
     await cluster.killWorker(primary)
     clones.resolve()
-    await shop.ended(id)
+    await shop.ended(leader.operations.list().find(({ state }) => state === 'running')?.id)
     await shop.wait(35)
 
     const advice = leader.orchestrator.get(DB).problems.join('\n')
-    assert.match(advice, /p2p data restore shop-db ID/)
+    assert.match(advice, /Bring back w1\. .*p2p data restore shop-db ID/)
     assert.doesNotMatch(advice, /--without-data|backups restore/)
-    if (advice.includes('previous version with --force')) {
-      const request = shop.request({ db: DATABASE })
-      Object.assign(request.services[0]?.request ?? assert.fail(), { force: true })
-      await shop.send(request)
-    }
-    const { copies } = await cluster.awaited(leader.orchestrator.copies.list(DB))
-    await cluster.awaited(leader.orchestrator.copies.restore(DB, copies[0]?.id ?? '', 'ada'))
+    await shop.restoreSetAside(advice)
     await shop.wait(60, () => shop.primary !== undefined)
     assert.deepEqual(shop.filesOn(shop.primary ?? ''), ['order', 'version-15'])
   })
@@ -150,7 +119,7 @@ test('a failover onto the node that stores the backups leaves them there, so tha
   const shop = await CopiedShop.create(t)
   const { cluster, leader } = shop
   await cluster.awaited(leader.serviceBackups.setDefault({ to: 'node:w2' }, 'ada'))
-  await shop.deploy({ db: DATABASE })
+  await shop.deploy({ db: THREE })
   await shop.wait(15)
   await cluster.killWorker(shop.primary ?? '')
   await shop.wait(40)
@@ -166,10 +135,38 @@ test('a deploy that adds copies fails if the primary dies before the first clone
   const clones = Promise.withResolvers<void>()
   for (const nodeId of ['w2', 'w3']) (cluster.workers.get(nodeId) ?? assert.fail()).artifacts.gate = clones.promise
 
-  const id = await shop.send(shop.request({ db: DATABASE }))
+  const id = await shop.send(shop.request({ db: THREE }))
   assert.equal(await cluster.ended(DB), 'succeeded')
   await cluster.killWorker('w1')
   clones.resolve()
   assert.equal(await shop.ended(id), 'failed')
   assert.match(JSON.stringify(leader.operations.get(id ?? 0)), /The primary on w1 is offline. Nothing is promoted/)
+})
+
+test('a former primary needs no clone if its successor dies before it has begun to follow', async (t) => {
+  const shop = await startShop(t)
+  const { cluster, leader } = shop
+  const clones = t.mock.method(shop, 'beforeClone')
+  const start = t.mock.method(cluster.host('w1'), 'deploy', () => Promise.reject(new Error('it starts too slowly')))
+  await cluster.awaited(leader.databases.switchover(DB, 'w2'))
+  await shop.wait(5)
+  shop.commit('second-order')
+
+  await shop.cutPower('w2')
+  await shop.wait(5)
+  start.mock.restore()
+  await shop.wait(60, () => shop.isWritable)
+  assert.deepEqual([shop.primary, clones.mock.callCount()], ['w3', 0])
+  assert.ok(shop.filesOn('w1').includes('second-order'))
+})
+
+test('a first deploy outlasts a primary that briefly does not respond', async (t) => {
+  const shop = await CopiedShop.create(t)
+  shop.isOverloaded = true
+  const id = await shop.send(shop.request({ db: THREE }))
+  await shop.wait(30)
+  assert.equal(shop.leader.orchestrator.get(DB).replication?.problem?.kind, 'no-primary')
+
+  shop.isOverloaded = false
+  assert.equal(await shop.ended(id), 'succeeded')
 })

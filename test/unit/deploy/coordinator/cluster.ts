@@ -14,6 +14,7 @@ import { agentFeatures } from '../../../../src/node/services/agent-features.ts'
 import { createServiceData } from '../../../../src/data/index.ts'
 import type { Orchestrator } from '../../../../src/deploy/contract/orchestrator.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'
+import type { WrittenData } from '../../../../src/runtime/contract/written-data.ts'
 import type { Caller, Manifest, ServiceContract } from '../../../../src/service/index.ts'
 import { createRecovery, type Vault } from '../../../../src/storage/index.ts'
 import { isStream } from '../../../../src/rpc/index.ts'
@@ -88,6 +89,8 @@ export class Cluster {
   onStream: (items: AsyncIterable<unknown>, from: NodeId, to: NodeId) => AsyncIterable<unknown> = (items) => items
   /** Stands in for restic, which simulated nodes do not have. */
   backupTask: ((nodeId: NodeId, task: unknown) => AsyncIterable<unknown>) | undefined
+  /** Stands in for the data that services have written outside their volumes. Set it before the workers start. */
+  writtenOn: ((nodeId: NodeId) => WrittenData[]) | undefined
   /** Called for each new service runner. */
   onHost: (nodeId: NodeId, host: StubHost) => void = () => {}
   /** Whether workers look for unused data on the real disk. Set it before they start. */
@@ -192,6 +195,7 @@ export class Cluster {
           },
         ),
         engine: { problem: async () => this.engineProblems.get(nodeId) },
+        ...(this.writtenOn && { writes: stubWrites(this.writtenOn(nodeId)) }),
         features: agentFeatures(),
         uptimeMs: () => this.clock.nowMs(),
         recoveryNumber: () => 0,
@@ -420,6 +424,17 @@ export class Cluster {
     if (!worker) throw new Error(`no worker ${nodeId}`)
     return worker
   }
+}
+
+function stubWrites(sets: WrittenData[]): never {
+  const store = { availableBytes: async () => 2 ** 30 }
+  return {
+    list: () => sets,
+    inspect: async () => sets,
+    settle: async () => {},
+    onChange: () => () => {},
+    store,
+  } as never
 }
 
 function countOf(kind: RegExp): number {

@@ -3,7 +3,7 @@ import type { TaskOf, TaskResult } from '../contract/backup-task.ts'
 
 export interface IdleLogsNeeds {
   clock: Pick<Clock, 'wallMs'>
-  /** Asks an idle primary for a text that changes with every commit and restart. Other servers have none. Never rejects. */
+  /** Asks an idle copy for a text that changes with every commit and restart. Other servers have none. Never rejects. */
   idleMarkOf?: (service: string) => Promise<string | undefined>
 }
 

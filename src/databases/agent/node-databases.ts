@@ -33,9 +33,14 @@ interface DumpRestorer {
 interface NodeDatabasesNeeds extends TemporaryServerNeeds {
   /** A simulated node has none. */
   restorer: DumpRestorer | undefined
+  /** See `ReplicaRunner.idleMark`. */
+  idleMarkOf?(service: string): Promise<string | undefined>
   /** Returns a service as this node's plan has it. */
   planned(service: string, signal: AbortSignal): Promise<{ spec: ServiceSpec }>
 }
+
+/** How long a passed check of the collations stands, unless the server writes or restarts. */
+const IDLE_COLLATIONS_MS = 30 * 60_000
 
 interface OpenDatabase {
   spec: ServiceSpec
@@ -46,6 +51,7 @@ interface OpenDatabase {
 /** Works with the running services on this node that have the key `database`. */
 export class NodeDatabases implements DatabaseDumps {
   readonly #needs: NodeDatabasesNeeds
+  readonly #passedCollations = new Map<string, { mark: string; atMs: number; output: string }>()
 
   constructor(needs: NodeDatabasesNeeds) {
     this.#needs = needs
@@ -58,13 +64,28 @@ export class NodeDatabases implements DatabaseDumps {
     login: { user: string; password: string },
     signal: AbortSignal,
   ): Promise<string> {
+    if (name === 'collations') return this.#collations(service, signal)
+
     const { server, session } = await this.#open(service, signal)
-    if (name === 'collations') {
-      const output = await session.output([], { line: `${server.collations}as_admin collations` })
-      return Buffer.from(output, 'latin1').toString()
-    }
     const output = await session.output([name], { env: { P2P_NEW_USER: login.user, P2P_NEW_PASSWORD: login.password } })
     if (name === 'apply') await server.claimObjects?.(session)
+    return output
+  }
+
+  /** The leader asks several times a minute, and each check connects to every database of the server. */
+  async #collations(service: string, signal: AbortSignal): Promise<string> {
+    const atMs = this.#needs.clock.nowMs()
+    const mark = await this.#needs.idleMarkOf?.(service)
+    const last = this.#passedCollations.get(service)
+    if (last && last.mark === mark && atMs - last.atMs < IDLE_COLLATIONS_MS) return last.output
+
+    this.#passedCollations.delete(service)
+    const { server, session } = await this.#open(service, signal)
+    const bytes = await session.output([], { line: `${server.collations}as_admin collations` })
+    const output = Buffer.from(bytes, 'latin1').toString()
+
+    const hasPassed = !/^(stale|unchecked)=/m.test(output)
+    if (hasPassed && mark !== undefined) this.#passedCollations.set(service, { mark, atMs, output })
     return output
   }
 

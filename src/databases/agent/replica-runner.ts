@@ -137,12 +137,12 @@ export class ReplicaRunner {
     return report
   }
 
-  /** Asks an idle primary for a text that changes with every commit, restart and change of roles. Never rejects. */
+  /** Asks an idle server for a text that changes with every commit, restart and change of roles. Never rejects. */
   async idleMark(): Promise<string | undefined> {
     if (!this.#idleWatch.isIdle) return undefined
 
     const state = await this.#queue.run(() => this.#server.inspect()).catch(() => undefined)
-    return state?.isPrimary ? `${this.#changed.key} ${state.writeMark}` : undefined
+    return state && `${this.#changed.key} ${state.writeMark}`
   }
 
   stop(): void {

@@ -29,7 +29,7 @@ export function agentFeatures(node?: RealNode): AgentFeatures {
     },
     createTasks(needs) {
       const backups = node && createBackupAgent({ ...needs, idleMarkOf, stateDirectory: node.stateDirectory })
-      const databases = new NodeDatabases({ ...needs, restorer: backups?.restorer })
+      const databases = new NodeDatabases({ ...needs, idleMarkOf, restorer: backups?.restorer })
       return {
         methods: {
           ...backups?.methods,

@@ -11,18 +11,25 @@ import { type Append, Ledger } from '../test/faults/support/copies/ledger.ts'
 import { POSTGRES } from '../test/faults/support/database-cluster.ts'
 import { postgresImage } from '../test/faults/support/round-trip/postgres.ts'
 import { withCleanup } from '../test/support/cleanup.ts'
+import { idlePercent, timeCuts } from './support/new-projects.ts'
 import { AS_POSTGRES, patroniFailovers } from './support/patroni.ts'
 
 /*
  * PostgreSQL 15 with three copies, as the installed server. Writes go through a gateway and an app with a connection pool. Needs root.
  *   node --conditions=source bench/database-copies.ts [reboot] [pauses] [failover] [throughput] [saturation] [patroni]
- * For a shorter run, set P2P_BENCH_ROUNDS, and P2P_BENCH_MEGABYTES for `reboot`.
+ *     [one-project] [idle] [many-projects]
+ * For a shorter run, set P2P_BENCH_ROUNDS, P2P_BENCH_PROJECTS, and P2P_BENCH_MEGABYTES for `reboot`.
  */
 
 const SERVER = { kind: 'postgres', repository: 'postgres', version: '15', image: postgresImage(15, POSTGRES) } as const
 const CUTS = { own: Number(process.env['P2P_BENCH_ROUNDS'] ?? 20), patroni: 3 }
 const ROUNDS = Number(process.env['P2P_BENCH_ROUNDS'] ?? 5)
 const REBOOT_MEGABYTES = Number(process.env['P2P_BENCH_MEGABYTES'] ?? 1_024)
+const ONE_PROJECT_CUTS = Number(process.env['P2P_BENCH_ROUNDS'] ?? 10)
+const PROJECTS = Number(process.env['P2P_BENCH_PROJECTS'] ?? 20)
+const DEPLOYS_AT_ONCE = 3
+/** Clones and the first backups are over by then. */
+const SETTLE_MS = 75_000
 const WRITE_EVERY_MS = 50
 const OFF_MS = 10_000
 const SATURATION_MS = 10 * 60_000
@@ -40,11 +47,50 @@ await withCleanup(async (cleanup) => {
   await ledger.check()
   console.log(`All ${ledger.confirmed.length} confirmed writes are on all three copies`)
 })
+if (['one-project', 'idle', 'many-projects'].some(isWanted))
+  await withCleanup(async (cleanup) =>
+    newProjects(await startMachines(cleanup, [], { hasEngines: false, hasSmallDisks: false })),
+  )
 for (const [name, timeouts] of isWanted('patroni') ? Object.entries(PATRONI) : [])
   report(
     `Failover of Patroni with its ${name}, in seconds`,
     await withCleanup((cleanup) => patroniFailovers(cleanup, timeouts, CUTS.patroni)),
   )
+
+/** The projects have continuous backups on a node, as they do after `p2p setup`. */
+async function newProjects(machines: Machines): Promise<void> {
+  const projects: Ledger[] = []
+  const growTo = async (count: number): Promise<void> => {
+    const deployers = Array.from({ length: DEPLOYS_AT_ONCE }, async () => {
+      while (projects.length < count) {
+        const project = new Ledger(machines, SERVER, 'program', `shop${projects.length + 1}`)
+        projects.push(project)
+        await project.createWithInit()
+      }
+    })
+    await Promise.all(deployers)
+  }
+  const cut = async (count: number, rounds: number): Promise<void> => {
+    await growTo(count)
+    for (const [kind, seconds] of await timeCuts(machines, projects, rounds))
+      report(`Power cut until a stored ${kind} in ${count} of ${count} new projects, in seconds`, seconds)
+  }
+
+  await machines.run('backups', 'default', '--to', 'node:b')
+  await machines.leader()
+  const emptyPercent = isWanted('idle') ? await idlePercent(machines) : undefined
+  if (isWanted('one-project')) await cut(1, ONE_PROJECT_CUTS)
+  if (emptyPercent !== undefined) {
+    await growTo(PROJECTS)
+    await pause(SETTLE_MS)
+    const addedPercent = (await idlePercent(machines)) - emptyPercent
+    report(`Each of ${PROJECTS} idle projects, in percent of a core`, [addedPercent / PROJECTS])
+  }
+  if (isWanted('many-projects')) await cut(PROJECTS, ROUNDS)
+
+  for (const project of projects) await project.check()
+  console.log(`All ${projects.flatMap(({ confirmed }) => confirmed).length} confirmed posts are on all three copies`)
+}
 
 async function failover(machines: Machines, ledger: Ledger): Promise<void> {
   const seconds: number[] = []

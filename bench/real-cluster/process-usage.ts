@@ -9,6 +9,15 @@ export function cpuMs(pid: number): number {
   return ((Number(fields[11]) + Number(fields[12])) * 1_000) / ticksPerSecond()
 }
 
+/** Also returns the CPU time of the children that a process has waited for (fields 16 and 17). One that has exited has none. */
+export function usageWithChildren(pid: number): { program: string; ownMs: number; childrenMs: number } {
+  const stat = ifPresent(() => readFileSync(`/proc/${pid}/stat`, 'utf8'))
+  const [, program = '', rest = ''] = /\((.*)\) (.*)/.exec(stat) ?? []
+  const [user = 0, system = 0, childrenUser = 0, childrenSystem = 0] = rest.split(' ').slice(11).map(Number)
+  const tickMs = 1_000 / ticksPerSecond()
+  return { program, ownMs: (user + system) * tickMs, childrenMs: (childrenUser + childrenSystem) * tickMs }
+}
+
 /** Returns the CPU time that the whole machine has used, including time that its hypervisor took (proc_stat(5)). */
 export function machineCpuMs(): number {
   const [, ...columns] = readFileSync('/proc/stat', 'utf8').split(/\s+/, 9).map(Number)

@@ -1,5 +1,6 @@
 /* A project whose database has copies, the clients that append numbers to it through every machine, and the numbers that it has confirmed. */
 import assert from 'node:assert/strict'
+import { rmSync } from 'node:fs'
 import { request } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
@@ -43,6 +44,7 @@ export class Ledger {
   readonly #machines: Machines
   readonly #kind: Server
   readonly #form: DatabaseForm
+  #host: string
   #last = 0
 
   constructor(machines: Machines, kind: Server, form: DatabaseForm, name: string = form) {
@@ -50,6 +52,7 @@ export class Ledger {
     this.#kind = kind
     this.#form = form
     this.name = name
+    this.#host = `${name}.example`
     this.database = `${name}-db`
     this.isRedis = kind.kind !== 'postgres'
   }
@@ -71,6 +74,30 @@ export class Ledger {
   async create(keys: object): Promise<void> {
     await this.useVersion(this.#kind)
     await this.deploy(keys)
+    await this.#open()
+  }
+
+  /** Deploys the app with the file that `p2p init` writes for it. */
+  async createWithInit(): Promise<void> {
+    const { cli, run } = this.#machines
+    const folder = join(cli.cwd, this.name)
+    // The driver is in the bundle, so an empty package is enough to show that the app needs PostgreSQL.
+    const manifest = { name: this.name, scripts: { start: 'node app.cjs' }, dependencies: { pg: 'file:vendor/pg' } }
+    write(folder, {
+      'package.json': JSON.stringify(manifest),
+      'vendor/pg/package.json': JSON.stringify({ name: 'pg', version: '8.0.0' }),
+      'app.cjs': APP.outputFiles[0]?.text ?? '',
+    })
+    await run('init', '--from', this.name, '--domain', 'apps.example')
+    this.#host = `${this.name}.apps.example`
+
+    // These machines cannot download another version of Node.js.
+    rmSync(join(folder, '.node-version'), { force: true })
+    await run('deploy', this.name)
+    await this.#open()
+  }
+
+  async #open(): Promise<void> {
     if (!this.isRedis) await this.sql('CREATE TABLE numbers (number int)')
     for (const nodeId of NODES) await this.untilWritable(nodeId)
   }
@@ -83,7 +110,7 @@ export class Ledger {
       command: 'node app.cjs',
       count: 3,
       'per-node': 1,
-      hosts: [`${this.name}.example`],
+      hosts: [this.#host],
       env: { DATABASE_URL: '{url:db}' },
     }
     const file = { name: this.name, services: { db: this.keys, web } }
@@ -137,7 +164,7 @@ export class Ledger {
   request(nodeId: string, method: string, path: string, timeoutMs = 60_000): Promise<string> {
     const options = {
       method,
-      headers: { host: `${this.name}.example` },
+      headers: { host: this.#host },
       agent: false,
       signal: AbortSignal.timeout(timeoutMs),
     }

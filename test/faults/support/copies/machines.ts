@@ -194,6 +194,12 @@ export async function startMachines(
     faults,
     has,
     hostOf,
+    /** Sends SIGTERM to every process of a machine at once, and switches it off when its node has exited. */
+    async terminateAll(nodeId: string): Promise<Repair> {
+      signal(processesOn(hostOf(nodeId)), 'SIGTERM')
+      await cluster.nodes[nodeId]?.exited
+      return cutPower(nodeId)
+    },
     /** Runs a command that may fail. */
     attempt: (...args: string[]) => p2p(args, cli),
     /** Waits until the coordinators tolerate a failure. */
@@ -216,7 +222,7 @@ export function powerOff(host: TestMachine): void {
 }
 
 /** Lists the processes of a machine and of its containers, except for the engine itself. */
-function processesOn({ name }: TestMachine, command = /^(?!dockerd|containerd|docker-proxy|runc)/): number[] {
+export function processesOn({ name }: TestMachine, command = /^(?!dockerd|containerd|docker-proxy|runc)/): number[] {
   const pids = new Set(execFileSync('ip', ['netns', 'pids', name], { encoding: 'utf8' }).match(/\d+/g))
   const all = [...execFileSync('ps', ['-eo', 'pid=,ppid=,comm='], { encoding: 'utf8' }).matchAll(/(\d+) +(\d+) (.*)/g)]
   for (const pid of pids) for (const [, child = '', parent] of all) if (parent === pid) pids.add(child)

@@ -99,6 +99,6 @@ async function loseCluster(shop: CopiedShop): Promise<void> {
 }
 
 async function importArchive(shop: CopiedShop): Promise<void> {
-  const { nodeId, release } = await shop.leader.orchestrator.prepareImport(DB, {}, 'ada')
+  const { nodeId, release } = await shop.leader.orchestrator.prepareImport(DB, { node: undefined }, 'ada')
   await release(await shop.importOn(nodeId, ['version-15']))
 }

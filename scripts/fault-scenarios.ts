@@ -93,6 +93,8 @@ const WHOLE = {
   'imports-redis': ['database-imports', [...ROUND_TRIP, 'redis-server']],
   'managed-redis': ['managed-databases', [...ROUND_TRIP, 'redis-server', 'python3-redis']],
   'managed-valkey': ['managed-databases', [...ROUND_TRIP, 'valkey server', 'python3-redis']],
+  'bucket-faults': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage']],
+  'bucket-changes': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage']],
   'copies-failover': ['database-copies', COPIES],
   'copies-faults15': ['database-copies', COPIES],
   'copies-faults18': ['database-copies', COPIES],

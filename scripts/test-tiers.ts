@@ -75,6 +75,7 @@ const DATA_FILES = [
   'test/faults/backups/continuous-copies.test.ts',
   'test/faults/backups/round-trip.test.ts',
   'test/faults/backups/service-backups.test.ts',
+  'test/faults/buckets/bucket-copies.test.ts',
   'test/faults/databases/database-copies.test.ts',
   'test/faults/databases/database-imports.test.ts',
   'test/faults/databases/managed-databases.test.ts',

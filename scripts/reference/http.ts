@@ -14,6 +14,7 @@ const TOPICS = {
   'Repositories, previews and templates': / \/api\/(?:repos|previews|proposals|templates)/,
   'Bundles and images': / \/api\/(?:artifacts|images|layers|segments)/,
   Databases: / \/api\/database/,
+  Buckets: / \/api\/buckets/,
   'Data and backups': / \/api\/(?:data|volumes|backups|default-backups|restores|repairs|recovery)/,
   'Hosts and gateways': / \/api\/(?:hosts|gateways|zones|certificates|domain-grants|default-domain)/,
   Monitoring: / \/(?:health|metrics|ws|api\/(?:status|logs|events|why|alerts|dashboard))/,

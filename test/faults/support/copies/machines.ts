@@ -23,7 +23,7 @@ const SLACK_BYTES = 64 * 2 ** 20
 /** Enough for one more segment of PostgreSQL's log, but not for a clone. */
 const SMALL_DISK_FREE_BYTES = 24 * 2 ** 20
 const SHUTDOWN_MS_MAX = 120_000
-const SERVERS = /^(postgres|redis-server|valkey-server)$/
+const SERVERS = /^(postgres|redis-server|valkey-server|garage)$/
 
 export type Machines = Awaited<ReturnType<typeof startMachines>>
 export type Repair = () => unknown
@@ -31,7 +31,7 @@ export type Repair = () => unknown
 /** @param options.hasSmallDisks whether the disks can be filled. Those are in memory, so a benchmark must not use them */
 export async function startMachines(
   cleanup: Cleanup,
-  images: readonly Image[],
+  images: readonly Pick<Image, 'folders' | 'env'>[],
   { hasEngines = true, hasSmallDisks = true } = {},
 ) {
   const engine = await startEngine('docker')
@@ -133,7 +133,12 @@ export async function startMachines(
     'emptied disk': (nodeId: string) =>
       cutPower(
         nodeId,
-        () => void execFileSync('sh', ['-c', 'rm -rf "$0"/services/*-db/data', diskOf[nodeId] as string]),
+        () =>
+          void execFileSync('sh', [
+            '-c',
+            'rm -rf "$0"/services/*-db/data "$0"/services/*-files/data',
+            diskOf[nodeId] as string,
+          ]),
       ),
     'clean shutdown': shutDown,
     async 'shutdown of all machines'(): Promise<Repair> {

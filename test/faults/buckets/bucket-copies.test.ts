@@ -1,0 +1,127 @@
+/*
+ * Buckets with three copies. Clients on every machine upload, and no confirmed object may be lost. The seed chooses the faults, and
+ * P2P_TEST_ROUNDS their number.
+ */
+import { type Machines, NODES, startMachines } from '../support/copies/machines.ts'
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { basename } from 'node:path'
+import { GARAGE } from '../../../scripts/parts.ts'
+import { SimulatedRandom } from '../../../src/testing/simulated-random.ts'
+import { busyboxImage } from '../../e2e/support/engine.ts'
+import { type Cleanup, eventually } from '../../e2e/support/node-process.ts'
+import { pick } from '../../support/generated-projects.ts'
+import { SEED } from '../../support/seed.ts'
+import { INSTALLED_GARAGE, Uploads } from '../support/copies/uploads.ts'
+import { scenario } from '../support/define-scenario.ts'
+
+const ROUNDS = Number(process.env['P2P_TEST_ROUNDS'] ?? 1)
+const FAULTS = ['power cut', 'partition', 'clean shutdown', 'frozen machine', 'crashed server', 'emptied disk'] as const
+
+scenario('bucket-faults', 'one lost machine needs nobody, and two need --accept-loss', (cleanup) =>
+  withUploads(cleanup, false, async (machines, uploads) => {
+    assert.match(await uploads.deploy({ copies: 'auto' }), /shop-files tolerates the loss of a machine/)
+    await uploads.untilWritable()
+    assert.doesNotMatch((await machines.attempt('nodes', 'check')).stdout, /shop-files/)
+
+    const random = new SimulatedRandom(SEED)
+    const generated = Array.from({ length: ROUNDS }, () => pick(random, FAULTS))
+    for (const fault of ['full disk', ...generated] as const)
+      await survive(machines, uploads, fault, pick(random, NODES))
+
+    // In the end, only the copy that was filled again from nothing is left.
+    await survive(machines, uploads, 'emptied disk', 'c')
+    const repairs = ['a', 'b'].map(machines.faults['emptied disk'])
+    await Promise.all(repairs.map((repair) => repair()))
+    await eventually(
+      () => uploads.status(),
+      (status) => status?.copies.filter(({ state }) => state === 'lost').length === 2,
+    )
+    await assert.rejects(machines.run('bucket', 'recover', 'shop'), /use --accept-loss/)
+
+    const { stdout } = await eventually(
+      () => machines.attempt('why', uploads.service),
+      (why) => why.stdout.includes('--accept-loss'),
+    )
+    const [, advice = ''] = /p2p\s+(bucket\s.*?--accept-loss)/s.exec(stdout) ?? []
+    await machines.run(...advice.split(/\s+/))
+    await uploads.whole()
+  }),
+)
+
+scenario('bucket-changes', 'a bucket in containers grows, restarts, changes its key and shrinks', (cleanup) =>
+  withUploads(cleanup, true, async ({ run, engine }, uploads) => {
+    await engine.load(await garageImage(), 'garage:2')
+    await uploads.deploy({ image: 'garage:2', copies: 1 })
+    await uploads.untilWritable()
+
+    await uploads.during(() => uploads.deploy({ copies: 3 }))
+    await uploads.whole()
+    assert.deepEqual(await uploads.during(() => run('restart', uploads.service), 60_000), [])
+    await assert.rejects(run('move', uploads.service, 'b', '--from', 'a'), /it has copies/)
+    await assert.rejects(run('scale', uploads.service, '2'), /copies/)
+
+    assert.match(await run('drain', 'b'), /keeps a copy on b, because no other node can take it/)
+    await run('undrain', 'b')
+
+    const { secret } = uploads
+    await uploads.setSecret('b2'.repeat(32))
+    await uploads.untilWritable()
+    assert.equal((await uploads.send('a', 'GET', '/', { secret })).status, 403)
+
+    await run('stop', uploads.service)
+    await run('start', uploads.service)
+    await uploads.during(() => uploads.deploy({ copies: 1 }))
+    assert.equal((await uploads.status())?.copies.length, 1)
+  }),
+)
+
+async function withUploads(
+  cleanup: Cleanup,
+  hasEngines: boolean,
+  trial: (machines: Machines, uploads: Uploads) => Promise<void>,
+): Promise<string> {
+  const machines = await startMachines(cleanup, hasEngines ? [] : [INSTALLED_GARAGE], { hasEngines })
+  const uploads = new Uploads(machines)
+  try {
+    await trial(machines, uploads)
+    await uploads.untilWritable()
+    await uploads.check()
+  } catch (error) {
+    console.log(machines.logs(), JSON.stringify(await uploads.status()))
+    throw error
+  }
+  return `seed ${SEED}: ${uploads.confirmed.length} objects`
+}
+
+async function survive(
+  machines: Machines,
+  uploads: Uploads,
+  fault: keyof Machines['faults'],
+  nodeId: string,
+): Promise<void> {
+  console.log(`${new Date().toISOString()} ${fault} on ${nodeId}`)
+  const others = NODES.filter((each) => each !== nodeId)
+  await uploads.during(async () => {
+    const repair = await machines.faults[fault](nodeId)
+    await uploads.untilWritable(others)
+    await uploads.check(others)
+
+    await repair()
+    if (fault === 'emptied disk')
+      await eventually(
+        () => uploads.status(),
+        (status) => status?.copies.some((copy) => !copy.is_complete) === true,
+      )
+    await uploads.whole()
+  })
+}
+
+/** Like the official image, it runs `/garage server` as root. That program is static, and this one needs its libraries. */
+function garageImage(): ReturnType<typeof busyboxImage> {
+  const libraries = execFileSync('ldd', [GARAGE], { encoding: 'utf8' }).match(/\/\S+/g) ?? []
+  const files = libraries.map((path) => ({ name: `lib64/${basename(path)}`, content: readFileSync(path) }))
+  const config = { Cmd: ['/garage', 'server'], Env: ['LD_LIBRARY_PATH=/lib64', 'RUST_LOG=garage=info'] }
+  return busyboxImage(config, [{ name: 'garage', content: readFileSync(GARAGE) }, { name: 'lib64/' }, ...files])
+}

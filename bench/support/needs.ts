@@ -10,6 +10,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   commands: [],
   containers: ENGINE,
   'continuous-backups': [NAMESPACES, SERVERS, 'restic 0.14'],
+  buckets: ['container engines', 'current Docker', 'restic 0.14', 'bubblewrap', 'garage'],
   'database-copies': [
     ...ENGINE,
     NAMESPACES,

@@ -79,6 +79,7 @@ export function clusterNode({ record, status, sinceMs }: Member, wallMs: number,
       labels: record.labels,
       platform: record.platform,
       runtimes: record.runtimes,
+      servers: record.servers,
     },
     capabilities: record.services.filter(({ health }) => health === 'healthy').map(({ name }) => name),
   }

@@ -59,6 +59,10 @@ export const CLUSTER_NODE = z
       memory_bytes: z.number(),
       labels: z.record(z.string(), z.string()),
       platform: z.string().optional().register(SCHEMA_DOCS, { description: 'Such as `linux-x64`. Absent before 3.6' }),
+      servers: z.array(z.string()).optional().register(SCHEMA_DOCS, {
+        description:
+          'The servers that were installed when the node started, such as `postgres:17.2`. Absent before 3.18',
+      }),
       runtimes: z.record(z.string(), z.string()).optional().register(SCHEMA_DOCS, {
         description:
           'The versions of `node`, `python`, `php`, `ruby` and `go` that the node had when it started, or `unknown`',

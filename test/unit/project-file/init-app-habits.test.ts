@@ -15,7 +15,7 @@ import { writeFolder } from '../bundles/archive/support.ts'
 type Files = Record<string, string>
 
 const FLASK = { 'requirements.txt': 'flask\npsycopg2', 'app.py': 'app = Flask(__name__)' }
-const NODES = abilitiesOf([{ labels: {}, runtimes: { node: '26.1.0', python: '3.11' } }])
+const NODES = abilitiesOf([{ labels: {}, servers: [], runtimes: { node: '26.1.0', python: '3.11' } }])
 
 async function folderWith(t: TestContext, files: Files): Promise<string> {
   const folder = realpathSync(temporaryDirectory(t))
@@ -106,4 +106,10 @@ test('the URL turns off the TLS that node-postgres would use in production', asy
     })`,
   })
   assert.match(text, /DATABASE_URL: "\{url:db\}\?sslmode=disable"/)
+})
+
+test("a proposal knows the installed servers from the nodes' records, and guesses nothing without them", () => {
+  const record = { labels: {}, servers: ['postgres:15.4', 'garage:2'] }
+  assert.deepEqual(abilitiesOf([record, { labels: {} }])?.databases, ['garage:2', 'postgres:15', 'postgres:15.4'])
+  assert.equal(abilitiesOf([{ labels: {} }])?.databases, undefined)
 })

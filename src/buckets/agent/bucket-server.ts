@@ -171,7 +171,10 @@ export class BucketServer {
     peers: readonly BucketCopy[],
   ): Promise<boolean> {
     const isApplied = hasLayout(cluster, layout)
-    const isSent = await this.#index.step(isApplied && own.isComplete ? serverIdsOf(peers) : [])
+    const receivers = isApplied ? serverIdsOf(peers) : []
+    if (!own.isComplete) this.#index.skip(receivers)
+    const isSent = await this.#index.step(receivers)
+
     if (peers.length === 0) return true
     if (!isApplied || cluster.nodes.some(({ draining }) => draining)) return false
     if (own.receives !== 'blocks' || this.#facts.hasBlocks) return isSent

@@ -35,6 +35,11 @@ export class IndexSender {
     return this.#sentTo
   }
 
+  /** A new copy has only what the connected servers have sent it, so they need nothing back. */
+  skip(connected: readonly string[]): void {
+    this.#sentTo = connected
+  }
+
   /** @param connected the IDs of the servers that can receive it now @returns whether all of them have it */
   async step(connected: readonly string[]): Promise<boolean> {
     // A run succeeds without a server that has dropped out of it.

@@ -100,9 +100,13 @@ function copiesProblem(service: ObservedService, copies: readonly BucketCopyStat
     return { kind: 'changing', text: `Requests wait until ${kept} has every object`, remedy: WAIT }
   if (faulty[0]) return { kind: 'degraded', text, remedy: faultRemedy(service, faulty[0]) }
 
-  const behind = copies.flatMap(({ nodeId, state }) => (state === 'serving' ? [] : nodeId))
-  if (behind.length === 0) return undefined
-  return { kind: 'changing', text: `Its objects are being copied to ${nodeList(behind)}`, remedy: WAIT }
+  if (copies.every(({ state }) => state === 'serving')) return undefined
+  const added = copies.flatMap(({ nodeId, isComplete }) => (isComplete ? [] : nodeId))
+  const progress =
+    added.length > 0
+      ? `Its objects are being copied to ${nodeList(added)}`
+      : 'Its copies are catching up with each other'
+  return { kind: 'changing', text: progress, remedy: WAIT }
 }
 
 function faultText({ nodeId, state, reason }: BucketCopyStatus): string {

@@ -53,6 +53,6 @@ function copyNotes({ deployment: { bucket }, plan }: DeploymentChange): string[]
   if (!bucket || bucket.copies === copiesBefore) return []
   if (!bucket.copies) return ['Its requests pause for about 20 s, until the copy that remains has every object']
 
-  const cost = `It gets ${bucket.copies} copies. Each takes the size of its objects on disk, and 30 to 250 MB of memory`
+  const cost = `Once it runs, two more nodes get a copy. Each takes the size of its objects on disk, and 30 to 250 MB of memory`
   return plan ? [cost, 'Its requests pause for a few seconds while the copies connect'] : [cost]
 }

@@ -9,7 +9,9 @@ import {
   type StepContext,
   type StepResult,
 } from '../../deploy/coordinator/operations/operation.ts'
+import { deploymentOf } from '../../deploy/plan/index.ts'
 import { type BucketStatus, hasBucketCopies, survivesWithout } from '../contract/bucket-schemas.ts'
+import { completeNodes } from '../contract/layout.ts'
 import { CopyChanges } from './copy-changes.ts'
 
 declare module '../../deploy/coordinator/operations/operation.ts' {
@@ -19,6 +21,9 @@ declare module '../../deploy/coordinator/operations/operation.ts' {
   }
 }
 
+/** A server on a busy machine may miss a few requests, which must not fail an operation. */
+const FAILING_MS_MAX = 30_000
+
 type Waiting = Pick<StepContext, 'until' | 'report'>
 
 /** Waits until a bucket has the copies that it should have, or will not without a user. @returns undefined for other services */
@@ -27,7 +32,11 @@ export async function afterBucketRollout(
   service: string,
   context: Waiting,
 ): Promise<StepResult | undefined> {
-  if (!needs.orchestrator.list([service])[0]?.bucket) return undefined
+  const plan = needs.state.plan(service)
+  const bucket = plan && deploymentOf(plan).bucket
+  if (!bucket) return undefined
+  // After a restart, complete copies catch up while they serve.
+  if (completeNodes(plan.bucketLayout).length === bucket.copies) return { state: 'succeeded' }
 
   // The planner changes the copies in the pass after the one that has ended the rollout.
   await needs.reconciler.inTurn(() => needs.reconciler.passOrRetry())
@@ -78,11 +87,20 @@ export async function handOverBucket(
   }
 }
 
-function untilSettled({ orchestrator }: MoveStepNeeds, service: string, context: Waiting): Promise<BucketStatus> {
+function untilSettled(
+  { orchestrator, clock }: MoveStepNeeds,
+  service: string,
+  context: Waiting,
+): Promise<BucketStatus> {
+  let failingSinceMs: number | undefined
   return context.until(() => {
     const status = orchestrator.list([service])[0]?.bucket ?? { copies: [] }
     const isStarting = status.copies.length === 1 && status.copies[0]?.state === 'starting'
-    if (status.problem?.kind !== 'changing' && !isStarting) return status
+    const isFailing = status.copies.some(({ state }) => state === 'failing')
+    if (isFailing) failingSinceMs ??= clock.nowMs()
+
+    const mayRecover = isFailing && clock.nowMs() - (failingSinceMs ?? 0) < FAILING_MS_MAX
+    if (status.problem?.kind !== 'changing' && !isStarting && !mayRecover) return status
 
     context.report(`${service}: ${status.problem?.text ?? 'It is starting'}`)
     return undefined

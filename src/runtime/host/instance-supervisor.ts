@@ -602,7 +602,6 @@ export class InstanceSupervisor {
     this.#step({ type: 'unusable', reason, isUnresponsive })
   }
 
-  /** Never rejects. */
   /** A memory limit that the kernel does not enforce depends on the samples. */
   #maySkipSample(): boolean {
     if (!this.#usage || !this.#needs.isIdle?.()) return false
@@ -612,6 +611,7 @@ export class InstanceSupervisor {
     return cpuPercent <= IDLE_SAMPLE.cpuPercentMax && this.#needs.clock.nowMs() - atMs < IDLE_SAMPLE.everyMs
   }
 
+  /** Never rejects. */
   async #sample(): Promise<void> {
     if (this.#maySkipSample()) return
 

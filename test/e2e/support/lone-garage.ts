@@ -66,6 +66,9 @@ export class GarageHost {
     if (child?.kill('SIGKILL')) await once(child, 'exit')
   }
 
+  /** It has no gossip record to leave a server out of. */
+  setHidden(): void {}
+
   states(): ServiceState[] {
     const states = [...this.#servers].map(([name, { ports }]) => ({ name, instances: [{ state: 'running', ports }] }))
     return states as unknown as ServiceState[]

@@ -14,7 +14,7 @@ const START_MS_MAX = 10 * MINUTE_MS
 
 export interface FillStoreNeeds {
   clock: Clock
-  host: Pick<ServiceHost, 'deploy' | 'remove' | 'states'>
+  host: Pick<ServiceHost, 'deploy' | 'remove' | 'states' | 'setHidden'>
 }
 
 /**
@@ -30,6 +30,7 @@ export async function fillStore(
 ): Promise<number> {
   const { host } = needs
   const spec = bucketSpec(temporarySpec(name, original), name)
+  host.setHidden(name, true)
   try {
     await host.deploy(spec, { signal, readyTimeoutMs: START_MS_MAX }).catch((error: unknown) => {
       throw new Error(`A temporary server for ${original.name} did not start: ${messageOf(error)}`, { cause: error })
@@ -42,6 +43,7 @@ export async function fillStore(
     return await storeAll(client, objects)
   } finally {
     await host.remove(name)
+    host.setHidden(name, false)
   }
 }
 

@@ -19,7 +19,7 @@ export const INSTALLED_GARAGE = {
   env: { PATH: `${SERVERS}/garage/bin` },
 }
 
-const UPLOAD_EVERY_MS = 400
+const UPLOAD_EVERY_MS = 1_000
 
 export class Uploads {
   readonly service = 'shop-files'

@@ -20,7 +20,7 @@ export interface Place {
 }
 
 /** Makes the programs of an image look installed, within the engine's mount namespace. */
-export function installServer({ folders, env }: Pick<Image, 'folders' | 'env'>): void {
+export function installServer({ folders, env }: { folders: Variables; env: Variables }): void {
   for (const [key, folder] of Object.entries(folders)) addFolder(folder, join(SERVERS, key))
   if (env['PATH'] === `${POSTGIS_MOUNT}/bin`) addFolder(POSTGIS, POSTGIS_MOUNT)
 }

@@ -15,8 +15,8 @@ export const LAYOUT_FILE = `${STORE_FOLDER}/meta/cluster_layout`
 const VARIABLES = {
   GARAGE_CONFIG_FILE: '{file:garage.toml}',
   // At the default level, Garage logs every request, with the signatures of presigned links.
-  // Its tables would also warn hundreds of times of one server that is offline.
-  RUST_LOG: 'warn,garage_api_common=error,garage_table=error',
+  // It would also log hundreds of lines whenever another server restarts, which the bucket's status shows.
+  RUST_LOG: 'warn,garage_api_common=error,garage_table=error,garage_net=off',
   NO_COLOR: '1',
   // Otherwise the memory of each password hash stays with the process.
   MALLOC_MMAP_THRESHOLD_: '1048576',

@@ -61,3 +61,14 @@ export function mayStartEmpty(status: BucketStatus | undefined, nodeId: string):
   if (copies.length === 0 || copies.some((copy) => copy.nodeId === nodeId && copy.state === 'offline')) return false
   return copies.every(({ state, isComplete }) => !isComplete || state === 'lost' || state === 'offline')
 }
+
+/** Says why a bucket cannot have a count. */
+export function bucketCountRefusal(deployment: {
+  service: string
+  bucket?: unknown
+  count: number | 'every'
+}): string | undefined {
+  const { service, bucket, count } = deployment
+  if (!bucket || count === 0 || count === 1) return undefined
+  return `${service} is a bucket, so each instance would have objects of its own. Use "copies" in p2p.yaml`
+}

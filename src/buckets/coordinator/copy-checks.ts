@@ -3,6 +3,7 @@ import { BUCKET_COPIES } from '../../base/services/buckets.ts'
 import { standbyNodes } from '../../databases/plan/standby-nodes.ts'
 import type { DeploymentChange, DeploymentFeature } from '../../deploy/coordinator/deployment-features.ts'
 import { deploymentOf, outdatedText } from '../../deploy/plan/index.ts'
+import { bucketCountRefusal } from '../contract/bucket-schemas.ts'
 import { bucketStatus } from './bucket-status.ts'
 
 /** Checks what a deploy does to the copies of a bucket, and adds them to its status. */
@@ -10,7 +11,7 @@ export const bucketCopies: DeploymentFeature = {
   check(change) {
     const message = refusalOf(change)
     return message === undefined
-      ? { notes: copyNotes(change) }
+      ? { notes: copyNotes(change), warnings: restartWarnings(change) }
       : { refusals: [{ code: 'P2P_DEPLOY_REFUSED', message }] }
   },
   status(service) {
@@ -22,16 +23,20 @@ export const bucketCopies: DeploymentFeature = {
 }
 
 function refusalOf(change: DeploymentChange): string | undefined {
-  const { deployment, plan, nodes } = change
-  const { service, bucket, count } = deployment
-  if (!bucket) return plan?.bucketLayout && `${service} is a bucket with copies. Give the new service another name`
-  if (count !== 1 && count !== 0) return `Each instance of ${service} would have objects of its own. Use "copies"`
-  if (!plan?.bucketLayout) return growthObstacle(change)
+  const { deployment, plan } = change
+  if (!deployment.bucket && plan?.bucketLayout)
+    return `${deployment.service} is a bucket with copies. Give the new service another name`
+  return bucketCountRefusal(deployment) ?? (plan?.bucketLayout ? undefined : growthObstacle(change))
+}
 
-  const restarts = plan.nodes.length > 0 && deployment.processGeneration !== deploymentOf(plan).processGeneration
-  const away = plan.bucketLayout.copies.find(({ nodeId }) => !isOnline(nodes.find((node) => node.nodeId === nodeId)))
-  if (!restarts || deployment.isStopped || !away) return undefined
-  return `Restarting ${service} would interrupt it, because its copy on ${away.nodeId} is offline. Start that node first, or add another and run: p2p drain ${away.nodeId}`
+function restartWarnings({ deployment, plan, nodes }: DeploymentChange): string[] {
+  if (!plan?.bucketLayout || deployment.processGeneration === deploymentOf(plan).processGeneration) return []
+
+  const away = plan.nodes.find(({ nodeId }) => !isOnline(nodes.find((node) => node.nodeId === nodeId)))
+  if (!away) return []
+  return [
+    `Requests to ${plan.service} can fail for a few seconds while it restarts, because its copy on ${away.nodeId} is offline`,
+  ]
 }
 
 function growthObstacle(change: DeploymentChange): string | undefined {

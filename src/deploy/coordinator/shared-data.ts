@@ -36,7 +36,9 @@ export function sharedDataRemarks(change: Change): Required<Pick<DeployPlan, 'no
 
 /** Describes what another number of instances does to the data that a service already has. */
 function splitData({ before, next, plans }: Change): string[] {
-  const { service, count } = next.deployment
+  const { service, count, bucket } = next.deployment
+  if (bucket) return []
+
   const places = plans.find((plan) => plan.service === service)?.data ?? []
   const from = before?.deployment.count
   if (places.length === 0 || count === 0 || count === from || (count === 1 && places.length === 1)) return []

@@ -28,7 +28,7 @@ import { prepareCommand } from './prepare-command.ts'
 import { type ServiceRemovalNeeds, removeOldBundles, removeService } from './remove-service.ts'
 import { withCurrentVariables } from './variables/inheritance.ts'
 import { withProcessGeneration } from './next-deployment.ts'
-import { mayStartEmpty } from '../../buckets/contract/bucket-schemas.ts'
+import { mayStartEmpty, bucketCountRefusal } from '../../buckets/contract/bucket-schemas.ts'
 
 export interface StoredOrchestratorNeeds extends DeployPlannerNeeds, ServiceRemovalNeeds {
   mover: ServiceMover
@@ -342,7 +342,7 @@ export class StoredOrchestrator
     const { runsJob = false, release, regroup, isProjectStep } = options
     const { clock, state, reconciler, limitChecks } = this.#needs
     const { service, project } = deployment
-    const refusal = singletonRefusal(deployment)
+    const refusal = singletonRefusal(deployment) ?? bucketCountRefusal(deployment)
     if (refusal !== undefined) throw new DeployError('P2P_DEPLOY_INVALID', `Service ${refusal}`, { service })
     const cluster = () => ({ plans: state.plans(), nodes: reconciler.planNodes(), directories: state.directories() })
     const { place, refusals = [] } = regroup ? checkGroup(deployment, cluster(), regroup) : {}

@@ -187,6 +187,7 @@ function rolloutPass(before: ServicePlan, at: Place, facts: NodeFacts, elapsedMs
     problems,
     isUp: (nodeId) => facts.isUp(nodeId) && !awaitsEngine(nodeId),
     awaitsEngine,
+    continuesWithoutGone: before.bucketLayout !== undefined,
     isGone: (nodeId) => facts.isGone(nodeId),
     report: (nodeId) => facts.report(nodeId, service),
     planFailure: (nodeId) => facts.present(nodeId)?.planFailure,

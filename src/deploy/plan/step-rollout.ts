@@ -33,6 +33,8 @@ export interface RolloutInput extends ReleaseInput {
   awaitsEngine(nodeId: NodeId): boolean
   /** Whether the node has been offline for longer than the grace period. Only a service with data stays assigned to such a node. */
   isGone(nodeId: NodeId): boolean
+  /** Set if the other nodes are updated although one is gone. A bucket could otherwise not even get a new key. */
+  continuesWithoutGone?: boolean
   report(nodeId: NodeId): AssignmentReport | undefined
   /** Returns why the node did not accept its latest plan. */
   planFailure(nodeId: NodeId): string | undefined
@@ -300,7 +302,8 @@ class Step {
   }
 
   #assignNextBatch(): void {
-    const { update, to, nodes } = this.#rollout
+    const { update, to } = this.#rollout
+    const nodes = this.#input.continuesWithoutGone ? this.#awaited : this.#rollout.nodes
     if (update.kind === 'all-at-once') return
     const isCanary = update.kind === 'canary' && !this.#rollout.hasCanaryPassed
     const updated = nodes.filter((node) => this.#isNew(node))

@@ -31,3 +31,9 @@ export function bucketProblems({ deployment: { service }, bucket, rollout }: Dep
   const offline = copies.flatMap(({ state, nodeId }) => (state === 'offline' ? `node/${nodeId}` : []))
   return [{ ...finding, causedBy: offline, isTransient: kind === 'changing' }]
 }
+
+/** A copy that is offline or being filled also counts as a missing instance, which says less. */
+export function repeatsBucketProblem({ id, cause, service }: Finding, deployed: DeployedService | undefined): boolean {
+  const { kind } = deployed?.bucket?.problem ?? {}
+  return id === `service/${service}` && cause === 'unknown' && (kind === 'degraded' || kind === 'changing')
+}

@@ -9,7 +9,7 @@ import type { DeployedService } from '../timeline/deployment-events.ts'
 import { serviceExitOf } from '../timeline/log-events.ts'
 import { AbsentNodes } from './absent-nodes.ts'
 import { backupProblems, withRestoreRemedy } from './backup-problems.ts'
-import { bucketProblems } from './bucket-problems.ts'
+import { bucketProblems, repeatsBucketProblem } from './bucket-problems.ts'
 import { copyProblems } from './copy-problems.ts'
 import { type Crash, CRASHES_KEPT_MS, CrashLoops } from './crash-loops.ts'
 import { ErrorSpikes } from './error-spikes.ts'
@@ -161,6 +161,7 @@ export class ClusterProblems implements ProblemSource {
     const reported = this.#sources
       .flatMap((findings) => findings())
       .filter(({ id, node_id: nodeId }) => nodeId === undefined || !failedJobs.has(id))
+      .filter((finding) => !repeatsBucketProblem(finding, deployed.get(finding.service ?? '')))
       .map((finding): Finding => {
         const { id, cause, service, node_id: nodeId } = finding
         const outage = id === `service/${service}` && engines.get(nodeId ?? '')

@@ -51,14 +51,21 @@ scenario('bucket-faults', 'one lost machine needs nobody, and two need --accept-
 )
 
 scenario('bucket-changes', 'a bucket in containers grows, restarts, changes its key and shrinks', (cleanup) =>
-  withUploads(cleanup, true, async ({ run, engine }, uploads) => {
+  withUploads(cleanup, true, async ({ run, get, engine }, uploads) => {
     await engine.load(await garageImage(), 'garage:2')
+    const untilNoOperationRuns = () =>
+      eventually(
+        () => get<{ operations: { state: string }[] }>('/api/operations'),
+        (found) => found?.operations.every(({ state }) => state !== 'running') === true,
+      )
+
     await uploads.deploy({ image: 'garage:2', copies: 1 })
     await uploads.untilWritable()
 
     await uploads.during(() => uploads.deploy({ copies: 3 }))
     await uploads.whole()
     assert.deepEqual(await uploads.during(() => run('restart', uploads.service), 60_000), [])
+    await untilNoOperationRuns()
     await assert.rejects(run('move', uploads.service, 'b', '--from', 'a'), /it has copies/)
     await assert.rejects(run('scale', uploads.service, '2'), /copies/)
 
@@ -67,11 +74,14 @@ scenario('bucket-changes', 'a bucket in containers grows, restarts, changes its 
 
     const { secret } = uploads
     await uploads.setSecret('b2'.repeat(32))
+    await untilNoOperationRuns()
     await uploads.untilWritable()
     assert.equal((await uploads.send('a', 'GET', '/', { secret })).status, 403)
 
     await run('stop', uploads.service)
     await run('start', uploads.service)
+    await untilNoOperationRuns()
+    await uploads.whole()
     await uploads.during(() => uploads.deploy({ copies: 1 }))
     assert.equal((await uploads.status())?.copies.length, 1)
   }),

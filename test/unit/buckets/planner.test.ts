@@ -147,12 +147,14 @@ class Cluster {
     const { assignments } = indexPlans([this.plan])
     const reports = new Map<string, PlanReport>()
     for (const { nodeId } of this.nodes.filter(({ status }) => status === 'alive')) {
-      const own = (assignments.get(nodeId) ?? []).map(({ service, generation }) => ({
+      const own = (assignments.get(nodeId) ?? []).map(({ service, generation, deployment: { processGeneration } }) => ({
         service,
         generation,
         hasArtifact: true,
         hasData: true,
-        instances: [{ id: 'files#1', generation: 1, state: 'running', health: 'healthy', restarts: 0 } as const],
+        instances: [
+          { id: 'files#1', generation: processGeneration, state: 'running', health: 'healthy', restarts: 0 } as const,
+        ],
         bucket: this.#serverReport(nodeId),
       }))
       reports.set(nodeId, { nodeId, revision: 1, assignments: own })
@@ -202,6 +204,18 @@ test('an offline copy is replaced only after a while, and is not the one that a 
 
   assert.equal(cluster.set(lost, 'dead', LONG_MS).run().status.problem, undefined)
   assert.ok(!cluster.copies.includes(lost))
+})
+
+test('a bucket can be restarted while one of three machines is dead', () => {
+  const cluster = new Cluster(3)
+  cluster.set(cluster.copies[0], 'dead', LONG_MS).run()
+  cluster.plan = changeTo(cluster.plan, { ...bucket(2, 3), processGeneration: 2 }, 0)
+
+  assert.equal(cluster.run().plan.rollout.state, 'succeeded')
+  assert.deepEqual(
+    cluster.plan.nodes.map(({ generation }) => generation),
+    [2, 2, 2],
+  )
 })
 
 test('two missing disks wait for a user, and count again if they come back', () => {

@@ -95,6 +95,7 @@ const WHOLE = {
   'managed-valkey': ['managed-databases', [...ROUND_TRIP, 'valkey server', 'python3-redis']],
   'bucket-faults': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage']],
   'bucket-changes': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage']],
+  'bucket-backups': ['bucket-backups', [...ROUND_TRIP, 'bubblewrap', 'garage']],
   'copies-failover': ['database-copies', COPIES],
   'copies-faults15': ['database-copies', COPIES],
   'copies-faults18': ['database-copies', COPIES],

@@ -4,16 +4,11 @@
  */
 import { type Machines, NODES, startMachines } from '../support/copies/machines.ts'
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
-import { basename } from 'node:path'
-import { GARAGE } from '../../../scripts/parts.ts'
 import { SimulatedRandom } from '../../../src/testing/simulated-random.ts'
-import { busyboxImage } from '../../e2e/support/engine.ts'
 import { type Cleanup, eventually } from '../../e2e/support/node-process.ts'
 import { pick } from '../../support/generated-projects.ts'
 import { SEED } from '../../support/seed.ts'
-import { INSTALLED_GARAGE, Uploads } from '../support/copies/uploads.ts'
+import { garageImage, INSTALLED_GARAGE, Uploads } from '../support/copies/uploads.ts'
 import { scenario } from '../support/define-scenario.ts'
 
 const ROUNDS = Number(process.env['P2P_TEST_ROUNDS'] ?? 1)
@@ -126,12 +121,4 @@ async function survive(
       )
     await uploads.whole()
   })
-}
-
-/** Like the official image, it runs `/garage server` as root. That program is static, and this one needs its libraries. */
-function garageImage(): ReturnType<typeof busyboxImage> {
-  const libraries = execFileSync('ldd', [GARAGE], { encoding: 'utf8' }).match(/\/\S+/g) ?? []
-  const files = libraries.map((path) => ({ name: `lib64/${basename(path)}`, content: readFileSync(path) }))
-  const config = { Cmd: ['/garage', 'server'], Env: ['LD_LIBRARY_PATH=/lib64', 'RUST_LOG=garage=info'] }
-  return busyboxImage(config, [{ name: 'garage', content: readFileSync(GARAGE) }, { name: 'lib64/' }, ...files])
 }

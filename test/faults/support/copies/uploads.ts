@@ -1,14 +1,17 @@
 /* A project with a bucket, the clients that upload to it through every machine's gateway, and the objects that it has confirmed. */
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
+import { readFileSync } from 'node:fs'
 import { type IncomingMessage, request } from 'node:http'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
 import { AwsV4Signer } from 'aws4fetch'
 import { GARAGE } from '../../../../scripts/parts.ts'
 import type { ApiDeploymentStatus } from '../../../../src/api/types.ts'
 import { accessKeyIdOf } from '../../../../src/base/secrets/access-key-id.ts'
+import { busyboxImage } from '../../../e2e/support/engine.ts'
 import { eventually, p2pRunner } from '../../../e2e/support/node-process.ts'
 import { SERVERS } from '../round-trip/database.ts'
 import { write } from '../round-trip/deployment.ts'
@@ -26,10 +29,12 @@ export class Uploads {
   readonly confirmed: string[] = []
   secret = ''
   readonly #machines: Machines
+  readonly #otherServices: object
   #keys: object = { bucket: 'private', hosts: ['files.example'], backup: false }
   #last = 0
 
-  constructor(machines: Machines) {
+  constructor(machines: Machines, otherServices: object = {}) {
+    this.#otherServices = otherServices
     this.#machines = machines
   }
 
@@ -42,7 +47,7 @@ export class Uploads {
     if (this.secret === '') await this.setSecret('a1'.repeat(32))
     this.#keys = { ...this.#keys, ...changes }
 
-    const file = { name: 'shop', services: { files: this.#keys } }
+    const file = { name: 'shop', services: { files: this.#keys, ...this.#otherServices } }
     write(join(this.#machines.cli.cwd, 'shop'), { 'p2p.yaml': JSON.stringify(file) })
     return this.#machines.run('deploy', 'shop', '--healthy-for', '1s')
   }
@@ -141,4 +146,12 @@ export class Uploads {
 function contentOf(key: string): Buffer {
   const outputLength = key.endsWith('01') ? 1_500_000 : key.endsWith('0') ? 100 : 20_000
   return createHash('shake256', { outputLength }).update(key).digest()
+}
+
+/** Like the official image, it runs `/garage server` as root. That program is static, and this one needs its libraries. */
+export function garageImage(): ReturnType<typeof busyboxImage> {
+  const libraries = execFileSync('ldd', [GARAGE], { encoding: 'utf8' }).match(/\/\S+/g) ?? []
+  const files = libraries.map((path) => ({ name: `lib64/${basename(path)}`, content: readFileSync(path) }))
+  const config = { Cmd: ['/garage', 'server'], Env: ['LD_LIBRARY_PATH=/lib64', 'RUST_LOG=garage=info'] }
+  return busyboxImage(config, [{ name: 'garage', content: readFileSync(GARAGE) }, { name: 'lib64/' }, ...files])
 }

@@ -24,6 +24,9 @@ declare module '../../deploy/coordinator/operations/operation.ts' {
 /** A server on a busy machine may miss a few requests, which must not fail an operation. */
 const FAILING_MS_MAX = 30_000
 
+/** Copying more takes minutes or hours, for which the project could get no other deploy. */
+const AWAITED_BYTES_MAX = 2 ** 30
+
 type Waiting = Pick<StepContext, 'until' | 'report'>
 
 /** Waits until a bucket has the copies that it should have, or will not without a user. @returns undefined for other services */
@@ -40,7 +43,12 @@ export async function afterBucketRollout(
 
   // The planner changes the copies in the pass after the one that has ended the rollout.
   await needs.reconciler.inTurn(() => needs.reconciler.passOrRetry())
-  const { copies, problem } = await untilSettled(needs, service, context)
+  const fillsForLong = ({ sizeBytes = 0 }: BucketStatus): boolean =>
+    sizeBytes > AWAITED_BYTES_MAX &&
+    bucket.copies !== undefined &&
+    needs.state.plan(service)?.bucketLayout?.phase === 'joined'
+  const { copies, problem } = await untilSettled(needs, service, context, fillsForLong)
+
   if (problem?.kind === 'down') return { state: 'failed', message: `${problem.text}. ${problem.remedy}` }
   if (problem) return { state: 'succeeded', notes: [`Warning: ${service}: ${problem.text}. ${problem.remedy}`] }
   if (copies.length <= 1) return { state: 'succeeded' }
@@ -91,10 +99,13 @@ function untilSettled(
   { orchestrator, clock }: MoveStepNeeds,
   service: string,
   context: Waiting,
+  isEnough = (_status: BucketStatus): boolean => false,
 ): Promise<BucketStatus> {
   let failingSinceMs: number | undefined
   return context.until(() => {
     const status = orchestrator.list([service])[0]?.bucket ?? { copies: [] }
+    if (isEnough(status)) return status
+
     const isStarting = status.copies.length === 1 && status.copies[0]?.state === 'starting'
     const isFailing = status.copies.some(({ state }) => state === 'failing')
     if (isFailing) failingSinceMs ??= clock.nowMs()

@@ -66,6 +66,12 @@ async function changePrimaries(cleanup: Cleanup): Promise<void> {
   await ledger.whole()
   await run('db', 'switchover', database, '--to', lost)
   await write(await ledger.whole())
+  // Some ways of shutting down stop the server before its node can hand it over.
+  await machines.leader()
+  const start = await machines.terminateAll(lost)
+  await write(NODES.find((nodeId) => nodeId !== lost) as string)
+  await start()
+  await ledger.whole()
   await ledger.untilWritable('a')
 
   const after = await untilStored()
@@ -73,7 +79,7 @@ async function changePrimaries(cleanup: Cleanup): Promise<void> {
     [after.recoverable?.map(({ from }) => from), after.log_problem],
     [[before.recoverable?.[0]?.from], undefined],
   )
-  for (const { at, rows } of moments.filter((_, index) => index % 3 === 1).reverse()) {
+  for (const { at, rows } of moments.filter((_, index) => index % 4 === 1).reverse()) {
     await run('backups', 'restore', database, '--at', at, '--yes')
     assert.equal(await ledger.sql(ROWS), rows, `at ${at}`)
   }

@@ -94,6 +94,7 @@ const WHOLE = {
   'managed-redis': ['managed-databases', [...ROUND_TRIP, 'redis-server', 'python3-redis']],
   'managed-valkey': ['managed-databases', [...ROUND_TRIP, 'valkey server', 'python3-redis']],
   'bucket-faults': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage']],
+  'bucket-returns': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage']],
   'bucket-changes': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage']],
   'bucket-backups': ['bucket-backups', [...ROUND_TRIP, 'bubblewrap', 'garage']],
   'copies-failover': ['database-copies', COPIES],

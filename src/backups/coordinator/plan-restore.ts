@@ -129,7 +129,9 @@ export function planRestore(
     const nodeId = nodeFor(facts, target, node)
     add(source, backup, target, nodeId)
     if (target.deployment.bucket?.copies)
-      warn(`${target.name} continues with one copy on ${nodeId}, and gets the other two once three nodes are online`)
+      warn(
+        `${target.name} continues with one copy on ${nodeId}, from which two other nodes are then filled, if they are online`,
+      )
   }
   const mentioned = new Set(parts.map(({ target }) => target.name))
   for (const { target, nodeId } of parts.slice()) {

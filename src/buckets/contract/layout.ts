@@ -13,7 +13,7 @@ export interface BucketLayout {
   phase: 'starting' | 'joined' | 'merging'
   /** A replacement takes the position of its predecessor, so that the others keep their tunnels. */
   copies: readonly BucketCopy[]
-  /** The node whose copy remains after a merge, and on which a bucket continues if it is removed and deployed again. */
+  /** The node whose copy remains if only one does. It is complete, and was among the last to serve. */
   kept: NodeId
 }
 

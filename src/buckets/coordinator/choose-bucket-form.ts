@@ -3,6 +3,7 @@ import { clusterObstacle } from '../../databases/coordinator/auto-copies.ts'
 import { chooseForm, type ServerFormNeeds } from '../../databases/coordinator/server-form.ts'
 import type { LimitChecks } from '../../deploy/coordinator/limits/limit-checks.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
+import { rememberedLayout } from '../../deploy/plan/volume-directories.ts'
 import type { BucketFormOf, BucketFormRequest } from '../contract/bucket-form.ts'
 import { bucketManifest } from './bucket-manifest.ts'
 
@@ -27,7 +28,8 @@ export function chooseBucketForm(
   if (!autoCopies) return withCopies(options.copies)
 
   const plan = state.plan(service)
-  if (plan && deploymentOf(plan).bucket?.copies) return withCopies(BUCKET_COPIES)
+  const copies = plan ? deploymentOf(plan).bucket?.copies : rememberedLayout({ service, project }, state.directories())
+  if (copies) return withCopies(BUCKET_COPIES)
 
   const fitsLimits = limitChecks.wouldFit(project, autoCopies.services)
   const cluster = { plans: state.plans(), nodes: reconciler.planNodes(), fitsLimits }

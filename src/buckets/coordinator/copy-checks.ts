@@ -3,7 +3,9 @@ import { BUCKET_COPIES } from '../../base/services/buckets.ts'
 import { standbyNodes } from '../../databases/plan/standby-nodes.ts'
 import type { DeploymentChange, DeploymentFeature } from '../../deploy/coordinator/deployment-features.ts'
 import { deploymentOf, outdatedText } from '../../deploy/plan/index.ts'
+import { rememberedLayout } from '../../deploy/plan/volume-directories.ts'
 import { bucketCountRefusal } from '../contract/bucket-schemas.ts'
+import { type BucketLayout, completeNodes } from '../contract/layout.ts'
 import { bucketStatus } from './bucket-status.ts'
 
 /** Checks what a deploy does to the copies of a bucket, and adds them to its status. */
@@ -26,7 +28,11 @@ function refusalOf(change: DeploymentChange): string | undefined {
   const { deployment, plan } = change
   if (!deployment.bucket && plan?.bucketLayout)
     return `${deployment.service} is a bucket with copies. Give the new service another name`
-  return bucketCountRefusal(deployment) ?? (plan?.bucketLayout ? undefined : growthObstacle(change))
+  return bucketCountRefusal(deployment) ?? (layoutOf(change) ? undefined : growthObstacle(change))
+}
+
+function layoutOf({ deployment, plan, directories }: DeploymentChange): BucketLayout | undefined {
+  return plan ? plan.bucketLayout : rememberedLayout(deployment, directories)
 }
 
 function restartWarnings({ deployment, plan, nodes }: DeploymentChange): string[] {
@@ -53,7 +59,12 @@ function growthObstacle(change: DeploymentChange): string | undefined {
   return `${deployment.service} needs ${BUCKET_COPIES} online nodes with the same architecture that can run it. Add nodes, or use "copies: auto"`
 }
 
-function copyNotes({ deployment: { bucket }, plan }: DeploymentChange): string[] {
+function copyNotes(change: DeploymentChange): string[] {
+  const { plan } = change
+  const { bucket } = change.deployment
+  if (bucket?.copies && !plan && layoutOf(change))
+    return [`It continues with its copies on ${completeNodes(layoutOf(change)).join(', ')}`]
+
   const copiesBefore = plan && deploymentOf(plan).bucket?.copies
   if (!bucket || bucket.copies === copiesBefore) return []
   if (!bucket.copies) return ['Its requests pause for about 20 s, until the copy that remains has every object']

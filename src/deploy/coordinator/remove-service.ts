@@ -26,7 +26,7 @@ export async function removeService(
 ): Promise<void> {
   const holders = await needs.reconciler.inTurn(async () => {
     const { state, callers, log } = needs
-    const { nodes, move } = knownPlan(state, service)
+    const { nodes, move, bucketLayout } = knownPlan(state, service)
     // The others of a group would start before this service's data directory is back in place.
     if (move?.state === 'copying' || (move?.state === 'cancelled' && (move.group ?? move.carries))) {
       const message = `Service ${service} is being moved to ${move.to} and has data on both nodes. Wait for the move to finish`
@@ -49,7 +49,7 @@ export async function removeService(
     const { database, bucket, secrets } = deploymentOf(knownPlan(state, service))
     const own = state.directories().find(({ directory }) => directory === service)
     if (own && (database ?? own.database ?? bucket ?? own.bucket))
-      await state.setDirectory({ ...own, database, bucket, secrets })
+      await state.setDirectory({ ...own, database, bucket, bucketLayout, secrets })
     for (const record of recordsAfterRemoval(deploymentOf(knownPlan(state, service)), state.directories()))
       await state.setDirectory(record)
     await needs.releaseBackups(service, isPruned)

@@ -11,6 +11,7 @@ import { cancelMove, type ServicePlan } from '../plan/index.ts'
 import { beginGroupMove, directoriesIn, type GroupMove, groupPlans } from '../plan/move-group.ts'
 import { usesDataOn } from '../plan/move.ts'
 import { withStrayOn } from '../plan/stray-instances.ts'
+import { type DirectoryRecord, recordWithout } from '../plan/volume-directories.ts'
 import type { DesiredState } from './desired-state.ts'
 import { homeWarnings } from './home-warnings.ts'
 import type { Reconciler } from './reconciler.ts'
@@ -183,15 +184,18 @@ export class ServiceMover {
   /** Forgets the volumes of a data directory that no service uses, once it has been deleted. The next deploy may then choose any node. */
   async forgetDeleted(directory: string, nodeId: NodeId): Promise<void> {
     const { state, reconciler } = this.#needs
-    const isRecorded = (): boolean =>
-      state.directories().some((record) => record.directory === directory && record.place?.nodeId === nodeId)
+    const recorded = (): DirectoryRecord | undefined =>
+      state.directories().find((record) => record.directory === directory && recordWithout(record, nodeId) !== record)
     const isUnused = (): boolean =>
-      (isRecorded() || state.dataLeftOn(directory).includes(nodeId)) &&
+      (recorded() !== undefined || state.dataLeftOn(directory).includes(nodeId)) &&
       !state.plans().some((plan) => directoriesIn(plan).includes(directory))
     if (!isUnused() || (await this.#measure(directory, nodeId)).hasData) return
     await reconciler.inTurn(async () => {
       if (!isUnused()) return
-      if (isRecorded()) await state.forgetDirectory(directory)
+      const record = recorded()
+      const rest = record && recordWithout(record, nodeId)
+      if (rest) await state.setDirectory(rest)
+      else if (record) await state.forgetDirectory(directory)
       await state.forgetDataLeft(directory, nodeId)
     })
   }

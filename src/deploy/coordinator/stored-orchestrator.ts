@@ -9,6 +9,7 @@ import { releaseEventOf } from '../plan/data-history.ts'
 import { changeTo, deploymentOf, dueNow, isContainer, isJobRunning, type ServicePlan } from '../plan/index.ts'
 import { groupPlans } from '../plan/move-group.ts'
 import type { RollbackRequest } from '../contract/rollback.ts'
+import { rememberedLayout } from '../plan/volume-directories.ts'
 import { requirePreviewLimit } from './limited-deploy.ts'
 import type { PreparedDeployment } from './prepare-deployment.ts'
 import { type AssumedState, DeploymentPreview } from './deployment-preview.ts'
@@ -352,6 +353,8 @@ export class StoredOrchestrator
       ...changeTo(state.plan(service), deployment, clock.wallMs(), release),
       ...(place && { data: [place] }),
     }
+    if (deployment.bucket && !state.plan(service))
+      changed.bucketLayout = rememberedLayout(deployment, state.directories())
     if (regroup?.dataNode !== undefined) changed.data ??= [{ nodeId: regroup.dataNode, instances: 1 }]
     if (options.skipsPageCheck) changed.rollout.skipsPageCheck = true
     const plan = runsJob && changed.job ? { ...changed, job: dueNow(changed.job, clock.wallMs()) } : changed

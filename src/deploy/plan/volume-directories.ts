@@ -1,6 +1,7 @@
 import { hash } from 'node:crypto'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { ownValue } from '../../base/json/own-value.ts'
+import { completeNodes, copyOn } from '../../buckets/contract/layout.ts'
 import type { Volume } from '../../service/contract/volume.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import { directoriesOf } from '../contract/volumes.ts'
@@ -19,6 +20,8 @@ export interface DirectoryRecord {
   database?: Deployment['database']
   /** Set once the bucket that has written it is removed. */
   bucket?: Deployment['bucket']
+  /** The copies that it had then. It returns with them, so that it still depends on no single machine. */
+  bucketLayout?: ServicePlan['bucketLayout']
   /** The names of the secrets of that database or bucket. */
   secrets?: Deployment['secrets']
   /** The kept paths of the removed services that have used it, by service. */
@@ -106,6 +109,23 @@ export function changedRecords(
     const volumes = { ...before?.volumes, ...Object.fromEntries(added.map(({ name, folder }) => [name, folder])) }
     return { ...before, directory, project: owner, volumes, ...(place && { place }) }
   })
+}
+
+/** Returns the copies with which a removed bucket continues if it is deployed again. */
+export function rememberedLayout(
+  { service, project }: Pick<Deployment, 'service' | 'project'>,
+  records: readonly DirectoryRecord[],
+): ServicePlan['bucketLayout'] {
+  return records.find((record) => record.directory === service && record.project === project)?.bucketLayout
+}
+
+/** Returns the record after the data on one node was deleted, or undefined if none is left. A removed bucket then continues from another copy. */
+export function recordWithout(record: DirectoryRecord, nodeId: NodeId): DirectoryRecord | undefined {
+  const { bucketLayout, ...rest } = record
+  if (record.place?.nodeId !== nodeId) return copyOn(bucketLayout, nodeId) ? rest : record
+
+  const other = completeNodes(bucketLayout).find((each) => each !== nodeId)
+  return other === undefined ? undefined : { ...rest, place: { nodeId: other } }
 }
 
 /** The data that a deployment and its group would use. */

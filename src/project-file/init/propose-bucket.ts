@@ -50,6 +50,8 @@ export function proposeBucket(proposal: Proposal, draft: Draft, app: AppFacts): 
   proposal.guesses.add(
     `The app gets the empty bucket ${bucket.key}, because it depends on ${clients[0]}. To keep a bucket elsewhere, remove that service, "s3" and the variables with {url:${bucket.key}}`,
   )
+  if (clients.includes('multer-s3'))
+    proposal.checks.add('the app must store the key of an upload, because its location is not always a working URL')
   proposal.checks.add(
     `the app must select its S3 storage in production, with the bucket ${BUCKET_NAME} and the region "${BUCKET_REGION}"`,
   )

@@ -395,6 +395,9 @@ async function appMember(context: FileContext, key: string, keys: ResolvedKeys):
         const hostname = context.hostnames.get(bucket)
         const request = { ...serverRequest(context, bucket, bucketKeys), hostname }
         const { origin = `https://${hostname}` } = await askBucketForm(uploads.session, request, bucketKeys)
+        uploads.note(
+          `${key} reaches ${bucket} at ${origin}, so uploads fail unless the nodes can resolve that name. If the app signs no links, use ${bucket}.local`,
+        )
         complete = withOrigin(complete, bucket, origin)
       }
       return (await memberOf(context, key, complete)).prepare(uploads)

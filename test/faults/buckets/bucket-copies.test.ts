@@ -45,6 +45,28 @@ scenario('bucket-faults', 'one lost machine needs nobody, and two need --accept-
   }),
 )
 
+scenario('bucket-returns', 'a removed bucket returns, and restarts, without the machine on which it began', (cleanup) =>
+  withUploads(cleanup, false, async (machines, uploads) => {
+    const [, first = ''] = /Its copies are on (\w+)/.exec(await uploads.deploy({ copies: 'auto' })) ?? []
+    const others = NODES.filter((nodeId) => nodeId !== first)
+    await uploads.untilWritable()
+    await machines.run('remove', 'shop', '--yes')
+
+    const repair = await machines.faults['clean shutdown'](first)
+    await eventually(
+      () => machines.attempt('operations'),
+      ({ code }) => code === 0,
+    )
+    assert.match(await uploads.deploy({}), /It continues with its copies/)
+    await uploads.untilWritable(others)
+    await uploads.check(others)
+    assert.match(await uploads.deploy({ quota: '1GB' }), /can fail for a few seconds while it restarts/)
+
+    await repair()
+    await uploads.whole()
+  }),
+)
+
 scenario('bucket-changes', 'a bucket in containers grows, restarts, changes its key and shrinks', (cleanup) =>
   withUploads(cleanup, true, async ({ run, get, engine }, uploads) => {
     await engine.load(await garageImage(), 'garage:2')

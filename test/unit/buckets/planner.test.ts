@@ -7,7 +7,7 @@ import { withBuckets } from '../../../src/buckets/plan/step-layout.ts'
 import { REPLICATION_PLANNER } from '../../../src/databases/plan/replicated-plan.ts'
 import type { PlanReport } from '../../../src/deploy/model.ts'
 import { changeTo, indexPlans, type PlanNode, reconcile, recoveredPlan } from '../../../src/deploy/plan/index.ts'
-import { changedRecords } from '../../../src/deploy/plan/volume-directories.ts'
+import { changedRecords, recordWithout } from '../../../src/deploy/plan/volume-directories.ts'
 import { SimulatedRandom } from '../../../src/testing/simulated-random.ts'
 import { pick } from '../../support/generated-projects.ts'
 import { SEED } from '../../support/seed.ts'
@@ -193,7 +193,7 @@ test('no read misses a confirmed object, wherever machines die while the copies 
   assert.deepEqual([...interrupted].sort(), ['alone', 'filling', 'joined', 'merging', 'starting'])
 })
 
-test('an offline copy is replaced only after a while, and is not the one that a removed bucket would return to', () => {
+test('an offline copy is replaced only after a while, and is not recorded as the place of the data', () => {
   const cluster = new Cluster(4)
   const lost = cluster.plan.bucketLayout?.kept as string
 
@@ -216,6 +216,18 @@ test('a bucket can be restarted while one of three machines is dead', () => {
     cluster.plan.nodes.map(({ generation }) => generation),
     [2, 2, 2],
   )
+})
+
+test('a removed bucket is forgotten only once no complete copy is known', () => {
+  const { plan, copies } = new Cluster(3)
+  const [a, b] = copies
+  const record = { directory: 'files', project: 'shop', volumes: {}, place: { nodeId: a } }
+  const removed = { ...record, bucketLayout: plan.bucketLayout }
+
+  assert.equal(recordWithout(removed, 'another'), removed)
+  assert.deepEqual(recordWithout(removed, b), record)
+  assert.ok(copies.slice(1).includes(recordWithout(removed, a)?.place?.nodeId ?? ''))
+  assert.equal(recordWithout(record, a), undefined)
 })
 
 test('two missing disks wait for a user, and count again if they come back', () => {

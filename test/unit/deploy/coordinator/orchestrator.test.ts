@@ -159,7 +159,9 @@ describe('a deployment', () => {
   test('reports why a node has not accepted its plan', async () => {
     cluster.cut.add('w2')
     const artifact = cluster.upload('web', '1.0.0')
-    await cluster.orchestrator.deploy({ service: 'web', artifact, count: 3, ...ONLY_WORKERS }, ADA)
+    // The planner avoids such a node if another can take its instance.
+    const placement = { ...ONLY_WORKERS.placement, perNodeMax: 1 }
+    await cluster.orchestrator.deploy({ service: 'web', artifact, count: 3, placement }, ADA)
     await cluster.settled()
     const told = cluster.orchestrator.get('web').rollout?.nodes.find(({ nodeId }) => nodeId === 'w2')
     assert.deepEqual([told?.state, told?.reason], ['fetching', 'it did not accept its plan: w2 is not reached'])

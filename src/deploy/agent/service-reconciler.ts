@@ -190,8 +190,6 @@ export class ServiceReconciler {
     const callers = this.#needs.callers(this.service)
     const move = this.#needs.moves.progress(this.service)
     const commands = this.#needs.commands(this.service)
-    // A bucket's server is stopped before it starts with another number of copies.
-    const isStopped = state?.isStopped && !(this.#running && this.#target?.deployment.bucket)
     return {
       service: this.service,
       generation: this.#target?.generation ?? state?.generation ?? 0,
@@ -223,10 +221,15 @@ export class ServiceReconciler {
       ...(state?.unreachableUses && { unreachableUses: state.unreachableUses.map(cutReason) }),
       ...(move && { move }),
       ...(commands !== undefined && { commands }),
-      // Do not report "stopped by a user" for a service that the plan is removing, or for a job that succeeded.
-      ...(isStopped && this.#target && run?.state !== 'succeeded' && { isStoppedHere: true }),
+      ...(this.#isStoppedByUser(state, run) && { isStoppedHere: true }),
       ...(callers && { callers }),
     }
+  }
+
+  /** The host also stops a service that the plan removes, a job that has succeeded, and a bucket that is about to get other copies. */
+  #isStoppedByUser(state: ServiceState | undefined, run: LocalJobRun | undefined): boolean {
+    if (!state?.isStopped || !this.#target || run?.state === 'succeeded') return false
+    return !(this.#running && this.#target.deployment.bucket)
   }
 
   #runAttempt(): void {

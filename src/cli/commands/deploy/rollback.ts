@@ -121,6 +121,7 @@ async function rollBackProject(
   const { operation } = await session.call('POST /api/projects/{project}/rollback', { ...request, body })
   if (operation) return reportOperation(cli, session, operation, flags)
   cli.stderr.write(`${plain(project.name)} already runs revision ${revision.number}\n`)
+  cli.stderr.write(`Nothing has changed. To choose an earlier revision, see: p2p history ${plain(project.name)}\n`)
   return 0
 }
 

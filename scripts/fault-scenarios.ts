@@ -142,16 +142,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...(Object.keys(PART_COUNTS) as (keyof typeof PART_COUNTS)[]).flatMap((whole) =>
     partsOf(whole).map((name) => ({ name, file: 'changes' })),
   ),
-  journeyOf('flask', 'program'),
-  journeyOf('flask', 'container'),
-  journeyOf('spring-boot', 'program'),
-  journeyOf('spring-boot', 'container'),
-  journeyOf('quarkus', 'program'),
-  journeyOf('templ', 'container'),
-  journeyOf('fastapi', 'program'),
-  journeyOf('pocketbase', 'program'),
-  journeyOf('wagtail', 'program'),
-  journeyOf('streamlit', 'program'),
+  ...(Object.keys(JOURNEYS) as JourneyName[]).flatMap((name) => FORMS.map((form) => journeyOf(name, form))),
   ...FORMS.map((form) => ({ ...journeyOf('flask', form), name: `app-settings-${form}`, file: 'app-settings' })),
   ...APPS.filter(([name]) => !(name in JOURNEYS)).map(([name, { standIns }]) => ({
     name,

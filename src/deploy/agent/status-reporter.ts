@@ -1,4 +1,5 @@
 import { leaderOf, leadershipOf } from '../../base/cluster/leader.ts'
+import { untilAborted } from '../../base/time.ts'
 import { Delivery } from '../delivery.ts'
 import type { PlanReport } from '../model.ts'
 import type { AgentClient, AgentClientNeeds } from './agent-client.ts'
@@ -16,6 +17,8 @@ export class StatusReporter {
   #reported: string | undefined
   /** The leadership at the last membership change. When it changes, the node sends its report again. */
   #leadership: string | undefined
+  /** Ends the report that is under way. */
+  #sending: AbortController | undefined
 
   constructor(needs: StatusReporterNeeds) {
     this.#needs = needs
@@ -41,6 +44,8 @@ export class StatusReporter {
     if (leadership === this.#leadership) return false
     this.#leadership = leadership
     this.#reported = undefined
+    // A call to a dead leader takes seconds to fail, and its successor starts no failover without this node's report.
+    this.#sending?.abort()
     return true
   }
 
@@ -54,8 +59,21 @@ export class StatusReporter {
     const text = JSON.stringify([leadership, report])
     if (text === this.#reported) return
     this.#reported = undefined
-    await this.#needs.client.callLeader('orchestrator/report', { report, started_at_ms: startedAtMs }, signal)
-    this.#reported = text
+
+    const sending = new AbortController()
+    const abort = (): void => sending.abort(signal.reason)
+    this.#sending = sending
+    signal.addEventListener('abort', abort)
+    try {
+      const params = { report, started_at_ms: startedAtMs }
+      await untilAborted(this.#needs.client.callLeader('orchestrator/report', params, sending.signal), sending.signal)
+      this.#reported = text
+    } catch (error) {
+      if (!sending.signal.aborted) throw error
+    } finally {
+      signal.removeEventListener('abort', abort)
+      this.#sending = undefined
+    }
   }
 
   /** A suspect leader counts. If it is merely overloaded, a new report from every node would make that worse. */

@@ -17,7 +17,7 @@ export class StatusReporter {
   #reported: string | undefined
   /** The leadership at the last membership change. When it changes, the node sends its report again. */
   #leadership: string | undefined
-  /** Ends the report that is under way. */
+  /** Aborts the report in flight. */
   #sending: AbortController | undefined
 
   constructor(needs: StatusReporterNeeds) {

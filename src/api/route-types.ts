@@ -40,6 +40,7 @@ import type * as deployIn from './deployments/requests.ts'
 import type * as artifacts from '../bundles/contract/artifact-schemas.ts'
 import type * as deploy from '../deploy/contract/api-schemas.ts'
 import type * as builds from '../builds/contract/build.ts'
+import type { DATABASE_ACTIVITY, ENDED_SESSION } from '../databases/contract/activity.ts'
 import type * as databases from '../databases/contract/database-schemas.ts'
 import type * as previews from '../pushes/contract/preview-schemas.ts'
 import type * as limits from '../deploy/contract/limit-schemas.ts'
@@ -280,6 +281,8 @@ export interface RouteSchemas {
   'POST /api/projects/{project}/bucket-form': { body: typeof BUCKET_FORM_REQUEST; response: typeof BUCKET_FORM }
   'GET /api/database-versions': { response: typeof databases.DATABASE_VERSIONS }
   'GET /api/databases/{service}': { response: typeof databases.DATABASE_FACTS }
+  'GET /api/databases/{service}/activity': { query: typeof deployIn.ACTIVITY_QUERY; response: typeof DATABASE_ACTIVITY }
+  'DELETE /api/databases/{service}/sessions/{session}': { response: typeof ENDED_SESSION }
   'POST /api/databases/{service}/url': {
     body: typeof deployIn.DATABASE_URL_BODY
     response: typeof databases.DATABASE_URL

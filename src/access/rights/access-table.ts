@@ -243,6 +243,8 @@ export const ACCESS = {
   'POST /api/projects/{project}/bucket-form': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
   'GET /api/database-versions': { ...VIEWERS, scope: 'shared' },
   'GET /api/databases/{service}': { ...VIEWERS, scope: 'service' },
+  'GET /api/databases/{service}/activity': { ...VIEWERS, scope: 'service', tokens: ['agent'] }, // without values
+  'DELETE /api/databases/{service}/sessions/{session}': { ...OPERATORS, scope: 'service' },
   'POST /api/databases/{service}/url': { ...OPERATORS, scope: 'service' }, // shows the password, as a command could
   'POST /api/databases/{service}/shell': { ...OPERATORS, scope: 'service' },
   'POST /api/databases/{service}/reindex': { ...OPERATORS, scope: 'service' },

@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { RpcError } from '../../base/errors.ts'
 import { toCamelCase, toSnakeCase } from '../../base/json/field-names.ts'
 import { principalLabel } from '../../base/cluster/identity.ts'
 import {
@@ -8,6 +9,7 @@ import {
   DATABASE_URL,
   DATABASE_VERSIONS,
 } from '../../databases/contract/database-schemas.ts'
+import { DATABASE_ACTIVITY, ENDED_SESSION, SESSION_ID } from '../../databases/contract/activity.ts'
 import { PROJECT_NAME, SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
 import { COMMAND_EVENT, COMMAND_SECONDS_MAX } from '../../deploy/contract/service-command.ts'
@@ -18,6 +20,7 @@ import { responses } from '../server/response-schemas.ts'
 import { streamTransfer } from '../services/data-routes.ts'
 import { recordedCommand, streamCommand } from '../services/exec-route.ts'
 import {
+  ACTIVITY_QUERY,
   DATABASE_EXPORT_BODY,
   DATABASE_IMPORT_BODY,
   DATABASE_SHELL_BODY,
@@ -104,6 +107,42 @@ export function registerDatabaseRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: DATABASE_FACTS }),
     },
     handler: async ({ params }) => toSnakeCase(await databases().facts(params.service)),
+  })
+
+  app.route({
+    method: 'GET',
+    url: '/api/databases/:service/activity',
+    schema: {
+      ...shared,
+      operationId: 'getDatabaseActivity',
+      summary: 'Ask PostgreSQL for its sessions, locks, costliest queries and largest tables',
+      querystring: ACTIVITY_QUERY,
+      response: responses({ 200: DATABASE_ACTIVITY }),
+    },
+    handler: async ({ params: { service }, query, rights }) => {
+      const values = query.values === 'true'
+      if (values && !rights.may('POST /api/databases/{service}/shell', service)) {
+        const message = `Only an operator of ${service} may see the values in its statements. Omit --values`
+        throw new RpcError('P2P_RPC_ACCESS_DENIED', message)
+      }
+
+      return toSnakeCase(await databases().activity.read(service, { queries: true, tables: true, values }))
+    },
+  })
+
+  app.route({
+    method: 'DELETE',
+    url: '/api/databases/:service/sessions/:session',
+    schema: {
+      ...shared,
+      operationId: 'endDatabaseSession',
+      summary: 'End a session of PostgreSQL, which rolls its transaction back',
+      params: shared.params.extend({ session: SESSION_ID }),
+      response: responses({ 200: ENDED_SESSION }),
+    },
+    handler: async ({ params }) => ({
+      was_open: await databases().activity.endSession(params.service, params.session),
+    }),
   })
 
   app.route({

@@ -142,6 +142,12 @@ export const DATABASE_EXPORT_BODY = DUMP_OPTIONS.pick({ database: true })
 
 export const SWITCHOVER_BODY = z.strictObject({ to: z.string().max(63).optional() })
 export const FAILOVER_BODY = z.strictObject({ accept_loss: z.boolean().default(false) })
+export const ACTIVITY_QUERY = z.object({
+  values: z
+    .enum(['true', 'false'])
+    .optional()
+    .describe("Shows the values in the sessions' statements. Only for those who may open the database's client"),
+})
 export const REBUILD_BODY = z.strictObject({ node_id: z.string().max(63) })
 
 export const CREATE_PROJECT_BODY = z.strictObject({ name: PROJECT_NAME })

@@ -43,7 +43,7 @@ function command(
     value === undefined || value === false ? [] : value === true ? `--${flag}` : `--${flag}=${value}`,
   )
   const words = operands.flatMap((word) => (word === undefined ? [] : String(word)))
-  return runCli({ ...cli, argv: [name, ...options, ...(words.length > 0 ? ['--', ...words] : [])] })
+  return runCli({ ...cli, argv: [...name.split(' '), ...options, ...(words.length > 0 ? ['--', ...words] : [])] })
 }
 
 /** Compose reads files and variables from anywhere on this computer, so only p2p.yaml is accepted. */
@@ -113,6 +113,12 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
         exitCode ||= await command(cli, 'metrics', [], { [each.includes('.') ? 'host' : 'service']: each, range })
       return exitCode
     },
+  }),
+  database: tool({
+    description: "Shows PostgreSQL's locks, sessions, costliest queries and largest tables, without values.",
+    input: z.strictObject({ name: TEXT.describe('A database (shop-db), or a project that has one') }),
+    more: 'Use why for the lock that matters',
+    run: (cli, { name }) => command(cli, 'db status', [name]),
   }),
   history: tool({
     description:

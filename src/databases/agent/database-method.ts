@@ -1,14 +1,18 @@
 import { z } from 'zod'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import type { Membership } from '../../base/cluster/member.ts'
+import { toSnakeCase } from '../../base/json/field-names.ts'
+import type { NodeActivity } from './node-activity.ts'
 import type { NodeDatabases } from './node-databases.ts'
 import { method, requireLeader, type ServiceDefinition } from '../../service/index.ts'
+import { ACTIVITY_CALL_MS_MAX, DATABASE_ACTIVITY, ENDED_SESSION, SESSION_ID } from '../contract/activity.ts'
 import { DATABASE_CALL_MS_MAX, DATABASE_CALLS } from '../contract/database-schemas.ts'
 
-/** Returns the method with which the leader calls the library of a database. Such a call is short, so nothing waits for it. */
+/** Returns the methods with which the leader asks a database. Such a call is short, so nothing waits for it. */
 export function databaseMethods(
   membership: Membership,
   databases: Pick<NodeDatabases, 'call'>,
+  activity: NodeActivity,
 ): ServiceDefinition['methods'] {
   return {
     call_database: method({
@@ -25,11 +29,47 @@ export function databaseMethods(
       result: z.object({ output: z.string() }),
       async handler({ service_name: service, call, ...login }, { caller, signal }) {
         requireLeader(caller, 'deploy_agent/call_database', 'orchestrator', membership)
-        const output = await databases.call(service, call, login, signal).catch((error: unknown) => {
-          throw new DeployError('P2P_DEPLOY_REFUSED', messageOf(error), { service }, { cause: error })
-        })
+        const output = await databases.call(service, call, login, signal).catch(refuse(service))
         return { output }
       },
     }),
+
+    read_activity: method({
+      description: 'Reads the sessions, locks and statistics of a database on this node; called by the leader',
+      public: true,
+      requiredRole: 'admin',
+      timeoutMs: ACTIVITY_CALL_MS_MAX,
+      params: z.object({
+        service_name: z.string().max(63),
+        clients: z.array(z.string().max(63)).default([]),
+        queries: z.boolean().default(false),
+        tables: z.boolean().default(false),
+        values: z.boolean().default(false),
+      }),
+      result: DATABASE_ACTIVITY,
+      async handler({ service_name: service, clients, ...parts }, { caller, signal }) {
+        requireLeader(caller, 'deploy_agent/read_activity', 'orchestrator', membership)
+        return toSnakeCase(await activity.read(service, parts, clients, signal).catch(refuse(service)))
+      },
+    }),
+
+    end_session: method({
+      description: 'Ends a session of a database on this node; called by the leader',
+      public: true,
+      requiredRole: 'admin',
+      timeoutMs: ACTIVITY_CALL_MS_MAX,
+      params: z.strictObject({ service_name: z.string().max(63), id: SESSION_ID }),
+      result: ENDED_SESSION,
+      async handler({ service_name: service, id }, { caller, signal }) {
+        requireLeader(caller, 'deploy_agent/end_session', 'orchestrator', membership)
+        return { was_open: await activity.endSession(service, id, signal).catch(refuse(service)) }
+      },
+    }),
+  }
+}
+
+function refuse(service: string): (error: unknown) => never {
+  return (error) => {
+    throw new DeployError('P2P_DEPLOY_REFUSED', messageOf(error), { service }, { cause: error })
   }
 }

@@ -4,6 +4,8 @@ import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 
 export const ACTIVITY_CALL_MS_MAX = 20_000
 export const SESSIONS_MAX = 200
+/** Why a reading failed. Apps that sign in as the admin can take its reserved connections too. */
+export const NO_FREE_CONNECTION = "Every connection is in use, including the admin's, so their holders are unknown"
 
 /** The process ID and a digest of the start time, so that a later session with the same process ID has another ID. */
 export const SESSION_ID = z
@@ -84,6 +86,8 @@ export const DATABASE_ACTIVITY = z
     tables_unavailable: z.string().optional(),
   })
   .register(SCHEMA_DOCS, { id: 'DatabaseActivity' })
+
+export const ENDED_SESSION = z.object({ was_open: describe(z.boolean(), 'False if it had already ended') })
 
 export type DatabaseActivity = Internal<typeof DATABASE_ACTIVITY>
 export type ActivitySession = Internal<typeof SESSION>

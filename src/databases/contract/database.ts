@@ -1,11 +1,13 @@
 import type { DatabaseVersions } from '../../base/services/databases.ts'
 import type { Internal } from '../../base/json/field-names.ts'
 import type { DATABASE_FORM, DATABASE_URL, DatabaseFacts, DatabaseFormRequest } from './database-schemas.ts'
+import type { DatabaseActivities } from './activity.ts'
 import type { OperationStatus } from '../../deploy/contract/operation.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 
 /** The services with the key `database`; coordinators only. A method that takes a service throws P2P_DEPLOY_INVALID for any other. */
 export interface Databases {
+  readonly activity: DatabaseActivities
   /** Decides how a database runs. @throws {DeployError} P2P_DEPLOY_REFUSED if no node can run it */
   formOf(request: DatabaseFormRequest, project?: string): Internal<typeof DATABASE_FORM>
   /** Returns the usual version of each kind, or the newest installed one if the usual one could not run. */

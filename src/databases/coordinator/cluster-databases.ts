@@ -28,6 +28,7 @@ import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
 import type { LimitChecks } from '../../deploy/coordinator/limits/limit-checks.ts'
 import { singleCopyReason } from './auto-copies.ts'
+import { ClusterActivities } from './cluster-activities.ts'
 import { CollationWatch } from './collation-watch.ts'
 import { callDatabase, callOnNode, runningWriter } from './database-calls.ts'
 import { chooseForm } from './server-form.ts'
@@ -50,6 +51,7 @@ export interface ClusterDatabasesNeeds extends RotationNeeds {
 }
 
 export class ClusterDatabases implements Databases {
+  readonly activity: ClusterActivities
   readonly collations: Pick<CollationWatch, 'findings'>
   readonly #needs: ClusterDatabasesNeeds
   readonly #roles: RoleChanges
@@ -59,6 +61,7 @@ export class ClusterDatabases implements Databases {
   constructor(needs: ClusterDatabasesNeeds) {
     this.#needs = needs
     this.#roles = new RoleChanges(needs)
+    this.activity = new ClusterActivities(needs)
     this.collations = new CollationWatch({
       clock: needs.clock,
       deployed: () =>

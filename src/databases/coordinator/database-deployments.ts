@@ -4,7 +4,7 @@ import { dataSource } from '../plan/data-source.ts'
 import { copiesRemarks } from './copies-checks.ts'
 import { collationWarnings, databaseRefusals, dataProblem as problemOfData, missingServer } from './database-checks.ts'
 import { replicationStatus } from './replication-status.ts'
-import { isDatabase } from '../engines/recognition.ts'
+import { hasActivity, isDatabase } from '../engines/recognition.ts'
 
 /** Checks the deployments of databases, and adds their copies to their status. */
 export const databaseDeployments: DeploymentFeature = {
@@ -23,7 +23,7 @@ export const databaseDeployments: DeploymentFeature = {
     const replication = replicationStatus(service.plan, service.reportOf, service.isOnline, service.bestCopy)
     const { problem } = replication ?? {}
     return {
-      ...(replication && { fields: { replication } }),
+      fields: { replication, hasActivity: hasActivity(service.artifact) || undefined },
       placement: withStandbys(service),
       outages: problem?.kind.startsWith('no-') ? [`${problem.text}. ${problem.remedy}`] : [],
     }

@@ -6,6 +6,7 @@ import type { LogDamage, TaskOf, TaskResult } from '../../backups/contract/backu
 import type { ScriptFacts, ScriptRunner } from './service-script.ts'
 import type { TemporaryServer } from './temporary-server.ts'
 import type { BackupFormat, CopiedServer, Database } from '../../backups/contract/service-backups.ts'
+import type { ActivityParts, DatabaseActivity } from '../contract/activity.ts'
 import type { DumpFile } from './dump-file.ts'
 import type { DatabaseSession } from './session.ts'
 import type { ServerReplication } from './replication.ts'
@@ -21,6 +22,7 @@ export interface DatabaseEngine {
   physical?: PhysicalBackups
   log?: WriteAheadLog
   upgrade?: MajorUpgrade
+  activity?: ServerActivity
 }
 
 /** A service's manifest and image, as a bundle's facts and a service's spec both have them. */
@@ -147,6 +149,29 @@ export interface MajorUpgrade {
   ): Promise<string[]>
   /** Checks the version of the server that has loaded the dump, and prepares it for use. */
   finish(run: ScriptRunner, next: ServiceSpec, signal: AbortSignal): Promise<void>
+}
+
+/** Passes statements to a database's client. @returns what it prints */
+export type StatementRunner = (statements: string) => Promise<string>
+
+export interface ActivityRequest extends ActivityParts {
+  /** The services whose names a session may show. */
+  clients: readonly string[]
+  isManaged: boolean
+  /** From the earlier reading with which the recent costs begin. */
+  counters?: string | undefined
+}
+
+/** Reads a server's own statistics. */
+export interface ServerActivity {
+  /** Scripts that run their input as the admin: after the library, and in a server without the key `database`. */
+  client: { managed: string; recognised: string }
+  read(
+    run: StatementRunner,
+    request: ActivityRequest,
+  ): Promise<{ activity: DatabaseActivity; counters: string | undefined }>
+  /** @returns false if the session had already ended */
+  endSession(run: StatementRunner, id: string): Promise<boolean>
 }
 
 export type SettingValue = string | number | boolean

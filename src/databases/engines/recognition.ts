@@ -24,6 +24,18 @@ export function isDatabase(service: PackedService): boolean {
   return engineOf(service) !== undefined
 }
 
+/** Every status of every service asks this, and a bundle never changes. */
+const activityByManifest = new WeakMap<Manifest, boolean>()
+
+/** Whether the service is a database whose sessions and queries can be read. */
+export function hasActivity(service: PackedService | undefined): boolean {
+  if (!service) return false
+
+  const has = activityByManifest.get(service.manifest) ?? engineOf(service)?.activity !== undefined
+  activityByManifest.set(service.manifest, has)
+  return has
+}
+
 /** Tools such as those for backups are built from a database's image too, so the container must also run the server. */
 function serverIn({ manifest, image }: PackedService): DatabaseEngine | undefined {
   const { command, args = [] } = manifest.container ?? {}

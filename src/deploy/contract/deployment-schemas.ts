@@ -363,6 +363,7 @@ export const DEPLOYMENT_STATUS = z
         ),
       }),
     ),
+    has_activity: describe(z.literal(true).optional(), 'Set for a database whose sessions and queries can be read'),
     container: describe(
       z.object({ image: z.string().optional() }).optional(),
       'Set if the service is a container. `image` is absent if the deploy has built it',

@@ -108,6 +108,7 @@ export class DeployedServices {
     const { reconciler, state } = this.#needs
     const { advice } = reconciler
     const placement = withBestRemedy(plan.service, reconciler.placement(plan.service), advice)
+    const artifact = this.#needs.artifacts.get(deploymentOf(plan).artifact)
     return serviceStatus({
       plan,
       reports,
@@ -116,7 +117,8 @@ export class DeployedServices {
       placement,
       advice,
       group: state.index().groups.get(plan.service),
-      manifest: this.#needs.artifacts.get(deploymentOf(plan).artifact)?.manifest,
+      artifact,
+      manifest: artifact?.manifest,
       leases: this.#needs.state.leases().leases,
       isExpected: (nodeId) => isOnline(this.#needs.membership.get(nodeId)),
       leaseObstacle: (nodeId) => reconciler.leaseObstacle(plan.service, nodeId),

@@ -51,6 +51,7 @@ interface AcceptedDeploy {
 
 export interface ObservedService {
   plan: ServicePlan
+  artifact?: ArtifactFacts | undefined
   placement: PlacementStatus
   /** Reports from the online nodes. */
   reports: ReadonlyMap<NodeId, PlanReport>

@@ -24,6 +24,7 @@ export interface StatusInput {
   advice?: LostDataAdvice
   features?: readonly DeploymentFeature[]
   group?: readonly string[] | undefined
+  artifact?: ObservedService['artifact']
   manifest?: Pick<Manifest, 'data' | 'container' | 'exec'> | undefined
   /** Explains why a node cannot get the singleton's lease. */
   leaseObstacle?: (nodeId: NodeId) => string | undefined
@@ -113,6 +114,7 @@ function featureParts(input: StatusInput, allReports: readonly NodeReport[]): St
   const { plan, placement, reports, features = [], isExpected = () => false } = input
   const observed: ObservedService = {
     plan,
+    artifact: input.artifact,
     placement,
     reports,
     reportOf: (nodeId) => allReports.find((each) => each.nodeId === nodeId)?.report,

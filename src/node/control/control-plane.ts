@@ -111,6 +111,7 @@ export async function buildControlPlane(
       deployments: deployments.admin.deployments,
       operations: deployments.admin.operations,
       serviceBackups: deployments.admin.serviceBackups,
+      activity: deployments.admin.databases.activity,
       checkHost: gateways.checkHost,
       external,
       audienceOf: (project) =>

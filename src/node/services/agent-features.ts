@@ -2,6 +2,7 @@ import { createBackupAgent } from '../../backups/agent/backup-agent.ts'
 import type { BucketRunnerNeeds } from '../../buckets/agent/bucket-runner.ts'
 import { bucketDuty, NodeBuckets } from '../../buckets/agent/node-buckets.ts'
 import { databaseMethods } from '../../databases/agent/database-method.ts'
+import { NodeActivity } from '../../databases/agent/node-activity.ts'
 import { NodeDatabases } from '../../databases/agent/node-databases.ts'
 import { NodeReplicas, type NodeReplicasNeeds, replicaDuty } from '../../databases/agent/node-replicas.ts'
 import { withCurrentLibrary } from '../../databases/engines/library.ts'
@@ -35,7 +36,7 @@ export function agentFeatures(node?: RealNode): AgentFeatures {
           ...backups?.methods,
           ...node?.buildMethods,
           ...volumeImportMethods(needs),
-          ...databaseMethods(needs.membership, databases),
+          ...databaseMethods(needs.membership, databases, new NodeActivity(needs)),
         },
         dumps: databases,
         load: async () => backups?.load(),

@@ -6,6 +6,7 @@ import type { Logger } from '../../base/logging/log.ts'
 import type { Membership } from '../../base/cluster/member.ts'
 import type { NewTimelineEvent } from '../../telemetry/contract/timeline.ts'
 import { watchUpgrades } from '../../upgrades/coordinator/upgrade-record.ts'
+import type { DatabaseActivities } from '../../databases/contract/activity.ts'
 import type { Operations } from '../../deploy/contract/operation.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { ServiceBackups } from '../../backups/contract/service-backups.ts'
@@ -22,6 +23,7 @@ import {
   createHeartbeat,
   createClusterWhy,
   createTimelineSources,
+  DatabaseWatch,
 } from '../../telemetry/coordinator/index.ts'
 import type { Finding } from '../../telemetry/contract/problem.ts'
 import type { BackupStatus, ScheduledBackups } from '../backup/scheduled-backups.ts'
@@ -37,6 +39,7 @@ export interface ClusterTimelineNeeds extends CoordinatorParts, Pick<AlertsNeeds
   deployments: Orchestrator
   operations: Operations
   serviceBackups: ServiceBackups
+  activity: DatabaseActivities
   /** Returns the problems that other components have found. */
   findings: () => Finding[]
   changeRemedy: (service: string) => string | undefined
@@ -67,6 +70,7 @@ export function createTimeline(
     deployments,
     operations,
     serviceBackups,
+    activity,
     metrics,
     findings,
     changeRemedy,
@@ -87,7 +91,9 @@ export function createTimeline(
     alerts: AlertTargets & { heartbeat: string | undefined; webhookSecret?: string }
   },
 ): ClusterTimeline {
+  const databases = new DatabaseWatch({ clock, activity, visits: () => metrics.visits() })
   const problems = new ClusterProblems({
+    databases,
     clock,
     store,
     membership,
@@ -141,6 +147,7 @@ export function createTimeline(
         metrics,
         problems,
         deployments,
+        databases,
         operations,
         timeline,
         logs,

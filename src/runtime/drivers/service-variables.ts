@@ -33,9 +33,18 @@ export function serviceVariables(spec: ServiceSpec, values: Placeholders): Recor
   const variables = { ...ofSecret, ...Object.fromEntries([...expanded, ...ofProject, ...own]) }
   // The errors of Node.js and of container engines would quote the value.
   const invalid = Object.keys(variables).find((name) => variables[name]?.includes('\0'))
-  if (invalid === undefined) return { ...variables, ...javaOptions(manifest, variables, totalmem() / 2 ** 20) }
+  if (invalid === undefined)
+    return { ...sessionName(spec, variables), ...variables, ...javaOptions(manifest, variables, totalmem() / 2 ** 20) }
   const message = `The value of ${invalid} contains a null character, which an environment variable cannot hold. Set the value or its secret again without that character, or encode it as base64`
   throw new RpcError('P2P_SERVICE_LOAD_FAILED', message, { service: spec.name })
+}
+
+/** Most of PostgreSQL's drivers send this variable to the server, which then shows whose session holds a lock. */
+function sessionName(spec: ServiceSpec, variables: Readonly<Record<string, string>>): Record<string, string> {
+  const { name, manifest, uses = manifest.uses ?? {} } = spec
+  const hasUrl = Object.values(variables).some((value) => /^postg\w+(?:\+\w+)?:\/\//.test(value))
+  const isClient = hasUrl || Object.values(uses).some((use) => use.endsWith(':sql'))
+  return isClient && !manifest.managedDatabase ? { PGAPPNAME: name } : {}
 }
 
 function secretVariables({ name, manifest, secrets }: ServiceSpec): Record<string, string> {

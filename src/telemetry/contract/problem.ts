@@ -13,6 +13,8 @@ export const PROBLEM_CAUSE = z
     'data-outside-volume',
     'data-in-memory',
     'database-copies',
+    'database-lock',
+    'database-connections',
     'bucket',
     'collation',
     'job-failed',

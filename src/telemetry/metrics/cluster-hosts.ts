@@ -122,6 +122,15 @@ export class ClusterHosts {
     return this.#gateways.get(nodeId)?.problem
   }
 
+  /** For each service that has a host, whether it has had requests in the last few minutes. */
+  visits(): Map<string, boolean> {
+    const nowMs = this.#clock.wallMs()
+    const visits = new Map<string, boolean>()
+    for (const { host, service = '' } of this.#routing.hosts())
+      if (!visits.get(service)) visits.set(service, this.#recent.of(host, nowMs).requests > 0)
+    return visits
+  }
+
   hasFailures(host: string): boolean {
     return this.#recent.of(host, this.#clock.wallMs()).failures > 0
   }

@@ -38,6 +38,8 @@ export interface ClusterMetricsNeeds extends ReportedProblemsNeeds {
 export interface ClusterMetrics extends DashboardSource {
   /** Whether any request to the host has failed in the last few minutes. */
   hasFailedRequests(host: string): boolean
+  /** For each service that has a host, whether it has had requests in the last few minutes. */
+  visits(): Map<string, boolean>
   /** Records a node's report. @returns false if the report was discarded because the maximum number of nodes has been reached */
   report(nodeId: NodeId, report: MetricsReport): boolean
   /** Deletes the history of one node, or of all nodes and services, including persisted history. @returns the number of nodes cleared */
@@ -249,6 +251,10 @@ class ReportedMetrics implements ClusterMetrics {
 
   gatewayProblem(nodeId: NodeId): string | undefined {
     return this.#hosts.problemOf(nodeId)
+  }
+
+  visits(): Map<string, boolean> {
+    return this.#hosts.visits()
   }
 
   hasFailedRequests(host: string): boolean {

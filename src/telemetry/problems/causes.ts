@@ -49,6 +49,8 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
     'Give the app a database service, or a file in a volume. If its data is disposable, set "data: ephemeral".',
   ],
   'database-copies': ['data', 'To see the state of each copy: p2p db status {service}'],
+  'database-lock': ['data', 'To see the sessions and their locks: p2p db status {service}'],
+  'database-connections': ['limit', 'To see who holds the connections: p2p db status {service}'],
   bucket: ['data', 'To see its size and the state of each copy: p2p bucket status {service}'],
   collation: ['data', 'Rebuild the indexes, which blocks queries of one table at a time: p2p db reindex {service}'],
   'job-failed': [
@@ -136,6 +138,11 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   repository: ['deploy', 'The repository is checked again every 30 s. For its state: p2p repos'],
   coordinator: ['node', 'To see the state of every coordinator: p2p coordinators'],
   'alert-delivery': ['errors', 'Fix the target, then test it: p2p alerts test'],
+}
+
+/** Whether the cause lies in what a running database is doing, and therefore also holds up its apps. */
+export function isDatabaseStrain(cause: ProblemCause | undefined): boolean {
+  return cause === 'database-lock' || cause === 'database-connections'
 }
 
 export function categoryOf(cause: ProblemCause): WhyCategory {

@@ -12,6 +12,7 @@ import { backupProblems, withRestoreRemedy } from './backup-problems.ts'
 import { bucketProblems, repeatsBucketProblem } from './bucket-problems.ts'
 import { copyProblems } from './copy-problems.ts'
 import { type Crash, CRASHES_KEPT_MS, CrashLoops } from './crash-loops.ts'
+import type { DatabaseWatch } from './database-watch.ts'
 import { ErrorSpikes } from './error-spikes.ts'
 import { isExpectedAtFirst, type OperationList } from './first-deploy.ts'
 import { imageAdvisories } from './image-advisories.ts'
@@ -30,6 +31,7 @@ export interface ClusterProblemsNeeds {
     drains(): ReadonlyMap<NodeId, unknown>
   }
   operations?: OperationList
+  databases?: Pick<DatabaseWatch, 'explain'>
   logs?: Pick<LogReader, 'query'>
   /** Returns the step that undoes a service's recent change. The usual advice to roll back is wrong after a change of variables. */
   changeRemedy?: (service: string) => string | undefined
@@ -195,14 +197,13 @@ export class ClusterProblems implements ProblemSource {
         ({ cause, service = '' }) => cause !== 'no-service-backup' || !deployed.get(service)?.deployment.callsOnly,
       )
     const ofNodes = [...this.#absent.findings(nowMs), ...this.#shortages.findings(nowMs)]
-    const all = [...reported, ...ofDeployments, ...ofBackups, ...crashLoops, ...ofNodes, ...spikes].map(
-      ({ servedBy, ...finding }): Finding => {
-        const status = deployed.get(finding.service ?? servedBy ?? '')
-        return (status ? status.deployment.callsOnly : this.#ofPreviews.has(finding.id))
-          ? { ...finding, is_of_preview: true }
-          : finding
-      },
-    )
+    const found = [...reported, ...ofDeployments, ...ofBackups, ...crashLoops, ...ofNodes, ...spikes]
+    const all = (this.#needs.databases?.explain(found, deployed) ?? found).map(({ servedBy, ...finding }): Finding => {
+      const status = deployed.get(finding.service ?? servedBy ?? '')
+      return (status ? status.deployment.callsOnly : this.#ofPreviews.has(finding.id))
+        ? { ...finding, is_of_preview: true }
+        : finding
+    })
     this.#ofPreviews = new Set(all.flatMap((finding) => (finding.is_of_preview ? finding.id : [])))
     return this.#tracker.update(
       all.map((finding) => withMachineEffect(this.#withChangeRemedy(finding), members, deployed)),

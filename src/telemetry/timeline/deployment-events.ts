@@ -16,6 +16,7 @@ export interface DeployedService
     Pick<
       DeploymentStatus,
       | 'container'
+      | 'hasActivity'
       | 'move'
       | 'hold'
       | 'replication'
@@ -36,11 +37,14 @@ export interface DeployedService
   cause?: FailureCause | undefined
   deployment: {
     service: string
+    project?: string | undefined
     version: string
     by: string
     reason: string
     isStopped: boolean
     requires?: readonly string[]
+    network?: string
+    dependsOn?: DeploymentStatus['deployment']['dependsOn']
     uses?: DeploymentStatus['deployment']['uses']
     callsOnly?: readonly string[] | undefined
   }

@@ -107,7 +107,7 @@ test('an agent ships through previews and proposals', async (t) => {
       const { tools } = await each.listTools()
       assert.equal(
         tools.map(({ name }) => name).join(' '),
-        'status why logs metrics history docs init plan deploy rollback',
+        'status why logs metrics database history docs init plan deploy rollback',
       )
       // About 3,000 tokens.
       assert.ok(JSON.stringify(tools).length < 9_000)

@@ -54,6 +54,7 @@ export function requestsFor(key: string, project: string): Request[] {
     kind: ['service', 'host', 'node'],
     node: ['worker-1'],
     port: ['http'],
+    session: ['1-000000'],
     id: ['1', '2', '3', '4', '5', '6'],
   }
   let paths = [pattern]

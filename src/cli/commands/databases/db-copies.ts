@@ -4,8 +4,8 @@ import type { ApiDeploymentStatus } from '../../../api/types.ts'
 import { formatBytes } from '../../../base/binary/bytes.ts'
 import { CliError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
-import { facts, show, table } from '../../../client/terminal/show.ts'
+import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'
+import { facts, table } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { DATABASE_ARGUMENT, findDatabase } from '../../../client/session/find-database.ts'
@@ -18,7 +18,6 @@ const CHANGE_MS_MAX = 120_000
 
 /** Adds the subcommands of `p2p db` that concern its copies. */
 export function registerCopies(command: Command, wrap: ActionWrapper): void {
-  statusCommand(command).action(wrap(status))
   switchoverCommand(command).action(wrap(switchover))
   failoverCommand(command).action(wrap(failover))
   rebuildCommand(command).action(wrap(rebuild))
@@ -31,8 +30,6 @@ const subcommand = (command: Command, name: string, description: string) =>
       .argument(...DATABASE_ARGUMENT)
       .description(description),
   )
-
-const statusCommand = (command: Command) => withOutput(subcommand(command, 'status', "Show each copy's role and lag"))
 
 const switchoverCommand = (command: Command) =>
   subcommand(command, 'switchover', 'Make a standby the primary, while requests wait')
@@ -49,12 +46,6 @@ const rebuildCommand = (command: Command) =>
     '<node>',
     'the node of the standby',
   )
-
-/** `p2p db status NAME` */
-async function status(cli: CliContext, name: string, flags: FlagsOf<typeof statusCommand>): Promise<void> {
-  const { service, copies } = await open(cli, name, flags)
-  await show(cli, flags.output, { service, ...copies }, () => textOf(cli, copies))
-}
 
 /** `p2p db switchover NAME` */
 async function switchover(cli: CliContext, name: string, flags: FlagsOf<typeof switchoverCommand>): Promise<void> {
@@ -135,7 +126,7 @@ async function followChange(
   const endMs = performance.now() + CHANGE_MS_MAX
   let now = await copiesOf(session, service)
   while (isPending(now) && performance.now() < endMs) now = await pause(POLL_MS).then(() => copiesOf(session, service))
-  cli.output.write(textOf(cli, now))
+  cli.output.write(copiesText(cli, now))
   const { node_id: primary, state } = now.copies[0] ?? {}
   if (state !== 'serving' || primary === before.copies[0]?.node_id || primary !== (wanted ?? primary))
     throw new CliError(
@@ -144,7 +135,7 @@ async function followChange(
     )
 }
 
-function textOf(
+export function copiesText(
   cli: CliContext,
   {
     copies,

@@ -15,6 +15,7 @@ import { DATABASE_ARGUMENT, findDatabase } from '../../../client/session/find-da
 import { reportOperation } from '../../../client/session/follow/follow-operation.ts'
 import { attachment, followCommand } from '../services/follow-command.ts'
 import { registerCopies } from './db-copies.ts'
+import { registerStatus } from './db-status.ts'
 
 /** The usual port may belong to a server on the user's machine. */
 const LOCAL_PORT_OFFSET = 10_000
@@ -23,7 +24,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
   command.addHelpText(
     'after',
     `
-These commands are for services with the key "database" in p2p.yaml.
+These commands are for services with the key "database" in p2p.yaml. "status" and "kill" also work for other PostgreSQL servers.
 
 Examples:
   p2p db shell shop-db
@@ -33,6 +34,7 @@ Examples:
   p2p db rotate shop-db
   p2p db url shop-db
   p2p db status shop-db
+  p2p db kill shop-db 4711-9f3a1c
   p2p db switchover shop-db --to worker-2
 `,
   )
@@ -42,6 +44,7 @@ Examples:
   rotateCommand(command).action(wrap(rotate))
   reindexCommand(command).action(wrap(reindex))
   urlCommand(command).action(wrap(url))
+  registerStatus(command, wrap)
   registerCopies(command, wrap)
 }
 

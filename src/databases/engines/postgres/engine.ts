@@ -1,5 +1,6 @@
 import type { DatabaseEngine, ManagedServer } from '../engine.ts'
 import { script } from '../script.ts'
+import { POSTGRES_ACTIVITY } from './activity.ts'
 import { POSTGRES_BACKUPS } from './physical-backups.ts'
 import { CONNECTION, DUMP_ALL, DUMP_SETTINGS, loadDump } from './dump.ts'
 import { POSTGRES_LOG } from './log.ts'
@@ -78,4 +79,5 @@ export const POSTGRES: DatabaseEngine = {
   physical: POSTGRES_BACKUPS,
   log: POSTGRES_LOG,
   upgrade: POSTGRES_UPGRADE,
+  activity: POSTGRES_ACTIVITY,
 }

@@ -8,7 +8,7 @@ import { ownValue } from '../../../base/json/own-value.ts'
 import type { DashboardSource } from '../../contract/dashboard-source.ts'
 import type { NodeService } from '../../contract/dashboard-schemas.ts'
 import type { WhyAnswer, WhyOptions, WhySource } from '../../contract/why-schemas.ts'
-import type { Problem, ProblemSource } from '../../contract/problem.ts'
+import type { Problem, ProblemList, ProblemSource } from '../../contract/problem.ts'
 import type { DeployedService } from '../deployment-events.ts'
 import type { ServiceWhyFacts } from './why-facts.ts'
 import { type FirewallNeeds, withFirewallCheck } from './why-firewall.ts'
@@ -16,6 +16,8 @@ import { whyHost } from './why-host.ts'
 import { whyNode } from './why-node.ts'
 import { whyService } from './why-service.ts'
 import { type OperationList, pendingDeploy } from '../../problems/first-deploy.ts'
+import { isDatabaseStrain } from '../../problems/causes.ts'
+import type { DatabaseWatch } from '../../problems/database-watch.ts'
 import { answerOf } from './why-answer.ts'
 
 /** The subset of the coordinator's orchestrator that this module uses. */
@@ -40,6 +42,7 @@ export interface ClusterWhyNeeds extends FirewallNeeds {
   problems: ProblemSource
   deployments: WhyDeployments
   operations?: OperationList
+  databases?: Pick<DatabaseWatch, 'refresh'>
   timeline: Timeline
   logs: Pick<LogReader, 'query'>
   /** Probes the path that a client takes to a host. Returns undefined if the host is not configured. */
@@ -107,7 +110,9 @@ async function serviceAnswer(
   const [own, named] = await Promise.all([
     logs.query({ service: name, level: 'WARNING' }, { limit: LINES_MAX }),
     logs.query({ logger: 'Services', search: name, level: 'WARNING' }, { limit: LINES_MAX }),
+    needs.databases?.refresh(name),
   ])
+  const listed = needs.problems.list()
   const facts: ServiceWhyFacts = {
     nowMs: clock.wallMs(),
     name,
@@ -118,7 +123,8 @@ async function serviceAnswer(
     nodes,
     events,
     elsewhere: elsewhere.filter(({ service }) => service !== name),
-    problems: problemsOf(needs),
+    problems: problemsOf(listed),
+    databaseProblems: databaseProblemsOf(listed, name),
     lines: [...own.lines, ...named.lines].sort((a, b) => b.cursor - a.cursor).filter(isFirst),
     ...(deployed && {
       deployment: {
@@ -159,8 +165,8 @@ async function hostAnswer(
     figures.service === undefined ? undefined : serviceAnswer(needs, figures.service, { mayProbe }),
     logs.query({ host: name, level: 'WARNING' }, { limit: LINES_MAX }),
   ])
-  const problems = problemsOf(needs)
   const { all, effects } = needs.problems.list()
+  const problems = problemsOf({ all })
   const [dns] = all.flatMap((problem) => {
     const effect = effects?.get(problem.id)?.find(({ hostname }) => hostname === name.split('/')[0])
     return effect ? { ...problem, title: effect.title ?? problem.title, detail: effect.detail ?? problem.detail } : []
@@ -195,7 +201,7 @@ async function nodeAnswer(needs: ClusterWhyNeeds, nodeId: string): Promise<WhyAn
       .filter(([, service]) => isUnhealthy(service))
       .map(([service, { reason, cause }]) => ({ service, reason, cause })),
     events,
-    problems: problemsOf(needs),
+    problems: problemsOf(needs.problems.list()),
     lines,
   })
 }
@@ -234,7 +240,13 @@ function isFirst({ cursor }: LogLine, index: number, lines: readonly LogLine[]):
   return lines.findIndex((line) => line.cursor === cursor) === index
 }
 
+function databaseProblemsOf({ all, effects }: ProblemList, service: string): Problem[] {
+  const affectsService = ({ id }: Problem): boolean =>
+    effects?.get(id)?.some(({ services }) => services.includes(service)) ?? false
+  return all.filter((problem) => isDatabaseStrain(problem.cause) && affectsService(problem))
+}
+
 /** Data without a backup explains no failure. */
-function problemsOf({ problems }: { problems: ProblemSource }): Problem[] {
-  return problems.list().all.filter(({ cause }) => cause !== 'no-service-backup' && cause !== 'backup-beside-data')
+function problemsOf({ all }: Pick<ProblemList, 'all'>): Problem[] {
+  return all.filter(({ cause }) => cause !== 'no-service-backup' && cause !== 'backup-beside-data')
 }

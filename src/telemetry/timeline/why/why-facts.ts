@@ -22,6 +22,8 @@ export interface ServiceWhyFacts extends WhyContext {
   name: string
   /** Events for other services and nodes, newest first. The service being diagnosed may depend on those services or nodes. */
   elsewhere?: readonly TimelineEvent[]
+  /** The problems of its databases that hold it up. */
+  databaseProblems?: readonly Problem[]
   wanted: number
   running: number
   healthy: number

@@ -2,8 +2,9 @@ import type { HostFinding } from '../../../gateway/contract/gateway-admin.ts'
 import type { HostStats } from '../../contract/dashboard-schemas.ts'
 import type { WhyAnswer } from '../../contract/why-schemas.ts'
 import type { Problem, ProblemCause } from '../../contract/problem.ts'
+import { isDatabaseStrain } from '../../problems/causes.ts'
 import { sentence } from '../../problems/wording.ts'
-import { answerOf, type WhyCause } from './why-answer.ts'
+import { answerOf, causeOfProblem, type WhyCause } from './why-answer.ts'
 import type { WhyContext } from './why-facts.ts'
 
 export interface HostWhyFacts extends WhyContext {
@@ -41,7 +42,12 @@ export function whyHost(facts: HostWhyFacts): WhyAnswer {
     const cause = { code: 'stopped', text: 'A user paused the host', remedy } as const
     return answerOf('host', facts, { state: 'stopped', sentences: [`${name} is showing a maintenance page`], cause })
   }
-  const obstacle = serviceObstacle(facts) ?? knownObstacle(facts) ?? zoneObstacle(facts) ?? probeObstacle(facts)
+  const obstacle =
+    serviceObstacle(facts) ??
+    databaseObstacle(facts) ??
+    knownObstacle(facts) ??
+    zoneObstacle(facts) ??
+    probeObstacle(facts)
   if (!obstacle) {
     const sentences = [`${name} is responding`, ...facts.findings.map(({ text }) => text)]
     return answerOf('host', facts, { state: 'well', sentences })
@@ -64,6 +70,15 @@ function serviceObstacle({ service }: HostWhyFacts): Obstacle | undefined {
   const sinceMs = cause?.since === undefined ? undefined : Date.parse(cause.since)
   const code = cause?.code ?? 'no-instance'
   return { state: 'down', cause: { code, text, sinceMs, remedy: remedy ?? `p2p why ${name}` } }
+}
+
+/** A blocked or full database explains slow and failing requests, but not a gateway that is down. */
+function databaseObstacle({ name, service, figures }: HostWhyFacts): Obstacle | undefined {
+  const problem = service?.problems?.find(({ cause }) => cause === service.cause?.code && isDatabaseStrain(cause))
+  if (!problem || figures.trouble?.what === 'gateway') return undefined
+
+  const state = figures.state === 'down' ? 'down' : 'degraded'
+  return { state, summary: `${name} is held up by its database`, cause: causeOfProblem(problem) }
 }
 
 /**

@@ -3,7 +3,7 @@ import { strayInstanceText } from '../../../base/services/stray-instance.ts'
 import type { Problem } from '../../contract/problem.ts'
 import type { TimelineEvent } from '../../contract/timeline.ts'
 import type { WhyAnswer } from '../../contract/why-schemas.ts'
-import { remedyOf } from '../../problems/causes.ts'
+import { isDatabaseStrain, remedyOf } from '../../problems/causes.ts'
 import { causeOfOldReason } from '../../problems/older-releases.ts'
 import { mainProblem } from '../../problems/problem-list.ts'
 import { spanText } from '../../problems/wording.ts'
@@ -116,8 +116,8 @@ function whyHealthy(facts: ServiceWhyFacts): WhyAnswer {
   return answerOf('service', facts, { state: 'well', sentences, cause: logged ?? past })
 }
 
-function ownProblems({ name, problems }: ServiceWhyFacts): Problem[] {
-  return problems.filter(({ service }) => service === name)
+function ownProblems({ name, problems, databaseProblems = [] }: ServiceWhyFacts): Problem[] {
+  return problems.filter((problem) => problem.service === name || databaseProblems.includes(problem))
 }
 
 function desiredInstances(facts: ServiceWhyFacts): number {
@@ -215,7 +215,7 @@ function explain(problem: Problem, facts: ServiceWhyFacts): WhyCause {
   const evidence = isAboutErrors ? recentErrors(facts) : isVague ? causeFromHistory(facts) : undefined
   if (evidence) return { ...evidence, code, likely: evidence.code, ...(code !== 'unknown' && { remedy }) }
   const cause = causeOfProblem(problem)
-  if (SITE_CAUSES.has(code) || code === 'trial-failed') return { ...cause, text: detail }
+  if (SITE_CAUSES.has(code) || code === 'trial-failed' || isDatabaseStrain(code)) return { ...cause, text: detail }
   if (id !== `service/${facts.name}`) return cause
   if (nodeId === undefined) return { ...cause, text: detail }
   const event = facts.events.find((one) => isFailure(one, facts.name) && one.nodeId === nodeId)
@@ -257,6 +257,7 @@ function findTrigger(
   facts: ServiceWhyFacts,
   { sinceMs, code, likely = code }: WhyCause,
 ): { event: TimelineEvent; beganMs: number } | undefined {
+  if (isDatabaseStrain(likely)) return undefined
   // The counts of a route show better than the time alone whether a deploy is to blame.
   if (likely === 'engine-down' || likely === 'trial-failed' || SITE_CAUSES.has(likely)) return undefined
   if (sinceMs === undefined || likely === 'deploy' || likely === 'node-down' || likely === 'service-missing')

@@ -394,6 +394,17 @@ export const stubDatabases: Databases = {
   rebuild: async () => {},
   shellCommand: () => ['psql'],
   reindexCommand: () => ['psql'],
+  activity: {
+    supports: () => true,
+    read: async () => ({
+      version: '17.5',
+      database: 'app',
+      connections: { used: 0, allowed: 97, holders: [] },
+      sessions: [],
+      locks: [],
+    }),
+    endSession: async () => true,
+  },
   transferPlace: () => ({ node: 'worker-1', isWithinServer: true }),
   rotate: async () => OPERATION,
 }

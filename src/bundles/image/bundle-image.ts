@@ -85,5 +85,10 @@ export function programIn({ Env, Cmd, Entrypoint }: Pick<ImageConfig, 'Env' | 'C
     const [, name, value = ''] = PROGRAM_VARIABLE.exec(text) ?? []
     return name === undefined ? [] : [[name, value] as const]
   })
-  return { env: Object.fromEntries(variables), command: Cmd?.[0] ?? Entrypoint?.[0] ?? '' }
+  const isOfficial = /^(?:\/usr\/local\/bin\/)?docker-entrypoint\.sh$/.test(Entrypoint?.join(' ') ?? '')
+  return {
+    env: Object.fromEntries(variables),
+    command: Cmd?.[0] ?? Entrypoint?.[0] ?? '',
+    ...(isOfficial && { hasOfficialEntryPoint: true }),
+  }
 }

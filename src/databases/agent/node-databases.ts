@@ -81,7 +81,9 @@ export class NodeDatabases implements DatabaseDumps {
 
     this.#passedCollations.delete(service)
     const { server, session } = await this.#open(service, signal)
-    const bytes = await session.output([], { line: `${server.collations}as_admin collations` })
+    // A server that has outlived an upgrade of P2P Core still has the earlier health check, which sets no defaults.
+    const defaults = server.hasLibraryDefaults ? 'set_defaults; ' : ''
+    const bytes = await session.output([], { line: `${server.collations}${defaults}as_admin collations` })
     const output = Buffer.from(bytes, 'latin1').toString()
 
     const hasPassed = !/^(stale|unchecked)=/m.test(output)

@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { upstreamTarget } from '../../base/services/uses.ts'
 import type { ServiceSpec } from '../../runtime/index.ts'
-import { calling } from '../engines/library.ts'
+import { startedThroughLibrary } from '../engines/library.ts'
 import { standbyName } from '../engines/replication.ts'
 
 /** The apps on a frozen primary's own machine keep their connections until it is killed. */
@@ -11,9 +11,8 @@ const STOP_MS_MAX = 15_000
 /** Returns the spec of a copy. It is the same in both roles, so that a promotion needs no restart. */
 export function replicaSpec(spec: ServiceSpec, nodeId: NodeId): ServiceSpec {
   const { name, manifest } = spec
-  const { container, managedDatabase } = manifest
+  const { managedDatabase } = manifest
   assert(managedDatabase, `${name} has copies, so it is a database`)
-  const [command, ...args] = container?.args ?? []
   const env = {
     P2P_PRIMARY_HOST: '{uses:p2p-primary.host}',
     P2P_PRIMARY_PORT: '{uses:p2p-primary.port}',
@@ -23,11 +22,9 @@ export function replicaSpec(spec: ServiceSpec, nodeId: NodeId): ServiceSpec {
     ...spec,
     uses: { ...spec.uses, 'p2p-primary': upstreamTarget(managedDatabase.port, nodeId) },
     manifest: {
-      ...manifest,
+      ...startedThroughLibrary(manifest),
       env: { ...manifest.env, ...env },
       stopTimeoutMs: STOP_MS_MAX,
-      ...(container &&
-        command !== 'sh' && { container: { ...container, args: ['sh', ...calling('start "$@"'), ...args] } }),
     },
   }
 }

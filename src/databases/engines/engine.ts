@@ -207,6 +207,8 @@ export interface ManagedServer {
   arguments(name: string, value: SettingValue): string[]
   /** Set if the image's entry point starts the server with the arguments. Otherwise the library's `start` does. */
   usesEntryPoint?: true
+  /** Set if the library's `start` adds settings, and its `set_defaults` changes those of a running server. */
+  hasLibraryDefaults?: true
   container?(memoryMb: number): NonNullable<Manifest['container']>
   /** Enabled if an image of the user's choice has them. */
   extensions?: readonly string[]

@@ -1,6 +1,6 @@
 import type { DatabaseVersion } from '../../base/services/databases.ts'
 import { escapePlaceholders } from '../../runtime/index.ts'
-import { type Manifest, programOf } from '../../service/index.ts'
+import { type ImageProgram, type Manifest, programOf } from '../../service/index.ts'
 import { serverOf } from './engines.ts'
 
 /*
@@ -38,13 +38,31 @@ export function withLibrary(manifest: Manifest, line: string): string {
 }
 
 /** Returns the manifest with which a node runs a service. */
-export function withCurrentLibrary(manifest: Manifest): Manifest {
+export function withCurrentLibrary(packed: Manifest, image?: ImageProgram): Manifest {
+  const manifest = canStartThroughLibrary(packed, image) ? startedThroughLibrary(packed) : packed
   const program = programOf(manifest)
   const tools = program?.files?.['tools'] ?? ''
   const current = escapePlaceholders(libraryOf(manifest))
   if (tools.endsWith(current)) return manifest
   const files = { ...program?.files, tools: `${tools}\n${current}` }
   return { ...manifest, [manifest.container ? 'container' : 'exec']: { ...program, files } }
+}
+
+/** The library calls the official entry point again. Another one might prepare the data only for the server's own command. */
+function canStartThroughLibrary({ managedDatabase, container }: Manifest, image: ImageProgram | undefined): boolean {
+  if (!managedDatabase || !image?.hasOfficialEntryPoint || container?.command !== undefined) return false
+
+  const server = serverOf(managedDatabase.kind)
+  return server.hasLibraryDefaults === true && container?.args?.[0] === server.program.command
+}
+
+/** Makes a container call the library's `start` in place of the server. */
+export function startedThroughLibrary(manifest: Manifest): Manifest {
+  const { container } = manifest
+  const [command, ...args] = container?.args ?? []
+  if (!container || command === 'sh') return manifest
+
+  return { ...manifest, container: { ...container, args: ['sh', ...calling('start "$@"'), ...args] } }
 }
 
 /** Returns the arguments with which `sh` runs a line with the deployed library. */

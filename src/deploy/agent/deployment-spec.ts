@@ -2,7 +2,13 @@ import { DeployError } from '../../base/errors.ts'
 import { ownValue } from '../../base/json/own-value.ts'
 import type { ServiceKind } from '../../base/services/service-name.ts'
 import type { ServiceSpec } from '../../runtime/index.ts'
-import { type ContainerImage, type Manifest, PRODUCTION_DEFAULTS, requestedPermissions } from '../../service/index.ts'
+import {
+  type ContainerImage,
+  type ImageProgram,
+  type Manifest,
+  PRODUCTION_DEFAULTS,
+  requestedPermissions,
+} from '../../service/index.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import { type Deployment, secretNamesOf, type VariableSet } from '../contract/deployment.ts'
 import { effectivePermissions } from '../../bundles/index.ts'
@@ -45,7 +51,7 @@ export interface AgentArtifacts {
 export interface SpecNeeds {
   artifacts: AgentArtifacts
   /** Returns the manifest with which this node runs a service. */
-  runnableManifest: (packed: Manifest) => Manifest
+  runnableManifest: (packed: Manifest, image?: ImageProgram) => Manifest
   /** Returns the deployment's secret values, keyed by the names the service uses. @throws {P2PError} if a secret is unavailable */
   secretsOf(deployment: Deployment, signal: AbortSignal): Promise<Record<string, string>>
 }
@@ -64,7 +70,10 @@ export async function specOf(
   const { folder, root, manifest, kind, image } = await needs.artifacts.ensure(deployment.artifact, signal, onProgress)
   signal.throwIfAborted()
   const { env, uses, dependsOn, volumes, callsOnly, projectLimits } = deployment
-  const limited = withAdminLimits(withKeptMounts(needs.runnableManifest(manifest), deployment), deployment)
+  const limited = withAdminLimits(
+    withKeptMounts(needs.runnableManifest(manifest, image?.program), deployment),
+    deployment,
+  )
   const keptFiles = deployment.keep?.filter(({ isFolder }) => !isFolder) ?? []
   const hasProjectsLimit = projectLimits?.memoryMb !== undefined && projectLimits.memoryMb === limited.limits?.memoryMb
   // A service can always read its own directory.

@@ -96,6 +96,8 @@ export interface ImageProgram {
   env: Readonly<Record<string, string>>
   /** The first word of CMD, or else of ENTRYPOINT. */
   command: string
+  /** Set if ENTRYPOINT is the script of Docker's official images, which runs any other command unchanged. */
+  hasOfficialEntryPoint?: true
 }
 
 /** A verified image on this node's disk. */

@@ -1,87 +1,16 @@
 /* Runs the library of a service with the key `database`, and the scripts of backups, against real servers. */
 import assert from 'node:assert/strict'
-import { execFile, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { test, type TestContext } from 'node:test'
-import { promisify } from 'node:util'
-import { NEW_POSTGRES, OLD_POSTGRES, VALKEY } from '../../../scripts/parts.ts'
-import type { DatabaseKind } from '../../../src/base/services/databases.ts'
+import { test } from 'node:test'
+import { VALKEY } from '../../../scripts/parts.ts'
 import { script } from '../../../src/databases/engines/script.ts'
-import { engineOfKind, serverOf } from '../../../src/databases/engines/engines.ts'
-import { withLibrary } from '../../../src/databases/engines/library.ts'
-import { freePort } from '../../support/free-port.ts'
-import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { isLeftOut } from '../support/left-out.ts'
+import { engineOfKind } from '../../../src/databases/engines/engines.ts'
+import { installedDatabase, lacks, POSTGRES } from '../support/installed-database.ts'
 import { eventually } from '../support/node-process.ts'
 
-const lacks = (part: string) => ({ skip: isLeftOut(part) && `needs ${part}`, timeout: 300_000 })
-/** PostgreSQL refuses to run as root. The capability lets it read a checkout in any folder. */
-const AS_USER =
-  process.getuid?.() === 0
-    ? 'setpriv --reuid nobody --regid nogroup --clear-groups --inh-caps +dac_read_search --ambient-caps +dac_read_search'.split(
-        ' ',
-      )
-    : ['env']
-
-/** Prepares the files and variables that a node gives the installed server. */
-async function service(t: TestContext, kind: DatabaseKind, version: string, prefix: string) {
-  let stop = async (): Promise<unknown> => undefined
-  t.after(() => stop())
-  const directory = temporaryDirectory(t)
-  const data = join(directory, 'data')
-  mkdirSync(data)
-  for (const folder of [directory, data]) chmodSync(folder, 0o777)
-  const tools = `kind=${kind} major=${version} database=app extensions='{}'`
-  for (const [name, text] of Object.entries({ tools, admin: 'first', user: 'app_1', password: 'second' }))
-    writeFileSync(join(directory, name), text)
-  const port = String(await freePort())
-  const env = {
-    PATH: `${prefix}/bin:${process.env['PATH']}`,
-    LOCPATH: directory,
-    P2P_DATABASE_TOOLS: join(directory, 'tools'),
-    P2P_DATABASE_PORT: port,
-    P2P_DATABASE_DIRECTORY: data,
-    P2P_DATA: data,
-    P2P_PORT: port,
-    PGDATA: join(data, 'main'),
-    REDIS_PASSWORD: 'second',
-  }
-  const words = (line: string, args: string[]) => [...AS_USER.slice(1), 'sh', '-c', line, 'sh', ...args]
-  const sh = async (line: string, ...args: string[]): Promise<string> => {
-    const running = promisify(execFile)(AS_USER[0] as string, words(line, args), { env, cwd: directory })
-    const { stdout } = await running.catch(({ stdout, stderr }) => Promise.reject(new Error(`${stdout}${stderr}`)))
-    return stdout.trim()
-  }
-  const library = (line: string) =>
-    withLibrary(
-      { managedDatabase: { kind, version, name: 'app', port: 'main' } },
-      `${serverOf(kind).collations ?? ''}${line}`,
-    )
-  const call = (line: string, ...args: string[]) => sh(library(line), ...args)
-  const start = async (...settings: string[]) => {
-    await stop()
-    const child = spawn(AS_USER[0] as string, words(library('start "$@" >>log 2>&1'), settings), {
-      env,
-      cwd: directory,
-      stdio: 'ignore',
-    })
-    const exited = once(child, 'exit')
-    stop = () => (child.kill(serverOf(kind).stopSignal), exited)
-    const isHealthy = () =>
-      call('check').then(
-        () => true,
-        () => false,
-      )
-    await eventually(isHealthy, (is) => is || child.exitCode !== null)
-    assert.equal(child.exitCode, null, readFileSync(join(directory, 'log'), 'utf8'))
-  }
-  return { directory, data, sh, call, start, stop: () => stop() }
-}
-
 test('Valkey 9 is dumped and loaded with the expiry of its hash fields', lacks('valkey server'), async (t) => {
-  const { directory, data, sh, call, start, stop } = await service(t, 'valkey', '9', VALKEY)
+  const { directory, data, sh, call, start, stop } = await installedDatabase(t, 'valkey', '9', VALKEY)
   const cli = (...words: string[]) => call('as_app cli "$@"', ...words)
   const dumps = {
     managed: () => call('as_admin dump >managed.rdb'),
@@ -140,15 +69,9 @@ test('Valkey 9 is dumped and loaded with the expiry of its hash fields', lacks('
   })
 })
 
-const POSTGRES = [
-  ['13', OLD_POSTGRES, 'postgresql 13'],
-  ['15', '/usr/lib/postgresql/15', 'nginx, mosquitto, gunicorn, postgres'],
-  ['18', NEW_POSTGRES, 'postgresql 18'],
-] as const
-
 for (const [version, prefix, part] of POSTGRES)
   test(`PostgreSQL ${version} finds and repairs changed collations`, lacks(part), async (t) => {
-    const { sh, call, start } = await service(t, 'postgres', version, prefix)
+    const { sh, call, start } = await installedDatabase(t, 'postgres', version, prefix)
     const SHOP = 'the shop=é'
     const sql = (text: string, database = SHOP) =>
       call('in_database() { PGDATABASE=$1 sql -c "$2"; }; as_admin in_database "$@"', database, text)

@@ -39,6 +39,7 @@ const SERVER: ManagedServer = {
         },
   arguments: (name, value) => ['-c', `${name}=${value}`],
   usesEntryPoint: true,
+  hasLibraryDefaults: true,
   container: (memoryMb) => ({ shmMb: Math.max(SHARED_MEMORY_MB_MIN, Math.ceil(memoryMb / 4)) }),
   extensions: ['postgis', 'vector'],
   library: script('postgres/scripts/library.sh'),

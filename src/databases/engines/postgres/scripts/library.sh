@@ -5,7 +5,14 @@ sql() { psql -XqAtw -v ON_ERROR_STOP=1 -v database="$database" -v extensions="${
 as_user() ( export PGUSER="$1" PGPASSWORD="$2" PGDATABASE="$database"; shift 2; "$@" )
 as_admin() { as_user "$admin" "$(cat "$files/admin")" "$@"; }
 as_app() { as_user "$(cat "$files/user")" "$(cat "$files/password")" "$@"; }
-shell() { psql "$@"; }
+is_full() { case $1 in *'too many clients'* | *'slots are reserved'*) ;; *) return 1 ;; esac; }
+# Whoever may open the apps' shell may also open the admin's.
+shell() {
+  if ! is_full "$(sql -c '' 2>&1 </dev/null)"; then psql "$@"; return; fi
+  echo "The apps use all their connections, so this shell takes one of the admin's, and acts as the database's owner." >&2
+  owner=$(as_admin sql -c 'SELECT pg_get_userbyid(datdba) FROM pg_database WHERE datname = current_database()' </dev/null) &&
+    as_admin env PGOPTIONS="-c role=$(printf %s "$owner" | sed 's/[ \\]/\\&/g')" psql "$@"
+}
 # pg_dump has a database's settings only with --create, which would tie the dump to its name.
 dump() {
   PGDATABASE=$1
@@ -16,11 +23,22 @@ facts() { as_admin sql "$@" <./facts.sql; }
 verify() { found=$(as_admin sql -d postgres -c 'SHOW server_version') && require_server postgres "${found%% *}"; }
 
 . ./replica.sh
+. ./defaults.sh
+
+# run_server PROGRAM ARGUMENTS
+run_server() {
+  program=$1; shift
+  libraries=$(preloaded_libraries "$@")
+  [ -z "$libraries" ] || set -- "$@" -c "shared_preload_libraries=$libraries"
+  unset PGHOST
+  [ -z "$P2P_PRIMARY_PORT" ] || start_copy "$program" "$@"
+  # shellcheck disable=SC2086 # an entry point and its command
+  exec $program "$@"
+}
 
 start() {
   set -e
-  # Only a container with copies is started from here.
-  [ "$form" = program ] || start_copy "$(command -v docker-entrypoint.sh || true) postgres" "$@"
+  [ "$form" = program ] || run_server "$(command -v docker-entrypoint.sh || true) postgres" "$@"
   [ ! -L "$installed" ] || [ -x "$installed/bin/postgres" ] ||
     hidden="$installed is a link to $(readlink "$installed"), which the service cannot read. Install that version below /usr"
   require_server postgres "$(postgres --version 2>/dev/null | cut -d ' ' -f 3)" "$hidden"
@@ -40,8 +58,7 @@ start() {
     echo "$sum" >"$PGDATA/p2p-password"
   fi
   [ "$PGDATA" = "$data" ] || { mv "$PGDATA" "$data" && sync "$(dirname "$data")" && PGDATA=$data; } || exit
-  [ -z "$P2P_PRIMARY_PORT" ] || start_copy postgres -h 127.0.0.1 -p "$port" -k '' "$@"
-  exec postgres -h 127.0.0.1 -p "$port" -k '' "$@"
+  run_server postgres -h 127.0.0.1 -p "$port" -k '' "$@"
 }
 
 # The images trust connections from their own loopback address, so signing in proves nothing there. A login's comment records its secrets.
@@ -53,7 +70,7 @@ apply() (
   export P2P_NEW_PASSWORD
   change on
 )
-sign_in() { as_app sql -F ' ' -c "SELECT shobj_description(oid, 'pg_authid'), current_setting('server_version') FROM pg_roles WHERE rolname = session_user"; }
+sign_in() { as_app sql -F ' ' <./sign-in.sql; }
 check() {
   pg_isready -q -U "$admin" -d postgres || not_ready 'The server does not accept connections'
   if [ -z "$P2P_PRIMARY_PORT" ]; then end_replication; else
@@ -64,11 +81,13 @@ check() {
   fi
   # Warnings, such as one about a collation's version, come before the result.
   said=$(sign_in 2>&1) mark=$(mark)
+  ! is_full "$said" || return 0
   case $said in
     *"$mark "*) require_server postgres "${said##*"$mark "}" ;;
-    *'too many clients'* | *'slots are reserved'*) return 0 ;;
     *) { verify && apply && sign_in >/dev/null; } || not_ready "Apps cannot sign in to the database $database" ;;
   esac
   # The server logs a failure, which is no reason to take the database away from its apps.
+  set_defaults || true
+  case $said in *sessions-hidden*) show_own_sessions || true ;; esac
   [ "$extensions" = '{}' ] || as_admin sql <./extensions.sql || true
 }

@@ -8,3 +8,4 @@ SELECT format('REASSIGN OWNED BY %I TO CURRENT_USER', rolname), format('DROP OWN
   FROM pg_roles WHERE oid >= 16384 AND rolname <> current_user \gexec
 SELECT 'superuser=' || quote_ident(current_user);
 SELECT 'major=' || current_setting('server_version_num')::int / 10000;
+SELECT 'has_statistics=' || count(*) FROM pg_available_extensions WHERE name = 'pg_stat_statements';

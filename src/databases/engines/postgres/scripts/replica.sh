@@ -39,7 +39,6 @@ start_copy() {
     needed=$(control "${pair#*:} setting") own=$(postgres -C "${pair%:*}" "$@")
     [ "$own" -ge "$needed" ] || set -- "$@" -c "${pair%:*}=$needed" -c p2p.has_raised_limits=on
   done
-  unset PGHOST
   # shellcheck disable=SC2086 # an entry point and its command
   exec $program "$@" -c config_file="$settings" -c hot_standby=on -c recovery_target_timeline=latest \
     -c primary_conninfo="$upstream application_name=p2p_standby" -c primary_slot_name="$P2P_STANDBY_NAME"

@@ -53,7 +53,7 @@ export interface NodePlan {
   /** Bundles that the node fetches ahead: those that will probably be assigned next, and those for which it is a spare node. */
   upcoming?: readonly ArtifactDigest[]
   sites?: readonly Site[]
-  /** Services with data on this node that an operation keeps stopped. Requests wait for them. */
+  /** Services of this node that an operation or a rollout keeps stopped. Requests wait for them. */
   held?: readonly string[]
   isDraining: boolean
   /** Leases that this node holds or witnesses. Present, even if empty, while the coordinator needs reports on this node's leases. */

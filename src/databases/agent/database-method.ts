@@ -25,6 +25,7 @@ export function databaseMethods(
         call: z.enum(DATABASE_CALLS),
         user: z.string().default(''),
         password: z.string().default(''),
+        process: z.int().positive().optional(),
       }),
       result: z.object({ output: z.string() }),
       async handler({ service_name: service, call, ...login }, { caller, signal }) {

@@ -4,6 +4,7 @@ import { abortAfter, HOUR_MS, isoTime } from '../../base/time.ts'
 import { type ServiceSpec, systemTools } from '../../runtime/index.ts'
 import type { BackupFormat, RestoreEffect } from '../../backups/contract/service-backups.ts'
 import type { DatabaseDumps, DumpImport } from '../../deploy/agent/agent-features.ts'
+import type { DatabaseCall } from '../contract/database-schemas.ts'
 import { outputOf, runScript, type ScriptRunner } from '../engines/service-script.ts'
 import type { TemporaryServer, TemporaryServerNeeds } from '../engines/temporary-server.ts'
 import { type DumpFile, openDump } from '../engines/dump-file.ts'
@@ -60,14 +61,15 @@ export class NodeDatabases implements DatabaseDumps {
   /** Calls a function of a database's library. @returns what it prints */
   async call(
     service: string,
-    name: 'facts' | 'add' | 'apply' | 'collations',
-    login: { user: string; password: string },
+    name: DatabaseCall,
+    { user, password, process }: { user: string; password: string; process?: number | undefined },
     signal: AbortSignal,
   ): Promise<string> {
     if (name === 'collations') return this.#collations(service, signal)
 
     const { server, session } = await this.#open(service, signal)
-    const output = await session.output([name], { env: { P2P_NEW_USER: login.user, P2P_NEW_PASSWORD: login.password } })
+    const words = process === undefined ? [name] : [name, String(process)]
+    const output = await session.output(words, { env: { P2P_NEW_USER: user, P2P_NEW_PASSWORD: password } })
     if (name === 'apply') await server.claimObjects?.(session)
     return output
   }

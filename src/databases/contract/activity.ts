@@ -23,6 +23,8 @@ const SESSION = z.object({
   state: describe(z.string(), 'Such as `active`, `idle` or `idle in transaction`'),
   state_ms: describe(z.number(), 'How long its statement has run, or how long it has been idle'),
   transaction_ms: z.number().optional(),
+  connected_ms: z.number().optional(),
+  changes_schema: describe(z.boolean().optional(), 'It holds or awaits a stronger table lock than writing rows needs'),
   wait: describe(z.string().optional(), 'What its statement waits for, such as `Lock:relation` or `IO:DataFileRead`'),
   blocked_by: describe(z.array(z.int()), 'The process IDs directly ahead of it. 0 is a prepared transaction'),
   query: describe(z.string().optional(), 'The current or last statement. Without `values`, idle sessions have none'),

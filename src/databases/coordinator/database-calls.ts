@@ -33,10 +33,13 @@ export async function callDatabase(
   needs: DatabaseCallNeeds,
   service: string,
   call: DatabaseCall,
-  { signal = new AbortController().signal, ...login }: { user?: string; password?: string; signal?: AbortSignal } = {},
+  {
+    signal = new AbortController().signal,
+    ...args
+  }: { user?: string; password?: string; process?: number; signal?: AbortSignal } = {},
 ): Promise<string> {
   const nodeId = runningWriter(needs, service)
-  const params = { service_name: service, call, ...login }
+  const params = { service_name: service, call, ...args }
   const {
     deployment: { database },
     replication,

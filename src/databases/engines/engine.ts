@@ -209,6 +209,8 @@ export interface ManagedServer {
   usesEntryPoint?: true
   /** Set if the library's `start` adds settings, and its `set_defaults` changes those of a running server. */
   hasLibraryDefaults?: true
+  /** Set if the library has `processes` and `end_process ID`, with which a release command is watched. */
+  listsProcesses?: true
   container?(memoryMb: number): NonNullable<Manifest['container']>
   /** Enabled if an image of the user's choice has them. */
   extensions?: readonly string[]

@@ -13,6 +13,7 @@ import { isImageFailure } from '../../bundles/index.ts'
 import type { Assignment, AssignmentReport } from '../model.ts'
 import type { LocalJobRun } from './agent-state.ts'
 import { OutputTail } from '../output-tail.ts'
+import { releaseSessionName } from '../plan/release.ts'
 
 /** Delay before the bundle and secrets are requested again. */
 const RETRY_MS = 2_000
@@ -94,7 +95,7 @@ export class ReleaseRunner {
     report({ state: 'running' })
     const fields = { service: deployment.service, generation: deployment.generation }
     log.info('Release command started', fields)
-    const failure = await this.#execute(deployment, spec, output, signal)
+    const failure = await this.#execute({ id, deployment }, spec, output, signal)
     if (failure === undefined) log.info('Release command succeeded', fields)
     else log.warning('Release command failed', { ...fields, reason: failure })
     const run: LocalJobRun = failure === undefined ? { id, state: 'succeeded' } : { id, state: 'failed', exit: failure }
@@ -122,11 +123,13 @@ export class ReleaseRunner {
 
   /** @returns why the command failed, or undefined if it succeeded */
   async #execute(
-    { release, releaseTimeoutMs = RELEASE_TIMEOUT_MS }: Deployment,
+    { id, deployment }: Release,
     spec: ServiceSpec,
     output: OutputTail,
     cancelled: AbortSignal,
   ): Promise<string | undefined> {
+    const { service, release, releaseTimeoutMs = RELEASE_TIMEOUT_MS } = deployment
+    const env = { PGAPPNAME: releaseSessionName(service, id) }
     const late = new AbortController()
     const limit = this.#needs.clock.after(releaseTimeoutMs, () => late.abort())
     const mask = new SecretMask(Object.values(spec.secrets))
@@ -134,7 +137,7 @@ export class ReleaseRunner {
     const signal = AbortSignal.any([cancelled, late.signal])
     try {
       const exit = await this.#needs.run(
-        { ...shellCommand(release?.command ?? ''), isRelease: true, signal, takeOutput },
+        { ...shellCommand(release?.command ?? ''), env, isRelease: true, signal, takeOutput },
         spec,
       )
       if (exit.code === 0) return undefined

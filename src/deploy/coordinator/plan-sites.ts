@@ -112,6 +112,7 @@ function startsNewVersion({ rollout }: ServicePlan): boolean {
 function reportedPages({ service, nodes, rollout }: ServicePlan, reports: SiteSources['reports']): Partial<Site> {
   const previous = nodes
     .flatMap(({ nodeId }) => reports.get(nodeId)?.assignments.find((each) => each.service === service)?.pages ?? [])
+    .concat(rollout.stopFirst?.pages ?? [])
     .filter(({ generation }) => generation !== rollout.toProcess)
   const results = previous.flatMap((pages) => pages.results)
   const states = previous.flatMap((pages) => Object.entries(pages.states ?? {}))

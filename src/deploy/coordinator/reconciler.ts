@@ -27,6 +27,7 @@ import {
   withoutNode,
 } from '../plan/index.ts'
 import type { LostDataAdvice } from '../plan/data-problem.ts'
+import type { DatabaseEvidence } from '../plan/free-connections.ts'
 import type { SpareNodes } from '../plan/plan-node.ts'
 import { spareNodes } from '../plan/spare-nodes.ts'
 import type { SignedPlan } from '../signed-plan.ts'
@@ -52,6 +53,7 @@ export interface ReconcilerNeeds extends ClusterViewNeeds, NodePlansNeeds {
   recovery: Recovery
   replication: ReplicationPlanner
   advice: LostDataAdvice
+  databaseEvidence?: (service: string) => DatabaseEvidence | undefined
   /** Is called once for each pass. See {@link spareNodes}. */
   statelessSites(): (deployment: Deployment) => boolean
   /** See `ReconcileInput.backedUpMs`. */
@@ -373,6 +375,7 @@ export class Reconciler {
       services: this.servicesUp(),
       replication: this.replication,
       advice: this.advice,
+      databaseEvidence: this.#needs.databaseEvidence,
       spares: this.spares(),
       backedUpMs: (service: string) => this.#needs.backedUpMs(service, this.planNodes()),
     }

@@ -6,6 +6,7 @@ import type { Manifest } from '../../service/index.ts'
 import type { AssignmentReport, Lease, PlanReport } from '../model.ts'
 import { type RolloutStatus, type DeploymentStatus, visibleDeployment } from '../contract/deployment.ts'
 import { deploymentOf, isKeptStopped, movePhase, type ServicePlan } from '../plan/index.ts'
+import { stopFirstWarnings } from '../plan/free-connections.ts'
 import { isPinnedToData, type LostDataAdvice } from '../plan/data-problem.ts'
 import { usesDataOn } from '../plan/move.ts'
 import type { DeploymentFeature, ObservedService, StatusPart } from './deployment-features.ts'
@@ -253,7 +254,7 @@ function moveStatus(plan: ServicePlan, reports: StatusInput['reports']): Deploym
 
 export function rolloutStatus(plan: ServicePlan, reports?: StatusInput['reports']): RolloutStatus {
   const { service, rollout } = plan
-  const warnings = reports ? rolloutWarnings(reports, plan) : []
+  const warnings = [...stopFirstWarnings(service, rollout), ...(reports ? rolloutWarnings(reports, plan) : [])]
   const { to, fromVersion, toVersion, state, reason, done, wanted, nodes, startedAtMs, endedAtMs } = rollout
   return {
     service,

@@ -1,6 +1,7 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import type { Assignment } from '../model.ts'
+import { isStoppedFirst } from './free-connections.ts'
 import { type Groups, groupsOf } from './groups.ts'
 import { isReleasing } from './release.ts'
 import { assignmentOf, deploymentOf, type PlannedNode, runningStandbys, type ServicePlan } from './service-plan.ts'
@@ -11,7 +12,7 @@ export interface PlanIndex {
   readonly assignments: ReadonlyMap<NodeId, readonly Assignment[]>
   /** Nodes that have instances or data. */
   readonly holders: ReadonlySet<NodeId>
-  /** The held services that will run again, by the nodes that have their data. */
+  /** The held services that will run again, by the nodes that have their data, and those that a rollout has stopped first. */
   readonly held: ReadonlyMap<NodeId, readonly string[]>
   /** Services of which any generation in use is a singleton. */
   readonly singletons: readonly string[]
@@ -42,8 +43,9 @@ export function indexPlans(plans: readonly ServicePlan[]): PlanIndex {
     if (move) for (const nodeId of [move.from, move.to]) assign(nodeId)
     if (isReleasing(rollout.release) && rollout.release.nodeId !== undefined) assign(rollout.release.nodeId)
     for (const { nodeId } of data) holders.add(nodeId)
-    if (plan.hold && !jobs.has(plan.service) && !deploymentOf(plan).isStopped)
-      for (const { nodeId } of data) held.set(nodeId, [...(held.get(nodeId) ?? []), plan.service])
+    const isHeld = plan.hold && !jobs.has(plan.service) && !deploymentOf(plan).isStopped
+    const paused = isHeld ? data : plan.nodes.filter(({ generation }) => isStoppedFirst(rollout, generation))
+    for (const { nodeId } of paused) held.set(nodeId, [...(held.get(nodeId) ?? []), plan.service])
     if (deployments.some(({ isSingleton }) => isSingleton)) singletons.push(plan.service)
     for (const deployment of deployments) if (deployment.uses) withUses.push(deployment)
   }

@@ -4,6 +4,7 @@ import type { AssignmentReport, PlanReport } from '../model.ts'
 import { releaseNode } from './command-node.ts'
 import { type LostDataAdvice, usesNodeFolders, withBestRemedy } from './data-problem.ts'
 import { type Presence, unmetDependency } from './dependencies.ts'
+import type { DatabaseEvidence } from './free-connections.ts'
 import { handOver, neededTemporary } from './hand-over.ts'
 import { healthyCount } from './instance-health.ts'
 import { type JobPlan, jobRunOn, jobProgress, stepJob } from './job.ts'
@@ -52,6 +53,7 @@ export interface ReconcileInput {
   replication: ReplicationPlanner
   spares?: SpareNodes
   advice?: LostDataAdvice
+  databaseEvidence?: ((service: string) => DatabaseEvidence | undefined) | undefined
   /** Returns the latest time that a usable backup of a service's data can restore. */
   backedUpMs?: ((service: string) => number | undefined) | undefined
 }
@@ -179,6 +181,8 @@ function rolloutPass(before: ServicePlan, at: Place, facts: NodeFacts, elapsedMs
   // The advice takes time to work out, and only a running rollout shows it.
   const { problems } = before.rollout.state === 'running' ? withBestRemedy(service, at, facts.input.advice, 'time') : at
   const step = stepRollout(before.rollout, {
+    service,
+    databases: facts.input.databaseEvidence?.(service),
     elapsedMs,
     wallMs: facts.input.wallMs,
     slowdown: facts.input.slowdown ?? 1,

@@ -4,6 +4,7 @@ import type { AssignmentReport } from '../model.ts'
 
 /** Time allowed for choosing a node and fetching the bundle, in addition to the release command's own timeout. */
 const START_MS_MAX = 15 * 60_000
+const APPLICATION_NAME_LENGTH_MAX = 63
 
 /** One run of a release command, as part of a rollout. It is stored before a node starts it, and is never retried. */
 export interface ReleaseRun extends ReleaseProgress {
@@ -24,7 +25,10 @@ export interface ReleaseInput {
   planFailure(nodeId: NodeId): string | undefined
 }
 
-export function beginRelease({ generation, releaseTimeoutMs }: Deployment, wallMs: number): ReleaseRun {
+export function beginRelease(
+  { generation, releaseTimeoutMs }: Pick<Deployment, 'generation' | 'releaseTimeoutMs'>,
+  wallMs: number,
+): ReleaseRun {
   // Generations can repeat after a backup is restored, so the ID includes the time.
   return {
     id: `${generation}-${wallMs}`,
@@ -32,6 +36,12 @@ export function beginRelease({ generation, releaseTimeoutMs }: Deployment, wallM
     timeoutMs: releaseTimeoutMs ?? RELEASE_TIMEOUT_MS,
     pendingMs: 0,
   }
+}
+
+/** Returns the application name of a run's sessions in PostgreSQL. One that the server would cut is replaced by one that names no service. */
+export function releaseSessionName(service: string, runId: string): string {
+  const name = `${service} release ${runId.replace('-', '').slice(-6)}`
+  return name.length <= APPLICATION_NAME_LENGTH_MAX ? name : 'p2p-release'
 }
 
 export function isReleasing(run: ReleaseRun | undefined): run is ReleaseRun & { state: 'waiting' | 'running' } {

@@ -1,7 +1,7 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Deployment, RolloutNodeState, RolloutState, UpdateStrategy } from '../contract/deployment.ts'
 import type { ReleaseRun } from './release.ts'
-import type { PageReport } from '../../base/services/pages.ts'
+import type { NodePageReport, PageReport } from '../../base/services/pages.ts'
 
 /** One node's progress in a rollout. */
 export interface RolloutNode {
@@ -72,6 +72,14 @@ export interface Rollout {
   heldMs?: number
   /** The release command, which must succeed before any node gets the new generation. */
   release?: ReleaseRun
+  /** Set for the second attempt, for which the previous version stops to free its connections. */
+  stopFirst?: {
+    database: string
+    /** How long its instances have been stopping; absent once they have exited. */
+    waitMs?: number
+    /** Its pages, which can no longer be visited for a comparison. */
+    pages?: NodePageReport | undefined
+  }
   /** Number of healthy instances of the new generation. */
   done: number
   wanted: number

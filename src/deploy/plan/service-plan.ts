@@ -5,6 +5,7 @@ import type { StrayInstance } from '../../base/services/stray-instance.ts'
 import type { Assignment } from '../model.ts'
 import type { DataMove, Deployment, Hold, MoveResult } from '../contract/deployment.ts'
 import { isPinnedToData } from './data-problem.ts'
+import { isStoppedFirst } from './free-connections.ts'
 import { beginJob, isJobFinished, type JobPlan } from './job.ts'
 import type { PlacementInput } from './place.ts'
 import { beginRelease, isReleasing, type ReleaseRun } from './release.ts'
@@ -260,7 +261,7 @@ export function assignmentOf(
   return {
     service,
     generation,
-    instances,
+    instances: isStoppedFirst(plan.rollout, generation) ? 0 : instances,
     deployment: withoutJobs(deploymentOf(plan, generation), jobs),
     ...(isMoving && { move }),
     ...(plan.replication && { replication: plan.replication }),

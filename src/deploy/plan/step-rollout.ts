@@ -2,8 +2,9 @@ import { LONGER_DEADLINE } from '../../base/services/start-advice.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { AssignmentReport } from '../model.ts'
 import type { RolloutState } from '../contract/deployment.ts'
+import { type DatabaseEvidence, databaseToFree, type RolloutFailure, withConnectionAdvice } from './free-connections.ts'
 import { type InstanceHealth, healthOf, healthyCount, mayRetry, restartCount } from './instance-health.ts'
-import { isReleasing, releaseDueMs, type ReleaseInput, releaseText, stepRelease } from './release.ts'
+import { beginRelease, isReleasing, releaseDueMs, type ReleaseInput, releaseText, stepRelease } from './release.ts'
 import { type Rollout, type RolloutNode, startsAlone, waitingNode } from './rollout.ts'
 import { mergePages, type NodePageReport } from '../../base/services/pages.ts'
 
@@ -15,8 +16,12 @@ const FETCH_SLOT_MS = 10_000
 const FETCH_MS_MAX = 15 * 60_000
 /** Maximum time that a rollout waits for the service's dependencies. */
 const HELD_MS_MAX = 10 * 60_000
+/** Maximum time that the nodes which have stopped a service first wait for the others. */
+const STOP_MS_MAX = 3 * 60_000
 
 export interface RolloutInput extends ReleaseInput {
+  service: string
+  databases: DatabaseEvidence | undefined
   /** Time since the previous step. */
   elapsedMs: number
   wallMs: number
@@ -84,6 +89,8 @@ function end(rollout: Rollout, state: RolloutState, wallMs: number): void {
 class Step {
   readonly #rollout: Rollout
   readonly #input: RolloutInput
+  /** Set if a failure cannot be judged yet. The databases' response causes the next step. */
+  #awaitsDatabases = false
 
   constructor(rollout: Rollout, input: RolloutInput) {
     this.#rollout = rollout
@@ -104,11 +111,11 @@ class Step {
 
   #advance(): void {
     const rollout = this.#rollout
-    if (this.#isHeld() || this.#awaitsRelease()) return
+    if (this.#isHeld() || this.#awaitsStop() || this.#awaitsRelease()) return
     const failure = this.#watch()
     if (failure !== undefined) {
       // If no process was restarted, the failure cannot be blamed on the new version.
-      rollBack(rollout, failure, !this.#isInPlace, this.#input.wallMs)
+      this.#fail({ reason: failure }, !this.#isInPlace)
       return
     }
     const pages = mergePages(rollout.nodes.flatMap((node) => this.#pagesOn(node) ?? []))
@@ -157,12 +164,76 @@ class Step {
   #awaitsRelease(): boolean {
     const rollout = this.#rollout
     if (!isReleasing(rollout.release)) return false
-    const release = stepRelease(rollout.release, this.#input)
+    const before = rollout.release
+    const release = stepRelease(before, this.#input)
     rollout.release = release
     if (release.state === 'succeeded') return false
-    rollout.reason = releaseText(release)
-    if (release.state === 'failed') rollBack(rollout, rollout.reason, true, this.#input.wallMs)
-    else this.#coverLost()
+
+    const blocked = this.#input.databases?.blockedRelease
+    if (blocked?.id === release.id) {
+      rollout.release = { ...release, state: 'failed', reason: blocked.reason }
+      rollBack(rollout, releaseText(rollout.release), true, this.#input.wallMs)
+    } else if (release.state === 'failed') {
+      this.#fail({ reason: releaseText(release), releaseOutput: release.output?.lines ?? [] }, true)
+      if (this.#awaitsDatabases) rollout.release = before
+    } else {
+      rollout.reason = releaseText(release)
+      this.#coverLost()
+    }
+    return true
+  }
+
+  /** Rolls back, unless the new version has only lacked the connections that the previous one holds. */
+  #fail(failure: RolloutFailure, isBad: boolean): void {
+    const rollout = this.#rollout
+    const { service, databases, wallMs } = this.#input
+    const { connections = [] } = databases ?? {}
+    const instances = rollout.nodes.flatMap(({ nodeId }) => this.#input.report(nodeId)?.instances ?? [])
+    const isPreviousRunning = instances.some(({ generation }) => generation === rollout.fromProcess)
+    if (rollout.stopFirst || !isBad || !isPreviousRunning) return rollBack(rollout, failure.reason, isBad, wallMs)
+
+    if (connections === 'pending') {
+      this.#awaitsDatabases = true
+      return
+    }
+
+    const database = databaseToFree(failure, connections)
+    if (database === undefined) rollBack(rollout, withConnectionAdvice(failure, service, connections), isBad, wallMs)
+    else this.#stopPrevious(database)
+  }
+
+  #stopPrevious(database: string): void {
+    const rollout = this.#rollout
+    const { to, from, fromProcess, release, nodes } = rollout
+    const reported = nodes.map(({ nodeId }) => this.#input.report(nodeId)?.pages)
+    rollout.stopFirst = { database, waitMs: 0, pages: reported.find((pages) => pages?.generation === fromProcess) }
+    rollout.reason = stoppingText(database)
+    rollout.nodes = nodes.map(({ nodeId }) => ({ ...waitingNode(nodeId, from), isTouched: true }))
+
+    if (release?.state === 'failed')
+      rollout.release = beginRelease({ generation: to, releaseTimeoutMs: release.timeoutMs }, this.#input.wallMs)
+  }
+
+  /** Whether instances that must stop first are still there. */
+  #awaitsStop(): boolean {
+    const rollout = this.#rollout
+    const { stopFirst, nodes } = rollout
+    if (stopFirst?.waitMs === undefined) return false
+
+    const hasStopped = ({ nodeId, generation }: RolloutNode): boolean => {
+      if (generation === undefined || !this.#input.isUp(nodeId)) return true
+      const report = this.#input.report(nodeId)
+      return report?.generation === generation && report.instances.length === 0
+    }
+    if (nodes.every(hasStopped)) {
+      delete stopFirst.waitMs
+      return false
+    }
+
+    stopFirst.waitMs += this.#input.elapsedMs
+    rollout.reason = stoppingText(stopFirst.database)
+    if (stopFirst.waitMs >= STOP_MS_MAX)
+      rollBack(rollout, `the previous instances did not exit within ${seconds(STOP_MS_MAX)}`, false, this.#input.wallMs)
     return true
   }
 
@@ -401,7 +472,8 @@ class Step {
 
   /** Whether all nodes may change at once, either by request or because nothing would be interrupted. */
   get #isAtOnce(): boolean {
-    return this.#rollout.update.kind === 'all-at-once' || this.#rollout.from === undefined || this.#isInPlace
+    const { update, from, stopFirst } = this.#rollout
+    return update.kind === 'all-at-once' || from === undefined || stopFirst !== undefined || this.#isInPlace
   }
 
   #healthyMs(): number {
@@ -445,7 +517,7 @@ class Step {
 
   #nextMs(): number | undefined {
     const { state, heldMs, nodes, deadlineMs, release } = this.#rollout
-    if (state !== 'running') return undefined
+    if (state !== 'running' || this.#awaitsDatabases) return undefined
     const dueMs = heldMs === undefined ? [] : [this.#heldMsMax() - heldMs]
     if (heldMs === undefined && isReleasing(release)) dueMs.push(releaseDueMs(release))
     if (this.#rollout.from === undefined && nodes.some((node) => node.state === 'waiting'))
@@ -468,6 +540,10 @@ class Step {
 
 function seconds(ms: number): string {
   return `${Math.round(ms / 100) / 10} s`
+}
+
+function stoppingText(database: string): string {
+  return `stopping the running instances first, because ${database} has too few connections left`
 }
 
 function reasonSuffix(reason: string | undefined): string {

@@ -40,6 +40,8 @@ import { CallerLedger } from '../../deploy/coordinator/caller-ledger.ts'
 import { ClusterUnusedData, type ClusterUnusedDataNeeds } from '../../deploy/coordinator/cluster-unused-data.ts'
 import { PlanRecovery } from '../../deploy/coordinator/cluster-recovery.ts'
 import { ClusterDatabases } from '../../databases/coordinator/cluster-databases.ts'
+import { probeOf } from '../../databases/coordinator/database-probes.ts'
+import { RolloutWatch } from '../../databases/coordinator/rollout-watch.ts'
 import { accountsStep } from '../../databases/coordinator/rotation.ts'
 import type { ProjectDeletions } from '../../deploy/contract/project-deletion.ts'
 import { DeletedProjects } from '../../deploy/coordinator/deletion/deleted-projects.ts'
@@ -223,6 +225,7 @@ export function createDeployCoordinator(
         bestCopy: (...question): string | undefined => serviceBackups.advice.bestCopy(...question),
         remedy: (...question): string | undefined => serviceBackups.advice.remedy(...question),
       },
+      databaseEvidence: (service): ReturnType<RolloutWatch['evidenceOf']> => rolloutWatch.evidenceOf(service),
       upcomingBundles: () => operationStore.upcomingBundles(),
       statelessSites: () => statelessSites({ routed: hosts?.list() ?? [], artifacts }),
       sites: (): ReturnType<typeof planSites> =>
@@ -374,6 +377,7 @@ export function createDeployCoordinator(
     operations: runner,
     flushLog: serviceBackups.flushLog,
   })
+  const rolloutWatch = new RolloutWatch({ ...moverNeeds, probeOf: (name) => probeOf(databaseNeeds, databases, name) })
   const projects = new StoredProjects({
     ...shared,
     partialChanges,
@@ -520,6 +524,7 @@ export function createDeployCoordinator(
       ),
     retainedBundles: async () => (await retained.all()).kept,
     async start() {
+      rolloutWatch.start()
       reconciler.start()
       serviceBackups.start()
       await rememberRemovedSecrets(variableNeeds).catch((error: unknown) =>
@@ -532,6 +537,7 @@ export function createDeployCoordinator(
     async stop() {
       removal?.cancel()
       deletions.stop()
+      rolloutWatch.stop()
       await Promise.all([previews.stop(), limits.stop(), runner.stop(), serviceBackups.stop()])
       await reconciler.stop()
     },

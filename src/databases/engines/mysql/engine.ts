@@ -28,6 +28,7 @@ const SERVER: Omit<ManagedServer, 'kind' | 'image' | 'program'> = {
   }),
   arguments: (name, value) => [`--${name}=${typeof value === 'boolean' ? Number(value) : value}`],
   usesEntryPoint: true,
+  listsProcesses: true,
   library: script('mysql/scripts/library.sh'),
   staging: MYSQL_STAGING,
   importAdvice(error) {

@@ -154,7 +154,7 @@ function whyNoQueries(untracked: string | undefined, { isManaged }: ActivityRequ
   if (untracked === undefined) return 'pg_stat_statements did not respond in time, or is older than PostgreSQL 13'
 
   const fix = isManaged
-    ? 'Restart the database. If its settings have shared_preload_libraries, add pg_stat_statements there'
+    ? 'Restart the database. If that does not help, add it to shared_preload_libraries in the settings, and run CREATE EXTENSION pg_stat_statements as the admin'
     : 'Start the server with -c shared_preload_libraries=pg_stat_statements, and run CREATE EXTENSION pg_stat_statements'
   return `pg_stat_statements is not enabled. ${fix}`
 }

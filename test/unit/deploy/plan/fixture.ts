@@ -1,6 +1,7 @@
 import type { PlanReport } from '../../../../src/deploy/model.ts'
 import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
 import { changeTo, type PlanNode, reconcile, type ServicePlan } from '../../../../src/deploy/plan/index.ts'
+import { type DatabaseEvidence, isStoppedFirst } from '../../../../src/deploy/plan/free-connections.ts'
 import { REPLICATION_PLANNER } from '../../../../src/databases/plan/replicated-plan.ts'
 
 /** Creates a plain deployment. */
@@ -65,6 +66,7 @@ export class Cluster {
   plan: ServicePlan
   wallMs = 1_700_000_000_000
   slowdown = 1
+  databases: DatabaseEvidence | undefined
   changed = 0
   problems: string[] = []
   nextMs: number | undefined
@@ -100,6 +102,7 @@ export class Cluster {
       nodes: [...this.nodes.values()],
       reports: this.reports(),
       services: this.services,
+      databaseEvidence: () => this.databases,
       replication: REPLICATION_PLANNER,
     })
     this.plan = JSON.parse(JSON.stringify(plans[0])) as ServicePlan
@@ -143,7 +146,8 @@ export class Cluster {
     if (!planned || !of) return { nodeId, revision: 1, assignments: [] }
     const process = of.processGeneration
     const how = this.behaviour.get(`${nodeId}/${process}`) ?? this.behaviour.get(`*/${process}`) ?? 'healthy'
-    const isStarted = how !== 'no-artifact' && how !== 'refused' && how !== 'stopped-here'
+    const isPaused = isStoppedFirst(this.plan.rollout, of.generation) && how !== 'old-stopping'
+    const isStarted = !isPaused && how !== 'no-artifact' && how !== 'refused' && how !== 'stopped-here'
     return {
       nodeId,
       revision: 1,

@@ -18,12 +18,19 @@ as_app() { as_user "$(cat "$files/user")" "$(cat "$files/password")" "$@"; }
 # shellcheck disable=SC2086 # $connection holds several options
 connect() { program=$1; shift; "$program" $connection --user="$user" --default-character-set=utf8mb4 --max-allowed-packet=1G "$@"; }
 sql() { connect "$kind" --batch --skip-column-names "$@"; }
-shell() { connect "$kind" --database="$database" "$@"; }
+shell() {
+  [ "$user" = root ] || case $(sql -e 'DO 1' 2>&1 </dev/null) in
+    *'ERROR 1040'*) fail "the apps use all their connections. Add --admin to take the one that is reserved" ;;
+  esac
+  connect "$kind" --database="$database" "$@"
+}
 dump() {
   [ "$kind" = mariadb ] || set -- --set-gtid-purged=OFF "$@"
   connect "$dumper" --single-transaction --routines --events --hex-blob "$@"
 }
 facts() { as_admin sql --database="$database" "$@" <./facts.sql; }
+processes() { as_admin sql <./processes.sql; }
+end_process() { as_admin sql -e "KILL $1"; }
 require_version() { case $1 in *MariaDB*) require_server mariadb "${1%%-*}" ;; *) require_server mysql "${1%% *}" ;; esac; }
 verify() { found=$(as_admin sql -e 'SELECT version()') && require_version "$found"; }
 

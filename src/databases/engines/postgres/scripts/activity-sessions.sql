@@ -5,7 +5,7 @@
     SELECT regexp_replace(oid::regclass::text, '^public\.', '') FROM pg_class
     WHERE oid = relation AND relkind IN ('r', 'p', 'm', 'v') AND relpersistence <> 't'
       AND database = (SELECT oid FROM pg_database WHERE datname = current_database())) AS name
-  FROM pg_locks WHERE NOT granted OR locktype = 'tuple' OR mode = 'AccessExclusiveLock'
+  FROM pg_locks WHERE NOT granted OR locktype = 'tuple' OR locktype = 'relation' AND mode !~ '^(AccessShare|Row|SIRead)'
 ), waits AS (
   -- pg_blocking_pids briefly stops all locking, so it is called only for the oldest waits.
   SELECT *, (pg_blocking_pids(pid))[1:20] AS blockers FROM (
@@ -16,12 +16,14 @@
     coalesce(state, 'active') AS state, can_end, nullif(left(query, 1024), '') AS query,
     greatest(round(1000 * extract(epoch FROM now() - coalesce(state_change, backend_start))), 0) AS state_ms,
     abs(round(1000 * extract(epoch FROM now() - xact_start))) AS transaction_ms,
+    greatest(round(1000 * extract(epoch FROM now() - backend_start)), 0) AS connected_ms,
     CASE WHEN state = 'active' THEN wait_event_type || ':' || wait_event END AS wait,
     coalesce(blockers, '{}') AS blocked_by, locktype AS lock_type,
     greatest(round(1000 * extract(epoch FROM now() - since)), 0) AS lock_ms,
     -- A session that waits for a row waits for a transaction, and meanwhile holds the lock that names the table.
     coalesce(name, (SELECT min(name) FROM locks WHERE pid = waits.pid AND locktype = 'tuple')) AS wanted_table,
-    (SELECT min(name) FROM locks WHERE pid = activity.pid AND granted AND locktype = 'relation') AS exclusive_table
+    (SELECT min(name) FROM locks WHERE pid = activity.pid AND granted AND locktype = 'relation' AND mode = 'AccessExclusiveLock') AS exclusive_table,
+    pid IN (SELECT pid FROM locks WHERE locktype = 'relation' AND name IS NOT NULL AND mode !~ '^(AccessShare|Row)') AS changes_schema
   FROM activity LEFT JOIN waits USING (pid)
   WHERE backend_type IN ('client backend', 'autovacuum worker') AND application_name <> 'p2p-activity'
     OR pid IN (SELECT unnest(blockers) FROM waits)

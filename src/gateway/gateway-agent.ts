@@ -121,6 +121,16 @@ class GatewayAgent implements Component {
             return { routes: needs.process.routes.failing(host), streaks: needs.process.routes.streaks(host) }
           },
         }),
+        get_clients: method({
+          description: "Returns a host's busiest clients. Used by coordinators",
+          public: true,
+          requiredRole: 'admin',
+          params: z.strictObject({ host: z.string() }),
+          handler: ({ host }, { caller }) => {
+            requireLeader(caller, 'gateway/get_clients', 'front_door', needs.membership)
+            return needs.process.clients.of(host)
+          },
+        }),
         dial_gateway: method({
           description: 'Makes this node dial a gateway when that gateway cannot reach the node. Used by gateways',
           public: true,

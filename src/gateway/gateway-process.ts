@@ -26,6 +26,7 @@ import { SHUTDOWN_MS_MAX } from './shutdown.ts'
 import { formatHost } from './host-name.ts'
 import { hostsOf } from './host-table.ts'
 import { TrafficTotals } from './traffic-totals.ts'
+import { ClientHistory } from './client-history.ts'
 
 const RETRY = { minMs: 100, maxMs: 30_000 }
 /** The restart backoff resets after the process has run this long. */
@@ -61,6 +62,7 @@ interface RunningProcess {
  */
 export class GatewayProcess {
   readonly routes: RouteHistory
+  readonly clients: ClientHistory
   readonly #needs: GatewayProcessNeeds
   readonly #starter: GatewayStarter
   #settings: GatewaySettings | undefined
@@ -87,6 +89,7 @@ export class GatewayProcess {
 
   constructor(needs: GatewayProcessNeeds, program: GatewayLaunchCommand, interfaces: GatewayInterfaces = 'all') {
     this.#needs = needs
+    this.clients = new ClientHistory(needs.clock)
     this.routes = new RouteHistory(needs.clock)
     this.#starter = chooseStarter(needs.shim, program, interfaces)
   }
@@ -241,6 +244,7 @@ export class GatewayProcess {
         log.info('Gateway is accepting external requests', { http: ports[0], https: ports[1] })
       } else if (report.type === 'closed') free()
       else if (report.type === 'traffic') {
+        this.clients.add(report.clients ?? [])
         this.#traffic.add(report, this.#running === running)
         this.routes.add(report.routes ?? [], report.misses)
       } else {

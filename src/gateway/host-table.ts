@@ -4,6 +4,7 @@ import { formatHost } from './host-name.ts'
 import { mayBeBelow, readPath } from './path-readings.ts'
 import { KEYS_PATH, LOGOUT_PATH, SIGNED_IN_PATH } from './sign-in-paths.ts'
 import { encodePath, wildcardOf } from '../base/net/web-paths.ts'
+import type { ClientRules } from '../base/net/client-rules.ts'
 
 /** The conditions that a request must satisfy. They are collected from all hosts that cover the request's path. */
 export interface AccessRules {
@@ -13,6 +14,11 @@ export interface AccessRules {
   allowLists: (readonly string[])[]
   /** The password must match every hash. */
   passwordHashes: string[]
+}
+
+/** Client rules that apply to a request, and the host that has them. */
+export interface AppliedClientRules extends ClientRules {
+  host: Host
 }
 
 interface Route {
@@ -28,6 +34,8 @@ interface Site {
   routes: readonly Route[]
   /** Routes with access rules, deepest first. A hostname without a route for `/` also inherits the rules of the wildcard host that matches it. */
   guarded: readonly Route[]
+  /** The same for the routes with a rate limit or a deny list. Their pages are public, so they do not count as guarded. */
+  limited: readonly Route[]
 }
 
 /** Matches requests to hosts. An exact hostname takes precedence over a wildcard, and the longest matching path wins. */
@@ -39,11 +47,11 @@ export class HostTable {
     for (const [name, routes] of byName) {
       const isOwnSite = name.startsWith('*') || routes.some(({ prefix }) => prefix === '/')
       const inherited = isOwnSite ? [] : (byName.get(wildcardOf(name)) ?? [])
+      const deepestFirst = [...routes, ...inherited].sort((a, b) => b.segments.length - a.segments.length)
       this.#sites.set(name, {
         routes: [routes, inherited].flatMap((each) => each.toSorted((a, b) => b.prefix.length - a.prefix.length)),
-        guarded: [...routes, ...inherited]
-          .filter(({ host }) => hasAccessRules(host))
-          .sort((a, b) => b.segments.length - a.segments.length),
+        guarded: deepestFirst.filter(({ host }) => hasAccessRules(host)),
+        limited: deepestFirst.filter(({ host }) => hasClientRules(host)),
       })
     }
   }
@@ -89,8 +97,7 @@ export class HostTable {
     const rules: AccessRules = { pause: undefined, login: undefined, allowLists: [], passwordHashes: [] }
     const guarded = this.#siteOf(name)?.guarded ?? []
     if (guarded.length === 0) return rules
-    const reading = readPath(guarded[0]?.segments.length === 0 ? '/' : path)
-    if (host.stripPrefix && readPath(withoutPrefix(host, path)).isAmbiguous) reading.isAmbiguous = true
+    const reading = readFor(guarded, host, path)
     let hasOwnPassword = false
     for (const route of guarded) {
       if (!mayBeBelow(reading, route.segments)) continue
@@ -101,6 +108,24 @@ export class HostTable {
       if (passwordHash === undefined || hasOwnPassword) continue
       rules.passwordHashes.push(passwordHash)
       hasOwnPassword = !reading.isAmbiguous && isBelow(path, route.prefix)
+    }
+    return rules
+  }
+
+  /** Collects the rate limits and deny lists for a request path, nearest first. The parameters are those of `rulesFor`. */
+  clientRulesFor(name: string, host: Host, path: string): AppliedClientRules[] | undefined {
+    const limited = this.#siteOf(name)?.limited
+    if (!limited?.length) return undefined
+
+    const rules: AppliedClientRules[] = []
+    const { fileRules } = host
+    if (fileRules)
+      rules.push({ host, deny: fileRules.deny, rateLimit: host.rateLimit ? undefined : fileRules.rateLimit })
+
+    const reading = readFor(limited, host, path)
+    for (const route of limited) {
+      const { deny, rateLimit } = route.host
+      if ((deny ?? rateLimit) && mayBeBelow(reading, route.segments)) rules.push({ host: route.host, deny, rateLimit })
     }
     return rules
   }
@@ -120,6 +145,17 @@ export function hostsOf({ hosts, guardedHosts = [], newerHosts = [], bucketHosts
 export function withoutPrefix({ path }: Host, target: string): string {
   const rest = target.slice(encodePath(path).length)
   return rest.startsWith('/') ? rest : `/${rest}`
+}
+
+export function hasClientRules({ deny, rateLimit, fileRules }: Host): boolean {
+  return (deny ?? rateLimit ?? fileRules) !== undefined
+}
+
+/** Interprets a request's path, unless even the deepest of the routes covers every path. */
+function readFor(deepestFirst: readonly Route[], host: Host, path: string): ReturnType<typeof readPath> {
+  const reading = readPath(deepestFirst[0]?.segments.length === 0 ? '/' : path)
+  if (host.stripPrefix && readPath(withoutPrefix(host, path)).isAmbiguous) reading.isAmbiguous = true
+  return reading
 }
 
 function routeOf(host: Host): Route {

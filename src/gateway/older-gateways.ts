@@ -1,7 +1,8 @@
 import type { NodeId } from '../base/cluster/identity.ts'
 import type { Host } from './contract/gateway-admin.ts'
 import { formatHost } from './host-name.ts'
-import { HostTable } from './host-table.ts'
+import { hasClientRules, HostTable } from './host-table.ts'
+import type { Member } from '../base/cluster/member.ts'
 
 /* Gateways of earlier releases ignore host options, and apply a password or pause only to the host that sets it. */
 
@@ -32,6 +33,15 @@ export function olderGatewayWarning(nodeId: NodeId, hosts: readonly Host[]): str
   }).flatMap(([effect, affected]) => (affected.length === 0 ? [] : `${effect} ${formatList(affected)}`))
   if (effects.length === 0) return undefined
   return `${nodeId} runs an older version, which ${effects.join('; ')}. Upgrade that node`
+}
+
+/** Explains that a node's release would ignore the client rules of these hosts. An unknown node is judged when it returns. */
+export function ignoredClientRules(member: Member | undefined, hosts: () => readonly Host[]): string | undefined {
+  if (!member || member.record.features?.includes('rateLimits')) return undefined
+
+  const affected = hosts().filter(hasClientRules)
+  if (affected.length === 0) return undefined
+  return `${member.record.nodeId} runs a release before 3.19, whose gateway cannot limit or deny the clients of ${formatList(affected)}. Run p2p upgrade`
 }
 
 function formatList(hosts: readonly Host[]): string {

@@ -79,12 +79,15 @@ export async function permittedChange(
   if (rights.isMember && Object.keys(settings).length > 0) requireWholeName(scope, admin.hosts(), place.name)
   if (service !== undefined && service !== current?.service) refuseDatabase(needs, formatHost(place), service)
 
+  const { add_deny: addDeny, remove_deny: removeDeny, ...replaced } = settings
   const change = {
     ...place,
     ...(service !== undefined && { service }),
     ...(redirect !== undefined && { redirect }),
     ...(project !== undefined && { project }),
-    settings: await settingsOf(settings, needs),
+    settings: await settingsOf(replaced, needs),
+    ...(addDeny && { addDeny }),
+    ...(removeDeny && { removeDeny }),
     by: principalLabel(caller),
     atMs: needs.clock.wallMs(),
   }

@@ -43,6 +43,8 @@ import {
 } from './schemas.ts'
 import { ADD_CERTIFICATE_BODY, HOST_TEXT, PLAN_HOST_BODY, setGatewayBody, SET_HOST_BODY } from './requests.ts'
 import { permittedChange, permittedTarget, requireRemovable } from '../../access/hosts/host-changes.ts'
+import type { ClientRules } from '../../base/net/client-rules.ts'
+import { encodePath } from '../../base/net/web-paths.ts'
 
 const DELETED = z.undefined().register(SCHEMA_DOCS, { description: 'Deleted' })
 const CHECK_MS_MAX = 25_000
@@ -410,8 +412,14 @@ function registerGatewayRoutes(app: App, needs: RouteNeeds, gatewayAdmin: () => 
 function gatewayView(admin: GatewayAdmin, gateway: Gateway, reported?: string): z.infer<typeof GATEWAY> {
   const { nodeId, httpPort, httpsPort, trustedProxies, proxyProtocol } = gateway
   const ports = { http_port: httpPort, https_port: httpsPort }
-  const { state, isOlder, plan, problem = state === 'running' ? reported : undefined } = admin.gatewayState(nodeId)
-  const warning = isOlder && olderGatewayWarning(nodeId, admin.hosts())
+  const {
+    state,
+    isOlder,
+    ignoredRules,
+    plan,
+    problem = state === 'running' ? reported : undefined,
+  } = admin.gatewayState(nodeId)
+  const warning = (isOlder && olderGatewayWarning(nodeId, admin.hosts())) ?? ignoredRules
   return {
     node_id: nodeId,
     ...ports,
@@ -444,6 +452,9 @@ function dnsViews({ zones }: RouteNeeds): Map<string, z.infer<typeof HOST>['dns'
 
 function hostView(admin: GatewayAdmin, host: Host, table: HostTable): z.infer<typeof HOST> {
   const inherits = inheritedRules(host, table)
+  const parentRules = (table.clientRulesFor(host.name, host, encodePath(host.path)) ?? [])
+    .map((rules) => ({ from: formatHost(rules.host), ...clientRulesView(rules) }))
+    .filter(({ from }) => from !== formatHost(host))
   const { service, redirect, login, timeoutMs, bodyBytesMax, passwordHash, pause, by, atMs } = host
   const { endsMs, isPublic = false, problem } = admin.certificateOf(host.name) ?? {}
   return {
@@ -461,6 +472,9 @@ function hostView(admin: GatewayAdmin, host: Host, table: HostTable): z.infer<ty
     ...(passwordHash !== undefined && { has_password: true }),
     ...(pause && { is_paused: true }),
     ...(host.allow && { allow: [...host.allow] }),
+    ...clientRulesView(host),
+    ...(host.fileRules && { file_rules: clientRulesView(host.fileRules) }),
+    ...(parentRules.length > 0 && { inherited_rules: parentRules }),
     ...(host.headers && { headers: [...host.headers] }),
     ...(host.port !== undefined && { port: host.port }),
     ...(host.stripPrefix && { strip_prefix: true }),
@@ -471,6 +485,10 @@ function hostView(admin: GatewayAdmin, host: Host, table: HostTable): z.infer<ty
     by,
     set_at_ms: atMs,
   }
+}
+
+function clientRulesView({ deny, rateLimit }: ClientRules): { deny?: string[]; rate_limit?: string } {
+  return { ...(deny && { deny: [...deny] }), ...(rateLimit !== undefined && { rate_limit: rateLimit }) }
 }
 
 function unknown(message: string, provided: string, known: readonly string[]): RpcError {

@@ -45,6 +45,11 @@ export const GATEWAYS = z.object({
 
 const enabled = (description: string) => z.literal(true).optional().register(SCHEMA_DOCS, { description })
 
+const CLIENT_RULES = z.object({
+  deny: z.array(z.string()).optional().register(SCHEMA_DOCS, { description: 'Client addresses that are refused' }),
+  rate_limit: z.string().optional().register(SCHEMA_DOCS, { description: 'Requests that each client may send' }),
+})
+
 export const HOST = z
   .object({
     host: z
@@ -94,6 +99,17 @@ export const HOST = z
       .array(z.string())
       .optional()
       .register(SCHEMA_DOCS, { description: 'Client addresses that may access the host' }),
+    ...CLIENT_RULES.shape,
+    file_rules: CLIENT_RULES.optional().register(SCHEMA_DOCS, {
+      description:
+        "The rules of the project's file. Both deny lists apply, and the host's own `rate_limit` overrides this one",
+    }),
+    inherited_rules: z
+      .array(CLIENT_RULES.extend({ from: z.string() }))
+      .optional()
+      .register(SCHEMA_DOCS, {
+        description: 'The rate limits and deny lists of parent hosts, which apply too',
+      }),
     headers: z
       .array(z.object({ name: z.string(), value: z.string() }))
       .optional()

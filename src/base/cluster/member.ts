@@ -64,6 +64,7 @@ export const NODE_FEATURES = {
   projectLimits: 'the limits of projects',
   projectVariables: 'project variables',
   proxyProtocol: 'the PROXY protocol',
+  rateLimits: 'rate limits and denied addresses',
   release: 'release commands',
   servedVolumes: 'serving files from a volume',
   singleton: 'singletons',

@@ -280,6 +280,7 @@ async function sendForPlan(session: Session, project: string, body: ApiProjectRe
     // An earlier release names the unknown field only in its message.
     const problem = codeOf(error) === 'P2P_HTTP_BODY_INVALID' ? messageOf(error) : ''
     if (/Unrecognized key.*"generated_secrets"/.test(problem)) throw outdatedCoordinator('generated secrets')
+    if (/Unrecognized key.*"(rate_limit|deny)"/.test(problem)) throw outdatedCoordinator('"rate-limit" and "deny"')
     const unknown = (['lacks_commits', 'undo'] as const).filter((key) => body[key] && problem.includes(`"${key}"`))
     if (unknown.length === 0) throw error
 

@@ -65,6 +65,12 @@ export function gatewayWarnings({ gateways }: ApiGateways): string[] {
 
 /** Whether `site` is a name that the wildcard matches, and the wildcard has access rules. */
 function isLeftOut(site: ApiHost, wildcard: ApiHost): boolean {
-  const hasRules = (wildcard.login ?? wildcard.has_password ?? wildcard.is_paused ?? wildcard.allow) !== undefined
+  const hasRules =
+    (wildcard.login ??
+      wildcard.has_password ??
+      wildcard.is_paused ??
+      wildcard.allow ??
+      wildcard.deny ??
+      wildcard.rate_limit) !== undefined
   return hasRules && /^[^*/]+$/.test(site.host) && site.host.replace(/^[^.]+/, '*') === wildcard.host.split('/')[0]
 }

@@ -1,5 +1,6 @@
 import type { ComparisonRow } from './comparison.ts'
 import type { HostRoute } from './host-steps.ts'
+import { type ClientRules, clientRulesText } from '../../base/net/client-rules.ts'
 
 /** Compares the hosts of two states of a project. */
 export function compareHosts(current: readonly HostRoute[], next: readonly HostRoute[]): ComparisonRow[] {
@@ -15,17 +16,26 @@ export function compareHosts(current: readonly HostRoute[], next: readonly HostR
     }
     if (!after) row.takesBack = `${host} no longer reaches a service`
     else if (before?.login && !after.login) row.takesBack = `${host} no longer asks visitors to sign in`
+    else if (losesRules(before?.fileRules, after.fileRules))
+      row.takesBack = `${host} loses a rate limit or denied address that its file has set`
 
     if (row.current !== row.after) rows.push(row)
   }
   return rows
 }
 
-function routeText({ service, login, sticky, stripPrefix }: HostRoute): string {
+function losesRules(before: ClientRules = {}, after: ClientRules = {}): boolean {
+  if (before.rateLimit !== undefined && after.rateLimit === undefined) return true
+  return before.deny?.some((range) => !after.deny?.includes(range)) ?? false
+}
+
+function routeText({ service, login, sticky, stripPrefix, fileRules }: HostRoute): string {
   const parts = [service]
   if (login) parts.push(`sign-in as ${login}`)
   if (sticky) parts.push('sticky sessions')
   if (stripPrefix) parts.push('prefix stripped')
+  const rules = clientRulesText(fileRules)
+  if (rules !== undefined) parts.push(rules)
   return parts.join(', ')
 }
 

@@ -1,5 +1,6 @@
 import type { NodeId, UserRole } from '../../base/cluster/identity.ts'
 import type { SiteHost } from '../../base/services/pages.ts'
+import type { ClientRules } from '../../base/net/client-rules.ts'
 
 export interface HostRoute {
   host: string
@@ -7,6 +8,8 @@ export interface HostRoute {
   login?: UserRole | null | undefined
   sticky?: boolean | undefined
   stripPrefix?: boolean | undefined
+  /** The file's `rate-limit` and `deny`. In a step, empty rules remove them, and absent ones keep them. */
+  fileRules?: ClientRules | undefined
   /** The services of previews that lose their hosts with this hostname. */
   displaces?: readonly string[]
 }

@@ -9,6 +9,7 @@ import { DEPLOY_PLAN, DEPLOY_REQUEST, PROJECT_NAME, ROLLOUT, SERVICE_NAME, SOURC
 import { BUILD } from '../../builds/contract/build.ts'
 import { PREVIEW_NAME } from '../../pushes/contract/preview-schemas.ts'
 import { FAILED_TRIAL, UNDO_MODE } from './trial.ts'
+import { ADDRESS_RANGES, RATE_LIMIT } from '../../gateway/contract/host-schemas.ts'
 
 export const PROJECT_SERVICES_MAX = 128
 
@@ -31,6 +32,8 @@ const PROJECT_HOST = WANTED_HOST.extend({
     z.boolean().optional(),
     "Removes the host's path from requests. If omitted, it is like `sticky`",
   ),
+  rate_limit: describe(RATE_LIMIT.optional(), 'Requests that each client may send, unless a user has set a limit'),
+  deny: describe(ADDRESS_RANGES.optional(), 'Client addresses to refuse, besides those that a user has denied'),
 })
 
 const WANTED_SERVICE = z.strictObject({

@@ -42,6 +42,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     projectVariables: deployment.inherited !== undefined,
     // This is a setting of gateways.
     proxyProtocol: false,
+    rateLimits: false,
     release: deployment.release !== undefined,
     servedVolumes: manifest.serve !== undefined,
     singleton: deployment.isSingleton === true,

@@ -1,6 +1,7 @@
 import type { TlsMaterial } from '../../base/secrets/credentials.ts'
 import type { NodeId, UserRole } from '../../base/cluster/identity.ts'
 import type { HostRoutes } from './route-traffic.ts'
+import type { ClientRules } from '../../base/net/client-rules.ts'
 
 /** Maximum number of hosts and gateways in a cluster. */
 export const HOSTS_MAX = 1_000
@@ -39,6 +40,15 @@ export interface HostSettings {
   login?: UserRole
   /** Client addresses or CIDR ranges that may use the host; unrestricted if absent. */
   allow?: readonly string[]
+  /** Client addresses or CIDR ranges that a user has denied. */
+  deny?: readonly string[]
+  /** The requests that each client may send, as a user has set it. It overrides the limit in `fileRules`. */
+  rateLimit?: string
+  /**
+   * The rules that the project's file gives the service. They are stored apart, so that a deploy replaces only these.
+   * No other host inherits them, because it may belong to another project.
+   */
+  fileRules?: ClientRules
   /** Response headers that override the headers sent by the service. An empty value removes the header. */
   headers?: readonly { name: string; value: string }[]
   /** Name of a port in the service's manifest. Defaults to its web port. */
@@ -157,6 +167,9 @@ export interface GatewayPlan {
 /** A new host, or changes to an existing host. `null` resets a setting. */
 export type HostChange = Omit<Host, keyof HostSettings> & {
   settings?: { [Name in keyof HostSettings]?: HostSettings[Name] | null }
+  /** Edits of `deny`. They apply to the stored list, so that two simultaneous changes both take effect. */
+  addDeny?: readonly string[]
+  removeDeny?: readonly string[]
 }
 
 export const GATEWAY_STATES = ['starting', 'running', 'failed', 'drained', 'away'] as const
@@ -171,6 +184,8 @@ export interface GatewayState {
   problem?: string
   /** Set if the gateway runs an older release that does not support host options. See `olderGatewayWarning`. */
   isOlder?: true
+  /** Says that the gateway's release ignores the rate limits and denied addresses that hosts have. */
+  ignoredRules?: string
   /** Absent if the gateway has applied and stored the current hosts. */
   plan?: PlanProblem
 }

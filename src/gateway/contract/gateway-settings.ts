@@ -1,5 +1,6 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { LogFields, LogLevel } from '../../base/logging/log.ts'
+import type { HostClients } from './client-traffic.ts'
 import type { GatewayPlan } from './gateway-admin.ts'
 import type { CurrentTraffic } from './host-traffic.ts'
 import type { RouteCounts, RouteMisses } from './route-traffic.ts'
@@ -85,6 +86,7 @@ export type GatewayProcessMessage =
       hosts: [host: string, traffic: CurrentTraffic][]
       routes?: [host: string, routes: RouteCounts][]
       misses?: [host: string, misses: RouteMisses[]][]
+      clients?: [host: string, clients: HostClients][]
     }
 
 /** Tells a gateway process that it inherits a second pair of listening sockets. */

@@ -48,3 +48,27 @@ export function loginWarnings(hosts: readonly HostRules[], services: readonly (s
   })
   return warnings.map((line) => `${plain(line)}\n`).join('')
 }
+
+interface ListedRules {
+  deny?: readonly string[] | undefined
+  rate_limit?: string | undefined
+}
+
+interface LimitedHost extends ListedRules {
+  file_rules?: ListedRules | undefined
+  inherited_rules?: readonly (ListedRules & { from: string })[] | undefined
+}
+
+/** Lists the rate limits and deny lists that apply to a host, and says where each was set unless that is the host. */
+export function appliedClientRules(host: LimitedHost): { rateLimits: string[]; denyLists: string[] } {
+  const ofFile = host.rate_limit === undefined ? host.file_rules : { deny: host.file_rules?.deny }
+  const all: (ListedRules & { origin: string })[] = [
+    { ...host, origin: '' },
+    { ...ofFile, origin: " (from the project's file)" },
+    ...(host.inherited_rules ?? []).map((rules) => ({ ...rules, origin: ` (from ${rules.from})` })),
+  ]
+  return {
+    rateLimits: all.flatMap(({ rate_limit: limit, origin }) => (limit === undefined ? [] : limit + origin)),
+    denyLists: all.flatMap(({ deny, origin }) => (deny ? deny.join(' ') + origin : [])),
+  }
+}

@@ -1,6 +1,7 @@
 import { z } from 'zod'
 import { USER_ROLES } from '../../base/cluster/identity.ts'
 import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
+import { RATE_LIMIT_PATTERN, RATE_LIMIT_RULE } from '../../base/net/client-rules.ts'
 
 function setting<Schema extends z.ZodType>(schema: Schema, description: string) {
   const optional = schema.nullish()
@@ -11,9 +12,13 @@ function setting<Schema extends z.ZodType>(schema: Schema, description: string) 
 /** These limits are needed because each gateway receives the settings of all hosts, including maintenance pages and lists, in one message. */
 const PAGE_LENGTH_MAX = 16_384
 
-const RANGES_MAX = 256
+export const RANGES_MAX = 256
 
 const HEADERS_MAX = 32
+
+export const ADDRESS_RANGES = z.array(z.string().max(64)).max(RANGES_MAX)
+
+export const RATE_LIMIT = z.string(RATE_LIMIT_RULE).regex(RATE_LIMIT_PATTERN, RATE_LIMIT_RULE)
 
 /** Settings in `PUT /api/hosts`. An omitted setting keeps its value, and null resets it. */
 export const HOST_SETTINGS = z.strictObject({
@@ -28,9 +33,13 @@ export const HOST_SETTINGS = z.strictObject({
     z.strictObject({ page: z.string().max(PAGE_LENGTH_MAX).optional() }),
     'Maintenance page (HTML) to serve instead of the service; null to resume serving the service',
   ),
-  allow: setting(
-    z.array(z.string().max(64)).min(1).max(RANGES_MAX),
-    'Client addresses or CIDR ranges that may use the host; null for all',
+  allow: setting(ADDRESS_RANGES.min(1), 'Client addresses or CIDR ranges that may use the host; null for all'),
+  deny: setting(ADDRESS_RANGES, 'Client addresses or CIDR ranges to refuse. It replaces the list; null for none'),
+  add_deny: setting(ADDRESS_RANGES, 'Entries to add to `deny`'),
+  remove_deny: setting(ADDRESS_RANGES, 'Entries to remove from `deny`'),
+  rate_limit: setting(
+    RATE_LIMIT,
+    "Requests that each client may send, such as `300/m`; null for the limit in the project's file, or none",
   ),
   headers: setting(
     z.array(z.strictObject({ name: z.string().max(256), value: z.string() })).max(HEADERS_MAX),

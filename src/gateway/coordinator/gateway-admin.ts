@@ -44,6 +44,9 @@ import type { GatewayHealthFacts } from './zones/gateway-health.ts'
 import { type KnownProjects, ProjectIndex } from '../../base/services/project-index.ts'
 import { encodePath } from '../../base/net/web-paths.ts'
 import { withBuckets } from './bucket-hosts.ts'
+import { RpcError } from '../../base/errors.ts'
+import { ignoredClientRules } from '../older-gateways.ts'
+import { findDominantClient } from './dominant-client.ts'
 
 const THUMBPRINT = 'gateway/thumbprint'
 const DEFAULT_DOMAIN = 'gateway/default-domain'
@@ -77,6 +80,7 @@ export function createGatewayAdmin(
     onHostsChange(listener: () => void): void
     failingRoutes(host: string): ReturnType<typeof collectFailingRoutes>
     missStreaks(host: string): ReturnType<typeof collectMissStreaks>
+    dominantClient(host: string): ReturnType<typeof findDominantClient>
     deleteIssuedCertificates(name: string): Promise<void>
   } {
   return new StoredGatewayAdmin(needs, identity)
@@ -207,11 +211,13 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
   }
 
   gatewayState(nodeId: NodeId): GatewayState {
-    return this.#gateways.state(nodeId)
+    const ignoredRules = ignoredClientRules(this.#needs.membership.get(nodeId), () => this.hosts())
+    return { ...this.#gateways.state(nodeId), ...(ignoredRules !== undefined && { ignoredRules }) }
   }
 
   async setGateway(gateway: Gateway): Promise<void> {
     requireConfirmed(this.#needs.recovery, 'Gateways cannot be changed yet')
+    this.#requireClientRules([gateway], this.hosts())
     return this.#gateways.set(gateway)
   }
 
@@ -235,7 +241,21 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
 
   async setHost(change: HostChange, options?: SetHostOptions): Promise<Host> {
     this.#requireChangeable()
+
+    const { deny, rateLimit, fileRules } = change.settings ?? {}
+    if (change.addDeny ?? deny ?? rateLimit ?? fileRules) {
+      const changed = await this.#hosts.set(change, { ...options, dryRun: true })
+      this.#requireClientRules(this.gateways(), [changed])
+    }
     return this.#hosts.set(change, options)
+  }
+
+  /** Withholding a host from an older gateway would turn the remedy of an incident into an outage, so the change is refused. */
+  #requireClientRules(gateways: readonly Gateway[], hosts: readonly Host[]): void {
+    for (const { nodeId } of gateways) {
+      const problem = ignoredClientRules(this.#needs.membership.get(nodeId), () => hosts)
+      if (problem !== undefined) throw new RpcError('P2P_GATEWAY_HOST_INVALID', problem, { nodeId })
+    }
   }
 
   async removeHost(host: Pick<Host, 'name' | 'path'>): Promise<boolean> {
@@ -304,6 +324,10 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
   missStreaks(host: string): ReturnType<typeof collectMissStreaks> {
     const wallMs = (): number => this.#needs.clock.wallMs()
     return collectMissStreaks(...this.#askGateways('gateway/get_failing_routes', { host }), wallMs)
+  }
+
+  dominantClient(host: string): ReturnType<typeof findDominantClient> {
+    return findDominantClient(...this.#askGateways('gateway/get_clients', { host }))
   }
 
   #askGateways(method: string, params: Record<string, unknown>): Parameters<typeof collectRoutes> {

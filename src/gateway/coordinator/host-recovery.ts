@@ -136,6 +136,8 @@ const FLAG_NAMES: Partial<Record<keyof Host, string>> = {
   bodyBytesMax: 'max-body',
   stripPrefix: 'strip-prefix',
   headers: 'header',
+  rateLimit: 'rate-limit',
+  fileRules: "the file's rate-limit or deny",
 }
 
 /** Returns the setting's flag name in `p2p hosts set`. */

@@ -4,6 +4,7 @@ import { isAddressRange } from '../address-ranges.ts'
 import type { Host } from '../contract/gateway-admin.ts'
 import { isDashboard } from '../dashboard-host.ts'
 import { formatHost } from '../host-name.ts'
+import { RANGES_MAX } from '../contract/host-schemas.ts'
 
 /** Options that apply only to hosts that route to a service, with their flag names. */
 const SERVICE_OPTIONS = {
@@ -28,6 +29,7 @@ export function validateHost(host: Host, others: readonly Host[], isBucket = fal
     (isDashboard(host) ? dashboardProblem(host, others) : (loginProblem(host) ?? neighbourProblem(host, others))) ??
     optionProblem(host, isBucket) ??
     allowProblem(host) ??
+    denyProblem(host) ??
     headerProblem(host)
   if (problem === undefined) return
   throw new RpcError('P2P_GATEWAY_HOST_INVALID', problem, { host: formatHost(host) })
@@ -57,6 +59,15 @@ function allowProblem({ allow = [] }: Host): string | undefined {
   const invalid = allow.find((range) => !isAddressRange(range))
   if (invalid === undefined) return undefined
   return `Invalid address range "${invalid}": each --allow takes one address or range, such as 203.0.113.7, 10.0.0.0/8 or 2001:db8::/32`
+}
+
+function denyProblem({ deny = [], fileRules }: Host): string | undefined {
+  const invalid = [...deny, ...(fileRules?.deny ?? [])].find((range) => !isAddressRange(range))
+  if (invalid !== undefined)
+    return `Cannot deny "${invalid}": each entry must be one address or range, such as 203.0.113.7, 10.0.0.0/8 or 2001:db8::/32`
+
+  if (deny.length <= RANGES_MAX) return undefined
+  return `A host can deny at most ${RANGES_MAX} addresses or ranges. Remove some with --undeny, or use wider ranges or --rate-limit`
 }
 
 function headerProblem({ headers = [] }: Host): string | undefined {

@@ -6,6 +6,7 @@ import { type Host, type HostChange, HOSTS_MAX, type SetHostOptions } from '../c
 import { formatHost } from '../host-name.ts'
 import { validateHost } from './host-rules.ts'
 import type { DeployedBucket } from '../../base/services/buckets.ts'
+import { withDenyEdits } from './deny-list.ts'
 
 /** Store key prefix, followed by the hostname and path. */
 export const HOSTS = 'gateway/hosts/'
@@ -43,14 +44,17 @@ export class StoredHosts {
   }
 
   /** @see GatewayAdmin.setHost */
-  set(change: HostChange, { move = false, dryRun = false }: SetHostOptions = {}): Promise<Host> {
+  set(
+    { addDeny = [], removeDeny = [], ...change }: HostChange,
+    { move = false, dryRun = false }: SetHostOptions = {},
+  ): Promise<Host> {
     const key = formatHost(change)
     return this.#changes.run(async () => {
       const existing = this.#hosts.get(key)
       if (!existing && this.#hosts.size >= HOSTS_MAX) {
         throw new RpcError('P2P_GATEWAY_LIMIT', `Host limit reached: a cluster can have at most ${HOSTS_MAX} hosts`)
       }
-      const host = changedHost(existing, change)
+      const host = withDenyEdits(changedHost(existing, change), { addDeny, removeDeny })
       validateHost(
         host,
         [...this.#hosts].flatMap(([other, each]) => (other === key ? [] : each)),
@@ -106,6 +110,10 @@ function changedHost(existing: Host | undefined, { settings = {}, ...change }: H
     const message = `${name} does not route to a service yet. Set one: p2p hosts set ${name} --service NAME`
     throw new RpcError('P2P_GATEWAY_HOST_INVALID', message, { host: name })
   }
+
+  // The file that has set these rules could no longer remove them.
+  if (existing && existing.service !== service) delete rest.fileRules
+
   const retained = Object.entries({ ...rest, ...settings }).filter(([, value]) => value !== null)
   return {
     ...(Object.fromEntries(retained) as typeof rest),

@@ -13,14 +13,21 @@ interface InheritedRule {
 
 /** Converts settings to their stored form, where a disabled setting is absent. */
 export async function settingsOf(
-  provided: RequestedHostSettings,
+  provided: Omit<RequestedHostSettings, 'add_deny' | 'remove_deny'>,
   { random }: { random: Random },
 ): Promise<NonNullable<HostChange['settings']>> {
-  const { timeout_ms: timeoutMs, body_bytes_max: bodyBytesMax, strip_prefix: stripPrefix, password, ...rest } = provided
+  const {
+    timeout_ms: timeoutMs,
+    body_bytes_max: bodyBytesMax,
+    strip_prefix: stripPrefix,
+    rate_limit: rateLimit,
+    password,
+    ...rest
+  } = provided
   const passwordHash = typeof password === 'string' ? await hashPassword(password, random) : password
   const isOff = (value: unknown): boolean => value === false || (Array.isArray(value) && value.length === 0)
   return Object.fromEntries(
-    Object.entries({ ...rest, timeoutMs, bodyBytesMax, stripPrefix, passwordHash })
+    Object.entries({ ...rest, timeoutMs, bodyBytesMax, stripPrefix, rateLimit, passwordHash })
       .filter(([, value]) => value !== undefined)
       .map(([name, value]) => [name, isOff(value) ? null : value]),
   )

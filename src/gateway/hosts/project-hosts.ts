@@ -9,6 +9,8 @@ import type { Host } from '../contract/gateway-admin.ts'
 import { formatHost, parseHost } from '../host-name.ts'
 import { HostTable } from '../host-table.ts'
 import type { HostPlanNeeds } from './host-plan-needs.ts'
+import { clientRulesOf } from '../../base/net/client-rules.ts'
+import { describeFileRules, fileRulesChange, overrideWarnings, removalWarnings } from './file-rules.ts'
 
 /** What a host adds to the plan of its service. */
 interface Remark extends Partial<Pick<DeployPlan, 'changes' | 'refusals' | 'warnings'>> {
@@ -80,8 +82,9 @@ export async function planHosts(
 /** Compares all the project's hosts before and after the steps, however they were added. */
 function hostRows({ existing, ownServices }: Planning, { first, last, removed }: HostSteps): ComparisonRow[] {
   const current: HostRoute[] = []
-  for (const { service = '', login, sticky, stripPrefix, ...place } of existing)
-    if (ownServices.includes(service)) current.push({ host: formatHost(place), service, login, sticky, stripPrefix })
+  for (const { service = '', login, sticky, stripPrefix, fileRules, ...place } of existing)
+    if (ownServices.includes(service))
+      current.push({ host: formatHost(place), service, login, sticky, stripPrefix, fileRules })
 
   const next = new Map(current.map((route) => [route.host, route]))
   for (const route of [...first, ...last]) next.set(route.host, { ...next.get(route.host), ...withoutUndefined(route) })
@@ -140,12 +143,14 @@ async function planListedHosts(planning: Planning): Promise<ListedPlan> {
   const plan: ListedPlan = { routes: [], first: [], last: [], remarks: [] }
 
   for (const { service, hosts = [] } of planning.request.services) {
-    for (const { host, login, sticky, stripPrefix } of hosts) {
+    for (const { host, login, sticky, stripPrefix, deny, rateLimit } of hosts) {
       try {
         const place = parseHost(host)
         const route: HostRoute = { host: formatHost(place), service, login }
         if (sticky !== undefined) route.sticky = sticky
         if (stripPrefix !== undefined) route.stripPrefix = stripPrefix
+        const fileRules = clientRulesOf({ deny, rateLimit })
+        if (fileRules) route.fileRules = fileRules
         if (plan.routes.some((earlier) => earlier.host === route.host))
           throw new P2PError('P2P_GATEWAY_HOST_TAKEN', `${route.host} is listed twice: keep one entry`)
 
@@ -176,10 +181,14 @@ async function planRoute(
   const sticky = switchChange('sticky', current, requested, stickyHosts)
   const stripPrefix = switchChange('stripPrefix', current, requested, strippingHosts)
   const switches = withoutUndefined({ sticky, stripPrefix })
-  const changes = changesOf(current, { host, service, login, ...switches })
+  const route: HostRoute = { host, service, login }
+  const fileRules = fileRulesChange(current, requested)
+  if (fileRules) route.fileRules = fileRules
+  plan.remarks.push({ service, warnings: overrideWarnings(current, requested) })
+
+  const changes = changesOf(current, { ...route, ...switches })
   if (changes.length === 0 && Object.keys(switches).length === 0) return
 
-  const route: HostRoute = { host, service, login }
   const displaces = yieldingHosts.filter(({ name }) => name === place.name).flatMap((each) => each.service ?? [])
   if (displaces.length > 0) route.displaces = displaces
   const step = { ...route, ...switches }
@@ -220,6 +229,9 @@ async function requireRoutable(
 
   const change = await needs.permissions.permittedChange(checked, { hosts: () => existing })
   if (route.stripPrefix) change.settings = { ...change.settings, stripPrefix: true }
+  // The file's rules affect only its own service, so they need no further permission either.
+  const fileRules = clientRulesOf(route.fileRules ?? {})
+  if (fileRules) change.settings = { ...change.settings, fileRules }
 
   const takesFromPreview = !current && route.displaces !== undefined
   const staysInProject = ownServices.includes(current?.service ?? '')
@@ -246,6 +258,7 @@ function planUnlistedHosts(planning: Planning, listed: readonly HostRoute[]): Un
       const obstacle = needs.permissions.removalObstacle(table, existing, place.name)
       if (obstacle === undefined) {
         plan.removed.push(host)
+        plan.warnings.push(...removalWarnings(place))
         if (!isFromDeploy) plan.remarks.push(...askBeforeRemoval(request, host, service))
         plan.remarks.push({ service, changes: [{ path: 'host', from: host }] })
         continue
@@ -260,6 +273,7 @@ function planUnlistedHosts(planning: Planning, listed: readonly HostRoute[]): Un
       const route: HostRoute = { host, service }
       if (stickyHosts.includes(host)) route.sticky = true
       if (strippingHosts.includes(host)) route.stripPrefix = true
+      if (place.fileRules) route.fileRules = place.fileRules
       plan.kept.push(route)
     }
   }
@@ -344,10 +358,8 @@ function switchChange(
   return current && wanted === (current[setting] ?? false) ? undefined : wanted
 }
 
-function changesOf(
-  current: Host | undefined,
-  { host, service, login, sticky, stripPrefix }: HostRoute,
-): DeployPlan['changes'] {
+function changesOf(current: Host | undefined, route: HostRoute): DeployPlan['changes'] {
+  const { host, service, login, sticky, stripPrefix } = route
   const origin = current && (current.service ?? current.redirect)
   return [
     ...(current?.service === service
@@ -358,6 +370,7 @@ function changesOf(
       : [{ path: `login of ${host}`, from: current?.login, to: login ?? undefined }]),
     ...describeSwitch(`sticky sessions of ${host}`, current?.sticky, sticky),
     ...describeSwitch(`strip-prefix of ${host}`, current?.stripPrefix, stripPrefix),
+    ...describeFileRules(current, route),
   ]
 }
 

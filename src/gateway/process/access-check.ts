@@ -3,19 +3,14 @@ import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
-import { AddressRanges } from '../address-ranges.ts'
+import { rangesOf } from '../address-ranges.ts'
 import type { AccessRules } from '../host-table.ts'
 import type { UserAdmission } from './admission.ts'
 import type { GatewayRequest } from './host-headers.ts'
 import type { GatewayRefusal, Response } from './response-page.ts'
 import { PasswordCheck, type PasswordResult, THROTTLE_WINDOW_MS } from './password-check.ts'
-import { BUSY, PASSWORD_REQUIRED, PAUSED } from './refusals.ts'
+import { BUSY, FORBIDDEN, PASSWORD_REQUIRED, PAUSED } from './refusals.ts'
 
-const FORBIDDEN: GatewayRefusal = {
-  status: 403,
-  title: 'Forbidden',
-  text: 'This site is not available from your address.',
-}
 const THROTTLED: GatewayRefusal = {
   status: 429,
   title: 'Too many failed password attempts',
@@ -34,7 +29,6 @@ interface Needs {
 export class AccessCheck {
   readonly #needs: Needs
   readonly #passwords: PasswordCheck
-  readonly #ranges = new WeakMap<readonly string[], AddressRanges>()
   readonly #withOurPassword = new WeakSet<GatewayRequest>()
 
   constructor(needs: Needs) {
@@ -54,7 +48,7 @@ export class AccessCheck {
     request: GatewayRequest,
     connection: Response | Duplex,
   ): Promise<GatewayRefusal | undefined> {
-    if (!allowLists.every((list) => this.#rangesOf(list).check(visit.address))) return FORBIDDEN
+    if (!allowLists.every((list) => rangesOf(list).check(visit.address))) return FORBIDDEN
     if (pause) return { ...PAUSED, page: pause.page }
     let refusal: GatewayRefusal | undefined
     if (passwordHashes.length > 0) {
@@ -89,13 +83,5 @@ export class AccessCheck {
       this.#withOurPassword.add(request)
     }
     return undefined
-  }
-
-  #rangesOf(list: readonly string[]): AddressRanges {
-    const known = this.#ranges.get(list)
-    if (known) return known
-    const ranges = new AddressRanges(list)
-    this.#ranges.set(list, ranges)
-    return ranges
   }
 }

@@ -87,6 +87,7 @@ export function runGateway(
       hosts: [...traffic.take()],
       routes: traffic.routes.take(),
       misses: traffic.misses.take(),
+      clients: traffic.clients.take(),
     })
   }
 

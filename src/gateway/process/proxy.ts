@@ -5,12 +5,12 @@ import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { isSampled, traceparent } from '../../base/logging/traceparent.ts'
 import type { Random } from '../../base/random.ts'
-import type { Clock } from '../../base/time.ts'
+import { type Clock, delay } from '../../base/time.ts'
 import { plainAddress } from '../../transport/index.ts'
 import { AddressRanges } from '../address-ranges.ts'
 import type { GatewayPlan, Host } from '../contract/gateway-admin.ts'
 import { requestedName } from '../host-name.ts'
-import { type AccessRules, HostTable, hostsOf, withoutPrefix } from '../host-table.ts'
+import { type AccessRules, type AppliedClientRules, HostTable, hostsOf, withoutPrefix } from '../host-table.ts'
 import { isDashboard, isForMachines } from '../dashboard-host.ts'
 import { httpsPortOf } from '../https-port.ts'
 import { AccessCheck } from './access-check.ts'
@@ -31,14 +31,19 @@ import type { Traffic } from './traffic.ts'
 import type { Tunnels } from './tunnels.ts'
 import { encodePath } from '../../base/net/web-paths.ts'
 import { bucketRequest, isFromS3Client, setCorsHeaders } from './bucket-requests.ts'
+import { ClientCheck, type ClientRefusal, isDenied } from './client-check.ts'
 
 /** Readiness endpoint for upstream load balancers. It is served for any hostname. */
 const READY_PATH = '/.well-known/p2p/ready'
+
+/** How many open WebSockets are checked before other work gets its turn. */
+const SOCKETS_PER_TURN = 250
 
 /** A request's target, client and access rules. */
 interface RoutedRequest {
   host: Host
   rules: AccessRules
+  clientRules: AppliedClientRules[] | undefined
   /** The requested hostname, which differs from `host.name` for a wildcard host. */
   name: string
   client: Client
@@ -95,6 +100,10 @@ export class Proxy {
   #trusted: Pick<AddressRanges, 'check'> = new AddressRanges([])
   #cloudflare = { ranges: new AddressRanges([]), names: new Set<string>() }
   readonly #access: AccessCheck
+  readonly #clients: ClientCheck
+  /** The handshakes of the open WebSockets. */
+  readonly #sockets = new Map<Duplex, IncomingMessage>()
+  #denyLists = '[]'
   readonly #traceParents: TraceParents
   #traceRatio = 1
   #isShuttingDown = false
@@ -102,6 +111,7 @@ export class Proxy {
   constructor(needs: GatewayProxyNeeds) {
     this.#needs = needs
     this.#access = new AccessCheck(needs)
+    this.#clients = new ClientCheck(needs)
     this.#traceParents = new TraceParents(needs.random)
   }
 
@@ -122,6 +132,22 @@ export class Proxy {
     const balancers = new AddressRanges(gateway.proxyProtocol ?? [])
     // A TCP load balancer passes on whatever headers the client wrote.
     this.#trusted = { check: (address) => proxies.check(address) && !balancers.check(address) }
+    void this.#closeDeniedSockets(hosts)
+  }
+
+  /** A WebSocket sends no further request that could be refused. */
+  async #closeDeniedSockets(hosts: readonly Host[]): Promise<void> {
+    const denying = hosts.filter(({ deny, fileRules }) => deny ?? fileRules?.deny)
+    const denyLists = JSON.stringify(denying.map(({ name, path, deny, fileRules }) => [name, path, deny, fileRules]))
+    if (denyLists === this.#denyLists) return
+    this.#denyLists = denyLists
+
+    let checked = 0
+    for (const [socket, request] of this.#sockets) {
+      const routed = this.#route(request)
+      if (routed?.clientRules && isDenied(routed.clientRules, routed.client.address)) socket.destroy()
+      if (++checked % SOCKETS_PER_TURN === 0) await delay(this.#needs.clock, 0)
+    }
   }
 
   /** Begins shutdown: the readiness endpoint starts failing, and clients are asked to reconnect for their next request. */
@@ -152,9 +178,15 @@ export class Proxy {
     }
     const { host, rules, name, client } = routed
     const { address } = client
-    this.#needs.traffic.began(withPause(routed), request, response, address)
     if (host.bucket) setCorsHeaders(host.bucket, request, response)
     setHostHeaders(response, host)
+    const clientRefusal = this.#clientRefusal(routed, request)
+    if (clientRefusal) {
+      respondWithPage(response, clientRefusal)
+      return
+    }
+
+    this.#needs.traffic.began(withPause(routed), request, response, address)
     const secured = keepsProtocol(routed, request) ? undefined : this.#securedAddress(routed)
     const refusal =
       secured === undefined ? await this.#access.refusalOf(rules, { name, address }, request, response) : undefined
@@ -207,6 +239,14 @@ export class Proxy {
     }
     const { host, rules, name, client } = routed
     const { address } = client
+    const clientRefusal = this.#clientRefusal(routed, request)
+    if (clientRefusal) {
+      socket.end(refusalText(socketRefusal(clientRefusal, host)), () => socket.destroy())
+      return
+    }
+
+    this.#sockets.set(socket, request)
+    socket.once('close', () => this.#sockets.delete(socket))
     const { traffic } = this.#needs
     traffic.socketOpened(withPause(routed), request, socket, address)
     // Most WebSocket clients do not follow redirects, so redirect only to keep a password from being sent in clear text.
@@ -227,6 +267,13 @@ export class Proxy {
       head,
       ...this.#forInstance(routed, request),
     })
+  }
+
+  /** Applies the deny lists and rate limits, and logs a refusal. */
+  #clientRefusal({ host, clientRules, client }: RoutedRequest, request: GatewayRequest): ClientRefusal | undefined {
+    const refusal = clientRules && this.#clients.refusalOf(clientRules, client.address)
+    if (refusal) this.#needs.traffic.refused(host, request, client.address, refusal)
+    return refusal
   }
 
   #whyNotReady(): string | undefined {
@@ -280,7 +327,9 @@ export class Proxy {
     if (!host) return undefined
     // Joining the paths with `/../` makes the result ambiguous, so the access rules of every path apply.
     const paths = [path, ...pathOverrides(request)].join('/../')
-    return { host, rules: this.#hosts.rulesFor(name, host, paths), name, client: this.#clientOf(request, host) }
+    const rules = this.#hosts.rulesFor(name, host, paths)
+    const clientRules = this.#hosts.clientRulesFor(name, host, paths)
+    return { host, rules, clientRules, name, client: this.#clientOf(request, host) }
   }
 
   /** Builds the request to send to the instance. */

@@ -15,6 +15,11 @@ const UNAVAILABLE: GatewayRefusal = {
   text: 'This site is starting or cannot be reached. Please try again.',
   headers: { 'retry-after': '5' },
 }
+export const FORBIDDEN: GatewayRefusal = {
+  status: 403,
+  title: 'Forbidden',
+  text: 'This site is not available from your address.',
+}
 export const PAUSED: GatewayRefusal = {
   status: 503,
   title: 'Under maintenance',

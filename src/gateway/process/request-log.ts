@@ -2,8 +2,9 @@ import type { Logger } from '../../base/logging/log.ts'
 import type { Clock } from '../../base/time.ts'
 import { shareLimit } from '../../base/services/fair-share.ts'
 import { guessProject } from '../../base/services/project-index.ts'
+import { USER_AGENT_CHARACTERS_MAX } from '../contract/client-traffic.ts'
 
-/** Maximum lines per second for one host. Failed requests have a separate budget, so that successful requests cannot crowd them out. */
+/** Maximum lines per second for one host. Successful, failed and refused requests have separate budgets, so none crowds out another. */
 const LINES_MAX = 100
 /** Maximum lines per second for all hosts, because the node has to forward every line. */
 const ALL_LINES_MAX = 500
@@ -15,6 +16,7 @@ export interface RequestLine {
   host: string
   /** Address of the client. */
   client: string
+  userAgent?: string | undefined
   method: string
   /** The path and query. The query is not logged, because it may contain secrets. */
   url: string
@@ -22,6 +24,8 @@ export interface RequestLine {
   /** Time to first byte. */
   durationMs: number
   hasFailed: boolean
+  /** Whether a deny list or a rate limit has refused it. */
+  isRefused?: boolean
   /** Why the request failed, if known. */
   reason?: string | undefined
   service?: string | undefined
@@ -37,6 +41,7 @@ export class RequestLog {
   readonly #log: LineWriter
   readonly #succeeded: LineLimit
   readonly #failed: LineLimit
+  readonly #refused: LineLimit
   /** Number of unlogged requests per host since the last report. */
   readonly #unlogged = new Map<string, number>()
 
@@ -44,12 +49,13 @@ export class RequestLog {
     this.#log = log
     this.#succeeded = new LineLimit(clock)
     this.#failed = new LineLimit(clock)
+    this.#refused = new LineLimit(clock)
   }
 
   /** @returns false if the line was dropped by the rate limit */
   write(line: RequestLine): boolean {
     const { host, client, method, url, status, durationMs, hasFailed, reason, service, nodeId, traceId } = line
-    if (!(hasFailed ? this.#failed : this.#succeeded).take(host, service)) {
+    if (!this.#limitOf(line).take(host, service)) {
       this.#unlogged.set(host, (this.#unlogged.get(host) ?? 0) + 1)
       return false
     }
@@ -62,6 +68,7 @@ export class RequestLog {
       ...(nodeId !== undefined && { node: nodeId }),
       ...(reason !== undefined && { reason }),
       ...(traceId !== undefined && { trace_id: traceId }),
+      ...(line.userAgent && { user_agent: userAgentText(line.userAgent) }),
     }
     this.#log[hasFailed ? 'warning' : 'info'](`${method} ${pathOf(url)} ${status}`, fields)
     return true
@@ -74,6 +81,16 @@ export class RequestLog {
     }
     this.#unlogged.clear()
   }
+
+  #limitOf({ isRefused, hasFailed }: RequestLine): LineLimit {
+    if (isRefused) return this.#refused
+    return hasFailed ? this.#failed : this.#succeeded
+  }
+}
+
+/** Shortens a `User-Agent` header, and replaces everything but printable ASCII. */
+export function userAgentText(header: string): string {
+  return header.slice(0, USER_AGENT_CHARACTERS_MAX).replace(/[^ -~]/g, '?')
 }
 
 /** Limits the number of lines per second. */

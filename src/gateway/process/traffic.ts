@@ -7,6 +7,8 @@ import { RESPONSE_BOUNDS_MS, type GatewayTraffic, type CurrentTraffic, noTraffic
 import { CLIENT_LEFT } from '../contract/route-traffic.ts'
 import { addFailedClient, clientNetwork } from '../failed-clients.ts'
 import { formatHost } from '../host-name.ts'
+import type { ClientRefusal } from './client-check.ts'
+import { ClientCounter } from './client-counter.ts'
 import type { GatewayRequest } from './host-headers.ts'
 import { MissCounter } from './miss-counter.ts'
 import { closeEmitter, isGone, type Response } from './response-page.ts'
@@ -50,6 +52,7 @@ type ResponseTarget = Response | Duplex
 export class Traffic {
   readonly routes = new RouteCounter()
   readonly misses = new MissCounter()
+  readonly clients = new ClientCounter()
   readonly #clock: Clock
   readonly #log: RequestLog
   readonly #requests = new WeakMap<ResponseTarget, TrackedRequest>()
@@ -82,6 +85,13 @@ export class Traffic {
       const status = visit.status ?? (visit.failure === undefined ? CLIENT_LEFT : ABORTED)
       this.#end(visit, request, { status, receivedBytes: request.socket.bytesRead - bytesRead })
     })
+  }
+
+  /** Only logs the request. Counting a flood of quick refusals would hide the failures and delays of other clients. */
+  refused(host: Host, request: GatewayRequest, client: string, { status, reason }: ClientRefusal): void {
+    const { method = 'GET', url = '/', headers } = request
+    const common = { host: formatHost(host), service: host.service, client, userAgent: headers['user-agent'] }
+    this.#log.write({ ...common, method, url, status, reason, durationMs: 0, hasFailed: false, isRefused: true })
   }
 
   /** Records the request body that is being forwarded to an instance. */
@@ -180,7 +190,9 @@ export class Traffic {
     if (network) addFailedClient(route, network, 1)
     route.durationMsTotal += durationMs
     add(route.durations, bucket)
-    const common = { host, client, service, nodeId, traceId, reason: visit.cut ?? failure }
+    if (nodeId !== undefined) this.clients.add(host, client, request, durationMs)
+    const userAgent = request.headers['user-agent']
+    const common = { host, client, userAgent, service, nodeId, traceId, reason: visit.cut ?? failure }
     if (!this.#log.write({ ...common, method, url, status, durationMs, hasFailed })) traffic.unlogged++
   }
 

@@ -2,6 +2,7 @@ import type { Clock } from '../../base/time.ts'
 import type { HostRouter } from '../../deploy/contract/host-steps.ts'
 import type { createGatewayAdmin } from '../../gateway/coordinator/index.ts'
 import { formatHost, parseHost } from '../../gateway/index.ts'
+import { clientRulesOf } from '../../base/net/client-rules.ts'
 
 /** Lets operations change hosts. */
 export function projectRouter(admin: ReturnType<typeof createGatewayAdmin>, clock: Clock): HostRouter {
@@ -26,13 +27,14 @@ export function projectRouter(admin: ReturnType<typeof createGatewayAdmin>, cloc
     onChange: (listener) => admin.onHostsChange(listener),
     find,
     zones: admin.zones,
-    async route({ host, service, login, sticky, stripPrefix, displaces = [] }, owners, by, earlier) {
+    async route({ host, service, login, sticky, stripPrefix, fileRules, displaces = [] }, owners, by, earlier) {
       // Moving the host would keep the preview's login.
       for (const each of admin.hosts())
         if (displaces.includes(each.service ?? '') && each.name === parseHost(host).name) await admin.removeHost(each)
       const current = find(host)
       const settings = {
-        ...(!current && earlier),
+        ...(!current && earlier && { ...earlier, fileRules: null }),
+        ...(fileRules && { fileRules: clientRulesOf(fileRules) ?? null }),
         ...(login !== undefined && { login }),
         ...(sticky !== undefined && { sticky: sticky || null }),
         ...(stripPrefix !== undefined && { stripPrefix: stripPrefix || null }),

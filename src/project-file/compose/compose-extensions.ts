@@ -4,6 +4,8 @@ import type { BackupSettings } from '../../backups/contract/service-backups.ts'
 import { USER_ROLES, type UserRole } from '../../base/cluster/identity.ts'
 import { PROJECT_BACKUP, resolveBackup, SERVICE_BACKUP_KEYS } from '../project/project-backups.ts'
 import { CHECK_KEY } from '../project/service-keys.ts'
+import { RATE_LIMIT } from '../../gateway/contract/host-schemas.ts'
+import { type ClientRulesBody, clientRulesBody, DENY_KEY } from '../project/client-keys.ts'
 
 const PREFIX = 'x-p2p-'
 const BACKUP = 'x-p2p-backup'
@@ -21,6 +23,8 @@ const SERVICE_KEYS = {
   'x-p2p-check': z.union([CHECK_KEY, z.stringbool()]).optional(),
   'x-p2p-old-key': z.string().optional(),
   'x-p2p-start-empty': LIST,
+  'x-p2p-rate-limit': RATE_LIMIT.optional(),
+  'x-p2p-deny': DENY_KEY.optional(),
 }
 const KEYS = z.object({
   [BACKUP]: PROJECT_BACKUP.optional(),
@@ -33,6 +37,7 @@ export interface ComposeExtensions {
   hosts: Map<string, string[]>
   logins: Map<string, UserRole | 'none'>
   sticky: Map<string, boolean>
+  clientRules: Map<string, ClientRulesBody>
   checks: Map<string, boolean | string[]>
   oldKeys: Map<string, string>
   startEmpty: Map<string, string[]>
@@ -56,6 +61,7 @@ export function composeExtensions(project: string, yaml = '{}', isPreview = fals
     hosts: new Map(),
     logins: new Map(),
     sticky: new Map(),
+    clientRules: new Map(),
     checks: new Map(),
     oldKeys: new Map(),
     startEmpty: new Map(),
@@ -69,6 +75,8 @@ export function composeExtensions(project: string, yaml = '{}', isPreview = fals
     if (hosts) found.hosts.set(key, hosts)
     if (service['x-p2p-login']) found.logins.set(key, service['x-p2p-login'])
     if (service['x-p2p-sticky'] !== undefined) found.sticky.set(key, service['x-p2p-sticky'])
+    const rules = clientRulesBody(service['x-p2p-rate-limit'], service['x-p2p-deny'])
+    if (rules.rate_limit ?? rules.deny) found.clientRules.set(key, rules)
     const check = service['x-p2p-check']
     if (check !== undefined) found.checks.set(key, typeof check === 'string' ? [check] : check)
     if (service['x-p2p-old-key']) found.oldKeys.set(key, service['x-p2p-old-key'])

@@ -20,6 +20,7 @@ import { type ProjectService, projectServices } from './compose-services.ts'
 import { deployedServices } from './deployed-services.ts'
 import { forOutdatedNodes, forReadOnlyNodes, keysOfLaterReleases } from './outdated-nodes.ts'
 import { asMountError, CREDENTIAL_FIX } from './mount-advice.ts'
+import type { ClientRulesBody } from '../project/client-keys.ts'
 
 /** A database may initialise its volume at the first start, and Compose itself would wait indefinitely. */
 const DEADLINE_MS_MIN = 120_000
@@ -45,6 +46,7 @@ export async function readComposeProject(
     hosts: written,
     logins,
     sticky,
+    clientRules,
     checks,
     oldKeys,
     startEmpty,
@@ -67,6 +69,11 @@ export async function readComposeProject(
   for (const key of preview ? [] : sticky.keys())
     if (!hosts.get(key)?.length)
       cli.stderr.write(`warning: "x-p2p-sticky" has no effect until ${plain(key)} has "x-p2p-hosts"\n`)
+  for (const key of preview ? [] : clientRules.keys())
+    if (!hosts.get(key)?.length)
+      cli.stderr.write(
+        `warning: "x-p2p-rate-limit" and "x-p2p-deny" have no effect until ${plain(key)} has "x-p2p-hosts"\n`,
+      )
   const placeOf = (path: readonly string[]): string => placeInFiles(cli, [file, ...others], path)
   return {
     name: project.name,
@@ -102,6 +109,8 @@ export async function readComposeProject(
         const needs = later.map((key) => `${key}: this needs release 3.2 on the coordinator; run p2p upgrade first`)
         if (sticky.size > 0)
           needs.push('x-p2p-sticky: this needs release 3.13 on the coordinator; run p2p upgrade first')
+        if (clientRules.size > 0)
+          needs.push('x-p2p-rate-limit, x-p2p-deny: these need release 3.19 on the coordinator; run p2p upgrade first')
         if (needs.length > 0) throw refusal(file, needs)
       }
       if (adapted) cli.stderr.write(`${plain(adapted.note)}\n`)
@@ -117,6 +126,7 @@ export async function readComposeProject(
           hosts: hosts.get(service.key) ?? [],
           login: logins.get(service.key) ?? flags.login,
           sticky: sticky.get(service.key),
+          clientRules: clientRules.get(service.key),
         }),
         backup: backups.get(service.key),
       }))
@@ -174,12 +184,25 @@ interface MemberContext {
   hosts: readonly string[]
   login: ProjectFlags['login']
   sticky: boolean | undefined
+  clientRules: ClientRulesBody | undefined
   startEmpty: ReadonlyMap<string, string[]>
 }
 
 function memberOf(
   service: ProjectService,
-  { placeOf, folder, flags, requested, deployed, deployedDigest, hosts, login, sticky, startEmpty }: MemberContext,
+  {
+    placeOf,
+    folder,
+    flags,
+    requested,
+    deployed,
+    deployedDigest,
+    hosts,
+    login,
+    sticky,
+    clientRules,
+    startEmpty,
+  }: MemberContext,
 ): ProjectFileService {
   const { name, manifest, texts, platform = flags.platform } = service
   const current = deployed.find((deployment) => deployment.service === name)
@@ -221,7 +244,12 @@ function memberOf(
         ...(bundle.build && { build: bundle.build }),
         start_empty: startEmpty.get(service.key),
         secret_values: Object.entries(service.secrets).map(([own, value]) => ({ name: `${name}/${own}`, value })),
-        hosts: hosts.map((host) => ({ host, ...loginBody(login), ...(sticky !== undefined && { sticky }) })),
+        hosts: hosts.map((host) => ({
+          host,
+          ...loginBody(login),
+          ...(sticky !== undefined && { sticky }),
+          ...clientRules,
+        })),
       }
     },
   }

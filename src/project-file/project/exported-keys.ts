@@ -72,8 +72,8 @@ function hostKeys({ deployment, hosts, note }: ExportedService): FileKeys {
   if (sticky.size > 1)
     note(`Only some hosts of ${service} have sticky sessions, so the file has none. Add "sticky: true" for all of them`)
 
-  for (const { host, allow, has_password: hasPassword } of hosts) {
-    if (allow ?? hasPassword)
+  for (const { host, allow, deny, rate_limit: rateLimit, has_password: hasPassword } of hosts) {
+    if (allow ?? deny ?? rateLimit ?? hasPassword)
       note(
         `${host} keeps its access rules, but the file does not hold them. On a new cluster, set them with p2p hosts set`,
       )
@@ -83,10 +83,13 @@ function hostKeys({ deployment, hosts, note }: ExportedService): FileKeys {
   const byPath = Map.groupBy(hosts, ({ host }) => host.replace(/^[^/]+/, ''))
   const stripped = [...byPath].flatMap(([path, group]) => (group.every((each) => each.strip_prefix) ? path : []))
 
+  const rules = hosts.find((host) => host.file_rules)?.file_rules
   return {
     hosts: hosts.map(({ host }) => host),
     login: logins.size === 1 && !deployment.bucket ? hosts[0]?.login : undefined,
     sticky: sticky.size === 1 ? hosts[0]?.sticky : undefined,
+    'rate-limit': rules?.rate_limit,
+    deny: rules?.deny,
     'strip-prefix': stripped.length > 0 ? stripped : undefined,
   }
 }

@@ -48,6 +48,7 @@ import { buildRequest, buildSettings, requireBuilds } from './build-key.ts'
 import { COMMIT_PLACEHOLDER, withCommit } from './commit-placeholder.ts'
 import { askBucketForm, neededOrigins, withOrigin, bucketProblems, expandedBucketKeys } from './bucket-service.ts'
 import { s3Variables } from './s3-variables.ts'
+import { clientRulesBody } from './client-keys.ts'
 
 const FILE_BYTES_MAX = 1_024 * 1_024
 
@@ -124,9 +125,10 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
     }
   }
   if (problems.length > 0) throw fileError(problems)
-  for (const [key, { sticky, hosts }] of Object.entries(file.services))
-    if (sticky !== undefined && listOf(hosts).length === 0)
-      cli.stderr.write(`warning: "sticky" has no effect until ${key} has "hosts"\n`)
+  for (const [key, keys] of Object.entries(file.services))
+    for (const option of ['sticky', 'rate-limit', 'deny'] as const)
+      if (keys[option] !== undefined && listOf(keys.hosts).length === 0)
+        cli.stderr.write(`warning: "${option}" has no effect until ${key} has "hosts"\n`)
   for (const [key, keys] of entries)
     if (keys['strip-prefix'] && !listOf(keys.hosts).some((host) => stripsPrefix(keys, host)))
       cli.stderr.write(`warning: "strip-prefix" has no effect until ${key} has a host with that path\n`)
@@ -557,6 +559,7 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
           ...loginBody(keys.login ?? web?.login),
           ...(keys.sticky !== undefined && { sticky: keys.sticky }),
           ...(stripsPrefix(keys, host) && { strip_prefix: true }),
+          ...clientRulesBody(keys['rate-limit'], keys.deny),
         })),
         ...(keys['start-empty'] && { start_empty: listOf(keys['start-empty']) }),
         // An environment must not take over a service that the file names for production.

@@ -15,6 +15,8 @@ import { BUILD_KEY } from './build-key.ts'
 import { CHECK_PATH, CHECK_PATHS } from '../../deploy/contract/page-schemas.ts'
 import { UNDO_MODE } from '../../deploy/contract/trial.ts'
 import { BUCKET_KEY, QUOTA_KEY, S3_KEY } from './bucket-keys.ts'
+import { RATE_LIMIT } from '../../gateway/contract/host-schemas.ts'
+import { DENY_KEY } from './client-keys.ts'
 
 const NAME = z.string().refine(isServiceName, 'must be 1 to 63 letters, digits, "_" or "-", starting with a letter')
 const TEXT = z.string().trim().min(1)
@@ -126,6 +128,10 @@ const FLAG_KEYS = {
 const OWN_KEYS = {
   /** Keeps each client of the hosts on one instance ([sticky sessions](docs/reference/gateways.md#sticky-sessions)). */
   sticky: z.boolean(),
+  /** The [requests that each client may send](docs/reference/gateways.md#rate-limits-and-denied-addresses) to each of the hosts, such as `20/s`, `300/m` or `5000/h`. */
+  'rate-limit': RATE_LIMIT,
+  /** Client addresses or CIDR ranges that the hosts refuse. */
+  deny: DENY_KEY,
   /** Paths of `hosts` that are removed from requests. With `/api`, the service gets `shop.example/api/items` as `/items`. */
   'strip-prefix': listOf(z.string().regex(/^(\/[^\s/]+)+$/, 'must be the path of a host, such as /api')),
   /** [Backup settings](docs/reference/project-file.md#backups) that override the project's, or `false` for no backups. */

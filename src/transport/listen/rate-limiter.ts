@@ -18,6 +18,8 @@ export interface RateLimiterOptions {
 
 export type RateVerdict = { ok: true } | { ok: false; retryAfterMs: number }
 
+type Rate = Pick<RateLimiterOptions, 'perMinute' | 'burst'>
+
 interface Bucket {
   tokens: number
   atMs: number
@@ -28,30 +30,33 @@ const KEYS_MAX = 10_000
 /** Keeps one token bucket per caller. Each bucket holds up to `burst` tokens and refills at a steady rate. Each request takes one token. */
 export class RateLimiter {
   readonly #clock: Clock
-  readonly #burst: number
-  readonly #tokensPerMs: number
+  readonly #rate: Rate
   readonly #buckets: LRUCache<string, Bucket>
 
   constructor(needs: RateLimiterNeeds, options: RateLimiterOptions) {
     this.#clock = needs.clock
-    this.#burst = options.burst
-    this.#tokensPerMs = options.perMinute / 60_000
+    this.#rate = options
     // Use `maxSize` because `max` would allocate memory for all entries up front.
     this.#buckets = new LRUCache({ maxSize: options.keysMax ?? KEYS_MAX, sizeCalculation: () => 1 })
   }
 
-  /** Takes one token from the caller's bucket. `key` is the caller's identity, or {@link addressPrefix} if it is unauthenticated. */
-  take(key: string): RateVerdict {
+  /**
+   * Takes one token from the caller's bucket.
+   * @param key the caller's identity, or {@link addressPrefix} if it is unauthenticated
+   * @param rate replaces the limiter's own, so that callers with different rates can share its limit of keys
+   */
+  take(key: string, rate: Rate = this.#rate): RateVerdict {
+    const tokensPerMs = rate.perMinute / 60_000
     const nowMs = this.#clock.nowMs()
     let bucket = this.#buckets.get(key)
     if (bucket) {
-      bucket.tokens = Math.min(this.#burst, bucket.tokens + (nowMs - bucket.atMs) * this.#tokensPerMs)
+      bucket.tokens = Math.min(rate.burst, bucket.tokens + (nowMs - bucket.atMs) * tokensPerMs)
       bucket.atMs = nowMs
     } else {
-      bucket = { tokens: this.#burst, atMs: nowMs }
+      bucket = { tokens: rate.burst, atMs: nowMs }
       this.#buckets.set(key, bucket)
     }
-    if (bucket.tokens < 1) return { ok: false, retryAfterMs: Math.ceil((1 - bucket.tokens) / this.#tokensPerMs) }
+    if (bucket.tokens < 1) return { ok: false, retryAfterMs: Math.ceil((1 - bucket.tokens) / tokensPerMs) }
     bucket.tokens -= 1
     return { ok: true }
   }
@@ -62,6 +67,8 @@ export class RateLimiter {
  * at least a /64 (RFC 6177 section 2). IPv4-mapped IPv6 addresses count as IPv4.
  */
 export function addressPrefix(address: string): string {
+  if (!address.includes(':')) return address
+
   const mapped = /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i.exec(address)?.[1]
   if (mapped !== undefined && isIPv4(mapped)) return mapped
   const plain = address.split('%', 1)[0] as string

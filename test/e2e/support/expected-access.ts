@@ -595,6 +595,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['deploy_agent/use_coordinator_backups', { request: { op: 'list' } }],
       ['deploy_agent/use_repository', { name: 'x', request: { op: 'check' } }],
       ['gateway/dial_gateway', { token: 'x', addresses: [] }],
+      ['gateway/get_clients', { host: 'a.example' }],
       ['gateway/get_plan', {}],
       ['gateway/get_failing_routes', { host: 'a.example' }],
       ['gateway/get_routes', { host: 'a.example', range_ms: 0 }],

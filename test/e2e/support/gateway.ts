@@ -100,13 +100,14 @@ export async function startTestGateway(
   }
 
   const listeners = new Set<(event: MemberEvent) => void>()
+  const features = Object.keys(NODE_FEATURES)
   const member = (): Member =>
     ({
       status: 'alive',
       record: {
         nodeId: 'edge-1',
         role: 'coordinator',
-        features: Object.keys(NODE_FEATURES),
+        features,
         // A closed port simulates an unreachable node.
         addresses: options.isOffline ? [] : [options.isBehindNat ? '127.0.0.1:1' : address],
         services: [...ports.keys()].map((name) => ({ name, health: 'healthy' })),
@@ -159,6 +160,7 @@ export async function startTestGateway(
   const calls: Caller = {
     async call(method, params, context) {
       if (method === 'gateway/get_plan') return { plan: null }
+      if (method === 'gateway/get_clients') return process.clients.of((params as { host: string }).host)
       const { plan: sent } = params as { plan: string | null }
       if (sent !== null) plan = JSON.parse(sent) as GatewayPlan
       const take = agent.service.methods.take_plan as unknown as { handler(...args: unknown[]): Promise<unknown> }
@@ -220,6 +222,8 @@ export async function startTestGateway(
     store,
     /** The store in which the gateway's node keeps its plan. */
     agentStore: agentStorage.store,
+    /** What the node announces. A test empties this to simulate an older release. */
+    features,
     log,
     door,
     tunnels,

@@ -23,6 +23,7 @@ import { actorName, escapeInvisible } from '../visible-text.ts'
 import { WhyButton } from '../alerts/why.tsx'
 import { useMayOperate } from '../../live/use-rights.ts'
 import { Advice } from '../alerts/advice.tsx'
+import { appliedClientRules } from '../../../../src/gateway/contract/host-lines.ts'
 
 /** Details of a host: its state, any problem, request graphs and settings. */
 export function HostView({ host }: { host: ApiHost }) {
@@ -130,6 +131,7 @@ function Settings({ host }: { host: ApiHost }) {
     ...inherited('login').map((from) => `users who can sign in to ${from}`),
     ...inherited('password').map((from) => `anyone with the password for ${from}`),
   ]
+  const { rateLimits, denyLists } = appliedClientRules(host)
   const limitedBy = inherited('allow').map((from) => `only addresses allowed by ${from}`)
   return (
     <Section title="Settings">
@@ -152,6 +154,8 @@ function Settings({ host }: { host: ApiHost }) {
           ['Certificate', <CertificateText certificate={certificate} />],
           ['Access', [login && LOGINS[login], guestAccess, ...guardedBy].filter(Boolean).join(', or ') || 'public'],
           ['Allowed addresses', [host.allow?.join(', '), ...limitedBy].filter(Boolean).join('; ') || 'any'],
+          ['Denied addresses', escapeInvisible(denyLists.join('; ') || 'none')],
+          ['Rate limit per client', escapeInvisible(rateLimits.join('; ') || 'none')],
           ['Options', optionsText(host)],
           [
             'Response headers',

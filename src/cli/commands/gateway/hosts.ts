@@ -27,10 +27,17 @@ import { gatewayWarnings, hostCoverage, reportGateways } from '../../../client/s
 import { register as registerCheck } from './check-hosts.ts'
 import { register as registerDefault } from './default-domain.ts'
 import { register as registerGrants } from './domain-grants.ts'
+import { RATE_LIMIT_PATTERN, RATE_LIMIT_RULE } from '../../../base/net/client-rules.ts'
+import { appliedClientRules } from '../../../gateway/contract/host-lines.ts'
 
 /** Parses `--max-body`. "No limit" is returned as the string "any" rather than null, because Commander would turn null into an empty string. */
 function bodyLimit(text: string): number | 'any' {
   return text === 'any' ? text : byteCount(text)
+}
+
+function parseRateLimit(text: string): string {
+  if (RATE_LIMIT_PATTERN.test(text)) return text
+  throw new InvalidArgumentError(`It ${RATE_LIMIT_RULE}.`)
 }
 
 function collectHeader(text: string, earlier: string[] | false | undefined): string[] {
@@ -98,6 +105,7 @@ function percentText(ratio: number | undefined): string | undefined {
 function settingsText(host: ApiHost): string | undefined {
   const { login, is_paused: isPaused, has_password: hasPassword, timeout_ms: timeoutMs } = host
   const { body_bytes_max: bodyBytesMax } = host
+  const { rateLimits, denyLists } = appliedClientRules(host)
   const all = [
     login !== undefined && `login: ${login}`,
     isPaused && 'paused',
@@ -105,6 +113,8 @@ function settingsText(host: ApiHost): string | undefined {
     timeoutMs !== undefined && `timeout: ${timeoutMs / 1_000} s`,
     bodyBytesMax !== undefined && `max body: ${bodyBytesMax / 1e6} MB`,
     host.allow && `allow: ${host.allow.join(' ')}`,
+    ...denyLists.map((list) => `deny: ${list}`),
+    ...rateLimits.map((limit) => `rate limit: ${limit}`),
     host.port !== undefined && `port: ${host.port}`,
     host.strip_prefix && 'strip prefix',
     host.sticky && 'sticky',
@@ -154,6 +164,15 @@ const setHostCommand = (command: Command) =>
     )
     .option('--no-allow', 'accept clients from any address')
     .option(
+      '--deny <range>',
+      'refuse clients from this address or CIDR range (repeatable; adds to the list)',
+      collectList,
+    )
+    .option('--undeny <range>', 'remove an entry that --deny has added (repeatable)', collectList)
+    .option('--no-deny', 'remove all entries that --deny has added')
+    .option('--rate-limit <rate>', 'requests that each client may send, such as 20/s, 300/m or 5000/h', parseRateLimit)
+    .option('--no-rate-limit', "return to the limit in the project's file, or to none")
+    .option(
       '--header <header>',
       "set a response header, as 'Name: value' (repeatable; replaces the list)",
       collectHeader,
@@ -172,12 +191,18 @@ const setHostCommand = (command: Command) =>
     .option('--force', "move a project's working host even if its pages would break")
     .addHelpText(
       'after',
-      '\nExamples:\n  p2p hosts set shop.example --service shop\n  p2p hosts set www.shop.example --redirect https://shop.example\n  p2p hosts set shop.example --timeout 5m --max-body 1GB\n  p2p hosts set grafana.example --login viewer\n  p2p hosts set shop.example/api --service api --strip-prefix --allow 10.0.0.0/8\n',
+      '\nExamples:\n  p2p hosts set shop.example --service shop\n  p2p hosts set www.shop.example --redirect https://shop.example\n  p2p hosts set shop.example --timeout 5m --max-body 1GB\n  p2p hosts set grafana.example --login viewer\n  p2p hosts set shop.example --deny 203.0.113.7 --rate-limit 300/m\n  p2p hosts set shop.example/api --service api --strip-prefix --allow 10.0.0.0/8\n',
     )
 
 /** `p2p hosts set HOST` */
 async function setHost(cli: CliContext, name: string, flags: FlagsOf<typeof setHostCommand>): Promise<void> {
   const { service, redirect, timeout, maxBody, allow, header, port } = flags
+  const clientRules = {
+    deny: flags.deny === false ? null : undefined,
+    add_deny: flags.deny || undefined,
+    remove_deny: flags.undeny,
+    rate_limit: flags.rateLimit === false ? null : flags.rateLimit,
+  }
   const changes = {
     service,
     redirect,
@@ -186,6 +211,7 @@ async function setHost(cli: CliContext, name: string, flags: FlagsOf<typeof setH
     timeout_ms: timeoutOf(timeout),
     body_bytes_max: maxBody === 'any' ? null : maxBody,
     allow: allow === false ? null : allow,
+    ...clientRules,
     headers: header === false ? null : header?.map(parseHeader),
     port: port === false ? null : port,
     strip_prefix: flags.stripPrefix,
@@ -207,6 +233,14 @@ async function setHost(cli: CliContext, name: string, flags: FlagsOf<typeof setH
   const set = await session.call('PUT /api/hosts', { body })
   const coverage = await hostCoverage(session, set)
   cli.stderr.write((await hostAdvice(cli, session, [set])) + coverage)
+  if (Object.values(clientRules).some((each) => each !== undefined)) showClientRules(cli, set)
+}
+
+/** Shows all that applies now, because the project's file and parent hosts have rules that the flags do not change. */
+function showClientRules(cli: CliContext, host: ApiHost): void {
+  const { rateLimits, denyLists } = appliedClientRules(host)
+  cli.stderr.write(`Denied addresses: ${plain(denyLists.join('; ') || 'none')}\n`)
+  cli.stderr.write(`Rate limit for each client: ${plain(rateLimits.join('; ') || 'none')}\n`)
 }
 
 /** Parses `--timeout`. @returns null if the timeout is to be reset to its default */

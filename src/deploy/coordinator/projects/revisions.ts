@@ -6,6 +6,7 @@ import { deploymentOf, diffDeployments, isKeptStopped, type ServicePlan } from '
 import { isSameApartFromSecretValues } from '../next-deployment.ts'
 import { goodVersions, type Revision, type StoredBuild } from './project-store.ts'
 import { HOUR_MS } from '../../../base/time.ts'
+import { clientRulesText } from '../../../base/net/client-rules.ts'
 
 /* Pure questions about a project's revisions, which are always given newest first. */
 
@@ -148,8 +149,8 @@ export function isSameRevision(a: Revision, b: Revision): boolean {
   }
   const hostsOf = ({ hosts }: Revision): Set<string> =>
     new Set(
-      hosts.map(({ host, service, login, sticky, stripPrefix }) =>
-        JSON.stringify([host, service, login ?? null, sticky ?? null, stripPrefix ?? null]),
+      hosts.map(({ host, service, login, sticky, stripPrefix, fileRules }) =>
+        JSON.stringify([host, service, login ?? null, sticky ?? null, stripPrefix ?? null, clientRulesText(fileRules)]),
       ),
     )
   return (

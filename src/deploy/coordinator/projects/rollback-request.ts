@@ -70,11 +70,12 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
       service,
       request: requestFor({ ...deployment, count: settled('count'), placement: settled('placement') }),
       hosts: [
-        ...listed.map(({ host, login, sticky, stripPrefix }) => ({
+        ...listed.map(({ host, login, sticky, stripPrefix, fileRules }) => ({
           host,
           login,
           ...(sticky !== undefined && { sticky }),
           ...(stripPrefix !== undefined && { stripPrefix }),
+          ...fileRules,
         })),
         ...returning.map(({ host }) => ({ host })),
       ],

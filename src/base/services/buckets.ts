@@ -53,3 +53,15 @@ export function publicationText(service: string): string {
 export function requestsBucket({ request }: { request: { secrets?: object | undefined } }): boolean {
   return BUCKET_SECRETS.admin in (request.secrets ?? {}) && BUCKET_SECRETS.key in (request.secrets ?? {})
 }
+
+/** Formats a quota in the largest unit that needs at most two decimals, so that different quotas never look the same. */
+export function quotaText(quotaMb: number): string {
+  for (const [unit, unitMb] of [
+    ['TB', 2 ** 20],
+    ['GB', 2 ** 10],
+  ] as const) {
+    const amount = Number((quotaMb / unitMb).toFixed(2))
+    if (amount >= 1 && Math.floor(amount * unitMb) === quotaMb) return `${amount} ${unit}`
+  }
+  return `${quotaMb} MB`
+}

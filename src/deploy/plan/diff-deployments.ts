@@ -4,6 +4,7 @@ import { DEPLOYMENT_DEFAULTS } from '../deployment-defaults.ts'
 import type { Deployment, DeployPlan, JobRule } from '../contract/deployment.ts'
 import { ownValue } from '../../base/json/own-value.ts'
 import { looksLikeSecret } from '../../base/text/variables.ts'
+import { quotaText } from '../../base/services/buckets.ts'
 
 export type Change = DeployPlan['changes'][number]
 
@@ -58,7 +59,7 @@ function serverFields({ database, bucket }: Deployment): Record<string, unknown>
   return {
     database: database && `${database.kind}:${database.version} (${database.form})`,
     bucket: bucket?.access,
-    quota: bucket?.quotaMb && `${bucket.quotaMb} MB`,
+    quota: bucket?.quotaMb && quotaText(bucket.quotaMb),
     copies: (database ?? bucket)?.copies,
   }
 }

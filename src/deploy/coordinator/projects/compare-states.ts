@@ -13,7 +13,7 @@ import { changedSettings } from '../prepare-deployment.ts'
 import { missingReleaseText, newerDataText } from '../release-command.ts'
 import { dataAgeIn, deploymentIn, type ProjectState } from './project-state.ts'
 import type { Revision } from './project-store.ts'
-import { publicationText } from '../../../base/services/buckets.ts'
+import { publicationText, quotaText } from '../../../base/services/buckets.ts'
 
 export interface ComparisonContext {
   artifacts: Pick<OrchestratorArtifacts, 'get'>
@@ -245,7 +245,7 @@ function summaryOf(deployment: Deployment, context: ComparisonContext): string {
 
 function bucketSummary({ access, copies, quotaMb }: NonNullable<Deployment['bucket']>): string {
   const kind = access === 'public' ? 'public bucket, which anyone can read' : 'private bucket'
-  return [kind, copies && `${copies} copies`, quotaMb && `up to ${quotaMb} MB`].filter(Boolean).join(', ')
+  return [kind, copies && `${copies} copies`, quotaMb && `up to ${quotaText(quotaMb)}`].filter(Boolean).join(', ')
 }
 
 /** Says whether a service's release command runs, and warns if its code and its data will not match. */

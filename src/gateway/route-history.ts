@@ -64,8 +64,9 @@ export class RouteHistory {
       }
       const slot = slots.get(beganMs) ?? new Map<string, RouteTable>()
       slots.set(beganMs, slot)
+      const isLatest = slots === this.#latest.slots
       for (const [host, routes] of report.filter(([each]) => this.#hosts.has(each))) {
-        const table = slot.get(host) ?? new RouteTable({ keepsClients: slots === this.#latest.slots })
+        const table = slot.get(host) ?? new RouteTable({ keepsClients: isLatest, keepsPercentiles: !isLatest })
         slot.set(host, table)
         table.add(routes)
       }

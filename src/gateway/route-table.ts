@@ -1,3 +1,4 @@
+import { addHistogram } from '../base/duration-histogram.ts'
 import { noRouteTraffic, OTHER_ROUTES, type RouteCounts, type RouteTraffic } from './contract/route-traffic.ts'
 import { addFailedClient } from './failed-clients.ts'
 
@@ -13,9 +14,11 @@ export class RouteTable {
   successes = 0
   readonly #routes = new Map<string, RouteTraffic>()
   readonly #keepsClients: boolean
+  readonly #keepsPercentiles: boolean
 
-  constructor({ keepsClients = false } = {}) {
+  constructor({ keepsClients = false, keepsPercentiles = true } = {}) {
     this.#keepsClients = keepsClients
+    this.#keepsPercentiles = keepsPercentiles
   }
 
   get size(): number {
@@ -74,6 +77,7 @@ export class RouteTable {
   #add(route: string, traffic: RouteTraffic): void {
     const sum = addTo(this.#routes.get(route) ?? noRouteTraffic(), traffic)
     this.#routes.set(route, sum)
+    if (this.#keepsPercentiles) addHistogram((sum.fineDurations ??= []), traffic.fineDurations)
     if (!this.#keepsClients) return
 
     for (const [client, failures] of traffic.failedClients ?? []) addFailedClient(sum, client, failures)

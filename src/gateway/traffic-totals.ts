@@ -1,3 +1,4 @@
+import { addHistogram } from '../base/duration-histogram.ts'
 import type { GatewayProcessMessage } from './contract/gateway-settings.ts'
 import { type GatewayTraffic, type HostTraffic, type CurrentTraffic, noTraffic } from './contract/host-traffic.ts'
 
@@ -35,6 +36,7 @@ function sumOf(a: HostTraffic, b: HostTraffic): HostTraffic {
     requests: both(a.requests, b.requests),
     failures: a.failures + b.failures,
     durations: both(a.durations, b.durations),
+    fineDurations: addHistogram([...(a.fineDurations ?? [])], b.fineDurations),
     durationMsTotal: a.durationMsTotal + b.durationMsTotal,
     receivedBytes: a.receivedBytes + b.receivedBytes,
     sentBytes: a.sentBytes + b.sentBytes,

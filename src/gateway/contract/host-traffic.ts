@@ -1,7 +1,9 @@
+import type { DurationHistogram } from '../../base/duration-histogram.ts'
+
 /** Classes of status codes, by their first digit. */
 export const STATUS_CLASSES = ['1xx', '2xx', '3xx', '4xx', '5xx'] as const
 
-/** Upper bounds of the time-to-first-byte histogram, in milliseconds. The last bucket is unbounded. */
+/** Upper bounds of the time-to-first-byte histogram that Prometheus, OpenTelemetry and older releases get. */
 export const RESPONSE_BOUNDS_MS: readonly number[] = [
   1,
   5,
@@ -19,7 +21,7 @@ export const RESPONSE_BOUNDS_MS: readonly number[] = [
   Infinity,
 ]
 
-/** One gateway's counters for one host. The size is fixed. */
+/** One gateway's counters for one host. The size is bounded. */
 export interface HostTraffic {
   /** Completed requests, in the order of {@link STATUS_CLASSES}. A client that disconnects before the response counts as 4xx. */
   requests: number[]
@@ -27,6 +29,8 @@ export interface HostTraffic {
   failures: number
   /** Histogram of the time to first byte. The buckets are defined by {@link RESPONSE_BOUNDS_MS}. */
   durations: number[]
+  /** The same times, for percentiles. Absent before 3.19. */
+  fineDurations?: DurationHistogram
   durationMsTotal: number
   /** Bytes of request bodies and WebSocket data. */
   receivedBytes: number

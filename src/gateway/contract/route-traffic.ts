@@ -1,3 +1,4 @@
+import type { DurationHistogram } from '../../base/duration-histogram.ts'
 import { RESPONSE_BOUNDS_MS } from './host-traffic.ts'
 
 /** Counters of the requests with one method and path pattern, such as `GET /orders/:id`. */
@@ -9,6 +10,8 @@ export interface RouteTraffic {
   durationMsTotal: number
   /** Histogram of the time to first byte. The buckets are defined by {@link RESPONSE_BOUNDS_MS}. */
   durations: number[]
+  /** The same times, for percentiles. Absent before 3.19. */
+  fineDurations?: DurationHistogram | undefined
   /** Who got the failures, by IPv4 address or IPv6 prefix. It may be incomplete, and is absent before 3.16. */
   failedClients?: [client: string, failures: number][] | undefined
 }

@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { isDurationHistogram } from '../../base/duration-histogram.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { GatewayAdmin } from '../contract/gateway-admin.ts'
 import { addFailedClient } from '../failed-clients.ts'
@@ -13,7 +14,13 @@ import {
 } from '../contract/route-traffic.ts'
 
 const COUNT = z.number().min(0)
-const TRAFFIC = z.object({ requests: COUNT.min(1), failures: COUNT, durationMsTotal: COUNT, durations: z.array(COUNT) })
+const TRAFFIC = z.object({
+  requests: COUNT.min(1),
+  failures: COUNT,
+  durationMsTotal: COUNT,
+  durations: z.array(COUNT),
+  fineDurations: z.array(COUNT).refine(isDurationHistogram).optional(),
+})
 const RESPONSE = z.object({ spanMs: COUNT, routes: z.array(z.tuple([z.string().max(255), TRAFFIC])).max(ROUTES_MAX) })
 const SLOT = z.object({
   fromMs: z.number(),

@@ -1,5 +1,6 @@
 import type { ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
+import { addDuration } from '../../base/duration-histogram.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Host } from '../contract/gateway-admin.ts'
@@ -175,6 +176,7 @@ export class Traffic {
     add(traffic.requests, Math.min(4, Math.max(0, Math.floor(status / 100) - 1)))
     const bucket = RESPONSE_BOUNDS_MS.findIndex((upToMs) => durationMs <= upToMs)
     add(traffic.durations, bucket)
+    addDuration((traffic.fineDurations ??= []), durationMs)
     if (hasFailed) traffic.failures++
     traffic.durationMsTotal += durationMs
     traffic.receivedBytes += receivedBytes
@@ -190,6 +192,7 @@ export class Traffic {
     if (network) addFailedClient(route, network, 1)
     route.durationMsTotal += durationMs
     add(route.durations, bucket)
+    addDuration((route.fineDurations ??= []), durationMs)
     if (nodeId !== undefined) this.clients.add(host, client, request, durationMs)
     const userAgent = request.headers['user-agent']
     const common = { host, client, userAgent, service, nodeId, traceId, reason: visit.cut ?? failure }

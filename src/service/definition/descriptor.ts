@@ -1,3 +1,4 @@
+import type { DurationHistogram } from '../../base/duration-histogram.ts'
 import type { Principal, UserRole } from '../../base/cluster/identity.ts'
 import type { CallRequest, CallTarget } from '../../rpc/index.ts'
 
@@ -98,6 +99,8 @@ export interface MethodMetrics {
   durationMsTotal: number
   /** Non-cumulative histogram of call durations. The last bucket's `upToMs` is Infinity. */
   durations: readonly { upToMs: number; count: number }[]
+  /** The same durations, for percentiles. */
+  fineDurations?: DurationHistogram
 }
 
 /** Metrics that a service records itself. The number of names is bounded. */

@@ -1,3 +1,4 @@
+import { isDurationHistogram } from '../../base/duration-histogram.ts'
 import { HOSTS_MAX } from '../../gateway/contract/gateway-admin.ts'
 import { FAILURE_CAUSES } from '../../base/services/failure-cause.ts'
 import { PROBLEM_CAUSE } from './problem.ts'
@@ -184,6 +185,10 @@ const CALLS_REPORT = {
   durations: describe(
     z.array(z.tuple([z.number().min(0).nullable(), z.int().min(0)])).max(64),
     'Histogram of durations. Each pair holds the upper bound of a bucket in milliseconds (null if unbounded) and the count for that bucket alone',
+  ),
+  fine_durations: describe(
+    z.array(z.number()).refine(isDurationHistogram).optional().catch(undefined),
+    'The same durations as a flat list of pairs of a bucket and its count. Bucket N is centred on 0.01 × 2^(N/16) ms. Absent before 3.19',
   ),
 }
 

@@ -1,5 +1,9 @@
+import { addHistogram, countOf, type DurationHistogram, percentileMs } from '../../base/duration-histogram.ts'
 import { roundTo } from '../../base/text/rounded.ts'
 import type { HostReport, ServiceReport } from '../contract/dashboard-schemas.ts'
+
+/** After an upgrade, the last few requests of the older gateway process must not blur a whole day. */
+const FINE_SHARE_MIN = 0.999
 
 /** Call counts, failures and durations over an interval. */
 export interface CallSums {
@@ -7,6 +11,7 @@ export interface CallSums {
   errors: number
   /** Non-cumulative histogram, keyed by upper bound in milliseconds. The last bound is Infinity. */
   durations: Map<number, number>
+  fineDurations: DurationHistogram
   /** Calls per second. */
   callsPerS: number
   /** Failed calls per second. */
@@ -14,7 +19,7 @@ export interface CallSums {
 }
 
 export function emptySums(): CallSums {
-  return { calls: 0, errors: 0, durations: new Map(), callsPerS: 0, errorsPerS: 0 }
+  return { calls: 0, errors: 0, durations: new Map(), fineDurations: [], callsPerS: 0, errorsPerS: 0 }
 }
 
 /**
@@ -27,19 +32,29 @@ export function compactService(report: ServiceReport): CompactService {
   return { ...report, ...compactCalls(report) }
 }
 
-export function compactCalls({ calls, errors, durations }: HostReport): CompactCalls {
-  return { calls, errors, durations: durations.flatMap(([upToMs, count]) => [upToMs ?? Infinity, count]) }
+export function compactCalls({ calls, errors, durations, fine_durations }: HostReport): CompactCalls {
+  return {
+    calls,
+    errors,
+    durations: durations.flatMap(([upToMs, count]) => [upToMs ?? Infinity, count]),
+    fine_durations,
+  }
 }
 
 /** Compact form of a report's calls. */
-export type CompactCalls = Pick<CompactService, 'calls' | 'errors' | 'durations'>
+export type CompactCalls = Pick<CompactService, 'calls' | 'errors' | 'durations' | 'fine_durations'>
 
 /** Adds one node's report for an interval of `seconds`. */
-export function addCalls(sums: CallSums, { calls, errors, durations }: CompactCalls, seconds: number): void {
+export function addCalls(
+  sums: CallSums,
+  { calls, errors, durations, fine_durations }: CompactCalls,
+  seconds: number,
+): void {
   sums.calls += calls
   sums.errors += errors
   sums.callsPerS += calls / seconds
   sums.errorsPerS += errors / seconds
+  addHistogram(sums.fineDurations, fine_durations)
   for (let at = 0; at < durations.length; at += 2) {
     const bound = durations[at] as number
     const count = durations[at + 1] as number
@@ -48,23 +63,29 @@ export function addCalls(sums: CallSums, { calls, errors, durations }: CompactCa
 }
 
 /** Returns the call statistics shown on the dashboard. */
-export function callStats({ calls, errors, durations, callsPerS }: Omit<CallSums, 'errorsPerS'>) {
+export function callStats({ calls, errors, durations, fineDurations, callsPerS }: Omit<CallSums, 'errorsPerS'>) {
   return {
     calls_per_s: roundTo(callsPerS),
     error_ratio: calls === 0 ? 0 : Math.round((errors / calls) * 10_000) / 10_000,
-    p50_ms: quantileMs(durations, 0.5),
-    p99_ms: quantileMs(durations, 0.99),
+    p50_ms: quantileMs(durations, 0.5, fineDurations),
+    p99_ms: quantileMs(durations, 0.99, fineDurations),
   }
 }
 
 /**
- * Returns the `q` quantile of the durations, or null if there are no calls. Like Prometheus's histogram_quantile, it interpolates linearly
- * within a bucket. If the quantile falls in the last, unbounded bucket, it returns that bucket's lower bound.
+ * Returns the `q` quantile of the durations, or null if there are no calls. If an older release has counted some of
+ * them, `fine` is incomplete. The result is then interpolated within a wide bucket, like Prometheus's histogram_quantile.
  */
-export function quantileMs(durations: ReadonlyMap<number, number>, q: number): number | null {
+export function quantileMs(
+  durations: ReadonlyMap<number, number>,
+  q: number,
+  fine: readonly number[] = [],
+): number | null {
   const buckets = [...durations].filter(([, count]) => count > 0).sort(([a], [b]) => a - b)
   const total = buckets.reduce((sum, [, count]) => sum + count, 0)
   if (total === 0) return null
+  if (countOf(fine) >= FINE_SHARE_MIN * total) return percentileMs(fine, q) ?? null
+
   const bounds = [...durations.keys()].sort((a, b) => a - b)
   let before = 0
   for (const [upToMs, count] of buckets) {

@@ -288,7 +288,14 @@ class ReportedMetrics implements ClusterMetrics {
     const records = this.#needs.membership.get(nodeId)?.record.services ?? []
     const descriptions = new Map(records.map(({ name, description }) => [name, description]))
     const reported = Object.entries(report.services).map(([name, service]): [string, NodeService] => {
-      const { calls: _calls, errors: _errors, durations: _durations, next_start_in_ms: waitMs, ...facts } = service
+      const {
+        calls: _calls,
+        errors: _errors,
+        durations: _durations,
+        fine_durations: _fine,
+        next_start_in_ms: waitMs,
+        ...facts
+      } = service
       const sums = emptySums()
       if (isFresh) addCalls(sums, service, report.seconds)
       const common = { installed: true, description: descriptions.get(name) ?? '' }

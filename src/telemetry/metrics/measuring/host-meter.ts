@@ -1,3 +1,4 @@
+import { histogramSince } from '../../../base/duration-histogram.ts'
 import {
   RESPONSE_BOUNDS_MS,
   type GatewayTraffic,
@@ -45,6 +46,7 @@ function requestsSince(before: HostTraffic, now: HostTraffic): HostReport {
       Number.isFinite(upToMs) ? upToMs : null,
       Math.max(0, (now.durations[at] ?? 0) - (before.durations[at] ?? 0)),
     ]),
+    fine_durations: histogramSince(before.fineDurations, now.fineDurations),
   }
 }
 

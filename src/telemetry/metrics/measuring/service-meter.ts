@@ -1,3 +1,4 @@
+import { addHistogram, type DurationHistogram, histogramSince } from '../../../base/duration-histogram.ts'
 import { cutText } from '../../../base/text/cut-text.ts'
 import { causeOfOutput } from '../../../base/services/failure-cause.ts'
 import type { ServiceHost, ServiceState } from '../../../runtime/index.ts'
@@ -47,15 +48,17 @@ interface Totals {
   /** Histogram bucket counts and upper bounds. */
   counts: number[]
   bounds: number[]
+  fineDurations: DurationHistogram
 }
 
 function totalsOf(methods: readonly MethodMetrics[]): Map<string, Totals> {
   const totals = new Map<string, Totals>()
-  for (const { service, calls, errors, durations } of methods) {
+  for (const { service, calls, errors, durations, fineDurations = [] } of methods) {
     const known = totals.get(service)
     if (known) {
       known.calls += calls
       known.errors += errors
+      addHistogram(known.fineDurations, fineDurations)
       durations.forEach(({ count }, index) => {
         known.counts[index] = (known.counts[index] ?? 0) + count
       })
@@ -65,6 +68,7 @@ function totalsOf(methods: readonly MethodMetrics[]): Map<string, Totals> {
         errors,
         counts: durations.map(({ count }) => count),
         bounds: durations.map(({ upToMs }) => upToMs),
+        fineDurations: [...fineDurations],
       })
     }
   }
@@ -75,7 +79,7 @@ function totalsOf(methods: readonly MethodMetrics[]): Map<string, Totals> {
 function callsSince(
   before: Totals | undefined,
   now: Totals | undefined,
-): Pick<ServiceReport, 'calls' | 'errors' | 'durations'> {
+): Pick<ServiceReport, 'calls' | 'errors' | 'durations' | 'fine_durations'> {
   if (!now) return { calls: 0, errors: 0, durations: [] }
   const isSame = before !== undefined && before.calls <= now.calls && before.counts.length === now.counts.length
   const known = isSame ? before : undefined
@@ -86,7 +90,7 @@ function callsSince(
     const count = (now.counts[index] ?? 0) - (known?.counts[index] ?? 0)
     return [Number.isFinite(bound) ? bound : null, Math.max(0, count)]
   })
-  return { calls, errors, durations }
+  return { calls, errors, durations, fine_durations: histogramSince(known?.fineDurations, now.fineDurations) }
 }
 
 function instancesOf(service: ServiceDescription, state: ServiceState | undefined) {

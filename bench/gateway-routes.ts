@@ -3,7 +3,8 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { parseArgs } from 'node:util'
-import { RouteCounter } from '../src/gateway/process/route-counter.ts'
+import { RouteCounter, routeOf } from '../src/gateway/process/route-counter.ts'
+import { WaitCounter } from '../src/gateway/process/wait-counter.ts'
 import { RouteHistory } from '../src/gateway/route-history.ts'
 import { withCleanup } from '../test/support/cleanup.ts'
 import { askAll, summary } from './gateway.ts'
@@ -34,6 +35,7 @@ const requests = Number(values.requests)
 
 await withCleanup(async (t) => {
   const counter = new RouteCounter()
+  const waits = new WaitCounter()
   const history = new RouteHistory({ nowMs: () => performance.now() })
   history.setHosts(new Set(['shop.example']))
   const body = Buffer.alloc(1_024, 'a')
@@ -41,7 +43,11 @@ await withCleanup(async (t) => {
   let countingMs = 0
   const app = createServer(({ url = '/' }, response) => {
     const beganMs = performance.now()
-    counter.of('shop.example', 'GET', url, 200).requests++
+    const route = routeOf('GET', url)
+    const visit = { host: 'shop.example', route, service: 'shop', nodeId: 'w1', beganMs }
+    waits.began(visit)
+    counter.of('shop.example', route, 200).requests++
+    waits.ended(visit, 200, beganMs + (sent % 50))
     countingMs += Math.min(SAMPLE_MS_MAX, performance.now() - beganMs)
     response.end(body)
   }).listen(0, '127.0.0.1')
@@ -61,6 +67,7 @@ await withCleanup(async (t) => {
       const gatewayMs = cpuMs(gatewayId) - beforeMs
       const before = process.cpuUsage()
       history.add(JSON.parse(JSON.stringify(counter.take())))
+      history.addWaits(JSON.parse(JSON.stringify(waits.take(performance.now()))))
       const { user, system } = process.cpuUsage(before)
       const reportMs = (user + system) / 1_000
       if (round < 0) continue

@@ -82,7 +82,7 @@ export class GatewayProcess {
   #retry: Timer | undefined
   #failures = 0
   #crashes: { count: number; expiry: Timer } | undefined
-  readonly #traffic = new TrafficTotals()
+  readonly #traffic = new TrafficTotals(() => this.routes.slow())
   #isStarting = false
   /** Resolves once the process is accepting requests or has failed. */
   #settled = Promise.withResolvers<void>()
@@ -245,6 +245,8 @@ export class GatewayProcess {
       } else if (report.type === 'closed') free()
       else if (report.type === 'traffic') {
         this.clients.add(report.clients ?? [])
+        // Open waits are compared from one report to the next, so they must come from one process.
+        if (this.#running === running) this.routes.addWaits(report.waits ?? [])
         this.#traffic.add(report, this.#running === running)
         this.routes.add(report.routes ?? [], report.misses)
       } else {

@@ -2,6 +2,7 @@ import { type Clock, DAY_MS, HOUR_MS, MINUTE_MS } from '../base/time.ts'
 import {
   FAILING_ROUTES_MAX,
   type HostRoutes,
+  type HostWaits,
   type MissStreak,
   OTHER_ROUTES,
   type RouteCounts,
@@ -9,9 +10,14 @@ import {
   shiftStreak,
   type RouteSlot,
 } from './contract/route-traffic.ts'
+import type { SlowRoute } from './contract/slow-routes.ts'
+import { HostSlowdowns } from './slowdowns/host-slowdowns.ts'
 import { MissStreaks } from './miss-streaks.ts'
 import { ROUTES_MAX, RouteTable } from './route-table.ts'
 import { guessProject } from '../base/services/project-index.ts'
+
+/** The hosts share this many baselines, of up to 4 kB each. */
+const BASELINES_MAX = 10_000
 
 interface Tier {
   stepMs: number
@@ -31,6 +37,7 @@ export class RouteHistory {
   readonly #coarse: Tier = { stepMs: HOUR_MS, keptMs: DAY_MS, routesMax: 2_000, slots: new Map() }
   readonly #tiers = [this.#latest, this.#fine, this.#coarse]
   readonly #streaks = new Map<string, MissStreaks>()
+  readonly #slowdowns = new Map<string, HostSlowdowns>()
   /** Since when the gateway has served each host. */
   #hosts = new Map<string, number>()
   #services: ReadonlyMap<string, string | undefined> = new Map()
@@ -41,6 +48,10 @@ export class RouteHistory {
 
   /** Evicts all other hosts. @param services the service of each host */
   setHosts(hosts: ReadonlySet<string>, services: ReadonlyMap<string, string | undefined> = new Map()): void {
+    // The past of another service says nothing about the one that a host routes to now.
+    for (const host of this.#slowdowns.keys())
+      if (!hosts.has(host) || services.get(host) !== this.#services.get(host)) this.#slowdowns.delete(host)
+
     this.#services = services
     for (const host of this.#streaks.keys()) if (!hosts.has(host)) this.#streaks.delete(host)
     for (const host of this.#hosts.keys().filter((each) => !hosts.has(each)))
@@ -77,6 +88,23 @@ export class RouteHistory {
         for (const [, table] of tables) if (table.size > sizeMax) table.shrink(sizeMax)
       }
     }
+  }
+
+  addWaits(report: readonly [host: string, waits: HostWaits][]): void {
+    const nowMs = this.#clock.nowMs()
+    const waits = new Map(report)
+    for (const host of waits.keys())
+      if (this.#hosts.has(host) && !this.#slowdowns.has(host)) this.#slowdowns.set(host, new HostSlowdowns(nowMs))
+
+    const routesMax = Math.min(ROUTES_MAX, Math.ceil(BASELINES_MAX / this.#slowdowns.size))
+    for (const [host, slowdowns] of this.#slowdowns) slowdowns.add(waits.get(host) ?? [], routesMax, nowMs)
+  }
+
+  /** Returns the routes that are much slower now than in their own past. */
+  slow(): [host: string, routes: SlowRoute[]][] {
+    const nowMs = this.#clock.nowMs()
+    const all = [...this.#slowdowns].map(([host, slowdowns]): [string, SlowRoute[]] => [host, slowdowns.list(nowMs)])
+    return all.filter(([, routes]) => routes.length > 0)
   }
 
   /** Returns the counts over time of the routes that have failed most in the last hour. Times are relative to now, as clocks may differ. */

@@ -8,6 +8,11 @@ export class TrafficTotals implements GatewayTraffic {
   connections = 0
   problem: string | undefined
   crashes: string | undefined
+  readonly slowRoutes: GatewayTraffic['slowRoutes']
+
+  constructor(slowRoutes?: GatewayTraffic['slowRoutes']) {
+    this.slowRoutes = slowRoutes
+  }
 
   /** @param isCurrent whether the report is from the current process; gauges from a process that is shutting down are ignored */
   add({ connections, hosts }: Extract<GatewayProcessMessage, { type: 'traffic' }>, isCurrent: boolean): void {

@@ -113,6 +113,8 @@ export interface InstanceFacts {
   /** Resident memory. Both this field and `cpuPercent` (a percentage of one core) are undefined if the instance has no process of its own. */
   memoryBytes: number | undefined
   cpuPercent: number | undefined
+  /** The number of cores that the running instance may use, if that is limited. */
+  cpusMax?: number
   /** Time until the restart; present only in backoff. */
   startsInMs?: number
   /** Ports of an `exec` program, by their names in the manifest. */

@@ -3,7 +3,7 @@ import type { LogFields, LogLevel } from '../../base/logging/log.ts'
 import type { HostClients } from './client-traffic.ts'
 import type { GatewayPlan } from './gateway-admin.ts'
 import type { CurrentTraffic } from './host-traffic.ts'
-import type { RouteCounts, RouteMisses } from './route-traffic.ts'
+import type { HostWaits, RouteCounts, RouteMisses } from './route-traffic.ts'
 
 /** Settings of the gateway process. The node sends the full set on every change. */
 export interface GatewaySettings {
@@ -84,6 +84,7 @@ export type GatewayProcessMessage =
       type: 'traffic'
       connections: number
       hosts: [host: string, traffic: CurrentTraffic][]
+      waits?: [host: string, waits: HostWaits][]
       routes?: [host: string, routes: RouteCounts][]
       misses?: [host: string, misses: RouteMisses[]][]
       clients?: [host: string, clients: HostClients][]

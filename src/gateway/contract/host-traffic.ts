@@ -1,4 +1,5 @@
 import type { DurationHistogram } from '../../base/duration-histogram.ts'
+import type { SlowRoute } from './slow-routes.ts'
 
 /** Classes of status codes, by their first digit. */
 export const STATUS_CLASSES = ['1xx', '2xx', '3xx', '4xx', '5xx'] as const
@@ -54,6 +55,8 @@ export interface GatewayTraffic {
   crashes?: string | undefined
   /** Keyed by the host's display form, such as `shop.example/docs`. */
   hosts: ReadonlyMap<string, CurrentTraffic>
+  /** Lists the hosts that have slow routes now. */
+  slowRoutes?: (() => [host: string, routes: SlowRoute[]][]) | undefined
 }
 
 export function noTraffic(): HostTraffic {

@@ -85,6 +85,7 @@ export function runGateway(
       type: 'traffic',
       connections,
       hosts: [...traffic.take()],
+      waits: traffic.waitTimes.take(needs.clock.nowMs()),
       routes: traffic.routes.take(),
       misses: traffic.misses.take(),
       clients: traffic.clients.take(),

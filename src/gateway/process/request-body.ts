@@ -15,6 +15,8 @@ export class RequestBody extends Transform {
   readonly #idleMsMax: number
   /** Bytes received so far. */
   bytes = 0
+  /** When its last byte was received. */
+  endedMs: number | undefined
   #lastMs: number
   readonly #timer: Timer
 
@@ -32,6 +34,11 @@ export class RequestBody extends Transform {
     this.bytes += chunk.length
     if (this.bytes > this.#bytesMax) this.#fail('too-large')
     else done(null, chunk)
+  }
+
+  override _flush(done: TransformCallback): void {
+    this.endedMs = this.#clock.nowMs()
+    done()
   }
 
   override _destroy(error: Error | null, done: (error?: Error | null) => void): void {

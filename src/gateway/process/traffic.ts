@@ -14,7 +14,8 @@ import type { GatewayRequest } from './host-headers.ts'
 import { MissCounter } from './miss-counter.ts'
 import { closeEmitter, isGone, type Response } from './response-page.ts'
 import type { RequestLog } from './request-log.ts'
-import { RouteCounter } from './route-counter.ts'
+import { RouteCounter, routeOf } from './route-counter.ts'
+import { type ForwardedBody, WaitCounter } from './wait-counter.ts'
 
 /** The status that is logged if the gateway aborted the response. */
 const ABORTED = 502
@@ -27,6 +28,7 @@ const GIVE_UPS_TOLERATED = 2
 /** An in-flight request. */
 interface TrackedRequest {
   host: string
+  route: string
   /** Whether the host is deliberately serving a maintenance page. */
   isPaused: boolean
   isBucket: boolean
@@ -38,7 +40,7 @@ interface TrackedRequest {
   status?: number
   sentBytes: number
   /** The request body, with the number of bytes forwarded so far. */
-  body?: { readonly bytes: number }
+  body?: ForwardedBody
   nodeId?: NodeId
   traceId?: string
   failure?: string
@@ -51,6 +53,7 @@ type ResponseTarget = Response | Duplex
 
 /** Counts and logs the requests of each host. */
 export class Traffic {
+  readonly waitTimes = new WaitCounter()
   readonly routes = new RouteCounter()
   readonly misses = new MissCounter()
   readonly clients = new ClientCounter()
@@ -68,18 +71,20 @@ export class Traffic {
 
   /** Tracks a request until it completes. */
   began(host: Host, request: GatewayRequest, response: Response, client: string): void {
-    const visit = this.#begin(host, response, client)
+    const visit = this.#begin(host, request, response, client)
+    if (!visit.isBucket) this.waitTimes.began(visit)
     this.#countSent(visit, response as ServerResponse)
     closeEmitter(response).on('close', () => {
       const hasResponse = visit.answeredMs !== undefined && visit.cut === undefined
       const status = hasResponse ? response.statusCode : CLIENT_LEFT
+      this.waitTimes.ended(visit, status, visit.answeredMs ?? this.#clock.nowMs())
       this.#end(visit, request, { status, receivedBytes: visit.body?.bytes ?? 0 })
     })
   }
 
   /** Tracks a WebSocket until it closes. The handshake status is recorded separately by {@link responded}. */
   socketOpened(host: Host, request: GatewayRequest, socket: Duplex, client: string): void {
-    const visit = this.#begin(host, socket, client)
+    const visit = this.#begin(host, request, socket, client)
     const { bytesRead, bytesWritten } = request.socket
     socket.once('close', () => {
       visit.sentBytes = request.socket.bytesWritten - bytesWritten
@@ -96,7 +101,7 @@ export class Traffic {
   }
 
   /** Records the request body that is being forwarded to an instance. */
-  passesBody(response: ResponseTarget, body: { readonly bytes: number }): void {
+  passesBody(response: ResponseTarget, body: ForwardedBody): void {
     const visit = this.#requests.get(response)
     if (visit) visit.body = body
   }
@@ -146,9 +151,10 @@ export class Traffic {
     return taken
   }
 
-  #begin(host: Host, response: ResponseTarget, client: string): TrackedRequest {
+  #begin(host: Host, request: GatewayRequest, response: ResponseTarget, client: string): TrackedRequest {
     const visit = {
       host: formatHost(host),
+      route: routeOf(request.method ?? 'GET', request.url ?? '/'),
       isPaused: host.pause !== undefined,
       isBucket: host.bucket !== undefined,
       service: host.service,
@@ -182,7 +188,7 @@ export class Traffic {
     traffic.receivedBytes += receivedBytes
     traffic.sentBytes += sentBytes
     const { method = 'GET', url = '/' } = request
-    const route = this.routes.of(host, method, url, status, service)
+    const route = this.routes.of(host, visit.route, status, service)
     route.requests++
     if (hasFailed) route.failures++
     if (status < 400 && !hasFailed) route.successes = (route.successes ?? 0) + 1

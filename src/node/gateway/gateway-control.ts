@@ -53,7 +53,7 @@ export interface GatewayControl {
 /** @throws {ConfigError} P2P_CONFIG_INVALID if `acme.ca_file` cannot be read */
 export async function createGatewayControl(
   { node, coordinator, authority: { ca, tokenIssuer, recovery }, term: { store } }: ControlPlaneNeeds,
-  { admin: { deployments, projects }, zoneSecrets, isPreviewService, deployedBuckets }: Orchestration,
+  { admin: { deployments, projects, databases }, zoneSecrets, isPreviewService, deployedBuckets }: Orchestration,
   { config: { acme }, log, projects: { known } }: NodeOptions,
 ): Promise<GatewayControl> {
   const { identity, signer, verifier } = node
@@ -102,6 +102,10 @@ export async function createGatewayControl(
     logs: coordinator.logs,
     hosts: listHosts,
     hasFailures: (host) => coordinator.metrics.hasFailedRequests(host),
+    slowRoutes: () => coordinator.metrics.slowRoutes(),
+    dominantClient: (host) => admin.dominantClient(host),
+    cpuUse: (service) => coordinator.metrics.cpuUse(service),
+    activity: databases.activity,
     failingRoutes: (host) => admin.failingRoutes(host),
     missStreaks: (host) => admin.missStreaks(host),
   })

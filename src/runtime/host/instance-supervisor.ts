@@ -85,7 +85,7 @@ type OutcomeFacts = Pick<InstanceFacts, 'cause' | 'exitCode' | 'isComplete' | 'm
 /** What the current run uses and serves, or when the next run starts. */
 type ActivityFacts = Pick<
   InstanceFacts,
-  'startedAtMs' | 'memoryBytes' | 'cpuPercent' | 'startsInMs' | 'ports' | 'isWeb'
+  'startedAtMs' | 'memoryBytes' | 'cpuPercent' | 'cpusMax' | 'startsInMs' | 'ports' | 'isWeb'
 >
 
 /** A program that exits successfully within this time was probably meant to be a job rather than a service. */
@@ -269,6 +269,9 @@ export class InstanceSupervisor {
       memoryBytes: this.#usage?.memoryBytes,
       cpuPercent: this.#usage?.cpuPercent,
     }
+
+    const cpusMax = this.#spec.manifest.limits?.cpus
+    if (cpusMax !== undefined) facts.cpusMax = cpusMax
 
     const ports = this.#run?.ports
     if (ports && Object.keys(ports).length > 0) facts.ports = ports

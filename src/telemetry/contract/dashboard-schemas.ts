@@ -1,5 +1,6 @@
 import { isDurationHistogram } from '../../base/duration-histogram.ts'
 import { HOSTS_MAX } from '../../gateway/contract/gateway-admin.ts'
+import { SLOW_ROUTE, SLOW_ROUTES_MAX } from '../../gateway/contract/slow-routes.ts'
 import { FAILURE_CAUSES } from '../../base/services/failure-cause.ts'
 import { PROBLEM_CAUSE } from './problem.ts'
 import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
@@ -208,6 +209,10 @@ const SERVICE_REPORT = z.object({
   cause: z.enum(FAILURE_CAUSES).optional().catch(undefined),
   memory_bytes: BYTES.optional().catch(undefined),
   cpu_percent: z.number().min(0).optional().catch(undefined),
+  cpu_limit_percent: describe(
+    z.number().min(0).optional().catch(undefined),
+    'The CPU limit of each instance, as a percentage of one core',
+  ),
   next_start_in_ms: describe(
     z.number().min(0).optional().catch(undefined),
     'Time until an exited instance is restarted',
@@ -225,6 +230,10 @@ const GATEWAY_REPORT = z.object({
   problem: describe(text(500).optional(), 'Why the gateway is not accepting requests'),
   crashes: describe(text(500).optional(), 'How often the gateway process has crashed recently, and why'),
   hosts: describe(validEntries(HOST_REPORT, isHost, HOSTS_MAX), 'Requests completed during the reporting interval'),
+  slow_routes: describe(
+    validEntries(z.array(SLOW_ROUTE).max(SLOW_ROUTES_MAX), isHost, HOSTS_MAX).optional(),
+    'The routes that are much slower than in their past, keyed by host',
+  ),
 })
 export type GatewayReport = z.infer<typeof GATEWAY_REPORT>
 

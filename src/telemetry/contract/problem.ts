@@ -47,6 +47,7 @@ export const PROBLEM_CAUSE = z
     'page-failing',
     'route-failing',
     'route-regressed',
+    'slow',
     'trial-failed',
     'tasks-dead-lettered',
     'tasks-backlog',

@@ -2,6 +2,7 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline, type Membership } from '../../base/cluster/member.ts'
 import type { Clock } from '../../base/time.ts'
 import { HOSTS_MAX } from '../../gateway/contract/gateway-admin.ts'
+import type { SlowRoute } from '../../gateway/contract/slow-routes.ts'
 import type { GatewayReport, HostStats, ServicePoint } from '../contract/dashboard-schemas.ts'
 import type { HistoryRange } from '../contract/machine-metrics.ts'
 import type { Finding } from '../contract/problem.ts'
@@ -38,6 +39,7 @@ interface KnownGateway {
   problem: string | undefined
   crashes: string | undefined
   hosts: ReadonlyMap<string, CompactCalls>
+  slowRoutes: [host: string, routes: SlowRoute[]][]
   seconds: number
   receivedMs: number
 }
@@ -83,6 +85,7 @@ export class ClusterHosts {
       problem: report.problem,
       crashes: report.crashes,
       hosts: new Map(reported.map(([host, calls]) => [host, compactCalls(calls)])),
+      slowRoutes: Object.entries(report.slow_routes ?? {}),
       seconds,
       receivedMs: this.#clock.nowMs(),
     })
@@ -135,6 +138,15 @@ export class ClusterHosts {
     return this.#recent.of(host, this.#clock.wallMs()).failures > 0
   }
 
+  slowRoutes(): Map<string, SlowRoute[]> {
+    const all = new Map<string, SlowRoute[]>()
+    for (const { slowRoutes, receivedMs } of this.#gateways.values()) {
+      if (this.#clock.nowMs() - receivedMs >= FRESH_MS) continue
+      for (const [host, routes] of slowRoutes) all.set(host, [...(all.get(host) ?? []), ...routes])
+    }
+    return all
+  }
+
   findings(running: Running): Finding[] {
     return routingProblems(this.#facts(running))
   }
@@ -166,7 +178,7 @@ export class ClusterHosts {
       instances: host.service === undefined ? undefined : instancesOf(host.service),
       recent: this.#recent.of(host.host, nowMs),
     }))
-    const sites = new Map(this.#routing.siteProblems?.().map((finding) => [finding.host, finding]))
+    const sites = Map.groupBy(this.#routing.siteProblems?.() ?? [], ({ host }) => host)
     return { nowMs, gateways, hosts, sites }
   }
 

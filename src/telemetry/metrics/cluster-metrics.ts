@@ -1,6 +1,8 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Membership } from '../../base/cluster/member.ts'
 import { isoTime } from '../../base/time.ts'
+import type { SlowRoute } from '../../gateway/contract/slow-routes.ts'
+import type { CpuUse } from '../problems/slow-causes.ts'
 import type { DashboardSource, MachineReading } from '../contract/dashboard-source.ts'
 import type {
   CallEdge,
@@ -40,6 +42,10 @@ export interface ClusterMetrics extends DashboardSource {
   hasFailedRequests(host: string): boolean
   /** For each service that has a host, whether it has had requests in the last few minutes. */
   visits(): Map<string, boolean>
+  /** Returns the slow routes of each host. A route appears once for each gateway that finds it slow. */
+  slowRoutes(): ReadonlyMap<string, readonly SlowRoute[]>
+  /** Returns a service's latest CPU use on each node that has measured it. */
+  cpuUse(service: string): CpuUse[]
   /** Records a node's report. @returns false if the report was discarded because the maximum number of nodes has been reached */
   report(nodeId: NodeId, report: MetricsReport): boolean
   /** Deletes the history of one node, or of all nodes and services, including persisted history. @returns the number of nodes cleared */
@@ -261,6 +267,20 @@ class ReportedMetrics implements ClusterMetrics {
     return this.#hosts.hasFailures(host)
   }
 
+  slowRoutes(): ReadonlyMap<string, readonly SlowRoute[]> {
+    return this.#hosts.slowRoutes()
+  }
+
+  cpuUse(service: string): CpuUse[] {
+    return this.#nodes.alive().flatMap((known): CpuUse[] => {
+      const { nodeId, report } = known
+      const { running = 0, cpu_percent: percent, cpu_limit_percent: limitPercent } = report.services[service] ?? {}
+      if (running === 0 || percent === undefined || !this.#nodes.isFresh(known)) return []
+
+      return [{ service, nodeId, percent: percent / running, limitPercent, machine: report.metrics }]
+    })
+  }
+
   calls(): CallEdge[] {
     const fresh = this.#nodes.alive().filter((known) => this.#nodes.isFresh(known))
     return fresh.flatMap(({ nodeId: to, report }) =>
@@ -293,6 +313,7 @@ class ReportedMetrics implements ClusterMetrics {
         errors: _errors,
         durations: _durations,
         fine_durations: _fine,
+        cpu_limit_percent: _limit,
         next_start_in_ms: waitMs,
         ...facts
       } = service

@@ -116,6 +116,10 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   ],
   'route-failing': ['errors', 'Read the log: p2p logs {service}'],
   'route-regressed': ['deploy', 'Go back to the previous version: p2p rollback {service}'],
+  slow: [
+    'errors',
+    'The app may be waiting for something that it calls, so read its log: p2p logs {service}. For the time of each request: p2p logs --host {host}',
+  ],
   'trial-failed': ['deploy', 'Read the latest logs: p2p logs {service}'],
   'tasks-dead-lettered': [
     'tasks',

@@ -21,8 +21,8 @@ export interface RoutingFacts {
   nowMs: number
   gateways: readonly GatewayProblemFacts[]
   hosts: readonly HostFacts[]
-  /** The failing page or route of each host, if one is known. */
-  sites?: ReadonlyMap<string | undefined, Finding>
+  /** The failing or slow pages and routes of each host, the most telling first. */
+  sites?: ReadonlyMap<string | undefined, readonly Finding[]>
 }
 
 export interface GatewayProblemFacts extends Pick<GatewayTraffic, 'problem' | 'crashes'> {
@@ -51,7 +51,7 @@ export interface HostFacts {
 /** Lists the problems that stop clients from reaching a service. */
 export function routingProblems({ nowMs, gateways, hosts, sites }: RoutingFacts): Finding[] {
   return [
-    ...(sites?.values() ?? []),
+    ...[...(sites?.values() ?? [])].flat(),
     ...gateways.flatMap((gateway): Finding[] => {
       const found = gatewayProblem(gateway, gateways, hosts)
       if (!found) return []
@@ -72,6 +72,7 @@ const TROUBLES: Partial<Record<ProblemCause, NonNullable<HostStats['trouble']>['
   'page-failing': 'requests',
   'route-failing': 'requests',
   'route-regressed': 'requests',
+  slow: 'requests',
   'gateway-crashed': 'crash',
   'host-certificate': 'certificate',
   'certificate-pending': 'certificate',
@@ -85,7 +86,7 @@ export function hostState(
   if (host.isPaused) return { state: 'paused' }
   const own = hostProblem(host, gateways)
   const found =
-    (own && own.cause !== 'requests-failing' ? own : (sites?.get(host.host) ?? own)) ??
+    (own && own.cause !== 'requests-failing' ? own : (sites?.get(host.host)?.[0] ?? own)) ??
     gateways.map(crashProblem).find((crash) => crash !== undefined) ??
     certificateProblem(host, nowMs)
   if (!found) return { state: 'well' }
@@ -187,7 +188,14 @@ function hostProblem(facts: HostFacts, gateways: readonly GatewayProblemFacts[])
     ...about,
     ...ofService,
     ...(ofService && {
-      causedBy: [...ofService.causedBy, `page/${host}`, `regression/${host}`, `route/${host}`, `hanging/${host}`],
+      causedBy: [
+        ...ofService.causedBy,
+        `page/${host}`,
+        `regression/${host}`,
+        `route/${host}`,
+        `hanging/${host}`,
+        `slow/${host}`,
+      ],
     }),
     cause: 'requests-failing',
     severity: isMost ? 'error' : 'warning',

@@ -7,6 +7,7 @@ import type { DeploymentStatus } from '../../deploy/contract/deployment.ts'
 import type { Projects } from '../../deploy/contract/project.ts'
 import { TRIAL_MS } from '../../deploy/contract/trial.ts'
 import type { MissStreak, RouteSlot } from '../../gateway/contract/route-traffic.ts'
+import type { SlowRoute } from '../../gateway/contract/slow-routes.ts'
 import type { LogReader } from '../contract/log-line.ts'
 import type { Finding } from '../contract/problem.ts'
 import type { HostFacts } from './host-problems.ts'
@@ -15,14 +16,16 @@ import { findNewError } from './new-error.ts'
 import { type RecentChange, neededBy, RecentChanges } from './recent-changes.ts'
 import { affectsSeveralClients, blameRoute, type RouteBlame } from './route-blame.ts'
 import { hasRecovered } from './route-verdict.ts'
+import { SlowHosts, type SlowHostsNeeds, type SlowSite, type SlowVerdict } from './slow-hosts.ts'
 import { alternativeText, sentence } from './wording.ts'
 
 const POLL_MS = 3_000
 /** Hosts whose routes are examined in one round. The others get their turn in the next. */
 const HOSTS_PER_ROUND = 10
 const ROUTES_NAMED_MAX = 3
+const WAITS_FADE_MS = 20_000
 
-export interface SiteWatchNeeds {
+export interface SiteWatchNeeds extends SlowHostsNeeds {
   clock: Clock
   log: Logger
   logs: Pick<LogReader, 'query'>
@@ -31,6 +34,7 @@ export interface SiteWatchNeeds {
   hasFailures(host: string): boolean
   failingRoutes(host: string): Promise<ReadonlyMap<string, readonly RouteSlot[]>>
   missStreaks(host: string): Promise<readonly MissStreak[]>
+  slowRoutes(): ReadonlyMap<string, readonly SlowRoute[]>
   deployments: { list(services?: readonly string[]): readonly DeploymentStatus[] }
   projects: Pick<Projects, 'get' | 'trials'>
 }
@@ -58,7 +62,7 @@ interface FailingHost {
   finding: Finding
 }
 
-/** Reports the sites that return errors although their instances are healthy: from the page checks, and from the gateways' counts by route. */
+/** Reports the sites that are slow or return errors although their instances are healthy: from the page checks, and from the gateways' counts by route. */
 export class SiteWatch implements Component {
   readonly name = 'site watch'
   readonly changes: RecentChanges
@@ -67,6 +71,7 @@ export class SiteWatch implements Component {
   readonly #needs: SiteWatchNeeds
   readonly #failing = new Map<string, FailingHost>()
   readonly #missProblems = new Map<string, Finding>()
+  readonly #slow: SlowHosts
   #turn = 0
   #missTurn = 0
   #missRound: Promise<void> | undefined
@@ -76,6 +81,7 @@ export class SiteWatch implements Component {
   constructor(needs: SiteWatchNeeds) {
     this.#needs = needs
     this.changes = new RecentChanges(needs)
+    this.#slow = new SlowHosts(needs, this.changes)
   }
 
   async start(): Promise<void> {
@@ -105,7 +111,13 @@ export class SiteWatch implements Component {
         this.#failing.get(host)?.finding,
         this.#missProblems.get(host),
       ]
-      return found.find((each) => each?.severity === 'error') ?? found.find(Boolean) ?? []
+      const failure = found.find((each) => each?.severity === 'error') ?? found.find(Boolean)
+      const slow = this.#slow.verdictOf(host)
+      if (!slow || !status) return failure ?? []
+
+      const [failingRoute] = this.#failing.get(host)?.verdicts.keys() ?? []
+      const finding = { ...about(host, status), ...slow.finding }
+      return failure ? relateToSlowness(failure, failingRoute, { ...slow, finding }) : finding
     })
   }
 
@@ -137,6 +149,8 @@ export class SiteWatch implements Component {
     const hosts = this.#needs.hosts().filter(({ service }) => service !== undefined)
     for (const host of this.#failing.keys()) if (!hosts.some((each) => each.host === host)) this.#failing.delete(host)
 
+    this.#slow.examine(this.#slowSites(hosts, statuses))
+
     // Trials do not depend on misses, so they do not wait for a gateway that is slow to report them.
     this.#missRound ??= this.#examineMisses(hosts, statuses)
       .catch((error: unknown) => this.#logFailure(error))
@@ -153,6 +167,21 @@ export class SiteWatch implements Component {
     await Promise.all(due.slice(this.#turn, this.#turn + HOSTS_PER_ROUND).map(examine))
 
     await this.onRound?.(statuses)
+  }
+
+  #slowSites(hosts: ReturnType<SiteWatchNeeds['hosts']>, statuses: Statuses): SlowSite[] {
+    const slow = this.#needs.slowRoutes()
+    const nowMs = this.#needs.clock.wallMs()
+    return hosts.flatMap(({ host, service = '' }) => {
+      const routes = slow.get(host)
+      const status = statuses.get(service)
+      if (!routes || !status) return []
+
+      // An outage is a problem of its own, and its waits take a while to fade.
+      const { behind, own } = servicesBehind(status, statuses)
+      if (nowMs < this.changes.outageMs(behind) + WAITS_FADE_MS) return []
+      return { host, status, routes, own: [...new Set(own)] }
+    })
   }
 
   #logFailure(error: unknown): void {
@@ -238,8 +267,20 @@ function servicesBehind(status: DeploymentStatus, statuses: Statuses): { behind:
 
 function about(host: string, status: DeploymentStatus): Pick<Finding, 'host' | 'service' | 'brief' | 'causedBy'> {
   const { service } = status.deployment
-  const causedBy = [service, ...neededBy(status), `${service}/ends`, `${service}/uses`].map((id) => `service/${id}`)
+  const causedBy = [service, ...neededBy(status), `${service}/ends`, `${service}/uses`, `${service}/hung`].map(
+    (id) => `service/${id}`,
+  )
   return { host, service, brief: 'is returning errors', causedBy }
+}
+
+/** Visitors who give up count as failures, so a slow route may also be failing. Returns the explanation first. */
+function relateToSlowness(failure: Finding, failingRoute: string | undefined, slow: SlowVerdict): Finding[] {
+  const isSameRoute = failure.id.startsWith('hanging/') || slow.routes.includes(failingRoute ?? '')
+  if (!isSameRoute) return [failure, slow.finding]
+
+  const knowsMore = failure.cause === 'route-regressed' && !slow.hasCause
+  const [cause, effect] = knowsMore ? [failure, slow.finding] : [slow.finding, failure]
+  return [cause, { ...effect, causedBy: [...(effect.causedBy ?? []), cause.id] }]
 }
 
 function pageProblem(

@@ -10,3 +10,9 @@ export { spanInWords as spanText } from '../../base/text/relative-time.ts'
 export function alternativeText(change: { label: string } | undefined): string[] {
   return change ? [`The cause may also be ${change.label}, which ran too briefly to tell`] : []
 }
+
+/** Formats a measured duration as `3 ms`, `1.4 s` or `12 s`. */
+export function waitText(ms: number): string {
+  if (ms < 1_000) return `${Number(ms.toPrecision(2))} ms`
+  return `${Number((ms / 1_000).toFixed(ms < 10_000 ? 1 : 0))} s`
+}

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { DAY_MS, HOUR_MS } from '../../../src/base/time.ts'
 import type { RouteCounts } from '../../../src/gateway/contract/route-traffic.ts'
 import { collectRoutes } from '../../../src/gateway/coordinator/collect-routes.ts'
-import { pathPattern, RouteCounter } from '../../../src/gateway/process/route-counter.ts'
+import { pathPattern, RouteCounter, routeOf } from '../../../src/gateway/process/route-counter.ts'
 import { RouteHistory } from '../../../src/gateway/route-history.ts'
 import { fc } from '../../support/fast-check.ts'
 
@@ -20,7 +20,7 @@ function gateway(hosts = ['shop']) {
   return {
     history,
     request: (url: string, status = 200, host = 'shop'): void => {
-      const route = counter.of(host, 'GET', url, status)
+      const route = counter.of(host, routeOf('GET', url), status)
       route.requests++
       if (status >= 500) route.failures++
     },

@@ -262,7 +262,7 @@ eachFlood('a gateway lists the quiet project’s routes', ({ owners }) => {
     for (const [host, service] of [...services].slice(report * 4))
       times(
         service === 'shop-web' ? 80 : 100,
-        (at) => counter.of(host, 'GET', `/${word(at)}/${word(at)}`, 200, service).requests++,
+        (at) => counter.of(host, `GET /${word(at)}/${word(at)}`, 200, service).requests++,
       )
     history.add(counter.take())
   }

@@ -126,16 +126,18 @@ function useFixes({ service, cause, since, remedy }: Problem, status: ApiDeploym
   // If the coordinator has named the change to undo, a rollback of the service may be the wrong step.
   const knowsChange =
     cause === 'trial-failed' || splitAdvice(remedy).some((part) => typeof part !== 'string' && part.verb === 'undo')
-  const deploy = useDeployBefore(mayRestartHelp && !knowsChange ? status : undefined, since)
+  // The coordinator has already weighed a recent deploy against the other causes of a slow site.
+  const mayBlameDeploy = mayRestartHelp && !knowsChange && cause !== 'slow'
+  const deploy = useDeployBefore(mayBlameDeploy ? status : undefined, since)
   const isOperator = useMayOperate({ service })
   const owner = useProjects().data?.find(({ services }) => services.includes(service ?? ''))
 
   const rollsBackOwner = isOperator && owner !== undefined && advisesRollback(remedy, owner.name)
   const suggestsRollback = rollsBackOwner || deploy !== undefined
 
-  // The instances of a site that returns errors are healthy, so nothing suggests that a restart helps.
-  const returnsErrors = cause === 'route-failing' || cause === 'page-failing'
-  const suggestsRestart = !suggestsRollback && !returnsErrors && !knowsChange
+  // The instances of a site that is slow or returns errors are healthy, so nothing suggests that a restart helps.
+  const isOfRequests = cause === 'route-failing' || cause === 'page-failing' || cause === 'slow'
+  const suggestsRestart = !suggestsRollback && !isOfRequests && !knowsChange
 
   const hasSuggestion = isOperator && mayRestartHelp && (suggestsRestart || suggestsRollback)
   return { mayRestartHelp, deploy, owner, rollsBackOwner, suggestsRestart, hasSuggestion }

@@ -7,6 +7,9 @@ import {
 } from '../../../gateway/contract/host-traffic.ts'
 import type { GatewayReport, HostReport } from '../../contract/dashboard-schemas.ts'
 
+/** Keeps the report small if a saturated machine slows every site down. */
+const SLOW_HOSTS_MAX = 200
+
 /** Reports the requests that this node's gateway has handled since the previous call. */
 export class HostMeter {
   readonly #traffic: () => GatewayTraffic | undefined
@@ -26,11 +29,13 @@ export class HostMeter {
     })
     this.#before = new Map(traffic.hosts)
     const { connections, problem, crashes } = traffic
+    const slow = traffic.slowRoutes?.().slice(0, SLOW_HOSTS_MAX) ?? []
     return {
       connections,
       ...(problem !== undefined && { problem }),
       ...(crashes !== undefined && { crashes }),
       hosts: Object.fromEntries(hosts),
+      ...(slow.length > 0 && { slow_routes: Object.fromEntries(slow) }),
     }
   }
 }

@@ -123,6 +123,7 @@ function instancesOf(service: ServiceDescription, state: ServiceState | undefine
   const starting = instances.filter((instance) => instance.state === 'starting' && instance.restarts === 0)
   const memory = instances.flatMap(({ memoryBytes }) => memoryBytes ?? [])
   const cpu = instances.flatMap(({ cpuPercent }) => cpuPercent ?? [])
+  const cpusMax = running[0]?.cpusMax
   const waits = instances.flatMap(({ startsInMs }) => startsInMs ?? [])
   return {
     ...common,
@@ -133,6 +134,7 @@ function instancesOf(service: ServiceDescription, state: ServiceState | undefine
     restarts: instances.reduce((sum, { restarts }) => sum + restarts, 0),
     ...(waits.length > 0 && { next_start_in_ms: Math.round(Math.min(...waits)) }),
     ...(memory.length > 0 && { memory_bytes: memory.reduce((sum, bytes) => sum + bytes, 0) }),
+    ...(cpusMax !== undefined && { cpu_limit_percent: 100 * cpusMax }),
     ...(cpu.length > 0 && { cpu_percent: Math.round(cpu.reduce((sum, percent) => sum + percent, 0) * 100) / 100 }),
   }
 }

@@ -94,6 +94,7 @@ function knownObstacle({ name, figures: { state, trouble }, findings }: HostWhyF
     cause: { code, text, remedy },
     ...(what === 'crash' && { summary: `${name} is responding, but its gateway was restarted` }),
     ...(what === 'requests' && { summary: `${isDown ? 'Most' : 'Some'} requests to ${name} are failing` }),
+    ...(code === 'slow' && { summary: `${name} is slow` }),
   }
 }
 

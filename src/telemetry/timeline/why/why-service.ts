@@ -39,8 +39,8 @@ const AFTER_TIMEOUT_MS = 5_000
 /** By then, the standbys follow the new primary. */
 const AFTER_SWITCHOVER_MS = 10_000
 
-/** Instances that return errors to visitors are not called healthy. */
-const SITE_CAUSES = new Set<Problem['cause']>(['page-failing', 'route-failing', 'route-regressed'])
+/** Instances that return errors to visitors, or keep them waiting, are not called healthy. */
+const SITE_CAUSES = new Set<Problem['cause']>(['page-failing', 'route-failing', 'route-regressed', 'slow'])
 
 /** Presents a service's problems, with the events and log lines that led to them. */
 export function whyService(facts: ServiceWhyFacts): WhyAnswer {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { collectFailingRoutes } from '../../../../src/gateway/coordinator/collect-routes.ts'
-import { RouteCounter } from '../../../../src/gateway/process/route-counter.ts'
+import { RouteCounter, routeOf } from '../../../../src/gateway/process/route-counter.ts'
 import { RouteHistory } from '../../../../src/gateway/route-history.ts'
 import { judgeRoute } from '../../../../src/telemetry/problems/route-verdict.ts'
 import { SimulatedRandom } from '../../../../src/testing/index.ts'
@@ -47,7 +47,7 @@ async function simulate(seed: number, brokenShare: number) {
   const history = new RouteHistory({ nowMs: () => nowMs })
   history.setHosts(new Set([HOST]))
   const count = (path: string, status: number) => {
-    const route = counter.of(HOST, 'GET', path, status)
+    const route = counter.of(HOST, routeOf('GET', path), status)
     route.requests++
     route.failures += Number(status >= 500)
     if (status >= 500) failedMs = nowMs

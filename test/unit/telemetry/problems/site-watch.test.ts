@@ -16,6 +16,7 @@ async function remedyOf(route: string, more: { status?: object; deployment?: obj
     log: silentLogger,
     logs: { query: async () => ({ lines }) },
     hosts: () => [{ host: 'paste.example', service: 'paste' }],
+    slowRoutes: () => new Map(),
     hasFailures: () => true,
     failingRoutes: async () => new Map([[route, [slot]]]),
     deployments: { list: () => [status] },

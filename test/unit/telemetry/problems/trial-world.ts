@@ -9,11 +9,13 @@ import { projectTrials, trialStatus } from '../../../../src/deploy/coordinator/t
 import { collectFailingRoutes, collectMissStreaks } from '../../../../src/gateway/coordinator/collect-routes.ts'
 import { addFailedClient, clientNetwork } from '../../../../src/gateway/failed-clients.ts'
 import { RequestLog } from '../../../../src/gateway/process/request-log.ts'
+import { routeOf } from '../../../../src/gateway/process/route-counter.ts'
 import { Traffic } from '../../../../src/gateway/process/traffic.ts'
 import { RouteHistory } from '../../../../src/gateway/route-history.ts'
 import type { LogLine } from '../../../../src/telemetry/contract/log-line.ts'
 import { ClusterProblems, type ClusterProblemsNeeds } from '../../../../src/telemetry/problems/cluster-problems.ts'
 import { SiteWatch, type SiteWatchNeeds } from '../../../../src/telemetry/problems/site-watch.ts'
+import type { SlowEvidence } from '../../../../src/telemetry/problems/slow-causes.ts'
 import { Trials } from '../../../../src/telemetry/problems/trials.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 
@@ -28,6 +30,8 @@ export class TrialWorld {
   readonly undone: number[] = []
   undoError: Error | undefined
   isDatabaseDown = false
+  /** What the leader finds out when it asks why the site is slow. */
+  evidence: SlowEvidence = { databases: [], client: undefined, cpu: [] }
   sites!: SiteWatch
   trials!: Trials
   #problems!: ClusterProblems
@@ -82,6 +86,13 @@ export class TrialWorld {
       hasFailures: () => clock.nowMs() - this.#failedMs < 70_000,
       failingRoutes: () => collectFailingRoutes(['g'], askGateway, () => clock.wallMs()),
       missStreaks: () => collectMissStreaks(['g'], askForStreaks, () => clock.wallMs()),
+      slowRoutes: () => new Map(this.#routes.slow()),
+      dominantClient: async () => this.evidence.client,
+      cpuUse: (service: string) => this.evidence.cpu.filter((use) => use.service === service),
+      activity: {
+        supports: (service: string) => this.evidence.databases.some((each) => each.service === service),
+        read: async () => this.evidence.databases[0]?.activity ?? new Promise(() => {}),
+      },
       deployments: { list: () => ['web', 'worker', 'db'].map((service) => this.#statusOf(service)) },
       projects: { trials, get: () => undefined },
     } as unknown as SiteWatchNeeds)
@@ -123,7 +134,7 @@ export class TrialWorld {
   }
 
   request(path: string, status: number, address: string): void {
-    const route = this.traffic.routes.of(HOST, 'GET', path, status)
+    const route = this.traffic.routes.of(HOST, routeOf('GET', path), status)
     route.requests++
     if (status < 500) return
 
@@ -156,6 +167,14 @@ export class TrialWorld {
       act?.(passedS)
       this.#routes.add(this.traffic.routes.take(), this.traffic.misses.take())
     }
+  }
+
+  /** Passes on everything that the gateway process has counted, as it does every 2 s. */
+  report(): void {
+    const { traffic, clock } = this
+    if (traffic.take().get(HOST)?.failures) this.#failedMs = clock.nowMs()
+    this.#routes.addWaits(traffic.waitTimes.take(clock.nowMs()))
+    this.#routes.add(traffic.routes.take(), traffic.misses.take())
   }
 
   #statusOf(service: string): object {

@@ -9,6 +9,7 @@ import { httpRegions } from './http.ts'
 import { withRegions } from './markdown.ts'
 import { projectJsonSchema } from './project-schema.ts'
 import { manifestRegions, projectFileRegions } from './service-files.ts'
+import { limitRegions } from './limits.ts'
 
 const root = resolve(import.meta.dirname, '../..')
 
@@ -17,6 +18,7 @@ const PAGES = {
   'docs/reference/configuration.md': configurationRegions,
   'docs/reference/errors.md': errorRegions,
   'docs/reference/http.md': httpRegions,
+  'docs/reference/limits.md': limitRegions,
   'docs/reference/manifest.md': manifestRegions,
   'docs/reference/project-file.md': projectFileRegions,
 }

@@ -10,3 +10,4 @@ export { type ControlRequest, createNodeControl, type NodeControl } from './node
 export { startOrder } from './plan/dependencies.ts'
 export { DEPLOYMENT_DEFAULTS } from './deployment-defaults.ts'
 export { deploymentsIn } from './model.ts'
+export { compress, decompress, largeJsonWrites, readLargeJson } from './large-json.ts'

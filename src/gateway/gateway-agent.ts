@@ -19,6 +19,7 @@ import { PlanStore, type PlanStoreNeeds } from './plan-store.ts'
 import { forwardOwnGateway, type TunnelForwarderNeeds } from './tunnel/tunnel-forwarder.ts'
 import type { TunnelServer } from './tunnel/tunnel-server.ts'
 import { parseTarget } from './tunnel/tunnel-target.ts'
+import { decodePlan, encodePlan } from './plan-message.ts'
 
 const RETRY_MS = 5_000
 
@@ -58,7 +59,7 @@ class GatewayAgent implements Component {
   #isOutdated = false
   #storeProblem: string | undefined
   #retry: Timer | undefined
-  #sent: string | undefined
+  #sent: { plan: GatewayPlan | undefined; rest: string } | undefined
   #unsubscribe: (() => void)[] = []
 
   constructor(needs: GatewayAgentNeeds, options: GatewayAgentOptions) {
@@ -78,9 +79,7 @@ class GatewayAgent implements Component {
           params: z.strictObject({ plan: z.string().nullable() }),
           handler: async ({ plan }, { caller }) => {
             requireLeader(caller, 'gateway/take_plan', 'front_door', needs.membership)
-            await this.#changes.run(() =>
-              this.#applyPlan(plan === null ? undefined : (JSON.parse(plan) as GatewayPlan)),
-            )
+            await this.#changes.run(async () => this.#applyPlan(plan === null ? undefined : await decodePlan(plan)))
             if (plan === null) await this.#needs.process.ended
             const unsaved = this.#storeProblem !== undefined && { storeProblem: this.#storeProblem }
             return this.#plan && !this.#plan.isDrained
@@ -93,10 +92,10 @@ class GatewayAgent implements Component {
           public: true,
           requiredRole: 'admin',
           params: z.strictObject({}),
-          handler: (_params, { caller }) => {
+          handler: async (_params, { caller }) => {
             requireLeader(caller, 'gateway/get_plan', 'front_door', needs.membership)
             return {
-              plan: this.#plan ? JSON.stringify(this.#plan) : null,
+              plan: this.#plan ? await encodePlan(this.#plan) : null,
               ...(this.#isOutdated && { isOutdated: true }),
             }
           },
@@ -217,9 +216,10 @@ class GatewayAgent implements Component {
     const isRestored = (this.#plan?.recovery ?? 0) < this.#needs.recovery.backupNumber
     const isCurrent = !isRestored && !this.#isOutdated
     const settings = this.#plan && !this.#plan.isDrained && isCurrent ? this.#settings(this.#plan) : undefined
-    const text = settings ? JSON.stringify(settings) : ''
-    if (text === this.#sent) return
-    this.#sent = text
+    // The plan can have megabytes, and is replaced rather than changed.
+    const rest = JSON.stringify({ ...settings, plan: undefined })
+    if (rest === this.#sent?.rest && settings?.plan === this.#sent.plan) return
+    this.#sent = { plan: settings?.plan, rest }
     this.#needs.process.applySettings(settings)
   }
 
@@ -228,15 +228,17 @@ class GatewayAgent implements Component {
     const alive = members.filter(isOnline)
     const hasLostAll = alive.length <= 1 && members.some(({ status }) => status === 'dead')
     const { host, port } = this.#needs.transport.address()
-    const nodesOf = (service: string): ServiceNode[] =>
-      alive.flatMap(({ record: { nodeId, addresses: announced, services } }) => {
-        // A machine without a network advertises no address but can still reach itself.
-        const isAlone = announced.length === 0 && nodeId === plan.gateway.nodeId
-        const addresses = isAlone ? [`127.0.0.1:${port}`] : announced
-        if (service === DASHBOARD) return nodeId === plan.signIn?.coordinator ? { nodeId, addresses, version: '' } : []
-        const record = services.find(({ name, health }) => name === service && TAKES_REQUESTS.has(health))
-        return record ? { nodeId, addresses, version: record.version } : []
-      })
+    const nodes = new Map<string, ServiceNode[]>()
+    for (const { nodeId, addresses: announced, services } of alive.map(({ record }) => record)) {
+      // A machine without a network advertises no address but can still reach itself.
+      const isAlone = announced.length === 0 && nodeId === plan.gateway.nodeId
+      const addresses = isAlone ? [`127.0.0.1:${port}`] : announced
+      if (nodeId === plan.signIn?.coordinator) nodes.set(DASHBOARD, [{ nodeId, addresses, version: '' }])
+      for (const { name, version, health } of services) {
+        if (name === DASHBOARD || !TAKES_REQUESTS.has(health)) continue
+        nodes.set(name, [...(nodes.get(name) ?? []), { nodeId, addresses, version }])
+      }
+    }
     const paused = new Set(members.flatMap(pausedOn))
     return {
       cluster: this.#cluster,
@@ -249,7 +251,7 @@ class GatewayAgent implements Component {
         .self()
         .record.addresses.map((address) => address.replace(/:\d+$/, `:${plan.gateway.httpsPort}`)),
       services: Object.fromEntries(
-        Object.keys(plan.permits).map((target) => [target, nodesOf(parseTarget(target).service)]),
+        Object.keys(plan.permits).map((target) => [target, nodes.get(parseTarget(target).service) ?? []]),
       ),
     }
   }

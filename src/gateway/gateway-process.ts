@@ -53,6 +53,8 @@ interface RunningProcess {
   child: GatewayChild
   ports: readonly number[]
   isEnding: boolean
+  /** The plan that it has. It stays unset for a process that may be of another release. */
+  plan?: GatewaySettings['plan']
   ended: Promise<void>
 }
 
@@ -271,8 +273,12 @@ export class GatewayProcess {
     const settings = this.#settings
     if (!settings) return
     const sent = this.#former ? withFormerNodes(settings, this.#former.services) : settings
-    const command = { type: 'settings', settings: sent } as const
-    for (const each of this.#all) if (hasPorts(each, settings)) each.child.send(command)
+    const { plan, ...rest } = sent
+    for (const each of this.#all) {
+      if (!hasPorts(each, settings)) continue
+      each.child.send(each.plan === plan ? { type: 'nodes', settings: rest } : { type: 'settings', settings: sent })
+      if (each === this.#running) each.plan = plan
+    }
   }
 
   #sendToAll(command: GatewayCommand): void {

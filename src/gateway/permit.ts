@@ -13,6 +13,29 @@ export function signPermit(signer: NodeSigner, cluster: string, service: string)
   return `${signature}.${toBase64Url(utf8(signer.certificateChainPem))}`
 }
 
+/** Reuses the permits of the last plan, because signing thousands again for each change takes too long. */
+export class SignedPermits {
+  readonly #signer: NodeSigner
+  readonly #cluster: string
+  #last: { chain: string; permits: ReadonlyMap<string, string> } | undefined
+
+  constructor(signer: NodeSigner, cluster: string) {
+    this.#signer = signer
+    this.#cluster = cluster
+  }
+
+  for(services: Iterable<string>): Record<string, string> {
+    const chain = this.#signer.certificateChainPem
+    const known = this.#last?.chain === chain ? this.#last.permits : undefined
+
+    const permits = new Map<string, string>()
+    for (const service of services)
+      permits.set(service, known?.get(service) ?? signPermit(this.#signer, this.#cluster, service))
+    this.#last = { chain, permits }
+    return Object.fromEntries(permits)
+  }
+}
+
 export function isPermitted(verifier: NodeVerifier, cluster: string, service: string, permit: string): boolean {
   const [signature = '', chain = ''] = permit.split('.')
   const bytes = utf8(`${CONTEXT}${cluster}\n${service}`)

@@ -1,9 +1,10 @@
 import { dirname } from 'node:path'
-import { type ControlStore, getJson, jsonValue, parseJsonValue } from '../base/store/control-store.ts'
+import { type ControlStore, jsonValue, parseJsonValue } from '../base/store/control-store.ts'
 import { messageOf } from '../base/errors.ts'
 import type { Files } from '../base/files.ts'
 import { transactSteps } from '../base/store/transact-steps.ts'
 import type { GatewayPlan, HostCertificate } from './contract/gateway-admin.ts'
+import { largeJsonWrites, readLargeJson } from '../deploy/index.ts'
 
 const PLAN = 'gateway/plan/main'
 /** Certificates are stored separately from the rest of the plan, because together they may exceed the value size limit. */
@@ -29,7 +30,7 @@ export class PlanStore {
   /** @returns the stored plan, and whether the gateway has since had other rules that it could not store */
   async load(): Promise<{ plan: GatewayPlan | undefined; isOutdated: boolean }> {
     const { store, files, outdatedPlanPath } = this.#needs
-    const rest = await getJson<Omit<GatewayPlan, 'certificates'>>(store, PLAN)
+    const rest = await readLargeJson<Omit<GatewayPlan, 'certificates'>>(store, PLAN)
     const entries = await store.range(CERTIFICATES)
     const plan = rest && { ...rest, certificates: entries.map(({ value }) => parseJsonValue(value) as HostCertificate) }
     this.#storedRules = rulesOf(plan)
@@ -61,15 +62,16 @@ export class PlanStore {
     const { store } = this.#needs
     const { certificates = [], ...rest } = plan ?? {}
     const names = new Set(certificates.map(({ name }) => CERTIFICATES + name))
-    const stale = (await store.range(CERTIFICATES)).filter(({ key }) => !names.has(key))
+    const stored = new Map((await store.range(CERTIFICATES)).map(({ key, value }) => [key, value]))
+    const stale = [...stored.keys()].filter((key) => !names.has(key))
+    const changed = certificates
+      .map((each) => ({ type: 'put' as const, key: CERTIFICATES + each.name, value: jsonValue(each) }))
+      .filter(({ key, value }) => Buffer.compare(value, stored.get(key) ?? new Uint8Array()) !== 0)
+
     await transactSteps(store, [
-      ...certificates.map((each) => ({
-        operations: [{ type: 'put' as const, key: CERTIFICATES + each.name, value: jsonValue(each) }],
-      })),
-      {
-        operations: plan ? [{ type: 'put', key: PLAN, value: jsonValue(rest) }] : [{ type: 'delete', key: PLAN }],
-      },
-      ...stale.map(({ key }) => ({ operations: [{ type: 'delete' as const, key }] })),
+      ...changed.map((write) => ({ operations: [write] })),
+      { operations: await largeJsonWrites(store, PLAN, plan && rest) },
+      ...stale.map((key) => ({ operations: [{ type: 'delete' as const, key }] })),
     ])
   }
 

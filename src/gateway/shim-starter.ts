@@ -49,7 +49,7 @@ function childOf(run: ShimRun<GatewayRecord>, spawned: Promise<unknown> = Promis
     exited: spawned.then(() => run.exited).finally(() => run.release()),
     send(command) {
       if (command.type === 'stop') run.note({ isStopping: true })
-      if (command.type === 'settings') run.note({ services: command.settings.services })
+      if (command.type === 'settings' || command.type === 'nodes') run.note({ services: command.settings.services })
       run.send(command)
     },
     onReport: (listener) => run.onMessage((report) => listener(report as GatewayProcessMessage)),

@@ -39,6 +39,8 @@ export function fitRecord(complete: NodeRecord, priority: MethodPriority): Fitte
   const isOwn = ({ name, methods }: ServiceRecord): boolean =>
     methods.some((method) => priority(name, method) === INDISPENSABLE)
   const { own = [], others = [] } = Object.groupBy(record.services, (service) => (isOwn(service) ? 'own' : 'others'))
+  // A job that has finished must not displace a service that gets requests.
+  others.sort((a, b) => Number(a.health === 'stopping') - Number(b.health === 'stopping'))
   const drafts = [
     ...take(budget, own, priority, SERVICES_MAX),
     ...take(budget, others, priority, SERVICES_MAX - own.length),
@@ -93,7 +95,13 @@ function take(
 
 /** The service without its methods and description. */
 function shellOf({ idempotent, ...service }: ServiceRecord): ServiceRecord {
-  return { ...service, description: '', methods: [], hasMoreMethods: true, ...(idempotent && { idempotent: [] }) }
+  return {
+    ...service,
+    description: '',
+    methods: [],
+    ...(service.methods.length > 0 && { hasMoreMethods: true }),
+    ...(idempotent && { idempotent: [] }),
+  }
 }
 
 /**

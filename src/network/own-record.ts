@@ -38,6 +38,7 @@ export type RecordPatch = Partial<
     | 'issuerId'
     | 'tokenKeys'
     | 'programs'
+    | 'unlistedAccounts'
     | 'revokedSerials'
     | 'revokedCount'
   >

@@ -6,7 +6,7 @@ import { isNodeId, ROLES } from '../base/cluster/identity.ts'
 import {
   ADDRESSES_MAX,
   type NodeRecord,
-  SERVICE_ACCOUNTS_MAX,
+  LISTED_ACCOUNTS_MAX,
   REVOKED_SERIALS_MAX,
   SEEDS_MAX,
   SERVICE_PORTS_MAX,
@@ -88,8 +88,9 @@ const nodeRecord = z.object({
   tokenKeys: z.string().max(8_192).optional(),
   programs: z
     .array(z.object({ name: z.string().max(63), rights: z.string().max(32), hash: z.string().length(43) }))
-    .max(SERVICE_ACCOUNTS_MAX)
+    .max(LISTED_ACCOUNTS_MAX)
     .optional(),
+  unlistedAccounts: z.string().max(64).optional(),
   revokedSerials: z
     .array(z.string().regex(/^[0-9a-f]{1,40}$/))
     .max(REVOKED_SERIALS_MAX)

@@ -25,6 +25,7 @@ import { redactedConfig } from './redacted-config.ts'
 import { createSystemService } from './system/system.ts'
 import { createMetrics, type Metrics } from './telemetry/metrics.ts'
 import { createTasks } from './services/tasks.ts'
+import { requireConfirmed } from '../base/cluster/recovery.ts'
 
 /** A complete node, including its services and the deployment and telemetry components. */
 export interface BuiltNode extends ClusterAccess {
@@ -161,6 +162,10 @@ export async function buildServices(
         renewCertificate: () => trust.credentials.renewNow(),
         checkFirewall: access.engine?.firewall.check.bind(access.engine.firewall),
         ...(authority && {
+          unlistedAccounts() {
+            requireConfirmed(authority.recovery, 'Service accounts cannot sign in yet')
+            return authority.people.users.serviceAccounts('unlisted')
+          },
           revokedTokens: () => authority.tokenIssuer.revokedIds(),
           revokedCertificates: (known, countMax) => authority.revocationLog.after(known, countMax),
           recallRevocations: (records) => authority.recallRevocations(records),

@@ -59,7 +59,7 @@ function debuggable({ manifest, permissions }: ServiceSpec, inspectPort: number)
 /** Wraps `secrets` to notify `development` whenever a secret is set. */
 export function observedSecrets(secrets: Secrets, development: Development): Secrets {
   return {
-    list: () => secrets.list(),
+    list: (names) => secrets.list(names),
     mask: (service, text) => secrets.mask(service, text),
     async set(name, ...secret) {
       const facts = await secrets.set(name, ...secret)

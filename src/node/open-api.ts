@@ -4,7 +4,7 @@ import { FollowedRevocations } from '../access/tokens/followed-revocations.ts'
 import { signInFacts } from '../access/tokens/sign-in-facts.ts'
 import { codeOf, RpcError } from '../base/errors.ts'
 import { isLeadershipDisputed, trackLeaderRecord } from '../base/cluster/leader.ts'
-import type { Member } from '../base/cluster/member.ts'
+import type { Member, ServiceAccountRecord } from '../base/cluster/member.ts'
 import { withDeadline } from '../base/time.ts'
 import type { NodeConfig } from '../config/index.ts'
 import { contextOfNode } from '../service/index.ts'
@@ -20,8 +20,9 @@ import type { ComponentStack } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
 import { assetsDirectory } from '../platform/release-files.ts'
 import { operatorFilePath, readOperatorFile } from './trust/state-files.ts'
+import { UnlistedAccounts } from '../access/tokens/unlisted-accounts.ts'
 
-const REVOKED_TIMEOUT_MS = 10_000
+const FETCH_TIMEOUT_MS = 10_000
 /** A worker serves without a coordinator, so it waits only briefly for one before it reports that it is ready. */
 const FIRST_CONTACT_MS = 2_000
 
@@ -44,7 +45,7 @@ export async function openApi(stack: ComponentStack, node: BuiltNode, options: N
       log,
       membership: gossip,
       async fetchAll(coordinator, signal) {
-        const context = contextOfNode({ clock, random }, identity, 'trust', REVOKED_TIMEOUT_MS, signal)
+        const context = contextOfNode({ clock, random }, identity, 'trust', FETCH_TIMEOUT_MS, signal)
         const response = await services.call('system/list_revoked_tokens', {}, context, coordinator)
         return (response as { revoked: string[] }).revoked
       },
@@ -150,6 +151,12 @@ function apiNeeds(
   const followedRecord = trackLeaderRecord(gossip)
   // A restored coordinator has no term, so the lost leader outranks it until gossip declares that leader dead.
   const leaderRecord = () => (control.isLeading ? gossip.self().record : followedRecord())
+  const unlisted = new UnlistedAccounts(async (leader) => {
+    const signal = AbortSignal.timeout(FETCH_TIMEOUT_MS)
+    const context = contextOfNode({ clock, random }, node.identity, 'trust', FETCH_TIMEOUT_MS, signal)
+    const response = await services.call('system/list_service_accounts', {}, context, leader)
+    return (response as { accounts: ServiceAccountRecord[] }).accounts
+  })
   return {
     clock,
     random,
@@ -184,6 +191,7 @@ function apiNeeds(
               ...(leaderRecord()?.programs ?? []),
               ...(control.authority?.people.admin.temporaryAccounts() ?? []),
             ],
+            unlistedAccounts: () => unlisted.of(leaderRecord()),
             get recovery() {
               return control.authority?.recovery
             },

@@ -61,6 +61,8 @@ export interface VaultStatus {
   /** Number of records in the file, including the snapshot records. */
   records: number
   entries: number
+  /** Total size of the keys and values. */
+  stateBytes: number
   revision: number
   /** Kinds of secrets that open the vault. */
   slots: SlotKind[]
@@ -189,6 +191,7 @@ class FileVault implements Vault, Component {
       bytes: queue.journal.end,
       records: queue.journal.recordCount,
       entries: queue.state.size,
+      stateBytes: queue.state.bytes,
       revision: queue.state.revision,
       slots: header.slots.map(({ kind }) => kind),
       lastSnapshotMs: this.#lastSnapshotMs,

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import { RpcError } from '../../base/errors.ts'
-import { isUserName, MEMBER_PROJECTS_MAX } from '../../base/secrets/account-rules.ts'
+import { isUserName, fitsInSession, MEMBER_PROJECTS_RULE } from '../../base/secrets/account-rules.ts'
 import {
   type Grant,
   grantOf,
@@ -10,7 +10,7 @@ import {
   type UserRole,
 } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
-import { SERVICE_ACCOUNTS_MAX, type ServiceAccountRecord } from '../../base/cluster/member.ts'
+import { type ServiceAccountRecord, LISTED_ACCOUNTS_MAX } from '../../base/cluster/member.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import { hashOfCredential } from '../tokens/operator-credential.ts'
@@ -21,8 +21,8 @@ import type { SignedInUser } from '../sessions/session.ts'
 import type { Sessions } from '../sessions/sessions.ts'
 import type { StoredUser, User } from './user.ts'
 import type { UserStore } from './user-store.ts'
-
-const USERS_MAX = 1_000
+import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
+import { type Holding, limitRefusal, type LimitUse } from '../../base/cluster/limit-use.ts'
 
 /**
  * An account, together with its new credential if one was created. The credential is an invitation for a user, or a token for a service
@@ -57,6 +57,35 @@ export class UserAdmin {
   list(): User[] {
     const users = this.#needs.users.all().map((user) => this.#view(user))
     return users.sort((a, b) => (a.name < b.name ? -1 : 1))
+  }
+
+  limitUses(): Record<'users' | 'serviceAccounts', LimitUse> {
+    const all = this.#needs.users.all()
+    const people = all.filter(({ program }) => !program)
+    const holdings = (): Holding[] => people.map((user) => [this.#inviterOf(user.created_by), 1])
+    return {
+      users: { limit: CLUSTER_LIMITS.users, used: people.length, holdings },
+      serviceAccounts: { limit: CLUSTER_LIMITS.serviceAccounts, used: all.length - people.length },
+    }
+  }
+
+  /** Returns the member whose share an invitation uses. An admin has no share. */
+  #inviterOf(by: string): string | undefined {
+    const inviter = this.#needs.users.get(by.replace(/^person:/, ''))
+    return inviter?.projects && inviter.name
+  }
+
+  projectsByMember(): Map<string, Set<string>> {
+    const { users } = this.#needs
+    const members = [...users.all(), ...this.signedInByProvider()].filter(
+      ({ name, role, projects }) => projects && (role !== 'viewer' || users.get(name)?.program),
+    )
+    return new Map(
+      members.map(({ name, projects = [] }) => [
+        name,
+        new Set([...projects, ...(users.get(name)?.created_projects ?? [])]),
+      ]),
+    )
   }
 
   grantOf(name: string): Grant | undefined {
@@ -105,6 +134,7 @@ export class UserAdmin {
     const { invitation, stored } = await this.#firstCredential(name, password, by)
     return users.exclusive(async () => {
       this.#requireFree(name)
+      requireRoom(this.limitUses().users, this.#inviterOf(by))
       const user: StoredUser = { name, ...grantOf(grant), created_at_ms: clock.wallMs(), created_by: by, ...stored }
       await users.save(user)
       log.info('User added', { name, ...grantOf(grant), by })
@@ -125,18 +155,16 @@ export class UserAdmin {
     const { users, clock, random, log } = this.#needs
     return users.exclusive(async () => {
       this.#requireFree(name)
+      requireRoom(this.limitUses().serviceAccounts)
       if ((rights === 'previews' || rights === 'agent') && !projects) {
         const message = `A token for ${rights === 'agent' ? 'an agent' : rights} needs a project. Name one with --project`
         throw new RpcError('P2P_RPC_INVALID_PARAMS', message)
-      }
-      if (users.serviceAccounts().length >= SERVICE_ACCOUNTS_MAX) {
-        const message = `The cluster already has the maximum of ${SERVICE_ACCOUNTS_MAX} service accounts. Remove one with: p2p users remove NAME`
-        throw new RpcError('P2P_RPC_TOO_MANY_ITEMS', message)
       }
       // An earlier release knows only `services`, and must find the account limited too.
       const limits = { ...(projects && { services: [], projects }), ...(services && { services }) }
       const created = { name, created_at_ms: clock.wallMs(), created_by: by, ...limits }
       const { user, token } = withNewToken({ ...created, role: roleOfServiceAccount(rights) }, rights, random)
+      if (users.serviceAccounts('listed').length >= LISTED_ACCOUNTS_MAX) user.is_unlisted = true
       await users.save(user)
       log.info('Service account added', { name, rights, services, projects, by })
       return { user: this.#view(user), token }
@@ -171,7 +199,9 @@ export class UserAdmin {
     return users.exclusive(async () => {
       const user = users.require(name)
       requireFree()
-      await users.save(withGrant(user, memberGrant(rolesOf(user).set(project, 'owner'), user.creates)))
+      const owner = withGrant(user, memberGrant(rolesOf(user).set(project, 'owner'), user.creates))
+      const created = [...new Set(user.created_projects).add(project)].slice(-CLUSTER_LIMITS.services.max)
+      await users.save({ ...owner, created_projects: created })
       log.info('Project created', { project, by: name })
     })
   }
@@ -247,7 +277,7 @@ export class UserAdmin {
     })
   }
 
-  /** @throws {RpcError} P2P_RPC_INVALID_PARAMS, P2P_AUTH_USER_EXISTS, P2P_RPC_TOO_MANY_ITEMS */
+  /** @throws {RpcError} P2P_RPC_INVALID_PARAMS, P2P_AUTH_USER_EXISTS */
   #requireFree(name: string): void {
     const { users } = this.#needs
     if (!isUserName(name)) {
@@ -260,8 +290,6 @@ export class UserAdmin {
       )
     }
     if (users.get(name)) throw new RpcError('P2P_AUTH_USER_EXISTS', `User ${name} already exists`, { name })
-    if (users.all().length >= USERS_MAX)
-      throw new RpcError('P2P_RPC_TOO_MANY_ITEMS', `The cluster already has the maximum of ${USERS_MAX} users`)
   }
 
   /** Checks that another admin would still be able to sign in. @throws {RpcError} P2P_AUTH_LAST_ADMIN */
@@ -296,6 +324,12 @@ export class UserAdmin {
       ...(user.services && { services: user.services }),
     }
   }
+}
+
+/** @throws {RpcError} P2P_RPC_TOO_MANY_ITEMS */
+function requireRoom(use: LimitUse, inviter?: string): void {
+  const refusal = limitRefusal(use, [[inviter, 1]])
+  if (refusal !== undefined) throw new RpcError('P2P_RPC_TOO_MANY_ITEMS', refusal)
 }
 
 /** Gives a service account a new token, which replaces any previous token and cannot be retrieved later. */
@@ -335,14 +369,14 @@ function withGrant(user: StoredUser, grant: Grant): StoredUser {
 }
 
 /** @throws {RpcError} P2P_RPC_INVALID_PARAMS */
-function requireValid({ role, projects, views = [] }: Grant): void {
+function requireValid({ role, projects, views = [], owns }: Grant): void {
   const invalid = (message: string): RpcError => new RpcError('P2P_RPC_INVALID_PARAMS', message)
   if (!projects && views.length > 0) throw invalid('--view adds to the projects of a member. Name those with --project')
   if (!projects) return
   if (role === 'admin')
     throw invalid('An admin cannot be limited to projects. Choose the operator role, or use --all-projects instead')
-  if (projects.length + views.length > MEMBER_PROJECTS_MAX)
-    throw invalid(`A member can have at most ${MEMBER_PROJECTS_MAX} projects. Name fewer, or use --all-projects`)
+  if (!fitsInSession({ projects, views, owns }))
+    throw invalid(`A member can have ${MEMBER_PROJECTS_RULE}. Name fewer, or use --all-projects`)
   const both = views.find((name) => projects.includes(name))
   if (both !== undefined) throw invalid(`${both} is named by both --project and --view. Keep one of them`)
 }

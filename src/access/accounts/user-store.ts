@@ -8,7 +8,7 @@ import type { StoredPasskey, StoredUser } from './user.ts'
 
 const PREFIX = 'auth/users/'
 
-type UserRecord = StoredUser & { member?: StoredUser }
+type UserRecord = StoredUser & { member?: StoredUser; unlisted?: StoredUser }
 
 /** Stored users. They are loaded once and then cached in memory. */
 export class UserStore {
@@ -25,7 +25,7 @@ export class UserStore {
   async load(): Promise<void> {
     for (const { key, value } of await this.#needs.store.range(PREFIX)) {
       const stored = parseJsonValue(value) as UserRecord
-      this.#users.set(key.slice(PREFIX.length), stored.member ?? stored)
+      this.#users.set(key.slice(PREFIX.length), stored.unlisted ?? stored.member ?? stored)
     }
   }
 
@@ -56,9 +56,11 @@ export class UserStore {
     return undefined
   }
 
-  /** Returns the service account records that are published to all nodes. */
-  serviceAccounts(): ServiceAccountRecord[] {
-    return this.all().flatMap(({ name, program }) => (program ? [{ name, ...program }] : []))
+  /** @param which by whether the leader's gossip record lists them. By default, all are returned */
+  serviceAccounts(which?: 'listed' | 'unlisted'): ServiceAccountRecord[] {
+    return this.all()
+      .filter((user) => which === undefined || which === (user.is_unlisted ? 'unlisted' : 'listed'))
+      .flatMap(({ name, program }) => (program ? [{ name, ...program }] : []))
   }
 
   /** Calls the listener when {@link serviceAccounts} changes. @returns a function that unsubscribes */
@@ -105,5 +107,7 @@ export class UserStore {
 /** A coordinator of 3.10 would give a member their role for the whole cluster, so it finds only a user who cannot sign in. */
 function recordOf(user: StoredUser): UserRecord {
   const { name, created_at_ms, created_by, projects, program } = user
+  // A leader before 3.19 would list every service account, and nodes would reject its gossip record.
+  if (user.is_unlisted) return { name, role: 'viewer', created_at_ms, created_by, unlisted: user }
   return projects && !program ? { name, role: 'viewer', created_at_ms, created_by, member: user } : user
 }

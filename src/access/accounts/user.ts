@@ -16,6 +16,10 @@ export interface StoredUser {
   passkeys?: StoredPasskey[]
   /** Set for a service account, which has a token instead of the credentials above. `hash` is the token's hash. */
   program?: { rights: ServiceAccountRights; hash: string }
+  /** Set for a service account for which the leader's gossip record had no room. */
+  is_unlisted?: true
+  /** The projects that a member has created. They count towards the member's share even after leaving them. */
+  created_projects?: string[]
   /** The only services that an account with `deploy` rights may change. Absent if it may change all. */
   services?: string[] | undefined
   /** A member's projects, or those that a token may deploy in addition to `services`. With the rights `previews`, only their previews. */

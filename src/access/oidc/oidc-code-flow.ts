@@ -9,7 +9,7 @@ import { ownValue } from '../../base/json/own-value.ts'
 import { isoSecond } from '../../base/time.ts'
 import { type Oidc, OIDC_LOGIN_TTL_S, type OidcNeeds, type OidcOptions } from './oidc.ts'
 import { mergeGrants } from './merge-grants.ts'
-import { MEMBER_PROJECTS_MAX } from '../../base/secrets/account-rules.ts'
+import { fitsInSession, MEMBER_PROJECTS_RULE } from '../../base/secrets/account-rules.ts'
 
 /** Maximum number of sign-ins in progress. The oldest is evicted first. */
 const PENDING_MAX = 1_000
@@ -226,9 +226,9 @@ export class CodeFlow implements Omit<Oidc, 'projects'> {
     const values = [claim].flat()
     const provided = values.map((value) => (typeof value === 'string' ? ownValue(roles, value) : undefined))
     const grant = mergeGrants(provided.filter((each) => each !== undefined))
-    if ((grant?.projects?.length ?? 0) + (grant?.views?.length ?? 0) > MEMBER_PROJECTS_MAX)
+    if (grant && !fitsInSession(grant))
       throw refusalError(
-        `your groups give you more than ${MEMBER_PROJECTS_MAX} projects. Ask an admin for a role in the whole cluster`,
+        `your groups give you too many projects. A member can have ${MEMBER_PROJECTS_RULE}. Ask an admin for a role in the whole cluster`,
       )
     if (grant) return grant
     throw refusalError(

@@ -67,11 +67,12 @@ export function requireDeletable(needs: SecretRightsNeeds, rights: Rights, secre
 
 /** Returns a test for whether a secret is named after one of the caller's projects, after their previews or after their services. */
 function ownNames(needs: RightsNeeds, { limits }: Scope): (secret: string) => boolean {
-  const known = knownProjects(needs)
-  const projects = limits?.projects ?? known
+  const known = new Set(knownProjects(needs))
+  const projects = limits?.projects ?? [...known]
   const services = limits?.services ?? needs.projects?.owners().keys() ?? []
   const derived = [...projects.map(previewPrefixOf), ...services].filter(
-    (name) => !known.includes(name) && !needs.deletions?.hasRecord(name),
+    (name) => !known.has(name) && !needs.deletions?.hasRecord(name),
   )
-  return (secret) => [...projects, ...derived].some((prefix) => secret.startsWith(`${prefix}/`))
+  const prefixes = new Set([...projects, ...derived].map((prefix) => `${prefix}/`))
+  return (secret) => prefixes.has(secret.slice(0, secret.indexOf('/') + 1))
 }

@@ -60,7 +60,7 @@ export function undoOf(
   // Another project, or the cluster itself, may use the same secret.
   const secrets = coordinatorPart(needs.secrets, needs.membership, 'store secrets')()
   const names = (request.secretValues ?? []).map(({ name }) => name)
-  requireSettable(needs, rights, secrets.list(), names)
+  requireSettable(needs, rights, secrets.list(names), names)
 
   return { revision, request: previews.confine(request) }
 }

@@ -17,6 +17,14 @@ export function isServiceAccountToken(token: string): boolean {
   return token.startsWith(PREFIX)
 }
 
+export function accountWith(
+  token: string,
+  accounts: readonly ServiceAccountRecord[],
+): ServiceAccountRecord | undefined {
+  const hash = hashOfCredential(token)
+  return accounts.find((account) => account.hash === hash)
+}
+
 /**
  * Returns the service account that owns a token.
  * @param programs the service accounts that the coordinators currently publish
@@ -27,8 +35,7 @@ export function serviceAccountOf(
   token: string,
   programs: readonly ServiceAccountRecord[],
 ): Principal & { kind: 'person' } {
-  const hash = hashOfCredential(token)
-  const program = programs.find((one) => one.hash === hash)
+  const program = accountWith(token, programs)
   if (!program) {
     throw new RpcError(
       'P2P_AUTH_TOKEN_INVALID',

@@ -6,7 +6,7 @@ import { type Recovery, requireConfirmed } from '../../base/cluster/recovery.ts'
 import { sessionTokenOf } from './session-cookie.ts'
 import type { ServiceAccountRecord } from '../../base/cluster/member.ts'
 import { OPERATOR } from '../../base/secrets/account-rules.ts'
-import { isServiceAccountToken, serviceAccountOf } from '../../access/tokens/service-account-token.ts'
+import { isServiceAccountToken, serviceAccountOf, accountWith } from '../../access/tokens/service-account-token.ts'
 import type { TokenVerifier, TokenVerifierNeeds, VerifyOptions } from '../../access/tokens/token-verifier.ts'
 
 /** The parts of a request needed to authenticate it: its headers and connection details. */
@@ -28,6 +28,8 @@ export interface Authenticator {
 export interface AuthenticatorNeeds extends TokenVerifierNeeds {
   /** Returns the service accounts published by the coordinators. Called on every request. If omitted, all service accounts are rejected. */
   programs?: () => readonly ServiceAccountRecord[]
+  /** Returns the other service accounts, which may take a call to the leader. */
+  unlistedAccounts?: () => Promise<readonly ServiceAccountRecord[]>
   /**
    * Tracks whether a restore from backup still needs to be confirmed. Until it is confirmed, a coordinator accepts only tokens that were
    * issued for the operator credential.
@@ -80,8 +82,14 @@ class StandardAuthenticator implements Authenticator {
     return principal
   }
 
+  async #serviceAccountOf(token: string): Promise<Principal> {
+    const listed = this.#needs.programs?.() ?? []
+    const accounts = accountWith(token, listed) ? listed : await this.#needs.unlistedAccounts?.()
+    return serviceAccountOf(token, accounts ?? [])
+  }
+
   async #ownerOf(token: string, options?: VerifyOptions): Promise<Principal> {
-    if (isServiceAccountToken(token)) return serviceAccountOf(token, this.#needs.programs?.() ?? [])
+    if (isServiceAccountToken(token)) return this.#serviceAccountOf(token)
     // Nodes authenticate with certificates, so the JOSE library is not loaded until the first user token arrives.
     this.#verifier ??= import('../../access/tokens/token-verifier.ts').then(
       ({ TokenVerifier }) => new TokenVerifier(this.#needs, { cluster: this.#cluster }),

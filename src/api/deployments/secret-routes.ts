@@ -47,7 +47,7 @@ export function registerSecretRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: SECRET }),
     },
     handler: async ({ params: { name }, body: { value, mode }, caller, rights }) => {
-      requireSettable(needs, rights, secrets().list(), [name])
+      requireSettable(needs, rights, secrets().list([name]), [name])
       return toSnakeCase(await secrets().set(name, value, principalLabel(caller), mode))
     },
   })
@@ -67,7 +67,7 @@ export function registerSecretRoutes(app: App, needs: RouteNeeds): void {
       const { body, caller } = request
       const names = body.secrets.map(({ name }) => name)
       request.actNote = names.join(', ')
-      requireSettable(needs, request.rights, secrets().list(), names)
+      requireSettable(needs, request.rights, secrets().list(names), names)
       return { secrets: toSnakeCase(await secrets().setAll(body.secrets, principalLabel(caller))) }
     },
   })

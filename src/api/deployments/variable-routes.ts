@@ -63,7 +63,7 @@ export function registerVariableRoutes(app: App, needs: RouteNeeds): void {
     handler: async (request) => {
       const { params, body, caller, rights } = request
       const { project } = params
-      const authorise = (names: readonly string[]): void => requireSettable(needs, rights, secrets().list(), names)
+      const authorise = (names: readonly string[]): void => requireSettable(needs, rights, secrets().list(names), names)
       const change = { ...toCamelCase(body), project, rights: rights.toDeploy(project), authorise }
       const variables = body.create ? projects().variables : variablesOf(project)
       const result = await variables.change(change, principalLabel(caller))

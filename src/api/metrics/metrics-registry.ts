@@ -10,6 +10,7 @@ import type { DashboardCounts, LogStats } from '../../telemetry/contract/telemet
 import { memberCounts } from '../cluster/node-view.ts'
 import { addClusterHosts, addHostMetrics } from './host-metrics.ts'
 import { counter, gauge, histogram, type Labels, type Sample } from './sampled-metrics.ts'
+import { MEASURED_SERVICES_MAX } from '../../base/cluster/limits.ts'
 
 /**
  * Creates the node's Prometheus registry. On each scrape, the registry reads counters that the node's components already maintain without the
@@ -92,7 +93,7 @@ function addMachineMetrics(registry: Registry, machines: NonNullable<RouteNeeds[
  * Maximum number of series per metric. Users choose the service names, and a script that generates many names must not overwhelm the
  * Prometheus server.
  */
-const CLUSTER_SERVICES_MAX = 1_000
+const CLUSTER_SERVICES_MAX = MEASURED_SERVICES_MAX
 
 /**
  * Adds per-service metrics that are aggregated across all nodes. Only a coordinator exports these totals, although every node exports the

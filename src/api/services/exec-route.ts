@@ -196,7 +196,7 @@ async function placeOf(
 ): Promise<Place> {
   deployments?.requireStableData(service)
   const found = nodesWith(membership, service).find((nodeId) => node === undefined || nodeId === node)
-  const deployed = deployments?.list().find(({ deployment }) => deployment.service === service)
+  const deployed = deployments?.list([service]).find(({ deployment }) => deployment.service === service)
   // Gossip lists no standby, and may still list a former primary.
   const copy =
     deployed?.deployment.database?.copies &&

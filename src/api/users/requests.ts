@@ -4,6 +4,7 @@ import { GRANTED_ROLES, USER_ROLES, SERVICE_ACCOUNT_RIGHTS } from '../../base/cl
 import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { TOKEN_TTL_S_DEFAULT, TOKEN_TTL_S_MAX } from '../../access/tokens/access-token.ts'
 import { PASSKEY_ASSERTION, PASSKEY_REGISTRATION } from './passkey-schemas.ts'
+import { MEMBER_PROJECTS_MAX } from '../../base/secrets/account-rules.ts'
 
 const SECRET = z.string().min(1).max(1_024)
 
@@ -93,7 +94,7 @@ const NEW_PASSWORD = z.string().min(1).max(1_024)
 const NAMES = z.array(SERVICE_NAME).min(1).max(64)
 
 /** Empty for a member who has yet to create a project. */
-const MEMBER_PROJECTS = z.array(SERVICE_NAME).max(64)
+const MEMBER_PROJECTS = z.array(SERVICE_NAME).max(MEMBER_PROJECTS_MAX)
 
 const MEMBERSHIP = {
   projects: describe(MEMBER_PROJECTS.optional(), 'Limits a viewer, an operator or an owner to these projects'),
@@ -101,7 +102,7 @@ const MEMBERSHIP = {
     z
       .array(z.union([SERVICE_NAME, z.literal('*')]))
       .min(1)
-      .max(64)
+      .max(MEMBER_PROJECTS_MAX)
       .optional(),
     'Further projects that the member may only view, or `*` for the whole cluster',
   ),

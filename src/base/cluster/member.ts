@@ -35,7 +35,7 @@ export const SERVICES_MAX = 256
 export const REVOKED_SERIALS_MAX = 300
 
 /** Maximum number of service accounts in a coordinator's gossip record. This many accounts take up 7 KiB of the record's 32 KiB. */
-export const SERVICE_ACCOUNTS_MAX = 50
+export const LISTED_ACCOUNTS_MAX = 50
 
 /** Features that this release supports and that some earlier release does not, with their descriptions for messages. */
 export const NODE_FEATURES = {
@@ -54,6 +54,7 @@ export const NODE_FEATURES = {
   imageVariables: "recognising a database by its image's variables",
   interimBackups: 'backing up a volume whenever it has changed',
   keptPaths: 'the key "keep" and p2p data keep',
+  largePlans: 'the plans of a large cluster',
   logTimelines: 'continuing a continuous backup on a new primary',
   name: '--name',
   pageChecks: 'the key "check"',
@@ -79,6 +80,11 @@ export const NODE_FEATURES = {
   zstdLayers: 'builds that are compressed with zstd',
 } as const
 export type NodeFeature = keyof typeof NODE_FEATURES
+
+/** Whether a node has the limits of 3.19 for its own plan and that of its gateway. */
+export function takesLargePlans(record: Pick<NodeRecord, 'features'> | undefined): boolean {
+  return record?.features?.includes('largePlans') ?? false
+}
 
 /** The label of a node with a container engine. Its value is the engine's platform, such as `linux/amd64`. */
 export const ENGINE_LABEL = 'engine'
@@ -166,8 +172,10 @@ export interface NodeRecord {
   term?: number | undefined
   /** Coordinator only: the public keys (JWKs) that verify users' access tokens, as a JSON string. */
   tokenKeys?: string
-  /** Coordinator only: the service accounts. Accounts that are not listed here are rejected. */
+  /** Coordinator only: the service accounts, as far as they fit. */
   programs?: ServiceAccountRecord[]
+  /** Coordinator only: a hash of the other service accounts, which nodes fetch. Absent if there are none. */
+  unlistedAccounts?: string | undefined
   /**
    * Coordinator only: serial numbers of revoked certificates that have not expired yet. The most recent certificate of each node is listed
    * first. At most {@link REVOKED_SERIALS_MAX}.

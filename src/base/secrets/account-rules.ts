@@ -1,4 +1,5 @@
 import { RpcError } from '../errors.ts'
+import type { Grant } from '../cluster/identity.ts'
 
 /** User name in tokens that are issued for the operator credential. No real user may have this name. */
 export const OPERATOR = 'operator'
@@ -37,5 +38,16 @@ export function checkNewPassword(password: string, name: string): void {
   if (name.length >= 4 && password.toLowerCase().includes(name)) throw weak('contains the user name')
 }
 
+export const MEMBER_PROJECTS_MAX = 128
+/** This many projects are allowed whatever their names. */
+const MEMBER_PROJECTS_MIN = 32
+const NAME_CHARACTERS_MAX = 2_000
+
+export const MEMBER_PROJECTS_RULE = `at most ${MEMBER_PROJECTS_MAX} projects, and more than ${MEMBER_PROJECTS_MIN} only if their names fit in a cookie: ${NAME_CHARACTERS_MAX} characters, with 3 added to each name and owned projects counted twice`
+
 /** A member's projects travel in the session cookie, which browsers limit to 4 KB. */
-export const MEMBER_PROJECTS_MAX = 32
+export function fitsInSession({ projects = [], views = [], owns = [] }: Omit<Grant, 'role'>): boolean {
+  const count = projects.length + views.length
+  if (count <= MEMBER_PROJECTS_MIN) return true
+  return count <= MEMBER_PROJECTS_MAX && JSON.stringify([...projects, ...views, ...owns]).length <= NAME_CHARACTERS_MAX
+}

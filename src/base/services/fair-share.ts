@@ -4,6 +4,8 @@
 
 /** A holder may grow to this multiple of the free capacity. One alone gets 80%, and two get 44% each. */
 const FREE_MULTIPLE = 4
+/** A member alone gets 90%, so that one project at its limit does not block the member's other projects. */
+const MEMBER_FREE_MULTIPLE = 9
 
 /**
  * For a store that evicts: returns the items of the holder with the most, in their given order. Among equals, that of the earliest item wins.
@@ -30,6 +32,11 @@ export function largestShare<Item>(
  */
 export function shareLimit(used: number, capacity: number): number {
   return FREE_MULTIPLE * (capacity - used)
+}
+
+/** Like {@link shareLimit}, for all the projects of one member together. */
+export function memberShareLimit(used: number, capacity: number): number {
+  return MEMBER_FREE_MULTIPLE * (capacity - used)
 }
 
 /** For a queue: serves the projects in rotation, however many items each has. */

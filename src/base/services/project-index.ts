@@ -1,11 +1,17 @@
+/** Returns the projects that each member can add to. */
+export type ProjectMembers = () => ReadonlyMap<string, ReadonlySet<string>>
+
 /** Says which project's share of a store or queue a service uses. It is no basis for access decisions, because it may guess. */
 export class ProjectIndex {
   static readonly EMPTY = new ProjectIndex([])
   /** Previews are listed under their original. A service without a project is its own. */
   readonly projects: ReadonlyMap<string, string>
+  /** Only the leader knows them. */
+  readonly members: ProjectMembers | undefined
   readonly #names: ReadonlySet<string>
 
-  constructor(services: Iterable<readonly [service: string, project: string | undefined]>) {
+  constructor(services: Iterable<readonly [service: string, project: string | undefined]>, members?: ProjectMembers) {
+    this.members = members
     this.projects = new Map([...services].map(([service, project]) => [service, withoutPreview(project ?? service)]))
     this.#names = new Set(this.projects.values())
   }

@@ -19,8 +19,10 @@ import { type ArtifactFacts, factsOf, layersOf } from './artifact-facts.ts'
 import { CHUNK_BYTES_MAX } from './artifact-source.ts'
 import { ArtifactWriter } from './artifact-writer.ts'
 import { type KnownProjects, ProjectIndex } from '../../base/services/project-index.ts'
-import { largestShare, shareLimit } from '../../base/services/fair-share.ts'
+import { largestShare, shareLimit, memberShareLimit } from '../../base/services/fair-share.ts'
 import { type ArtifactUse, usesByProject } from './artifact-shares.ts'
+import { CLUSTER_LIMITS, type Limit } from '../../base/cluster/limits.ts'
+import type { Holding, LimitUse } from '../../base/cluster/limit-use.ts'
 
 type ArtifactType = 'bundle' | 'layer'
 
@@ -42,7 +44,7 @@ export interface ArtifactStoreOptions {
 
 const BYTES_MAX_DEFAULT = 32 * 1_024 ** 3
 /** Maximum number of artifacts. Their metadata is held in memory. */
-const ARTIFACTS_MAX = 4_096
+const ARTIFACTS_MAX = CLUSTER_LIMITS.artifacts.max
 /** A partial artifact is deleted after being idle for this long. */
 const PART_LIFETIME_MS = 24 * 60 * 60 * 1_000
 
@@ -263,11 +265,20 @@ export class ArtifactStore implements Component {
    * @throws {DeployError} P2P_ARTIFACT_NO_ROOM
    */
   requireShare(project: string, unlisted: ArtifactUse = { bytes: 0, count: 0 }): void {
+    const all = this.#use()
+    const most = { bytes: all.bytes + unlisted.bytes, count: all.count + unlisted.count }
+    // Adding up the projects takes time, and none can have more than all of them together.
+    if (this.#fractionOf(most) < shareLimit(this.#fractionOf(all), 1)) return
+
     const uses = usesByProject([...this.#artifacts.values()], this.#projects())
     const { bytes = 0, count = 0 } = uses.get(project) ?? {}
     const own = { bytes: bytes + unlisted.bytes, count: count + unlisted.count }
-    const all = this.#use()
-    const isOver = (of: keyof ArtifactUse, max: number): boolean => own[of] > 0 && own[of] >= shareLimit(all[of], max)
+    const teams = [...(this.#projects().members?.().values() ?? [])].filter((projects) => projects.has(project))
+    const totalOf = (projects: ReadonlySet<string>, of: keyof ArtifactUse): number =>
+      projects.values().reduce((sum, each) => sum + (uses.get(each)?.[of] ?? 0), unlisted[of])
+    const isOver = (of: keyof ArtifactUse, max: number): boolean =>
+      (own[of] > 0 && own[of] >= shareLimit(all[of], max)) ||
+      teams.some((projects) => totalOf(projects, of) > memberShareLimit(all[of], max))
     const isAlone = uses.keys().every((each) => each === project)
     if (isAlone || !(isOver('bytes', this.#bytesMax) || isOver('count', ARTIFACTS_MAX))) return
     throw new DeployError(
@@ -275,6 +286,17 @@ export class ArtifactStore implements Component {
       `The project ${project} has used its share of the bundle store: ${own.count} artifacts with ${formatBytes(own.bytes)}. The remaining space is for other projects. Remove unused services or previews, make their bundles smaller, or ask an admin to raise artifact_store_max_mb`,
       { reason: 'share', project, usedBytes: own.bytes, bytesMax: this.#bytesMax },
     )
+  }
+
+  limitUses(): LimitUse[] {
+    const remedy = 'Remove unused services or previews, or raise artifact_store_max_mb'
+    const size: Limit = { max: this.#bytesMax, noun: 'bundles', isBytes: true, remedy }
+    const holdings = (of: keyof ArtifactUse): Holding[] =>
+      [...usesByProject([...this.#artifacts.values()], this.#projects())].map(([project, use]) => [project, use[of]])
+    return [
+      { limit: CLUSTER_LIMITS.artifacts, used: this.#count(), holdings: () => holdings('count') },
+      { limit: size, used: this.#usedBytes(), holdings: () => holdings('bytes') },
+    ]
   }
 
   /** Returns the project whose share a service uses. */

@@ -41,6 +41,7 @@ import type { NodeUnusedData } from './node-unused-data.ts'
 import { DUMP_OPTIONS } from '../../databases/contract/database-schemas.ts'
 import type { TransferOptions } from './data-transfers.ts'
 import { RECHECK_RESULT, VISIT_MS_MAX, VISIT_REQUEST, VISIT_RESULT } from '../contract/page-schemas.ts'
+import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
 
 /** Maximum number of concurrent user commands per node. */
 const COMMANDS_MAX = 8
@@ -185,7 +186,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
         public: true,
         requiredRole: 'admin',
         timeoutMs: CONTROL_TIMEOUT_MS,
-        params: z.strictObject({ services: z.array(NAMED.shape.service_name).max(512) }),
+        params: z.strictObject({ services: z.array(NAMED.shape.service_name).max(CLUSTER_LIMITS.services.max) }),
         result: INSTANCE_USAGE,
         async handler({ services }, { caller }) {
           requireService(caller, 'deploy_agent/measure_instances', 'orchestrator', 'coordinator')

@@ -1,15 +1,10 @@
-import {
-  type ControlStore,
-  getJson,
-  jsonValue,
-  type StoreWrite,
-  parseJsonValue,
-} from '../../base/store/control-store.ts'
+import { type ControlStore, jsonValue, type StoreWrite, parseJsonValue } from '../../base/store/control-store.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { JobExit } from '../contract/deployment.ts'
 import { transactSteps } from '../../base/store/transact-steps.ts'
 import type { SignedPlan } from '../signed-plan.ts'
 import type { ReplicaMark } from '../../databases/contract/replica-mark.ts'
+import { largeJsonWrites, readLargeJson } from '../large-json.ts'
 
 /** One version of a secret. Services on the same node may use different versions during an update or after a rollback. */
 export interface SecretVersion {
@@ -55,7 +50,7 @@ export class AgentState {
   }
 
   async load(): Promise<void> {
-    this.#plan = await getJson<SignedPlan>(this.#store, PLAN)
+    this.#plan = await readLargeJson<SignedPlan>(this.#store, PLAN)
     for (const [id, { version, value }] of await this.#entries<StoredSecret>(SECRETS)) {
       // Earlier releases stored a single value per secret, keyed by name only.
       const [name = ''] = id.split('@')
@@ -73,10 +68,11 @@ export class AgentState {
 
   /** Stores a new plan. @param secrets the secrets that the plan needs; all others are deleted */
   async savePlan(plan: SignedPlan, secrets: readonly SecretVersion[]): Promise<void> {
+    const operations = await largeJsonWrites(this.#store, PLAN, plan)
     const needed = new Set(secrets.map(idOf))
     const gone = [...this.#secrets].filter(([id]) => !needed.has(id))
     await transactSteps(this.#store, [
-      { operations: [{ type: 'put', key: PLAN, value: jsonValue(plan) }], onDurable: () => (this.#plan = plan) },
+      { operations, onDurable: () => (this.#plan = plan) },
       ...gone.map(([id, { key }]) => ({
         operations: [{ type: 'delete' as const, key }],
         onDurable: () => this.#secrets.delete(id),

@@ -8,9 +8,10 @@ import { RELEASE_STATES } from './deployment-schemas.ts'
 import { REPLICA_REPORT } from '../../databases/contract/replication.ts'
 import { PAGE_REPORT, PAGE_STATES } from './page-schemas.ts'
 import { WRITTEN_DATA } from '../../runtime/contract/written-data.ts'
+import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
 
-/** Maximum number of assignments per node. */
-const ASSIGNMENTS_MAX = 512
+/** Maximum number of assignments per node, including those that are being removed. */
+const ASSIGNMENTS_MAX = 2 * CLUSTER_LIMITS.services.max
 /** Maximum number of callers reported for one method. */
 const CALLERS_MAX = 32
 const CALLER_CHARACTERS_MAX = 128

@@ -16,7 +16,7 @@ export type SecretMode = (typeof SECRET_MODES)[number]
 /** Secrets for services; coordinators only. Users can set a value but never read it. */
 export interface Secrets {
   /** Lists the secrets by name. */
-  list(): SecretFacts[]
+  list(names?: readonly string[]): SecretFacts[]
   /**
    * Sets a secret's value and starts a rollout for each service that uses it. Instances are restarted one at a time, or notified without a
    * restart if their manifest allows it.

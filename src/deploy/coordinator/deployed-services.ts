@@ -16,6 +16,8 @@ type DeployedServicesNeeds = Pick<
 
 /** Maximum time to wait for nodes to apply a plan. On removal, a service gets 5 s to finish its calls and 5 s to clean up. */
 const APPLY_WAIT_MS_MAX = 15_000
+/** An error lists the deployed services only up to this number. */
+const NAMED_MAX = 50
 
 /** Reports the deployed services. Changes nothing. */
 export class DeployedServices {
@@ -88,10 +90,7 @@ export class DeployedServices {
 
   /** Lists the services whose deployments reference the secret. */
   usersOf(secret: string): string[] {
-    return this.#needs.state
-      .plans()
-      .filter((plan) => secretNamesOf(deploymentOf(plan)).includes(secret))
-      .map(({ service }) => service)
+    return this.#needs.state.usersOf(secret)
   }
 
   /** Returns those of the secrets of which a service uses an earlier value. A one-off job has none, because it would run again. */
@@ -138,7 +137,9 @@ export function knownPlan(state: DesiredState, service: string): ServicePlan {
   const plan = state.plan(service)
   if (plan) return plan
   const known = state.plans().map((other) => other.service)
-  const message = `Service ${service} is not deployed. Deployed services: ${known.join(', ') || 'none'}`
+  const hint =
+    known.length > NAMED_MAX ? 'To list the services: p2p services' : `Deployed services: ${known.join(', ') || 'none'}`
+  const message = `Service ${service} is not deployed. ${hint}`
   throw new DeployError('P2P_DEPLOY_UNKNOWN_SERVICE', message, { service })
 }
 

@@ -26,6 +26,7 @@ import type { ReleaseLog } from './release-log.ts'
 import { brokenUrlWarnings } from './url-secrets.ts'
 import { homeWarnings } from './home-warnings.ts'
 import { type EmptyStart, onceOnly, withEmptyStart, withOnlyBackups } from './volume-checks.ts'
+import type { ProjectMembers } from '../../base/services/project-index.ts'
 
 export interface DeploymentPreviewNeeds {
   clock: Clock
@@ -42,6 +43,8 @@ export interface DeploymentPreviewNeeds {
   lastBackupOf: (directory: string) => string | undefined
   features: readonly DeploymentFeature[]
   limitChecks: LimitChecks
+  members?: ProjectMembers | undefined
+  isUnlistedAccount?: ((name: string) => boolean) | undefined
   releaseLog: ReleaseLog
   variablesOf: (project: string | undefined) => VariableSet | undefined
 }
@@ -115,7 +118,7 @@ export class DeploymentPreview {
       by,
       atMs: clock.wallMs(),
     })
-    const checked = this.#withSizeCheck(request.isProjectStep ? prepared : this.#withLimitCheck(prepared))
+    const checked = this.#withSizeCheck(request.isProjectStep ? prepared : this.#withLimitCheck(prepared), assumed)
     const start = checked.refusals.length === 0 && !request.preview && this.#emptyReturn(prepared)
     const preview = start ? withEmptyStart(checked, start, request) : checked
     const lost = lostPrivateCalls(preview, callers.calls(), this.#needs.membership.members())
@@ -185,9 +188,9 @@ export class DeploymentPreview {
   /** Renames a service account to `program:<name>`, because nodes report both users and service accounts as `person:<name>`. */
   #namedByKind(caller: string): string {
     const serviceAccounts = this.#needs.membership.members().flatMap(({ record }) => record.programs ?? [])
-    return serviceAccounts.some(({ name }) => caller === `person:${name}`)
-      ? caller.replace('person:', 'program:')
-      : caller
+    const name = /^person:(.*)/.exec(caller)?.[1] ?? ''
+    const isProgram = serviceAccounts.some((account) => account.name === name) || this.#needs.isUnlistedAccount?.(name)
+    return isProgram ? `program:${name}` : caller
   }
 
   /** The plan of a project checks its services together instead. */
@@ -199,12 +202,12 @@ export class DeploymentPreview {
   }
 
   /** Adds a refusal to the preview if the deployment would make a node's plan too large. */
-  #withSizeCheck({ preview, deployment }: PreparedDeployment): DeployPlan {
+  #withSizeCheck({ preview, deployment }: PreparedDeployment, assumed: AssumedState | undefined): DeployPlan {
     // A rejected request may have no valid deployment to measure.
     if (preview.refusals.length > 0) return preview
     try {
       const plan = changeTo(this.#needs.state.plan(deployment.service), deployment, this.#needs.clock.wallMs())
-      this.#sizeLimit.checkChange(plan, 'it does not fit on a node')
+      this.#sizeLimit.checkChange(plan, 'it does not fit on a node', assumed?.plans)
       return preview
     } catch (error) {
       if (codeOf(error) !== 'P2P_DEPLOY_REFUSED') throw error

@@ -21,8 +21,6 @@ type Refusal = DeployPlan['refusals'][number]
 
 /** Maximum size of a deployment's configuration, which is included in the plan of every node that runs it. */
 const CONFIG_BYTES_MAX = 64 * 1_024
-/** Maximum number of deployed services in one cluster. */
-const DEPLOYMENTS_MAX = 256
 /** The callers of a method go back with the service that loses it. */
 const EXPECTED_IN_ROLLBACK = ['VERSION_BACKWARDS', 'INCOMPATIBLE']
 
@@ -39,7 +37,7 @@ export function collectRefusals(input: PreparationInput, change: RequestedChange
     ...rightsRefusals(input, change),
     ...ownerRefusals(input, before?.deployment),
     ...clusterSecrets.refusals,
-    ...ownRefusals(input, plan, deployment),
+    ...ownRefusals(input, deployment),
     ...configRefusals(input, deployment),
     ...invalidSettingRefusals(input, next, featureRemarks),
     ...group.refusals,
@@ -125,8 +123,7 @@ function ownerRefusals({ request, artifact }: PreparationInput, base: Deployment
 
 /** Returns the refusals that `force` cannot override. */
 function ownRefusals(
-  { request, plans, artifact: facts, secretVersion, isReserved }: PreparationInput,
-  plan: ServicePlan | undefined,
+  { request, artifact: facts, secretVersion, isReserved }: PreparationInput,
   { service, artifact, secrets, granted, config, job }: Deployment,
 ): Refusal[] {
   const found: Refusal[] = []
@@ -134,8 +131,6 @@ function ownRefusals(
   if (!isServiceName(service)) refuse('P2P_DEPLOY_INVALID', `"${service}" is not a valid service name`)
   if (isReserved(service))
     refuse('P2P_DEPLOY_INVALID', `the name ${service} is reserved for a built-in service: choose another name`)
-  if (!plan && plans.length >= DEPLOYMENTS_MAX)
-    refuse('P2P_DEPLOY_INVALID', `the limit of ${plans.length} deployed services has been reached`)
   if (artifact === '') refuse('P2P_DEPLOY_INVALID', `${service} has never been deployed: specify a bundle`)
   else if (!facts) refuse('P2P_DEPLOY_ARTIFACT_UNKNOWN', `bundle ${artifact} not found: upload it first`)
   else if (facts.service !== service) {

@@ -8,9 +8,18 @@ import {
 } from '../../base/store/control-store.ts'
 import { DeployError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { Deployment, HistoryEntry } from '../contract/deployment.ts'
-import { indexPlans, type LeaseTable, NO_LEASES, type PlanIndex, type ServicePlan } from '../plan/index.ts'
+import { type Deployment, type HistoryEntry, secretNamesOf } from '../contract/deployment.ts'
+import {
+  indexPlans,
+  type LeaseTable,
+  NO_LEASES,
+  type PlanIndex,
+  type ServicePlan,
+  deploymentOf,
+} from '../plan/index.ts'
 import { changedRecords, type DirectoryRecord } from '../plan/volume-directories.ts'
+import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
+import { settingsBytesOf } from '../plan/plan-room.ts'
 
 /** The last plan sent to a node. */
 export interface SentPlan {
@@ -23,6 +32,8 @@ export interface SentPlan {
 
 /** Maximum number of generations in the history of one service. */
 const HISTORY_MAX = 50
+const HISTORY_MIN = 10
+const HISTORIES_BYTES_MAX = CLUSTER_LIMITS.vault.max / 4
 
 const SERVICES = 'deploy/service/'
 const HISTORY = 'deploy/history/'
@@ -45,6 +56,8 @@ export class DesiredState {
   readonly #plans = new Map<string, ServicePlan>()
   #sorted: readonly ServicePlan[] | undefined
   #index: PlanIndex | undefined
+  readonly #secretUsers = new Map<string, readonly string[]>()
+  #settingsBytes = 0
   readonly #removed = new Map<string, number>()
   readonly #left = new Map<string, readonly NodeId[]>()
   readonly #formerProjects = new Map<string, string>()
@@ -90,6 +103,16 @@ export class DesiredState {
     return this.#plans.get(service)
   }
 
+  /** Lists the services whose desired deployments refer to a secret. */
+  usersOf(secret: string): string[] {
+    return this.#secretUsers.get(secret)?.toSorted() ?? []
+  }
+
+  /** The total size of the desired deployments. */
+  get settingsBytes(): number {
+    return this.#settingsBytes
+  }
+
   /** Returns the highest generation ever used for this service name, even if the service was removed. */
   lastGeneration(service: string): number {
     const plan = this.#plans.get(service)
@@ -110,9 +133,7 @@ export class DesiredState {
       ...entries.map((entry): StoreWrite => {
         return { type: 'put', key: historyKey(service, entry.deployment.generation), value: jsonValue(entry) }
       }),
-      ...(before?.rollout.to !== to && to > HISTORY_MAX
-        ? [{ type: 'delete' as const, key: historyKey(service, to - HISTORY_MAX) }]
-        : []),
+      ...(before?.rollout.to === to ? [] : this.#expiredHistory(service, to)),
     ])
     for (const record of records) this.#directories.set(record.directory, record)
     this.remember(plan)
@@ -151,8 +172,38 @@ export class DesiredState {
   /** Updates measured durations in memory only. They are measured again after a restart. */
   remember(plan: ServicePlan): void {
     const before = this.#plans.get(plan.service)
+    this.#recount(before && deploymentOf(before), deploymentOf(plan))
     this.#plans.set(plan.service, plan)
     this.#sorted = before && this.#sorted?.with(this.#sorted.indexOf(before), plan)
+  }
+
+  /** Updates what is derived from the desired deployments. */
+  #recount(before: Deployment | undefined, after: Deployment | undefined): void {
+    if (before === after) return
+
+    if (before) {
+      this.#settingsBytes -= settingsBytesOf(before)
+      for (const secret of secretNamesOf(before)) {
+        const others = this.usersOf(secret).filter((service) => service !== before.service)
+        if (others.length > 0) this.#secretUsers.set(secret, others)
+        else this.#secretUsers.delete(secret)
+      }
+    }
+
+    if (after) {
+      this.#settingsBytes += settingsBytesOf(after)
+      for (const secret of secretNamesOf(after)) this.#secretUsers.set(secret, [...this.usersOf(secret), after.service])
+    }
+  }
+
+  /** A large cluster keeps shorter histories, because they would otherwise fill the store. */
+  #expiredHistory(service: string, newest: number): StoreWrite[] {
+    const fitting = Math.floor(HISTORIES_BYTES_MAX / this.#settingsBytes)
+    const kept = Math.max(HISTORY_MIN, Math.min(HISTORY_MAX, fitting))
+    const deletes: StoreWrite[] = []
+    for (let generation = Math.max(1, newest - HISTORY_MAX); generation <= newest - kept; generation++)
+      deletes.push({ type: 'delete', key: historyKey(service, generation) })
+    return deletes
   }
 
   async removePlan(service: string): Promise<void> {
@@ -168,6 +219,8 @@ export class DesiredState {
       project === undefined ? { type: 'delete', key } : { type: 'put', key, value: jsonValue(project) },
       ...history.map((entry): StoreWrite => ({ type: 'delete', key: entry.key })),
     ])
+    const plan = this.#plans.get(service)
+    this.#recount(plan && deploymentOf(plan), undefined)
     this.#plans.delete(service)
     this.#sorted = undefined
     this.#index = undefined

@@ -9,6 +9,7 @@ import type { Reconciler } from './reconciler.ts'
 import type { StoredOrchestrator } from './stored-orchestrator.ts'
 import { brokenUrlWarnings } from './url-secrets.ts'
 import { BUCKET_SECRET_DIGITS, BUCKET_SECRETS } from '../../base/services/buckets.ts'
+import { secretNamesOf } from '../contract/deployment.ts'
 
 export interface ManagedSecretsNeeds {
   store: SecretStore
@@ -28,10 +29,10 @@ export class ManagedSecrets implements Secrets {
     this.#needs = needs
   }
 
-  list(): SecretFacts[] {
-    return this.#needs.store
-      .facts()
-      .map((facts) => ({ ...facts, usedBy: this.#needs.orchestrator.usersOf(facts.name) }))
+  list(names?: readonly string[]): SecretFacts[] {
+    const { store, orchestrator } = this.#needs
+    const stored = names?.flatMap((name) => store.factsOf(name) ?? []) ?? store.facts()
+    return stored.map((facts) => ({ ...facts, usedBy: orchestrator.usersOf(facts.name) }))
   }
 
   async set(name: string, value: string, by: string, mode?: SecretMode): Promise<SecretFacts> {
@@ -49,9 +50,8 @@ export class ManagedSecrets implements Secrets {
         ...this.#warningsOf({ name, value }),
       }))
       if (mode !== 'compare') await store.setAll(values, by)
-      const stored = new Map(store.facts().map((facts) => [facts.name, facts]))
       return changes.map((change) => ({
-        ...(stored.get(change.name) ?? { version: 0, updatedAtMs: 0, by }),
+        ...(store.factsOf(change.name) ?? { version: 0, updatedAtMs: 0, by }),
         usedBy: orchestrator.usersOf(change.name),
         ...change,
       }))
@@ -92,8 +92,9 @@ export class ManagedSecrets implements Secrets {
   }
 
   mask(service: string, text: string): string {
-    const used = this.list().filter(({ usedBy }) => usedBy.includes(service))
-    return new SecretMask(used.flatMap(({ name }) => this.#needs.store.values(name))).text(text)
+    const plan = this.#needs.state.plan(service)
+    const used = plan ? secretNamesOf(deploymentOf(plan)) : []
+    return new SecretMask(used.flatMap((name) => this.#needs.store.values(name))).text(text)
   }
 
   delete(name: string, by: string): Promise<void> {

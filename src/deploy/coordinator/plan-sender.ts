@@ -8,7 +8,7 @@ import type { Recovery } from '../../base/cluster/recovery.ts'
 import type { Clock } from '../../base/time.ts'
 import { Delivery } from '../delivery.ts'
 import type { NodePlan } from '../model.ts'
-import { PLAN_BYTES_MAX, type SignedPlan, signPlan } from '../signed-plan.ts'
+import { PLAN_BYTES_MAX, type SignedPlan, signPlan, OLDER_PLAN_BYTES_MAX } from '../signed-plan.ts'
 import type { DesiredState } from './desired-state.ts'
 
 export interface PlanSenderNeeds {
@@ -23,6 +23,9 @@ export interface PlanSenderNeeds {
    * coordinator's own vault is stale.
    */
   isHeard(nodeId: NodeId): boolean
+  takesLargePlans(nodeId: NodeId): boolean
+  /** Lists the services in the node's latest report. */
+  servicesOn(nodeId: NodeId): readonly string[]
   /** Sends the plan to the node's agent. @throws {P2PError} */
   give(nodeId: NodeId, signed: SignedPlan, signal: AbortSignal): Promise<void>
   /** Called when {@link PlanSender.failure} has changed. */
@@ -60,15 +63,13 @@ export class PlanSender {
   }
 
   /** Sets the node's plan, and sends it if it is new. */
-  async set(content: PlanContent): Promise<void> {
+  async set(complete: PlanContent): Promise<void> {
     const { state } = this.#needs
-    const { nodeId } = content
-    const { length, digest } = this.#measure(content)
-    if (length > PLAN_BYTES_MAX) {
-      this.#refuse(nodeId, length)
-      return
-    }
-    this.#overfull.delete(nodeId)
+    const { nodeId } = complete
+    const fitted = this.#fit(complete)
+    if (!fitted) return
+
+    const { content, digest } = fitted
     const provided = state.sent(nodeId)
     const isEmpty = content.assignments.length === 0 && !content.isDraining && !content.leases && !content.upcoming
     if (!provided && isEmpty) return
@@ -83,6 +84,28 @@ export class PlanSender {
     if (isNew || this.#passedOver.has(nodeId)) this.#delivery(nodeId).request()
   }
 
+  /**
+   * The planner only estimates sizes. If a plan is too large after all, it loses its optional downloads and then the
+   * services that the node does not have yet, so that the node still gets changes to those that it runs.
+   */
+  #fit(content: PlanContent): MeasuredPlan | undefined {
+    const { nodeId } = content
+    const bytesMax = this.#needs.takesLargePlans(nodeId) ? PLAN_BYTES_MAX : OLDER_PLAN_BYTES_MAX
+    const { upcoming: _upcoming, ...required } = content
+
+    let measured = this.#measure(content)
+    if (measured.length > bytesMax) measured = measure(required)
+    if (measured.length <= bytesMax) {
+      this.#overfull.delete(nodeId)
+      return measured
+    }
+
+    this.#refuse(nodeId, measured.length, bytesMax)
+    const sent = this.#newest.get(nodeId)?.assignments.map(({ service }) => service) ?? []
+    const reduced = measure(withOnly(required, new Set([...sent, ...this.#needs.servicesOn(nodeId)])))
+    return reduced.length <= bytesMax ? reduced : undefined
+  }
+
   /** Every pass sets every node's plan, but few plans change, so an unchanged plan is not serialised again. */
   #measure(content: PlanContent): MeasuredPlan {
     const known = this.#measured.get(content.nodeId)
@@ -91,12 +114,7 @@ export class PlanSender {
       known.content = content
       return known
     }
-    const text = JSON.stringify(content)
-    const measured = {
-      content,
-      length: text.length + REVISION_LENGTH_MAX,
-      digest: createHash('sha256').update(text).digest('hex'),
-    }
+    const measured = measure(content)
     this.#measured.set(content.nodeId, measured)
     return measured
   }
@@ -144,12 +162,9 @@ export class PlanSender {
     await Promise.all([...this.#deliveries.values()].map((delivery) => delivery.stop()))
   }
 
-  /**
-   * Records that a plan is too large, so that rollouts can explain why they are stalled. This can happen when a dead node's services are
-   * rescheduled onto another node.
-   */
-  #refuse(nodeId: NodeId, length: number): void {
-    const reason = `its plan would be ${length} bytes, and the limit is ${PLAN_BYTES_MAX}. Deploy fewer services or shorten their configuration`
+  /** Records that a plan is too large, so that rollouts can explain why they are stalled. */
+  #refuse(nodeId: NodeId, length: number, bytesMax: number): void {
+    const reason = `its plan would be ${length} bytes, and the limit is ${bytesMax}. Deploy fewer services or shorten their configuration`
     if (!this.#overfull.has(nodeId)) {
       this.#needs.log.error('Cannot send plan to node', { node: nodeId, reason })
       this.#needs.onFailure()
@@ -183,6 +198,21 @@ export class PlanSender {
     this.#passedOver.delete(nodeId)
     await this.#needs.give(nodeId, signPlan(this.#needs.signer, plan), signal)
   }
+}
+
+function measure(content: PlanContent): MeasuredPlan {
+  const text = JSON.stringify(content)
+  return {
+    content,
+    length: Buffer.byteLength(text) + REVISION_LENGTH_MAX,
+    digest: createHash('sha256').update(text).digest('hex'),
+  }
+}
+
+function withOnly(content: PlanContent, services: ReadonlySet<string>): PlanContent {
+  const isKept = ({ service }: { service: string }): boolean => services.has(service)
+  const { assignments, sites } = content
+  return { ...content, assignments: assignments.filter(isKept), ...(sites && { sites: sites.filter(isKept) }) }
 }
 
 function isSameContent(

@@ -1,43 +1,90 @@
 import { DeployError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
-import { type Layout, overfullPlan, type ServicePlan } from '../plan/index.ts'
-import { PLAN_BYTES_MAX } from '../signed-plan.ts'
+import type { LimitUse } from '../../base/cluster/limit-use.ts'
+import type { ProjectMembers } from '../../base/services/project-index.ts'
+import { deploymentOf, isEligible, place, type PlanNode, type ServicePlan } from '../plan/index.ts'
+import { PlanRoom } from '../plan/plan-room.ts'
+import { placeableDeployment, placedInstances } from '../plan/service-plan.ts'
 import type { DesiredState } from './desired-state.ts'
 import type { Reconciler } from './reconciler.ts'
 
-/** Number of services to list when a node's plan is too large. */
-const LARGEST_NAMED = 3
+interface PlanSizeNeeds {
+  state: Pick<DesiredState, 'plans'>
+  reconciler: Pick<Reconciler, 'planNodes'>
+  members?: ProjectMembers | undefined
+}
 
-/** Keeps every node's plan within the size limit, because a node would reject a larger plan. */
+/** Refuses the commands that would take a node over its limits. The planner keeps failovers within them. */
 export class PlanSizeLimit {
-  readonly #state: Pick<DesiredState, 'plans'>
-  readonly #reconciler: Pick<Reconciler, 'planNodes'>
+  readonly #needs: PlanSizeNeeds
 
-  constructor(needs: { state: Pick<DesiredState, 'plans'>; reconciler: Pick<Reconciler, 'planNodes'> }) {
-    this.#state = needs.state
-    this.#reconciler = needs.reconciler
+  constructor(needs: PlanSizeNeeds) {
+    this.#needs = needs
   }
 
-  /** Checks that all node plans still fit if this plan replaces the service's current plan. @throws {DeployError} P2P_DEPLOY_REFUSED */
-  checkChange(plan: ServicePlan, refusal: string): void {
-    const others = this.#state.plans().filter(({ service }) => service !== plan.service)
-    this.#check({ plans: [...others, plan], nodes: this.#reconciler.planNodes() }, refusal)
+  limitUses(): LimitUse[] {
+    const rooms = roomsOf(this.#needs.state.plans(), this.#needs.reconciler.planNodes())
+    return [...rooms.values()].flatMap((room) => room.limitUses())
   }
 
-  /** Checks that all node plans still fit after a node is drained or undrained. @throws {DeployError} P2P_DEPLOY_REFUSED */
-  checkDrain(nodeId: NodeId, isDraining: boolean): void {
-    const nodes = this.#reconciler.planNodes().map((node) => (node.nodeId === nodeId ? { ...node, isDraining } : node))
-    const refusal = `Node ${nodeId} is ${isDraining ? 'not drained' : 'still drained'}`
-    this.#check({ plans: this.#state.plans(), nodes }, refusal)
+  /**
+   * Checks that the nodes have room if this plan replaces the service's current plan.
+   * @param plans all services before the change
+   * @throws {DeployError} P2P_DEPLOY_REFUSED
+   */
+  checkChange(plan: ServicePlan, refusal: string, plans = this.#needs.state.plans()): void {
+    const { reconciler, members } = this.#needs
+    const nodes = reconciler.planNodes()
+    const rooms = roomsOf(plans, nodes)
+    const next = deploymentOf(plan)
+    // Placement takes time, and is irrelevant if every node has room.
+    if (rooms.values().every((room) => room.refusalOf(next, members) === undefined)) return
+
+    const after = [...plans.filter(({ service }) => service !== plan.service), plan]
+    for (const nodeId of wantedNodes(after, nodes)(plan))
+      refuseIf(rooms.get(nodeId)?.refusalOf(next, members), refusal, nodeId)
   }
 
-  #check(after: Layout, refusal: string): void {
-    const before = { plans: this.#state.plans(), nodes: this.#reconciler.planNodes() }
-    const found = overfullPlan(before, after, PLAN_BYTES_MAX)
-    if (!found) return
-    const { nodeId, bytes, services } = found
-    const largest = services.slice(0, LARGEST_NAMED).map((part) => `${part.service} (${part.bytes})`)
-    const message = `${refusal}: the deployments on node ${nodeId} would total ${bytes} bytes, and the limit is ${PLAN_BYTES_MAX}. The largest are ${largest.join(', ')}. Shorten their configuration, move large values into files in the bundle, or add a node`
-    throw new DeployError('P2P_DEPLOY_REFUSED', message, { node: nodeId, bytes, limit: PLAN_BYTES_MAX })
+  /** Checks that the other nodes have room for the services of a drained node. @throws {DeployError} P2P_DEPLOY_REFUSED */
+  checkDrain(drained: NodeId): void {
+    const { state, reconciler } = this.#needs
+    const nodes = reconciler.planNodes().map((node) => (node.nodeId === drained ? { ...node, isDraining: true } : node))
+    const rooms = roomsOf(state.plans(), nodes)
+    const nodesOf = wantedNodes(state.plans(), nodes)
+
+    for (const plan of state.plans().filter((each) => each.nodes.some(({ nodeId }) => nodeId === drained))) {
+      // A drain is an admin's decision, so the shares of projects do not apply.
+      const { project: _project, ...deployment } = deploymentOf(plan)
+      for (const nodeId of nodesOf(plan)) {
+        refuseIf(rooms.get(nodeId)?.refusalOf(deployment, undefined), `Node ${drained} is not drained`, nodeId)
+        rooms.get(nodeId)?.add(deployment)
+      }
+    }
   }
+}
+
+function roomsOf(plans: readonly ServicePlan[], nodes: readonly PlanNode[]): Map<NodeId, PlanRoom> {
+  const rooms = new Map(nodes.map((node) => [node.nodeId, new PlanRoom(node)]))
+  for (const plan of plans) {
+    for (const { nodeId } of placedInstances([plan])) rooms.get(nodeId)?.add(deploymentOf(plan))
+  }
+  return rooms
+}
+
+/** Returns a function that lists where a service would run. If instances found no place, it lists every candidate. */
+function wantedNodes(plans: readonly ServicePlan[], nodes: readonly PlanNode[]): (plan: ServicePlan) => NodeId[] {
+  const { services } = place({ deployments: plans.map(placeableDeployment), nodes, placed: placedInstances(plans) })
+
+  return (plan) => {
+    const { nodes: counts = new Map<NodeId, number>(), wanted = 0 } = services[plans.indexOf(plan)] ?? {}
+    const standbys = plan.replication?.standbys.map(({ nodeId }) => nodeId) ?? []
+    if (counts.values().reduce((sum, count) => sum + count, 0) >= wanted) return [...counts.keys(), ...standbys]
+
+    const candidates = nodes.filter((node) => node.status === 'alive' && isEligible(node, deploymentOf(plan)))
+    return candidates.map(({ nodeId }) => nodeId)
+  }
+}
+
+function refuseIf(reason: string | undefined, refusal: string, nodeId: NodeId): void {
+  if (reason !== undefined) throw new DeployError('P2P_DEPLOY_REFUSED', `${refusal}. ${reason}`, { node: nodeId })
 }

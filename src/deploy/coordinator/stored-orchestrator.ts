@@ -390,7 +390,7 @@ export class StoredOrchestrator
       throw new NetworkError('P2P_NETWORK_NODE_UNKNOWN', message, { node: nodeId })
     }
     await this.#serialise(async () => {
-      this.#sizeLimit.checkDrain(nodeId, isDrained)
+      if (isDrained) this.#sizeLimit.checkDrain(nodeId)
       await state.setDrained(nodeId, isDrained)
       log.info(isDrained ? 'Draining node' : 'Node undrained', { node: nodeId, by })
       await this.#passNow()

@@ -105,6 +105,8 @@ export function bestHome(
 
 export function hasRoom(members: readonly Deployment[], capacity: NodeCapacity): boolean {
   const running = members.filter(({ isStopped }) => !isStopped)
+  if (capacity.plan.exceededBy(running)) return false
+
   const total = (amount: (member: Deployment) => number): number =>
     running.reduce((sum, member) => sum + amount(member) * (member.count === 'every' ? 1 : member.count), 0)
   return capacity.fits({

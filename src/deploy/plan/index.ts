@@ -1,7 +1,6 @@
 export { usedServices, usePermits } from './uses.ts'
 export { AWAY_GRACE_MS, outdatedText, type PlanNode, isContainer, isEligible } from './plan-node.ts'
 export { place, type Placement, type PlacementInput, type ServicePlacement } from './place.ts'
-export { type Layout, overfullPlan } from './plan-bytes.ts'
 export { indexPlans, type PlanIndex } from './plan-index.ts'
 export { PlacementCache } from './placement-cache.ts'
 export { reconcile, type ReconcileResult, type ReconcileInput } from './reconcile.ts'

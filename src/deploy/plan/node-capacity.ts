@@ -2,6 +2,8 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import { ownValue } from '../../base/json/own-value.ts'
 import { labelsOf, type PlanNode } from './plan-node.ts'
+import { countedText } from '../../base/cluster/limit-use.ts'
+import { PlanRoom } from './plan-room.ts'
 
 const MB = 1_048_576
 /** Cores are counted in thousandths, so that sums are exact. */
@@ -30,6 +32,7 @@ export type PortTable = Map<number, PortHolder>
 /** Tracks the resources that are reserved on a node. */
 export class NodeCapacity {
   readonly node: PlanNode
+  readonly plan: PlanRoom
   readonly #ports: PortTable
   readonly #labels: Readonly<Record<string, string>>
   readonly #millicores: number
@@ -40,6 +43,7 @@ export class NodeCapacity {
 
   constructor(node: PlanNode, ports: PortTable = new Map()) {
     this.node = node
+    this.plan = new PlanRoom(node)
     this.#ports = ports
     this.#labels = labelsOf(node)
     this.#millicores = Math.floor(node.capacity.cpus * MILLI)
@@ -62,7 +66,10 @@ export class NodeCapacity {
     return true
   }
 
-  fits(needs: Needs): boolean {
+  /** Only a complete deployment is also checked against the room in the node's plan. */
+  fits(needs: Needs | Deployment): boolean {
+    if ('artifact' in needs && this.plan.exceededBy([needs])) return false
+
     const { cpus, memoryMb } = needs.reserve
     // A service that reserves nothing fits everywhere, even on an overbooked node.
     return (
@@ -81,7 +88,11 @@ export class NodeCapacity {
     return undefined
   }
 
-  take({ service, reserve: { cpus, memoryMb }, ports = [] }: Needs, sign: 1 | -1 = 1): void {
+  take(deployment: Deployment, sign: 1 | -1 = 1): void {
+    const { service, reserve, ports = [] } = deployment
+    const { cpus, memoryMb } = reserve
+    this.plan.add(deployment)
+
     const millicores = Math.ceil(cpus * MILLI)
     const bytes = memoryMb * MB
     this.#usedMillicores += sign * millicores
@@ -104,7 +115,8 @@ export class NodeCapacity {
   }
 
   /** Describes the resources that the node lacks for another instance: `256 MB of memory (it needs 512, 256 free)`. */
-  lack({ reserve: { cpus, memoryMb } }: Needs): string[] {
+  lack(deployment: Deployment): string[] {
+    const { cpus, memoryMb } = deployment.reserve
     const freeMillicores = Math.max(0, this.#millicores - this.#usedMillicores)
     const freeMb = Math.max(0, Math.floor((this.node.capacity.memoryBytes - this.#usedBytes) / MB))
     const lacks: string[] = []
@@ -116,6 +128,8 @@ export class NodeCapacity {
     if (memoryMb > 0 && freeMb < memoryMb) {
       lacks.push(`${formatAmount(memoryMb - freeMb)} MB of memory (it needs ${memoryMb}, ${freeMb} free)`)
     }
+    const limit = this.plan.exceededBy([deployment])
+    if (limit) lacks.push(`room for another service (its limit is ${countedText(limit, limit.max)})`)
     return lacks
   }
 }

@@ -80,8 +80,12 @@ export function place({ deployments, nodes, placed, fixed = [], spares }: Placem
   for (const { deployment, nodes: counts } of fixed)
     for (const [nodeId, instances] of counts)
       for (let i = 0; i < instances; i++) capacities.get(nodeId)?.take(deployment)
-  for (const { service, nodeId } of placed.filter(({ isStandby }) => isStandby))
-    for (const deployment of deployments) if (deployment.service === service) capacities.get(nodeId)?.take(deployment)
+  const byName = new Map(deployments.map((deployment) => [deployment.service, deployment]))
+  for (const { service, nodeId, isStandby } of placed) {
+    const deployment = byName.get(service)
+    if (deployment) capacities.get(nodeId)?.plan.add(deployment)
+    if (deployment && isStandby) capacities.get(nodeId)?.take(deployment)
+  }
   const before = Map.groupBy(
     placed.filter(({ isStandby }) => !isStandby),
     ({ service }) => service,

@@ -134,7 +134,12 @@ function explainLowCapacity(nodes: Nodes, deployment: Deployment): string[] {
     .slice(0, NAMES_MAX)
     .map((capacity) => `${capacity.node.nodeId} lacks ${capacity.lack(deployment).join(' and ')}.`)
   if (nodes.length > NAMES_MAX) sentences.push(`${nodes.length - NAMES_MAX} more nodes lack capacity.`)
-  return [...sentences, 'Add a node, stop another service, or lower `memory` or `cpus`.']
+
+  const remedies = nodes.map(
+    ({ plan }) =>
+      plan.exceededBy([deployment])?.remedy ?? 'Add a node, stop another service, or lower `memory` or `cpus`',
+  )
+  return [...sentences, ...new Set(remedies.map((remedy) => `${remedy}.`))]
 }
 
 function explainInstanceLimit(nodes: Nodes, deployment: Deployment, perNodeMax: number): string[] {

@@ -35,6 +35,8 @@ export interface PlanNode {
   paths?: readonly PeerPath[]
   /** The data directories whose backups the node stores. */
   backupsOf?: readonly string[]
+  /** Set if the node, or a coordinator that may have to send its plan, runs a release before 3.19. */
+  needsSmallPlan?: true
   /** Why the node did not accept its latest plan. */
   planFailure?: string
   /** Set while the node is online and its container engine does not respond. */

@@ -2,10 +2,11 @@ import { hash, timingSafeEqual } from 'node:crypto'
 import { type ControlStore, jsonValue, parseJsonValue } from '../../base/store/control-store.ts'
 import { DeployError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
-import { shareLimit } from '../../base/services/fair-share.ts'
 import { type KnownProjects, ProjectIndex } from '../../base/services/project-index.ts'
 import type { Clock } from '../../base/time.ts'
 import type { SecretFacts, SecretValue } from '../contract/secrets.ts'
+import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
+import { type Holding, isNearlyFull, limitRefusal, type LimitUse } from '../../base/cluster/limit-use.ts'
 
 /** Number of recent values that are kept for each secret, so that a rollback can restore an earlier value. */
 const VERSIONS_MAX = 5
@@ -27,19 +28,10 @@ const PREFIX = 'secrets/'
 /** Maximum size of a value: enough for a certificate chain with its key. */
 export const SECRET_BYTES_MAX = 64 * 1_024
 
-/** Maximum number of secrets in one cluster. */
-export const SECRETS_MAX = 1_024
+const MEASURES = ['secrets', 'secretValues'] as const
 
-/**
- * Maximum total size of all values, including earlier versions. This is a quarter of the vault's capacity; the vault also needs space for
- * certificates and revocations.
- */
-export const SECRETS_BYTES_MAX = 64 * 1_024 * 1_024
-
-const SHARED_LIMITS = [
-  { capacity: SECRETS_MAX, unit: 'secrets', sizeOf: (secret?: StoredSecret) => (secret?.versions.length ? 1 : 0) },
-  { capacity: SECRETS_BYTES_MAX, unit: 'bytes of secrets', sizeOf: bytesOf },
-]
+type SecretUse = Record<(typeof MEASURES)[number], number>
+type StoredFacts = Omit<SecretFacts, 'usedBy'>
 
 /** Valid names have 1 to 128 letters, digits, `_`, `-`, `.` and `/`, and begin with a letter or digit: `shop/db-password`. */
 const SECRET_NAME = /^[A-Za-z0-9][A-Za-z0-9._/-]{0,127}$/
@@ -69,6 +61,9 @@ export class SecretStore {
   readonly #log: Logger
   readonly #projects: KnownProjects
   readonly #secrets = new Map<string, StoredSecret>()
+  /** The secrets that have a value, by the part of their names before the first slash. */
+  readonly #folders = new Map<string, SecretUse & { names: Set<string> }>()
+  #digest = 0n
 
   constructor({
     store,
@@ -93,21 +88,31 @@ export class SecretStore {
 
   async load(): Promise<void> {
     for (const { key, value } of await this.#store.range(PREFIX)) {
-      this.#secrets.set(key.slice(PREFIX.length), parseJsonValue(value) as StoredSecret)
+      this.#remember(key.slice(PREFIX.length), parseJsonValue(value) as StoredSecret)
     }
   }
 
-  facts(): Omit<SecretFacts, 'usedBy'>[] {
-    return [...this.#secrets]
-      .flatMap(
-        ([
-          name,
-          {
-            versions: [newest],
-          },
-        ]) => (newest ? [{ name, version: newest.version, updatedAtMs: newest.atMs, by: newest.by }] : []),
-      )
-      .sort((a, b) => (a.name < b.name ? -1 : 1))
+  /** @param prefix limits the list to the names that start with it. It must contain a slash */
+  facts(prefix?: string): StoredFacts[] {
+    const names = prefix === undefined ? this.#secrets.keys() : (this.#folders.get(folderOf(prefix))?.names ?? [])
+    return [...names]
+      .filter((name) => name.startsWith(prefix ?? ''))
+      .sort()
+      .flatMap((name) => this.factsOf(name) ?? [])
+  }
+
+  factsOf(name: string): StoredFacts | undefined {
+    const newest = this.#secrets.get(name)?.versions[0]
+    return newest && { name, version: newest.version, updatedAtMs: newest.atMs, by: newest.by }
+  }
+
+  /** Changes whenever {@link facts} does. It reveals nothing about the values. */
+  get digest(): string {
+    return this.#digest.toString(16)
+  }
+
+  limitUses(): LimitUse[] {
+    return MEASURES.map((measure) => this.#useOf(measure))
   }
 
   /** Returns the requested version if it is still stored, otherwise the latest. @returns undefined if the secret does not exist */
@@ -145,36 +150,26 @@ export class SecretStore {
   }
 
   /** Stores a value as a new version, unless it equals the latest value. @throws {DeployError} P2P_DEPLOY_INVALID */
-  async set(name: string, value: string, by: string): Promise<Omit<SecretFacts, 'usedBy'>> {
+  async set(name: string, value: string, by: string): Promise<StoredFacts> {
     await this.setAll([{ name, value }], by)
-    return this.facts().find((facts) => facts.name === name) as Omit<SecretFacts, 'usedBy'>
+    return this.factsOf(name) as StoredFacts
   }
 
   /** Like {@link set}, in one transaction. The names must differ. */
   async setAll(values: readonly SecretValue[], by: string): Promise<void> {
     const changed = new Map<string, StoredSecret>()
-    let count = this.facts().length
-    let sum = this.#bytes()
     for (const { name, value } of values) {
       const problem = secretProblem(name, value)
       if (problem !== undefined) throw invalid(problem, name)
       if (this.isLatest(name, value)) continue
       const { versions = [] } = this.#secrets.get(name) ?? {}
-      if (versions.length === 0 && ++count > SECRETS_MAX) {
-        throw invalid(`The limit of ${SECRETS_MAX} secrets has been reached. Delete an unused secret`, name)
-      }
-      sum += Buffer.byteLength(value)
-      if (sum > SECRETS_BYTES_MAX) {
-        const message = `Secrets would total ${sum} bytes; the limit is ${SECRETS_BYTES_MAX}. Delete an unused secret`
-        throw invalid(message, name)
-      }
       const version = this.nextVersion(name)
       const newest = { version, value, atMs: this.#clock.wallMs(), by }
       changed.set(name, { lastVersion: version, versions: [newest, ...versions].slice(0, VERSIONS_MAX) })
     }
     if (changed.size === 0) return
 
-    this.#requireFairShares(changed)
+    this.#requireRoom(changed)
     await this.#save([...changed])
     for (const [name, { lastVersion: version }] of changed) this.#log.info('Secret updated', { name, version, by })
   }
@@ -201,49 +196,77 @@ export class SecretStore {
     this.#log.info('Secret deleted', { name, by })
   }
 
-  /** Keeps one project from filling the store. Only an admin can create a secret without a prefix, so those are exempt. */
-  #requireFairShares(changed: ReadonlyMap<string, StoredSecret>): void {
-    const projects = this.#projects()
-    const projectOf = (name: string): string => (name.includes('/') ? projects.of(name.replace(/\/.*/, '')) : '')
-    const after = new Map([...this.#secrets, ...changed])
+  #requireRoom(changed: ReadonlyMap<string, StoredSecret>): void {
+    for (const measure of MEASURES) {
+      const use = this.#useOf(measure)
+      const growths = [...changed].map(([name, secret]) => ({ name, amount: this.#growthOf(name, secret)[measure] }))
+      const used = growths.reduce((sum, { amount }) => sum + amount, use.used)
+      if (!isNearlyFull({ ...use, used })) continue
 
-    for (const { capacity, unit, sizeOf } of SHARED_LIMITS) {
-      const grown = [...changed].filter(([name, secret]) => sizeOf(secret) > sizeOf(this.#secrets.get(name)))
-      const shares = new Map<string, number>()
-      for (const [name, secret] of after)
-        shares.set(projectOf(name), (shares.get(projectOf(name)) ?? 0) + sizeOf(secret))
-      const used = shares.values().reduce((sum, share) => sum + share, 0)
-
-      for (const [name] of grown) {
-        const project = projectOf(name)
-        const share = shares.get(project) ?? 0
-        if (project === '' || share <= shareLimit(used, capacity)) continue
-        const message = `${project} would have ${share} ${unit}, which is more than its share of the cluster's ${capacity}. Delete an unused secret: p2p secrets delete NAME`
-        throw invalid(message, name)
-      }
+      const projects = this.#projects()
+      const added = growths.map(({ name, amount }): Holding => [projectOf(folderOf(name), projects), amount])
+      const refusal = limitRefusal(use, added, projects.members)
+      if (refusal !== undefined) throw invalid(refusal, growths.find(({ amount }) => amount > 0)?.name ?? '')
     }
   }
 
-  #bytes(): number {
-    return this.#secrets.values().reduce((sum, secret) => sum + bytesOf(secret), 0)
+  #useOf(measure: keyof SecretUse): LimitUse {
+    return {
+      limit: CLUSTER_LIMITS[measure],
+      used: this.#folders.values().reduce((sum, folder) => sum + folder[measure], 0),
+      holdings: () => {
+        const projects = this.#projects()
+        return [...this.#folders].map(([name, folder]) => [projectOf(name, projects), folder[measure]])
+      },
+    }
+  }
+
+  #growthOf(name: string, { versions }: StoredSecret): SecretUse {
+    const earlier = this.#secrets.get(name)?.versions ?? []
+    return {
+      secrets: Math.sign(versions.length) - Math.sign(earlier.length),
+      secretValues: bytesOf(versions) - bytesOf(earlier),
+    }
   }
 
   async #save(secrets: readonly (readonly [name: string, StoredSecret])[]): Promise<void> {
     await this.#store.transact({
       operations: secrets.map(([name, secret]) => ({ type: 'put', key: PREFIX + name, value: jsonValue(secret) })),
     })
-    for (const [name, secret] of secrets) this.#secrets.set(name, secret)
+    for (const [name, secret] of secrets) this.#remember(name, secret)
+  }
+
+  #remember(name: string, secret: StoredSecret): void {
+    const folder = this.#folders.get(folderOf(name)) ?? { secrets: 0, secretValues: 0, names: new Set<string>() }
+    const growth = this.#growthOf(name, secret)
+    for (const measure of MEASURES) folder[measure] += growth[measure]
+
+    if (secret.versions.length > 0) folder.names.add(name)
+    else folder.names.delete(name)
+    if (folder.names.size > 0) this.#folders.set(folderOf(name), folder)
+    else this.#folders.delete(folderOf(name))
+
+    this.#digest ^= digestOf(this.factsOf(name))
+    this.#secrets.set(name, secret)
+    this.#digest ^= digestOf(this.factsOf(name))
   }
 }
 
-/** A stored secret never changes, and every write needs the sizes of all of them. */
-const knownBytes = new WeakMap<StoredSecret, number>()
+function folderOf(name: string): string {
+  return name.slice(0, Math.max(0, name.indexOf('/')))
+}
 
-function bytesOf(secret?: StoredSecret): number {
-  if (!secret) return 0
-  const bytes = knownBytes.get(secret) ?? secret.versions.reduce((sum, { value }) => sum + Buffer.byteLength(value), 0)
-  knownBytes.set(secret, bytes)
-  return bytes
+/** Only an admin can create a secret outside a folder, so those belong to no project's share. */
+function projectOf(folder: string, projects: ProjectIndex): string | undefined {
+  return folder === '' ? undefined : projects.of(folder)
+}
+
+function bytesOf(versions: StoredSecret['versions']): number {
+  return versions.reduce((sum, { value }) => sum + Buffer.byteLength(value), 0)
+}
+
+function digestOf(facts: StoredFacts | undefined): bigint {
+  return facts ? hash('sha256', JSON.stringify(facts), 'buffer').readBigUInt64BE() : 0n
 }
 
 function invalid(message: string, name: string): DeployError {

@@ -2,10 +2,11 @@ import type { TlsMaterial } from '../../base/secrets/credentials.ts'
 import type { NodeId, UserRole } from '../../base/cluster/identity.ts'
 import type { HostRoutes } from './route-traffic.ts'
 import type { ClientRules } from '../../base/net/client-rules.ts'
+import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
 
 /** Maximum number of hosts and gateways in a cluster. */
-export const HOSTS_MAX = 1_000
-export const GATEWAYS_MAX = 16
+export const HOSTS_MAX = CLUSTER_LIMITS.hosts.max
+export const GATEWAYS_MAX = CLUSTER_LIMITS.gateways.max
 
 /** A node that accepts requests from outside the cluster. */
 export interface Gateway {

@@ -64,6 +64,8 @@ export interface GatewayCalls {
 /** A message from the node to the gateway process. */
 export type GatewayCommand =
   | { type: 'settings'; settings: GatewaySettings }
+  /** New settings for the plan that the process already has. */
+  | { type: 'nodes'; settings: Omit<GatewaySettings, 'plan'> }
   | { type: 'sign-ins'; facts: SignInFacts }
   | { type: 'answer'; id: number; answer?: unknown; error?: { code: string | undefined; message: string } }
   | { type: 'revoked'; nodeId: NodeId }

@@ -1,7 +1,8 @@
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { RpcError } from '../../base/errors.ts'
 import { type ControlStore, jsonValue, put } from '../../base/store/control-store.ts'
-import { type DomainGrant, type DomainGrants, HOSTS_MAX } from '../contract/gateway-admin.ts'
+import type { DomainGrant, DomainGrants } from '../contract/gateway-admin.ts'
+import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
 
 /** Store key prefix, followed by the domain and the project. */
 export const DOMAIN_GRANTS = 'gateway/domain-grants/'
@@ -27,10 +28,10 @@ export class StoredDomainGrants implements DomainGrants {
 
   add(grant: DomainGrant): Promise<void> {
     return this.#changes.run(async () => {
-      if (!this.#grants.has(keyOf(grant)) && this.#grants.size >= HOSTS_MAX)
+      if (!this.#grants.has(keyOf(grant)) && this.#grants.size >= CLUSTER_LIMITS.domainGrants.max)
         throw new RpcError(
           'P2P_GATEWAY_LIMIT',
-          `A cluster can have at most ${HOSTS_MAX} domain grants. Revoke one: p2p hosts revoke DOMAIN --project NAME`,
+          `A cluster can have at most ${CLUSTER_LIMITS.domainGrants.max} domain grants. Revoke one: p2p hosts revoke DOMAIN --project NAME`,
         )
       await put(this.#store, keyOf(grant), jsonValue(grant))
       this.restore(grant)

@@ -41,12 +41,16 @@ import { FORMER_GATEWAYS, GATEWAYS, StoredGateways, type StoredGatewaysNeeds } f
 import { HOSTS, StoredHosts, type StoredHostsNeeds } from './stored-hosts.ts'
 import { ClusterZones, type ZoneSecrets } from './zones/cluster-zones.ts'
 import type { GatewayHealthFacts } from './zones/gateway-health.ts'
-import { type KnownProjects, ProjectIndex } from '../../base/services/project-index.ts'
+import { ProjectIndex } from '../../base/services/project-index.ts'
 import { encodePath } from '../../base/net/web-paths.ts'
 import { withBuckets } from './bucket-hosts.ts'
 import { RpcError } from '../../base/errors.ts'
 import { ignoredClientRules } from '../older-gateways.ts'
 import { findDominantClient } from './dominant-client.ts'
+import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
+import type { LimitUse } from '../../base/cluster/limit-use.ts'
+import { takesLargePlans } from '../../base/cluster/member.ts'
+import { SignedPermits } from '../permit.ts'
 
 const THUMBPRINT = 'gateway/thumbprint'
 const DEFAULT_DOMAIN = 'gateway/default-domain'
@@ -60,7 +64,6 @@ export interface GatewayAdminNeeds
   probes: HostProbes
   secrets: ZoneSecrets
   isPreview: (service: string) => boolean
-  projects?: KnownProjects
   /** Whether a gateway's node has reported a problem since the gateway started. */
   hasFailed: (nodeId: NodeId) => boolean
   /** If absent, hosts get certificates from the cluster CA only. */
@@ -78,6 +81,7 @@ export function createGatewayAdmin(
     readonly recovery: HostRecovery
     readonly zones: ClusterZones
     onHostsChange(listener: () => void): void
+    limitUses(): LimitUse[]
     failingRoutes(host: string): ReturnType<typeof collectFailingRoutes>
     missStreaks(host: string): ReturnType<typeof collectMissStreaks>
     dominantClient(host: string): ReturnType<typeof findDominantClient>
@@ -99,6 +103,7 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
   readonly #public: PublicCertificates | undefined
   readonly #custom: CustomCertificates
   readonly #own: OwnCertificates
+  readonly #permits: SignedPermits
   readonly #hostListeners = new Listeners()
   #thumbprint = ''
   #defaultDomain: string | undefined
@@ -116,6 +121,7 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     const { publicAuthority } = needs
     const onChange = (): void => this.#sendAll()
     this.domainGrants = new StoredDomainGrants(needs)
+    this.#permits = new SignedPermits(needs.signer, identity.cluster)
     this.#custom = new CustomCertificates(needs)
     this.#own = new OwnCertificates(needs, () => this.#sendAll())
     this.zones = new ClusterZones(
@@ -131,7 +137,7 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     const challengeFor = (name: string) => this.zones.challengeFor(name)
     this.#public =
       publicAuthority && new PublicCertificates({ ...needs, authority: publicAuthority, onChange, challengeFor })
-    this.#hosts = new StoredHosts(needs, () => {
+    this.#hosts = new StoredHosts({ ...needs, hasOlderNodes: () => this.#hasOlderNodes() }, () => {
       this.#gateways.onHostsChange()
       this.#hostListeners.emit()
       this.#sendAll()
@@ -200,6 +206,22 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
 
   onHostsChange(listener: () => void): void {
     this.#unsubscribe.push(this.#hostListeners.add(listener))
+  }
+
+  limitUses(): LimitUse[] {
+    return [
+      ...this.#hosts.limitUses(),
+      { limit: CLUSTER_LIMITS.domainGrants, used: this.domainGrants.list().length },
+      { limit: CLUSTER_LIMITS.zones, used: this.zones.count },
+      { limit: CLUSTER_LIMITS.gateways, used: this.gateways().length },
+    ]
+  }
+
+  #hasOlderNodes(): boolean {
+    const gateways = new Set(this.gateways().map(({ nodeId }) => nodeId))
+    return this.#needs.membership
+      .members()
+      .some(({ record }) => (record.role === 'coordinator' || gateways.has(record.nodeId)) && !takesLargePlans(record))
   }
 
   gateways(): Gateway[] {
@@ -488,9 +510,9 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
   }
 
   #planOf(gateway: Gateway): Promise<GatewayPlan> {
-    const { signer, membership, buckets } = this.#needs
+    const { membership, buckets } = this.#needs
     return planOfGateway(gateway, withBuckets(this.hosts(), buckets?.list() ?? []), {
-      signer,
+      permits: this.#permits,
       identity: this.#identity,
       dashboardAddress: membership.self().record.addresses[0],
       ownCertificates: this.#own,

@@ -1,17 +1,16 @@
 import type { NodeIdentity } from '../../base/cluster/identity.ts'
-import type { NodeSigner } from '../../deploy/index.ts'
 import type { Gateway, GatewayPlan, Host, HostCertificate, SignInEndpoint } from '../contract/gateway-admin.ts'
 import { isDashboard } from '../dashboard-host.ts'
 import { isAddress } from '../host-name.ts'
 import { HostTable } from '../host-table.ts'
 import { httpsPortOf } from '../https-port.ts'
 import { needsNewerGateway } from '../older-gateways.ts'
-import { signPermit } from '../permit.ts'
+import type { SignedPermits } from '../permit.ts'
 import { PUBLIC_OBJECTS_PORT, targetOf } from '../tunnel/tunnel-target.ts'
 import type { OwnCertificates } from './own-certificates.ts'
 
 export interface GatewayPlanNeeds {
-  signer: NodeSigner
+  permits: SignedPermits
   identity: NodeIdentity
   /** Address of the dashboard, used if it has no hostname. */
   dashboardAddress: string | undefined
@@ -29,7 +28,7 @@ export async function planOfGateway(
   hosts: readonly Host[],
   needs: GatewayPlanNeeds,
 ): Promise<GatewayPlan> {
-  const { signer, identity, ownCertificates, thumbprint, isDrained } = needs
+  const { permits, ownCertificates, thumbprint, isDrained } = needs
   const table = new HostTable(hosts)
   const bucketHosts = hosts.filter(({ bucket }) => bucket)
   const newerHosts = hosts.filter((host) => !host.bucket && needsNewerGateway(host, table))
@@ -45,7 +44,6 @@ export async function planOfGateway(
   const certificates: HostCertificate[] = []
   for (const name of names) certificates.push(await certificateFor(name, needs))
   const { certificateChainPem, keyPem, trustPem } = await ownCertificates.of({ gateway: gateway.nodeId })
-  const permits = [...targets].map((target) => [target, signPermit(signer, identity.cluster, target)])
   return {
     gateway,
     identity: { certificateChainPem, keyPem, trustPem },
@@ -54,7 +52,7 @@ export async function planOfGateway(
     ...(bucketHosts.length > 0 && { bucketHosts }),
     ...(guardedHosts.length > 0 && { guardedHosts, signIn: signInEndpoint(gateway, hosts, needs) }),
     certificates,
-    permits: Object.fromEntries(permits) as Record<string, string>,
+    permits: permits.for(targets),
     ...(needs.cloudflare && { cloudflare: needs.cloudflare }),
     ...(isDrained && { isDrained }),
     thumbprint,

@@ -10,6 +10,7 @@ import { contextOfNode, type Caller } from '../../service/index.ts'
 import type { NodeSigner, NodeVerifier } from '../../deploy/index.ts'
 import type { GatewayPlan } from '../contract/gateway-admin.ts'
 import { signPermit } from '../permit.ts'
+import { decodePlan } from '../plan-message.ts'
 
 const REVISION = 'gateway/revision'
 /** Domain separation prefix, because the same key also signs other data. */
@@ -106,7 +107,7 @@ export class PlanRevisions {
     }
     const { plan: text, isOutdated = false } = response
     if (text === null) return { kind: 'none' }
-    const { signature, ...plan } = JSON.parse(text) as GatewayPlan
+    const { signature, ...plan } = await decodePlan(text)
     if (!signature) return { kind: 'unverified' }
     const signer = verifier.verify(signedBytes(plan), fromBase64Url(signature.value), signature.chain, {
       isFormerAllowed: true,

@@ -22,6 +22,7 @@ import { hostsOf } from '../host-table.ts'
 import { olderGatewayWarning } from '../older-gateways.ts'
 import type { OwnCertificates } from './own-certificates.ts'
 import type { PlanRevisions } from './plan-revisions.ts'
+import { encodePlan } from '../plan-message.ts'
 
 /** Store key prefix, followed by the node ID. */
 export const GATEWAYS = 'gateway/nodes/'
@@ -345,7 +346,7 @@ export class StoredGateways {
     signal: AbortSignal,
   ): Promise<GatewayStart> {
     const context = contextOfNode(this.#needs, this.#identity, 'front_door', timeoutMs, signal)
-    const params = { plan: plan ? JSON.stringify(plan) : null }
+    const params = { plan: plan ? await encodePlan(plan) : null }
     return (await this.#needs.calls.call('gateway/take_plan', params, context, nodeId)) as GatewayStart
   }
 }

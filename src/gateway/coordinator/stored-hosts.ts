@@ -2,41 +2,82 @@ import { type ControlStore, jsonValue, put } from '../../base/store/control-stor
 import { RpcError } from '../../base/errors.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { transactSteps } from '../../base/store/transact-steps.ts'
-import { type Host, type HostChange, HOSTS_MAX, type SetHostOptions } from '../contract/gateway-admin.ts'
+import type { Host, HostChange, SetHostOptions } from '../contract/gateway-admin.ts'
 import { formatHost } from '../host-name.ts'
 import { validateHost } from './host-rules.ts'
 import type { DeployedBucket } from '../../base/services/buckets.ts'
 import { withDenyEdits } from './deny-list.ts'
+import { CLUSTER_LIMITS, olderLimit } from '../../base/cluster/limits.ts'
+import { type Holding, limitRefusal, type LimitUse } from '../../base/cluster/limit-use.ts'
+import type { KnownProjects } from '../../base/services/project-index.ts'
 
 /** Store key prefix, followed by the hostname and path. */
 export const HOSTS = 'gateway/hosts/'
 
 export interface StoredHostsNeeds {
   store: ControlStore
+  projects?: KnownProjects
+  /** Whether a gateway or coordinator runs a release that cannot transfer a large plan. */
+  hasOlderNodes?: () => boolean
   buckets?: { list(): DeployedBucket[]; onChange(listener: () => void): () => void }
 }
 
 /** The hosts of the cluster. */
 export class StoredHosts {
+  readonly #needs: StoredHostsNeeds
   readonly #store: ControlStore
-  readonly #buckets: StoredHostsNeeds['buckets']
   readonly #hosts = new Map<string, Host>()
+  #sorted: readonly Host[] | undefined
+  #bytes = 0
   readonly #changes = new SerialQueue()
   readonly #onChange: () => void
 
-  constructor({ store, buckets }: StoredHostsNeeds, onChange: () => void) {
-    this.#store = store
-    this.#buckets = buckets
+  constructor(needs: StoredHostsNeeds, onChange: () => void) {
+    this.#needs = needs
+    this.#store = needs.store
     this.#onChange = onChange
   }
 
   /** Loads a previously stored host. */
   restore(key: string, host: Host): void {
-    this.#hosts.set(key, host)
+    this.#remember(key, host)
+  }
+
+  #remember(key: string, host: Host | undefined): void {
+    this.#bytes += bytesOf(host) - bytesOf(this.#hosts.get(key))
+    this.#sorted = undefined
+    if (host) this.#hosts.set(key, host)
+    else this.#hosts.delete(key)
   }
 
   list(): Host[] {
-    return [...this.#hosts.values()].sort((a, b) => (formatHost(a) < formatHost(b) ? -1 : 1))
+    this.#sorted ??= [...this.#hosts.keys()].sort().map((key) => this.#hosts.get(key) as Host)
+    return [...this.#sorted]
+  }
+
+  limitUses(): [count: LimitUse, bytes: LimitUse] {
+    const { hosts, hostSettings } = CLUSTER_LIMITS
+    const limit = this.#needs.hasOlderNodes?.() ? olderLimit(hosts) : hosts
+    const holdings = (sizeOf: (host: Host) => number): Holding[] =>
+      this.list().map((host) => [this.#projectOf(host), sizeOf(host)])
+    return [
+      { limit, used: this.#hosts.size, holdings: () => holdings(() => 1) },
+      { limit: hostSettings, used: this.#bytes, holdings: () => holdings(bytesOf) },
+    ]
+  }
+
+  #projectOf({ service, project }: Host): string | undefined {
+    return service === undefined ? project : this.#needs.projects?.().of(service)
+  }
+
+  #requireRoom(existing: Host | undefined, host: Host): void {
+    const [count, bytes] = this.limitUses()
+    const project = this.#projectOf(host)
+    const members = this.#needs.projects?.().members
+    const refusal =
+      limitRefusal(count, [[project, existing ? 0 : 1]], members) ??
+      limitRefusal(bytes, [[project, bytesOf(host) - bytesOf(existing)]], members)
+    if (refusal !== undefined) throw new RpcError('P2P_GATEWAY_LIMIT', refusal)
   }
 
   get(requested: Pick<Host, 'name' | 'path'>): Host | undefined {
@@ -51,22 +92,20 @@ export class StoredHosts {
     const key = formatHost(change)
     return this.#changes.run(async () => {
       const existing = this.#hosts.get(key)
-      if (!existing && this.#hosts.size >= HOSTS_MAX) {
-        throw new RpcError('P2P_GATEWAY_LIMIT', `Host limit reached: a cluster can have at most ${HOSTS_MAX} hosts`)
-      }
       const host = withDenyEdits(changedHost(existing, change), { addDeny, removeDeny })
       validateHost(
         host,
         [...this.#hosts].flatMap(([other, each]) => (other === key ? [] : each)),
-        this.#buckets?.list().some(({ service }) => service === host.service),
+        this.#needs.buckets?.list().some(({ service }) => service === host.service),
       )
       if (!move && existing?.service !== undefined && existing.service !== host.service) {
         const message = `${key} already routes to ${existing.service}. To move it: p2p hosts set ${key} --service ${host.service ?? 'NAME'}`
         throw new RpcError('P2P_GATEWAY_HOST_TAKEN', message, { host: key, service: existing.service })
       }
+      this.#requireRoom(existing, host)
       if (dryRun) return host
       await put(this.#store, HOSTS + key, jsonValue(host))
-      this.#hosts.set(key, host)
+      this.#remember(key, host)
       this.#onChange()
       return host
     })
@@ -83,8 +122,8 @@ export class StoredHosts {
         })),
         ...removed.map((key) => ({ operations: [{ type: 'delete' as const, key: HOSTS + key }] })),
       ])
-      this.#hosts.clear()
-      for (const [key, host] of next) this.#hosts.set(key, host)
+      for (const key of removed) this.#remember(key, undefined)
+      for (const [key, host] of next) this.#remember(key, host)
     })
   }
 
@@ -94,11 +133,15 @@ export class StoredHosts {
     return this.#changes.run(async () => {
       if (!this.#hosts.has(key)) return false
       await this.#store.transact({ operations: [{ type: 'delete', key: HOSTS + key }] })
-      this.#hosts.delete(key)
+      this.#remember(key, undefined)
       this.#onChange()
       return true
     })
   }
+}
+
+function bytesOf(host: Host | undefined): number {
+  return host ? Buffer.byteLength(JSON.stringify(host)) : 0
 }
 
 /** @throws {RpcError} P2P_GATEWAY_HOST_INVALID */

@@ -57,7 +57,7 @@ export function requireKnownPort({ deployments }: HostTargetNeeds, hosts: readon
   const port = requestedPort === undefined ? current?.port : requestedPort
   if (typeof port !== 'string') return
 
-  const { instances = [] } = deployments?.list().find(({ deployment }) => deployment.service === service) ?? {}
+  const { instances = [] } = deployments?.list([service]).find(({ deployment }) => deployment.service === service) ?? {}
   const running = instances.filter(({ state }) => state === 'running')
   const names = [...new Set(running.flatMap(({ ports = {} }) => Object.keys(ports)))]
   if (running.length === 0 || names.includes(port)) return

@@ -17,6 +17,8 @@ import { GatewayReadiness } from './readiness.ts'
 import { RequestLog } from './request-log.ts'
 import { Traffic } from './traffic.ts'
 import { Tunnels } from './tunnels.ts'
+import { assert } from '../../base/assert.ts'
+import type { GatewayPlan } from '../contract/gateway-admin.ts'
 
 /** File descriptors of the listening sockets inherited from the node. */
 const PORT_FDS = { http: 4, https: 5 } as const
@@ -108,6 +110,7 @@ export function runGateway(
     exit()
   }
 
+  let plan: GatewayPlan | undefined
   link.onCommand((command) => {
     if (command.type === 'stop') {
       void end(command)
@@ -125,7 +128,14 @@ export function runGateway(
       admission.applyFacts(command.facts)
       return
     }
+    if (command.type === 'nodes') {
+      assert(plan, 'the node must send a plan first')
+      tunnels.applySettings({ ...command.settings, plan })
+      readiness.applySettings({ ...command.settings, plan })
+      return
+    }
     const { settings } = command
+    plan = settings.plan
     tunnels.applySettings(settings)
     admission.applyPlan(settings.plan, settings.cluster)
     proxy.applyPlan(settings.plan, settings.traceRatio)

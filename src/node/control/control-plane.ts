@@ -21,7 +21,7 @@ import type { ComponentStack } from '../lifecycle.ts'
 import { createSavedMembers } from '../membership/saved-members.ts'
 import type { NodeOptions } from '../options.ts'
 import { projectRouter } from '../gateway/project-router.ts'
-import { limitProblem } from '../services/limit-problems.ts'
+import { limitProblem, nearlyFullProblem, unlistedServiceProblems } from '../services/limit-problems.ts'
 import { createOrchestration, type Orchestration } from '../services/orchestration.ts'
 import { createRepositories } from '../services/repositories.ts'
 import { createClusterTemplates } from '../services/templates.ts'
@@ -34,6 +34,8 @@ import { builtInServices } from './built-ins.ts'
 import type { ControlPlaneNeeds } from './coordinator-parts.ts'
 import type { FirewallBlock } from '../../base/services/container-ports.ts'
 import { Trials } from '../../telemetry/coordinator/index.ts'
+import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
+import { isNearlyFull, type LimitUse } from '../../base/cluster/limit-use.ts'
 
 /** The timeout is short because the worker responds as soon as it has scheduled the renewal. */
 const RENEW_TIMEOUT_MS = 10_000
@@ -101,6 +103,14 @@ export async function buildControlPlane(
     crashesOf: (service) => timeline.admin.problems.crashesOf(service),
     undo: (project, revision) => undoAutomatically(undoNeeds, project, revision),
   })
+  const limitUses = (): LimitUse[] => [
+    ...deployments.limitUses(),
+    ...gateways.admin.limitUses(),
+    ...Object.values(authority.people.admin.limitUses()),
+    ...timeline.limitUses(),
+    pushes.repositories.limitUse(),
+    { limit: CLUSTER_LIMITS.vault, used: node.vault.status().stateBytes },
+  ]
   const timeline = createTimeline(
     {
       ...coordinator,
@@ -134,6 +144,8 @@ export async function buildControlPlane(
         ...pushes.findings(),
         ...deployments.admin.databases.collations.findings(),
         ...deployments.admin.projects.limits.excesses().map(limitProblem),
+        ...limitUses().filter(isNearlyFull).map(nearlyFullProblem),
+        ...unlistedServiceProblems(gossip.members()),
         ...(backups?.findings() ?? []),
         ...(term.group?.problems() ?? []),
       ],

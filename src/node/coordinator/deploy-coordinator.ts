@@ -7,7 +7,7 @@ import type { NodeSigner, NodeVerifier } from '../../base/secrets/credentials.ts
 import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Membership } from '../../base/cluster/member.ts'
-import { ProjectIndex } from '../../base/services/project-index.ts'
+import { ProjectIndex, type ProjectMembers } from '../../base/services/project-index.ts'
 import type { Random } from '../../base/random.ts'
 import type { Recovery } from '../../base/cluster/recovery.ts'
 import type { Clock, Timer } from '../../base/time.ts'
@@ -99,6 +99,9 @@ import { chooseBucketForm } from '../../buckets/coordinator/choose-bucket-form.t
 import type { VolumeImporting } from '../../buckets/contract/volume-import.ts'
 import type { DeployedBucket } from '../../base/services/buckets.ts'
 import { bucketDeployments, deployedBuckets } from '../../buckets/coordinator/bucket-deployments.ts'
+import type { LimitUse } from '../../base/cluster/limit-use.ts'
+import { serviceLimitUses } from '../../deploy/coordinator/limits/service-limits.ts'
+import { PlanSizeLimit } from '../../deploy/coordinator/plan-size-limit.ts'
 
 export interface DeployCoordinatorNeeds extends Pick<ClusterUpgradesNeeds, 'prepareRestart'> {
   clock: Clock
@@ -119,6 +122,9 @@ export interface DeployCoordinatorNeeds extends Pick<ClusterUpgradesNeeds, 'prep
   isReserved: (service: string) => boolean
   /** Lists the secrets that the configuration file names. */
   configuredUseOf?: ClusterUseOf
+  members?: ProjectMembers
+  /** Whether a service account has this name, although gossip does not list it. */
+  isUnlistedAccount?: (name: string) => boolean
 }
 
 export interface DeployCoordinatorOptions {
@@ -172,6 +178,7 @@ export interface DeployCoordinator extends Component {
   servicesOnlyHere(): string[]
   /** Returns a hash of what a restore of the cluster cannot do without: secrets, projects, and the places of data and its backups. */
   essentials(): string
+  readonly limitUses: () => LimitUse[]
   /** Returns the bundles of all running and retained versions. */
   retainedBundles(): Promise<ReadonlySet<ArtifactDigest>>
 }
@@ -189,7 +196,7 @@ export function createDeployCoordinator(
   needs: DeployCoordinatorNeeds,
   { identity, softwareVersion, versionsKept }: DeployCoordinatorOptions,
 ): DeployCoordinator {
-  const { clock, random, store, signer, verifier, membership, calls, artifacts, isReserved, recovery } = needs
+  const { clock, random, store, signer, verifier, membership, calls, artifacts, isReserved, recovery, members } = needs
   const log = needs.log.child('Orchestrator')
   const state = new DesiredState(store)
   const callers = new CallerLedger(store, clock)
@@ -198,7 +205,7 @@ export function createDeployCoordinator(
     clock,
     log,
     projects: (): ProjectIndex =>
-      new ProjectIndex([...projects.owners(), ...records.all().map(({ name }) => [name, name] as const)]),
+      new ProjectIndex([...projects.owners(), ...records.all().map(({ name }) => [name, name] as const)], members),
     zoneUsing: (name) => hosts?.zones?.zoneUsing(name),
     isBackupCredential: (name): boolean => serviceBackups.usesSecret(name),
     configuredUseOf: needs.configuredUseOf,
@@ -280,10 +287,12 @@ export function createDeployCoordinator(
   const originalOf = (project: string): string | undefined => previewStore.previews.get(project)?.project
   const variableNeeds = { records, secrets: secretStore, originalOf }
   const limitStore = new LimitStore(store)
-  const limitChecks = new LimitChecks({ state, records, reconciler, store: limitStore, originalOf })
+  const limitChecks = new LimitChecks({ state, records, reconciler, store: limitStore, originalOf, members })
   const meter = new UsageMeter({ ...moverNeeds, identity, copies })
   const limits = new StoredLimits({ clock, log, reconciler, meter, store: limitStore, checks: limitChecks })
   const orchestrator = new StoredOrchestrator({
+    members,
+    isUnlistedAccount: needs.isUnlistedAccount,
     releaseLog: records.releaseLog,
     limitChecks,
     variablesOf: (project) => (project === undefined ? undefined : variableSetOf(variableNeeds, project)),
@@ -510,11 +519,16 @@ export function createDeployCoordinator(
     ],
     holdersOf: (digest) => reconciler.holdersOf(digest),
     servicesOnlyHere: () => reconciler.servicesOnlyOn(identity.nodeId),
+    limitUses: () => [
+      ...serviceLimitUses(state),
+      ...secretStore.limitUses(),
+      ...new PlanSizeLimit({ state, reconciler }).limitUses(),
+    ],
     essentials: () =>
       hash(
         'sha256',
         JSON.stringify([
-          secretStore.facts(),
+          secretStore.digest,
           records.all().map(({ name, deploy }) => [name, deploy?.number]),
           state
             .plans()

@@ -291,6 +291,7 @@ export async function createDeployments(
     () =>
       control.plane?.deployments.admin.projects.owners() ??
       (agent.plan()?.assignments ?? []).map(({ deployment }) => [deployment.service, deployment.project] as const),
+    () => control.authority?.people.admin.projectsByMember() ?? new Map(),
   )
   return {
     definitions: [agent.service, upgradeAgent.service, exchange.service],

@@ -1,4 +1,4 @@
-import { type KnownProjects, ProjectIndex } from '../../base/services/project-index.ts'
+import { type KnownProjects, ProjectIndex, type ProjectMembers } from '../../base/services/project-index.ts'
 import { systemClock } from '../../platform/index.ts'
 
 type ListServices = () => ConstructorParameters<typeof ProjectIndex>[0]
@@ -9,10 +9,12 @@ const CACHED_MS = 1_000
 /** The projects of the services that this node knows. It exists before the plans are loaded, because the log needs it. */
 export class NodeProjects {
   #list: ListServices = () => []
+  #members: ProjectMembers | undefined
   #index = ProjectIndex.EMPTY
   #expiresMs = Number.NEGATIVE_INFINITY
 
-  readFrom(list: ListServices): void {
+  readFrom(list: ListServices, members?: ProjectMembers): void {
+    this.#members = members
     this.#list = list
   }
 
@@ -20,7 +22,7 @@ export class NodeProjects {
     const nowMs = systemClock.nowMs()
     if (nowMs >= this.#expiresMs) {
       this.#expiresMs = nowMs + CACHED_MS
-      this.#index = new ProjectIndex(this.#list())
+      this.#index = new ProjectIndex(this.#list(), this.#members)
     }
     return this.#index
   }

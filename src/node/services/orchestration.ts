@@ -25,6 +25,7 @@ export interface Orchestration {
   zoneSecrets: DeployCoordinator['zoneSecrets']
   isPreviewService: DeployCoordinator['isPreviewService']
   deployedBuckets: DeployCoordinator['deployedBuckets']
+  limitUses: DeployCoordinator['limitUses']
   essentials: DeployCoordinator['essentials']
   pushVariables: DeployCoordinator['pushVariables']
   /** Returns the services whose bundle exists only on this coordinator. */
@@ -55,7 +56,7 @@ export interface Orchestration {
 
 /** Creates the leader's deployment components. */
 export function createOrchestration(
-  { node, coordinator: { artifacts: repository }, authority: { recovery }, term }: ControlPlaneNeeds,
+  { node, coordinator: { artifacts: repository }, authority: { recovery, people }, term }: ControlPlaneNeeds,
   { config, log }: NodeOptions,
 ): Orchestration {
   const { identity, signer, verifier, services } = node
@@ -88,6 +89,8 @@ export function createOrchestration(
       },
       neededForControl: term.group?.neededForControl,
       prepareRestart: async (nodeId) => term.group?.prepareRestart(nodeId),
+      members: () => people.admin.projectsByMember(),
+      isUnlistedAccount: (name) => people.users.get(name)?.is_unlisted === true,
       isReserved: isReservedName,
       configuredUseOf(name) {
         if (name === config.oidc?.clientSecretName) return 'the OpenID Connect client secret'
@@ -105,6 +108,7 @@ export function createOrchestration(
     zoneSecrets: coordinator.zoneSecrets,
     isPreviewService: coordinator.isPreviewService,
     deployedBuckets: coordinator.deployedBuckets,
+    limitUses: () => [...coordinator.limitUses(), ...store.limitUses()],
     essentials: () => coordinator.essentials(),
     pushVariables: (...target) => coordinator.pushVariables(...target),
     servicesOnlyHere: () => coordinator.servicesOnlyHere(),

@@ -58,6 +58,7 @@ export function createRepositories(
     previews,
     pushVariables,
     external,
+    members: () => people.admin.projectsByMember(),
     listBranches,
     findForge,
     sendCommitStatus,

@@ -10,6 +10,7 @@ import { type PingNeeds, pingMethod } from './ping.ts'
 import { type TaskQueue, taskMethods } from '../../tasks/index.ts'
 import { RECALLED_MAX, SEALED_LENGTH_MAX } from '../../pki/index.ts'
 import type { MachineFacts } from './machine-facts.ts'
+import type { ServiceAccountRecord } from '../../base/cluster/member.ts'
 
 export interface SystemServiceNeeds {
   clock: Clock
@@ -27,6 +28,8 @@ export interface SystemServiceNeeds {
   checkFirewall?: (() => Promise<FirewallBlock | undefined>) | undefined
   /** Coordinator only: returns the IDs of revoked access tokens and sessions, most recently revoked first. */
   revokedTokens?: () => readonly string[]
+  /** Coordinator only: returns the service accounts that its gossip record does not list. */
+  unlistedAccounts?: () => ServiceAccountRecord[]
   /**
    * Coordinator only: returns up to `countMax` revoked certificates, skipping the first `known` of them. The result has their serials and
    * their revocation records, each authenticated with an HMAC.
@@ -141,7 +144,7 @@ const SERVICE_METHODS = z.object({
 /** Creates the built-in `system` service, which reports on this machine and node, renews the node's certificate on request, and queues tasks. */
 export function createSystemService(needs: SystemServiceNeeds, options: SystemServiceOptions): ServiceDefinition {
   const { clock, host, services, shownConfig, renewCertificate, checkFirewall } = needs
-  const { revokedTokens, revokedCertificates, recallRevocations } = needs
+  const { unlistedAccounts, revokedTokens, revokedCertificates, recallRevocations } = needs
   return defineService({
     name: 'system',
     version: options.softwareVersion,
@@ -273,6 +276,16 @@ export function createSystemService(needs: SystemServiceNeeds, options: SystemSe
           params: NOTHING,
           result: z.object({ revoked: z.array(z.string()) }),
           handler: () => ({ revoked: revokedTokens().slice(0, REVOKED_TOKENS_MAX) }),
+        }),
+      }),
+      ...(unlistedAccounts && {
+        list_service_accounts: method({
+          description: "Lists the service accounts that do not fit in the leader's gossip record. Used by other nodes",
+          public: true,
+          callers: ['trust'],
+          params: NOTHING,
+          result: z.object({ accounts: z.array(z.object({ name: z.string(), rights: z.string(), hash: z.string() })) }),
+          handler: () => ({ accounts: unlistedAccounts() }),
         }),
       }),
       ...(revokedCertificates && {

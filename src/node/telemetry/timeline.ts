@@ -30,6 +30,7 @@ import type { BackupStatus, ScheduledBackups } from '../backup/scheduled-backups
 import type { HostFinding } from '../../gateway/contract/gateway-admin.ts'
 import type { CoordinatorParts } from '../control/coordinator-parts.ts'
 import type { FirewallBlock } from '../../base/services/container-ports.ts'
+import type { LimitUse } from '../../base/cluster/limit-use.ts'
 
 export interface ClusterTimelineNeeds extends CoordinatorParts, Pick<AlertsNeeds, 'audienceOf' | 'external'> {
   log: Logger
@@ -54,6 +55,7 @@ export interface ClusterTimelineNeeds extends CoordinatorParts, Pick<AlertsNeeds
 export interface ClusterTimeline {
   /** Start these after gossip and deployments. */
   components: Component[]
+  limitUses(): LimitUse[]
   /** Components used by the coordinator's HTTP API. */
   admin: { why: WhySource; alerts: AlertsApi; problems: ClusterProblems }
 }
@@ -124,6 +126,7 @@ export function createTimeline(
   )
   backups?.onEnd((places) => recordBackups(timeline, places, clock.wallMs()))
   return {
+    limitUses: () => alerts.limitUses(),
     components: [
       createTimelineSources({
         clock,

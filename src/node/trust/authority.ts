@@ -30,6 +30,7 @@ import type { NodeStorage } from '../open-storage.ts'
 import type { NodeOptions } from '../options.ts'
 import { recallRevocations } from './recall-revocations.ts'
 import { readOperatorFile, writeMachineJoinSecret, writeOperatorFile } from './state-files.ts'
+import { hash } from 'node:crypto'
 
 /** The part of the control plane that admits nodes and users. It needs only the store, so it can start before the node has a certificate. */
 export interface Authority {
@@ -126,8 +127,15 @@ export async function startAuthority(
       }
       const publishIssuer = (): void => gossip.update({ issuerId: ca.issuingId })
       const publishTokens = (): void => gossip.update({ tokenKeys: tokenIssuer.publicKeys() })
-      const publishServiceAccounts = (): void =>
-        gossip.update({ programs: recovery.pendingSinceMs === undefined ? people.users.serviceAccounts() : [] })
+      const publishServiceAccounts = (): void => {
+        if (recovery.pendingSinceMs !== undefined) return gossip.update({ programs: [], unlistedAccounts: undefined })
+
+        const unlisted = people.users.serviceAccounts('unlisted')
+        gossip.update({
+          programs: people.users.serviceAccounts('listed'),
+          unlistedAccounts: unlisted.length > 0 ? hash('sha256', JSON.stringify(unlisted)) : undefined,
+        })
+      }
       const unsubscribe: (() => void)[] = []
       return {
         name: 'authority record',

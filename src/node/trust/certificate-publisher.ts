@@ -60,7 +60,12 @@ export function createCertificatePublisher({ gossip, peers, clock, log, trust }:
     const { role } = credentials.identity()
     if (role === gossip.self().record.role) return gossip.update(certificateRecord(trust))
     // A coordinator without a term claims to lead, so a promoted node must be a standby in its first record.
-    gossip.update({ ...certificateRecord(trust), term: role === 'coordinator' ? 0 : undefined, programs: [] })
+    gossip.update({
+      ...certificateRecord(trust),
+      term: role === 'coordinator' ? 0 : undefined,
+      programs: [],
+      unlistedAccounts: undefined,
+    })
     log.info('Role changed', { role })
   }
   const onMember = ({ member }: MemberEvent): void => {

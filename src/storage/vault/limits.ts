@@ -1,3 +1,5 @@
+import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
+
 /** Longest key, in UTF-8 bytes (base/control-store.ts). */
 export const KEY_BYTES_MAX = 512
 /** Longest value (base/control-store.ts). */
@@ -5,7 +7,7 @@ export const VALUE_BYTES_MAX = 1024 * 1024
 /** Maximum total size of the keys and values in one transaction. The same limit applies to a group commit. */
 export const TRANSACTION_BYTES_MAX = 4 * 1024 * 1024
 /** Maximum total size of all keys and values. They are held in memory, so this also bounds memory use. */
-export const STATE_BYTES_MAX = 256 * 1024 * 1024
+export const STATE_BYTES_MAX = CLUSTER_LIMITS.vault.max
 /** Maximum number of transactions waiting for the disk; further ones are refused with P2P_STORAGE_OVERLOADED. */
 export const QUEUED_TRANSACTIONS_MAX = 10_000
 /** Maximum size of the transactions waiting for the disk. */

@@ -33,6 +33,7 @@ import type { AlertSender } from './send/alert-sender.ts'
 import { Silences } from './silences.ts'
 import { LostMachines } from './lost-machines.ts'
 import { PROJECT_TARGETS_KEY, StoredTargets, type StoredTargetsNeeds } from './stored-targets.ts'
+import type { LimitUse } from '../../base/cluster/limit-use.ts'
 
 export interface AlertsNeeds extends StoredTargetsNeeds {
   problems: ClusterProblems
@@ -54,7 +55,10 @@ const LOG_FILTER = { level: 'WARNING' } as const
 const STATE = 'alerts/state'
 
 /** Creates the coordinator's alerting component. A problem that persists is recorded on the timeline and reported to every notification target. */
-export function createAlerts(needs: AlertsNeeds, options: AlertOrigin): AlertsApi & Component {
+export function createAlerts(
+  needs: AlertsNeeds,
+  options: AlertOrigin,
+): AlertsApi & Component & { limitUses(): LimitUse[] } {
   return new ClusterAlerts(needs, options)
 }
 
@@ -165,6 +169,10 @@ class ClusterAlerts implements AlertsApi, Component {
       service: alert?.service,
     })
     return true
+  }
+
+  limitUses(): LimitUse[] {
+    return [this.#projectTargets.limitUse(), this.#silences.limitUse()]
   }
 
   async silence(request: SilenceRequest, by: string): Promise<SilenceWire> {

@@ -5,9 +5,10 @@ import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import type { SilenceRequest } from '../contract/alert-schemas.ts'
 import { type ActiveSilence, activeSilences, type Silence } from './silence.ts'
+import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
+import { limitRefusal, type LimitUse } from '../../base/cluster/limit-use.ts'
 
 const KEY = 'alerts/silences'
-const SILENCES_MAX = 100
 const SILENCE_MS_MAX = 366 * 86_400_000
 /** Expiry time of a silence that recurs indefinitely. */
 const NEVER_MS = Date.UTC(9999, 11, 31)
@@ -30,6 +31,12 @@ export class Silences {
     return this.#silences.filter(({ untilMs }) => untilMs > nowMs)
   }
 
+  /** A silence counts towards the share of its author. */
+  limitUse(): LimitUse {
+    const held = this.held(this.#needs.clock.wallMs())
+    return { limit: CLUSTER_LIMITS.silences, used: held.length, holdings: () => held.map(({ by }) => [by, 1]) }
+  }
+
   /** Returns the silences that are currently active. */
   active(nowMs: number): ActiveSilence[] {
     return activeSilences(this.#silences, nowMs)
@@ -41,8 +48,8 @@ export class Silences {
     const nowMs = clock.wallMs()
     const unexpired = this.held(nowMs)
     const silence = silenceOf(request, { id: Buffer.from(random.bytes(6)).toString('hex'), by, nowMs })
-    if (unexpired.length >= SILENCES_MAX)
-      throw invalidSilence(`Too many silences: the limit is ${SILENCES_MAX}. End one with: p2p alerts silence --end ID`)
+    const refusal = limitRefusal(this.limitUse(), [[by, 1]])
+    if (refusal !== undefined) throw invalidSilence(refusal)
     await this.#save([...unexpired, silence])
     return silence
   }

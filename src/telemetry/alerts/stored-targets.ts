@@ -8,13 +8,14 @@ import type { StoredTarget } from '../contract/alert-targets.ts'
 import type { AlertSender } from './send/alert-sender.ts'
 import { createWebhook } from './send/webhook.ts'
 import { formatOf } from './send/webhook-formats.ts'
+import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
+import { limitRefusal, type LimitUse } from '../../base/cluster/limit-use.ts'
 
 const KEY = 'alerts/targets'
 /** A leader of 3.13 does not read this key. It would send every alert to these targets. */
 export const PROJECT_TARGETS_KEY = 'alerts/project-targets'
 const TARGETS_MAX = { cluster: 16, project: 4 }
-/** All of them are stored in one value. */
-const ALL_TARGETS_MAX = 256
+const TARGET_BYTES = 1_000
 
 export interface StoredTargetsNeeds {
   clock: Clock
@@ -48,6 +49,10 @@ export class StoredTargets {
     return [...this.#needs.senders, ...this.#senders.values()]
   }
 
+  limitUse(): LimitUse {
+    return { limit: CLUSTER_LIMITS.alertTargets, used: this.#targets.reduce((sum, each) => sum + sizeOf(each), 0) }
+  }
+
   async load(): Promise<void> {
     this.#use(await readStoredTargets(this.#needs.store, this.#key))
   }
@@ -71,8 +76,6 @@ export class StoredTargets {
       if (format === 'ntfy' && !/\/[\w-]{1,64}$/.test(new URL(url).pathname))
         throw invalid('An ntfy URL must end with its topic, as in https://ntfy.sh/TOPIC')
       const countMax = TARGETS_MAX[project === undefined ? 'cluster' : 'project']
-      if (!earlier && all.length >= ALL_TARGETS_MAX)
-        throw invalid(`The projects already have ${ALL_TARGETS_MAX} targets in all. Ask an admin to remove one`)
       if (!earlier && own.length >= countMax)
         throw invalid(`Too many targets: the limit is ${countMax}. Remove one with: p2p alerts remove NAME`)
       const target = {
@@ -83,6 +86,9 @@ export class StoredTargets {
         ...(project !== undefined && { project }),
         ...(isExternal && { isExternal }),
       }
+      const refusal = limitRefusal(this.limitUse(), [[project, sizeOf(target) - (earlier ? sizeOf(earlier) : 0)]])
+      if (refusal !== undefined) throw invalid(refusal)
+
       await this.#save([...all.filter((each) => each !== earlier), target])
       return target
     })
@@ -139,4 +145,8 @@ export class StoredTargets {
 
 function invalid(message: string): RpcError {
   return new RpcError('P2P_RPC_INVALID_PARAMS', message)
+}
+
+function sizeOf(target: StoredTarget): number {
+  return Math.ceil(Buffer.byteLength(JSON.stringify(target)) / TARGET_BYTES)
 }

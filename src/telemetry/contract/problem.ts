@@ -57,6 +57,7 @@ export const PROBLEM_CAUSE = z
     'no-service-backup',
     'backup-beside-data',
     'project-limit',
+    'cluster-limit',
     'image-advisory',
     'repository',
     'coordinator',

@@ -33,7 +33,7 @@ type Running = ReadonlyMap<string, { running: number }>
 type Wanted = () => ReadonlyMap<string, number>
 
 /** Maximum number of host histories. Each uses up to 48 kB. */
-const HISTORIES_MAX = 512
+const HISTORIES_MAX = HOSTS_MAX
 
 interface KnownGateway {
   problem: string | undefined

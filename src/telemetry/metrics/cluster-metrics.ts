@@ -28,6 +28,7 @@ import { HistoryTable } from './history-table.ts'
 import { MACHINE, valuesOf } from './machine-values.ts'
 import { hasProcess, USAGE, usageValuesOf } from './usage-values.ts'
 import { type KnownProjects, ProjectIndex } from '../../base/services/project-index.ts'
+import { MEASURED_SERVICES_MAX } from '../../base/cluster/limits.ts'
 
 export interface ClusterMetricsNeeds extends ReportedProblemsNeeds {
   membership: Membership
@@ -65,7 +66,7 @@ const SWEEP_EVERY_REPORTS = 64
 /** After the coordinator restarts, a node has this long to reappear as a member. Otherwise its saved history is deleted. */
 const RESTORED_MS = 3_600_000
 /** Maximum number of service histories. Each uses up to 48 kB. */
-const SERVICE_HISTORIES_MAX = 512
+const SERVICE_HISTORIES_MAX = MEASURED_SERVICES_MAX
 /** How often the disk forecast is recomputed. It is based on two weeks of data, so it changes slowly. */
 const FORECAST_EVERY_MS = 600_000
 

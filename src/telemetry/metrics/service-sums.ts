@@ -3,12 +3,13 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import { addCalls, type CallSums, emptySums } from './call-stats.ts'
 import type { KnownNode } from './node-reports.ts'
 import { addUsage, emptyUsage, type UsageSums } from './usage-values.ts'
+import { MEASURED_SERVICES_MAX } from '../../base/cluster/limits.ts'
 
 /**
  * Maximum number of distinct services whose metrics are aggregated across nodes. A service beyond this limit appears only on the dashboard
  * pages of the nodes that run it.
  */
-const SERVICES_MAX = 2_048
+const SERVICES_MAX = MEASURED_SERVICES_MAX
 
 /** An instance that its node restarts for one of these causes keeps failing until it is back. */
 const KILLED_BY_NODE = new Set<FailureCause | undefined>(['health-check', 'out-of-memory', 'limit'])

@@ -91,7 +91,7 @@ export function createTemplates(needs: TemplateNeeds): Templates & Component {
       const { project } = request
       const { secrets: values, passwords, ...file } = await render(request, needs.secretsOf(project))
       // A removed project leaves its data behind, which opens only with the secrets that it had.
-      const isNew = (name: string): boolean => !secrets.list().some((secret) => secret.name === `${project}/${name}`)
+      const isNew = (name: string): boolean => secrets.list([`${project}/${name}`]).length === 0
       const reused = Object.keys(values).filter((name) => !isNew(name))
       let added: [string, string][] = []
       await needs.repositories.createFromFile(project, file, by, async () => {

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 
-/** A cluster holds 1,024 secrets, and stores these in one transaction. */
+/** A cluster stores these in one transaction. */
 const SECRETS_MAX = 64
 /** With a project's name, this fits the name of a secret. */
 const NAME_LENGTH_MAX = 60

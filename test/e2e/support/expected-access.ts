@@ -609,6 +609,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       'system/coordinate',
       'system/list_revoked_certificates',
       'system/list_revoked_tokens',
+      'system/list_service_accounts',
       'system/recall_revocations',
     ],
   ],

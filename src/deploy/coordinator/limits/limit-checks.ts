@@ -15,12 +15,15 @@ import type { ProjectStore } from '../projects/project-store.ts'
 import type { Reconciler } from '../reconciler.ts'
 import { ceilingsOf, type LimitStore } from './limit-store.ts'
 import type { DiskUsage, ProjectUsage } from './usage-meter.ts'
+import type { ProjectMembers } from '../../../base/services/project-index.ts'
+import { serviceLimitRefusals } from './service-limits.ts'
 
 export interface LimitChecksNeeds {
   state: DesiredState
   records: Pick<ProjectStore, 'all' | 'revisions'>
   reconciler: Pick<Reconciler, 'planNodes'>
   store: LimitStore
+  members?: ProjectMembers | undefined
   originalOf: (project: string) => string | undefined
 }
 
@@ -61,11 +64,8 @@ export class LimitChecks {
    * @param changing a project whose running deploy, if any, is about to be replaced
    */
   claimsOf(owner: string, changing?: string): Map<string, ServiceUse & { project: string }> {
-    const { records, reconciler } = this.#needs
-    const pending = records.all().flatMap(({ name }) => {
-      const [latest] = records.revisions(name)
-      return name !== changing && latest?.state === 'running' && this.ownerOf(name) === owner ? latest.deployments : []
-    })
+    const { reconciler } = this.#needs
+    const pending = this.#accepted((name) => name !== changing && this.ownerOf(name) === owner)
     const versions = this.plansOf(owner).flatMap((plan) => [deploymentOf(plan), lastGood(plan) ?? []].flat())
     const nodes = reconciler.planNodes()
     return new Map(
@@ -76,7 +76,28 @@ export class LimitChecks {
     )
   }
 
-  check({ project, original, deployments, removed = [] }: LimitedChange): LimitVerdict {
+  /** Checks the limits of the project, and those of the cluster. */
+  check(change: LimitedChange): LimitVerdict {
+    const { project, deployments, removed = [] } = change
+    const { state } = this.#needs
+    const pending = this.#accepted((name) => name !== project).filter(({ service }) => !state.plan(service))
+    const messages = serviceLimitRefusals(this.#needs, { deployments, removed, pending })
+
+    const verdict = this.#checkProject(change)
+    const refusals = messages.map((message) => ({ code: 'P2P_DEPLOY_INVALID', message }))
+    return { ...verdict, refusals: [...refusals, ...verdict.refusals] }
+  }
+
+  /** Returns the services of the deploys that are running. */
+  #accepted(includes: (project: string) => boolean): Deployment[] {
+    const { records } = this.#needs
+    return records.all().flatMap(({ name }) => {
+      const [latest] = records.revisions(name)
+      return latest?.state === 'running' && includes(name) ? latest.deployments : []
+    })
+  }
+
+  #checkProject({ project, original, deployments, removed = [] }: LimitedChange): LimitVerdict {
     const { state, store, reconciler } = this.#needs
     const owner = original ?? (project && this.ownerOf(project))
     const record = owner === undefined ? undefined : store.all().get(owner)

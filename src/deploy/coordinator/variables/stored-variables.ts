@@ -29,10 +29,9 @@ export function storedVariables(
   forPreviews = false,
 ): StoredVariable[] {
   const stored = records.get(project)[forPreviews ? 'previewVariables' : 'variables'] ?? []
-  const facts = new Map(stored.some(({ secret }) => secret) ? secrets.facts().map((each) => [each.name, each]) : [])
   return stored.flatMap((variable) => {
     if (variable.secret === undefined) return variable
-    const found = facts.get(variable.secret)
+    const found = secrets.factsOf(variable.secret)
     return found ? { ...variable, changedAtMs: found.updatedAtMs, by: found.by } : []
   })
 }

@@ -25,12 +25,13 @@ import { ZoneScript } from './script.ts'
 import { hasSuccessor, withdrawal, withdrawalsFrom } from './withdrawal.ts'
 import { checkSettings, parseZone, zoneError } from './zone-settings.ts'
 import { type Ledger, type StoredZone, ZoneSync } from './zone-sync.ts'
+import { CLUSTER_LIMITS } from '../../../base/cluster/limits.ts'
 
 const PREFIX = 'gateway/zones/'
 /** Written before a gateway script runs, because the store refuses a former leader. */
 const FENCE = 'gateway/zone-fence'
 /** Each zone is read ten times in five minutes, so this many use a quarter of Cloudflare's rate limit. */
-const ZONES_MAX = 32
+const ZONES_MAX = CLUSTER_LIMITS.zones.max
 const TICK_MS = 500
 const EMPTY_LEDGER: Ledger = { names: [], addresses: [], challenges: [], proxied: [], proxyRanges: [] }
 const NO_PROVIDER: DnsProvider = { read: async () => [], apply: async () => {} }
@@ -73,6 +74,10 @@ export class ClusterZones implements Zones {
   constructor(needs: ClusterZonesNeeds, cluster: string) {
     this.#needs = needs
     this.#cluster = cluster
+  }
+
+  get count(): number {
+    return this.#zones.size
   }
 
   async start(): Promise<void> {

@@ -18,9 +18,9 @@ export function pushVariables(needs: VariableNeeds, project: string, isPreview: 
   const prefix = isPreview ? previewPrefixOf(project) : project
   const leftOver = Object.keys(removedSecrets(needs, project)).filter((name) => name.startsWith(`${prefix}/`))
 
-  const entries = secrets.facts().flatMap(({ name, version }) => {
+  const entries = secrets.facts(`${prefix}/`).flatMap(({ name, version }) => {
     const variable = name.slice(prefix.length + 1)
-    if (!name.startsWith(`${prefix}/`) || !VARIABLE_NAME.test(variable) || leftOver.includes(name)) return []
+    if (!VARIABLE_NAME.test(variable) || leftOver.includes(name)) return []
     if (secrets.clusterUseOf(name) !== undefined || (isPreview && previews.isForeignSecret(project, name))) return []
     const value = secrets.value(name, version)
     return value === undefined ? [] : [[variable, value] as const]

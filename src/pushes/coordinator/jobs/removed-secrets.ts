@@ -8,7 +8,9 @@ export function removedSecrets({ records, secrets }: Needs, project: string): Re
   const { variables = [], removedSecrets: remembered = {}, secrets: ofFile } = records.get(project)
   const removedAtMs = removalTimes(records, project)
 
-  const removed = secrets.facts().filter(({ name, version, updatedAtMs }) => {
+  const names = [...new Set([...Object.keys(remembered), ...removedAtMs.keys()])].sort()
+  const stored = names.flatMap((name) => secrets.factsOf(name) ?? [])
+  const removed = stored.filter(({ name, version, updatedAtMs }) => {
     const isLeftOver = remembered[name] === version || updatedAtMs <= (removedAtMs.get(name) ?? -1)
     return isLeftOver && !ofFile.includes(name) && !variables.some(({ secret }) => secret === name)
   })

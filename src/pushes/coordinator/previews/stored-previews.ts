@@ -203,7 +203,7 @@ export class StoredPreviews implements Previews {
       state.plan(runsAs) !== undefined ||
       state.formerServicesOf(runsAs).some((service) => state.dataLeftOn(service).length > 0) ||
       state.directories().some((directory) => directory.project === runsAs) ||
-      secrets.facts().some((secret) => secret.name.startsWith(`${runsAs}/`))
+      secrets.facts(`${runsAs}/`).length > 0
     if (isTaken)
       throw refusal(`A project, service or secret already has the name ${runsAs}. Give the preview another name`)
     if (this.#previewsOf(project).length >= settings.max)

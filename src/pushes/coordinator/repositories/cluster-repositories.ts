@@ -40,13 +40,16 @@ import { POLL_MS, RepositoryWatcher } from './repository-watcher.ts'
 import type { Turns, WatcherNeeds } from './watcher-needs.ts'
 import { accessOptionProblem, changeProblem, type Connection, probeRepository, refused } from './connection.ts'
 import { withTrial } from '../../plan/push-trial.ts'
+import { CLUSTER_LIMITS } from '../../../base/cluster/limits.ts'
+import { type Holding, limitRefusal, type LimitUse } from '../../../base/cluster/limit-use.ts'
+import type { ProjectMembers } from '../../../base/services/project-index.ts'
 
-const REPOSITORIES_MAX = 200
-/** A new leader spreads its first polls by this much per repository. */
-const SPREAD_MS = 500
+/** Each poll starts git, so many repositories are polled less often. */
+const POLL_GAP_MS = 150
 
 export interface RepositoriesNeeds extends WatcherNeeds {
   random: Random
+  members?: ProjectMembers
   findForge: typeof findForge
   /** Whether jobs on this node run in a sandbox. */
   hasSandbox: () => Promise<boolean>
@@ -57,7 +60,12 @@ export class ClusterRepositories implements Repositories, Component {
   readonly name = 'repositories'
   readonly #needs: RepositoriesNeeds
   readonly #watchers = new Map<string, RepositoryWatcher>()
-  readonly #turns: Turns = { polls: new Semaphore(8), deploys: new Semaphore(3), previews: new Semaphore(2) }
+  readonly #turns: Turns = {
+    polls: new Semaphore(8),
+    deploys: new Semaphore(3),
+    previews: new Semaphore(2),
+    pollEveryMs: () => Math.max(POLL_MS, this.#watchers.size * POLL_GAP_MS),
+  }
   readonly #changes = new SerialQueue()
   readonly #stopped = new AbortController()
 
@@ -70,7 +78,7 @@ export class ClusterRepositories implements Repositories, Component {
       for (const { value } of await this.#needs.store.range(prefix)) {
         const record = parseJsonValue(value) as RepositoryRecord
         // An admin may have connected the project again under a leader of 3.13.
-        if (!this.#watchers.has(record.name)) await this.#watch(record, (this.#watchers.size * SPREAD_MS) % POLL_MS)
+        if (!this.#watchers.has(record.name)) await this.#watch(record, this.#watchers.size * POLL_GAP_MS)
       }
     for (const { key, value } of await this.#needs.store.range(FILES_PREFIX)) {
       const name = key.slice(FILES_PREFIX.length)
@@ -153,8 +161,8 @@ export class ClusterRepositories implements Repositories, Component {
     const watcher = await this.#changes.run(async () => {
       if (this.#watchers.has(name) || projects.servicesOf(name).length > 0)
         throw refused(`The project ${name} already exists. Choose another name`)
-      if (this.#watchers.size >= REPOSITORIES_MAX)
-        throw refused(`The limit is ${REPOSITORIES_MAX} repositories and stored files. Remove one`)
+      const refusal = this.#roomProblem(name)
+      if (refusal !== undefined) throw refused(refusal)
       await prepare?.()
       await this.#deletePushes(name)
       this.#stopped.signal.throwIfAborted()
@@ -362,10 +370,19 @@ export class ClusterRepositories implements Repositories, Component {
     return undefined
   }
 
+  limitUse(): LimitUse {
+    const holdings = (): Holding[] => [...this.#watchers.values()].map(({ record }) => [record.project, 1])
+    return { limit: CLUSTER_LIMITS.repositories, used: this.#watchers.size, holdings }
+  }
+
+  #roomProblem(project: string): string | undefined {
+    return limitRefusal(this.limitUse(), [[project, 1]], this.#needs.members)
+  }
+
   /** Checks the limit on repositories, and that at most one of a project's repositories has previews. */
   #limitProblem({ known, project, previews }: Connection): string | undefined {
-    if (!known && this.#watchers.size >= REPOSITORIES_MAX)
-      return `The limit is ${REPOSITORIES_MAX} repositories. Remove one`
+    const refusal = known ? undefined : this.#roomProblem(project)
+    if (refusal !== undefined) return refusal
     if (previews === undefined) return undefined
 
     const rival = [...this.#watchers.values()].find(

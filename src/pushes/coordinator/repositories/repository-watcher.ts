@@ -229,7 +229,7 @@ export class RepositoryWatcher {
     const { signal } = this.#stopped
     if (signal.aborted) return
     this.#timer?.cancel()
-    this.#timer = clock.after(POLL_MS, () => void this.poll())
+    this.#timer = clock.after(this.#turns.pollEveryMs(), () => void this.poll())
     // A restored state may name a repository that has since been disconnected.
     if (recovery.pendingSinceMs !== undefined) return
     if (this.file?.isStandalone) return this.#advance()

@@ -42,7 +42,7 @@ export interface WatcherNeeds {
 }
 
 /** Limits the polls and sandboxes of all repositories. Previews have their own limit, so that they never delay production. */
-export type Turns = Record<'polls' | 'deploys' | 'previews', Semaphore>
+export type Turns = Record<'polls' | 'deploys' | 'previews', Semaphore> & { pollEveryMs: () => number }
 
 /** Words the end of a push's log, from facts that other features have. */
 export interface PushSummary {

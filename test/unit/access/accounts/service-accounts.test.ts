@@ -6,7 +6,7 @@ import { includesRole, type UserRole } from '../../../../src/base/cluster/identi
 import type { Host, HostSettings } from '../../../../src/gateway/contract/gateway-admin.ts'
 import { formatHost, HostTable } from '../../../../src/gateway/index.ts'
 import { fc } from '../../../support/fast-check.ts'
-import { SERVICE_ACCOUNTS_MAX } from '../../../../src/base/cluster/member.ts'
+import { LISTED_ACCOUNTS_MAX } from '../../../../src/base/cluster/member.ts'
 import { StoredHosts } from '../../../../src/gateway/coordinator/stored-hosts.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
 import { StubGatewayAdmin } from '../../api/support/stub-gateways.ts'
@@ -21,6 +21,9 @@ import { startUserServices } from '../support/start-user-services.ts'
 import { StubAudit } from '../../api/support/stub-audit.ts'
 import { type Answer, jsonBody, startStubNode, type StubNode } from '../../api/support/stub-node.ts'
 import { Scope } from '../../../../src/access/rights/scope.ts'
+import { CLUSTER_LIMITS } from '../../../../src/base/cluster/limits.ts'
+import { parseJsonValue } from '../../../../src/base/store/control-store.ts'
+import { UnlistedAccounts } from '../../../../src/access/tokens/unlisted-accounts.ts'
 
 const YEAR_MS = 366 * 86_400_000
 
@@ -320,17 +323,39 @@ test('a wall display signs in once with its token and stays signed in', async ()
 test('stores only token hashes, notifies listeners of each change and limits the number of service accounts', async () => {
   const { admin, users, store } = await startUserServices()
   const told: number[] = []
-  users.onServiceAccountsChange(() => told.push(users.serviceAccounts().length))
+  const unsubscribe = users.onServiceAccountsChange(() => told.push(users.serviceAccounts().length))
   const { token = '' } = await admin.addServiceAccount({ name: 'first', rights: 'metrics' }, 'person:ada')
   assert.equal(store.text().includes(token.slice(-20)), false)
   await admin.reset('first')
   await admin.remove('first')
   assert.deepEqual(told, [1, 1, 0])
-  for (let i = 0; i < SERVICE_ACCOUNTS_MAX; i++)
+  unsubscribe()
+  for (let i = 0; i < CLUSTER_LIMITS.serviceAccounts.max; i++)
     await admin.addServiceAccount({ name: `p${i}`, rights: 'viewer' }, 'person:ada')
   const tooMany = admin.addServiceAccount({ name: 'one-more', rights: 'viewer' }, 'person:ada')
   await assert.rejects(tooMany, { code: 'P2P_RPC_TOO_MANY_ITEMS' })
   await assert.rejects(admin.addServiceAccount({ name: 'p1', rights: 'viewer' }, 'x'), { code: 'P2P_AUTH_USER_EXISTS' })
   const again = await startUserServices({ store })
-  assert.deepEqual(new Set(again.users.serviceAccounts()), new Set(users.serviceAccounts()))
+  assert.deepEqual(again.admin.list(), admin.list())
+  assert.deepEqual(new Set(again.users.serviceAccounts('listed')), new Set(users.serviceAccounts('listed')))
+  assert.equal(users.serviceAccounts('listed').length, LISTED_ACCOUNTS_MAX)
+
+  const stored = await store.range('auth/users/')
+  const seenByOlderLeader = stored.filter(({ value }) => 'program' in (parseJsonValue(value) as object))
+  assert.equal(seenByOlderLeader.length, LISTED_ACCOUNTS_MAX)
+})
+
+test('a node fetches the unlisted accounts once for each change, and never uses an outdated copy', async () => {
+  const accounts = [{ name: 'ci', rights: 'deploy', hash: 'x' }]
+  let isLeaderUp = true
+  const unlisted = new UnlistedAccounts(async () => (isLeaderUp ? accounts : assert.fail('The leader is down')))
+  assert.deepEqual(await unlisted.of({ nodeId: 'c1', unlistedAccounts: 'first' }), accounts)
+
+  isLeaderUp = false
+  assert.deepEqual(await unlisted.of({ nodeId: 'c1', unlistedAccounts: 'first' }), accounts)
+  assert.deepEqual(await unlisted.of({ nodeId: 'c1' }), [])
+  await assert.rejects(unlisted.of({ nodeId: 'c1', unlistedAccounts: 'second' }), { code: 'P2P_CLUSTER_NO_LEADER' })
+
+  isLeaderUp = true
+  assert.deepEqual(await unlisted.of({ nodeId: 'c1', unlistedAccounts: 'second' }), accounts)
 })

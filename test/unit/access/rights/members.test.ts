@@ -49,7 +49,7 @@ test('a change of role keeps the projects unless it names others, and bad input 
   await add({ name: 'bo', role: 'viewer' })
   await add({ name: 'ci', program: 'viewer' })
   assert.equal(await change({ role: 'viewer', projects: ['shop'] }), 'viewer of shop')
-  const many = Array.from({ length: 33 }, (_, index) => `p${index}`)
+  const many = Array.from({ length: 128 }, (_, index) => `p${index}`)
   for (const [body, refusal] of [
     [{ role: 'admin' }, /An admin cannot be limited/],
     [{ projects: [] }, /A member needs a project/],
@@ -57,7 +57,8 @@ test('a change of role keeps the projects unless it names others, and bad input 
     [{ views: ['shop'] }, /Name those with --project/],
     [{ projects: ['shop'], views: ['shop'] }, /named by both/],
     [{ projects: ['shop'], views: ['blog'] }, /Unknown project blog/],
-    [{ projects: many, allow_new: true }, /at most 32/],
+    [{ projects: many, views: ['shop'], allow_new: true }, /at most 128/],
+    [{ projects: many.slice(0, 40).map((name) => name.padEnd(60, 'x')), allow_new: true }, /fit in a cookie/],
   ] as const)
     assert.match(await change({ role: 'operator', ...body }), refusal)
   assert.match(await change({ role: 'operator', projects: ['shop'] }, 'ci'), /is a service account/)

@@ -48,12 +48,21 @@ test('warns when two instances of a stateful program would share a data director
   assert.match(await warnings(4), /2 instances of redis on w\d would share one data directory.*--per-node 1/)
 })
 
-describe('the plan size limit', () => {
-  const large = (kilobytes = 55) => ({ config: { text: 'x'.repeat(kilobytes * 1_024) } })
+describe('the plan size limit of an older node', () => {
+  beforeEach(async () => {
+    await cluster.killWorker('w1')
+    cluster.members.outdated.add('w1')
+    await cluster.startWorker('w1')
+  })
+
+  const large = (kilobytes = 42) => ({ config: { text: 'x'.repeat(kilobytes * 1_024) } })
   const on = (nodeId: string) => ({ placement: { labels: { node: nodeId } } })
   const tooMuch = (nodeId: string) => (error: unknown) => {
     assert.equal(codeOf(error), 'P2P_DEPLOY_REFUSED')
-    assert.match(messageOf(error), new RegExp(`node ${nodeId} would total [5-9]\\d{5} bytes, and the limit is 524288`))
+    assert.match(
+      messageOf(error),
+      new RegExp(`${nodeId} (would have|lacks room).* limit is 400.0 KiB.*p2p upgrade raises`),
+    )
     return true
   }
 
@@ -61,7 +70,7 @@ describe('the plan size limit', () => {
     for (let i = 1; i <= 9; i++) await deployed(`large${i}`, '1.0.0', { ...large(), ...on('w1'), count: 1 })
     const { orchestrator } = cluster
     const request = { service: 'tenth', artifact: cluster.upload('tenth', '1.0.0'), ...large(), ...on('w1') }
-    assert.match((await orchestrator.plan(request)).refusals[0]?.message ?? '', /the limit is 524288/)
+    assert.match((await orchestrator.plan(request)).refusals[0]?.message ?? '', /limit is 400.0 KiB/)
     await assert.rejects(orchestrator.deploy(request, ADA), tooMuch('w1'))
     await deployed('tenth', '1.0.0', { ...large(), ...on('w2') })
     await assert.rejects(orchestrator.deploy({ service: 'tenth', ...on('w1') }, ADA), tooMuch('w1'))

@@ -7,16 +7,18 @@ import { planOf } from '../../../../src/deploy/signed-plan.ts'
 import { SimulatedClock } from '../../../../src/testing/simulated-clock.ts'
 import { simulatedSigner } from '../../../../src/testing/simulated-signature.ts'
 import { openVault, world } from '../../storage/support.ts'
+import { deployment } from '../plan/fixture.ts'
 
 const NONE = { number: 0 }
 const CONTENT = { cluster: 'test', nodeId: 'w1', assignments: [], isDraining: true }
 
-test('withholds an oversized plan, logs its size and the limit once, and recovers when it shrinks', async (t) => {
+test('sends an oversized plan without its new services, logs its size and the limit once, and recovers when it shrinks', async (t) => {
   const clock = new SimulatedClock()
   const made = world()
   const vault = await openVault({ needs: { ...made.needs, clock } })
   t.after(() => vault.stop())
   let failures = 0
+  const sent: string[][] = []
   const giver = new PlanSender({
     clock,
     random: made.random,
@@ -24,15 +26,21 @@ test('withholds an oversized plan, logs its size and the limit once, and recover
     state: new DesiredState(vault.store),
     signer: simulatedSigner({ cluster: 'test', role: 'coordinator', nodeId: 'c1' }),
     recovery: NONE,
+    takesLargePlans: () => false,
+    servicesOn: () => ['running'],
     isHeard: () => true,
-    give: async () => {},
+    give: async (_nodeId, signed) => void sent.push(planOf(signed).assignments.map(({ service }) => service)),
     onFailure: () => failures++,
   })
-  const huge = { ...CONTENT, nodeId: 'w1', cluster: 'x'.repeat(600_000) }
+  const large = deployment({ config: { text: 'x'.repeat(299_700) } })
+  const assignments = ['new', 'running'].map((service) => ({ service, generation: 1, instances: 1, deployment: large }))
+  const huge = { ...CONTENT, assignments }
   await giver.set(huge)
   await giver.set(huge)
   assert.match(giver.failure('w1') ?? '', /would be 600\d{3} bytes, and the limit is 524288/)
   assert.equal(failures, 1)
+  await clock.run(0)
+  assert.deepEqual(sent, [['running']])
   await giver.set(CONTENT)
   assert.equal(giver.failure('w1'), undefined)
   await giver.stop()
@@ -54,6 +62,8 @@ test('sends the plan to a node that reported before the plan existed or was offl
       state,
       signer: simulatedSigner({ cluster: 'test', role: 'coordinator', nodeId: 'c1' }),
       recovery: NONE,
+      takesLargePlans: () => false,
+      servicesOn: () => ['running'],
       isHeard: (nodeId) => present.has(nodeId),
       give: async (_nodeId, signed) => void given.push(planOf(signed).revision),
       onFailure: () => {},

@@ -346,10 +346,10 @@ test('suppresses notifications during a silence, notifies when it ends, and reje
   ]) {
     await assert.rejects(w.alerts.silence(request, 'ada'), { code: 'P2P_RPC_INVALID_PARAMS' })
   }
-  for (let i = 0; i < 100; i++) await w.alerts.silence({ rule: `r${i}`, until: until(MINUTE) }, 'ada')
+  for (let i = 0; i < 400; i++) await w.alerts.silence({ rule: `r${i}`, until: until(MINUTE) }, 'ada')
   await assert.rejects(
     w.alerts.silence({ rule: 'more', until: until(MINUTE) }, 'ada'),
-    /Too many silences: the limit is 100/,
+    /ada would have 401 silences, which is more than its share/,
   )
 })
 

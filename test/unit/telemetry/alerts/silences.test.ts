@@ -26,10 +26,10 @@ test('retains silences across a restart, expires or ends them, and limits their 
   clock.advance(2 * HOUR_MS)
   assert.deepEqual(restarted.held(clock.wallMs()), [])
 
-  for (let i = 0; i < 100; i++) await restarted.add({ service: `s${i}`, until: until(1) }, 'person:ada')
+  for (let i = 0; i < 400; i++) await restarted.add({ service: `s${i}`, until: until(1) }, 'person:ada')
   await assert.rejects(
     restarted.add({ service: 'one-more', until: until(1) }, 'person:ada'),
-    /Too many silences: the limit is 100/,
+    /ada would have 401 silences, which is more than its share/,
   )
   await assert.rejects(restarted.add({ until: until(1) }, 'person:ada'), /cannot cover all alerts/)
 })

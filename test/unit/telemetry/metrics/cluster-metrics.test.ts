@@ -161,14 +161,14 @@ test('limits the number of service histories, and evicts one that has been idle 
     metrics.report('c1', report('c1', { services: { honest: SHOP } }))
   }
   tell({})
-  tell(named(0))
-  assert.deepEqual([await hasHistory('s510'), await hasHistory('s511')], [true, false])
+  for (const from of [0, 512, 1_024, 1_536]) tell(named(from))
+  assert.deepEqual([await hasHistory('s2046'), await hasHistory('s2047')], [true, false])
   for (let minute = 0; minute < 62; minute++) {
     clock.advance(60_000)
     tell({})
   }
-  tell(named(1_000))
-  assert.deepEqual([await hasHistory('honest'), await hasHistory('s1000'), await hasHistory('s0')], [true, true, false])
+  tell(named(3_000))
+  assert.deepEqual([await hasHistory('honest'), await hasHistory('s3000'), await hasHistory('s0')], [true, true, false])
 })
 
 test("prefers the orchestrator's desired instance count", () => {

@@ -1,59 +1,37 @@
 /*
- * Deploys many small services one after another with `p2p deploy`, and compares the coordinator's CPU time per deploy at the start and at the
- * end. The services run on two workers. A warm-up comes first, so that compilation does not count. Needs Linux and a build.
- *   node --conditions=source bench/deploy-growth.ts [--services 200] [--batch 25] [--command PATH]
+ * Grows a cluster from 50 to 500 projects, and measures the leader at both sizes: its CPU time per `p2p deploy` and
+ * when idle, and its memory. Then it kills the leader, and waits until another has completed a deploy.
+ *
+ * Three coordinators run etcd, the leader is the gateway, and seven workers run the services. See support/grown-cluster.ts
+ * for what a project contains. The figures cover the leader's node process, without etcd and the gateway process.
+ *   node --conditions=source bench/deploy-growth.ts [--from 50] [--to 500] [--deploys 5]
  */
 import './support/prepare.ts'
-import { mkdirSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { P2P, p2pRunner } from '../test/e2e/support/node-process.ts'
-import { cpuMs } from './real-cluster/process-usage.ts'
 import { withCleanup } from '../test/support/cleanup.ts'
-import { COORDINATOR, LiveCluster } from '../test/faults/support/live-cluster.ts'
-import { spread } from './support/spread.ts'
+import { GrownCluster } from './support/grown-cluster.ts'
 
-const WARM_UP_DEPLOYS = 10
-const FLAGS = ['--count', '1', '--label', 'role=worker', '--healthy-for', '0s']
+const TARGETS = { cpuRatio: 2, memoryMb: 600, takeoverMs: 15_000 }
 
 const { values } = parseArgs({
   options: {
-    services: { type: 'string', default: '200' },
-    batch: { type: 'string', default: '25' },
-    command: { type: 'string', default: P2P },
+    from: { type: 'string', default: '50' },
+    to: { type: 'string', default: '500' },
+    deploys: { type: 'string', default: '5' },
   },
 })
-const services = Number(values.services)
-const batch = Number(values.batch)
 
 await withCleanup(async (cleanup) => {
-  const { command } = values
-  const cluster = new LiveCluster(cleanup, { workers: ['w1', 'w2'], command })
-  await cluster.start()
-  const cwd = cluster.home.directory
-  const p2p = p2pRunner({ cwd, command })
-  await p2p('login', '--credential-file', join(cluster.stateOf(COORDINATOR), 'operator.json'))
+  const cluster = await GrownCluster.start(cleanup)
+  await cluster.growTo(Number(values.from))
+  const small = await cluster.measure(Number(values.deploys))
+  await cluster.growTo(Number(values.to))
+  const large = await cluster.measure(Number(values.deploys))
 
-  /** @returns the coordinator's CPU time in milliseconds */
-  const deploy = async (name: string, version: string): Promise<number> => {
-    mkdirSync(join(cwd, name), { recursive: true })
-    writeFileSync(join(cwd, name, 'run'), '#!/bin/sh\nexec sleep 86400\n', { mode: 0o755 })
-    writeFileSync(join(cwd, name, 'manifest.json'), JSON.stringify({ name, version, exec: { command: './run' } }))
-    const beforeMs = cpuMs(cluster.pid(COORDINATOR))
-    await p2p('deploy', name, ...FLAGS)
-    return cpuMs(cluster.pid(COORDINATOR)) - beforeMs
-  }
+  const ratio = large.deployMs / small.deployMs
+  console.log(`CPU time per deploy, large / small: ${ratio.toFixed(2)}`)
+  const takeoverMs = await cluster.replaceLeader()
 
-  for (let i = 0; i < WARM_UP_DEPLOYS; i++) await deploy('warm-up', `1.0.${i}`)
-  const meansMs: number[] = []
-  for (let first = 1; first <= services; first += batch) {
-    const last = Math.min(services, first + batch - 1)
-    const timesMs: number[] = []
-    for (let i = first; i <= last; i++) timesMs.push(await deploy(`service-${i}`, '1.0.0'))
-    // The kernel counts CPU time in steps of 10 ms, so the mean is more precise than the median.
-    const meanMs = timesMs.reduce((sum, ms) => sum + ms) / timesMs.length
-    meansMs.push(meanMs)
-    console.log(`Services ${first} to ${last}: ${spread(timesMs, 0)} ms of CPU per deploy, mean ${meanMs.toFixed(1)}`)
-  }
-  console.log(`Last batch / first batch: ${((meansMs.at(-1) as number) / (meansMs[0] as number)).toFixed(2)}`)
+  const isMet = ratio <= TARGETS.cpuRatio && large.peakMb <= TARGETS.memoryMb && takeoverMs <= TARGETS.takeoverMs
+  process.exitCode = isMet ? 0 : 1
 })

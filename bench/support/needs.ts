@@ -22,7 +22,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
     'postgis, pgvector',
   ],
   deploy: [],
-  'deploy-growth': [],
+  'deploy-growth': [ETCD],
   dockerfiles: [...ENGINE, 'docker-registry', 'go', 'bubblewrap'],
   drill: [NAMESPACES, ETCD, SERVERS, 'systemd-nspawn', 'sshd, sudo', 'bubblewrap', 'restic 0.14', 'knot, bind'],
   etcd: [ETCD],

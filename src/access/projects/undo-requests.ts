@@ -12,7 +12,7 @@ import { requireSettable } from './secret-rights.ts'
 const AUTOMATIC = 'undo:auto'
 
 export interface UndoNeeds extends ProjectRequestNeeds {
-  secrets?: { list(): SecretFacts[] }
+  secrets?: { list(names: readonly string[]): SecretFacts[] }
   isClusterSecret?: (name: string) => boolean
 }
 

@@ -202,7 +202,9 @@ export function createArtifactInstaller(
     },
     unpacked: ensureUnpacked,
     async keepOnly(required) {
-      for (const digest of folders.list()) if (!required().has(digest)) await folders.remove(digest)
+      // A plan may arrive during a removal, so each candidate is checked again.
+      const candidates = new Set(folders.list()).difference(required())
+      for (const digest of candidates) if (!required().has(digest)) await folders.remove(digest)
       // A coordinator also unpacks bundles that it does not run, to read their methods.
       const needed = required()
       folders.keepSpares((digest) => needed.has(digest) || (!options.ownsStore && store.has(digest)))

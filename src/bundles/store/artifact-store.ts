@@ -238,6 +238,8 @@ export class ArtifactStore implements Component {
    */
   async makeRoom(keep: ReadonlySet<ArtifactDigest>): Promise<ArtifactDigest[]> {
     await this.#removeUnusedLayers()
+    if (this.#fractionOf(this.#use()) <= 1 / 2) return []
+
     const removed: ArtifactDigest[] = []
     const projects = this.#projects()
     const queues = Map.groupBy(this.#removable(keep, GRACE_MS_MIN), ({ service }) => projects.of(service))
@@ -312,7 +314,9 @@ export class ArtifactStore implements Component {
   /** Oldest first. */
   #removable(keep: ReadonlySet<ArtifactDigest>, minAgeMs: number): ArtifactFacts[] {
     const youngFromMs = this.#clock.wallMs() - minAgeMs
-    return this.list().filter(({ digest, storedAtMs }) => storedAtMs <= youngFromMs && !keep.has(digest))
+    return [...this.#artifacts.values()]
+      .filter(({ digest, storedAtMs }) => storedAtMs <= youngFromMs && !keep.has(digest))
+      .sort((a, b) => a.storedAtMs - b.storedAtMs)
   }
 
   async #removeWithLayers({ digest, image, output }: ArtifactFacts): Promise<boolean> {
@@ -435,8 +439,9 @@ export class ArtifactStore implements Component {
   }
 
   #usedBytes(): number {
-    const sizes = [...this.#artifacts.values(), ...this.#layers.values()].map(({ sizeBytes }) => sizeBytes)
-    return [...sizes, ...this.#parts.values(), ...this.#writing.values()].reduce((sum, each) => sum + each, 0)
+    let bytes = 0
+    for (const files of [this.#artifacts, this.#layers]) for (const { sizeBytes } of files.values()) bytes += sizeBytes
+    return [...this.#parts.values(), ...this.#writing.values()].reduce((sum, each) => sum + each, bytes)
   }
 
   async #publish(

@@ -27,6 +27,7 @@ import { brokenUrlWarnings } from './url-secrets.ts'
 import { homeWarnings } from './home-warnings.ts'
 import { type EmptyStart, onceOnly, withEmptyStart, withOnlyBackups } from './volume-checks.ts'
 import type { ProjectMembers } from '../../base/services/project-index.ts'
+import { isPlacedAlike } from '../plan/placement-cache.ts'
 
 export interface DeploymentPreviewNeeds {
   clock: Clock
@@ -93,6 +94,7 @@ export class DeploymentPreview {
       projectVariables:
         request.projectVariables ?? this.#needs.variablesOf(request.project ?? (plan && deploymentOf(plan).project)),
       plans: assumed?.plans ?? state.plans(),
+      isPlaced: this.#isPlaced(request.service, assumed),
       directories: state.directories(),
       dataHistoryOf: (deployment) => this.#needs.releaseLog.historyOf(targetOf(deployment)),
       generation: state.lastGeneration(request.service) + 1,
@@ -134,6 +136,17 @@ export class DeploymentPreview {
     }
   }
 
+  #isPlaced(service: string, assumed: AssumedState | undefined): boolean {
+    const { state, reconciler } = this.#needs
+    const { wanted, problems } = reconciler.placement(service)
+    if (wanted === 0 || problems.length > 0) return false
+
+    return (assumed?.plans ?? []).every((plan) => {
+      const current = state.plan(plan.service)
+      return current === plan || (current !== undefined && isPlacedAlike(deploymentOf(current), deploymentOf(plan)))
+    })
+  }
+
   /** Finds out whether a service would return without the data that it left: on other nodes, or when only its backups remain. */
   #emptyReturn({ deployment, preview }: PreparedDeployment): EmptyStart | undefined {
     const { state, artifacts, lastBackupOf } = this.#needs
@@ -147,7 +160,7 @@ export class DeploymentPreview {
       return lone.length > 0 || !place ? lone : [place.nodeId]
     }
     const unused = directoriesOf(deployment).filter(
-      (name) => !state.plans().some((plan) => directoriesOf(deploymentOf(plan)).includes(name)),
+      (name) => !state.plan(name) && !state.plans().some((plan) => directoriesOf(deploymentOf(plan)).includes(name)),
     )
     const left = unused.includes(service) ? leftOn(service) : []
     const [home] = left

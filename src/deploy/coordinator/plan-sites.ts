@@ -11,6 +11,7 @@ import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 import { migrationAdvice } from './pages/migration-advice.ts'
 import { eventualHosts, HOSTS_MAX, SiteHosts, wildcardsLast } from './pages/site-hosts.ts'
 import { mayRunTwice } from './shared-data.ts'
+import { LastResult } from '../../base/last-result.ts'
 
 export interface SiteSources {
   routed: readonly ListedHost[]
@@ -22,16 +23,58 @@ export interface SiteSources {
   reports: ReadonlyMap<NodeId, PlanReport>
 }
 
-/** Returns a function that computes `NodePlan.sites` for a node's assignments. */
-export function planSites(sources: SiteSources): (assignments: readonly Assignment[]) => Site[] {
-  const { routed, redirects, running, artifacts, state } = sources
-  const pending = running.flatMap((each) => stepsOf(each, 'route', 'deploy')).filter((step) => !hasEnded(step))
+/** What follows from the hosts alone. It takes long to compute, and rarely changes. */
+export interface HostLayout {
+  named: ReadonlyMap<string, readonly { host: string }[]>
+  /** A new version need not serve the hosts that it is about to lose. */
+  eventual: SiteHosts
+  present: SiteHosts
+  /** Is filled on demand. `taken` lists the hosts that the service is about to take from others. */
+  sites: Map<string, { site: Site; taken: string[] }>
+}
+
+function hostLayoutOf({ routed, redirects, running, state }: SiteSources, last: LastResult<HostLayout>): HostLayout {
+  const pending = running.flatMap((each) => stepsOf(each, 'route', 'unroute')).filter((step) => !hasEnded(step))
   const added = pending.flatMap((step) => (step.action === 'route' ? step.route : []))
-  const changing = new Set(pending.flatMap((step) => (step.action === 'deploy' ? step.service : [])))
-  const named = Map.groupBy([...routed, ...added], ({ service }) => service)
-  // A new version need not serve the hosts that it is about to lose.
-  const eventual = new SiteHosts(state, eventualHosts(routed, running), redirects)
-  const present = added.length > 0 ? new SiteHosts(state, routed, redirects) : eventual
+  const all = [...routed, ...added]
+
+  const inputs: unknown[] = [routed, JSON.stringify([pending, redirects])]
+  for (const { service } of all) {
+    const plan = state.plan(service)
+    const deployment = plan && deploymentOf(plan)
+    inputs.push(deployment?.project, deployment?.callsOnly !== undefined)
+  }
+
+  return last.get(inputs, () => {
+    const eventual = new SiteHosts(state, eventualHosts(routed, running), redirects)
+    const present = added.length > 0 ? new SiteHosts(state, routed, redirects) : eventual
+    return { named: Map.groupBy(all, ({ service }) => service), eventual, present, sites: new Map() }
+  })
+}
+
+function siteIn({ named, eventual, present, sites }: HostLayout, service: string): { site: Site; taken: string[] } {
+  const known = sites.get(service)
+  if (known) return known
+
+  const names = new Set(named.get(service)?.map(({ host }) => host.replace(/\/.*/s, '')))
+  const hostnames = [...names].sort(wildcardsLast).slice(0, HOSTS_MAX)
+  const hosts = eventual.hostsOf(service)
+  const taken = hosts.flatMap(({ host }) => ((present.holderOf(host)?.service ?? service) === service ? [] : host))
+  const found = { site: { service, hostnames, hosts, routes: eventual.routesOf(service) }, taken }
+  if (named.has(service)) sites.set(service, found)
+  return found
+}
+
+/** Returns a function that computes `NodePlan.sites` for a node's assignments. */
+export function planSites(
+  sources: SiteSources,
+  lastLayout = new LastResult<HostLayout>(),
+): (assignments: readonly Assignment[]) => Site[] {
+  const { running, artifacts } = sources
+  const pending = running.flatMap((each) => stepsOf(each, 'deploy')).filter((step) => !hasEnded(step))
+  const changing = new Set(pending.map(({ service }) => service))
+  const layout = hostLayoutOf(sources, lastLayout)
+  const { named, eventual } = layout
   const sites = new Map<string, Site>()
 
   /** A proxy that the same deploy changes may not fit the new version yet. */
@@ -43,11 +86,9 @@ export function planSites(sources: SiteSources): (assignments: readonly Assignme
     !mayBeDatabase(app, proxy, artifacts)
 
   const siteOf = (service: string): Site => {
-    const names = new Set(named.get(service)?.map(({ host }) => host.replace(/\/.*/s, '')))
-    const hostnames = [...names].sort(wildcardsLast).slice(0, HOSTS_MAX)
-    const hosts = eventual.hostsOf(service)
-    const taken = hosts.flatMap(({ host }) => ((present.holderOf(host)?.service ?? service) === service ? [] : host))
-    return { service, hostnames, hosts, routes: eventual.routesOf(service), ...gateOf(sources, service, taken) }
+    const { site, taken } = siteIn(layout, service)
+    const gate = gateOf(sources, service, taken)
+    return gate ? { ...site, ...gate } : site
   }
 
   return (assignments) =>

@@ -7,9 +7,10 @@ import { PlanRoom } from '../plan/plan-room.ts'
 import { placeableDeployment, placedInstances } from '../plan/service-plan.ts'
 import type { DesiredState } from './desired-state.ts'
 import type { Reconciler } from './reconciler.ts'
+import { isPlacedAlike } from '../plan/placement-cache.ts'
 
 interface PlanSizeNeeds {
-  state: Pick<DesiredState, 'plans'>
+  state: Pick<DesiredState, 'plan' | 'plans'>
   reconciler: Pick<Reconciler, 'planNodes'>
   members?: ProjectMembers | undefined
 }
@@ -33,10 +34,13 @@ export class PlanSizeLimit {
    * @throws {DeployError} P2P_DEPLOY_REFUSED
    */
   checkChange(plan: ServicePlan, refusal: string, plans = this.#needs.state.plans()): void {
-    const { reconciler, members } = this.#needs
+    const { state, reconciler, members } = this.#needs
+    const next = deploymentOf(plan)
+    const current = state.plan(plan.service)
+    if (current && isPlacedAlike(deploymentOf(current), next)) return
+
     const nodes = reconciler.planNodes()
     const rooms = roomsOf(plans, nodes)
-    const next = deploymentOf(plan)
     // Placement takes time, and is irrelevant if every node has room.
     if (rooms.values().every((room) => room.refusalOf(next, members) === undefined)) return
 

@@ -23,6 +23,8 @@ export interface PreparationInput {
   projectVariables?: VariableSet | undefined
   /** Plans of all deployed services. */
   plans: readonly ServicePlan[]
+  /** See `PlanDeploymentInput.isPlaced`. */
+  isPlaced?: boolean
   directories: VolumeContext['directories']
   dataHistoryOf: (deployment: Deployment) => DataHistory
   generation: number

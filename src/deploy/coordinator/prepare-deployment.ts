@@ -85,6 +85,7 @@ function runChecks(input: PreparationInput, change: RequestedChange): Findings {
   const planned = planDeployment({
     next: deployment,
     dataPlace: group.place,
+    isPlaced: input.isPlaced,
     advice: input.advice,
     plans,
     nodes,

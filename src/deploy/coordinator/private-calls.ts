@@ -17,6 +17,9 @@ export function lostPrivateCalls(
   calls: readonly RecordedCall[],
   members: readonly Member[],
 ): string[] {
+  const own = calls.filter((call) => (call.caller === service) !== (call.service === service))
+  if (own.length === 0) return []
+
   const records = members.flatMap(({ record }) => record.services.map((known) => ({ ...known, nodeId: record.nodeId })))
   const placesOf = (name: string): string[] =>
     name === service
@@ -27,14 +30,12 @@ export function lostPrivateCalls(
     const known = records.filter(({ name }) => name === call.service)
     return known.length > 0 && !known.some((one) => one.hasMoreMethods || one.methods.includes(call.method))
   }
-  return calls
-    .filter((call) => (call.caller === service) !== (call.service === service) && isPrivate(call))
-    .flatMap(({ caller, service: callee, method }) => {
-      const places = placesOf(callee)
-      const without = places.length === 0 ? [] : placesOf(caller).filter((nodeId) => !places.includes(nodeId))
-      if (without.length === 0) return []
-      return [
-        `${caller} calls ${callee}/${method}, but would run on ${without.join(', ')} without ${callee}. The method is not public, so it can be called only from the same node. Set "public: true" on the method and deploy ${callee} first`,
-      ]
-    })
+  return own.filter(isPrivate).flatMap(({ caller, service: callee, method }) => {
+    const places = placesOf(callee)
+    const without = places.length === 0 ? [] : placesOf(caller).filter((nodeId) => !places.includes(nodeId))
+    if (without.length === 0) return []
+    return [
+      `${caller} calls ${callee}/${method}, but would run on ${without.join(', ')} without ${callee}. The method is not public, so it can be called only from the same node. Set "public: true" on the method and deploy ${callee} first`,
+    ]
+  })
 }

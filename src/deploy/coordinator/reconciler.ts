@@ -403,7 +403,8 @@ export class Reconciler {
     const plans = this.#needs.state.plans()
     this.#announced = plans
     // A plan keeps its position unless a service was added or removed.
-    const changed = plans.filter((plan, i) => plan !== before[i] && !before.includes(plan))
+    const displaced = new Set(before.filter((plan, i) => plan !== plans[i]))
+    const changed = plans.filter((plan, i) => plan !== before[i] && !displaced.has(plan))
     this.#listeners.emit(changed.map(({ service }) => service))
   }
 

@@ -28,6 +28,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     keptPaths: deployment.keep !== undefined,
     // The leader checks this after each change of primary.
     interimBackups: false,
+    largePlans: false,
     logTimelines: false,
     // A program does not know its own service name.
     name: manifest.renamedFrom !== undefined && !programOf(manifest),

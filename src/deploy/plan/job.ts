@@ -194,12 +194,30 @@ export function stepJob(before: JobPlan, input: JobInput): JobStep {
     Object.assign(job, firstRun(input.deployment, input.wallMs))
   }
   undoLeap(job, input)
+  plausibleAtMs.set(job, input.wallMs)
   if (input.heldBy === undefined && !job.handOver) {
     startDue(job, input)
     if (job.run) fillOnce(job.run, input)
     if (job.run) for (const slot of job.run.slots) retry(job.run, slot, input)
   }
   return { job, nextMs: nextStepMs(job, input) }
+}
+
+/** When the time of each job's next run was last found plausible. Evaluating a schedule is slow. */
+const plausibleAtMs = new WeakMap<JobPlan, number>()
+
+/** Returns the time until the next step of a cron job for which {@link stepJob} has nothing to do, or else undefined. */
+export function idleJobMs(job: JobPlan, wallMs: number, report: JobInput['report']): number | undefined {
+  const { run, nextRunMs: dueMs = wallMs, handOver, ended } = job
+  if (dueMs <= wallMs || handOver || (run && !hasFinished(run))) return undefined
+  if (wallMs < (plausibleAtMs.get(job) ?? Infinity)) return undefined
+  if (ended.some((attempt) => hasSucceededAfterAll(attempt, report))) return undefined
+  return Math.min(dueMs - wallMs, CLOCK_CHECK_MS_MAX)
+}
+
+function hasSucceededAfterAll({ runId, nodeId, state }: JobAttempt, report: JobInput['report']): boolean {
+  const reported = state === 'failed' ? report(nodeId)?.run : undefined
+  return reported?.id === runId && reported.state === 'succeeded'
 }
 
 /** Records the result of an attempt. */
@@ -225,9 +243,9 @@ function settle(job: JobPlan, run: JobRun, slot: JobSlot, input: JobInput): void
 
 /** Corrects the record of an attempt that was given up with its node, if the node returns and reports that it succeeded. */
 function correctLost({ ended, run }: JobPlan, input: JobInput): void {
-  for (const [i, { runId, atMs, nodeId, state }] of ended.entries()) {
-    const reported = state === 'failed' ? input.report(nodeId)?.run : undefined
-    if (reported?.id !== runId || reported.state !== 'succeeded') continue
+  for (const [i, attempt] of ended.entries()) {
+    if (!hasSucceededAfterAll(attempt, (nodeId) => input.report(nodeId))) continue
+    const { runId, atMs, nodeId } = attempt
     ended[i] = { runId, atMs, nodeId, state: 'succeeded' }
     const slot = run?.slots.find((each) => each.nodeId === nodeId && attemptIdOf(run, each) === runId)
     if (!slot) continue
@@ -257,6 +275,7 @@ function endAttempt(
 function undoLeap(job: JobPlan, { deployment, wallMs }: JobInput): void {
   const rule = deployment.job
   if (rule?.kind !== 'cron' || job.nextRunMs === undefined) return
+  if (job.nextRunMs <= wallMs + SET_BACK_MS_MAX) return
   const firstMs = nextRunMs(rule.schedule, rule.timeZone, wallMs)
   const secondMs = firstMs && nextRunMs(rule.schedule, rule.timeZone, firstMs)
   if (firstMs && secondMs && job.nextRunMs > secondMs + SET_BACK_MS_MAX) job.nextRunMs = firstMs

@@ -1,6 +1,8 @@
 import { place, type Placement, type ServicePlacement } from './place.ts'
 import { AWAY_GRACE_MS, type PlanNode, type SpareNodes } from './plan-node.ts'
 import { deploymentOf, placeableDeployment, placedInstances, type ServicePlan } from './service-plan.ts'
+import type { Deployment } from '../contract/deployment.ts'
+import { recordShareOf } from './plan-room.ts'
 
 /** A placement, with lookups that stay valid for as long as it is reused. */
 export interface CachedPlacement extends Placement {
@@ -52,8 +54,34 @@ function placeAll(plans: readonly ServicePlan[], nodes: readonly PlanNode[], spa
 function hasSamePlacement(a: ServicePlan, b: ServicePlan): boolean {
   if (a === b) return true
   return (
-    deploymentOf(a) === deploymentOf(b) &&
+    isPlacedAlike(deploymentOf(a), deploymentOf(b)) &&
     placeableDeployment(a).isStopped === placeableDeployment(b).isStopped &&
     JSON.stringify(placedInstances([a])) === JSON.stringify(placedInstances([b]))
   )
+}
+
+/** The fields that change with new code or a restart, and that placement ignores. */
+const IGNORED: ReadonlySet<string> = new Set([
+  'artifact',
+  'atMs',
+  'by',
+  'code',
+  'generation',
+  'processGeneration',
+  'reason',
+  'secretVersions',
+  'source',
+  'version',
+] satisfies (keyof Deployment)[])
+
+/** Whether the planner cannot tell two versions of a service apart. That is true of most deploys. */
+export function isPlacedAlike(a: Deployment, b: Deployment): boolean {
+  if (a === b) return true
+
+  const keys = Object.keys({ ...a, ...b }) as (keyof Deployment)[]
+  return recordShareOf(a) === recordShareOf(b) && keys.every((key) => IGNORED.has(key) || isSameJson(a[key], b[key]))
+}
+
+function isSameJson(a: unknown, b: unknown): boolean {
+  return a === b || JSON.stringify(a) === JSON.stringify(b)
 }

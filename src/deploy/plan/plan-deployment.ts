@@ -3,14 +3,15 @@ import { type Deployment, type DeployPlan, isForceable, type UpdateStrategy } fr
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import { type Incompatibilities, incompatibilities } from './compatibility/incompatibilities.ts'
 import { scheduleProblem } from '../../base/text/cron.ts'
-import { startOrder } from './dependencies.ts'
+import { startOrder, neededBy } from './dependencies.ts'
 import { diffDeployments } from './diff-deployments.ts'
 import { type LostDataAdvice, withBestRemedy } from './data-problem.ts'
 import { place } from './place.ts'
-import { AWAY_GRACE_MS, type PlanNode } from './plan-node.ts'
+import { AWAY_GRACE_MS, type PlanNode, isEligible } from './plan-node.ts'
 import { type DataPlace, deploymentOf, placedInstances, type ServicePlan } from './service-plan.ts'
 import { usedServices } from './uses.ts'
 import { promisesCompatibility, versionGoesBackwards } from './version.ts'
+import { isPlacedAlike } from './placement-cache.ts'
 
 export interface PlanDeploymentInput {
   advice?: LostDataAdvice | undefined
@@ -18,6 +19,8 @@ export interface PlanDeploymentInput {
   /** Plans of all services. */
   plans: readonly ServicePlan[]
   nodes: readonly PlanNode[]
+  /** Whether the planner's last pass placed the service without problems, and `plans` would not change that. */
+  isPlaced?: boolean | undefined
   /** Where the service has to run because of data that it does not use yet. */
   dataPlace?: DataPlace | undefined
   /**
@@ -57,7 +60,7 @@ export function planDeployment(input: PlanDeploymentInput): DeployPlan {
     methods.before && methods.after
       ? incompatibilities(methods.before, methods.after, (method) => input.callersOf(method))
       : { breaking: [], unclear: [] }
-  const { moves, problems, isNowhere } = placementOf(input)
+  const { moves, problems, isNowhere } = unchangedPlacement(input, plan) ?? placementOf(input)
   const all = [
     ...versionRefusals(before, next),
     ...compatibilityRefusals(found),
@@ -101,11 +104,30 @@ interface Move {
   to: number
 }
 
-function placementOf({ next, plans, nodes, dataPlace, advice }: PlanDeploymentInput): {
+interface PlannedMoves {
   moves: Move[]
   problems: string[]
   isNowhere: boolean
-} {
+}
+
+/** New code for a service that runs undisturbed stays where it is, which saves placing the whole cluster. */
+function unchangedPlacement(
+  { next, nodes, dataPlace, isPlaced }: PlanDeploymentInput,
+  plan: ServicePlan | undefined,
+): PlannedMoves | undefined {
+  if (!isPlaced || dataPlace || plan?.rollout.state !== 'succeeded' || plan.move) return undefined
+  if (!isPlacedAlike(deploymentOf(plan), next) || plan.nodes.length === 0) return undefined
+
+  const isUndisturbed = plan.nodes.every(({ nodeId, temporary }) => {
+    const node = nodes.find((each) => each.nodeId === nodeId)
+    return !temporary && node?.status === 'alive' && !node.engineOutage && isEligible(node, next)
+  })
+  const moves = plan.nodes.map(({ nodeId, instances }) => ({ nodeId, from: instances, to: instances }))
+  const isComplete = moves.reduce((sum, { to }) => sum + to, 0) === next.count
+  return isUndisturbed && isComplete ? { moves, problems: [], isNowhere: false } : undefined
+}
+
+function placementOf({ next, plans, nodes, dataPlace, advice }: PlanDeploymentInput): PlannedMoves {
   const others = plans.filter(({ service }) => service !== next.service)
   const deployments = [...others.map((plan) => deploymentOf(plan)), next]
   const placed = dataPlace
@@ -167,9 +189,17 @@ function dependencyRefusals({ next, plans, services }: PlanDeploymentInput): Ref
       message: `It depends on ${service}, which is not deployed or running on any node. Deploy ${service} first`,
     })
   }
-  const others = plans.filter(({ service }) => service !== next.service).map((plan) => deploymentOf(plan))
+
+  // A new cycle must pass through this service, so only what it needs matters.
+  const reached = new Map([[next.service, next]])
+  for (const deployment of reached.values()) {
+    for (const name of neededBy(deployment).filter((each) => !reached.has(each))) {
+      const plan = plans.find(({ service }) => service === name)
+      if (plan) reached.set(name, deploymentOf(plan))
+    }
+  }
   const found = startOrder(
-    [...others, next].map((deployment) => ({
+    [...reached.values()].map((deployment) => ({
       service: deployment.service,
       dependsOn: [...deployment.dependsOn, ...usedServices(deployment).map((service) => ({ service, healthy: false }))],
     })),

@@ -116,6 +116,6 @@ function planBytesOf(deployment: Deployment): number {
   return settingsBytesOf(deployment) + (job ? EXTRA_BYTES.job : EXTRA_BYTES.service) + permitBytes
 }
 
-function recordShareOf({ job, service, version }: Deployment): number {
+export function recordShareOf({ job, service, version }: Deployment): number {
   return job ? 0 : Math.max(1, (RECORD_BYTES.fixed + service.length + version.length) / RECORD_BYTES.typical)
 }

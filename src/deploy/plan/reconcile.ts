@@ -7,7 +7,7 @@ import { type Presence, unmetDependency } from './dependencies.ts'
 import type { DatabaseEvidence } from './free-connections.ts'
 import { handOver, neededTemporary } from './hand-over.ts'
 import { healthyCount } from './instance-health.ts'
-import { type JobPlan, jobRunOn, jobProgress, stepJob } from './job.ts'
+import { type JobPlan, jobRunOn, jobProgress, stepJob, idleJobMs } from './job.ts'
 import { moveDueMs, stepMoves } from './step-move.ts'
 import type { ServicePlacement } from './place.ts'
 import { PlacementCache } from './placement-cache.ts'
@@ -109,7 +109,9 @@ function pass(plans: readonly ServicePlan[], facts: NodeFacts, cache: PlacementC
   const next = plans.map((plan, i) => {
     if (placement.settled[i] === plan || isSettled(plan, placement.services[i] as ServicePlacement, facts)) {
       placement.settled[i] = plan
-      return plan
+      const idleMs = plan.job && idleJobMs(plan.job, facts.input.wallMs, (nodeId) => facts.report(nodeId, plan.service))
+      if (idleMs !== undefined) dueMs.push(idleMs)
+      if (!plan.job || idleMs !== undefined) return plan
     }
     const deployment = deploymentOf(plan)
     if (deployment.dependsOn.length > 0) services ??= withJobs(facts.input.services, plans)
@@ -137,7 +139,7 @@ function pass(plans: readonly ServicePlan[], facts: NodeFacts, cache: PlacementC
 function isSettled(plan: ServicePlan, at: ServicePlacement, facts: NodeFacts): boolean {
   if (plan.rollout.state !== 'succeeded' || plan.deployments.length > 1 || plan.nodes.length !== at.nodes.size)
     return false
-  if (plan.job || plan.move || plan.movedForMs !== undefined || plan.strays) return false
+  if (plan.move || plan.movedForMs !== undefined || plan.strays) return false
   if (at.temporary) return false
   return plan.nodes.every(({ nodeId, instances, temporary, runId }) => {
     const node = facts.present(nodeId)

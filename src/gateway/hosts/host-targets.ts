@@ -20,6 +20,8 @@ export interface HostTargetNeeds {
 
 /** @throws {RpcError} P2P_DEPLOY_UNKNOWN_SERVICE if the service is neither deployed nor running on any node */
 export function knownService(service: string, { deployments, membership }: HostTargetNeeds): string {
+  if (deployments?.list([service]).some(({ deployment }) => deployment.service === service)) return service
+
   const known = new Set([
     ...(deployments?.list().map(({ deployment }) => deployment.service) ?? []),
     ...membership.members().flatMap(({ record }) => record.services.map(({ name }) => name)),
@@ -55,7 +57,7 @@ export function requireKnownPort({ deployments }: HostTargetNeeds, hosts: readon
   const current = hosts.find((each) => formatHost(each) === host)
   const service = change.service ?? current?.service
   const port = requestedPort === undefined ? current?.port : requestedPort
-  if (typeof port !== 'string') return
+  if (typeof port !== 'string' || service === undefined) return
 
   const { instances = [] } = deployments?.list([service]).find(({ deployment }) => deployment.service === service) ?? {}
   const running = instances.filter(({ state }) => state === 'running')

@@ -118,23 +118,28 @@ export class ClusterCheck implements NodeCheck {
    * @param plans all services, as they would be after the deploy
    */
   async withNote(previews: readonly DeployPlan[], plans: readonly ServicePlan[]): Promise<DeployPlan[]> {
+    const changed = new Set(previews.map(({ service }) => service))
+    const last = plans.findLast((plan) => {
+      if (!changed.has(plan.service) || isPreview(deploymentOf(plan))) return false
+      const old = this.#needs.state.plans().find(({ service }) => service === plan.service)
+      return !old || layoutOf(old) !== layoutOf(plan)
+    })
+    if (!last || previews.some(({ refusals }) => refusals.length > 0)) return [...previews]
+
     const input = this.#input()
     const online = input.nodes.filter(isOnline)
-    const current = new Map(input.plans.map((plan) => [plan.service, plan]))
-    const production = plans.filter((plan) => !isPreview(deploymentOf(plan)))
-    const last = production.findLast((plan) => {
-      const old = current.get(plan.service)
-      return previews.some(({ service }) => service === plan.service) && (!old || layoutOf(old) !== layoutOf(plan))
-    })
-    if (!last || online.length < 2 || previews.some(({ refusals }) => refusals.length > 0)) return [...previews]
+    if (online.length < 2) return [...previews]
     const predictorOf = (all: readonly ServicePlan[]): LossPredictor =>
       new LossPredictor({ ...input, plans: all.filter((plan) => !isPreview(deploymentOf(plan))).map(withExpectedData) })
-    const before = predictorOf(input.plans)
+    let before: LossPredictor | undefined
     const after = predictorOf(plans)
     const losses = await this.#inSlices(online, ({ nodeId }) => {
       const down = [...after.predict(nodeId).down.keys()]
-      const known = down.length > 0 ? before.predict(nodeId).down : undefined
-      return down.filter((service) => !known?.has(service)).map((service) => ({ nodeId, service }))
+      if (down.length === 0) return []
+
+      before ??= predictorOf(input.plans)
+      const known = before.predict(nodeId).down
+      return down.filter((service) => !known.has(service)).map((service) => ({ nodeId, service }))
     })
     const worse = losses.flat()
     if (worse.length === 0) return [...previews]

@@ -65,7 +65,6 @@ import { PreviewStore } from '../../pushes/coordinator/previews/preview-store.ts
 import { StoredPreviews } from '../../pushes/coordinator/previews/stored-previews.ts'
 import type { Proposals } from '../../pushes/contract/proposal.ts'
 import { StoredProposals } from '../../pushes/coordinator/stored-proposals.ts'
-import { bundlesOf } from '../../deploy/coordinator/projects/revisions.ts'
 import { ProjectStore } from '../../deploy/coordinator/projects/project-store.ts'
 import { StoredProjects } from '../../deploy/coordinator/projects/stored-projects.ts'
 import { backedUpMs } from '../../backups/plan/backup-cover.ts'
@@ -75,7 +74,7 @@ import { RetainedBundles } from '../../deploy/coordinator/retained-versions.ts'
 import { secretsForNode } from '../../deploy/coordinator/secrets-for-node.ts'
 import { ServiceMover } from '../../deploy/coordinator/service-mover.ts'
 import { SiteVisits } from '../../deploy/coordinator/pages/site-visits.ts'
-import { planSites, statelessSites } from '../../deploy/coordinator/plan-sites.ts'
+import { planSites, statelessSites, type HostLayout } from '../../deploy/coordinator/plan-sites.ts'
 import { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
 import { createUpdateManagerService } from '../../deploy/coordinator/update-manager-service.ts'
 import { withNetwork } from '../../deploy/coordinator/volume-checks.ts'
@@ -102,6 +101,7 @@ import { bucketDeployments, deployedBuckets } from '../../buckets/coordinator/bu
 import type { LimitUse } from '../../base/cluster/limit-use.ts'
 import { serviceLimitUses } from '../../deploy/coordinator/limits/service-limits.ts'
 import { PlanSizeLimit } from '../../deploy/coordinator/plan-size-limit.ts'
+import { LastResult } from '../../base/last-result.ts'
 
 export interface DeployCoordinatorNeeds extends Pick<ClusterUpgradesNeeds, 'prepareRestart'> {
   clock: Clock
@@ -188,8 +188,6 @@ export interface DeployCoordinator extends Component {
  * changed.
  */
 const OLD_VERSIONS_AFTER_MS = 10 * 60_000
-/** The revision that runs, and the one before it. */
-const REVISIONS_NEEDED = 2
 
 /** Creates the component that stores the desired state and sends each node its signed plan. */
 export function createDeployCoordinator(
@@ -214,6 +212,7 @@ export function createDeployCoordinator(
   const previewStore = new PreviewStore(store)
   const operationStore = new OperationStore(store)
   let hosts: HostRouter | undefined
+  const hostLayout = new LastResult<HostLayout>()
   const reconciler = new Reconciler(
     {
       clock,
@@ -236,38 +235,33 @@ export function createDeployCoordinator(
       upcomingBundles: () => operationStore.upcomingBundles(),
       statelessSites: () => statelessSites({ routed: hosts?.list() ?? [], artifacts }),
       sites: (): ReturnType<typeof planSites> =>
-        planSites({
-          routed: hosts?.list() ?? [],
-          redirects: hosts?.redirects?.() ?? [],
-          running: operationStore.running(),
-          artifacts,
-          state,
-          reports: reconciler.reports(),
-        }),
+        planSites(
+          {
+            routed: hosts?.list() ?? [],
+            redirects: hosts?.redirects?.() ?? [],
+            running: operationStore.running(),
+            artifacts,
+            state,
+            reports: reconciler.reports(),
+          },
+          hostLayout,
+        ),
     },
     identity,
   )
-  const retained = new RetainedBundles(state, versionsKept, () => {
-    const ofRevisions = (count: number): ArtifactDigest[] =>
-      records.all().flatMap(({ name }) => bundlesOf(records.revisions(name), count))
+  const retained: RetainedBundles = new RetainedBundles(state, versionsKept, () => {
     const needed = [
       ...builtBundles(operationStore.running()),
       ...operationStore.waitingBundles(),
       ...proposals.bundles(),
-      ...ofRevisions(REVISIONS_NEEDED),
     ]
-    // The next upload is sent as a patch of the last source, and a change of variables may build the running one again.
-    const sources = records
-      .all()
-      .flatMap(({ name }) =>
-        records
-          .revisions(name)
-          .flatMap(({ builds = [] }, age) =>
-            builds.filter(({ artifact = '' }) => age === 0 || needed.includes(artifact)),
-          ),
-      )
-      .map(({ source }) => source)
-    return { needed, kept: [...needed, ...sources, ...ofRevisions(versionsKept)] }
+    // A rollback that is about to run a bundle again also keeps its source.
+    const sources = operationStore
+      .running()
+      .flatMap(({ subject }) => records.revisions(subject).flatMap(({ builds = [] }) => builds))
+      .flatMap(({ artifact = '', source }) => (needed.includes(artifact) ? source : []))
+    const ofProjects = records.all().map(({ name }) => retained.ofRevisions(records.revisions(name)))
+    return [{ needed, kept: [...needed, ...sources] }, ...ofProjects]
   })
   const moverNeeds = { clock, random, log, calls, state, reconciler }
   const mover = new ServiceMover(moverNeeds, identity)

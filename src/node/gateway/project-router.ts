@@ -1,8 +1,10 @@
 import type { Clock } from '../../base/time.ts'
-import type { HostRouter } from '../../deploy/contract/host-steps.ts'
+import type { HostRouter, ListedHost } from '../../deploy/contract/host-steps.ts'
 import type { createGatewayAdmin } from '../../gateway/coordinator/index.ts'
 import { formatHost, parseHost } from '../../gateway/index.ts'
 import { clientRulesOf } from '../../base/net/client-rules.ts'
+import { LastResult } from '../../base/last-result.ts'
+import type { Host } from '../../gateway/contract/gateway-admin.ts'
 
 /** Lets operations change hosts. */
 export function projectRouter(admin: ReturnType<typeof createGatewayAdmin>, clock: Clock): HostRouter {
@@ -12,13 +14,10 @@ export function projectRouter(admin: ReturnType<typeof createGatewayAdmin>, cloc
     const { name: _name, path: _path, by: _by, atMs: _atMs, service, ...settings } = found
     return { host, service, settings }
   }
+  // The planner recognises unchanged hosts by the identity of their list.
+  const listed = new LastResult<ListedHost[]>()
   return {
-    list: () =>
-      admin
-        .hosts()
-        .flatMap(({ name, path, service, port, stripPrefix, grpc, login }) =>
-          service === undefined ? [] : { host: formatHost({ name, path }), service, port, stripPrefix, grpc, login },
-        ),
+    list: () => listed.get(admin.hosts(), () => admin.hosts().flatMap(listedHost)),
     redirects: () => admin.hosts().flatMap((host) => (host.service === undefined ? formatHost(host) : [])),
     gateways: () =>
       admin
@@ -47,4 +46,8 @@ export function projectRouter(admin: ReturnType<typeof createGatewayAdmin>, cloc
     remove: async (host) => void (await admin.removeHost(parseHost(host))),
     deleteCertificates: (host) => admin.deleteIssuedCertificates(parseHost(host).name),
   }
+}
+
+function listedHost({ name, path, service, port, stripPrefix, grpc, login }: Host): ListedHost | [] {
+  return service === undefined ? [] : { host: formatHost({ name, path }), service, port, stripPrefix, grpc, login }
 }

@@ -88,7 +88,9 @@ export class BundleMirror implements Component {
       }
       this.#retries.set(digest, clock.nowMs() + RETRY_MS)
     }
+    if (isLeading() || signal.aborted) return
+
     const hasSurplus = store.list().some(({ digest }) => !this.#required.has(digest))
-    if (hasSurplus && !isLeading() && !signal.aborted) await store.collect(this.#required)
+    if (hasSurplus) await store.collect(this.#required)
   }
 }

@@ -90,7 +90,7 @@ export function createOrchestration(
       neededForControl: term.group?.neededForControl,
       prepareRestart: async (nodeId) => term.group?.prepareRestart(nodeId),
       members: () => people.admin.projectsByMember(),
-      isUnlistedAccount: (name) => people.users.get(name)?.is_unlisted === true,
+      isUnlistedAccount: (name) => people.users.serviceAccounts('unlisted').some((account) => account.name === name),
       isReserved: isReservedName,
       configuredUseOf(name) {
         if (name === config.oidc?.clientSecretName) return 'the OpenID Connect client secret'

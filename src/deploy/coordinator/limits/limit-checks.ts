@@ -17,6 +17,7 @@ import { ceilingsOf, type LimitStore } from './limit-store.ts'
 import type { DiskUsage, ProjectUsage } from './usage-meter.ts'
 import type { ProjectMembers } from '../../../base/services/project-index.ts'
 import { serviceLimitRefusals } from './service-limits.ts'
+import { LastResult } from '../../../base/last-result.ts'
 
 export interface LimitChecksNeeds {
   state: DesiredState
@@ -43,6 +44,7 @@ export class LimitChecks {
   readonly usage = new Map<string, ProjectUsage>()
   readonly disks = new Map<string, DiskUsage>()
   readonly #needs: LimitChecksNeeds
+  readonly #byOwner = new LastResult<Map<string, ServicePlan[]>>()
 
   constructor(needs: LimitChecksNeeds) {
     this.#needs = needs
@@ -53,10 +55,11 @@ export class LimitChecks {
   }
 
   plansOf(owner: string): ServicePlan[] {
-    return this.#needs.state.plans().filter((plan) => {
-      const { project } = deploymentOf(plan)
-      return project !== undefined && this.ownerOf(project) === owner
-    })
+    const plans = this.#needs.state.plans()
+    const byOwner = this.#byOwner.get([plans], () =>
+      Map.groupBy(plans, (plan) => this.ownerOf(deploymentOf(plan).project ?? '')),
+    )
+    return [...(byOwner.get(owner) ?? [])]
   }
 
   /**

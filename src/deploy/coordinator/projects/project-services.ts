@@ -6,10 +6,18 @@ export function projectTarget(project: string): OperationTarget {
   return { scope: 'project', subject: project }
 }
 
+/** Listing the projects would otherwise search all plans once for each. */
+const byProject = new WeakMap<readonly ServicePlan[], Map<string | undefined, ServicePlan[]>>()
+
+function unorderedPlansOf(project: string | undefined, plans: readonly ServicePlan[]): readonly ServicePlan[] {
+  const groups = byProject.get(plans) ?? Map.groupBy(plans, (plan) => deploymentOf(plan).project)
+  byProject.set(plans, groups)
+  return groups.get(project) ?? []
+}
+
 /** Returns the plans of a project's services, each after those that it depends on. */
 export function plansOf(project: string, plans: readonly ServicePlan[]): ServicePlan[] {
-  const own = plans.filter((plan) => deploymentOf(plan).project === project)
-  return inOrder(own, (plan) => neededBy(deploymentOf(plan)))
+  return inOrder(unorderedPlansOf(project, plans), (plan) => neededBy(deploymentOf(plan)))
 }
 
 export function servicesOf(project: string, plans: readonly ServicePlan[]): string[] {
@@ -21,10 +29,10 @@ export function ownedServices(
   { state, artifacts }: Pick<DeploymentPreviewNeeds, 'state' | 'artifacts'>,
   project: string,
 ): string[] {
-  const earlier = state.plans().filter((plan) => {
+  const earlier = unorderedPlansOf(undefined, state.plans()).filter((plan) => {
     const deployment = deploymentOf(plan)
     const network = artifacts.get(deployment.artifact)?.manifest.container?.network?.name
-    return deployment.project === undefined && network === project && plan.service.startsWith(`${project}-`)
+    return network === project && plan.service.startsWith(`${project}-`)
   })
   return [...servicesOf(project, state.plans()), ...earlier.map(({ service }) => service)]
 }

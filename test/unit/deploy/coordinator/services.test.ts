@@ -123,7 +123,7 @@ describe('a report', () => {
     const newer = read([{ ...assignment('web'), instances: [{ ...instance, state: 'dancing' }, instance] }])
     assert.deepEqual([newer.assignments[0]?.instances.length, newer.unreadable?.length], [1, 1])
     assert.match(newer.unreadable?.[0] ?? '', /^instance of web: state: /)
-    assert.equal(read(Array.from({ length: 10_000 }, () => assignment('web'))).assignments.length, 512)
+    assert.equal(read(Array.from({ length: 10_000 }, () => assignment('web'))).assignments.length, 4_000)
 
     const good = assignment('shop')
     assert.equal(read([{ ...good, service: { toString: 1 } }, good]).assignments.length, 1)

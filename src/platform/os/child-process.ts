@@ -13,6 +13,7 @@ import {
 } from 'node:child_process'
 import type { Socket } from 'node:net'
 import { PassThrough, type Readable, type Writable } from 'node:stream'
+import { turnToStart } from './start-turn.ts'
 
 /** How a process exited: either with a code, or by a signal. */
 export interface ChildExit {
@@ -134,11 +135,12 @@ interface ChildOutput {
  * @returns with an `error` unless the exit code is 0. Its `code` is the exit code, or a name such as ENOENT.
  * @throws {TypeError} if an argument is invalid
  */
-export function tryChild(
+export async function tryChild(
   command: string,
   args: readonly string[],
   { input, ...options }: RunOptions = {},
 ): Promise<ChildOutput & { error: RunError | null }> {
+  await turnToStart()
   return new Promise((resolve) => {
     const finish = (error: RunError | null, stdout = '', stderr = ''): void => resolve({ error, stdout, stderr })
 

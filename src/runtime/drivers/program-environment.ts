@@ -25,6 +25,9 @@ import { linkProgramFiles } from '../writes/kept-files.ts'
 /** The part of a {@link SpawnRequest} that the service determines. */
 type ServicePart = Pick<SpawnRequest, 'instance' | 'command' | 'cwd' | 'env' | 'confinement' | 'limits'>
 
+/** What was found when a deployed version last started. Finding it takes three processes, which its commands save. */
+const foundAtStart = new WeakMap<RunSpec['spec'], { user: ProgramUser | undefined; ownFile: string | undefined }>()
+
 /**
  * The environment shared by a service's main program, its health check scripts and user commands. All get the same directory, variables,
  * files, user and permissions.
@@ -78,12 +81,14 @@ export class ProgramEnvironment {
     const folder = realpathSync(spec.folder)
     const data = dataDirectoryOf(state, spec.name)
     await files.makeDirectory(data)
-    const user = await programUser(spec.manifest.user)
+    const known = command === undefined ? undefined : foundAtStart.get(spec)
+    const user = known ? known.user : await programUser(spec.manifest.user)
     const tools = await systemTools()
     const layout = await openLayout({ stateDirectory: state, folder, spec, user, tools, instance: id, command })
     const writable = [data, ...layout.kept]
-    if (user && !adopted)
-      await Promise.all([...writable.map((path) => chownTree(user, path)), makeWorldReadable(spec.root ?? folder)])
+    if (user && !adopted) await Promise.all(writable.map((path) => chownTree(user, path)))
+    if (user && !adopted && !known) await makeWorldReadable(spec.root ?? folder)
+
     const uses = (await runSpec.uses?.open()) ?? {}
     const names = Object.keys(spec.manifest.exec?.files ?? {})
     const existing = adopted?.files === undefined ? undefined : new ExecFiles(adopted.files, user)
@@ -99,10 +104,9 @@ export class ProgramEnvironment {
       uses,
       files: Object.fromEntries(names.map((name) => [name, created?.pathOf(name) ?? ''])),
     }
-    const ownFile =
-      spec.generation === undefined || spec.isIsolated || spec.root !== undefined
-        ? undefined
-        : await ownFileIn(folder, scratchOf(spec.manifest))
+    const ownFile = known ? known.ownFile : await ownFileIn(folder, spec)
+    if (spec.generation !== undefined) foundAtStart.set(spec, { user, ownFile })
+
     const setting = new ProgramEnvironment(runSpec, values, {
       stateDirectory: state,
       user,
@@ -284,8 +288,11 @@ function notExecutable(command: string): string {
 }
 
 /** Finds a file that was created after the bundle was unpacked. Such a file is writable, whereas bundle files are read-only. Ignores caches and scratch folders. */
-async function ownFileIn(folder: string, scratch: readonly string[]): Promise<string | undefined> {
+async function ownFileIn(folder: string, spec: RunSpec['spec']): Promise<string | undefined> {
+  if (spec.generation === undefined || spec.isIsolated || spec.root !== undefined) return undefined
   if (process.platform === 'win32') return undefined
+
+  const scratch = scratchOf(spec.manifest)
   const ignored = ['*cache*', ...scratch.map((path) => `${folder}/${path}/*`)].flatMap((path) => ['!', '-path', path])
   const tests = ['-type', 'f', '-perm', '-200', ...ignored, '-print', '-quit']
   const { stdout } = await runChild('find', [folder, ...tests]).catch(() => ({ stdout: '' }))

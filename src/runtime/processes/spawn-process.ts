@@ -12,6 +12,7 @@ import {
   invocationOf,
   openWindowsGroup,
   startChild,
+  turnToStart,
   type WindowsGroup,
 } from '../../platform/os/index.ts'
 import { childEnvironment, mergeVariables } from './child-environment.ts'
@@ -168,6 +169,8 @@ async function spawnConfined(
   if (gate.length > 0) stdio.push(...Array<'ignore'>(GATE_FD - stdio.length).fill('ignore'), 'pipe')
   if (sandbox?.descriptors.length)
     stdio.push(...Array<'ignore'>(FIRST_MOUNT_FD - stdio.length).fill('ignore'), ...sandbox.descriptors)
+
+  await turnToStart()
   try {
     const child = startChild(command, args, {
       cwd,

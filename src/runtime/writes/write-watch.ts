@@ -78,7 +78,8 @@ export class WriteWatch implements Component {
   readonly #ending = new Map<WatchedRun, Ending>()
   readonly #scans = new SerialQueue()
   readonly #copies = new SerialQueue()
-  readonly #records = new SerialQueue()
+  /** Each run has its own queue, because it waits for its record before it starts. */
+  readonly #records = new Map<WatchedRun, SerialQueue>()
   readonly #listeners = new Listeners()
   readonly #stopping = new AbortController()
   #timer: Timer | undefined
@@ -111,7 +112,7 @@ export class WriteWatch implements Component {
     this.#timer?.cancel()
     await untilAborted(this.#copies.settled, AbortSignal.timeout(STOP_MS_MAX)).catch(() => {})
     this.#stopping.abort(new Error('The node is stopping'))
-    await this.#records.settled
+    await Promise.all(this.#records.values().map(({ settled }) => settled))
   }
 
   onChange(listener: () => void): () => void {
@@ -289,7 +290,9 @@ export class WriteWatch implements Component {
 
     if (loss !== undefined)
       await this.store.add(data, async () => ({ ...NO_FINDINGS, omissions: [loss.slice(0, 1_000)] }))
-    await this.#records.run(() => rm(this.#recordOf(run), { force: true }))
+    await this.#records.get(run)?.settled
+    this.#records.delete(run)
+    await rm(this.#recordOf(run), { force: true })
     this.#ending.delete(run)
 
     this.#announce(this.store.get(data.key))
@@ -347,7 +350,11 @@ export class WriteWatch implements Component {
       await mkdir(watchedRunsOf(this.stateDirectory), { recursive: true, mode: 0o700 })
       if (this.#running.has(run)) await writeJson(this.#recordOf(run), run)
     }
-    await this.#records.run(write).catch((error: unknown) => {
+    if (!this.#running.has(run)) return
+
+    const queue = this.#records.get(run) ?? new SerialQueue()
+    this.#records.set(run, queue)
+    await queue.run(write).catch((error: unknown) => {
       this.#warn(run.data, 'Files outside volumes will not be set aside if the node crashes', error)
     })
   }

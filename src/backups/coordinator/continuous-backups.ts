@@ -28,6 +28,8 @@ import { type Recoverable, recoverable, type RecoverableFacts } from './recovera
 
 /** A lost machine costs the commits of this interval, and of the time that it takes to store a piece. */
 const LOG_EVERY_MS = 15_000
+/** Storing a piece starts several processes, so the databases begin one after another, at most this far apart. */
+const STAGGER_MS_MAX = 1_000
 const LAG_MS_MAX = 5 * MINUTE_MS
 const FIRST_BACKUP_RETRY_MS = 2 * MINUTE_MS
 /** Most pieces are contained in a later one, and every snapshot slows restic down. */
@@ -78,6 +80,8 @@ export class ContinuousBackups {
   readonly #needs: ContinuousBackupsNeeds
   readonly #progress = new Map<string, Progress>()
   readonly #stopping = new AbortController()
+  /** How many more prunings may begin in this round. A new leader finds one due for every database. */
+  #prunesLeft = 0
 
   constructor(needs: ContinuousBackupsNeeds) {
     this.#needs = needs
@@ -87,7 +91,7 @@ export class ContinuousBackups {
     const { clock, reconciler } = this.#needs
     const timer = clock.every(LOG_EVERY_MS, () => this.#tick(directories))
     const unsubscribe = reconciler.onChange((changed) => {
-      if (changed.length > 0 && this.#progress.size > 0) this.#followRoles(directories())
+      if (changed.length > 0 && this.#progress.size > 0) this.#followRoles(directories)
     })
     return {
       cancel() {
@@ -98,32 +102,55 @@ export class ContinuousBackups {
   }
 
   /** Stores a piece as soon as the roles change. A new primary keeps its log only briefly, and a new clone lacks the log before its own start. */
-  #followRoles(directories: ReadonlyMap<string, DataDirectory>): void {
+  #followRoles(directories: () => ReadonlyMap<string, DataDirectory>): void {
+    const changed: string[] = []
+    const deployed = directories()
     for (const [name, progress] of this.#progress) {
-      const directory = directories.get(name)
-      const { phase, revision = 0, change } = directory?.plan.replication ?? {}
+      const { phase, revision = 0, change } = deployed.get(name)?.plan.replication ?? {}
       if (phase !== 'serving' || change || progress.revision === revision) continue
       progress.revision = revision
-      this.flush(directory, this.#stopping.signal).catch(() => {})
+      changed.push(name)
     }
+    this.#stagger(changed, (name) => void this.flush(directories().get(name), this.#stopping.signal).catch(() => {}))
   }
 
   #tick(directories: () => ReadonlyMap<string, DataDirectory>): void {
-    const { clock, records } = this.#needs
-    const concerned = [...records.all].filter(([, record]) => isContinuous(record) || record.log?.hasSlot)
-    const deployed = concerned.length > 0 ? directories() : undefined
-    for (const [name] of concerned) {
-      const directory = deployed?.get(name)
-      const progress = this.#progressOf(name)
-      const nodeId = directory && this.#needs.serverNode(directory)
-      if (!directory || nodeId === undefined) progress.goodMs = clock.nowMs()
-      if (directory && nodeId === undefined && progress.listedMs === -Infinity) this.#catchUp(directory)
-      if (!directory || nodeId === undefined || progress.isWorking) continue
-      progress.isWorking = true
-      void this.#inTurn(name, (operation) => this.#advance(directory, nodeId, operation))
-        .catch((error: unknown) => (progress.failure = cutReason(messageOf(error))))
-        .finally(() => (progress.isWorking = false))
+    const concerned = [...this.#needs.records.all].filter(([, record]) => needsUpkeep(record)).map(([name]) => name)
+    // That is twice the rate at which busy databases need it.
+    this.#prunesLeft = Math.ceil((2 * concerned.length) / PIECES_PER_PRUNE)
+    this.#stagger(concerned, (name) => this.#visit(name, directories().get(name)))
+  }
+
+  /** Begins the work for each name in turn, and for all of them within one interval. */
+  #stagger(names: readonly string[], begin: (name: string) => void): void {
+    const gapMs = Math.min(STAGGER_MS_MAX, LOG_EVERY_MS / names.length)
+    const next = (index: number): void => {
+      const name = names[index]
+      if (name === undefined || this.#stopping.signal.aborted) return
+
+      begin(name)
+      if (index + 1 < names.length) this.#needs.clock.after(gapMs, () => next(index + 1))
     }
+    next(0)
+  }
+
+  #visit(name: string, directory: DataDirectory | undefined): void {
+    const { clock, records } = this.#needs
+    if (!needsUpkeep(records.all.get(name))) return
+
+    const progress = this.#progressOf(name)
+    const nodeId = directory && this.#needs.serverNode(directory)
+    if (!directory || nodeId === undefined) {
+      progress.goodMs = clock.nowMs()
+      if (directory && progress.listedMs === -Infinity) this.#catchUp(directory)
+      return
+    }
+    if (progress.isWorking) return
+
+    progress.isWorking = true
+    void this.#inTurn(name, (operation) => this.#advance(directory, nodeId, operation))
+      .catch((error: unknown) => (progress.failure = cutReason(messageOf(error))))
+      .finally(() => (progress.isWorking = false))
   }
 
   /** The previous leader stored more of the log than it recorded, and a lost server will store nothing that corrects the period. */
@@ -348,7 +375,10 @@ export class ContinuousBackups {
     // A full destination may have room again afterwards, so pruning does not depend on storing.
     await this.#store(directory, nodeId, operation).finally(async () => {
       const newest = record.backups[0]?.id
-      if ((progress.unpruned < PIECES_PER_PRUNE && progress.lastPrunedFor === newest) || isBusy(name)) return
+      const isDue = progress.unpruned >= PIECES_PER_PRUNE || progress.lastPrunedFor !== newest
+      if (!isDue || isBusy(name) || this.#prunesLeft === 0) return
+
+      this.#prunesLeft--
       Object.assign(progress, { unpruned: 0, lastPrunedFor: newest })
       await this.#prune(name, nodeId, operation)
     })
@@ -543,6 +573,11 @@ export class ContinuousBackups {
     this.#progress.set(name, progress)
     return progress
   }
+}
+
+/** Whether a database has a log to store, or a slot to drop. */
+function needsUpkeep(record: BackupRecord | undefined): boolean {
+  return record !== undefined && (isContinuous(record) || record.log?.hasSlot === true)
 }
 
 /** Returns 0 if the database has never changed its primary. */

@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { cutReason } from '../../base/text/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
@@ -35,6 +36,8 @@ export class CollationWatch {
   readonly #needs: CollationWatchNeeds
   /** By service and node. */
   #checks = new Map<string, Check>()
+  /** A check starts several processes. All at once, as under a new leader, they would stall a node during a failover. */
+  readonly #queues = new Map<NodeId, SerialQueue>()
 
   constructor(needs: CollationWatchNeeds) {
     this.#needs = needs
@@ -67,8 +70,11 @@ export class CollationWatch {
     const { clock } = this.#needs
     const startedMs = clock.nowMs()
     check.dueMs = Number.POSITIVE_INFINITY
+    const queue = this.#queues.get(nodeId) ?? new SerialQueue()
+    this.#queues.set(nodeId, queue)
+
     try {
-      const output = await this.#needs.ask(service, nodeId)
+      const output = await queue.run(() => this.#needs.ask(service, nodeId))
       const valuesOf = (name: string): string[] => output.match(new RegExp(`(?<=^${name}=).*`, 'gm')) ?? []
       const closed = valuesOf('unchecked').map((hex) => Buffer.from(hex, 'hex').toString())
       check.stale = [
@@ -81,7 +87,7 @@ export class CollationWatch {
       check.failures += 1
       check.reason = cutReason(messageOf(error))
     }
-    // A server with many databases spends at most a tenth of its time on this.
+    // The wait counts too, so a node with many servers or databases is checked less often.
     const delayMs = check.stale.length > 0 ? RECHECK_EVERY_MS : CHECK_EVERY_MS
     check.dueMs = startedMs + Math.max(delayMs, 10 * (clock.nowMs() - startedMs))
   }

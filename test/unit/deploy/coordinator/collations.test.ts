@@ -64,3 +64,28 @@ test('a plan warns if existing data may get another C library', () => {
   assert.equal(warning(bookworm, artifact('postgres:18', '18.1-1.pgdg13+1')), '')
   assert.equal(warning(artifact('redis:7'), artifact('redis:8')), '')
 })
+
+test('each node checks one server at a time, and does not wait for other nodes', async () => {
+  const copies = [
+    { nodeId: 'a', role: 'primary', state: 'serving' },
+    { nodeId: 'b', role: 'standby', state: 'streaming' },
+  ]
+  const statuses = ['one', 'two'].map((service) => ({
+    deployment: { ...DEPLOYMENT, service },
+    replication: { copies },
+  }))
+  const asked = new Map<string, (output: string) => void>()
+  const watch = new CollationWatch({
+    clock: { nowMs: () => 0 },
+    deployed: () => statuses as unknown as DeploymentStatus[],
+    ask: (service, nodeId) => new Promise((resolve) => asked.set(`${service}/${nodeId}`, resolve)),
+  })
+
+  watch.findings()
+  await settle()
+  assert.deepEqual([...asked.keys()], ['one/a', 'one/b'])
+
+  asked.get('one/b')?.('')
+  await settle()
+  assert.deepEqual([...asked.keys()], ['one/a', 'one/b', 'two/b'])
+})

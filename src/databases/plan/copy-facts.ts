@@ -18,6 +18,8 @@ export interface CopyFacts {
   shouldYield(nodeId: NodeId): boolean
   /** Whether the copy should move to another node. */
   shouldLeave(nodeId: NodeId): boolean
+  /** Counts from 0 among the databases whose primary is on the same node. */
+  positionOnNode(): number
   /** Returns the best node for another copy. */
   spareNode(): NodeId | undefined
   /** Returns the latest time that a usable backup can restore. */

@@ -154,6 +154,10 @@ function copyFacts(plan: ServicePlan, replication: Replication, timers: Timers, 
       primaryObstacle(nodeId, deployment, cluster.input.nodes) !== undefined ||
       (nodeId === replication.primary.nodeId && isPrimaryDue(plan, replication, reportOf)),
     shouldLeave: (nodeId) => isUnsuitable(nodeId) || replication.leaving?.includes(nodeId) === true,
+    positionOnNode: () =>
+      cluster.input.plans
+        .filter((each) => each.replication?.primary.nodeId === replication.primary.nodeId)
+        .findIndex(({ service }) => service === plan.service),
     spareNode: () => standbyNodes(deployment, copyNodes(replication), cluster.input)[0],
     backedUpMs: () => cluster.input.backedUpMs?.(plan.service),
   }

@@ -164,11 +164,16 @@ function serve(replication: Replication, facts: CopyFacts): Replication {
   // A user decides whether to leave a full disk, because the same writes may fill the next one.
   const own = report.isShuttingDown ? 3 : Number(facts.shouldYield(nodeId))
   const candidates = own === 0 ? [] : followers(replication).map((standby) => standby.nodeId)
-  const [to] = candidates.sort((a, b) => unfitness(a, facts) - unfitness(b, facts))
+  const [to] = inTurn(candidates, facts).sort((a, b) => unfitness(a, facts) - unfitness(b, facts))
   // An election needs every follower, so it could not finish while one of them shuts down.
   if (to === undefined || unfitness(to, facts) >= own || candidates.some((each) => facts.report(each)?.isShuttingDown))
     return replication
   return beginChange(replication, { kind: 'switchover', to }, facts.wallMs)
+}
+
+/** Every other database prefers the last of equal successors, so that a machine's primaries do not all move to one node. */
+function inTurn<T>(successors: readonly T[], facts: CopyFacts): T[] {
+  return successors.length > 1 && facts.positionOnNode() % 2 === 1 ? successors.toReversed() : [...successors]
 }
 
 /** Rates how bad a place for the primary a copy is, from 0. */
@@ -192,7 +197,9 @@ function elect(replication: Replication, facts: CopyFacts): Replication {
     return position ? { standby, position } : []
   })
   const rank = ({ nodeId }: Standby): number => (nodeId === change?.to ? -1 : unfitness(nodeId, facts))
-  const [winner] = answers.sort((a, b) => comparePositions(b.position, a.position) || rank(a.standby) - rank(b.standby))
+  const [winner] = inTurn(answers, facts).sort(
+    (a, b) => comparePositions(b.position, a.position) || rank(a.standby) - rank(b.standby),
+  )
   // Nothing has been promoted, so the old primary may simply continue.
   const former = currentReport(replication, facts, primary.nodeId)
   const canResume = former?.state === 'stopped'

@@ -31,6 +31,8 @@ class Cluster {
   readonly nodes: PlanNode[]
   /** Each state of the copies that has occurred: `NODE:GENERATION`, beginning with the primary. */
   readonly history = new Set<string>()
+  /** Other services that the planner sees. They never change. */
+  earlierPlans: ServicePlan[] = []
   crashingGeneration = 0
   /** Overrides parts of the copies' reports, by node. */
   readonly reported: Record<string, Partial<ReplicaReport>> = {}
@@ -78,7 +80,8 @@ class Cluster {
         services: new Map(),
         backedUpMs: () => this.backedUpMs,
       }
-      this.plan = JSON.parse(JSON.stringify(reconcile({ ...input, plans: [this.plan] }).plans[0])) as ServicePlan
+      const { plans } = reconcile({ ...input, plans: [...this.earlierPlans, this.plan] })
+      this.plan = JSON.parse(JSON.stringify(plans.at(-1))) as ServicePlan
       this.history.add(
         [...this.plan.nodes, ...(this.plan.replication?.standbys ?? [])]
           .map(({ nodeId, generation }) => `${nodeId}:${generation}`)
@@ -316,4 +319,14 @@ test('a refusal says why each node cannot have a copy', () => {
   assert.match(refusal({ isDraining: true }), /n3 is drained/)
   for (const role of ['worker', 'coordinator'] as const)
     assert.match(refusal({ role, features: [] }), /n3 runs an earlier release.*p2p upgrade/)
+})
+
+test("a machine's primaries fail over to both of the other machines", () => {
+  const successors = [0, 1].map((position) => {
+    const cluster = new Cluster()
+    cluster.earlierPlans = position === 0 ? [] : [{ ...cluster.plan, service: 'another-db' }]
+    const [primary, ...standbys] = cluster.copies
+    return standbys.indexOf(cluster.set(primary, { status: 'dead' }).run().copies[0])
+  })
+  assert.deepEqual(successors, [0, 1])
 })

@@ -193,6 +193,7 @@ export class Simulation implements World {
       report: (nodeId) => (isLost(nodeId) ? silent : reports.get(nodeId)),
       isLost,
       downForMs: (nodeId) => (isLost(nodeId) || reports.get(nodeId)?.state === 'down' ? elapsedMs : 0),
+      positionOnNode: () => 0,
       shouldYield: (nodeId) => nodeId === this.#drained,
       shouldLeave: (nodeId) => nodeId === this.#drained,
       backedUpMs: () => this.nowMs - 2_000,

@@ -187,6 +187,8 @@ export interface BuildProcess extends Pick<HostCommand, 'signal' | 'takeOutput' 
 /** Runs services on this node. Every operation is idempotent, and operations on the same service are serialised. */
 export interface ServiceHost {
   states(): ServiceState[]
+  /** Unlike a search of `states`, this does not get slower with every service on the node. */
+  stateOf(name: string): ServiceState | undefined
   /** Runs a process in the sandbox, by default at the lowest priority. @throws the abort reason */
   runBuildProcess(
     process: BuildProcess,

@@ -150,7 +150,7 @@ export class DatabaseBackups {
   }
 
   #instance() {
-    const { instances = [] } = this.#needs.host.states().find(({ name }) => name === this.#spec.name) ?? {}
+    const { instances = [] } = this.#needs.host.stateOf(this.#spec.name) ?? {}
     return instances.find(({ state }) => state === 'running')
   }
 }

@@ -157,6 +157,6 @@ export class BucketRunner implements ReplicaRoutes {
   }
 
   #hostState(): ServiceState | undefined {
-    return this.#needs.host.states().find(({ name }) => name === this.#service)
+    return this.#needs.host.stateOf(this.#service)
   }
 }

@@ -60,7 +60,7 @@ export class NodeBuckets implements AgentBuckets {
   #isBucket(service: string): boolean {
     const assignment = this.#needs.plan.assignment(service)
     if (assignment) return assignment.deployment.bucket !== undefined
-    return this.#needs.host.states().some(({ name }) => name === service)
+    return this.#needs.host.stateOf(service) !== undefined
   }
 
   #runnerOf(service: string): BucketRunner {

@@ -192,7 +192,7 @@ export class NodeDatabases implements DatabaseDumps {
   }
 
   #portOf({ name, manifest }: ServiceSpec): number | undefined {
-    const { instances = [] } = this.#needs.host.states().find((state) => state.name === name) ?? {}
+    const { instances = [] } = this.#needs.host.stateOf(name) ?? {}
     const running = instances.find(({ state }) => state === 'running')
     return running && (running.ports?.[manifest.managedDatabase?.port ?? ''] ?? 0)
   }

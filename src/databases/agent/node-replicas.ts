@@ -62,7 +62,7 @@ export class NodeReplicas {
     for (const runner of this.#runners.values()) runner.refresh()
     const { plan, host } = this.#needs
     for (const service of this.#retired) {
-      if (!plan.assignment(service) && host.states().some(({ name }) => name === service)) continue
+      if (!plan.assignment(service) && host.stateOf(service) !== undefined) continue
       this.#retired.delete(service)
       if (!this.#runners.has(service)) host.setHidden(service, false)
     }

@@ -286,7 +286,7 @@ export class ReplicaRunner {
   }
 
   #instance(): InstanceFacts | undefined {
-    const own = this.#needs.host.states().find(({ name }) => name === this.#service)
+    const own = this.#needs.host.stateOf(this.#service)
     return own?.instances.find(({ state, generation }) => state === 'running' && generation === this.#spec?.generation)
   }
 

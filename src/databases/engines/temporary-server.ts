@@ -93,7 +93,7 @@ export class TemporaryServer {
   readonly run: ScriptRunner = (script) => {
     const { host } = this.#needs
     const spec = this.#spec
-    const idle = host.states().some(({ name }) => name === spec.name) ? undefined : spec
+    const idle = host.stateOf(spec.name) ? undefined : spec
     const env = { ...toolVariables(spec.manifest, spec.manifest.ports ?? {}), ...script.env }
     return runScript((command) => host.runCommand(spec.name, command, idle), spec, { ...script, env })
   }
@@ -103,7 +103,7 @@ export class TemporaryServer {
   }
 
   #instance() {
-    return this.#needs.host.states().find(({ name }) => name === this.#spec.name)?.instances[0]
+    return this.#needs.host.stateOf(this.#spec.name)?.instances[0]
   }
 }
 

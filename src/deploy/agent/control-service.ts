@@ -12,7 +12,7 @@ export async function controlService(
   reconciler: ServiceReconciler | undefined,
   { service, action, by }: { service: string; action: ControlAction; by: string },
 ): Promise<void> {
-  const isHere = host.states().some(({ name }) => name === service)
+  const isHere = host.stateOf(service) !== undefined
   log.info('Service control requested by user', { service, action, by })
   if (isHere || !reconciler) {
     await host[action](service)

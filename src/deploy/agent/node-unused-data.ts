@@ -19,7 +19,7 @@ export interface NodeUnusedDataNeeds {
   nodeId: NodeId
   data: ServiceData
   writes?: WriteWatch | undefined
-  host: Pick<ServiceHost, 'states'>
+  host: Pick<ServiceHost, 'stateOf'>
   users: Pick<DataUsers, 'of' | 'whileStopped'>
   /**
    * Runs work that must not overlap with a command, a job, an export, an import or a move of the service.
@@ -133,7 +133,7 @@ export class NodeUnusedData {
   erase(directory: string): Promise<void> {
     const { data, host, users } = this.#needs
     return this.#needs.exclusively(directory, async () => {
-      if (users.of(directory).length > 0 || host.states().some(({ name }) => name === directory))
+      if (users.of(directory).length > 0 || host.stateOf(directory) !== undefined)
         throw new DeployError('P2P_DEPLOY_BUSY', `${directory} has not stopped yet`, { service: directory })
       await this.#needs.writes?.settle(directory)
       await data.erase(directory).finally(() => this.#changed(directory))
@@ -179,10 +179,7 @@ export class NodeUnusedData {
     if (kind === 'replaced') return false
     const isMoving = move !== undefined && (move.state === 'copying' || move.from === nodeId)
     return (
-      isPinned ||
-      users.some(({ instances }) => instances > 0) ||
-      isMoving ||
-      host.states().some(({ name }) => name === directoryName)
+      isPinned || users.some(({ instances }) => instances > 0) || isMoving || host.stateOf(directoryName) !== undefined
     )
   }
 }

@@ -472,7 +472,8 @@ export class ServiceReconciler {
   }
 
   #hostState(): ServiceState | undefined {
-    return this.#needs.host.states().find(({ name, origin }) => name === this.service && origin === 'deployed')
+    const state = this.#needs.host.stateOf(this.service)
+    return state?.origin === 'deployed' ? state : undefined
   }
 
   #failed(error: unknown): void {

@@ -42,7 +42,7 @@ const PERMITS_MAX = 2_000
 
 export interface TunnelServerNeeds {
   transport: Pick<Transport, 'onUpgrade' | 'facts' | 'serve'>
-  services: Pick<ServiceHost, 'states' | 'openWeb' | 'webPortOf' | 'servedPathsOf' | 'openFiles' | 'isBlocked'>
+  services: Pick<ServiceHost, 'stateOf' | 'openWeb' | 'webPortOf' | 'servedPathsOf' | 'openFiles' | 'isBlocked'>
   verifier: NodeVerifier
   open: OpenTunnels
   trust: { credentials: Credentials; revocations: RevocationList }
@@ -239,7 +239,7 @@ export class TunnelServer implements Component {
    */
   #pick(target: string, client: string | undefined, pinned: string | undefined): InstanceFacts | undefined {
     const { service, port } = parseTarget(target)
-    const state = this.#needs.services.states().find(({ name }) => name === service)
+    const state = this.#needs.services.stateOf(service)
     const all = state?.instances.filter((instance) => instance.state === 'running') ?? []
     const running = all.filter(({ isWeb, ports = {} }) => (port === undefined ? isWeb : Object.hasOwn(ports, port)))
     if (all.length > 0 && running.length === 0) this.#warnNoHttp(target)

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import { parseUse } from '../../base/services/uses.ts'
 import type { InstanceFacts, ServiceHost } from '../../runtime/index.ts'
 
-export type LocalTargetHost = Pick<ServiceHost, 'states' | 'openWeb'>
+export type LocalTargetHost = Pick<ServiceHost, 'stateOf' | 'openWeb'>
 
 /** Connects to the named ports of this node's instances. Healthy instances are used round-robin; a failing instance is used only if there is no other. */
 export class LocalTargets {
@@ -19,9 +19,7 @@ export class LocalTargets {
   instances(target: string): InstanceFacts[] {
     const { service, port } = parseUse(target)
     if (!this.#isOpen(service)) return []
-    const all = this.#services()
-      .states()
-      .find(({ name }) => name === service)?.instances
+    const all = this.#services().stateOf(service)?.instances
     return all?.filter(({ state, ports = {} }) => state === 'running' && Object.hasOwn(ports, port)) ?? []
   }
 

@@ -145,15 +145,22 @@ export class NodeServiceHost implements ServiceHost {
   }
 
   states(): ServiceState[] {
-    return this.pools().map((pool) => {
-      const block = this.#needs.engine?.firewall.block
-      const unreachableUses =
-        block && usesThroughBridge(pool.spec)
-          ? [firewallBlockText(block)]
-          : (this.#needs.uses?.problems(pool.spec.name) ?? [])
-      const isKept = this.#needs.shim?.isKeeping && outlivesNode(pool.spec)
-      return { ...pool.state(), ...(isKept && { isKept }), ...(unreachableUses.length > 0 && { unreachableUses }) }
-    })
+    return this.pools().map((pool) => this.#describePool(pool))
+  }
+
+  stateOf(name: string): ServiceState | undefined {
+    const pool = this.#pools.get(name)
+    return pool && this.#describePool(pool)
+  }
+
+  #describePool(pool: InstancePool): ServiceState {
+    const block = this.#needs.engine?.firewall.block
+    const unreachableUses =
+      block && usesThroughBridge(pool.spec)
+        ? [firewallBlockText(block)]
+        : (this.#needs.uses?.problems(pool.spec.name) ?? [])
+    const isKept = this.#needs.shim?.isKeeping && outlivesNode(pool.spec)
+    return { ...pool.state(), ...(isKept && { isKept }), ...(unreachableUses.length > 0 && { unreachableUses }) }
   }
 
   takeCallers(): ReadonlyMap<string, MethodCallers> {

@@ -181,7 +181,7 @@ test('an interrupted download continues, unless its object has changed', OPTIONS
   t.after(() => proxy.close())
   await once(proxy, 'listening')
   const instances = [{ state: 'running', ports: { s3: (proxy.address() as AddressInfo).port } }]
-  const needs = { clock: systemClock, host: { states: () => [{ name: 'live', instances }] as never } }
+  const needs = { clock: systemClock, host: { stateOf: () => ({ name: 'live', instances }) as never } }
 
   assert.ok((await objectsIn((await archiveOf(needs)).archive)).get('a')?.equals(large))
 

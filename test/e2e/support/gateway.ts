@@ -128,7 +128,7 @@ export async function startTestGateway(
   const { isTunnelled = IS_TUNNELLED } = options
   const webPortOf = (id: string): number | undefined => (isTunnelled ? undefined : ports.get(id.slice(0, -2)))
   const services = {
-    states,
+    stateOf: (service: string) => states().find(({ name }) => name === service),
     openWeb,
     webPortOf,
     servedPathsOf: () => [],

@@ -69,6 +69,10 @@ export class GarageHost {
   /** It has no gossip record to leave a server out of. */
   setHidden(): void {}
 
+  stateOf(service: string): ServiceState | undefined {
+    return this.states().find(({ name }) => name === service)
+  }
+
   states(): ServiceState[] {
     const states = [...this.#servers].map(([name, { ports }]) => ({ name, instances: [{ state: 'running', ports }] }))
     return states as unknown as ServiceState[]

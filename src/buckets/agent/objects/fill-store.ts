@@ -14,7 +14,7 @@ const START_MS_MAX = 10 * MINUTE_MS
 
 export interface FillStoreNeeds {
   clock: Clock
-  host: Pick<ServiceHost, 'deploy' | 'remove' | 'states' | 'setHidden'>
+  host: Pick<ServiceHost, 'deploy' | 'remove' | 'stateOf' | 'setHidden'>
 }
 
 /**

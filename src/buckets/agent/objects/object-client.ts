@@ -33,7 +33,7 @@ export interface BucketObject {
 
 export interface ObjectClientNeeds {
   clock: Clock
-  host: Pick<ServiceHost, 'states'>
+  host: Pick<ServiceHost, 'stateOf'>
 }
 
 /** Lists, reads and writes the objects of a bucket whose server runs on this node. Reads are retried. */
@@ -205,7 +205,7 @@ interface ObjectVersion extends Pick<BucketObject, 'key' | 'sizeBytes'> {
 
 /** @throws if the server is not running */
 export function serverPort(host: ObjectClientNeeds['host'], service: string, name: 's3' | 'admin'): number {
-  const { instances = [] } = host.states().find((each) => each.name === service) ?? {}
+  const { instances = [] } = host.stateOf(service) ?? {}
   const port = instances.find(({ state }) => state === 'running')?.ports?.[name]
   if (port === undefined) throw new Error(`The server of ${service} is not running. See: p2p why ${service}`)
   return port

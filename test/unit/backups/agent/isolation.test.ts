@@ -21,7 +21,7 @@ async function loadSpecOf(spec: ServiceSpec): Promise<ServiceSpec> {
     given = idle
     return { code: 0 }
   }
-  const needs = { host: { states: () => [], runCommand } } as unknown as TemporaryServerNeeds
+  const needs = { host: { stateOf: () => undefined, runCommand } } as unknown as TemporaryServerNeeds
   const copy = new TemporaryServer(needs, 'copy', isolated(spec), undefined)
   await copy.run({ title: '', line: 'true', signal: new AbortController().signal })
   return given as ServiceSpec

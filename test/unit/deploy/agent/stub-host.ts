@@ -109,6 +109,10 @@ export class StubHost implements ServiceHost {
     throw new Error('a simulated node does not build')
   }
 
+  stateOf(service: string): ServiceState | undefined {
+    return this.states().find(({ name }) => name === service)
+  }
+
   states(): ServiceState[] {
     const deployed = [...this.specs].map(([name, spec]): ServiceState => {
       const { state: is, isStopped, reason } = this.#states.get(name) ?? { state: 'running', isStopped: false }

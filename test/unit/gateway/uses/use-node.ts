@@ -32,7 +32,7 @@ export async function startUseNode(authority: TestAuthority, nodeId: string, opt
   membership.set(nodeId, 'worker')
   const instances: Pick<InstanceFacts, 'id' | 'state' | 'health' | 'ports'>[] = []
   const listed: LocalTargetHost = {
-    states: () => [{ name: 'db', instances } as ServiceState],
+    stateOf: (name: string) => (name === 'db' ? ({ name, instances } as ServiceState) : undefined),
     openWeb: (id, output, port = '') =>
       connectLocally(instances.find((one) => one.id === id)?.ports?.[port] ?? 0, output),
   }

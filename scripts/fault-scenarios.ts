@@ -64,6 +64,7 @@ const WHOLE = {
   'ca-rotation': ['work-in-progress'],
   upgrade: ['work-in-progress'],
   breakages: ['breakages', ['bubblewrap', 'new-django', 'dokuwiki', 'php-sqlite3', 'rails']],
+  'hung-instances': ['hung-instances', ['bubblewrap', 'nginx, mosquitto, gunicorn, postgres']],
   'routine-operations': ['routine-operations', SHOP],
   'routine-remote-database': ['routine-operations', SHOP],
   'routine-kills': ['routine-operations', SHOP],

@@ -1,6 +1,7 @@
 import type { FailureCause } from '../base/services/failure-cause.ts'
 import type { Duplex, Readable, Writable } from 'node:stream'
 import type { ServiceKind } from '../base/services/service-name.ts'
+import type { SilenceReport } from '../base/services/silence.ts'
 import type { Uses } from '../base/services/uses.ts'
 import type { MethodCallers } from '../service/calls/dispatch/caller-tracker.ts'
 import type { Permissions } from '../service/contract/permissions.ts'
@@ -109,6 +110,8 @@ export interface InstanceFacts {
   mayRetry?: true
   /** Set while the instance waits only for the check of its pages. */
   isBeingChecked?: true
+  /** Set while the instance responds to no request, so that others are preferred. It may only be busy. */
+  isSilent?: true
   startedAtMs: number | undefined
   /** Resident memory. Both this field and `cpuPercent` (a percentage of one core) are undefined if the instance has no process of its own. */
   memoryBytes: number | undefined
@@ -213,6 +216,8 @@ export interface ServiceHost {
   openWeb(instance: string, output?: Writable, portName?: string): Promise<Duplex>
   /** Returns the port on loopback to which {@link openWeb} would connect. An SDK service or a static site has none. */
   webPortOf(instance: string, portName?: string): number | undefined
+  /** Examines an instance that a gateway does not hear from, and restarts it if it is hung. Resolves when `isSilent` is up to date. */
+  reportSilence(instance: string, report: SilenceReport, portName?: string): Promise<void>
   /** Returns the URL paths that the node serves from an instance's volumes. Each ends in a slash. */
   servedPathsOf(instance: string): readonly string[]
   /** Like {@link openWeb}, but for requests below {@link servedPathsOf}. */

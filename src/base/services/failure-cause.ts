@@ -4,6 +4,7 @@ export const FAILURE_CAUSES = [
   'out-of-memory',
   'limit',
   'health-check',
+  'hung',
   'disk',
   'certificate',
   'dependency',

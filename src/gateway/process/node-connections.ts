@@ -1,9 +1,12 @@
 import { messageOf, TransportError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { comparableStart, isServedPath } from '../../base/services/served-paths.ts'
+import type { SilenceReport } from '../../base/services/silence.ts'
 import type { Clock } from '../../base/time.ts'
 import { createLineReader } from '../../platform/os/index.ts'
 import type { GatewaySettings, ServiceNode } from '../contract/gateway-settings.ts'
+import { DASHBOARD } from '../dashboard-host.ts'
+import type { TunnelConnection } from '../tunnel/tunnel-connection.ts'
 import { TunnelPool } from '../tunnel/tunnel-pool.ts'
 import {
   CLIENT_TAG_HEADER,
@@ -18,11 +21,14 @@ import {
   PORT_HEADER,
   SERVED_PATHS_HEADER,
   SERVICE_HEADER,
+  SILENCE_HEADER,
+  type SilenceReply,
 } from '../tunnel/tunnel-protocol.ts'
 import { parseTarget } from '../tunnel/tunnel-target.ts'
 import type { Affinity } from './affinity.ts'
 import { type DialBack, dialNode } from './dial-node.ts'
 import { connectDirectly } from './direct-connection.ts'
+import { SilentInstances } from './silent-instances.ts'
 import type { Tunnel } from './tunnel.ts'
 
 export interface NodeConnectionsNeeds {
@@ -51,10 +57,12 @@ export interface OpenOptions {
 /** The gateway's connections to the nodes that run its services. */
 export class NodeConnections {
   readonly pool: TunnelPool
+  readonly silences: SilentInstances
   #settings: GatewaySettings | undefined
   #nodes = new Map<NodeId, ServiceNode>()
 
   constructor(needs: NodeConnectionsNeeds) {
+    this.silences = new SilentInstances(needs.clock)
     this.pool = new TunnelPool({
       clock: needs.clock,
       dial: async (nodeId, detoursMax) => {
@@ -87,6 +95,7 @@ export class NodeConnections {
 
   /** Closes each connection once its last tunnel has closed. */
   close(): void {
+    this.silences.close()
     for (const nodeId of this.#nodes.keys()) this.pool.retire(nodeId)
   }
 
@@ -119,15 +128,19 @@ export class NodeConnections {
         const isDirect = isOwn && DIRECT_HEADER in headers
         const opened = isDirect ? await connectDirectly(stream, Number(port)) : stream
         const servedPaths = headers[SERVED_PATHS_HEADER]?.toString().split(' ') ?? []
+        const isForFiles = isServedPath(servedPaths, path)
+        const send = (report: SilenceReport) => this.#reportSilence(connection, service, instance, report)
+        const isServedByNode = isForFiles || service === DASHBOARD
         return {
           stream: opened,
+          silence: isServedByNode ? undefined : this.silences.watch({ service, nodeId, instance }, opened, send),
           isDirect,
           instance,
           generation,
           port,
           connection,
           servedPaths,
-          isForFiles: isServedPath(servedPaths, path),
+          isForFiles,
           isSticky: CLIENT_TAG_HEADER in headers,
         }
       }
@@ -143,5 +156,23 @@ export class NodeConnections {
       const message = `Cannot open a tunnel to ${nodeId}: ${messageOf(error)}`
       throw new TransportError('P2P_TRANSPORT_UNREACHABLE', message, { nodeId, isPaused })
     }
+  }
+
+  async #reportSilence(
+    connection: TunnelConnection,
+    target: string,
+    instance: string,
+    report: SilenceReport,
+  ): Promise<SilenceReply> {
+    if (connection.watch.isSilent) throw new Error('the node stopped responding')
+
+    const { stream, headers } = await connection.open({
+      [SILENCE_HEADER]: JSON.stringify({ target, instance, ...report }),
+      [PERMIT_HEADER]: this.#settings?.plan.permits[target] ?? '',
+    })
+    stream.resume().close()
+
+    const reply = headers[SILENCE_HEADER]
+    return reply === 'silent' || reply === 'all-silent' ? reply : 'responsive'
   }
 }

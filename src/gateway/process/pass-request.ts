@@ -112,6 +112,7 @@ async function passWithBody(needs: Needs, incoming: ProxiedRequest, tunnel: Tunn
   needs.traffic.passesBody(response, body)
   try {
     request.pipe(body)
+    tunnel.silence?.listenToUpload(request)
     request.once('close', () => {
       // Over HTTP/2, Node.js marks even an aborted request as complete.
       if (!request.complete || request.aborted) body.destroy()
@@ -164,7 +165,7 @@ async function exchange(
   { body, inspector }: { body?: RequestBody; inspector?: ResponseInspector } = {},
 ): Promise<boolean> {
   let isComplete = false
-  traffic.forwarded(response, tunnel.nodeId, headers)
+  traffic.forwarded(response, tunnel.nodeId, headers, tunnel.silence)
   const dispatched = {
     method: request.method ?? 'GET',
     path,
@@ -172,6 +173,7 @@ async function exchange(
     body: body ?? null,
     headersTimeout: host.timeoutMs ?? FIRST_BYTE_MS_MAX,
   }
+  tunnel.silence?.requested(dispatched.headersTimeout)
   let respondedMs: number | undefined
   tunnels.allowCut(targetOf(host), tunnel, (waitedMs) => {
     if (respondedMs !== undefined) return clock.nowMs() - respondedMs >= STREAM_GRACE_MS
@@ -180,6 +182,8 @@ async function exchange(
   })
   const filter: ResponseFilter = (head) => {
     respondedMs = clock.nowMs()
+    // An HTTP/2 session reads its socket without passing through the stream.
+    if (host.grpc) tunnel.silence?.heard()
     adjust?.(head)
     applyHostHeaders(head.headers, host)
     if (tunnel.sticky) affinity?.pin(tunnel.sticky, head.headers)

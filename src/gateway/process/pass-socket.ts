@@ -58,8 +58,9 @@ export async function passSocket(
     }
     socket.once('close', closeTunnel)
     const passed = ['connection', 'Upgrade', 'upgrade', 'websocket', ...headers]
-    traffic.forwarded(socket, tunnel.nodeId, passed)
+    traffic.forwarded(socket, tunnel.nodeId, passed, tunnel.silence)
     const { timeoutMs = FIRST_BYTE_MS_MAX } = host
+    tunnel.silence?.requested(timeoutMs)
     const stopWatching = tunnels.abandonIfSilent(service, tunnel)
     const response = await handshake(clock, tunnel.stream, { path, headers: passed }, timeoutMs).finally(stopWatching)
     traffic.responded(socket, response.statusCode as number)

@@ -16,6 +16,7 @@ import { closeEmitter, isGone, type Response } from './response-page.ts'
 import type { RequestLog } from './request-log.ts'
 import { RouteCounter, routeOf } from './route-counter.ts'
 import { type ForwardedBody, WaitCounter } from './wait-counter.ts'
+import type { InstanceSilence } from './silent-instances.ts'
 
 /** The status that is logged if the gateway aborted the response. */
 const ABORTED = 502
@@ -24,6 +25,8 @@ const ABORTED = 502
 const GIVE_UP_MS_MIN = 2_000
 /** Long polls end that way too, so such requests count as failures only after this many in a row, with no response in between. */
 const GIVE_UPS_TOLERATED = 2
+/** A page is never a long poll, but a visitor may change their mind sooner than this. */
+const PAGE_GIVE_UP_MS_MIN = 5_000
 
 /** An in-flight request. */
 interface TrackedRequest {
@@ -42,6 +45,7 @@ interface TrackedRequest {
   /** The request body, with the number of bytes forwarded so far. */
   body?: ForwardedBody
   nodeId?: NodeId
+  silence?: InstanceSilence | undefined
   traceId?: string
   failure?: string
   /** Why the gateway aborted the response. */
@@ -116,10 +120,11 @@ export class Traffic {
    * Records which node the request was sent to.
    * @param headers alternating names and values, including `traceparent`
    */
-  forwarded(response: ResponseTarget, nodeId: NodeId, headers: readonly string[]): void {
+  forwarded(response: ResponseTarget, nodeId: NodeId, headers: readonly string[], silence?: InstanceSilence): void {
     const visit = this.#requests.get(response)
     if (!visit) return
     visit.nodeId = nodeId
+    visit.silence = silence
     visit.traceId = headers[headers.indexOf('traceparent') + 1]?.split('-')[1] ?? ''
   }
 
@@ -177,7 +182,8 @@ export class Traffic {
     const durationMs = (answeredMs ?? this.#clock.nowMs()) - beganMs
     // A failure with a status below 400 means a truncated response. A 4xx status is the client's fault.
     const isError = status >= 500 ? !isExpected(visit, status) : status < 400 && failure !== undefined
-    const hasFailed = this.#isHanging(visit, request, durationMs) || isError
+    const hasFailed =
+      this.#isHanging(visit, request, durationMs) || isLostVisitor(visit, request, durationMs) || isError
     traffic.open--
     add(traffic.requests, Math.min(4, Math.max(0, Math.floor(status / 100) - 1)))
     const bucket = RESPONSE_BOUNDS_MS.findIndex((upToMs) => durationMs <= upToMs)
@@ -246,6 +252,18 @@ export class Traffic {
       return end(...provided)
     }
   }
+}
+
+/** Whether the client gave up on a request that cannot be a long poll: one for a page, or to an instance that responds to nothing. */
+function isLostVisitor({ answeredMs, silence }: TrackedRequest, request: GatewayRequest, durationMs: number): boolean {
+  if (answeredMs !== undefined) return false
+  if (silence?.isConfirmed) return durationMs >= GIVE_UP_MS_MIN
+
+  return (
+    durationMs >= PAGE_GIVE_UP_MS_MIN &&
+    request.method === 'GET' &&
+    (request.headers.accept ?? '').startsWith('text/html')
+  )
 }
 
 /** A bucket responds with 501 to the parts of S3 that it lacks, such as ACLs. */

@@ -3,6 +3,7 @@ import type { Client } from 'undici'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { TunnelConnection } from '../tunnel/tunnel-connection.ts'
 import type { StickyTunnel } from './affinity.ts'
+import type { InstanceSilence } from './silent-instances.ts'
 
 /** An HTTP/2 stream to a node, or a socket to an instance on this machine. `close` sends what has been written first. */
 export type TunnelStream = Duplex & { close(): void }
@@ -25,6 +26,8 @@ export interface Tunnel {
   readonly servedPaths: readonly string[]
   /** Whether the tunnel leads to those files instead of the instance. */
   readonly isForFiles: boolean
+  /** Absent if the node serves the tunnel itself. */
+  readonly silence?: InstanceSilence | undefined
   readonly client: Client
   readonly connection: TunnelConnection
   /** Set if the tunnel was opened for a client with a sticky session. */

@@ -312,7 +312,7 @@ export class Tunnels {
 
   /**
    * Returns the service's nodes in the order in which they should be tried. If the client is pinned to a node, that node comes first.
-   * Otherwise two nodes are chosen at random, and the less loaded node comes first. Silent nodes come last.
+   * Otherwise two nodes are chosen at random, and the less loaded node comes first. Nodes that are silent, or whose instances are, come last.
    */
   #ranked(service: string, failed: NodeId | undefined, affinity: Affinity | undefined): ServiceNode[] {
     const nodes = this.#settings?.services[service] ?? []
@@ -322,8 +322,9 @@ export class Tunnels {
     if (!first || !second) return first ? [first] : []
     const isSecondFreer = !affinity && this.#load(service, second.nodeId) < this.#load(service, first.nodeId)
     const ranked = isSecondFreer ? [second, first, ...rest] : [first, second, ...rest]
+    const unresponsive = this.#connections.silences.silentNodes(service)
     const doubt = ({ nodeId }: ServiceNode): number =>
-      this.#connections.pool.isSilent(nodeId) ? 2 : Number(nodeId === failed)
+      this.#connections.pool.isSilent(nodeId) || unresponsive.includes(nodeId) ? 2 : Number(nodeId === failed)
     return ranked.sort((a, b) => doubt(a) - doubt(b))
   }
 

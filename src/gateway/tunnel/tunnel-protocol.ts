@@ -27,6 +27,15 @@ export const NODE_HEADER = 'p2p-node'
  */
 export const DIRECT_HEADER = 'p2p-direct'
 
+/*
+ * A gateway reports an instance that sends nothing with the header below, whose value is a `SilenceReport` as JSON, with the `target` and the
+ * `instance`. The node probes the instance, and replies in the same header. The request has a permit but no service header, so a node before 3.19
+ * refuses it instead of opening a tunnel.
+ */
+export const SILENCE_HEADER = 'p2p-silence'
+/** `all-silent` means that the node has no other instance to offer. */
+export type SilenceReply = 'responsive' | 'silent' | 'all-silent'
+
 /** Path prefix of ACME HTTP-01 challenges (RFC 8555 section 8.3), followed by the token. */
 export const CHALLENGE_PATH = '/.well-known/acme-challenge/'
 

@@ -1,6 +1,7 @@
 import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
+import { z } from 'zod'
 import type { Component } from '../../base/component.ts'
 import type { Credentials, RevocationList } from '../../base/secrets/credentials.ts'
 import { messageOf } from '../../base/errors.ts'
@@ -28,6 +29,8 @@ import {
   PORT_HEADER,
   SERVED_PATHS_HEADER,
   SERVICE_HEADER,
+  SILENCE_HEADER,
+  type SilenceReply,
   TOKEN_HEADER,
   TUNNELS_PROTOCOL,
 } from './tunnel-protocol.ts'
@@ -40,9 +43,20 @@ const HEAD_START_MS = 250
 /** Maximum number of verified permits to cache. */
 const PERMITS_MAX = 2_000
 
+const SILENCE_REPORT = z.object({
+  target: z.string(),
+  instance: z.string(),
+  silentMs: z.number().min(0),
+  timeoutMs: z.number().min(0),
+  doOthersRespond: z.boolean(),
+})
+
 export interface TunnelServerNeeds {
   transport: Pick<Transport, 'onUpgrade' | 'facts' | 'serve'>
-  services: Pick<ServiceHost, 'stateOf' | 'openWeb' | 'webPortOf' | 'servedPathsOf' | 'openFiles' | 'isBlocked'>
+  services: Pick<
+    ServiceHost,
+    'stateOf' | 'openWeb' | 'webPortOf' | 'servedPathsOf' | 'openFiles' | 'isBlocked' | 'reportSilence'
+  >
   verifier: NodeVerifier
   open: OpenTunnels
   trust: { credentials: Credentials; revocations: RevocationList }
@@ -139,6 +153,7 @@ export class TunnelServer implements Component {
       stream.on('error', () => {})
       if (!isTrusted()) socket.destroy()
       else if (headers[':path'] === DRAINING_PATH) this.#reportDraining(stream)
+      else if (SILENCE_HEADER in headers) this.#onSilence(stream, headers).catch(() => stream.close())
       else void this.#onTunnel(stream, headers, gateway)
     })
   }
@@ -147,6 +162,34 @@ export class TunnelServer implements Component {
     stream.respond({ ':status': 200 })
     const unsubscribe = this.#needs.open.onDraining((instance) => stream.write(`${instance}\n`))
     stream.once('close', unsubscribe)
+  }
+
+  /** @throws if the report is malformed, or the gateway has closed the stream */
+  async #onSilence(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): Promise<void> {
+    const { target, instance, ...report } = SILENCE_REPORT.parse(JSON.parse(String(headers[SILENCE_HEADER])))
+    const { service, port } = parseTarget(target)
+    stream.resume()
+    if (!instance.startsWith(`${service}#`) || !this.#isPermitted(target, String(headers[PERMIT_HEADER] ?? ''))) {
+      stream.respond({ ':status': 403 }, { endStream: true })
+      return
+    }
+
+    // An app may wait for a service that has been paused on purpose.
+    const { services } = this.#needs
+    if (!services.isBlocked(service)) await services.reportSilence(instance, report, port)
+    stream.respond({ ':status': 200, [SILENCE_HEADER]: this.#silenceOf(service, instance) }, { endStream: true })
+  }
+
+  #silenceOf(service: string, instance: string): SilenceReply {
+    const running = this.#running(service)
+    const avoided = running.filter(({ isSilent, health }) => isSilent || health !== 'healthy')
+    if (!avoided.some(({ id }) => id === instance)) return 'responsive'
+    return avoided.length < running.length ? 'silent' : 'all-silent'
+  }
+
+  #running(service: string): InstanceFacts[] {
+    const state = this.#needs.services.stateOf(service)
+    return state?.instances.filter((instance) => instance.state === 'running') ?? []
   }
 
   /** Handles a gateway's request to open a tunnel. Never rejects. */
@@ -234,18 +277,17 @@ export class TunnelServer implements Component {
   }
 
   /**
-   * Picks a running instance, preferring healthy instances. A client with a sticky session gets its own instance. Any other client gets the
+   * Picks a running instance, preferring healthy ones that respond. A client with a sticky session gets its own instance. Any other client gets the
    * instance with the fewest tunnels.
    */
   #pick(target: string, client: string | undefined, pinned: string | undefined): InstanceFacts | undefined {
     const { service, port } = parseTarget(target)
-    const state = this.#needs.services.stateOf(service)
-    const all = state?.instances.filter((instance) => instance.state === 'running') ?? []
+    const all = this.#running(service)
     const running = all.filter(({ isWeb, ports = {} }) => (port === undefined ? isWeb : Object.hasOwn(ports, port)))
     if (all.length > 0 && running.length === 0) this.#warnNoHttp(target)
     const ordered = client === undefined ? running : stickyOrder(running, ({ id }) => id, client, pinned)
-    const rank = ({ id, health }: InstanceFacts): number =>
-      (client === undefined ? this.#needs.open.count(id) : 0) + (health === 'healthy' ? 0 : 1_000_000)
+    const rank = ({ id, health, isSilent }: InstanceFacts): number =>
+      (client === undefined ? this.#needs.open.count(id) : 0) + (health === 'healthy' && !isSilent ? 0 : 1_000_000)
     return ordered.toSorted((a, b) => rank(a) - rank(b))[0]
   }
 

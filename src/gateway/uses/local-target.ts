@@ -40,7 +40,7 @@ export class LocalTargets {
 
   async #tryEach<T>(target: string, open: (instance: InstanceFacts) => Promise<T>): Promise<T | undefined> {
     const running = this.instances(target)
-    const healthy = running.filter(({ health }) => health === 'healthy')
+    const healthy = running.filter(({ health, isSilent }) => health === 'healthy' && !isSilent)
     const choices = healthy.length > 0 ? healthy : running
     const first = this.#turn++ % choices.length
     for (const instance of [...choices.slice(first), ...choices.slice(0, first)]) {

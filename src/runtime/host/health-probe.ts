@@ -1,6 +1,5 @@
 import { connect } from 'node:net'
 import { toHex } from '../../base/binary/bytes.ts'
-import { messageOf } from '../../base/errors.ts'
 import type { NodeIdentity } from '../../base/cluster/identity.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
@@ -130,7 +129,10 @@ function tcpProbe(port: number): HealthProbe {
  */
 const PORT_SCAN_MS = 2_000
 
-/** Adds the program's actual ports to a "connection refused" error, because many programs ignore the port in their manifest. */
+/**
+ * Puts a refused connection in plain words, because every start begins with some. Adds the program's actual ports, because many programs ignore
+ * the port in their manifest.
+ */
 function withPortSeen(clock: Clock, run: InstanceRun, probe: HealthProbe): HealthProbe {
   let hint = ''
   let earlierPorts: readonly number[] = []
@@ -140,8 +142,8 @@ function withPortSeen(clock: Clock, run: InstanceRun, probe: HealthProbe): Healt
       await probe(signal)
     } catch (error) {
       const { code, port } = error as NodeJS.ErrnoException & { port?: number }
-      if (run.pid === undefined || run.container || code !== 'ECONNREFUSED') throw error
-      if (clock.nowMs() - lastCheckMs >= PORT_SCAN_MS) {
+      if (code !== 'ECONNREFUSED') throw error
+      if (run.pid !== undefined && !run.container && clock.nowMs() - lastCheckMs >= PORT_SCAN_MS) {
         lastCheckMs = clock.nowMs()
         const ports = await portsOf(run.pid)
         // A program that is starting may have opened its port between the refusal and the lookup.
@@ -149,7 +151,7 @@ function withPortSeen(clock: Clock, run: InstanceRun, probe: HealthProbe): Healt
         hint = hasJustOpened ? '' : listeningHint(port, ports)
         earlierPorts = ports
       }
-      throw new Error(messageOf(error) + hint, { cause: error })
+      throw new Error(`nothing listens at 127.0.0.1:${port}${hint}`, { cause: error })
     }
   }
 }

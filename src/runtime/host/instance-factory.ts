@@ -58,6 +58,7 @@ export class InstanceFactory {
     const number = (this.#numbers.get(spec.name) ?? 0) + (kept ? 0 : 1)
     this.#numbers.set(spec.name, number)
     const isIdle = (): boolean => this.#idle.has(spec.name)
+    const hostnames = (): readonly string[] => this.#needs.siteOf?.(spec.name)?.hostnames ?? []
     return new InstanceSupervisor(
       {
         clock,
@@ -68,6 +69,7 @@ export class InstanceFactory {
         shim: this.#needs.shim,
         openFiles: (current) => this.#drivers.openFiles(current),
         isIdle,
+        hostnames,
         probe: (check, run, runSpec) =>
           healthProbe(
             {
@@ -75,7 +77,7 @@ export class InstanceFactory {
               random,
               identity,
               isIdle,
-              hostnames: () => this.#needs.siteOf?.(spec.name)?.hostnames ?? [],
+              hostnames,
               execCommand: (script) => {
                 const request = { ...script, mask: runSpec().mask }
                 return run.container?.runCheck(request) ?? this.#drivers.execCommand(runSpec(), request)

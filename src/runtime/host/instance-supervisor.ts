@@ -1,5 +1,6 @@
 import type { Duplex, Writable } from 'node:stream'
 import { servedFolders } from '../../base/services/served-paths.ts'
+import type { SilenceReport } from '../../base/services/silence.ts'
 import { cutReason } from '../../base/text/cut-text.ts'
 import { runsProgram } from '../../base/services/service-name.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
@@ -29,6 +30,7 @@ import type { RestartRule } from '../supervision/restart-policy.ts'
 import type { ServiceExitFields, ServiceExitOutcome } from '../supervision/service-exit-report.ts'
 import { type KeptRun, outlivesNode, type RunRecord } from '../shim/run-record.ts'
 import type { ShimClient } from '../shim/shim-client.ts'
+import { RunHangs } from './hangs/run-hangs.ts'
 import { HealthLoop } from './health-loop.ts'
 import type { HealthProbe } from './health-probe.ts'
 import { connectLocally } from '../../platform/os/index.ts'
@@ -54,6 +56,8 @@ export interface SupervisedNeeds {
   random: Random
   /** See `ServiceHost.setIdle`. */
   isIdle?(): boolean
+  /** Returns the hostnames that are routed to the service. */
+  hostnames?: () => readonly string[]
   log: Logger
   driver: Driver
   /** Creates the probe for a health check. A run's settings may change without a restart, so each check asks for them. */
@@ -85,7 +89,7 @@ type OutcomeFacts = Pick<InstanceFacts, 'cause' | 'exitCode' | 'isComplete' | 'm
 /** What the current run uses and serves, or when the next run starts. */
 type ActivityFacts = Pick<
   InstanceFacts,
-  'startedAtMs' | 'memoryBytes' | 'cpuPercent' | 'cpusMax' | 'startsInMs' | 'ports' | 'isWeb'
+  'startedAtMs' | 'memoryBytes' | 'cpuPercent' | 'cpusMax' | 'startsInMs' | 'ports' | 'isWeb' | 'isSilent'
 >
 
 /** A program that exits successfully within this time was probably meant to be a job rather than a service. */
@@ -112,6 +116,8 @@ export class InstanceSupervisor {
   #runFacts: ReadyInfo | undefined
   #wake: Timer | undefined
   #loops: HealthLoop[] = []
+  /** Created when a gateway first reports the current run as silent. */
+  #hangs: RunHangs | undefined
   #sampling: Timer | undefined
   #usage: (RunUsage & { atMs: number; cpuPercent: number | undefined }) | undefined
   #reported: string | undefined
@@ -276,6 +282,7 @@ export class InstanceSupervisor {
     const ports = this.#run?.ports
     if (ports && Object.keys(ports).length > 0) facts.ports = ports
     if (this.#runFacts?.isWeb || this.#webPort !== undefined) facts.isWeb = true
+    if (this.#hangs?.isSilent) facts.isSilent = true
     return facts
   }
 
@@ -292,6 +299,24 @@ export class InstanceSupervisor {
   reclaimMemory(reason: string): void {
     const { state } = this.#machine
     if (state === 'starting' || state === 'running') this.#terminateRun('out-of-memory', reason)
+  }
+
+  /** @see ServiceHost.reportSilence */
+  async reportSilence(report: SilenceReport, portName?: string): Promise<void> {
+    const run = this.#run
+    const port = this.webPortOf(portName)
+    // The other kinds have a heartbeat.
+    if (!run || port === undefined || !this.isReady || !runsProgram(this.#spec.kind)) return
+
+    const { clock, hostnames = () => [] } = this.#needs
+    this.#hangs ??= new RunHangs({ clock, run, hostnames, onChange: () => this.#onHangVerdict() }, this.#spec)
+    await this.#hangs.report(port, report)
+  }
+
+  #onHangVerdict(): void {
+    const verdict = this.#hangs?.verdict
+    if (verdict?.kind === 'hung') this.#terminateRun('hung', verdict.reason, true)
+    else this.#notifyHealth()
   }
 
   /** @see ServiceHost.webPortOf */
@@ -591,6 +616,8 @@ export class InstanceSupervisor {
     // A program that is terminated before its health check has passed has timed out.
     if (state === 'stopping' && reason !== undefined && this.#waitsBecause()) this.#fault ??= 'health-check'
     for (const loop of this.#loops.splice(0)) loop.stop()
+    this.#hangs?.stop()
+    this.#hangs = undefined
     this.#sampling?.cancel()
     if (this.#kept?.record.isReported && state !== 'starting') return
     if (this.#machine.isKnownLoop) log.debug('Service is still in a crash loop', { instance: this.id, state, reason })
@@ -656,11 +683,14 @@ export class InstanceSupervisor {
 
   #cause(): FailureCause {
     if (this.#reported !== undefined) return causeOfOutput(this.#reported) ?? 'health-check'
+    if (this.#hangs?.verdict) return 'hung'
     return (this.#failing() ?? this.#waitsBecause()) === undefined ? (this.#fault ?? this.#exitCause) : 'health-check'
   }
 
   #failing(): string | undefined {
-    return this.#reported ?? this.#loops.find(({ reason }) => reason !== undefined)?.reason
+    return (
+      this.#reported ?? this.#hangs?.verdict?.reason ?? this.#loops.find(({ reason }) => reason !== undefined)?.reason
+    )
   }
 }
 

@@ -1,3 +1,4 @@
+import type { SilenceReport } from '../../base/services/silence.ts'
 import { Listeners } from '../../base/async/listeners.ts'
 import { runsProgram } from '../../base/services/service-name.ts'
 import type { EventHub } from '../../service/events/event-hub.ts'
@@ -182,6 +183,10 @@ export class NodeServiceHost implements ServiceHost {
 
   webPortOf(id: string, portName?: string): number | undefined {
     return this.#instance(id)?.webPortOf(portName)
+  }
+
+  async reportSilence(id: string, report: SilenceReport, portName?: string): Promise<void> {
+    await this.#instance(id)?.reportSilence(report, portName)
   }
 
   servedPathsOf(id: string): readonly string[] {

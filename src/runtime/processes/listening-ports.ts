@@ -1,3 +1,4 @@
+import { createReadStream, existsSync } from 'node:fs'
 import { open, readdir, readlink } from 'node:fs/promises'
 import { familyOf, statOf } from './linux-processes.ts'
 
@@ -6,8 +7,9 @@ import { familyOf, statOf } from './linux-processes.ts'
  * (net/ipv4/tcp_ipv4.c).
  */
 const READ_BYTES = 64 * 1_024
+export const TCP_STATES = { listening: '0A', closeWait: '08' } as const
 /** State of a listening socket: TCP_LISTEN for TCP, and TCP_CLOSE for UDP. */
-const WAITING = { tcp: '0A', udp: '07' } as const
+const WAITING = { tcp: TCP_STATES.listening, udp: '07' } as const
 /** The wildcard and loopback addresses, as they appear in /proc/net/tcp and tcp6 on little-endian machines. */
 const REACHED_HERE = /^(?:00000000|0100007F|0{32}|0{24}01000000)$/
 /** 127.0.0.0/8, also when mapped to IPv6, and ::1. */
@@ -49,23 +51,47 @@ export async function listenersInside(
   return { reachable: ports(false), loopback: ports(true) }
 }
 
-interface WaitingSocket {
+/** Returns some of the TCP sockets in the network namespace of a process. The table is read in parts, because it can be long. */
+export async function tcpSocketsAround(
+  pid: number,
+  isWanted: (socket: KernelSocket) => boolean,
+): Promise<KernelSocket[]> {
+  const sockets: KernelSocket[] = []
+  // A kernel without IPv6 lacks the second table.
+  for (const path of [`/proc/${pid}/net/tcp`, `/proc/${pid}/net/tcp6`].filter(existsSync)) {
+    let rest = ''
+    for await (const part of createReadStream(path, 'latin1')) {
+      const lines = `${rest}${part}`.split('\n')
+      rest = lines.pop() ?? ''
+      sockets.push(...lines.map(parseSocket).filter((socket) => socket.port > 0 && isWanted(socket)))
+    }
+  }
+  return sockets
+}
+
+export interface KernelSocket {
   /** Hexadecimal, as the kernel writes it. */
   address: string
   port: number
   inode: string
+  state: string
+  /** Unread bytes or, for a listening socket, connections that have not been accepted. */
+  receiveQueue: number
 }
 
-async function waitingSockets(protocol: Protocol, proc = '/proc'): Promise<WaitingSocket[]> {
+async function waitingSockets(protocol: Protocol, proc = '/proc'): Promise<KernelSocket[]> {
   const tables = await Promise.all([`${proc}/net/${protocol}`, `${proc}/net/${protocol}6`].map(readHead))
   return tables
     .flatMap((table) => table.split('\n'))
-    .map((line) => line.trim().split(/\s+/))
-    .filter(([, , , state]) => state === WAITING[protocol])
-    .map(([, local = '', , , , , , , , inode = '']) => {
-      const [address = '', port = ''] = local.split(':')
-      return { address, port: Number.parseInt(port, 16), inode }
-    })
+    .map(parseSocket)
+    .filter(({ state }) => state === WAITING[protocol])
+}
+
+function parseSocket(line: string): KernelSocket {
+  const [, local = '', , state = '', queues = '', , , , , inode = ''] = line.trim().split(/\s+/)
+  const [address = '', port = ''] = local.split(':')
+  const [, received = ''] = queues.split(':')
+  return { address, port: Number.parseInt(port, 16), inode, state, receiveQueue: Number.parseInt(received, 16) }
 }
 
 /** Inodes of the sockets that a process has open. */

@@ -46,7 +46,7 @@ export type EventType =
   | 'person-acted'
 
 /** Why a service exited. Events are copied to other coordinators, so only the causes that release 3.0.0 can explain are stored. */
-export const EVENT_CAUSES = ['out-of-memory', 'limit', 'health-check', 'disk', 'certificate', 'exit'] as const
+export const EVENT_CAUSES = ['out-of-memory', 'limit', 'health-check', 'hung', 'disk', 'certificate', 'exit'] as const
 export type EventCause = (typeof EVENT_CAUSES)[number]
 
 /** A human-readable record of something that happened in the cluster. All strings are length-limited. */

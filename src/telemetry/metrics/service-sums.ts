@@ -12,7 +12,7 @@ import { MEASURED_SERVICES_MAX } from '../../base/cluster/limits.ts'
 const SERVICES_MAX = MEASURED_SERVICES_MAX
 
 /** An instance that its node restarts for one of these causes keeps failing until it is back. */
-const KILLED_BY_NODE = new Set<FailureCause | undefined>(['health-check', 'out-of-memory', 'limit'])
+const KILLED_BY_NODE = new Set<FailureCause | undefined>(['health-check', 'hung', 'out-of-memory', 'limit'])
 
 /** A service's totals across all nodes that run it. */
 export interface ServiceSums {

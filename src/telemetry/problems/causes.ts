@@ -16,6 +16,10 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   ],
   limit: ['limit', 'Raise the limit and redeploy, or look for the cause in the logs: p2p logs {service}'],
   'health-check': ['health-check', 'Review the health check, and read the logs from that time: p2p logs {service}'],
+  hung: [
+    'health-check',
+    'If it still does not respond, restart it: p2p restart {service}. To find out why, read what it logged last: p2p logs {service}',
+  ],
   disk: ['disk', 'Free up space, or enlarge the file system that holds state_directory.'],
   certificate: ['certificate', 'Run p2p ca, and search the logs: p2p logs --grep certificate'],
   dependency: ['exit', 'Check the service that it needs with p2p why, and the connection to its node with p2p nodes'],

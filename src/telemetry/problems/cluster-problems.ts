@@ -18,6 +18,7 @@ import { isExpectedAtFirst, type OperationList } from './first-deploy.ts'
 import { imageAdvisories } from './image-advisories.ts'
 import { MemoryShortages } from './memory-shortages.ts'
 import { ProblemTracker } from './problem-list.ts'
+import { RecentHangs } from './recent-hangs.ts'
 import { deploymentProblems, withExplanation, withLeaseRemedy } from './service-problems.ts'
 import { outsideDataProblems } from './outside-data-problems.ts'
 
@@ -67,6 +68,7 @@ export class ClusterProblems implements ProblemSource {
   readonly #tracker = new ProblemTracker()
   readonly #errors = new ErrorSpikes()
   readonly #crashLoops = new CrashLoops()
+  readonly #hangs = new RecentHangs()
   readonly #shortages = new MemoryShortages()
   /** The IDs of the previews' problems, which may outlast their service. */
   #ofPreviews = new Set<string>()
@@ -116,6 +118,7 @@ export class ClusterProblems implements ProblemSource {
     // A node that was offline may deliver log lines that are days old. Those lines must not count as a current spike in errors.
     if (this.#needs.clock.wallMs() - timeMs >= LATE_MS) return
     const exit = serviceExitOf(line)
+    if (exit?.hasEnded && exit.cause === 'hung') this.#hangs.add(exit.service, { nodeId, timeMs, reason: exit.reason })
     if (exit?.hasEnded) this.#crashLoops.add(exit.service, timeMs, exit)
     else if (exit?.isMemoryShortage) this.#shortages.add(nodeId, exit.service, timeMs)
     else if (
@@ -197,7 +200,8 @@ export class ClusterProblems implements ProblemSource {
         ({ cause, service = '' }) => cause !== 'no-service-backup' || !deployed.get(service)?.deployment.callsOnly,
       )
     const ofNodes = [...this.#absent.findings(nowMs), ...this.#shortages.findings(nowMs)]
-    const found = [...reported, ...ofDeployments, ...ofBackups, ...crashLoops, ...ofNodes, ...spikes]
+    const withHangs = this.#hangs.explain(reported, nowMs)
+    const found = [...withHangs, ...ofDeployments, ...ofBackups, ...crashLoops, ...ofNodes, ...spikes]
     const all = (this.#needs.databases?.explain(found, deployed) ?? found).map(({ servedBy, ...finding }): Finding => {
       const status = deployed.get(finding.service ?? servedBy ?? '')
       return (status ? status.deployment.callsOnly : this.#ofPreviews.has(finding.id))

@@ -66,6 +66,22 @@ describe('containers', { skip: NO_ENGINE }, () => {
       (all) => all === '',
     )
 
+  test('a container that responds to nothing, although its port is open, is restarted', async (t) => {
+    const node = await start(t)
+    const container = { ...shell(`httpd -f -p {port} & echo $! >/tmp/pid; ${WAIT}`), ports: { http: 8080 } }
+    await node.host.deploy(node.specOf(await busyboxImage({ User: '1000' }), { ...WEB, container }))
+    const reportSilence = async () => {
+      await node.host.reportSilence('app#1', { silentMs: 60_000, timeoutMs: 60_000, doOthersRespond: false })
+      return node.instances('app')[0]
+    }
+    await eventually(reportSilence, (instance) => !instance?.isSilent)
+
+    await node.exec('kill -STOP $(cat /tmp/pid)')
+    assert.equal((await reportSilence())?.isSilent, true)
+    await eventually(reportSilence, (instance) => instance?.restarts === 1 && instance.state === 'running')
+    assert.match(JSON.stringify(node.log), /hung: .*stopped by a signal/)
+  })
+
   test('serves requests with its variables, secret files and mounts, logs, runs commands and stops with the signal of its image', async (t) => {
     const node = await start(t)
     const line = 'trap "echo bye; exit" USR1; echo "$HOST $PORT $A" >&2; httpd -p {port} -h /www; sleep 1000 & wait'

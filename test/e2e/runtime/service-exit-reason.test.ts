@@ -121,7 +121,7 @@ test('a UDP-only program is healthy, and a program on the wrong port gets a hint
   await node.until(() => node.instances('names')[0]?.state === 'running')
   const told = `(the program listens on port ${port}; add "ports: { http: ${port} }", or pass {port} to the program)`
   await node.until(() => node.instances('stubborn')[0]?.reason?.includes(told) === true)
-  assert.match(node.instances('stubborn')[0]?.reason ?? '', /ECONNREFUSED/)
+  assert.match(node.instances('stubborn')[0]?.reason ?? '', /nothing listens at 127/)
   await node.until(() => node.instances('stuck')[0]?.reason?.endsWith('the app logged: Error: no tenant') === true)
 })
 
@@ -157,7 +157,7 @@ test('a silent exit, a syntax error and a server that closes each show their cau
     silent: /^exited with code 1\. It printed nothing$/,
     script: /SyntaxError: .*main\.cjs:2\)$/,
     module: /SyntaxError: .*main\.mjs:2\)$/,
-    closes: /ECONNREFUSED.*the app logged: Error: EROFS.*"volumes: \[data:data\]"/,
+    closes: /nothing listens at 127.*the app logged: Error: EROFS.*"volumes: \[data:data\]"/,
   }
   for (const [name, reason] of Object.entries(reasons)) {
     await node.until(() => node.instances(name)[0]?.state === 'failed')

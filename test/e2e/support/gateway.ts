@@ -131,6 +131,7 @@ export async function startTestGateway(
     stateOf: (service: string) => states().find(({ name }) => name === service),
     openWeb,
     webPortOf,
+    reportSilence: async () => {},
     servedPathsOf: () => [],
     openFiles: openWeb,
     isBlocked: (name: string) => blocked.has(name),

@@ -89,6 +89,8 @@ export class StubHost implements ServiceHost {
     return false
   }
 
+  async reportSilence(): Promise<void> {}
+
   servedPathsOf(): string[] {
     return []
   }

@@ -11,6 +11,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   commands: [],
   containers: ENGINE,
   'continuous-backups': [NAMESPACES, SERVERS, 'restic 0.14'],
+  'database-watch': [SERVERS],
   'database-copies': [
     ...ENGINE,
     NAMESPACES,

@@ -29,6 +29,7 @@ export function isBucket({ status }: ShownService): boolean {
 }
 
 export function isDatabase({ status }: ShownService): boolean {
+  if (status?.has_activity) return true
   return status?.deployment.database !== undefined || DATABASE_IMAGE.test(status?.container?.image ?? '')
 }
 

@@ -89,11 +89,11 @@ function isHarmful(lock: ActivityLock, { troubledMs, earlier }: DatabaseCircumst
 
 function lockDetail(lock: ActivityLock, first: ActivitySession | undefined, otherHolders: number): string {
   const { query, state } = lock.holder ?? {}
-  const quote = (text: string): string => cutText(text, QUERY_CHARACTERS_MAX)
+  const quote = (text: string): string => `“${cutText(text, QUERY_CHARACTERS_MAX)}”`
 
   const sentences = [lockText(lock) + (otherHolders > 0 ? `, and by ${otherHolders} more` : '')]
-  if (query) sentences.push(`${state === 'active' ? 'It is running' : 'Its last statement was'}: ${quote(query)}`)
-  if (first?.query) sentences.push(`First in the queue is ${ownerText(first)}, with: ${quote(first.query)}`)
+  if (query) sentences.push(`${state === 'active' ? 'It is running' : 'Its last statement was'} ${quote(query)}`)
+  if (first?.query) sentences.push(`First in the queue is ${ownerText(first)}, with ${quote(first.query)}`)
   return sentences.map(sentence).join(' ')
 }
 

@@ -164,12 +164,13 @@ for (const [version, prefix, part] of SERVERS)
 
     await t.test('replication and system processes cannot be ended', async () => {
       const standby = await connect({ user: 'postgres', ...{ replication: 'true' } })
-      const query = `${script('postgres/scripts/activity-view.sql')} SELECT id FROM activity WHERE backend_type IN ('walsender', 'checkpointer')`
+      const node = await connect({ user: 'postgres', application_name: 'p2p' })
+      const query = `${script('postgres/scripts/activity-view.sql')} SELECT id FROM activity WHERE backend_type IN ('walsender', 'checkpointer') OR application_name = 'p2p'`
       const { rows } = await admin.query<{ id: string }>(query)
 
-      assert.equal(rows.length, 2)
+      assert.equal(rows.length, 3)
       for (const { id } of rows) await assert.rejects(endSession(id), /replication or system process/)
-      await standby.end()
+      await Promise.all([standby.end(), node.end()])
     })
 
     await t.test('no value of a generated statement is shown, wherever it is truncated', async () => {

@@ -6,6 +6,7 @@ import { useBackups } from '../../live/use-backups.ts'
 import { bytes, dateTime } from '../format.ts'
 import { Facts, Section } from '../section.tsx'
 import { escapeInvisible } from '../visible-text.ts'
+import { ActivitySections } from './database-activity.tsx'
 import { DatabaseCopies } from './database-copies.tsx'
 
 /** Each request signs in to the server. One that it refuses is repeated too, because the server may be starting. */
@@ -21,7 +22,7 @@ export function DatabaseFacts({ status, actions }: { status: ApiDeploymentStatus
     enabled: database !== undefined && running > 0,
     refetchInterval: EVERY_MS,
   })
-  if (!database) return null
+  if (!database) return <ActivitySections status={status} />
   const current = running > 0 && !error ? data : undefined
   const missing = <span className="muted">{running > 0 && !error ? 'loading…' : 'unknown'}</span>
   const limit = current?.connections_max === undefined ? '' : ` of ${current.connections_max}`
@@ -40,6 +41,7 @@ export function DatabaseFacts({ status, actions }: { status: ApiDeploymentStatus
           {running > 0 && error && <p className="warn wrap">{escapeInvisible(messageOf(error))}</p>}
         </div>
       </Section>
+      <ActivitySections status={status} />
     </>
   )
 }

@@ -18,7 +18,7 @@ const HOLDERS_MAX = 20
 /** Redacting this many of the longest statements takes a few milliseconds. */
 const SESSIONS_PER_TURN = 10
 /** An app can put anything into its application name, such as the current user's address. */
-const KNOWN_TOOLS = /^(?:psql|pgbench|pg_dump|pg_dumpall|pg_restore|PostgreSQL JDBC Driver)$/
+const KNOWN_TOOLS = /^(?:p2p|psql|pgbench|pg_dump|pg_dumpall|pg_restore|PostgreSQL JDBC Driver)$/
 const RELEASE_COMMAND = /^release [0-9a-f]{1,32}$/
 
 const SETTINGS = script('postgres/scripts/activity.sh')

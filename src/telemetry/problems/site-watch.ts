@@ -267,9 +267,7 @@ function servicesBehind(status: DeploymentStatus, statuses: Statuses): { behind:
 
 function about(host: string, status: DeploymentStatus): Pick<Finding, 'host' | 'service' | 'brief' | 'causedBy'> {
   const { service } = status.deployment
-  const causedBy = [service, ...neededBy(status), `${service}/ends`, `${service}/uses`, `${service}/hung`].map(
-    (id) => `service/${id}`,
-  )
+  const causedBy = [service, ...neededBy(status), `${service}/ends`, `${service}/uses`].map((id) => `service/${id}`)
   return { host, service, brief: 'is returning errors', causedBy }
 }
 

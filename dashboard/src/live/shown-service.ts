@@ -129,6 +129,7 @@ function problemState(summary: ServiceSummary, trouble: Problem, counts: string)
 
   if (trouble.cause === 'service-backup') return { tone: trouble.tone, word: `${counts}, backup problem` }
   if (trouble.cause === 'project-limit') return { tone: trouble.tone, word: `${counts}, project over limit` }
+  if (trouble.cause === 'slow') return { tone: trouble.tone, word: `${counts}, slow` }
   // All instances are running, but their requests or calls are failing.
   if (isServiceProblem) return { tone: trouble.tone, word: `${counts}, failing` }
   return { tone: 'ok', word: counts }

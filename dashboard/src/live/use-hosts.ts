@@ -1,6 +1,6 @@
 import { useQuery } from '@tanstack/react-query'
 import type { ApiGateway, ApiHost } from '../../../src/api/types.ts'
-import { HOST_PROBLEMS } from '../../../src/base/net/host-problems.ts'
+import { hostProblemText } from '../../../src/base/net/host-problems.ts'
 import { pollEvery } from '../api/polling.ts'
 import { call } from '../api/http.ts'
 import type { Tone } from '../components/tone.ts'
@@ -30,7 +30,7 @@ const TONES: Record<NonNullable<ApiHost['state']>, Tone> = { well: 'ok', degrade
 /** Returns the tone and a short label for the state of a host. */
 export function hostState({ state = 'well', trouble, dns }: ApiHost): { tone: Tone; word: string } {
   if (state === 'well' && !trouble && dns?.problem !== undefined) return { tone: 'warn', word: 'DNS problem' }
-  return { tone: TONES[state], word: trouble ? HOST_PROBLEMS[trouble.what] : state === 'paused' ? 'paused' : 'healthy' }
+  return { tone: TONES[state], word: trouble ? hostProblemText(trouble) : state === 'paused' ? 'paused' : 'healthy' }
 }
 
 /** Returns the URL to open in a browser, or undefined for a wildcard host. */

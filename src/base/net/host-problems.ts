@@ -1,8 +1,19 @@
 /** Reasons why a host does not respond, as shown by the CLI and the dashboard. */
-export const HOST_PROBLEMS = {
+const HOST_PROBLEMS = {
   gateway: 'no gateway',
   instance: 'no instance',
   requests: 'requests fail',
   certificate: 'no certificate',
   crash: 'gateway crashed',
 } as const
+
+/** Older clients know only the keys above, so a slow host is told apart by its cause. */
+export function hostProblemText({
+  what,
+  cause,
+}: {
+  what: keyof typeof HOST_PROBLEMS
+  cause?: string | undefined
+}): string {
+  return cause === 'slow' ? 'slow' : HOST_PROBLEMS[what]
+}

@@ -135,16 +135,16 @@ function costlyQuery(database: string, activity: DatabaseActivity, subject: Slow
 
 function finishedQueryText(database: string, activity: DatabaseActivity, route: SlowRoute): string | undefined {
   const { query = '', recentCalls = 0, recentMs = 0 } = activity.queries?.[0] ?? {}
-  if (activity.recentSpanMs === undefined || recentCalls === 0) return undefined
+  const spanMs = activity.recentSpanMs
+  if (spanMs === undefined || recentCalls <= 0) return undefined
 
-  const spanMs = Math.min(activity.recentSpanMs, route.lasted_ms)
   const slowRequests = (route.slow_requests * spanMs) / route.lasted_ms
   const busySessions = recentMs / spanMs
   const runsPerRequest = recentCalls >= QUERY_SHARE_MIN * slowRequests
   const fillsWait = recentMs >= QUERY_SHARE_MIN * slowRequests * route.wait_ms || busySessions >= BUSY_SESSIONS.one
   if (!(runsPerRequest && fillsWait) && busySessions < BUSY_SESSIONS.several) return undefined
 
-  const cost = `${plural(recentCalls, 'time')} in ${waitText(activity.recentSpanMs)}, for ${waitText(recentMs / recentCalls)} each`
+  const cost = `${plural(recentCalls, 'time')} in ${waitText(spanMs)}, for ${waitText(recentMs / recentCalls)} each`
   return `The costliest query in ${database} ran ${cost}: ${cutText(query, QUERY_CHARACTERS_MAX)}`
 }
 

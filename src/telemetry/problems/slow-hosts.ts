@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/time.ts'
-import type { DatabaseActivities } from '../../databases/contract/activity.ts'
+import type { DatabaseActivities, DatabaseActivity } from '../../databases/contract/activity.ts'
 import type { DeploymentStatus } from '../../deploy/contract/deployment.ts'
 import type { DominantClient } from '../../gateway/contract/client-traffic.ts'
 import { NOTICEABLE_MS } from '../../gateway/contract/route-traffic.ts'
@@ -43,6 +43,7 @@ interface SlowHost {
   sinceMs: number
   noticedMs: number
   answers: Omit<SlowEvidence, 'cpu'>
+  answeredMs: number
   inquiries: number
   /** Infinity during an inquiry. */
   nextInquiryMs: number
@@ -86,6 +87,7 @@ export class SlowHosts {
       sinceMs: nowMs - Math.max(0, ...routes.map(({ lasted_ms: lastedMs }) => Math.round(lastedMs))),
       noticedMs: nowMs,
       answers: { databases: databases.map((service) => ({ service, activity: undefined })), client: undefined },
+      answeredMs: nowMs,
       inquiries: 0,
       nextInquiryMs: nowMs,
     }
@@ -99,12 +101,17 @@ export class SlowHosts {
     state.nextInquiryMs = Infinity
     this.#openInquiries++
 
-    const readings = state.answers.databases.map(async ({ service }) => {
+    const readings = state.answers.databases.map(async ({ service, activity: earlier }) => {
       const activity = await needs.activity.read(service, { queries: true }).catch(() => undefined)
-      return { service, activity }
+      const nowMs = needs.clock.wallMs()
+      if (!activity || (activity.recentSpanMs ?? 0) <= nowMs - state.sinceMs) return { service, activity }
+
+      // These costs reach back before the slowdown, so they may be those of an earlier incident.
+      return { service, activity: withCostsSince(activity, earlier, nowMs - state.answeredMs) }
     })
     state.answers.client = await needs.dominantClient(host).catch(() => undefined)
     state.answers.databases = await Promise.all(readings)
+    state.answeredMs = needs.clock.wallMs()
 
     this.#openInquiries--
     state.inquiries++
@@ -134,6 +141,21 @@ export class SlowHosts {
       hasCause: cause !== undefined,
     }
   }
+}
+
+function withCostsSince(
+  activity: DatabaseActivity,
+  earlier: DatabaseActivity | undefined,
+  spanMs: number,
+): DatabaseActivity {
+  if (!earlier?.queries || !activity.queries) return { ...activity, recentSpanMs: undefined }
+
+  const before = new Map(earlier.queries.map((query) => [query.id, query]))
+  const queries = activity.queries.map((query) => {
+    const { calls, totalMs } = before.get(query.id) ?? query
+    return { ...query, recentCalls: query.calls - calls, recentMs: query.totalMs - totalMs }
+  })
+  return { ...activity, recentSpanMs: spanMs, queries: queries.sort((a, b) => b.recentMs - a.recentMs) }
 }
 
 function awaitsEvidence({ answers, inquiries, noticedMs }: SlowHost, nowMs: number): boolean {

@@ -1,7 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings'
 import type { ApiHost } from '../../../api/types.ts'
 import { CliError } from '../../../base/errors.ts'
-import { HOST_PROBLEMS } from '../../../base/net/host-problems.ts'
+import { hostProblemText } from '../../../base/net/host-problems.ts'
 import { durationOf } from '../../../project-file/service/deploy-flags.ts'
 import { loginBody, loginOption } from '../../../project-file/service/host-login.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -89,7 +89,7 @@ async function listHosts(cli: CliContext, flags: FlagsOf<typeof listHostsCommand
 }
 
 function stateText({ state, trouble, dns }: ApiHost): string | undefined {
-  if (trouble) return HOST_PROBLEMS[trouble.what]
+  if (trouble) return hostProblemText(trouble)
   if (state === 'well' && dns?.problem !== undefined) return 'DNS problem'
   return state === 'well' ? 'healthy' : state
 }

@@ -156,6 +156,28 @@ test('something that is busy, but cannot explain the wait, is not blamed', async
     assert.match(await explain({ evidence }), /The cause is unknown/)
 })
 
+test('a query that was costly before the slowdown is blamed only if it still is', async () => {
+  const reading = (calls: number): Pick<SlowEvidence, 'databases'> => {
+    const cost = {
+      id: '1',
+      query: 'TABLE orders',
+      calls,
+      totalMs: 11_000 * calls,
+      recentCalls: 200,
+      recentMs: 2_200_000,
+    }
+    return database({ recentSpanMs: 4 * MINUTE_MS, queries: [cost] })
+  }
+  assert.match(await explain({ evidence: reading(200) }), /The cause is unknown/)
+
+  const { visitors } = await begin({})
+  for (let calls = 200; calls < 284 && !visitors.problem; calls += 2) {
+    Object.assign(visitors.world.evidence, reading(calls))
+    await visitors.run(2_000)
+  }
+  assert.match(visitors.problem?.detail ?? '', /costliest query in db ran \d+ times in \d+ s, for 11 s each/)
+})
+
 test('a wait of less than a second is a problem only if the database explains it', async () => {
   const slow = (): Partial<Visit> => ({ waitMs: 320 })
   assert.match(await explain({ slow, evidence: query(10, 300) }), /costliest query/)

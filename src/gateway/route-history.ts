@@ -2,7 +2,6 @@ import { type Clock, DAY_MS, HOUR_MS, MINUTE_MS } from '../base/time.ts'
 import {
   FAILING_ROUTES_MAX,
   type HostRoutes,
-  type HostWaits,
   type MissStreak,
   OTHER_ROUTES,
   type RouteCounts,
@@ -10,6 +9,7 @@ import {
   shiftStreak,
   type RouteSlot,
 } from './contract/route-traffic.ts'
+import type { HostWaits } from './contract/route-waits.ts'
 import type { SlowRoute } from './contract/slow-routes.ts'
 import { HostSlowdowns } from './slowdowns/host-slowdowns.ts'
 import { MissStreaks } from './miss-streaks.ts'

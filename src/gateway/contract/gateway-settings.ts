@@ -3,7 +3,8 @@ import type { LogFields, LogLevel } from '../../base/logging/log.ts'
 import type { HostClients } from './client-traffic.ts'
 import type { GatewayPlan } from './gateway-admin.ts'
 import type { CurrentTraffic } from './host-traffic.ts'
-import type { HostWaits, RouteCounts, RouteMisses } from './route-traffic.ts'
+import type { RouteCounts, RouteMisses } from './route-traffic.ts'
+import type { HostWaits } from './route-waits.ts'
 
 /** Settings of the gateway process. The node sends the full set on every change. */
 export interface GatewaySettings {

@@ -74,18 +74,3 @@ export function shiftStreak(streak: MissStreak, byMs: number): MissStreak {
 export function missKey({ route, status, resource }: Omit<RouteMisses, 'count'>): string {
   return `${status} ${route} ${resource ?? ''}`
 }
-
-/** No shorter wait counts as slow, however fast its route used to be. */
-export const SLOW_MS_MIN = 250
-/** From this wait on, a slowdown is a problem even if nothing explains it. */
-export const NOTICEABLE_MS = 1_000
-
-/** How long the requests to one route have waited for the app, from the end of their upload to its first byte. */
-export interface RouteWaits {
-  /** The waits that have ended since the last report. */
-  ended: DurationHistogram
-  /** The waits that are still going on. */
-  open: DurationHistogram
-}
-
-export type HostWaits = [route: string, waits: RouteWaits][]

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { describe } from '../../base/json/schema-docs.ts'
-import { NOTICEABLE_MS } from './route-traffic.ts'
+import { NOTICEABLE_MS } from './route-waits.ts'
 
 /** The number of slow routes that a gateway reports for one host. */
 export const SLOW_ROUTES_MAX = 3

@@ -1,5 +1,5 @@
 import { addDuration } from '../../base/duration-histogram.ts'
-import { type HostWaits, NOTICEABLE_MS, type RouteWaits, SLOW_MS_MIN } from '../contract/route-traffic.ts'
+import { type HostWaits, NOTICEABLE_MS, type RouteWaits, SLOW_MS_MIN } from '../contract/route-waits.ts'
 import { RouteRows } from './route-counter.ts'
 
 /** The time that an app needs for a larger upload depends on its size, so it says nothing about the route. */

@@ -1,6 +1,7 @@
 import { addHistogram, countOf } from '../../base/duration-histogram.ts'
 import { HOUR_MS, MINUTE_MS } from '../../base/time.ts'
-import { type HostWaits, OTHER_ROUTES, type RouteWaits } from '../contract/route-traffic.ts'
+import { OTHER_ROUTES } from '../contract/route-traffic.ts'
+import type { HostWaits, RouteWaits } from '../contract/route-waits.ts'
 import { SLOW_ROUTES_MAX, slowestFirst, type SlowRoute } from '../contract/slow-routes.ts'
 import { isSlowReport, SlowStreak, type Verdicts } from './slow-streak.ts'
 import { WatchedRoute } from './watched-route.ts'

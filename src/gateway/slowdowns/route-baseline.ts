@@ -6,7 +6,7 @@ import {
   percentileMs,
 } from '../../base/duration-histogram.ts'
 import { DAY_MS, MINUTE_MS } from '../../base/time.ts'
-import { NOTICEABLE_MS, SLOW_MS_MIN } from '../contract/route-traffic.ts'
+import { NOTICEABLE_MS, SLOW_MS_MIN } from '../contract/route-waits.ts'
 
 const REQUESTS_MIN = 5
 /** A slow wait is this many times the median, or the larger factor if it is too short to be noticeable. */

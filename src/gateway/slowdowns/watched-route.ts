@@ -6,7 +6,7 @@ import {
   percentileMs,
 } from '../../base/duration-histogram.ts'
 import { DAY_MS, HOUR_MS } from '../../base/time.ts'
-import type { RouteWaits } from '../contract/route-traffic.ts'
+import type { RouteWaits } from '../contract/route-waits.ts'
 import type { SlowRoute } from '../contract/slow-routes.ts'
 import { type Norm, RouteBaseline } from './route-baseline.ts'
 import { isSlowReport, SlowStreak, type Verdicts } from './slow-streak.ts'

@@ -62,7 +62,8 @@ function startGateway(): { history: RouteHistory; serve: (samples: number[]) => 
 
 test('the percentiles of a host and its routes are within 3 % of the exact ones, across gateways', async () => {
   const property = fc.asyncProperty(SAMPLES, SAMPLES, SAMPLES, async (earlier, atFirst, atSecond) => {
-    const [first, second] = [startGateway(), startGateway()]
+    const first = startGateway()
+    const second = startGateway()
     first.serve(earlier)
 
     const stats = statsOf(first.serve(atFirst), second.serve(atSecond))

@@ -476,7 +476,10 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'GET /api/database-versions': () => ({ path: '/api/database-versions' }),
   'GET /api/databases/{service}': () => ({ path: '/api/databases/db' }),
   'GET /api/databases/{service}/activity': () => ({ path: '/api/databases/db/activity' }),
-  'DELETE /api/databases/{service}/sessions/{session}': () => ({ path: '/api/databases/db/sessions/1-000000' }),
+  'DELETE /api/databases/{service}/sessions/{session}': () => ({
+    path: '/api/databases/db/sessions/1-000000',
+    init: { method: 'DELETE' },
+  }),
   'POST /api/databases/{service}/url': () => ({ path: '/api/databases/db/url', init: jsonBody({ port: 1 }) }),
   'POST /api/databases/{service}/switchover': () => ({
     path: '/api/databases/db/switchover',

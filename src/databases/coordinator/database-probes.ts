@@ -43,16 +43,22 @@ export function probeOf(
   }
 }
 
+/** Counts a database's connections. One that refuses even the admin is full, and its holders are unknown. */
+export async function connectionUse(probe: DatabaseProbe, client: string): Promise<ConnectionUse> {
+  try {
+    return await probe.connections(client)
+  } catch (error) {
+    const isFull = [NO_FREE_CONNECTION, 'Too many connections'].some((text) => messageOf(error).includes(text))
+    if (!isFull) throw error
+    return { database: probe.database, free: 0, own: Infinity }
+  }
+}
+
 function activityProbe(activity: DatabaseActivities, database: string): DatabaseProbe {
   return {
     database,
     async connections(client) {
-      try {
-        return { database, ...connectionsOf(client, await activity.read(database)) }
-      } catch (error) {
-        if (messageOf(error).includes(NO_FREE_CONNECTION)) return { database, free: 0, own: Infinity }
-        throw error
-      }
+      return { database, ...connectionsOf(client, await activity.read(database)) }
     },
     migration: async (signs) => migrationInActivity(database, await activity.read(database), signs),
     endSession: (id) => activity.endSession(database, id),

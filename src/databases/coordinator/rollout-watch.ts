@@ -6,7 +6,7 @@ import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { DatabaseEvidence } from '../../deploy/plan/free-connections.ts'
 import { deploymentOf, neededBy, type ServicePlan } from '../../deploy/plan/index.ts'
 import { releaseSessionName } from '../../deploy/plan/release.ts'
-import type { DatabaseProbe } from './database-probes.ts'
+import { connectionUse, type DatabaseProbe } from './database-probes.ts'
 
 const POLL_MS = 1_000
 /** A rollout that has failed waits this long to learn whether the connections had run out. */
@@ -91,7 +91,7 @@ export class RolloutWatch {
     evidence.connections = 'pending'
 
     const counts = probes.map((probe) =>
-      withDeadline(clock, CONNECTIONS_MS_MAX, limit, () => probe.connections(service)),
+      withDeadline(clock, CONNECTIONS_MS_MAX, limit, () => connectionUse(probe, service)),
     )
     const results = await Promise.allSettled(counts)
     evidence.connections = results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []))

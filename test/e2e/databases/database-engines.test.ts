@@ -3,11 +3,14 @@ import assert from 'node:assert/strict'
 import { chmodSync, existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { VALKEY } from '../../../scripts/parts.ts'
+import { NEW_POSTGRES, OLD_POSTGRES, VALKEY } from '../../../scripts/parts.ts'
 import { script } from '../../../src/databases/engines/script.ts'
 import { engineOfKind } from '../../../src/databases/engines/engines.ts'
-import { installedDatabase, lacks, POSTGRES } from '../support/installed-database.ts'
+import { installedDatabase } from '../support/installed-database.ts'
+import { isLeftOut } from '../support/left-out.ts'
 import { eventually } from '../support/node-process.ts'
+
+const lacks = (part: string) => ({ skip: isLeftOut(part) && `needs ${part}`, timeout: 300_000 })
 
 test('Valkey 9 is dumped and loaded with the expiry of its hash fields', lacks('valkey server'), async (t) => {
   const { directory, data, sh, call, start, stop } = await installedDatabase(t, 'valkey', '9', VALKEY)
@@ -68,6 +71,12 @@ test('Valkey 9 is dumped and loaded with the expiry of its hash fields', lacks('
     assert.equal(existsSync(join(data, 'dump.rdb')), false)
   })
 })
+
+const POSTGRES = [
+  ['13', OLD_POSTGRES, 'postgresql 13'],
+  ['15', '/usr/lib/postgresql/15', 'nginx, mosquitto, gunicorn, postgres'],
+  ['18', NEW_POSTGRES, 'postgresql 18'],
+] as const
 
 for (const [version, prefix, part] of POSTGRES)
   test(`PostgreSQL ${version} finds and repairs changed collations`, lacks(part), async (t) => {

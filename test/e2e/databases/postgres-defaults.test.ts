@@ -1,11 +1,19 @@
 /* Checks the default settings and the accounts of PostgreSQL against real servers. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { installedDatabase, lacks, POSTGRES } from '../support/installed-database.ts'
+import { NEW_POSTGRES, OLD_POSTGRES } from '../../../scripts/parts.ts'
+import { installedDatabase } from '../support/installed-database.ts'
+import { isLeftOut } from '../support/left-out.ts'
 import { eventually } from '../support/node-process.ts'
 
+const POSTGRES = [
+  ['13', OLD_POSTGRES, 'postgresql 13'],
+  ['15', '/usr/lib/postgresql/15', 'nginx, mosquitto, gunicorn, postgres'],
+  ['18', NEW_POSTGRES, 'postgresql 18'],
+] as const
+
 for (const [version, prefix, part] of POSTGRES)
-  test(`PostgreSQL ${version} has defaults that explain a stuck site`, lacks(part), async (t) => {
+  test(`PostgreSQL ${version} has defaults that explain a stuck site`, { skip: isLeftOut(part) }, async (t) => {
     const { sh, call, start } = await installedDatabase(t, 'postgres', version, prefix)
     const app = (text: string) => call('as_app sql -c "$1"', text)
     const admin = (text: string, database = 'app') => call('as_admin sql -c "$1" -d "$2"', text, database)
@@ -96,6 +104,11 @@ for (const [version, prefix, part] of POSTGRES)
       assert.equal(await admin('SHOW log_lock_waits'), 'off')
       assert.equal(await admin('SHOW shared_preload_libraries'), 'auto_explain,pg_stat_statements')
       assert.equal(await call('preloaded_libraries -c shared_preload_libraries='), '')
+    })
+
+    await t.test('a server without the module preloads nothing', async () => {
+      await sh("mkdir bin; echo '#!/bin/sh' >bin/postgres; chmod +x bin/postgres")
+      assert.equal(await call('PATH=$PWD/bin:$PATH; preloaded_libraries'), '')
     })
 
     await t.test('the shell, the health check and dumps connect while the app holds every connection', async () => {

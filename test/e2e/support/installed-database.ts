@@ -6,22 +6,13 @@ import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { promisify } from 'node:util'
-import { NEW_POSTGRES, OLD_POSTGRES } from '../../../scripts/parts.ts'
 import type { DatabaseKind } from '../../../src/base/services/databases.ts'
 import { serverOf } from '../../../src/databases/engines/engines.ts'
 import { withLibrary } from '../../../src/databases/engines/library.ts'
 import { freePort } from '../../support/free-port.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { isLeftOut } from './left-out.ts'
 import { eventually } from './node-process.ts'
 
-export const POSTGRES = [
-  ['13', OLD_POSTGRES, 'postgresql 13'],
-  ['15', '/usr/lib/postgresql/15', 'nginx, mosquitto, gunicorn, postgres'],
-  ['18', NEW_POSTGRES, 'postgresql 18'],
-] as const
-
-export const lacks = (part: string) => ({ skip: isLeftOut(part) && `needs ${part}`, timeout: 300_000 })
 /** PostgreSQL refuses to run as root. The capability lets it read a checkout in any folder. */
 const AS_USER =
   process.getuid?.() === 0

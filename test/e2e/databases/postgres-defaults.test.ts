@@ -29,14 +29,10 @@ for (const [version, prefix, part] of POSTGRES)
     }
     await start('-F')
 
-    await t.test("the app sees and ends its own sessions, and no one else's", async () => {
-      await admin("CREATE ROLE reports LOGIN PASSWORD 'hidden-password'")
-      for (const [index, account] of ['as_admin', 'as_user reports hidden-password'].entries()) {
-        const pid = await sleepAs(account, `other${index}`)
-        assert.equal(await app(`SELECT query FROM pg_stat_activity WHERE pid = ${pid}`), '<insufficient privilege>')
-        await assert.rejects(app(`SELECT pg_cancel_backend(${pid})`), /must be a|permission denied/)
-        assert.equal(await admin(`SELECT pg_terminate_backend(${pid})`), 't')
-      }
+    await t.test("the app sees and ends its own sessions, but cannot end the admin's", async () => {
+      const ofAdmin = await sleepAs('as_admin', 'other')
+      await assert.rejects(app(`SELECT pg_terminate_backend(${ofAdmin})`), /must be a|permission denied/)
+      await admin(`SELECT pg_terminate_backend(${ofAdmin})`)
 
       for (const end of ['pg_cancel_backend', 'pg_terminate_backend']) {
         const pid = await sleepAs('as_app', end)
@@ -46,25 +42,30 @@ for (const [version, prefix, part] of POSTGRES)
       }
     })
 
-    await t.test('the database still counts as empty, and its dumps show no trace', async () => {
+    await t.test('the database still counts as empty, and its export lacks the extension', async () => {
       assert.match(await call('facts'), /is_empty=true\ntables=0\nobjects=0/)
-      assert.doesNotMatch(await call('as_admin dump app 2>&1'), /p2p_|pg_stat|_backend|warning:/)
-      assert.doesNotMatch(await call('as_admin pg_dumpall 2>&1'), /p2p_|_backend|warning:/)
+      assert.doesNotMatch(await call('as_admin dump app'), /pg_stat/)
     })
 
-    await t.test('an imported database gets the same, and its own views and functions keep working', async () => {
-      await admin('DROP DATABASE app WITH (FORCE)', 'postgres')
-      await admin('CREATE DATABASE app OWNER app TEMPLATE template0', 'postgres')
-      await admin('ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC')
-      await app(`CREATE VIEW ended AS SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE false;
-        CREATE FUNCTION is_used() RETURNS boolean SECURITY DEFINER LANGUAGE sql AS 'SELECT count(*) > 0 FROM pg_stat_activity'`)
-      await call('check')
+    await t.test('the app cannot read a password while it is being set', async () => {
+      assert.equal(await admin('SHOW track_activities', 'postgres'), 'off')
+      const holder = await sleepAs(
+        `holding() { as_admin sql -c 'BEGIN; LOCK pg_authid IN SHARE MODE' "$2" "$3"; }; holding`,
+        'roles',
+      )
+      const applied = call("export PGOPTIONS='-c track_activities=on'; apply")
+      await until('SELECT count(*) FROM pg_locks WHERE NOT granted', '1')
 
-      assert.equal(await app('SELECT state, is_used() FROM pg_stat_activity WHERE pid = pg_backend_pid()'), 'active|t')
-      assert.doesNotMatch(await call('as_admin pg_dumpall 2>&1'), /p2p_|pg_cancel_backend|warning:/)
+      assert.equal(
+        await app('SELECT state, query FROM pg_stat_activity JOIN pg_locks USING (pid) WHERE NOT granted'),
+        'disabled|',
+      )
+      await admin(`SELECT pg_terminate_backend(${holder})`)
+      await applied
     })
 
     await t.test('the log names a wait for a lock, and neither it nor the statistics have values', async () => {
+      await sh(': >log')
       await app("CREATE TABLE users (email text UNIQUE); INSERT INTO users VALUES ('hidden-email')")
       await assert.rejects(app("INSERT INTO users VALUES ('hidden-email')"), /Key \(email\)=\(hidden-email\)/)
       const holder = await sleepAs(`holding() { as_app sql -c 'BEGIN; LOCK users' "$2" "$3"; }; holding`, 'holder')
@@ -97,7 +98,9 @@ for (const [version, prefix, part] of POSTGRES)
       )
       await admin('SELECT pg_reload_conf()')
       await until("SELECT source FROM pg_settings WHERE name = 'log_lock_waits'", 'default')
+      await admin('REVOKE pg_signal_backend FROM app')
       await call('set_defaults')
+      assert.equal(await app("SELECT pg_has_role('pg_signal_backend', 'MEMBER')"), 'f')
       await until("SELECT current_setting('log_lock_waits'), current_setting('log_error_verbosity')", 'on|verbose')
 
       await start('-F', '-c', 'log_lock_waits=off')

@@ -8,6 +8,7 @@ import { loadable, postgresPieces } from './syntax.ts'
 export const CONNECTION = script('postgres/scripts/connection.sh')
 export const DUMP_SETTINGS = script('postgres/scripts/dump-settings.sh')
 export const DUMP_ALL = 'exec pg_dumpall --no-password --clean --if-exists'
+const UNLOGGED = script('postgres/scripts/unlogged-session.sql')
 
 /** Every server with the key `database` gets this extension, which must not keep its dump out of an image that lacks it. */
 const STATISTICS_STATEMENTS = [
@@ -29,7 +30,7 @@ export const loadDump: DatabaseEngine['dumps']['load'] = async (run, source) => 
   await run({ ...step, line: script('postgres/scripts/load.sh'), input: adapted(source.read(), server, files) })
   // Another service keeps the passwords that its init scripts have set. The original's settings may name its archive.
   if (source.isOtherService)
-    return run({ ...step, line: `${CONNECTION}sql; require_database`, input: [Buffer.from(passwords)] })
+    return run({ ...step, line: `${CONNECTION}sql; require_database`, input: [Buffer.from(UNLOGGED + passwords)] })
   // A setting of another major version may be unknown.
   if (String(Number.parseInt(files.get('PG_VERSION') ?? '', 10)) !== server['major'])
     files.delete('postgresql.auto.conf')

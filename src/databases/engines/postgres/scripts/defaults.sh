@@ -13,16 +13,15 @@ default_settings() {
 set_defaults() (
   file=$PGDATA/postgresql.conf
   if [ ! -w "$file" ] || [ -L "$file" ] || is_standby || grep -qxF "$defaults_heading" "$file"; then exit 0; fi
-  as_admin sql -d postgres -v ON_ERROR_STOP=0 >/dev/null <./query-statistics.sql || exit
-  show_own_sessions
+  # The database has its final owner only once the apps have their login.
+  sign_in >/dev/null || exit
+  as_admin sql -d postgres -v ON_ERROR_STOP=0 >/dev/null <./defaults.sql || exit
 
   next=$(mktemp "$file.XXXXXX") || exit
   trap 'rm -f "$next"' EXIT
   cp -p "$file" "$next" && { default_settings && cat "$file"; } >"$next" && sync "$next" && mv "$next" "$file" &&
     as_admin sql -d postgres -c 'SELECT pg_reload_conf()' >/dev/null
 )
-
-show_own_sessions() { as_admin sql >/dev/null <./own-sessions.sql; }
 
 # Prints the user's shared_preload_libraries with pg_stat_statements added, or nothing to leave them alone. Takes the server's arguments.
 preloaded_libraries() (

@@ -6,7 +6,7 @@ SELECT 'connections=' || count(*) - 1 FROM pg_stat_activity WHERE backend_type =
 SELECT 'connections_max=' || current_setting('max_connections');
 SELECT format(E'is_empty=%s\ntables=%s\nobjects=%s', (count(is_table) = 0)::text, count(is_table), count(*)) FROM (
   SELECT tableoid, oid, true AS is_table FROM pg_class WHERE relkind IN ('r', 'p', 'v', 'm', 'S') AND oid >= 16384
-  UNION ALL SELECT tableoid, oid, NULL FROM pg_proc WHERE oid >= 16384 AND pronamespace <> 'pg_catalog'::regnamespace
+  UNION ALL SELECT tableoid, oid, NULL FROM pg_proc WHERE oid >= 16384
   UNION ALL SELECT tableoid, oid, NULL FROM pg_type WHERE typtype IN ('d', 'e') AND oid >= 16384
   UNION ALL (SELECT tableoid, oid, NULL FROM pg_largeobject_metadata LIMIT 1)
 ) AS objects WHERE NOT EXISTS (SELECT FROM pg_depend WHERE classid = objects.tableoid AND objid = objects.oid AND deptype = 'e');

@@ -70,7 +70,7 @@ apply() (
   export P2P_NEW_PASSWORD
   change on
 )
-sign_in() { as_app sql -F ' ' <./sign-in.sql; }
+sign_in() { as_app sql -F ' ' -c "SELECT shobj_description(oid, 'pg_authid'), current_setting('server_version') FROM pg_roles WHERE rolname = session_user"; }
 check() {
   pg_isready -q -U "$admin" -d postgres || not_ready 'The server does not accept connections'
   if [ -z "$P2P_PRIMARY_PORT" ]; then end_replication; else
@@ -88,6 +88,5 @@ check() {
   esac
   # The server logs a failure, which is no reason to take the database away from its apps.
   set_defaults || true
-  case $said in *sessions-hidden*) show_own_sessions || true ;; esac
   [ "$extensions" = '{}' ] || as_admin sql <./extensions.sql || true
 }

@@ -1,5 +1,4 @@
 -- The service's superuser gets the service's password, as after a dump.
-\ir unlogged-session.sql
 SELECT format('CREATE ROLE %I', :'own') WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'own') \gexec
 ALTER ROLE :"own" SUPERUSER LOGIN;
 \set password `printf %s "$PGPASSWORD"`

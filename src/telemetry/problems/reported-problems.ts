@@ -22,6 +22,7 @@ import {
 import { pathProblems } from './path-problems.ts'
 import { type ServiceFacts, serviceProblems } from './service-problems.ts'
 import { TaskProblems } from './task-problems.ts'
+import { lowMemoryProblems } from './memory-shortages.ts'
 
 export interface ReportedProblemsNeeds {
   clock: Clock
@@ -31,6 +32,8 @@ export interface ReportedProblemsNeeds {
    * report is used.
    */
   wanted?: () => ReadonlyMap<string, number>
+  /** Returns the memory that each instance of a service has reserved. */
+  reservedMbOf?: (service: string) => number | undefined
   /** The latest certificate of each ACME client that is not a node. */
   serverCertificates?: () => readonly ServerCertificate[]
   /** Nodes that are drained or being drained. */
@@ -88,6 +91,7 @@ export class ReportedProblems {
       ...(waiting?.() ?? []).flatMap((machine) => duplicateProblems(machine, membership.get(machine.node_id))),
       ...this.#serviceFacts(services, nodes).flatMap(serviceProblems),
       ...nodes.flatMap((known) => machineProblems(this.#machineFacts(known), nowMs)),
+      ...nodes.flatMap((node) => this.#memoryProblems(node)),
       ...serverProblems(serverCertificates?.() ?? [], nowMs),
       ...pathProblems(members),
       ...this.#tasks.find(new Map(nodes.map(({ nodeId, report }) => [nodeId, report.tasks])), drained?.() ?? new Set()),
@@ -113,6 +117,12 @@ export class ReportedProblems {
       })),
       ...absent.map(([name, count]) => ({ name, wanted: count, running: 0, healthy: 0, starting: 0, failing: [] })),
     ]
+  }
+
+  #memoryProblems({ nodeId, report, receivedMs }: KnownNode): Finding[] {
+    const { clock, reservedMbOf } = this.#needs
+    if (clock.nowMs() - receivedMs > REPORT_MS_MAX) return []
+    return lowMemoryProblems({ nodeId, memory: report.metrics.memory, services: report.services }, reservedMbOf)
   }
 
   #computeDiskGrowth(nodes: readonly KnownNode[], nowMs: number): void {

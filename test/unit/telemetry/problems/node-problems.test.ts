@@ -13,6 +13,7 @@ import {
 import { ProblemTracker } from '../../../../src/telemetry/problems/problem-list.ts'
 import { type ServiceFacts, serviceProblems } from '../../../../src/telemetry/problems/service-problems.ts'
 import { listOf, member } from './support.ts'
+import { lowMemoryProblems } from '../../../../src/telemetry/problems/memory-shortages.ts'
 
 const NOW_MS = Date.UTC(2026, 5, 1)
 const DAY_MS = 86_400_000
@@ -231,4 +232,17 @@ test('an outdated unit explains a failing sandbox, and an outdated command does 
       'info: On worker-1, replace the command',
     ],
   )
+})
+
+test('a machine that is short of memory names the service that is over its reservation, not the largest', () => {
+  const MB = 2 ** 20
+  const services = { db: { memory_bytes: 1_000 * MB, running: 1 }, web: { memory_bytes: 495 * MB, running: 1 } }
+  const problemsAt = (percent: number, webMb: number) =>
+    lowMemoryProblems({ nodeId: 'w1', memory: { percent, total: 2_048 * MB }, services }, (name) =>
+      name === 'db' ? 1_024 : webMb,
+    )
+
+  assert.equal(problemsAt(93, 128)[0]?.detail, '93 % is in use. web uses 495 MB there, and has reserved 128 MB.')
+  assert.deepEqual(problemsAt(80, 128), [])
+  assert.deepEqual(problemsAt(93, 512), [])
 })

@@ -151,7 +151,7 @@ export class AuditWriter {
     } catch (error) {
       // Remove the partly written records, so that the next append can succeed.
       await file.open.truncate(file.end).catch(() => {})
-      const message = `Cannot write to the audit log ${path}: ${messageOf(error)}. Privileged actions are blocked until the log is writable. Free some space`
+      const message = `Cannot write to the audit log ${path}: ${messageOf(error)}. Privileged actions are blocked until the log is writable. Free some space: run p2p nodes free-space NODE, or delete the file "reserve" in that node's state directory`
       throw new StorageError('P2P_STORAGE_FULL', message, {}, { cause: error })
     }
     try {

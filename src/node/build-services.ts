@@ -7,6 +7,7 @@ import { createServiceManager, type ServiceManager, ShimListeners } from '../run
 import { requireService, method, type ServiceDefinition } from '../service/index.ts'
 import {
   createMachineFacts,
+  diskFacts,
   systemClock as clock,
   systemFiles as files,
   systemRandom as random,
@@ -26,6 +27,8 @@ import { createSystemService } from './system/system.ts'
 import { createMetrics, type Metrics } from './telemetry/metrics.ts'
 import { createTasks } from './services/tasks.ts'
 import { requireConfirmed } from '../base/cluster/recovery.ts'
+import { imageBytesOf } from './services/engine.ts'
+import { auditWithReserve, DiskReserve, freeSpaceMethod } from './system/disk-reserve.ts'
 
 /** A complete node, including its services and the deployment and telemetry components. */
 export interface BuiltNode extends ClusterAccess {
@@ -58,6 +61,7 @@ export async function buildServices(
   let permits: DeploymentComponents['permits'] = () => []
   let siteOf: DeploymentComponents['siteOf'] = () => undefined
   let routesOf: DeploymentComponents['routesOf'] = () => undefined
+  const reserve = await stack.start(new DiskReserve({ clock, log, diskFacts }, stateDirectory))
   const uses: ReturnType<typeof createUseTunnels> = await stack.start(
     createUseTunnels({
       clock,
@@ -84,7 +88,7 @@ export async function buildServices(
       membership: gossip,
       peers,
       cache: access.cache,
-      audit,
+      audit: auditWithReserve(audit, reserve),
       stopped: stoppedServices(vault.store),
       visitors: tunnels,
       siteOf: (service) => siteOf(service),
@@ -131,6 +135,7 @@ export async function buildServices(
   siteOf = deployments.siteOf
   const gatewayParts = createGatewayParts(access, { services, tunnels, log, shim }, config)
   const tasks = createTasks({ log, store: vault.store, calls: services }, { identity, stateDirectory })
+  const { engine } = access
   const metrics = createMetrics(
     {
       log,
@@ -142,6 +147,7 @@ export async function buildServices(
       tasks: () => tasks.stats(),
       cluster: () => control.coordinator?.metrics,
       staleParts: options.staleParts,
+      imageBytes: engine && (() => imageBytesOf(engine)),
     },
     { identity, stateDirectory },
   )
@@ -173,7 +179,9 @@ export async function buildServices(
       },
       { nodeId, role: identity.role, softwareVersion: VERSION, statePath: stateDirectory },
     )
-    return { ...system, methods: { ...system.methods, coordinate: coordinateMethod(access.coordination) } }
+    const coordinate = coordinateMethod(access.coordination)
+    const freeSpace = freeSpaceMethod(reserve, deployments.clearBuildCaches)
+    return { ...system, methods: { ...system.methods, coordinate, free_space: freeSpace } }
   }
   const logCollector = (): ServiceDefinition =>
     createLogCollectorService(

@@ -82,6 +82,15 @@ export class NodeBuilds {
     this.#idle?.cancel()
   }
 
+  /** Deletes the caches of all projects. @returns false if that happens later, once the current builds have ended */
+  async clearCaches(): Promise<boolean> {
+    const cleared = this.#turn.run(() => this.#prune(0))
+    if (this.#unfinished.size > 0) return false
+
+    await cleared
+    return true
+  }
+
   /** @throws {DeployError} P2P_DEPLOY_BUSY until its last build has ended */
   async removeCaches(project: string): Promise<void> {
     this.#endBuildsOf(project)
@@ -249,12 +258,12 @@ export class NodeBuilds {
   }
 
   /** The caller has the turn to build. With the turn to pack as well, no directory is in use. */
-  async #prune(): Promise<void> {
+  async #prune(bytesMax?: number): Promise<void> {
     const { clock, log } = this.#needs
     // A node that is stopping does not wait for its engine.
     const engine = this.#pruning && this.#needs.engine
     await this.#packingTurn
-      .run(() => pruneCaches(this.#root, clock.wallMs(), undefined, engine))
+      .run(() => pruneCaches(this.#root, clock.wallMs(), bytesMax, engine))
       .catch((error: unknown) => log.warning('Failed to remove old build caches', { reason: messageOf(error) }))
   }
 

@@ -33,13 +33,14 @@ import { createMachineInstaller } from '../upgrade/machine-installer.ts'
 import { builtInServices } from './built-ins.ts'
 import type { ControlPlaneNeeds } from './coordinator-parts.ts'
 import type { FirewallBlock } from '../../base/services/container-ports.ts'
-import { Trials } from '../../telemetry/coordinator/index.ts'
 import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
 import { isNearlyFull, type LimitUse } from '../../base/cluster/limit-use.ts'
+import { DiskWatch, Trials } from '../../telemetry/coordinator/index.ts'
 
 /** The timeout is short because the worker responds as soon as it has scheduled the renewal. */
 const RENEW_TIMEOUT_MS = 10_000
 const FIREWALL_TIMEOUT_MS = 20_000
+const DISK_SCAN_TIMEOUT_MS = 30_000
 
 /** The components that change the cluster's state. They run only on the leader, and are created again for each term. */
 export interface ControlPlane {
@@ -111,6 +112,15 @@ export async function buildControlPlane(
     pushes.repositories.limitUse(),
     { limit: CLUSTER_LIMITS.vault, used: node.vault.status().stateBytes },
   ]
+  const disks = new DiskWatch({
+    clock,
+    databases: deployments.admin.databases.activity,
+    diskUseOf(nodeId) {
+      const signal = AbortSignal.timeout(DISK_SCAN_TIMEOUT_MS)
+      const context = contextOfNode({ clock, random }, identity, 'system', DISK_SCAN_TIMEOUT_MS, signal)
+      return services.call('metrics_reporter/get_disk_use', {}, context, nodeId)
+    },
+  })
   const timeline = createTimeline(
     {
       ...coordinator,
@@ -139,7 +149,7 @@ export async function buildControlPlane(
       changeRemedy: (service) => trials.remedyFor(service),
       findings: () => [
         ...trials.findings(),
-        ...coordinator.metrics.findings(),
+        ...disks.explain(coordinator.metrics.findings()),
         ...gateways.findings(),
         ...pushes.findings(),
         ...deployments.admin.databases.collations.findings(),

@@ -100,6 +100,7 @@ export interface DeploymentComponents {
   store: ArtifactStore
   describe: OrchestratorArtifacts['describe']
   keepSpares: BundleFolders['keepSpares']
+  clearBuildCaches: NodeBuilds['clearCaches']
   mirror: BundleMirror
   /** Copies a bundle and its layers from other nodes into `store`, without unpacking it. The digest must come from the cluster's state. */
   fetchBundle: (digest: ArtifactDigest, signal: AbortSignal) => Promise<void>
@@ -309,6 +310,7 @@ export async function createDeployments(
     store,
     describe,
     keepSpares: (isNeeded) => folders.keepSpares(isNeeded),
+    clearBuildCaches: () => builds.clearCaches(),
     mirror,
     fetchBundle,
   }

@@ -1,4 +1,4 @@
-import { mkdtemp, rm } from 'node:fs/promises'
+import { mkdtemp, rm, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { toHex } from '../../base/binary/bytes.ts'
@@ -43,6 +43,16 @@ export async function probeEngine(socketPath: string): Promise<{ name: string; p
   const { name, platform } = await client.version()
   const { DockerRootDir: directory = '' } = await client.call<{ DockerRootDir?: string }>('GET', '/info')
   return { name, platform, directory }
+}
+
+/** Returns the size of an engine's images, or 0 if they are not on the file system of the state directory. */
+export async function imageBytesOf({ client, stateDirectory }: ContainerEngine): Promise<number> {
+  const { DockerRootDir: directory } = await client.call<{ DockerRootDir: string }>('GET', '/info')
+  const [ofEngine, ofNode] = await Promise.all([stat(directory), stat(stateDirectory)])
+  if (ofEngine.dev !== ofNode.dev) return 0
+
+  const usage = await client.call<{ LayersSize?: number }>('GET', '/system/df', { query: { type: 'image' } })
+  return usage.LayersSize ?? 0
 }
 
 /** Connects to this machine from a container, as an installation of its own, so that it touches nothing of a running node. @throws {RpcError} */

@@ -7,6 +7,7 @@ import { VERSION } from '../../base/version.ts'
 import {
   createIoCounters,
   createLoopLagMeter,
+  diskFacts,
   folderSizes,
   systemClock as clock,
   systemRandom as random,
@@ -37,6 +38,8 @@ export interface MetricsNeeds {
   /** Returns the metrics of all nodes while this node is a coordinator. */
   cluster: () => ClusterMetrics | undefined
   staleParts: (() => Promise<StalePart[]>) | undefined
+  /** Set if the node has a container engine. */
+  imageBytes: (() => Promise<number>) | undefined
 }
 
 /** The components with which every node measures itself. */
@@ -50,7 +53,7 @@ export interface Metrics {
 }
 
 export function createMetrics(
-  { log, machine, membership, services, certificate, traffic, tasks, cluster, staleParts }: MetricsNeeds,
+  { log, machine, membership, services, certificate, traffic, tasks, cluster, staleParts, imageBytes }: MetricsNeeds,
   { identity: { nodeId, role }, stateDirectory }: { identity: NodeIdentity; stateDirectory: string },
 ): Metrics {
   const sampler = createMachineSampler(
@@ -85,6 +88,8 @@ export function createMetrics(
       needsReboot: previousResult(needsReboot, false),
       own: { report: (from, report) => void cluster()?.report(from, report) },
       folderSizes,
+      diskFacts,
+      imageBytes,
     },
     { nodeId, role, softwareVersion: VERSION, stateDirectory },
   )

@@ -129,6 +129,8 @@ export interface Finding extends Omit<Problem, 'subject' | 'impact' | 'remedy' |
   /** For the certificate of a host: the service behind it. */
   servedBy?: string | undefined
   effects?: readonly Effect[]
+  /** For a machine's problem that describes one project's data: what every project on the machine reads instead. */
+  forOthers?: Pick<Effect, 'detail' | 'remedy'>
   /** All nodes on which the problem occurs, if there may be several. */
   nodes?: readonly string[]
   /** Marks a problem that usually clears within seconds. It is informational until it has lasted longer. */

@@ -16,3 +16,4 @@ export { type ClusterWhyNeeds, createClusterWhy } from '../timeline/why/cluster-
 export { SiteWatch } from '../problems/site-watch.ts'
 export { Trials } from '../problems/trials.ts'
 export { DatabaseWatch } from '../problems/database-watch.ts'
+export { DiskWatch } from '../problems/disk-watch.ts'

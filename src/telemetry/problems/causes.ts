@@ -20,7 +20,10 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
     'health-check',
     'If it still does not respond, restart it: p2p restart {service}. To find out why, read what it logged last: p2p logs {service}',
   ],
-  disk: ['disk', 'Free up space, or enlarge the file system that holds state_directory.'],
+  disk: [
+    'disk',
+    'Free up space, or enlarge the file system that holds state_directory. To see what fills it: p2p why {node}',
+  ],
   certificate: ['certificate', 'Run p2p ca, and search the logs: p2p logs --grep certificate'],
   dependency: ['exit', 'Check the service that it needs with p2p why, and the connection to its node with p2p nodes'],
   lease: ['placement', 'Wait for the lease, or restore the connection to the nodes that are not responding: p2p nodes'],

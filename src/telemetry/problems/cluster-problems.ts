@@ -224,7 +224,7 @@ export class ClusterProblems implements ProblemSource {
 
 /** A problem of a machine affects the services that run there, and those whose data it has. */
 function withMachineEffect(
-  finding: Finding,
+  { forOthers, ...finding }: Finding,
   members: readonly Member[],
   deployed: ReadonlyMap<string, DeployedService>,
 ): Finding {
@@ -233,7 +233,8 @@ function withMachineEffect(
   // The record of a lost node still lists the services that have moved since.
   const running = members.filter((member) => member.record.nodeId === nodeId && isOnline(member)).flatMap(servicesOf)
   const stored = [...deployed].flatMap(([name, { data }]) => (data?.nodeIds?.includes(nodeId) ? name : []))
-  return { ...finding, effects: [{ services: [...new Set([...running, ...stored])] }] }
+  const onAll = { ...forOthers, services: [...new Set([...running, ...stored])] }
+  return { ...finding, effects: [...(finding.effects ?? []), onAll] }
 }
 
 function servicesOf({ record }: Member): string[] {

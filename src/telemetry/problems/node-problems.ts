@@ -201,6 +201,7 @@ function diskProblems({ nodeId, disk, diskPercentPerHour }: MachineProblemFacts)
       title: `The disk of ${nodeId} is ${Math.floor(disk.percent)} % full`,
       brief: `disk is ${Math.floor(disk.percent)} % full`,
       detail: `${(disk.free / 2 ** 30).toFixed(1)} GiB free.${full}`,
+      remedy: 'Free up space, or enlarge the file system that holds state_directory.',
       node_id: nodeId,
     },
   ]

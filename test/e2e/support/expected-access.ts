@@ -438,6 +438,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
   ['list secrets', OPERATORS, ['GET /api/secrets']],
   ['set a secret that a service uses', OPERATORS, ['PUT /api/secrets', 'PUT /api/secrets/{name}']],
   ['retry or drop tasks', OPERATORS, ['system/retry_tasks', 'system/drop_tasks']],
+  ["release a disk's reserve", OPERATORS, ['system/free_space']],
   ['control metrics reporting', OPERATORS, ['metrics_reporter/control_reporter', 'metrics_reporter/set_interval']],
   [
     'handle alerts',

@@ -21,6 +21,8 @@ const NAMES: Record<string, string> = {
   events: 'Events',
   audit: 'Audit log',
   program: 'P2P Core releases',
+  builds: 'Build caches',
+  reserve: 'Reserve for a full disk',
 }
 const SHOWN_MAX = 8
 

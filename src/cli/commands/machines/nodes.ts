@@ -12,6 +12,7 @@ import { plain } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { heldTasksText, readTasks } from '../../../client/session/node-tasks.ts'
 import { checkNodes, checkNodesCommand } from './nodes-check.ts'
+import { freeSpace, freeSpaceCommand } from './nodes-free-space.ts'
 import { registerReboot } from './nodes-reboot.ts'
 
 export type ListFlags = FlagsOf<typeof listNodesCommand>
@@ -25,6 +26,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
   revokeNodeCommand(command).action(wrap(revokeNode))
   removeNodeCommand(command).action(wrap(removeNode))
   registerReboot(command, wrap)
+  freeSpaceCommand(command).action(wrap(freeSpace))
   banNodeCommand(command).action(wrap(banNode))
   unbanNodeCommand(command).action(wrap(unbanNode))
   listBannedCommand(command).action(wrap(listBanned))

@@ -14,12 +14,13 @@ import { type Caller, defineService, method, type ServiceDefinition } from '../.
 import type { QueueStats } from '../../../tasks/index.ts'
 import type { MetricsReport } from '../../contract/dashboard-schemas.ts'
 import { HISTORY_POINT, HISTORY_POINTS_MAX, HISTORY_RANGES, MACHINE_METRICS } from '../../contract/machine-metrics.ts'
-import { DiskMeter, type FolderSizes } from './disk-use.ts'
+import { DISK_USE } from '../../contract/disk-use.ts'
+import { DiskMeter, type DiskMeterNeeds } from './disk-use.ts'
 import { HostMeter } from './host-meter.ts'
 import type { MachineSampler } from './machine-sampler.ts'
 import { ServiceMeter, type ServiceMeterNeeds } from './service-meter.ts'
 
-export interface MetricsReporterNeeds extends ServiceMeterNeeds {
+export interface MetricsReporterNeeds extends ServiceMeterNeeds, DiskMeterNeeds {
   clock: Clock
   random: Random
   log: Logger
@@ -41,7 +42,6 @@ export interface MetricsReporterNeeds extends ServiceMeterNeeds {
   certificate: () => { notBeforeMs: number; notAfterMs: number }
   /** On a coordinator, receives the coordinator's own reports. */
   own?: { report(nodeId: NodeId, report: MetricsReport): void } | undefined
-  folderSizes: FolderSizes
 }
 
 export interface MetricsReporterOptions {
@@ -282,18 +282,7 @@ class PeriodicReporter implements MetricsReporter, Component {
           public: true,
           requiredRole: 'viewer',
           params: z.strictObject({}),
-          result: z.object({
-            parts: z.array(
-              z.object({
-                name: z.string(),
-                bytes: z.number(),
-                service: z.boolean().describe('Whether this entry holds the data of the service with the same name'),
-              }),
-            ),
-            is_whole: z
-              .boolean()
-              .describe('False if there were too many files to scan, so the sizes are underestimates'),
-          }),
+          result: DISK_USE,
           handler: () => this.#disk.use(this.#stop.signal),
         }),
         get_samples: method({

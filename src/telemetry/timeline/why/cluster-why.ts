@@ -25,6 +25,7 @@ export interface WhyDeployments {
   list(): readonly {
     deployment: { service: string; version: string; by: string; isStopped: boolean; requires?: readonly string[] }
     wanted: number
+    data?: DeployedService['data']
     rollout?: { state: string; reason?: string; nodes: readonly { nodeId: string; reason?: string }[] }
     problems: readonly string[]
     strays?: NonNullable<DeployedService['strays']>
@@ -124,7 +125,7 @@ async function serviceAnswer(
     events,
     elsewhere: elsewhere.filter(({ service }) => service !== name),
     problems: problemsOf(listed),
-    databaseProblems: databaseProblemsOf(listed, name),
+    databaseProblems: [...databaseProblemsOf(listed, name), ...fullDisksOf(listed, deployed?.data?.nodeIds)],
     lines: [...own.lines, ...named.lines].sort((a, b) => b.cursor - a.cursor).filter(isFirst),
     ...(deployed && {
       deployment: {
@@ -244,6 +245,10 @@ function databaseProblemsOf({ all, effects }: ProblemList, service: string): Pro
   const affectsService = ({ id }: Problem): boolean =>
     effects?.get(id)?.some(({ services }) => services.includes(service)) ?? false
   return all.filter((problem) => isDatabaseStrain(problem.cause) && affectsService(problem))
+}
+
+function fullDisksOf({ all }: ProblemList, nodeIds: readonly string[] = []): Problem[] {
+  return all.filter(({ id, severity }) => severity === 'error' && nodeIds.some((nodeId) => id === `disk/${nodeId}`))
 }
 
 /** Data without a backup explains no failure. */

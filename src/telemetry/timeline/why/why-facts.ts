@@ -22,7 +22,7 @@ export interface ServiceWhyFacts extends WhyContext {
   name: string
   /** Events for other services and nodes, newest first. The service being diagnosed may depend on those services or nodes. */
   elsewhere?: readonly TimelineEvent[]
-  /** The problems of its databases that hold it up. */
+  /** The problems of its databases that hold it up, and the full disks that have its data. */
   databaseProblems?: readonly Problem[]
   wanted: number
   running: number

@@ -221,7 +221,13 @@ function explain(problem: Problem, facts: ServiceWhyFacts): WhyCause {
   const event = facts.events.find((one) => isFailure(one, facts.name) && one.nodeId === nodeId)
   const instance = { node_id: nodeId, reason: detail }
   const sinceMs = event?.timeMs ?? cause.sinceMs
-  return { code, text: `On ${nodeId}: ${detail}`, instance, sinceMs, ...(code === 'exit' && { remedy }) }
+  return {
+    code,
+    text: `On ${nodeId}: ${detail}`,
+    instance,
+    sinceMs,
+    ...((code === 'exit' || code === 'disk') && { remedy }),
+  }
 }
 
 /** Looks for a cause in the timeline, and then in the logs. */
@@ -257,7 +263,7 @@ function findTrigger(
   facts: ServiceWhyFacts,
   { sinceMs, code, likely = code }: WhyCause,
 ): { event: TimelineEvent; beganMs: number } | undefined {
-  if (isDatabaseStrain(likely)) return undefined
+  if (isDatabaseStrain(likely) || likely === 'disk') return undefined
   // The counts of a route show better than the time alone whether a deploy is to blame.
   if (likely === 'engine-down' || likely === 'trial-failed' || SITE_CAUSES.has(likely)) return undefined
   if (sinceMs === undefined || likely === 'deploy' || likely === 'node-down' || likely === 'service-missing')

@@ -473,6 +473,7 @@ function startReporter(role: NodeRole, calls: Caller) {
       callsByNode: () => callers,
       sandboxFailure: () => ({ isInstalled: true, reason: 'blocked', remedy: 'allow it' }),
       folderSizes: async () => ({ entries: [], isWhole: true }),
+      diskFacts: async () => ({ totalBytes: 0, freeBytes: 0 }),
       ...(role === 'coordinator' && { own: { report: (_nodeId, told) => void own.push(told) } }),
     },
     { nodeId: 'n1', role, softwareVersion: '3.0.0', stateDirectory: '/state' },

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { linkSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -7,6 +7,8 @@ import { folderSizes } from '../../../../../src/platform/index.ts'
 import { DiskMeter } from '../../../../../src/telemetry/metrics/measuring/disk-use.ts'
 import { ManualClock } from '../../../../support/manual-clock.ts'
 import { temporaryDirectory } from '../../../../support/temporary-directory.ts'
+
+const diskFacts = async () => ({ totalBytes: 0, freeBytes: 0 })
 
 test('reports disk usage by directory and service, sharing one scan between callers', async (t) => {
   const state = temporaryDirectory(t, 'p2p-disk-')
@@ -22,7 +24,7 @@ test('reports disk usage by directory and service, sharing one scan between call
 
   const clock = new ManualClock()
   let looks = 0
-  const meter = new DiskMeter({ clock, folderSizes: (...asked) => (looks++, folderSizes(...asked)) }, state)
+  const meter = new DiskMeter({ clock, diskFacts, folderSizes: (...asked) => (looks++, folderSizes(...asked)) }, state)
   const { signal } = new AbortController()
   const [use, same] = await Promise.all([meter.use(signal), meter.use(signal)])
   assert.equal(use, same)
@@ -44,6 +46,36 @@ test('reports disk usage by directory and service, sharing one scan between call
 
 test('reports what it can when there are no services or a directory is unreadable', async () => {
   const nowhere = join(tmpdir(), 'p2p-disk-that-is-not-there')
-  const use = await new DiskMeter({ clock: new ManualClock(), folderSizes }, nowhere).use(new AbortController().signal)
-  assert.deepEqual(use, { parts: [], is_whole: true })
+  const use = await new DiskMeter({ clock: new ManualClock(), diskFacts, folderSizes }, nowhere).use(
+    new AbortController().signal,
+  )
+  assert.deepEqual(use, { parts: [], is_whole: true, contents: [] })
+})
+
+test('tells the kinds of contents apart, counts hard links once, and scans again when the usage changes', async (t) => {
+  const state = temporaryDirectory(t, 'p2p-disk-')
+  const MIB = 2 ** 20
+  const sizes = {
+    'services/db/data/main/base/1': 4,
+    'services/db/data/main/pg_wal/1': 1,
+    'services/db/data-replaced/a': 3,
+    'bundles/a': 2,
+  }
+  for (const [path, mib] of Object.entries(sizes)) {
+    mkdirSync(join(state, path, '..'), { recursive: true })
+    writeFileSync(join(state, path), Buffer.alloc(mib * MIB, 1))
+  }
+  linkSync(join(state, 'bundles/a'), join(state, 'bundles/b'))
+  const disk = { totalBytes: 100 * MIB, freeBytes: 50 * MIB }
+  const needs = { clock: new ManualClock(), folderSizes, diskFacts: async () => disk, imageBytes: async () => 30 * MIB }
+  const meter = new DiskMeter(needs, state)
+  const { signal } = new AbortController()
+
+  const { contents = [] } = await meter.use(signal)
+  const largest = contents.slice(0, 5).map(({ kind, bytes }) => `${kind} ${Math.round(bytes / MIB)}`)
+  assert.deepEqual(largest, ['images 30', 'other 10', 'data 5', 'unused-data 3', 'bundles 2'])
+  assert.equal(Math.round((contents[2]?.wal_bytes ?? 0) / MIB), 1)
+
+  disk.freeBytes = 0
+  assert.equal((await meter.use(signal)).contents?.[0]?.kind, 'other')
 })

@@ -1,0 +1,43 @@
+import type { Command } from '@commander-js/extra-typings'
+import { CliError, codeOf } from '../../../base/errors.ts'
+import { formatBytes } from '../../../base/binary/bytes.ts'
+import type { CliContext } from '../../../client/context.ts'
+import { type FlagsOf, withConnection } from '../../../client/options.ts'
+import { callMethod } from '../../../client/session/call-method.ts'
+import { connect } from '../../../client/session/connect.ts'
+import { plain } from '../../../client/terminal/style.ts'
+
+interface FreedSpace {
+  reserve_bytes: number
+  free_bytes: number
+  is_building: boolean
+}
+
+export const freeSpaceCommand = (command: Command) =>
+  withConnection(
+    command.command('free-space <id>').description("Release a full disk's reserve, and delete its build caches"),
+  )
+
+/** `p2p nodes free-space ID` */
+export async function freeSpace(cli: CliContext, node: string, flags: FlagsOf<typeof freeSpaceCommand>): Promise<void> {
+  const session = await connect(cli, flags)
+  const freed = (await callMethod(session, { method: 'system/free_space', node }).catch((error: unknown) => {
+    if (codeOf(error) !== 'P2P_RPC_METHOD_NOT_FOUND') throw error
+    throw new CliError(
+      'P2P_CLI_USAGE',
+      `${node} runs a release before 3.19, which has no reserve. Delete files on its machine`,
+    )
+  })) as FreedSpace
+
+  const lines = [
+    freed.reserve_bytes > 0
+      ? `Released the reserve of ${formatBytes(freed.reserve_bytes)}`
+      : 'There was no reserve to release',
+    freed.is_building
+      ? 'The build caches will be deleted when the current builds have ended'
+      : 'Deleted the build caches',
+    `${plain(node)} has ${formatBytes(freed.free_bytes)} free. A service that has crashed restarts within a minute`,
+    `Now remove what has filled the disk: p2p why ${plain(node)}`,
+  ]
+  cli.stderr.write(`${lines.join('\n')}\n`)
+}

@@ -21,7 +21,7 @@ function gatewayWith(...hosts: Partial<Host>[]) {
   return { clock, refusalOf, statusOf: (address: string, path?: string) => refusalOf(address, path)?.status ?? 200 }
 }
 
-test('a client over its limit is told when to retry, and its refused requests do not delay that', async () => {
+test('a client over its limit is told when to retry, and its refused requests do not delay that', () => {
   const { clock, refusalOf, statusOf } = gatewayWith({ rateLimit: '2/m' })
   assert.deepEqual(
     [1, 2, 3, 4].map(() => statusOf('192.0.2.1')),
@@ -30,7 +30,7 @@ test('a client over its limit is told when to retry, and its refused requests do
   assert.deepEqual(refusalOf('192.0.2.1')?.headers, { 'retry-after': '30' })
   assert.equal(statusOf('192.0.2.2'), 200)
 
-  await clock.advance(30_000)
+  clock.advance(30_000)
   assert.deepEqual([statusOf('192.0.2.1'), statusOf('192.0.2.1')], [200, 429])
 })
 
@@ -85,6 +85,6 @@ test('a dominant client is found among thousands, unless other gateways outweigh
   assert.equal(found.userAgent, `bot?${'x'.repeat(196)}`)
   assert.equal(await findDominantClient(['edge', 'busy'], ask), undefined)
 
-  await clock.advance(30_000)
+  clock.advance(30_000)
   assert.equal(await findDominantClient(['edge'], ask), undefined)
 })

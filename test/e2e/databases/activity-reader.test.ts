@@ -133,7 +133,8 @@ for (const [version, prefix, part] of SERVERS)
     })
 
     await t.test('the head of a queue is found, and only its own ID ends it', async () => {
-      const [report, migration] = [await open('shop-worker'), await open('shop-web release 1f')]
+      const report = await open('shop-worker')
+      const migration = await open('shop-web release 1f')
       await report.query("BEGIN; SELECT FROM orders WHERE note = 'Zoe'")
       const migrated = migration.query('ALTER TABLE orders ADD paid boolean')
       await untilQueued(1)
@@ -163,7 +164,7 @@ for (const [version, prefix, part] of SERVERS)
     })
 
     await t.test('replication and system processes cannot be ended', async () => {
-      const standby = await connect({ user: 'postgres', ...{ replication: 'true' } })
+      const standby = await connect({ user: 'postgres', replication: 'true' })
       const node = await connect({ user: 'postgres', application_name: 'p2p' })
       const query = `${script('postgres/scripts/activity-view.sql')} SELECT id FROM activity WHERE backend_type IN ('walsender', 'checkpointer') OR application_name = 'p2p'`
       const { rows } = await admin.query<{ id: string }>(query)

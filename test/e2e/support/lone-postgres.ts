@@ -48,7 +48,7 @@ export async function lonePostgres(t: Cleanup, prefix: string) {
     )
   }
 
-  async function connect(options: pg.ClientConfig = {}): Promise<pg.Client> {
+  async function connect(options: pg.ClientConfig & { replication?: string } = {}): Promise<pg.Client> {
     const client = new pg.Client({ host: '127.0.0.1', port, user: 'app', database: 'app', ...options })
     client.on('error', () => {})
     await client.connect()

@@ -11,6 +11,9 @@ lock=/run/p2p-setup.lock
 # These exist while the running node has not picked up a change. A reboot rightly removes them.
 needs_reload=/run/p2p-setup.reload
 needs_restart=/run/p2p-setup.restart
+# apt reads its files in order, so an administrator's own settings override these.
+updates_config=/etc/apt/apt.conf.d/01p2p-core-updates
+restart_config=/etc/needrestart/conf.d/p2p-core-engine.conf
 
 # Reports a value. The prefix tells it apart from whatever the login shell prints.
 fact() {
@@ -83,6 +86,7 @@ inspect() {
   if [ -n "$holder" ]; then fact dpkg_holder "$(cat "/proc/$holder/comm" 2>/dev/null || :) (process $holder)"; fi
   if [ -n "$(ls /var/lib/dpkg/updates 2>/dev/null)" ] && [ -z "$holder" ] && [ ! -e "$unfinished" ]; then fact dpkg_interrupted yes; fi
   fact missing "$(missing_packages)"
+  if is_wanted security-updates; then fact security_updates "$(updates_state)"; fi
   if command -v etcd >/dev/null; then fact etcd yes; fi
   docker_fact
   if [ -n "$backup_parent" ] && [ -d "$backup_parent" ]; then fact backup_parent yes; fi
@@ -173,6 +177,43 @@ prepare() {
   unpack 'the upload is incomplete'
   try_program
   put_in_place
+}
+
+# Prints "on", "disabled" if an administrator has turned them off, "pending" if setup has something to do, or "unavailable".
+updates_state() {
+  if apt-config dump 2>/dev/null | grep -qiE '^APT::Periodic::(Enable|Unattended-Upgrade|Update-Package-Lists) "0";'; then
+    echo disabled
+  elif [ ! -e "$updates_config" ]; then
+    echo pending
+  elif command -v unattended-upgrade >/dev/null; then
+    echo on
+  elif apt-cache policy unattended-upgrades 2>/dev/null | grep -q 'Candidate: [0-9]'; then
+    echo pending
+  else
+    echo unavailable
+  fi
+}
+
+# Existing files stay, because an administrator may have edited them.
+write_updates_config() {
+  [ -e "$restart_config" ] || write_file "$restart_config" '# Written by p2p setup. Restarting the container engine can stop every container.
+$nrconf{override_rc}{qr(^(docker|containerd)\.service$)} = 0;'
+  [ -e "$updates_config" ] || write_file "$updates_config" '// Written by p2p setup, which keeps your changes. Later files override this one.
+APT::Periodic::Update-Package-Lists "1";
+APT::Periodic::Unattended-Upgrade "1";
+// These packages restart their daemons. Upgrade them yourself, after "p2p drain".
+Unattended-Upgrade::Package-Blacklist { "docker[.]io$"; "docker-ce$"; "containerd"; "moby-"; "p2p-core$"; };'
+}
+
+enable_updates() {
+  # The exceptions must be in place before the first update runs.
+  write_updates_config
+  if ! command -v unattended-upgrade >/dev/null && has_package_sources; then
+    wait_for_cloud_init
+    # The node is useful without it, and setup's summary says that it is missing.
+    install_packages unattended-upgrades || :
+  fi
+  fact security_updates "$(updates_state)"
 }
 
 make_backup_directory() {

@@ -24,6 +24,7 @@ import { type ActionWrapper, type FlagsOf, withOutput } from '../../../client/op
 import { show } from '../../../client/terminal/show.ts'
 import { type Format, styler } from '../../../client/terminal/style.ts'
 import type { SystemServiceState } from '../../../machines/client/system-service/service-manager.ts'
+import { checkSecurityUpdates } from '../../../machines/client/doctor/updates-check.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   doctorCommand(command).action(wrap(doctor))
@@ -44,6 +45,7 @@ async function doctor(cli: CliContext, flags: FlagsOf<typeof doctorCommand>): Pr
     ...(service ? [checkService(service.manager, service.state)] : []),
     ...(file === undefined ? [] : await checkConfiguration(cli, file, service?.state, tools)),
     ...checkConfinement(cli.platform, tools),
+    ...(cli.platform === 'linux' && isInUse ? [await checkSecurityUpdates()] : []),
     ...(await checkCompose(cli)),
     ...(await checkLogin(cli)),
   ]

@@ -57,6 +57,7 @@ export class SetupRun {
     const { machines, lead, isNewCluster } = this.#options.plan
     const builds = await this.#builds()
     await finishAll(machines.map((one) => this.#prepare(one, builds.get(one))))
+    await finishAll(machines.map((one) => this.#enableUpdates(one)))
     const { repair } = this.#options
     const successors = machines.filter(({ succession }) => succession)
     await finishAll(
@@ -131,6 +132,12 @@ export class SetupRun {
     const facts = await this.#step(one, 'prepare', { packages: one.packages.join(' '), digest: build?.digest ?? '' })
     one.machine.missingPackages = wordsOf(facts.get('missing') ?? '')
     Object.assign(one.machine, dockerOf(facts))
+  }
+
+  async #enableUpdates(one: MachinePlan): Promise<void> {
+    if (one.machine.securityUpdates !== 'pending') return
+    const facts = await this.#step(one, 'enable_updates', {})
+    one.machine.securityUpdates = facts.get('security_updates')
   }
 
   #start(one: MachinePlan, variables: Readonly<Record<string, string>>): Promise<SetupFacts> {

@@ -58,6 +58,8 @@ export interface Machine {
   dpkgHolder: string | undefined
   isDpkgInterrupted: boolean
   missingPackages: string[]
+  /** As `updates_state` in setup.sh prints it. Undefined with `--without security-updates`. */
+  securityUpdates: string | undefined
   hasEtcd: boolean
   hasDocker: boolean
   /** The major version. */
@@ -125,6 +127,7 @@ export function machineOf(
     dpkgHolder: facts.get('dpkg_holder'),
     isDpkgInterrupted: facts.has('dpkg_interrupted'),
     missingPackages: [...new Set(wordsOf(text('missing')))],
+    securityUpdates: facts.get('security_updates'),
     hasEtcd: facts.has('etcd'),
     ...dockerOf(facts),
     hasBackupParent: facts.has('backup_parent'),

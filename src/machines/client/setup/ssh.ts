@@ -17,6 +17,7 @@ export type SetupStep =
   | 'probe'
   | 'open_firewall'
   | 'prepare'
+  | 'enable_updates'
   | 'start'
   | 'make_mounted_directory'
   | 'replace_recovery_key'

@@ -35,6 +35,8 @@ function softwareChanges({ machine, packages, installsProgram }: MachinePlan): s
   const changes: string[] = []
 
   if (packages.length > 0) changes.push(`install the packages ${packages.join(', ')}`)
+  if (machine.securityUpdates === 'pending')
+    changes.push('turn on automatic security updates, which leave Docker and the node running')
   if (!installsProgram) return changes
 
   const replaced = installedVersion ? `, in place of ${installedVersion}` : ''
@@ -209,6 +211,14 @@ export function summaryText(
         !request.without.includes('docker') && (machine.dockerVersion ?? Infinity) < DOCKER_PROTECTS_LOOPBACK,
       (list) =>
         `Upgrade Docker on ${list} to ${DOCKER_PROTECTS_LOOPBACK} or later, unless you trust the local network: it can reach the ports of containers.`,
+    ),
+    ...those(
+      ({ machine }) => machine.securityUpdates === 'pending' || machine.securityUpdates === 'unavailable',
+      (list) => `For automatic security updates, add the package unattended-upgrades on ${list}, where apt failed to.`,
+    ),
+    ...those(
+      ({ machine }) => machine.securityUpdates === 'disabled',
+      (list) => `Apply security updates on ${list} yourself: APT::Periodic in /etc/apt turns the automatic ones off.`,
     ),
     ...those(
       ({ machine }) => !machine.isClockSynchronised,

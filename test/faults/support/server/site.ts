@@ -151,8 +151,13 @@ export class Site {
   async doctor(): Promise<DoctorFinding[]> {
     const { stdout, stderr } = await this.server.run('p2p doctor -o json')
     assert.notEqual(stdout, '', stderr)
-    return (JSON.parse(stdout) as DoctorFinding[]).filter(
-      ({ result, remedy }) => /warning|problem/.test(result) && !remedy?.startsWith('upgrade to Docker 28'),
-    )
+    const findings = JSON.parse(stdout) as DoctorFinding[]
+
+    // The server's package source lacks this package.
+    const updates = findings.find(({ check }) => check === 'Security updates')
+    assert.equal(updates?.detail, 'off, because unattended-upgrades is not installed')
+    return findings
+      .filter((finding) => finding !== updates)
+      .filter(({ result, remedy }) => /warning|problem/.test(result) && !remedy?.startsWith('upgrade to Docker 28'))
   }
 }

@@ -8,7 +8,7 @@ const root = resolve(import.meta.dirname, '..')
 const FOUNDATION = ['platform', 'config', 'storage', 'cache', 'audit', 'transport', 'pki', 'network', 'rpc']
 /** What the features build on. */
 const CORE = ['service', 'runtime', 'bundles', 'data', 'deploy']
-const FEATURES = ['builds', 'databases', 'buckets', 'backups', 'pushes', 'templates', 'upgrades', 'machines']
+const FEATURES = ['builds', 'databases', 'buckets', 'backups', 'pushes', 'templates', 'updates', 'upgrades', 'machines']
 const IN_NODE = [...FOUNDATION, ...CORE, ...FEATURES, 'gateway', 'tasks', 'telemetry', 'access', 'api']
 const IN_CLIENT = ['config', ...CORE, 'builds', 'databases', 'upgrades', 'api', 'node']
 
@@ -38,6 +38,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   backups: [...CORE, 'builds', 'databases', 'buckets'],
   pushes: [...CORE, 'builds', 'backups'],
   templates: [...CORE, 'builds', 'pushes'],
+  updates: [...CORE, 'builds', 'databases'],
   upgrades: ['config', ...CORE, 'builds'],
   machines: [...CORE, 'databases', 'buckets', 'backups'],
   gateway: ['transport', 'service', 'runtime', 'deploy'],

@@ -8,7 +8,7 @@ import { byTopic, code, described, type Regions, table } from './markdown.ts'
 
 /** OpenAPI's tags are too coarse for a page: one of them has a third of the routes. */
 const TOPICS = {
-  'Projects and operations': / \/api\/(?:projects|operations)/,
+  'Projects and operations': / \/api\/(?:projects|outdated|operations)/,
   'Deployed services and secrets': / \/api\/(?:deployments|secrets)/,
   'Services on a node': / \/(?:services|rpc|api\/dashboard\/control-service)/,
   'Repositories, previews and templates': / \/api\/(?:repos|previews|proposals|templates)/,

@@ -31,6 +31,7 @@ import type { DashboardSource, MachineReading } from '../telemetry/contract/dash
 import type { PortConnector } from '../gateway/index.ts'
 import type { DataKeeping, Drains, Operations, ServiceRoutes } from '../deploy/contract/operation.ts'
 import type { Repositories } from '../pushes/contract/repository.ts'
+import type { Updates } from '../updates/contract/updates.ts'
 import type { Templates } from '../templates/contract/templates.ts'
 import type { Repairs, Restores } from '../backups/contract/restore-operations.ts'
 import type { Proposals } from '../pushes/contract/proposal.ts'
@@ -156,6 +157,7 @@ export interface HttpApiNeeds {
   operations?: Operations & Drains & ServiceRoutes & Restores & Repairs & DataKeeping & VolumeImporting
   repositories?: Repositories
   templates?: Templates
+  updates?: Updates
   artifacts?: ArtifactUploads
   secrets?: Secrets
   /** Whether the cluster itself uses a secret, for example for backups or single sign-on. */

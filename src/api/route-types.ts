@@ -49,6 +49,7 @@ import type * as projects from '../deploy/contract/project-schemas.ts'
 import type * as stored from '../pushes/contract/stored-file.ts'
 import type { PROPOSALS } from '../pushes/contract/proposal.ts'
 import type * as repos from '../pushes/contract/repository.ts'
+import type * as updates from '../updates/contract/updates.ts'
 import type * as templates from '../templates/contract/templates.ts'
 import type * as zones from '../gateway/contract/zones.ts'
 import type * as hostsIn from './hosts/requests.ts'
@@ -269,6 +270,13 @@ export interface RouteSchemas {
     body: typeof deployIn.ROLLBACK_PROJECT_BODY
     response: typeof projects.PROJECT
   }
+  'GET /api/outdated': { query: typeof updates.OUTDATED_QUERY; response: typeof updates.OUTDATED }
+  'POST /api/outdated': { query: typeof updates.OUTDATED_QUERY; response: typeof updates.OUTDATED }
+  'POST /api/projects/{project}/update/plan': {
+    body: typeof updates.UPDATE_REQUEST
+    response: typeof updates.UPDATE_PLAN
+  }
+  'POST /api/projects/{project}/update': { body: typeof updates.UPDATE_REQUEST; response: typeof projects.PROJECT }
   'GET /api/projects/{project}/undo': {
     query: typeof deployIn.ROLLBACK_PROJECT_QUERY
     response: typeof projects.PROJECT_UNDO

@@ -64,6 +64,18 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/deploy/migrate.ts'),
     },
     {
+      name: 'outdated',
+      usage: '[options] [projects...]',
+      summary: 'List images, runtimes and databases with a newer build',
+      load: () => import('./commands/deploy/outdated.ts'),
+    },
+    {
+      name: 'update',
+      usage: '[options] [projects...]',
+      summary: 'Give projects the newer builds, from their running code',
+      load: () => import('./commands/deploy/update.ts'),
+    },
+    {
       name: 'rollback',
       usage: '[options] <service> [generation]',
       summary: 'Roll back a project or service to an earlier version',

@@ -88,6 +88,8 @@ export interface NodeConfig {
   readonly logSpoolBytesMax: number
   /** Number of versions of each service whose bundles a coordinator keeps. */
   readonly serviceVersionsKept: number
+  /** Whether the leader asks registries for newer builds every week. */
+  readonly checksForUpdates: boolean
   /** OpenTelemetry export settings, or undefined if export is off. `endpoint` has no trailing slash. */
   readonly otlp: { readonly endpoint: string; readonly metricsEveryMs: number; readonly traceRatio: number } | undefined
   readonly logLevel: LogLevel

@@ -3,7 +3,7 @@ import { principalLabel } from '../../base/cluster/identity.ts'
 import { DeployError, RpcError } from '../../base/errors.ts'
 import { cutText } from '../../base/text/cut-text.ts'
 import { APPROVERS } from '../../deploy/contract/deployment-schemas.ts'
-import type { ProjectStatus } from '../../deploy/contract/project.ts'
+import type { ProjectRequest, ProjectStatus } from '../../deploy/contract/project.ts'
 import type { ProposalStatus } from '../../pushes/contract/proposal.ts'
 import { APPROVER_TEXTS } from '../../pushes/contract/push-text.ts'
 import type { Approver } from '../../pushes/contract/repository.ts'
@@ -41,7 +41,7 @@ export async function approveProposal(
 ): Promise<ProjectStatus> {
   const proposals = coordinatorPart(needs.proposals, needs.membership, 'manage proposals')
   const projects = coordinatorPart(needs.projects, needs.membership, 'manage proposals')
-  const { requestOf, rollbackOf, planned } = projectRequests(needs)
+  const { requestOf, rollbackOf, updateOf, planned } = projectRequests(needs)
 
   const { rights } = incoming
   const by = principalLabel(rights.caller)
@@ -61,14 +61,12 @@ export async function approveProposal(
 
   // The approver's own rights would also lift what nobody has seen.
   const agent = new Rights(needs, { kind: 'person', name, role: 'viewer', rights: 'agent' })
-  const { request, steps } = await proposals().confirm(
-    proposal,
-    () =>
-      'deploy' in change
-        ? requestOf(project, change.deploy, agent)
-        : rollbackOf(project, { revision: change.rollbackTo }, agent),
-    (each) => planned(each, agent),
-  )
+  const proposedRequest = (): ProjectRequest => {
+    if ('deploy' in change) return requestOf(project, change.deploy, agent)
+    if ('updates' in change) return updateOf(project, change.updates, agent)
+    return rollbackOf(project, { revision: change.rollbackTo }, agent)
+  }
+  const { request, steps } = await proposals().confirm(proposal, proposedRequest, (each) => planned(each, agent))
 
   const reason = cutText([`proposed by ${name}`, request.reason].filter(Boolean).join(': '), REASON_LENGTH_MAX)
   const status = await projects().deploy({ ...request, reason, proposedBy: proposal.by }, steps, by)

@@ -11,6 +11,7 @@ import {
   requireAccepted,
   type RollbackChoice,
   type Projects,
+  type ServiceUpdate,
 } from '../../deploy/contract/project.ts'
 import { limitsOf } from '../../deploy/contract/rights.ts'
 import type { GatewayAdmin } from '../../gateway/contract/gateway-admin.ts'
@@ -25,6 +26,7 @@ import type { HostChangeNeeds } from '../hosts/host-changes.ts'
 import { HIDDEN } from '../rights/hide-names.ts'
 import { expectedProjects, type Rights } from '../rights/rights.ts'
 import { Scope } from '../rights/scope.ts'
+import { NO_HOST_STEPS } from '../../deploy/contract/host-steps.ts'
 
 /** Only the leader has the optional parts. */
 export interface ProjectRequestNeeds extends HostChangeNeeds {
@@ -91,6 +93,7 @@ export function projectRequests(needs: ProjectRequestNeeds) {
     )
     const hostNeeds = hostPlanNeeds({ needs, admin: gatewayAdmin(), rights, scope })
     const plan = await projects().plan(request)
+    if (request.kind === 'update') return { plan, steps: NO_HOST_STEPS, request }
     return { ...(await planHosts(hostNeeds, request, plan)), request }
   }
 
@@ -98,6 +101,10 @@ export function projectRequests(needs: ProjectRequestNeeds) {
     return previews().confine(
       projects().rollbackRequest({ ...choice, ...rightsOf(known(project, rights).name, rights) }),
     )
+  }
+
+  function updateOf(project: string, updates: readonly ServiceUpdate[], rights: Rights): ProjectRequest {
+    return projects().updateRequest({ ...rightsOf(project, rights), updates })
   }
 
   async function shownPlan(request: ProjectRequest, rights: Rights): Promise<ProjectPlan> {
@@ -135,7 +142,7 @@ export function projectRequests(needs: ProjectRequestNeeds) {
     return status
   }
 
-  return { known, rightsOf, requestOf, rollbackOf, planned, shownPlan, deploy }
+  return { known, rightsOf, requestOf, rollbackOf, updateOf, planned, shownPlan, deploy }
 }
 
 function needsApproval({ isAgent, confinement }: ProjectRequest): boolean {

@@ -235,6 +235,10 @@ export const ACCESS = {
   'GET /api/projects/{project}/host-comparison': { ...OPERATORS, scope: 'project' },
   'GET /api/projects/{project}/undo': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] }, // shows the values of variables
   'POST /api/projects/{project}/undo': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] },
+  'GET /api/outdated': { ...VIEWERS, scope: 'handler', tokens: ['agent'] },
+  'POST /api/outdated': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] }, // contacts registries
+  'POST /api/projects/{project}/update/plan': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] },
+  'POST /api/projects/{project}/update': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] },
   'POST /api/projects/{project}/stop': { ...OPERATORS, scope: 'project' },
   'POST /api/projects/{project}/start': { ...OPERATORS, scope: 'project' },
   'POST /api/projects/{project}/restart': { ...OPERATORS, scope: 'project' },

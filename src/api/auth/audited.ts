@@ -8,6 +8,7 @@ const NOT_AUDITED: ReadonlySet<RouteKey> = new Set<RouteKey>([
   'PUT /services/{name}/exec/{run}', // input for a command started by POST
   'POST /api/deployments/{service}/plan',
   'POST /api/projects/{project}/plan',
+  'POST /api/projects/{project}/update/plan',
   'POST /api/projects/{project}/database-form',
   'POST /api/projects/{project}/bucket-form',
   'POST /api/hosts/{host}/plan',

@@ -184,6 +184,10 @@ export const NODE_STATUS = z
     nodes_needing_reboot: z.array(z.string()).optional().register(SCHEMA_DOCS, {
       description: 'Leader only: the nodes on whose machines an installed update needs a reboot',
     }),
+    outdated_services: z
+      .array(z.string())
+      .optional()
+      .register(SCHEMA_DOCS, { description: 'Services whose image or runtime has a newer build' }),
     notices: z.array(PROBLEM).optional().register(SCHEMA_DOCS, {
       description:
         'Coordinator only: security advisories for images, what pushes have left behind, and the problems of previews. They leave the cluster healthy',

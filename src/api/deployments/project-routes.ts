@@ -26,6 +26,7 @@ import { NUMBER_TEXT, ROLLBACK_PROJECT_BODY, ROLLBACK_PROJECT_QUERY } from './re
 import { watchDeployments, WATCHED } from './watch-deployments.ts'
 import { REVISION_BUILDS } from '../../builds/contract/build.ts'
 import { registerUndoRoutes } from './undo-routes.ts'
+import { registerUpdateRoutes } from './update-routes.ts'
 
 const PARAMS = z.object({ project: PROJECT_NAME })
 const tags = ['deployments']
@@ -241,6 +242,7 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
   })
 
   registerUndoRoutes(app, needs)
+  registerUpdateRoutes(app, needs)
 
   for (const [kind, summary] of CONTROLS) {
     app.route({

@@ -72,6 +72,7 @@ export const NODE_FEATURES = {
   stagedRestore: 'preparing a restore while the service runs',
   stopFirstOnWrite: 'stopping a service with a write= grant before its replacement starts',
   twoPasswords: 'changing the password of MySQL or MariaDB without changing the login',
+  updates: 'p2p update',
   urlSecrets: 'percent-encoding a secret with {secret:NAME|url}',
   uses: 'uses',
   volumes: 'shared, read-only or seeded volumes',

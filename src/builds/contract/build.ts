@@ -139,3 +139,6 @@ export const BUILD_PROGRESS = z.object({
 })
 
 export type BuildProgress = z.infer<typeof BUILD_PROGRESS>
+
+/** In the manifest of a program whose build has downloaded Node.js: its version, a space, and the range that the app asks for. */
+export const BUNDLED_NODE = 'P2P_BUNDLED_NODE'

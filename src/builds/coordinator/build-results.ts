@@ -41,7 +41,8 @@ export function withBuilds(
     // The bundle's manifest may have added to the deployment.
     const { generation } = stepsOf(operation, 'deploy').find(({ service }) => service === planned.service) ?? {}
     const actual = state.plan(planned.service)?.deployments.find((each) => each.generation === generation)
-    return actual?.artifact === artifact && !revision.variables ? actual : { ...planned, artifact }
+    const isFromFile = !revision.variables && revision.kind !== 'update'
+    return actual?.artifact === artifact && isFromFile ? actual : { ...planned, artifact }
   }
   return {
     ...revision,

@@ -99,10 +99,10 @@ export function projectBuilds(needs: PlanBuildNeeds): ProjectFeature {
     plan(request) {
       const builds: PlannedBuild[] = []
       return {
-        async prepare({ build, hosts = [] }, own, assumed) {
+        async prepare({ build, hosts = [], isFresh }, own, assumed) {
           if (!build) return {}
           const target = { own, build, assumed, hosts: hosts.map(({ host }) => host) }
-          const planned = await planBuild(needs, request, target, builds)
+          const planned = await planBuild(needs, isFresh ? { ...request, force: true } : request, target, builds)
           const { record, step, refusals, notes } = planned
           builds.push(planned)
           return { artifact: record.artifact, isPending: step !== undefined, refusals, notes }
@@ -237,14 +237,18 @@ function recordedBuilds({ records }: PlanBuildNeeds, project: string): StoredBui
 
 /** Finds a build with the same key whose bundle every online node can read. */
 function findReusableBundle(
-  { artifacts, reconciler }: PlanBuildNeeds,
+  { artifacts, reconciler, state }: PlanBuildNeeds,
   spec: BuildSpec,
   stored: readonly StoredBuild[],
 ): StoredBuild | undefined {
   // A client before 3.13 sends no `reads`, so the key of its build covers all variables.
   const keys = [buildKey(spec, spec.source), buildKey(spec, spec.source, spec.env)]
 
-  return stored.find(({ key, probed, artifact = '' }) => {
+  // A newer build with the same key may be that of an update that was refused or undone.
+  const plan = state.plan(spec.service)
+  const running = stored.filter(({ artifact }) => plan && artifact === deploymentOf(plan).artifact)
+
+  return [...running, ...stored].find(({ key, probed, artifact = '' }) => {
     if (!keys.includes(key)) return false
 
     // The app has to be asked again. The node that has built it then only repeats the packing.

@@ -35,6 +35,8 @@ import type { SourceSettings } from './pack-source.ts'
 import { CACHE_FOLDERS } from './prepare-folder.ts'
 import { workspaceOf } from './source-files.ts'
 import { checkSite } from './check-site.ts'
+import { bundledNode } from './runtimes.ts'
+import { BUNDLED_NODE } from '../contract/build.ts'
 
 /**
  * Detects what a finished build runs, and packs it into a directory that then holds nothing else. A program gets layers. A static site and an
@@ -151,6 +153,8 @@ async function packProgram(
     if (has(folder, from)) cpSync(join(folder, from), join(folder, to), { recursive: true })
   const { exec } = manifest
   if (exec && has(folder, PYTHON_PACKAGES)) exec.env = { PYTHONPATH: `{folder}/${PYTHON_PACKAGES}`, ...exec.env }
+  const node = bundledNode([folder, root])
+  if (exec && node !== undefined) exec.env = { ...exec.env, [BUNDLED_NODE]: node }
   // A workspace may keep the command at its root, which is in the PATH.
   if (exec && !has(folder, exec.command)) exec.command = exec.command.replace(/^\.\/node_modules\/\.bin\//, '')
   const hasRelease = (settings.release ?? manifest.release) !== undefined

@@ -1,7 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { copyFileSync, existsSync, mkdirSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
-import { gtr, satisfies, subset, validRange } from 'semver'
+import { clean, gtr, satisfies, subset, validRange } from 'semver'
 import { RUNTIME_PROGRAMS } from '../../service/index.ts'
 import { pinProblem, type Runtime, runtimePins, RUNTIMES, runtimesOf } from '../detect/runtime-pins.ts'
 import { BUILD_NOTE_PREFIX } from '../../bundles/contract/build.ts'
@@ -42,6 +42,16 @@ export function wantedNode(folders: readonly string[]): { range: string; origin:
       wanted = { range, origin: pin.file }
   }
   return wanted
+}
+
+/** Returns the value of `BUNDLED_NODE`, if {@link provideNode} has added a Node.js to the service. */
+export function bundledNode(folders: readonly [string, string]): string | undefined {
+  const program = join(folders[0], RUNTIME_PROGRAMS, 'node')
+  if (!existsSync(program)) return undefined
+
+  const version = clean(String(spawnSync(program, ['--version']).stdout))
+  const range = wantedNode(folders)?.range
+  return version && range ? `${version} ${range}` : undefined
 }
 
 /** A current npm does not start on a Node.js before 16. Each release here suits the versions before the given one. */

@@ -22,6 +22,7 @@ type ClusterProblems = Pick<
   | 'attention'
   | 'problems'
   | 'notices'
+  | 'outdated_services'
   | 'cluster_status'
   | 'data_without_backup'
   | 'data_beside_backup'
@@ -88,6 +89,7 @@ export async function readApplications(
     cluster_status,
     data_without_backup,
     notices: leader.notices,
+    outdated_services: leader.outdated_services,
     data_beside_backup: leader.data_beside_backup,
     nodes_without_sandbox,
     nodes_needing_reboot: leader.nodes_needing_reboot,

@@ -149,8 +149,8 @@ export const REVISION = z
   .object({
     number: describe(z.int(), 'Starts at 1 for each project'),
     kind: describe(
-      z.enum(['deploy', 'file', 'rollback', 'variables', 'secrets', 'service', 'release']).optional(),
-      '`file`: the stored file changed, but not the code. `service`: one service was changed by hand. `release`: missing release commands ran',
+      z.enum(['deploy', 'file', 'rollback', 'variables', 'secrets', 'service', 'release', 'update']).optional(),
+      '`file`: the stored file changed, but not the code. `service`: one service was changed by hand. `release`: missing release commands ran. `update`: images or runtimes were replaced with newer builds',
     ),
     undoes: describe(z.int().optional(), 'The revision whose change it reverses'),
     has_migrated: describe(z.boolean().optional(), 'Whether it ran a release command that was new to the data'),

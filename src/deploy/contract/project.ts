@@ -25,6 +25,23 @@ type SentRequest = Internal<typeof schemas.PROJECT_REQUEST>
 /** One service of a request. Requests that the coordinator makes itself can set more than a client can. */
 export type RequestedService = Omit<SentRequest['services'][number], 'request'> & {
   request: Omit<DeployRequest, 'service'>
+  /** Builds it again, even if an earlier build had the same source. */
+  isFresh?: boolean
+}
+
+/** Gives one service newer builds of its images or its runtime. */
+export interface ServiceUpdate {
+  service: string
+  /** The bundle that it runs. */
+  from: string
+  /** The bundle with the new image, or the source to build again. */
+  to: string
+  /** What gets newer, for the plan. */
+  changes: readonly { subject: string; current: string; after: string }[]
+}
+
+export interface UpdateChoice extends Pick<ProjectRequest, 'project' | 'rights' | 'isAgent'> {
+  updates: readonly ServiceUpdate[]
 }
 
 /** Asks for the next state of a project. */
@@ -53,6 +70,8 @@ export interface ProjectRequest extends Omit<SentRequest, 'services'> {
   variables?: readonly StoredVariable[]
   /** The new values of secrets that belong to the project rather than to its file. */
   secretValues?: readonly SecretValue[]
+  /** Set for the kind `update`. */
+  updates?: readonly ServiceUpdate[]
   /** Set if the request was made from an earlier revision. */
   rollback?: {
     to: number
@@ -89,8 +108,12 @@ export interface Projects {
   revisions(project: string): RevisionStatus[]
   /** @throws {DeployError} P2P_DEPLOY_NO_EARLIER if there is no such revision */
   builds(project: string, revision: number): RevisionBuild[]
-  /** Returns the source bundles of the latest revision's builds. */
+  /** Returns the source bundles of the builds that run, and then those of the latest revision's builds. */
   sources(project: string): { service: string; source: string }[]
+  /** Returns the source from which a node has built a bundle, if it can be built again. */
+  sourceOf(project: string, bundle: string): string | undefined
+  /** @throws {DeployError} P2P_DEPLOY_STALE_PROPOSAL if one of the services has got another bundle */
+  updateRequest(choice: UpdateChoice): ProjectRequest
   /** Returns the request that deploys an earlier revision. @throws {DeployError} P2P_DEPLOY_NO_EARLIER, P2P_DEPLOY_BUSY */
   rollbackRequest(choice: RollbackChoice): ProjectRequest
   /**
@@ -119,7 +142,12 @@ export interface Projects {
 
 /** Whether a change leaves the project's file as it is, and with it the list of services, hosts and backups. */
 export function keepsFile({ kind }: Pick<ProjectRequest, 'kind'>): boolean {
-  return kind === 'variables' || kind === 'secrets' || kind === 'service' || kind === 'release'
+  return kind === 'variables' || kind === 'secrets' || kind === 'service' || kind === 'release' || kind === 'update'
+}
+
+/** Whether a change is a version of the project, which a rollback returns to or takes back. */
+export function isVersion({ kind }: Pick<ProjectRequest, 'kind'>): boolean {
+  return kind === 'update' || !keepsFile({ kind })
 }
 
 /** @throws {DeployError} if the plan has refusals */

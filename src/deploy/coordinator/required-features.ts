@@ -52,6 +52,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     // The plan only warns, so that a service which already runs on such a node can still be updated.
     stopFirstOnWrite: false,
     twoPasswords: false,
+    updates: false,
     urlSecrets: encodesSecrets(manifest),
     uses: deployment.uses !== undefined,
     // Earlier releases know only a container's folders in its own data directory.

@@ -25,6 +25,7 @@ import { limitProblem, nearlyFullProblem, unlistedServiceProblems } from '../ser
 import { createOrchestration, type Orchestration } from '../services/orchestration.ts'
 import { createRepositories } from '../services/repositories.ts'
 import { createClusterTemplates } from '../services/templates.ts'
+import { createUpdates } from '../services/updates.ts'
 import { createTimeline } from '../telemetry/timeline.ts'
 import { createCertificateReissuer } from '../trust/certificate-reissuer.ts'
 import { createOidcLogin } from '../trust/oidc-login.ts'
@@ -84,6 +85,7 @@ export async function buildControlPlane(
   )
   const pushes = createRepositories({ ...needs, external }, deployments, gateways, options)
   const templates = createClusterTemplates(needs, deployments, gateways.admin, pushes.repositories)
+  const updates = createUpdates({ ...needs, external }, deployments, options)
   const oidc = config.oidc && (await createOidcLogin(config.oidc, log, deployments.secretValue))
   const undoNeeds = {
     ...deployments.admin,
@@ -152,6 +154,7 @@ export async function buildControlPlane(
         ...disks.explain(coordinator.metrics.findings()),
         ...gateways.findings(),
         ...pushes.findings(),
+        ...updates.findings(),
         ...deployments.admin.databases.collations.findings(),
         ...deployments.admin.projects.limits.excesses().map(limitProblem),
         ...limitUses().filter(isNearlyFull).map(nearlyFullProblem),
@@ -187,6 +190,7 @@ export async function buildControlPlane(
       machineInstaller,
       repositories: pushes.repositories,
       templates,
+      updates,
       ...(oidc && { oidc }),
       ...(term.group && { isCoordinator: term.group.has }),
       dashboard: coordinator.metrics,
@@ -221,6 +225,7 @@ export async function buildControlPlane(
       gateways.sites.onRound = (statuses) => trials.review(statuses)
       await stack.start(pushes.repositories)
       await stack.start(templates)
+      await stack.start(updates)
     },
   }
 }

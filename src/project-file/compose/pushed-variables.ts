@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { CliError } from '../../base/errors.ts'
 import type { PushVariables } from '../../pushes/contract/repository.ts'
 import { plain } from '../../client/terminal/style.ts'
-import { LOGIN_SECRET } from '../images/registry-login.ts'
+import { LOGIN_SECRET } from '../../builds/registry/registry-login.ts'
 
 /**
  * Adds the variables' names to the folder's `.env` while Compose reads it, for services with `env_file: .env`. For a name without a value,

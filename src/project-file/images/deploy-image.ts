@@ -16,10 +16,12 @@ import { allDeployments } from '../../client/session/all-services.ts'
 import type { Session } from '../../client/session/connect.ts'
 import { currentDeployment, type PackFlags } from '../service/check-options.ts'
 import { type DeployedImages, findDeployedImage, listDeployedImages } from './deployed-image.ts'
-import { type ObtainedImage, withoutVariant } from './image-request.ts'
+import type { ObtainedImage } from './image-request.ts'
 import { layerSender } from './layer-sender.ts'
 import { buildsOnNode } from './choose-builder.ts'
 import { obtainImage } from './obtain-image.ts'
+import { withoutVariant } from '../../builds/registry/image-reference.ts'
+import { registryImage } from './registry-image.ts'
 
 /** Maximum number of layers in one query, which keeps its URL short. */
 const LAYERS_PER_QUERY = 32
@@ -84,7 +86,8 @@ export async function localImage(
   const pull = flags.pull === true
   const { image: name } = container
   const isOnNode = name === undefined && needs.shared !== undefined && (await buildsOnNode(needs, service))
-  const images = name === undefined ? [] : await deployedImages(needs, service, current)
+  const mayHaveImages = name !== undefined || current?.project !== undefined
+  const images = mayHaveImages ? await deployedImages(needs, service, current) : []
   const deployed = name === undefined || pull ? undefined : findDeployedImage(images ?? [], { service, name, platform })
   const key = JSON.stringify([name ?? [folder, container.build], platform, pull, deployed?.facts.id])
   const obtain = async (): Promise<Pick<LocalImage, 'config' | 'upload'>> => {
@@ -97,7 +100,8 @@ export async function localImage(
       if (diffIds.every((diffId) => layers.has(diffId))) found = layers
       return found !== undefined
     }
-    const request = { container, service, folder, platform, pull, directory, isStored, signal }
+    const bases = images?.filter((each) => each.service === service)
+    const request = { container, service, folder, platform, pull, bases, directory, isStored, signal }
     const image = await obtainImage(cli, { ...request, deployed, remembersLocally: images === undefined })
     const upload = async (): Promise<StoredLayer[]> => {
       const layers = await uploadLayers(needs, image, container.image ?? service, found)
@@ -121,6 +125,20 @@ export async function localImage(
     port: flags.port ?? storedPort,
     isJob: flags.once === true || flags.cron !== undefined || (flags.job && current?.job !== undefined),
   }
+}
+
+/**
+ * Gives the cluster the image that a name now means in its registry. The user's engine is left alone, because the next
+ * deploy would take its copy, even after a dry run or a refused update.
+ */
+export async function pullIntoCluster(
+  needs: Omit<ImageNeeds, 'flags'>,
+  name: string,
+  platform: string,
+): Promise<{ config: string; layers: StoredLayer[] }> {
+  const directory = await mkdtemp(join(needs.temporary, 'image-'))
+  const image = await registryImage(needs.cli, name, { platform, directory, pull: true, signal: needs.signal })
+  return { config: image.config, layers: await uploadLayers(needs, image, name, undefined) }
 }
 
 /** Collects the source of an image that a node will build. Its base images are obtained and uploaded like any other. */
@@ -191,7 +209,7 @@ async function platformOf(
 }
 
 async function uploadLayers(
-  needs: ImageNeeds,
+  needs: Omit<ImageNeeds, 'flags'>,
   image: ObtainedImage,
   name: string,
   found: Map<string, StoredLayer> | undefined,

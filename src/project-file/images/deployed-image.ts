@@ -1,8 +1,8 @@
 import { parseImageConfig } from '../../bundles/index.ts'
 import { unlessMissing } from '../../client/session/unless-missing.ts'
 import type { Session } from '../../client/session/connect.ts'
-import { parseImageReference } from './image-reference.ts'
-import { type DeployedImage, withoutVariant } from './image-request.ts'
+import { parseImageReference, withoutVariant } from '../../builds/registry/image-reference.ts'
+import type { DeployedImage } from './image-request.ts'
 
 export type DeployedImages = readonly { service: string; name: string; config: string }[]
 

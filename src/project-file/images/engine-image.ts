@@ -10,8 +10,8 @@ import { parseImageConfig, SavedArchive, type SavedImage } from '../../bundles/i
 import type { CliContext } from '../../client/context.ts'
 import { buildArguments, isRemoteContext } from './build-arguments.ts'
 import { type EngineCommand, toolFailed } from './engine-command.ts'
-import { imageError } from './image-reference.ts'
-import { type ImageRequest, type ObtainedImage, withoutVariant } from './image-request.ts'
+import { imageError, withoutVariant } from '../../builds/registry/image-reference.ts'
+import type { ImageRequest, ObtainedImage } from './image-request.ts'
 import { KnownImages } from './known-images.ts'
 
 /** How an export shows that the engine lacks a layer. It then leaves out the image's configuration too. */

@@ -17,6 +17,8 @@ export interface ImageRequest {
   pull: boolean
   /** What the name means to the cluster. Absent with `pull`, and for a name that is new. */
   deployed?: DeployedImage | undefined
+  /** For a build on this machine: the base images of the service's running build, if a node made that. */
+  bases?: readonly { name: string; config: string }[] | undefined
   /** Set if the coordinator runs an earlier release, which cannot say what a name means. This machine then remembers that. */
   remembersLocally?: boolean
   /** An empty directory for the image's layers. */
@@ -38,8 +40,4 @@ export interface ObtainedImage {
   ): Promise<string>
   /** Call it when the cluster has all layers. */
   onStored?(): Promise<void>
-}
-
-export function withoutVariant(platform: string): string {
-  return platform.split('/', 2).join('/')
 }

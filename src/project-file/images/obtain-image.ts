@@ -3,9 +3,10 @@ import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
 import { EngineCommand } from './engine-command.ts'
 import { builtImage, exportedImage, findInEngine, isOlderPull, pulledImage } from './engine-image.ts'
-import { imageError, isImageError, namesRegistry } from './image-reference.ts'
+import { imageError, isImageError, namesRegistry } from '../../builds/registry/image-reference.ts'
 import type { DeployedImage, ImageRequest, ObtainedImage } from './image-request.ts'
 import { registryImage } from './registry-image.ts'
+import { parseImageConfig } from '../../bundles/index.ts'
 
 /**
  * Builds an image, or finds it: in the user's engine if that has it for the platform, then in the cluster, and otherwise in its registry.
@@ -14,7 +15,7 @@ import { registryImage } from './registry-image.ts'
  */
 export async function obtainImage(cli: CliContext, request: ImageRequest): Promise<ObtainedImage> {
   const { container, platform, pull, deployed, signal } = request
-  if (container.image === undefined) return builtImage(cli, await EngineCommand.find(cli, signal), request)
+  if (container.image === undefined) return buildHere(cli, request)
   // Without a tag, `save` would export every tag of the repository.
   const name = /[:@][^/]*$/.test(container.image) ? container.image : `${container.image}:latest`
   const engine = await EngineCommand.findIfInstalled(cli, signal)
@@ -60,6 +61,18 @@ export async function obtainImage(cli: CliContext, request: ImageRequest): Promi
     cli.stderr.write(`${plain(error.message.split('. ')[0] ?? '')}. Trying ${engine.name} pull\n`)
     return pulledImage(cli, engine, name, request, error)
   }
+}
+
+/** The engine builds with its own copies of the base images, which must not take back an update in the cluster. */
+async function buildHere(cli: CliContext, request: ImageRequest): Promise<ObtainedImage> {
+  const engine = await EngineCommand.find(cli, request.signal)
+  for (const { name, config } of request.bases ?? []) {
+    if (!(await isOlderPull(engine, name, parseImageConfig(config).created))) continue
+
+    cli.stderr.write(`Pulling the base images, because ${engine.name} has an older ${plain(name)} than the cluster\n`)
+    return builtImage(cli, engine, { ...request, pull: true })
+  }
+  return builtImage(cli, engine, request)
 }
 
 /** Keeps to the image that the cluster has under this name, so that a routine deploy neither upgrades nor downgrades a database. */

@@ -1,46 +1,36 @@
 import { join } from 'node:path'
 import { z } from 'zod'
-import { formatBytes } from '../../base/binary/bytes.ts'
 import { tryParseJson } from '../../base/json/parse-json.ts'
 import { relativeTime } from '../../base/text/relative-time.ts'
-import { BUNDLE_LIMITS, type ImageConfig, parseImageConfig } from '../../bundles/index.ts'
 import type { CliContext } from '../../client/context.ts'
-import { plain } from '../../client/terminal/style.ts'
-import { DIGEST, type ImageReference, parseImageReference, pullFailed } from './image-reference.ts'
-import { type ImageRequest, type ObtainedImage, withoutVariant } from './image-request.ts'
+import { DIGEST, parseImageReference } from '../../builds/registry/image-reference.ts'
+import type { ImageRequest, ObtainedImage } from './image-request.ts'
 import { KnownImages } from './known-images.ts'
-import type { RegistryClient } from './registry-client.ts'
+import type { RegistryClient } from '../../builds/registry/registry-client.ts'
+import { checkedFacts, DESCRIPTOR, lookUpImage } from '../../builds/registry/look-up-image.ts'
 
-/** An index may list other indexes. */
-const INDEX_DEPTH_MAX = 4
-/** The variants that every CPU of an architecture runs, best first. An entry without a variant comes before them. */
-const BASELINE_VARIANTS: Readonly<Record<string, readonly string[]>> = {
-  amd64: ['v1'],
-  arm64: ['v8'],
-  arm: ['v7', 'v6', 'v5'],
-}
-
-const DESCRIPTOR = z.object({ digest: z.string().regex(DIGEST), size: z.int().min(0) })
-const PLATFORM = z.object({ os: z.string(), architecture: z.string(), variant: z.string().nullish() })
-const INDEX = z.object({ manifests: z.array(DESCRIPTOR.extend({ platform: PLATFORM.nullish() })) })
-const MANIFEST = z.object({ config: DESCRIPTOR, layers: z.array(DESCRIPTOR).nullish() })
 /** What a name meant when it was last pulled. */
 const PULLED = z.object({ config: z.string(), layers: z.array(DESCRIPTOR), pulledMs: z.number() })
 
-type IndexEntry = z.infer<typeof INDEX>['manifests'][number]
 type Pulled = z.infer<typeof PULLED>
 
 /**
  * Looks an image up in its registry, and downloads a layer only when it is asked for.
  * @throws {CliError} P2P_CLI_TOOL_FAILED
  */
-export async function registryImage(cli: CliContext, name: string, request: ImageRequest): Promise<ObtainedImage> {
+export async function registryImage(
+  cli: CliContext,
+  name: string,
+  request: Pick<ImageRequest, 'platform' | 'directory' | 'pull' | 'remembersLocally' | 'signal'>,
+): Promise<ObtainedImage> {
   const { platform, directory, signal } = request
   const reference = parseImageReference(name)
   const { host, repository, version } = reference
   let client: Promise<RegistryClient> | undefined
   const connect = (): Promise<RegistryClient> =>
-    (client ??= import('./registry-client.ts').then((loaded) => new loaded.RegistryClient(cli, reference, signal)))
+    (client ??= import('../../builds/registry/registry-client.ts').then(
+      (loaded) => new loaded.RegistryClient(cli, reference, signal),
+    ))
   const known = request.remembersLocally ? new KnownImages(cli.environment) : undefined
   const key = `${host}/${repository} ${version} ${platform}`
   const earlier = request.pull ? undefined : PULLED.safeParse(tryParseJson((await known?.get(key)) ?? '')).data
@@ -49,7 +39,7 @@ export async function registryImage(cli: CliContext, name: string, request: Imag
     const when = relativeTime(earlier.pulledMs, cli.wallMs())
     cli.stderr.write(`Using ${name} as pulled ${when}; --pull checks for a newer image\n`)
   }
-  const pulled = earlier ?? { ...(await lookUp(await connect(), reference, platform)), pulledMs: cli.wallMs() }
+  const pulled = earlier ?? { ...(await lookUpImage(await connect(), reference, platform)), pulledMs: cli.wallMs() }
   const { config, layers } = pulled
   return {
     config,
@@ -62,66 +52,4 @@ export async function registryImage(cli: CliContext, name: string, request: Imag
     },
     onStored: async () => (earlier ? undefined : known?.remember(key, JSON.stringify(pulled))),
   }
-}
-
-async function lookUp(
-  client: RegistryClient,
-  { name, version }: ImageReference,
-  platform: string,
-): Promise<Omit<Pulled, 'pulledMs'>> {
-  let document = tryParseJson(String(await client.manifest(version)))
-  for (let depth = 0; depth < INDEX_DEPTH_MAX; depth++) {
-    const entries = INDEX.safeParse(document).data?.manifests
-    if (!entries) break
-    const entry = entryFor(entries, platform)
-    if (!entry) {
-      // Attestations are listed with the platform unknown/unknown.
-      const offered = entries.flatMap((each) => (each.platform?.os === 'unknown' ? [] : platformOf(each)))
-      throw wrongPlatform(name, offered, platform)
-    }
-    document = tryParseJson(String(await client.manifest(entry.digest)))
-  }
-  const { data: manifest } = MANIFEST.safeParse(document)
-  if (!manifest) throw notAnImage(name)
-  return { config: String(await client.blob(manifest.config)), layers: manifest.layers ?? [] }
-}
-
-function entryFor(entries: readonly IndexEntry[], platform: string): IndexEntry | undefined {
-  const [, architecture = '', variant] = platform.split('/')
-  const base = withoutVariant(platform)
-  const baseline = BASELINE_VARIANTS[architecture] ?? []
-  const compatible = variant === undefined ? baseline : baseline.slice(Math.max(0, baseline.indexOf(variant)))
-  // An entry without a platform may be for any. Its configuration is checked later.
-  return [platform, base, ...compatible.map((each) => `${base}/${each}`), '']
-    .map((wanted) => entries.find((entry) => platformOf(entry) === wanted))
-    .find((entry) => entry !== undefined)
-}
-
-function platformOf({ platform }: IndexEntry): string {
-  return [platform?.os, platform?.architecture, platform?.variant].filter(Boolean).join('/')
-}
-
-function checkedFacts(name: string, { config, layers }: Pulled, platform: string): ImageConfig {
-  let facts: ImageConfig
-  try {
-    facts = parseImageConfig(config)
-  } catch {
-    throw notAnImage(name)
-  }
-  if (facts.diffIds.length !== layers.length) throw notAnImage(name)
-  if (facts.platform !== withoutVariant(platform)) throw wrongPlatform(name, [facts.platform], platform)
-  if (layers.every(({ size }) => size <= BUNDLE_LIMITS.layerBytesMax)) return facts
-  throw pullFailed(name, `it has a layer of more than ${formatBytes(BUNDLE_LIMITS.layerBytesMax)}. Split that layer`)
-}
-
-function wrongPlatform(name: string, offered: readonly string[], platform: string): Error {
-  const platforms = plain([...new Set(offered)].join(', ')) || 'no platform'
-  return pullFailed(
-    name,
-    `it is for ${platforms}, but the nodes need ${platform}. Choose another tag, or build it for ${platform}`,
-  )
-}
-
-function notAnImage(name: string): Error {
-  return pullFailed(name, 'it is not a container image in the OCI or current Docker format. Check the name')
 }

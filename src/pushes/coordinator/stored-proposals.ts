@@ -101,7 +101,7 @@ export class StoredProposals implements Proposals {
       expiresAtMs: atMs + LIFETIME_MS,
       afterRevision,
       source,
-      ...('deploy' in change ? { reason, preview: this.#previewOf(request, by) } : change),
+      ...('rollbackTo' in change ? change : { reason, preview: this.#previewOf(request, by) }),
       plan,
       approval: {
         approver: APPROVERS.findLast((rank) => approved.some(({ approver }) => approver === rank)) ?? 'member',

@@ -57,7 +57,12 @@ export function withdrawnFileRevision(
 
   let origin = running.number
   for (const { number, kind, rollbackTo, basedOn } of revisions) {
-    if (number === origin && kind !== 'file') origin = rollbackTo ?? basedOn ?? origin
+    if (number !== origin || kind === 'file') continue
+
+    // An update keeps the file of the revision before it.
+    const updated =
+      kind === 'update' ? revisions.find((each) => each.number < number && each.state === 'succeeded') : undefined
+    origin = rollbackTo ?? basedOn ?? updated?.number ?? origin
   }
   return origin < revision ? revision : undefined
 }

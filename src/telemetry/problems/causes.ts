@@ -146,6 +146,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   'backup-beside-data': ['data', 'Back up to another machine: p2p backups set {service} --to DESTINATION'],
   'project-limit': ['limit', "Compare the project's use with its limits: p2p projects limit PROJECT"],
   'cluster-limit': ['limit', 'Remove what is no longer used'],
+  'newer-build': ['deploy', 'List the newer builds with p2p outdated'],
   'image-advisory': ['deploy', 'Update the application to a maintained release'],
   repository: ['deploy', 'The repository is checked again every 30 s. For its state: p2p repos'],
   coordinator: ['node', 'To see the state of every coordinator: p2p coordinators'],

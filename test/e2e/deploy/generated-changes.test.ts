@@ -71,6 +71,7 @@ const DRIVERS: Record<ChangeKind, Driver | { onlySimulated: string }> = {
   release: () => ({ args: ['migrate', 'shop'] }),
   push: { onlySimulated: 'it needs a connected repository' },
   proposal: { onlySimulated: 'it is a commit that waits for approval' },
+  update: { onlySimulated: 'it needs a registry' },
   file: { onlySimulated: 'only a project with a repository has a stored file' },
 }
 

@@ -861,6 +861,7 @@ function answersOf(options: StubOptions): Record<string, unknown> {
     '/api/deployments': { deployments: [LEDGER_STATUS, PAYMENTS_STATUS, SHOP_STATUS] },
     '/api/artifacts': { artifacts: ARTIFACTS },
     '/api/projects': { projects: [] },
+    '/api/outdated': { items: [] },
     '/api/proposals': { proposals: [] },
     '/api/repos': { repositories: [] },
     '/api/templates': { templates: [] },

@@ -77,7 +77,7 @@ export const FOR_AGENTS = [
   'GET /services',
   'GET /services/{name}',
   ...[
-    ...'logs logs/events logs/sources events events/follow why/{kind}/{name} alerts default-backups proposals'.split(
+    ...'logs logs/events logs/sources events events/follow why/{kind}/{name} alerts default-backups proposals outdated'.split(
       ' ',
     ),
     ...['history', 'rollout', 'rollout/events'].map((path) => `deployments/{service}/${path}`),
@@ -91,6 +91,9 @@ export const FOR_AGENTS = [
   ].map((path) => `GET /api/${path}`),
   'POST /api/projects/{project}/rollback',
   'POST /api/projects/{project}/undo',
+  'POST /api/outdated',
+  'POST /api/projects/{project}/update/plan',
+  'POST /api/projects/{project}/update',
 ]
 
 /** A method whose handler checks the caller comes with valid parameters, because they are validated first. */
@@ -199,6 +202,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
         'projects/{project}/revisions',
         'projects/{project}/limits',
         'projects/{project}/loss',
+        'outdated',
         'projects/{project}/variables',
         'projects/{project}/revisions/{revision}/builds',
         'operations',
@@ -290,6 +294,9 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       'POST /api/projects/{project}/rollback',
       'GET /api/projects/{project}/undo',
       'POST /api/projects/{project}/undo',
+      'POST /api/outdated',
+      'POST /api/projects/{project}/update/plan',
+      'POST /api/projects/{project}/update',
       'POST /api/operations/{id}/cancel',
       'POST /api/deployments/{service}/hosts',
       'PUT /api/hosts',

@@ -24,6 +24,8 @@ export function requestsFor(key: string, project: string): Request[] {
     'PUT /api/projects/{project}': deploy,
     'POST /api/projects/{project}/plan': deploy,
     'POST /api/projects/{project}/variables': { variables: [{ name: 'ABSENT', value: null }] },
+    'POST /api/projects/{project}/update/plan': { images: [] },
+    'POST /api/projects/{project}/update': { images: [] },
     'PUT /api/secrets': { secrets: [{ name: `${project}/${project}-key`, value: 'changed' }] },
     'PUT /api/secrets/{name}': { value: 'changed' },
     'POST /api/restores': { name: project, into: 'shop' },

@@ -60,6 +60,7 @@ const RULES: Record<ChangeKind, Rule> = {
   service: (_, { value }) => ({ override: value }),
   host: ({ addedHosts }, { value }) => ({ addedHosts: [...addedHosts, `${value}.example`] }),
   restore: (_, { schema }) => ({ schema }),
+  update: () => ({}),
   release: ({ schema, web }) => ({ schema: Math.max(schema, web.code) }),
 }
 

@@ -3,8 +3,8 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import type { CliContext } from '../../../src/client/context.ts'
-import { parseImageReference } from '../../../src/project-file/images/image-reference.ts'
-import { registryLogin } from '../../../src/project-file/images/registry-login.ts'
+import { parseImageReference } from '../../../src/builds/registry/image-reference.ts'
+import { registryLogin } from '../../../src/builds/registry/registry-login.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 test('reads image names as Docker does', () => {

@@ -22,7 +22,7 @@ import { RollBackProjectButton } from './roll-back-project.tsx'
 import { UndoButton } from './undo-revision.tsx'
 
 const TRIAL_POLL_MS = 10_000
-const KIND_TITLES: Partial<Record<string, string>> = { variables: 'Variables', secrets: 'Secrets' }
+const KIND_TITLES: Partial<Record<string, string>> = { variables: 'Variables', secrets: 'Secrets', update: 'Update' }
 
 /** The open project's deploys, newest first. @param isLatestOnly shows one, and opens its log only while it runs */
 export function Deploys({ isLatestOnly = false }: { isLatestOnly?: boolean }) {

@@ -9,6 +9,7 @@ import { Previews } from '../../components/projects/previews.tsx'
 import { ProjectActions } from '../../components/projects/project-actions.tsx'
 import { ProjectLimits } from '../../components/projects/project-limits.tsx'
 import { ProjectLoss } from '../../components/projects/project-loss.tsx'
+import { ProjectUpdates } from '../../components/projects/project-updates.tsx'
 import { ProjectRepository } from '../../components/repositories/project-repository.tsx'
 import { Section } from '../../components/section.tsx'
 import { useOpenProject } from '../../live/use-open-project.ts'
@@ -62,6 +63,7 @@ export function OverviewTab() {
           {!project.preview && project.services.length > 0 && <ProjectLoss project={name} />}
         </Section>
         {!project.preview && project.services.length > 0 && <ProjectLimits project={name} />}
+        {!project.preview && project.services.length > 0 && <ProjectUpdates />}
         <Previews project={project} />
       </div>
     </>

@@ -11,6 +11,7 @@ import { plain } from '../../../client/terminal/style.ts'
 import { NAME, TEXT_WIDTH_MIN } from '../../../client/terminal/table.ts'
 import { type Application, readApplications } from '../../../client/session/applications.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
+import { plural } from '../../../base/text/plural.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   statusCommand(command).action(wrap(status))
@@ -71,6 +72,10 @@ function clusterFacts(cli: CliContext, all: Status): string {
     ...advisoryLines(all),
     ...noticeLines(all),
     ['Applications', applicationsText(all)],
+    [
+      'Updates',
+      all.outdated_services && `newer builds for ${plural(all.outdated_services.length, 'service')}: p2p outdated`,
+    ],
     ['Service data', withoutBackupText(all)],
     ['Service data', besideBackupText(all)],
     ['Sandbox', withoutSandboxText(all)],

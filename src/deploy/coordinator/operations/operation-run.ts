@@ -237,7 +237,8 @@ export class OperationRun {
   /** Returns the next state of a waiting step, or undefined if it has to wait. */
   #turnOf(step: Step, runner: StepRunner<StepAction['action']>): Pick<Step, 'state' | 'message'> | undefined {
     const { steps, isUndoing } = this.#operation
-    if (this.#needs.rules.undo && !isUndoing && this.#hasFailed()) return { state: 'skipped' }
+    const isAtomic = this.#needs.rules.undo !== undefined || this.#operation.isAtomic
+    if (isAtomic && !isUndoing && this.#hasFailed()) return { state: 'skipped' }
     const [after = [], needs = []] = [step.after, step.needs].map((indexes) => indexes?.map((at) => steps[at] as Step))
     const unmet = needs.find(({ state }) => state === 'failed' || state === 'skipped')
     if (unmet) {

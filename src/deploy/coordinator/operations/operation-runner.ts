@@ -53,6 +53,7 @@ export interface NewOperation extends OperationTarget, Pick<StoredOperation, 'ki
   steps: readonly (PlannedStep & Partial<Pick<Step, 'state' | 'message'>>)[]
   /** Set for a forced rollback. */
   skipsPageCheck?: boolean | undefined
+  isAtomic?: StoredOperation['isAtomic']
 }
 
 /** Stores operations, runs them, and resumes those of an earlier leader. See docs/adr/0037-operations.md. */

@@ -115,6 +115,8 @@ export type Step<Name extends StepAction['action'] = StepAction['action']> = (St
 export interface StoredOperation extends Omit<OperationStatus, 'steps' | 'cancelledBy' | 'undoRelease'> {
   steps: readonly Step[]
   cancellation?: OperationCancellation | undefined
+  /** Set for a deploy whose services all return to their previous versions after any failure. */
+  isAtomic?: boolean
   /** The number of recoveries when it began. */
   recovery: number
 }

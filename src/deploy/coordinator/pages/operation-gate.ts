@@ -174,9 +174,9 @@ export class OperationGate {
 
     if (migrations.length > 0) return { state: 'failed', message: `${broken}. ${migrationAdvice(migrations)}` }
 
-    // Variables and secrets are undone after any failure.
+    // Variables, secrets and updates are undone after any failure.
     const sentences = [broken, `That page worked before ${changed.join(', ')} changed`]
-    if (kind === 'deploy' || kind === 'rollback') {
+    if (!operation.isAtomic && (kind === 'deploy' || kind === 'rollback')) {
       if (isReversible(state, operation)) await context.save({ isReversible: true })
       else sentences.push(`To go back: p2p rollback ${subject}`)
     }

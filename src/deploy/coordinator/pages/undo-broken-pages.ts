@@ -15,8 +15,8 @@ export function isReversible(state: Pick<DesiredState, 'plan'>, operation: Store
   })
 }
 
-/** Plans the return to the previous versions, if the last check of the pages has asked for it. */
+/** Plans the return to the previous versions, if the operation or its last check of the pages has asked for it. */
 export function undoBrokenPages(operation: StoredOperation): PlannedStep[] | undefined {
-  const isAsked = stepsOf(operation, 'check-pages').some((step) => step.isReversible)
+  const isAsked = operation.isAtomic || stepsOf(operation, 'check-pages').some((step) => step.isReversible)
   return isAsked ? revertSteps(operation, true) : undefined
 }

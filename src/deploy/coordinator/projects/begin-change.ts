@@ -37,6 +37,7 @@ const OPERATION_KINDS: Readonly<Record<RevisionKind, OperationKind>> = {
   file: 'deploy',
   service: 'deploy',
   release: 'deploy',
+  update: 'deploy',
   rollback: 'rollback',
   variables: 'variables',
   secrets: 'variables',
@@ -64,7 +65,14 @@ export async function beginChange(needs: ChangeNeeds, change: AcceptedChange): P
   if (secretValues) await reconciler.inTurn(() => secrets.setAll(secretValues, by))
 
   const skipsPageCheck = request.rollback && request.force
-  const operation = { ...projectTarget(project), kind: OPERATION_KINDS[kindOf(revision)], by, steps, skipsPageCheck }
+  const operation = {
+    ...projectTarget(project),
+    kind: OPERATION_KINDS[kindOf(revision)],
+    by,
+    steps,
+    skipsPageCheck,
+    ...(request.kind === 'update' && { isAtomic: true }),
+  }
   if (!isIdle)
     return operations.begin({ ...operation, revision: revision.number }, ...records.prepareRevision(project, revision))
 
@@ -95,7 +103,13 @@ function revisionFor(needs: ChangeNeeds, change: AcceptedChange, steps: readonly
     content: keepsFile(request) ? undefined : contentOf(needs, change),
   })
   revision.undo = undoModeOf(request, revision.undo)
+
+  // The services that a change leaves out must still be able to build again.
+  const untouched = (revision.builds ?? []).filter(
+    ({ service }) => !request.services.some((each) => each.service === service),
+  )
   for (const part of planned.parts) Object.assign(revision, part.revision)
+  if (untouched.length > 0) revision.builds = [...new Set([...(revision.builds ?? []), ...untouched])]
   return revision
 }
 

@@ -202,7 +202,7 @@ function withdrawnCode(before: Deployment, after: Deployment, context: Compariso
   if (to !== undefined && from !== undefined && to < from)
     return `Older code replaces ${sourceText(before.source) ?? `that of revision ${from}`}`
 
-  const rollback = versions.find(({ kind }) => kind !== 'file')
+  const rollback = versions.find(({ kind }) => kind !== 'file' && kind !== 'update')
   if (rollback?.rollbackTo === undefined) return undefined
   return `The rollback to revision ${rollback.rollbackTo} ends`
 }

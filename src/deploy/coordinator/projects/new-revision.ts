@@ -1,5 +1,5 @@
 import type { Deployment } from '../../contract/deployment.ts'
-import type { RevisionKind } from '../../contract/project.ts'
+import { isVersion, type RevisionKind } from '../../contract/project.ts'
 import { codeOf } from '../../plan/data-history.ts'
 import { changedVariables } from './compare-states.ts'
 import type { ProjectNeeds } from './project-needs.ts'
@@ -44,7 +44,7 @@ export function newRevision(needs: RevisionNeeds, change: StateChange): Revision
   const running = runningRevision(revisions, plansOf(next.project, needs.state.plans()))?.revision
 
   const revision: Revision = {
-    ...(change.content ?? repeatedContent(running ?? revisions[0], next)),
+    ...(change.content ?? repeatedContent(running ?? revisions[0], change)),
     number: (revisions[0]?.number ?? 0) + 1,
     kind,
     state: 'running',
@@ -62,11 +62,13 @@ export function newRevision(needs: RevisionNeeds, change: StateChange): Revision
 }
 
 /** Repeats the revision that runs, with the bundles that the same code has now. */
-function repeatedContent(base: Revision | undefined, next: ProjectState): RevisionContent {
+function repeatedContent(base: Revision | undefined, { kind, current, next }: StateChange): RevisionContent {
   const { file, source, hosts = [], unlisted = [], replacedData, definitions = [], secrets = {} } = base ?? {}
   const rebuilt = (specified: Deployment): Deployment => {
     const actual = deploymentIn(next, specified.service)
-    if (!actual || codeOf(actual) !== codeOf(specified)) return specified
+    // A newer build of a published image counts as other code, but the file still names it.
+    const compared = kind === 'update' ? deploymentIn(current, specified.service) : actual
+    if (!actual || !compared || codeOf(compared) !== codeOf(specified)) return specified
     return { ...specified, artifact: actual.artifact, code: actual.code }
   }
   // A rollback may return to this revision, so it must not hold versions that have been refused.
@@ -79,7 +81,7 @@ function repeatedContent(base: Revision | undefined, next: ProjectState): Revisi
     unlisted,
     replacedData,
     deployments,
-    basedOn: base?.basedOn ?? base?.number,
+    basedOn: isVersion({ kind }) ? undefined : (base?.basedOn ?? base?.number),
     definitions: definitions.map((each) => ({
       ...each,
       artifact: deploymentIn({ deployments }, each.service)?.artifact ?? each.artifact,

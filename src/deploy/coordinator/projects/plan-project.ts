@@ -22,6 +22,7 @@ import { findEmptyStarts } from './replaced-data.ts'
 import { runningRevision } from './revisions.ts'
 import { needsRollout, rolloutStep } from './rollout-steps.ts'
 import { compareUndoModes } from '../trials/undo-mode.ts'
+import { withUpdateRows } from './update-request.ts'
 
 export interface PlannedProject {
   plan: ProjectPlan
@@ -237,11 +238,12 @@ function comparisonOf(
   current: ProjectState,
   next: ProjectState,
 ): ComparisonRow[] {
-  const rows = compareStates(current, next, {
+  const compared = compareStates(current, next, {
     artifacts: needs.artifacts,
     revisions: needs.records.revisions(request.project),
     lacksCommits: request.lacksCommits,
   })
+  const rows = request.updates ? withUpdateRows(compared, request.updates) : compared
   rows.push(...compareUndoModes(request, needs.records.revisions(request.project)))
 
   for (const { service, changes } of plan.services)

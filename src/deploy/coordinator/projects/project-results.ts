@@ -104,12 +104,21 @@ async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promi
     await withdrawUnusedSecrets(needs, Object.fromEntries(replaced))
   }
   if (operation.state === 'succeeded') return runningText(needs, subject)
+  if (operation.isAtomic) return refusedUpdateText(needs, operation)
   const left = servicesLeft(rollouts)
   const again = kind === 'deploy' ? 'deploy' : 'roll back'
   const problem = left === '' ? firstFailure(steps) : `Not ${kind === 'deploy' ? 'deployed' : 'rolled back'}: ${left}`
   const result = `${runningText(needs, subject)}${undoReleaseText(needs, operation)}`
   if (!cancellation) return `${problem}. Fix the cause and ${again} again to continue. ${result}`
   return [firstFailure(steps.filter(({ isUndo }) => isUndo)), result].filter(Boolean).join('. ')
+}
+
+function refusedUpdateText(needs: RuleNeeds, operation: StoredOperation): string {
+  const { subject, steps } = operation
+  const failure = firstFailure(steps.filter(({ isUndo }) => !isUndo))
+  const undoFailure = firstFailure(steps.filter(({ isUndo }) => isUndo))
+  const sentences = [`${subject} was not updated`, failure, undoFailure, runningText(needs, subject)]
+  return sentences.filter(Boolean).join('. ') + undoReleaseText(needs, operation)
 }
 
 /** Stores the result of an operation in its revision, if it has one. */
@@ -134,7 +143,10 @@ export async function finishRevision(needs: ResultNeeds, operation: StoredOperat
   if (revision.isProvisional) revision.deployments = plansOf(subject, state.plans()).map((plan) => deploymentOf(plan))
   await records.saveRevision(subject, revision)
 
-  if (isShownAsDeploy(operation))
+  if (revision.kind === 'update') {
+    const { definitions } = revision.state === 'succeeded' ? revision : records.get(subject)
+    await records.update(subject, () => ({ deploy, definitions }))
+  } else if (isShownAsDeploy(operation))
     await records.update(subject, ({ definitions }) => ({
       deploy,
       definitions: definitions && withResults(features, operation, { ...planned, definitions }).definitions,

@@ -16,6 +16,7 @@ import {
   type RevisionStatus,
   type RollbackChoice,
   type ServiceDefinitions,
+  type UpdateChoice,
 } from '../../contract/project.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import { isWaitedFor } from '../operations/operation-runner.ts'
@@ -36,7 +37,7 @@ import { missingReleases } from './project-state.ts'
 import { controlSteps, moveStepsFor, removalSteps } from './project-steps.ts'
 import type { Revision } from './project-store.ts'
 import { releaseRequest } from './release-request.ts'
-import { kindOf, isRefusedAddition } from './revisions.ts'
+import { buildOfBundle, kindOf, isRefusedAddition } from './revisions.ts'
 import { rollbackRequest } from './rollback-request.ts'
 import type { RevisionBuild } from '../../../builds/contract/build.ts'
 import type { ProjectLimits } from '../../contract/project-limits.ts'
@@ -47,6 +48,8 @@ import { undoRequest } from './undo-request.ts'
 import type { ProjectTrials } from '../../contract/trial.ts'
 import { projectTrials, trialStatus, trialSummary } from '../trials/revision-trials.ts'
 import type { SiteVisits } from '../pages/site-visits.ts'
+import { repeatableBuild } from './rebuild-request.ts'
+import { updateRequest } from './update-request.ts'
 
 export interface StoredProjectsNeeds extends ChangeNeeds, Pick<StoredOrchestratorNeeds, 'reviewPlan'> {
   log: Logger
@@ -183,7 +186,22 @@ export class StoredProjects implements Projects {
   }
 
   sources(project: string): { service: string; source: string }[] {
-    return (this.#needs.records.revisions(project)[0]?.builds ?? []).map(({ service, source }) => ({ service, source }))
+    const { records, state } = this.#needs
+    const revisions = records.revisions(project)
+    const running = plansOf(project, state.plans()).flatMap(
+      (plan) => buildOfBundle(revisions, deploymentOf(plan).artifact) ?? [],
+    )
+    const others = (revisions[0]?.builds ?? []).filter(({ source }) => !running.some((each) => each.source === source))
+    return [...running, ...others].map(({ service, source }) => ({ service, source }))
+  }
+
+  sourceOf(project: string, bundle: string): string | undefined {
+    return repeatableBuild(this.#needs, project, bundle)?.source
+  }
+
+  updateRequest(choice: UpdateChoice): ProjectRequest {
+    this.#requireSettled(choice)
+    return updateRequest(this.#needs, choice)
   }
 
   rollbackRequest(choice: RollbackChoice): ProjectRequest {
@@ -240,7 +258,7 @@ export class StoredProjects implements Projects {
     if ((request.afterRevision ?? current) !== current)
       throw new DeployError(
         'P2P_DEPLOY_STALE_PROPOSAL',
-        `${project} has just changed. ${request.undoes ? 'Try again' : 'Ask for a new proposal'}`,
+        `${project} has just changed. ${(request.undoes ?? request.updates) ? 'Try again' : 'Ask for a new proposal'}`,
       )
     const replaced = operations.workingOn(target)
     if (replaced) {

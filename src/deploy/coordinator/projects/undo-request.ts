@@ -1,7 +1,7 @@
 import { DeployError } from '../../../base/errors.ts'
 import type { Deployment } from '../../contract/deployment.ts'
 import type { StoredVariable } from '../../contract/project-variables.ts'
-import { keepsFile, type ProjectRequest, type RollbackChoice } from '../../contract/project.ts'
+import { isVersion, type ProjectRequest, type RollbackChoice } from '../../contract/project.ts'
 import type { SecretValue } from '../../contract/secrets.ts'
 import { variablesRequest } from '../variables/change-variables.ts'
 import { storedVariables } from '../variables/stored-variables.ts'
@@ -34,7 +34,7 @@ function reversalOf(needs: ProjectNeeds, caller: Caller, undone: Revision): Proj
   const { project } = caller
   const { number, replaced = {} } = undone
   const kind = kindOf(undone)
-  if (!keepsFile({ kind })) {
+  if (isVersion({ kind })) {
     const previous = needs.records.revisions(project).find((each) => each.number === replaced.revision)
     return rollbackRequest(needs, {
       ...caller,
@@ -58,8 +58,8 @@ function reversalOf(needs: ProjectNeeds, caller: Caller, undone: Revision): Proj
 /** Whether a later revision has changed the same thing again. */
 export function overwrites(later: Revision, earlier: Revision): boolean {
   const kind = kindOf(earlier)
-  const isNewVersion = !keepsFile({ kind: kindOf(later) })
-  if (!keepsFile({ kind })) return isNewVersion
+  const isNewVersion = isVersion({ kind: kindOf(later) })
+  if (isVersion({ kind })) return isNewVersion
   if (kind === 'service') {
     const isSameService = later.changedServices.some((service) => earlier.changedServices.includes(service))
     return isSameService && (isNewVersion || later.kind === 'service')

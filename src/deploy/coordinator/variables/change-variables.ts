@@ -2,7 +2,6 @@ import { DeployError } from '../../../base/errors.ts'
 import { cutText } from '../../../base/text/cut-text.ts'
 import { looksLikeSecret } from '../../../base/text/variables.ts'
 import { BUILD_LACKS, NO_NEW_BUILD } from '../../../builds/contract/build.ts'
-import type { Deployment } from '../../contract/deployment.ts'
 import { NO_HOST_STEPS } from '../../contract/host-steps.ts'
 import type { VariablesChange, VariablesResult } from '../../contract/project-variables.ts'
 import { type ProjectRequest, requireAccepted, type RequestedService } from '../../contract/project.ts'
@@ -14,8 +13,8 @@ import { type PlannedProject, planProject } from '../projects/plan-project.ts'
 import type { ProjectNeeds } from '../projects/project-needs.ts'
 import { plansOf } from '../projects/project-services.ts'
 import { currentState, dataAgeIn } from '../projects/project-state.ts'
-import { buildOfBundle, isRefusedAddition, runningRevision } from '../projects/revisions.ts'
-import { requestFor } from '../projects/rollback-request.ts'
+import { isRefusedAddition, runningRevision } from '../projects/revisions.ts'
+import { rebuildRequest } from '../projects/rebuild-request.ts'
 import { skippedReleaseText } from '../release-command.ts'
 import { requireUpgradedCoordinators } from '../required-features.ts'
 import { namesIn, overrideWarnings } from './inheritance.ts'
@@ -87,7 +86,7 @@ export function variablesRequest(needs: ProjectNeeds, change: Omit<ProjectReques
     const artifact = needs.artifacts.get(deployment.artifact)
     if (!artifact || needs.isDatabase(artifact) || deployment.job?.kind === 'once') continue
     if (isRefusedAddition(needs.records.revisions(project), needs.state.plan(deployment.service))) continue
-    services.push(withBuild(needs, project, deployment) ?? { service: deployment.service, request: {} })
+    services.push(rebuildRequest(needs, project, deployment) ?? { service: deployment.service, request: {} })
   }
 
   // Whatever a preview has was checked against its limits, which differ from the caller's.
@@ -149,17 +148,6 @@ function requireUnshared(
     const message = `${deployment.service} uses the secret ${used.name}. Leave that variable out, or replace it with p2p secrets set ${used.name}. Nothing was changed`
     throw new DeployError('P2P_DEPLOY_REFUSED', message, { project })
   }
-}
-
-/** Asks for a service's build again. The plan reuses its result unless it reads what has changed. */
-function withBuild(
-  { records, artifacts }: ProjectNeeds,
-  project: string,
-  current: Deployment,
-): RequestedService | undefined {
-  const { source = '', settings: build } = buildOfBundle(records.revisions(project), current.artifact) ?? {}
-  if (!build || !artifacts.get(source)) return undefined
-  return { service: current.service, build, request: { ...requestFor(current), artifact: source } }
 }
 
 function reasonOf({ variables, changed }: EditedVariables): string {

@@ -1,4 +1,4 @@
-/* Finds out whether a change by hand has replaced a push. A change of variables or of the stored file keeps the code. */
+/* Finds out whether a change by hand has replaced a push. Variables, updates and the stored file keep the code. */
 import type { Operations } from '../../../deploy/contract/operation.ts'
 import type { Projects, RevisionStatus } from '../../../deploy/contract/project.ts'
 import type { Push } from '../../plan/pushes.ts'
@@ -18,7 +18,7 @@ export function revisionAfter(
     .revisions(project)
     .find(
       ({ state, atMs, basedOn, kind }) =>
-        state === 'succeeded' && atMs > sinceMs && basedOn === undefined && kind !== 'file',
+        state === 'succeeded' && atMs > sinceMs && basedOn === undefined && kind !== 'file' && kind !== 'update',
     )
 }
 

@@ -80,6 +80,7 @@ function startCoordinator(): Promise<StubNode> {
       render: async () => ({ files: [{ path: 'p2p.yaml', text: '' }], secrets: {}, passwords: [] }),
       create: async () => ({ passwords: {}, reused: [] }),
     },
+    updates: { list: async () => [], check: async () => {}, prepare: async () => ({ updates: [], items: [] }) },
     nodeCheck: { run: async () => [], ofProject: async () => undefined },
     operations: stubOperations(new StubDeployments()),
     serviceBackups: stubBackups,
@@ -537,6 +538,17 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'POST /api/projects/{project}/move': () => ({
     path: '/api/projects/shop/move',
     init: jsonBody({ to: 'worker-1' }),
+    status: 202,
+  }),
+  'GET /api/outdated': () => ({ path: '/api/outdated' }),
+  'POST /api/outdated': () => ({ path: '/api/outdated', init: { method: 'POST' } }),
+  'POST /api/projects/{project}/update/plan': () => ({
+    path: '/api/projects/shop/update/plan',
+    init: jsonBody({ images: [] }),
+  }),
+  'POST /api/projects/{project}/update': () => ({
+    path: '/api/projects/shop/update',
+    init: jsonBody({ images: [] }),
     status: 202,
   }),
   'GET /api/proposals': () => ({ path: '/api/proposals' }),

@@ -93,6 +93,15 @@ class History {
       const request = this.shop.leader.projects.releaseRequest({ ...CALLER, isForAll: false })
       return { ...(await this.shop.plan(request)), change: {} }
     },
+    update: async (value) => {
+      const { leader, cluster } = this.shop
+      const { service, artifact: from } = leader.orchestrator.get('shop-worker').deployment
+      const to = `${value}-image`
+      cluster.uploaded.set(to, cluster.uploaded.get(from)!)
+
+      const request = leader.projects.updateRequest({ ...CALLER, updates: [{ service, from, to, changes: [] }] })
+      return { ...(await this.shop.plan(request)), change: { version: this.#running() } }
+    },
     variables: async (value) => {
       const edit = { ...CALLER, variables: [{ name: 'VARIABLE', value }], authorise: () => {} }
       const send = (dryRun: boolean) => this.shop.leader.projects.variables.change({ ...edit, dryRun }, 'ada')

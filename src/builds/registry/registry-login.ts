@@ -4,9 +4,9 @@ import { z } from 'zod'
 import { tryParseJson } from '../../base/json/parse-json.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
 import { tryChild } from '../../platform/os/index.ts'
-import type { CliContext } from '../../client/context.ts'
-import { plain } from '../../client/terminal/style.ts'
+import { plain } from '../../base/text/plain.ts'
 import { DOCKER_HUB } from './image-reference.ts'
+import type { RegistryContext } from './registry-context.ts'
 
 /** The key under which Docker stores the login for Docker Hub. */
 const DOCKER_HUB_KEY = 'https://index.docker.io/v1/'
@@ -28,13 +28,13 @@ export type RegistryLogin = { basic: string } | { identityToken: string }
 export const LOGIN_SECRET = 'DOCKER_AUTH_CONFIG'
 
 /** Returns the command that stores a login. */
-export function loginCommand(cli: CliContext, host: string): string {
-  if (cli.pushVariables) return `p2p secrets set ${loginSource(cli)} < config.json`
+export function loginCommand(context: RegistryContext, host: string): string {
+  if (context.pushVariables) return `p2p secrets set ${loginSource(context)} < config.json`
   return `docker login${host === DOCKER_HUB ? '' : ` ${host}`}`
 }
 
 /** Returns the file or the secret that has the logins. */
-export function loginSource({ pushVariables, environment, homeDirectory, workingDirectory }: CliContext): string {
+export function loginSource({ pushVariables, environment, homeDirectory, workingDirectory }: RegistryContext): string {
   if (pushVariables) return `${pushVariables.prefix}/${LOGIN_SECRET}`
   return resolve(workingDirectory, environment['DOCKER_CONFIG'] || join(homeDirectory, '.docker'), 'config.json')
 }
@@ -44,15 +44,15 @@ export function loginSource({ pushVariables, environment, homeDirectory, working
  * the file often outlives the Docker Desktop whose helper it names.
  */
 export async function registryLogin(
-  cli: CliContext,
+  context: RegistryContext,
   host: string,
   signal: AbortSignal,
 ): Promise<RegistryLogin | undefined> {
-  const file = loginSource(cli)
+  const file = loginSource(context)
   const warn = (problem: string): undefined =>
-    void cli.stderr.write(`Warning: cannot look up your login for ${host}: ${plain(problem)}\n`)
-  const text = cli.pushVariables
-    ? cli.pushVariables.values[LOGIN_SECRET]
+    void context.stderr.write(`Warning: cannot look up your login for ${host}: ${plain(problem)}\n`)
+  const text = context.pushVariables
+    ? context.pushVariables.values[LOGIN_SECRET]
     : await readFile(file, 'utf8').catch((error: unknown) =>
         systemCode(error) === 'ENOENT' ? undefined : warn(`${file} cannot be read (${systemCode(error)})`),
       )
@@ -64,7 +64,7 @@ export async function registryLogin(
     Object.entries(entries ?? {}).find(([key]) => hostOf(key) === host)?.[1]
   const helper = entryIn(config.credHelpers) ?? config.credsStore
   const server = host === DOCKER_HUB ? DOCKER_HUB_KEY : host
-  const stored = helper ? await askHelper(cli, `docker-credential-${helper}`, server, signal) : undefined
+  const stored = helper ? await askHelper(context, `docker-credential-${helper}`, server, signal) : undefined
   signal.throwIfAborted()
   if (typeof stored === 'string') warn(stored)
   else if (stored) return stored
@@ -86,7 +86,7 @@ function basicLogin(username: string, password: string): RegistryLogin {
 
 /** @returns the login, undefined if the helper has none, or why it failed. Its output is never quoted, because it may hold the secret */
 async function askHelper(
-  { environment: env }: CliContext,
+  { environment: env }: RegistryContext,
   command: string,
   server: string,
   signal: AbortSignal,

@@ -9,10 +9,10 @@ import { tryParseJson } from '../../base/json/parse-json.ts'
 import { retryAfterMsOf } from '../../base/net/retry-after.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
 import { VERSION } from '../../base/version.ts'
-import type { CliContext } from '../../client/context.ts'
-import { plain } from '../../client/terminal/style.ts'
+import { plain } from '../../base/text/plain.ts'
 import { DIGEST, DOCKER_HUB, type ImageReference, pullFailed } from './image-reference.ts'
 import { loginCommand, loginSource, type RegistryLogin, registryLogin } from './registry-login.ts'
+import type { RegistryContext } from './registry-context.ts'
 
 export const DOCKER_HUB_API = 'registry-1.docker.io'
 const MANIFEST_TYPES = [
@@ -63,12 +63,13 @@ class TransientError extends Error {
  * {@link pullFailed}, and never contain a URL's query, which may be a credential.
  */
 export class RegistryClient {
-  readonly #cli: CliContext
+  readonly #context: RegistryContext
   readonly #reference: ImageReference
   readonly #signal: AbortSignal
   /** As in Docker, a registry on loopback needs no TLS. */
   readonly #isLocal: boolean
   readonly #agents: { local: Dispatcher; remote: Dispatcher }
+  readonly #hasProxy: boolean
   #origin: string
   #hasResponded = false
   #login: Promise<RegistryLogin | undefined> | undefined
@@ -77,19 +78,21 @@ export class RegistryClient {
   readonly #anonymous = new Map<string, string>()
 
   /** Idle connections do not keep the process alive, and expire by themselves. */
-  constructor(cli: CliContext, reference: ImageReference, signal: AbortSignal) {
-    this.#cli = cli
+  constructor(context: RegistryContext, reference: ImageReference, signal: AbortSignal) {
+    this.#context = context
     this.#reference = reference
     this.#signal = signal
     const url = new URL(`https://${reference.host === DOCKER_HUB ? DOCKER_HUB_API : reference.host}`)
     this.#origin = url.origin
     this.#isLocal = isLoopback(url.hostname)
-    const variable = (name: string): string => cli.environment[name] || cli.environment[name.toUpperCase()] || ''
+    const variable = (name: string): string =>
+      context.environment[name] || context.environment[name.toUpperCase()] || ''
     const proxy = variable('https_proxy').replace(/^(?!\w+:\/\/)(?=.)/, 'http://')
     if (proxy && !this.#isLocal && !/^https?:$/.test(URL.parse(proxy)?.protocol ?? ''))
       throw this.#failure('HTTPS_PROXY is not an HTTP or HTTPS URL. Correct it')
     const local = new Agent({ connect: { rejectUnauthorized: false } })
     const proxies = { httpProxy: '', httpsProxy: URL.canParse(proxy) ? proxy : '', noProxy: variable('no_proxy') }
+    this.#hasProxy = proxies.httpsProxy !== ''
     this.#agents = { local, remote: new EnvHttpProxyAgent(proxies) }
   }
 
@@ -154,8 +157,8 @@ export class RegistryClient {
         const { message, fix, delayMs = RETRY_MS_FIRST * 2 ** (count - 1) } = error
         if (!this.#hasResponded || count === ATTEMPTS_MAX || delayMs > RETRY_MS_MAX)
           throw this.#failure(`${message}. ${fix}`)
-        this.#cli.stderr.write(`${plain(message)}; retrying in ${Math.ceil(delayMs / 1_000)} s\n`)
-        await this.#cli.pause(delayMs, signal)
+        this.#context.stderr.write(`${plain(message)}; retrying in ${Math.ceil(delayMs / 1_000)} s\n`)
+        await this.#context.pause(delayMs, signal)
       }
     }
   }
@@ -196,7 +199,7 @@ export class RegistryClient {
 
   /** Answers a challenge (Docker's "Token Authentication Specification"). @returns the `Authorization` header */
   async #authorize(challenge: Challenge | undefined): Promise<string | undefined> {
-    const login = await (this.#login ??= registryLogin(this.#cli, this.#reference.host, this.#signal))
+    const login = await (this.#login ??= registryLogin(this.#context, this.#reference.host, this.#signal))
     if (!challenge) return basicOf(login)
     return this.#token(challenge, `repository:${this.#reference.repository}:pull`, login, 'token')
   }
@@ -233,10 +236,11 @@ export class RegistryClient {
       const token = this.#anonymous.get(url.origin)
       const { headers, ...rest } =
         url.origin === first.origin ? sent : { headers: { ...anonymous, ...(token && { authorization: token }) } }
+      const dispatcher = await this.#dispatcherFor(url)
       const response = await request(url, {
         ...rest,
         headers: { 'user-agent': `p2p-core/${VERSION}`, ...headers },
-        dispatcher: isLoopback(url.hostname) ? this.#agents.local : this.#agents.remote,
+        dispatcher,
         headersTimeout: IDLE_MS_MAX,
         bodyTimeout: IDLE_MS_MAX,
         signal,
@@ -257,6 +261,12 @@ export class RegistryClient {
     throw this.#failure(`${first.host} keeps redirecting. Ask the registry's operator`)
   }
 
+  async #dispatcherFor({ hostname }: URL): Promise<Dispatcher> {
+    const lookup = await this.#context.external?.lookupFor(hostname)
+    if (lookup && !this.#hasProxy) return new Agent({ connect: { lookup } })
+    return isLoopback(hostname) ? this.#agents.local : this.#agents.remote
+  }
+
   /** Checks a URL that the registry has sent. Only a registry on this machine may name this machine. */
   #checked(url: URL | null): URL {
     const isAllowed =
@@ -272,9 +282,9 @@ export class RegistryClient {
     const { name, host, repository, version } = this.#reference
     const body = await this.#document(response).catch(() => '')
     const [error] = ERRORS.safeParse(tryParseJson(String(body))).data?.errors ?? []
-    const signIn = `"${loginCommand(this.#cli, host)}"`
+    const signIn = `"${loginCommand(this.#context, host)}"`
     if (status === 429 || status === 408 || status >= 500) {
-      const delayMs = retryAfterMsOf(headers, this.#cli.wallMs())
+      const delayMs = retryAfterMsOf(headers, this.#context.wallMs())
       if (status !== 429) return new TransientError(`${url.host} has failed (${status})`, 'Try again later', delayMs)
       const fix = `Try again later${(await this.#login) ? '' : `, or run ${signIn} for a higher limit`}`
       return new TransientError(`${host} is limiting your requests`, fix, delayMs)
@@ -288,7 +298,7 @@ export class RegistryClient {
     if (isRegistry && (status === 401 || status === 403 || (status === 400 && path === 'token'))) {
       // Most registries do not reveal whether a repository exists.
       const problem = !(await this.#login)
-        ? `it does not exist, or needs a login. Check the name. If the image is private, run ${signIn}, or add the login to ${loginSource(this.#cli)}`
+        ? `it does not exist, or needs a login. Check the name. If the image is private, run ${signIn}, or add the login to ${loginSource(this.#context)}`
         : path === 'token' && status !== 403
           ? `${host} has rejected your login. Run ${signIn} again`
           : `it does not exist, or your login may not read it. Check the name, or run ${signIn} again`

@@ -53,3 +53,7 @@ export function imageError(message: string, details: object = {}): CliError {
 export function isImageError(error: unknown): error is CliError {
   return error instanceof CliError && error.details['key'] === 'image'
 }
+
+export function withoutVariant(platform: string): string {
+  return platform.split('/', 2).join('/')
+}

@@ -1,0 +1,119 @@
+import { z } from 'zod'
+import { projectRequests } from '../../access/projects/project-requests.ts'
+import type { Rights } from '../../access/rights/rights.ts'
+import type { Scope } from '../../access/rights/scope.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
+import { toCamelCase, toSnakeCase } from '../../base/json/field-names.ts'
+import { PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
+import { PROJECT } from '../../deploy/contract/project-schemas.ts'
+import {
+  OUTDATED,
+  OUTDATED_QUERY,
+  UPDATE_PLAN,
+  UPDATE_REQUEST,
+  type Updates,
+  type UpdateScope,
+} from '../../updates/contract/updates.ts'
+import type { RouteNeeds } from '../http-needs.ts'
+import type { App } from '../server/fastify-app.ts'
+import { responses } from '../server/response-schemas.ts'
+
+const LISTING = { tags: ['deployments'], querystring: OUTDATED_QUERY, response: responses({ 200: OUTDATED }) }
+const UPDATING = { tags: ['deployments'], params: z.object({ project: PROJECT_NAME }), body: UPDATE_REQUEST }
+
+/** Routes that list and install newer builds of images and runtimes. Coordinator only. */
+export function registerUpdateRoutes(app: App, needs: RouteNeeds): void {
+  const cluster = coordinatorPart(needs.updates, needs.membership, 'manage projects')
+  const { known, rightsOf, updateOf, shownPlan, deploy } = projectRequests(needs)
+
+  function scopeOf(
+    { project, nodes }: z.infer<typeof OUTDATED_QUERY>,
+    rights: Rights,
+    { hasService, limits }: Scope,
+  ): UpdateScope {
+    if (project !== undefined) known(project, rights)
+    return { project, hasService, hasNodes: nodes === 'true' && !limits }
+  }
+
+  function prepare(
+    project: string,
+    body: z.infer<typeof UPDATE_REQUEST>,
+    rights: Rights,
+  ): ReturnType<Updates['prepare']> {
+    // Preparing stores bundles, so the caller's rights are checked first.
+    rightsOf(known(project, rights).name, rights)
+    return cluster().prepare(project, toCamelCase(body).images)
+  }
+
+  app.route({
+    method: 'GET',
+    url: '/api/outdated',
+    schema: {
+      ...LISTING,
+      operationId: 'listOutdated',
+      summary: 'List images and runtimes, and whether they had a newer build at the last check',
+    },
+    handler: async ({ query, rights }) =>
+      toSnakeCase({ items: await cluster().list(scopeOf(query, rights, rights.visible())) }),
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/outdated',
+    schema: {
+      ...LISTING,
+      operationId: 'checkOutdated',
+      summary: 'Check for newer builds',
+      description: 'It checks and lists only the services that the caller may change.',
+    },
+    handler: async ({ query, rights }) => {
+      const own = rights.own()
+      const scope = scopeOf(query, rights, own)
+      if (query.project !== undefined) rightsOf(query.project, rights)
+
+      await cluster().check(scope, !own.limits)
+      return toSnakeCase({ items: await cluster().list(scope) })
+    },
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/projects/:project/update/plan',
+    schema: {
+      ...UPDATING,
+      operationId: 'planUpdate',
+      summary: "Preview an update of a project's images and runtimes",
+      response: responses({ 200: UPDATE_PLAN }),
+    },
+    handler: async ({ params: { project }, body, rights }) => {
+      const { updates, items } = await prepare(project, body, rights)
+      const plan = updates.length > 0 ? await shownPlan(updateOf(project, updates, rights), rights) : undefined
+      return toSnakeCase({ plan, items })
+    },
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/projects/:project/update',
+    schema: {
+      ...UPDATING,
+      operationId: 'updateProject',
+      summary: "Update a project's images and runtimes, and keep its code",
+      description: 'If one service fails, the whole update is undone.',
+      response: responses({ 202: PROJECT }),
+    },
+    handler: async (incoming, reply) => {
+      const {
+        params: { project },
+        body,
+        rights,
+      } = incoming
+      const { updates } = await prepare(project, body, rights)
+      if (updates.length === 0)
+        return reply.code(202).send(toSnakeCase({ ...known(project, rights), operation: undefined }))
+
+      const status = await deploy({ updates }, updateOf(project, updates, rights), incoming)
+      return reply.code(202).send(toSnakeCase(status))
+    },
+  })
+}

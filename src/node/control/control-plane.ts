@@ -149,6 +149,7 @@ export async function buildControlPlane(
         return ((await services.call('system/check_firewall', {}, context, nodeId)) as { block?: FirewallBlock }).block
       },
       changeRemedy: (service) => trials.remedyFor(service),
+      onForeignLock: (clients) => trials.excuse(clients),
       findings: () => [
         ...trials.findings(),
         ...disks.explain(coordinator.metrics.findings()),

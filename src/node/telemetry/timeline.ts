@@ -44,6 +44,7 @@ export interface ClusterTimelineNeeds extends CoordinatorParts, Pick<AlertsNeeds
   /** Returns the problems that other components have found. */
   findings: () => Finding[]
   changeRemedy: (service: string) => string | undefined
+  onForeignLock: (clients: readonly string[]) => void
   backups: ScheduledBackups | undefined
   isRevoked: (nodeId: NodeId) => boolean
   /** Checks each step of a client's route to a host. Resolves to undefined for an unknown host. */
@@ -76,6 +77,7 @@ export function createTimeline(
     metrics,
     findings,
     changeRemedy,
+    onForeignLock,
     isRevoked,
     checkHost,
     checkFirewall,
@@ -93,7 +95,7 @@ export function createTimeline(
     alerts: AlertTargets & { heartbeat: string | undefined; webhookSecret?: string }
   },
 ): ClusterTimeline {
-  const databases = new DatabaseWatch({ clock, activity, visits: () => metrics.visits() })
+  const databases = new DatabaseWatch({ clock, activity, onForeignLock, visits: () => metrics.visits() })
   const problems = new ClusterProblems({
     databases,
     clock,

@@ -19,6 +19,8 @@ const STALE_MS = 30_000
 /** A busy server always has shorter waits. */
 const QUEUE_MS_MIN = 500
 const SURVEY_EVERY_MS = 1_000
+/** A new leader is often in the middle of a failover, which reading every database would delay. */
+const FIRST_READING_MS = 15_000
 const READINGS_AT_ONCE_MAX = 8
 
 /** The problems of an app that its database can cause. */
@@ -39,6 +41,8 @@ interface DatabaseWatchNeeds {
   activity: Pick<DatabaseActivities, 'read'>
   /** For each service that has a host, whether it has had requests in the last few minutes. */
   visits(): ReadonlyMap<string, boolean>
+  /** Called while these services wait for a lock whose holder is not known to be one of the project's services. */
+  onForeignLock(clients: readonly string[]): void
 }
 
 interface Watched {
@@ -58,11 +62,13 @@ interface Watched {
 export class DatabaseWatch {
   readonly #needs: DatabaseWatchNeeds
   readonly #readings = new Map<string, Promise<void>>()
+  readonly #createdMs: number
   #watched = new Map<string, Watched>()
   #surveyedMs = Number.NEGATIVE_INFINITY
 
   constructor(needs: DatabaseWatchNeeds) {
     this.#needs = needs
+    this.#createdMs = needs.clock.nowMs()
   }
 
   /** Adds the databases' problems to the others, and starts the readings that are due. The alerts call this often. */
@@ -71,7 +77,7 @@ export class DatabaseWatch {
     if (nowMs - this.#surveyedMs >= SURVEY_EVERY_MS) {
       this.#surveyedMs = nowMs
       this.#survey(findings, [...deployed.values()], nowMs)
-      this.#readDue()
+      if (nowMs - this.#createdMs >= FIRST_READING_MS) this.#readDue()
     }
 
     const own = [...this.#watched.values()].flatMap((watched) => watched.findings)
@@ -150,6 +156,9 @@ export class DatabaseWatch {
       watched.activity = current.locks.length > 0 ? current : undefined
       watched.findings = databaseProblems(current, circumstances)
       watched.answeredMs = clock.nowMs()
+
+      const isLocked = watched.findings.some(({ cause }) => cause === 'database-lock')
+      if (isLocked && current.locks[0]?.holder?.service === undefined) this.#needs.onForeignLock(clients)
     } catch (error) {
       // A server that is down has a problem of its own.
       watched.activity = undefined

@@ -12,6 +12,8 @@ import type { Regression, SiteWatch } from './site-watch.ts'
 import { alternativeText, sentence } from './wording.ts'
 
 const TEXT_CHARACTERS_MAX = 1_000
+/** Longer than the interval at which a locked database is read. */
+const EXCUSE_MS = 10_000
 const ONE_CLIENT = 'one client may have caused the failures'
 
 export interface TrialsNeeds {
@@ -38,9 +40,16 @@ export class Trials {
   #statuses: ReadonlyMap<string, DeploymentStatus> = new Map()
   /** The services of each project. */
   #projects = new Map<string, DeploymentStatus[]>()
+  /** By service: failures that began before this time have a cause outside the project. */
+  readonly #excusedUntilMs = new Map<string, number>()
 
   constructor(needs: TrialsNeeds) {
     this.#needs = needs
+  }
+
+  /** Keeps the present failures of some services from being blamed on a revision. */
+  excuse(services: readonly string[]): void {
+    for (const service of services) this.#excusedUntilMs.set(service, this.#needs.clock.wallMs() + EXCUSE_MS)
   }
 
   /** Runs after each round of the site watch. @param statuses of all services */
@@ -49,6 +58,7 @@ export class Trials {
     this.#statuses = statuses
     this.#projects = Map.groupBy(statuses.values(), ({ deployment }) => deployment.project ?? '')
     this.#projects.delete('')
+    for (const service of this.#excusedUntilMs.keys()) if (!statuses.has(service)) this.#excusedUntilMs.delete(service)
     if (!sites.changes.knowsOutages) return
 
     for (const regression of sites.regressions()) await this.#record(this.#routeEvidence(regression))
@@ -87,6 +97,7 @@ export class Trials {
   #routeEvidence({ change, sinceMs, behind, isWidespread, ...facts }: Regression): Evidence | undefined {
     const { revision } = change
     if (!revision || sinceMs > revision.endedAtMs + TRIAL_MS) return undefined
+    if (behind.some((service) => sinceMs < (this.#excusedUntilMs.get(service) ?? 0))) return undefined
 
     // A client that crashes a service makes everyone's requests fail.
     const crashes = behind.flatMap((service) => this.#needs.crashesOf(service))
@@ -102,11 +113,12 @@ export class Trials {
 
     const deployments = (this.#projects.get(project) ?? []).map(({ deployment }) => deployment)
     const databases = deployments.flatMap((each) => (each.database && !each.isStopped ? each.service : []))
+    const needed = [...neededBy(status), ...databases].filter((other) => other !== service)
     const verdict = judgeCrashes(all, {
       nowMs: clock.wallMs(),
       changes: sites.changes.of(project, [service]),
       attempts: trials.revisions(project).filter((each) => !each.hasSucceeded && each.services.includes(service)),
-      outageMs: sites.changes.outageMs([...neededBy(status), ...databases].filter((other) => other !== service)),
+      outageMs: Math.max(sites.changes.outageMs(needed), this.#excusedUntilMs.get(service) ?? 0),
     })
     const revision = verdict?.change.revision
     if (!verdict || !revision || revision.failure) return undefined

@@ -56,15 +56,21 @@ function locked(count: number, lock: Partial<ActivityLock> = {}, service = 'web'
   }
 }
 
-function watchShop(activity: DatabaseActivity | Error, findings: Finding[] = []) {
+function watchShop(activity: DatabaseActivity | Error, findings: Finding[] = [], leadingMs = 60_000) {
   const clock = new ManualClock()
-  const shop = { activity, findings, isVisited: true, readings: 0 }
+  const shop = { activity, findings, isVisited: true, readings: 0, excused: [] as readonly string[] }
   const read = async (): Promise<DatabaseActivity> => {
     shop.readings++
     if (shop.activity instanceof Error) throw shop.activity
     return shop.activity
   }
-  const watch = new DatabaseWatch({ clock, activity: { read }, visits: () => new Map([['web', shop.isVisited]]) })
+  const watch = new DatabaseWatch({
+    clock,
+    activity: { read },
+    visits: () => new Map([['web', shop.isVisited]]),
+    onForeignLock: (clients) => (shop.excused = clients),
+  })
+  clock.advance(leadingMs)
 
   const common = { project: 'shop', version: '1', by: 'ada', reason: 'deploy', isStopped: false }
   const deployed = new Map<string, DeployedService>([
@@ -138,4 +144,23 @@ test('the remedy for a lock of the server itself ends the first session in the q
   const holder = session(1, { kind: 'autovacuum worker', canEnd: false })
   const [group] = await watchShop(locked(3, { holder })).after(1)
   assert.match(group?.remedy ?? '', /p2p db kill db 10-000000$/)
+})
+
+test('a new leader leaves its first seconds to the failover', async () => {
+  const { shop, after } = watchShop(CALM, [], 0)
+  await after(10)
+  assert.equal(shop.readings, 0)
+
+  await after(10)
+  assert.equal(shop.readings, 1)
+})
+
+test("a lock excuses an app's failures only if someone else holds it", async () => {
+  const { shop, after } = watchShop(locked(3, { holder: session(1, { service: 'web' }) }))
+  await after(10)
+  assert.deepEqual(shop.excused, [])
+
+  shop.activity = locked(3, { holder: session(1, { application: 'psql' }) })
+  await after(10)
+  assert.deepEqual(shop.excused, ['web'])
 })

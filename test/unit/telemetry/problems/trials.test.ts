@@ -209,3 +209,17 @@ test('a worker that crashes during a brief outage and then runs is not blamed', 
   await world.run(120)
   assert.deepEqual(world.blamed, [])
 })
+
+test("no revision is blamed for failures during someone else's lock, but it is for later ones", async () => {
+  const world = await afterChange()
+  for (let reading = 0; reading < 18; reading++) {
+    world.trials.excuse(['web', 'worker'])
+    world.crash('worker', 5_000)
+    await checkOut(world, 5, 500)
+  }
+  await checkOut(world, 60, 200)
+  assert.deepEqual(world.blamed, [])
+
+  await crashEvery20s(world, 4)
+  assert.deepEqual(world.blamed, [2])
+})

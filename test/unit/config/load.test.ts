@@ -96,6 +96,7 @@ test('loads the README coordinator file with the documented values and units', (
     otlp: undefined,
     logLevel: 'INFO',
     acme: undefined,
+    checksForUpdates: true,
     oidc: undefined,
     alerts: { webhooks: [], email: undefined, script: undefined, heartbeat: undefined },
     stateDirectory: join(home, 'data/coordinator'),

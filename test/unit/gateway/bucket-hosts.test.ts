@@ -5,6 +5,7 @@ import { withBuckets } from '../../../src/gateway/coordinator/bucket-hosts.ts'
 import { type GatewayPlanNeeds, planOfGateway } from '../../../src/gateway/coordinator/gateway-plan.ts'
 import { hostsOf } from '../../../src/gateway/host-table.ts'
 import { originAt } from '../../../src/gateway/https-port.ts'
+import { SignedPermits } from '../../../src/gateway/permit.ts'
 
 const GATEWAY = { nodeId: 'c1', httpPort: 80, httpsPort: 8_443, trustedProxies: [] }
 const HOST = { path: '/', by: '', atMs: 0 }
@@ -16,7 +17,7 @@ function planOf(isPublic: boolean) {
     { ...HOST, name: 'blog.example', service: 'blog' },
   ]
   const needs = {
-    signer: { sign: () => new Uint8Array(), certificateChainPem: '' },
+    permits: new SignedPermits({ sign: () => new Uint8Array(), certificateChainPem: '' } as never, 'test'),
     identity: { cluster: 'test' },
     ownCertificates: { of: async () => ({}) },
     knownCertificate: () => undefined,

@@ -1,7 +1,6 @@
-import { untilAborted } from '../../../base/time.ts'
 import { causeOfOutput } from '../../../base/services/failure-cause.ts'
 import type { SilenceReport } from '../../../base/services/silence.ts'
-import type { Clock } from '../../../base/time.ts'
+import { type Clock, untilAborted } from '../../../base/time.ts'
 import { closeGracefully, connectLocally } from '../../../platform/os/index.ts'
 import type { InstanceRun } from '../../drivers/instance-run.ts'
 import type { ServiceSpec } from '../../service-spec.ts'

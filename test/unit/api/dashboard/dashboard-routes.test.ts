@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { MEASURED_SERVICES_MAX } from '../../../../src/base/cluster/limits.ts'
 import { pointsPerNode } from '../../../../src/api/dashboard/dashboard-routes.ts'
 import { historyPoint, StubDashboard } from '../support/stub-dashboard.ts'
 import { startStubNode } from '../support/stub-node.ts'
@@ -62,13 +63,18 @@ test('a coordinator exports metrics for every service in the cluster, up to a li
   const dashboard = new StubDashboard()
   const one = dashboard.services()[0]
   assert.ok(one)
-  const many = Array.from({ length: 1_200 }, (_, index) => ({ ...one, name: `s${index}`, p99_ms: 250, p50_ms: null }))
+  const many = Array.from({ length: MEASURED_SERVICES_MAX + 200 }, (_, index) => ({
+    ...one,
+    name: `s${index}`,
+    p99_ms: 250,
+    p50_ms: null,
+  }))
   dashboard.services = () => many
   await using node = await startStubNode({ dashboard })
   const { text } = await node.ask('/metrics', { token: await node.tokenFor('viewer') })
   assert.match(text, /^p2p_cluster_service_instances\{service="s0",state="wanted"\} \d+$/m)
   assert.match(text, /^p2p_cluster_service_p99_seconds\{service="s0"\} 0\.25$/m)
   assert.doesNotMatch(text, /^p2p_cluster_service_p50_seconds\{/m)
-  assert.equal(text.match(/^p2p_cluster_service_error_ratio\{/gm)?.length, 1_000)
+  assert.equal(text.match(/^p2p_cluster_service_error_ratio\{/gm)?.length, MEASURED_SERVICES_MAX)
   assert.match(text, /^p2p_cluster_services_left_out 200$/m)
 })

@@ -30,6 +30,8 @@ const PROJECTS = Number(process.env['P2P_BENCH_PROJECTS'] ?? 20)
 const DEPLOYS_AT_ONCE = 3
 /** Clones and the first backups are over by then. */
 const SETTLE_MS = 75_000
+/** Some of a database's upkeep recurs every five minutes. */
+const IDLE_MS = { empty: 60_000, projects: 300_000 }
 const WRITE_EVERY_MS = 50
 const OFF_MS = 10_000
 const SATURATION_MS = 10 * 60_000
@@ -78,12 +80,12 @@ async function newProjects(machines: Machines): Promise<void> {
 
   await machines.run('backups', 'default', '--to', 'node:b')
   await machines.leader()
-  const emptyPercent = isWanted('idle') ? await idlePercent(machines) : undefined
+  const emptyPercent = isWanted('idle') ? await idlePercent(machines, IDLE_MS.empty) : undefined
   if (isWanted('one-project')) await cut(1, ONE_PROJECT_CUTS)
   if (emptyPercent !== undefined) {
     await growTo(PROJECTS)
     await pause(SETTLE_MS)
-    const addedPercent = (await idlePercent(machines)) - emptyPercent
+    const addedPercent = (await idlePercent(machines, IDLE_MS.projects)) - emptyPercent
     report(`Each of ${PROJECTS} idle projects, in percent of a core`, [addedPercent / PROJECTS])
   }
   if (isWanted('many-projects')) await cut(PROJECTS, ROUNDS)

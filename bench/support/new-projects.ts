@@ -11,7 +11,7 @@ const RETRY_MS = 500
 const REQUEST_MS_MAX = 15_000
 const OUTAGE_MS_MAX = 120_000
 const PAUSE_MS = 10_000
-const IDLE_MS = 60_000
+const QUIET = { load: 3, waitMsMax: 180_000 }
 
 /** Sends one write through a gateway, and resolves with whether it was stored. */
 type Write = (project: Ledger, gateway: string) => Promise<boolean>
@@ -44,6 +44,7 @@ export async function timeCuts(
     const apps = places.filter(({ app }) => app === lost).length
     const roles = `${lost === leader ? 'the leader, ' : ''}primaries: ${primaries}, apps: ${apps}`
 
+    const load = await untilQuiet()
     const cutMs = performance.now()
     const repair = machines.faults['power cut'](lost)
     const gateways = NODES.filter((nodeId) => nodeId !== lost)
@@ -52,13 +53,20 @@ export async function timeCuts(
       const seconds = (performance.now() - cutMs) / 1_000
       results.get(kind)?.push(seconds)
       console.log(
-        `  Cut ${lost} (${roles}): ${kind} after ${seconds.toFixed(1)} s, at load ${loadavg()[0]?.toFixed(1)}`,
+        `  Cut ${lost} (${roles}): ${kind} after ${seconds.toFixed(1)} s, at load ${load.toFixed(1)} before the cut`,
       )
     })
     await Promise.all(timings)
     await repair()
   }
   return results
+}
+
+/** Waits for the clones and backups that follow a repair. @returns the load average */
+async function untilQuiet(): Promise<number> {
+  const load = (): number => loadavg()[0] ?? 0
+  for (let waitedMs = 0; waitedMs < QUIET.waitMsMax && load() >= QUIET.load; waitedMs += RETRY_MS) await pause(RETRY_MS)
+  return load()
 }
 
 /** Waits until the project is complete again. */
@@ -84,14 +92,14 @@ async function untilStored(write: Write, project: Ledger, gateways: readonly str
 }
 
 /** Returns the CPU use of all processes on all machines, in percent of a core, and prints it by program. */
-export async function idlePercent(machines: Machines): Promise<number> {
+export async function idlePercent(machines: Machines, durationMs: number): Promise<number> {
   await pause(PAUSE_MS)
   const before = cpuMsByProgram(machines)
-  await pause(IDLE_MS)
+  await pause(durationMs)
 
   let total = 0
   for (const [program, ms] of cpuMsByProgram(machines)) {
-    const percent = (100 * (ms - (before.get(program) ?? 0))) / IDLE_MS
+    const percent = (100 * (ms - (before.get(program) ?? 0))) / durationMs
     if (percent >= 0.05) console.log(`  ${program}: ${percent.toFixed(1)} %`)
     total += percent
   }

@@ -53,15 +53,18 @@ export function backupCover(
   return covers[0] ?? { state: 'none' }
 }
 
-/** Returns the latest time that a usable backup of a service's data can restore. */
-export function backedUpMs(
-  all: readonly BackedUpData[],
-  service: string,
+/** Returns a lookup of the latest time that a usable backup of a service's data can restore. It lists the data at most once. */
+export function backupTimes(
+  listData: () => readonly BackedUpData[],
   nodes: Parameters<typeof backupCover>[1],
-): number | undefined {
-  const data = all.find(({ services }) => services.includes(service))
-  const { state, latest } = data ? backupCover(data, nodes) : {}
-  return state === 'unavailable' || latest === undefined ? undefined : Date.parse(latest)
+): (service: string) => number | undefined {
+  let all: readonly BackedUpData[] | undefined
+  return (service) => {
+    all ??= listData()
+    const data = all.find(({ services }) => services.includes(service))
+    const { state, latest } = data ? backupCover(data, nodes) : {}
+    return state === 'unavailable' || latest === undefined ? undefined : Date.parse(latest)
+  }
 }
 
 /** Returns the node with which a repository would be lost, if there is one. */

@@ -56,8 +56,8 @@ export interface ReconcilerNeeds extends ClusterViewNeeds, NodePlansNeeds {
   databaseEvidence?: (service: string) => DatabaseEvidence | undefined
   /** Is called once for each pass. See {@link spareNodes}. */
   statelessSites(): (deployment: Deployment) => boolean
-  /** See `ReconcileInput.backedUpMs`. */
-  backedUpMs(service: string, nodes: readonly PlanNode[]): number | undefined
+  /** Is called once for each pass. See `ReconcileInput.backedUpMs`. */
+  backupTimes(nodes: readonly PlanNode[]): (service: string) => number | undefined
 }
 
 interface StoredReport {
@@ -368,19 +368,20 @@ export class Reconciler {
     }
     const { clock, state } = this.#needs
     const nowMs = clock.nowMs()
+    const nodes = this.planNodes()
     const input = {
       elapsedMs: this.#lastPassMs === undefined ? 0 : nowMs - this.#lastPassMs,
       wallMs: clock.wallMs(),
       slowdown: this.#needs.membership.timeoutFactor?.(this.#identity.nodeId),
       plans: state.plans(),
-      nodes: this.planNodes(),
+      nodes,
       reports: this.reports(),
       services: this.servicesUp(),
       replication: this.replication,
       advice: this.advice,
       databaseEvidence: this.#needs.databaseEvidence,
       spares: this.spares(),
-      backedUpMs: (service: string) => this.#needs.backedUpMs(service, this.planNodes()),
+      backedUpMs: this.#needs.backupTimes(nodes),
     }
     const { plans, changed, placements, nextMs } = reconcile(input, this.#placementCache)
     this.#lastPassMs = nowMs

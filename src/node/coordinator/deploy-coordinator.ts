@@ -67,7 +67,7 @@ import type { Proposals } from '../../pushes/contract/proposal.ts'
 import { StoredProposals } from '../../pushes/coordinator/stored-proposals.ts'
 import { ProjectStore } from '../../deploy/coordinator/projects/project-store.ts'
 import { StoredProjects } from '../../deploy/coordinator/projects/stored-projects.ts'
-import { backedUpMs } from '../../backups/plan/backup-cover.ts'
+import { backupTimes } from '../../backups/plan/backup-cover.ts'
 import { REPLICATION_PLANNER } from '../../databases/plan/replicated-plan.ts'
 import { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import { RetainedBundles } from '../../deploy/coordinator/retained-versions.ts'
@@ -225,7 +225,7 @@ export function createDeployCoordinator(
       state,
       recovery,
       backupNodes: (): Map<NodeId, string[]> => serviceBackups.byNode(),
-      backedUpMs: (service, nodes): number | undefined => backedUpMs(serviceBackups.backedUpData(), service, nodes),
+      backupTimes: (nodes): ReturnType<typeof backupTimes> => backupTimes(() => serviceBackups.backedUpData(), nodes),
       replication: withBuckets(REPLICATION_PLANNER),
       advice: {
         bestCopy: (...question): string | undefined => serviceBackups.advice.bestCopy(...question),

@@ -27,6 +27,8 @@ type ServicePart = Pick<SpawnRequest, 'instance' | 'command' | 'cwd' | 'env' | '
 
 /** What was found when a deployed version last started. Finding it takes three processes, which its commands save. */
 const foundAtStart = new WeakMap<RunSpec['spec'], { user: ProgramUser | undefined; ownFile: string | undefined }>()
+/** The environment of the latest instance, for as long as it runs. */
+const running = new WeakMap<RunSpec['spec'], ProgramEnvironment>()
 
 /**
  * The environment shared by a service's main program, its health check scripts and user commands. All get the same directory, variables,
@@ -86,7 +88,9 @@ export class ProgramEnvironment {
     const tools = await systemTools()
     const layout = await openLayout({ stateDirectory: state, folder, spec, user, tools, instance: id, command })
     const writable = [data, ...layout.kept]
-    if (user && !adopted) await Promise.all(writable.map((path) => chownTree(user, path)))
+    // Data is replaced only while its service is stopped, so a health check need not search it for another user's files.
+    const isOwned = adopted !== undefined || (known !== undefined && running.has(spec))
+    if (user && !isOwned) await Promise.all(writable.map((path) => chownTree(user, path)))
     if (user && !adopted && !known) await makeWorldReadable(spec.root ?? folder)
 
     const uses = (await runSpec.uses?.open()) ?? {}
@@ -120,6 +124,7 @@ export class ProgramEnvironment {
       await setting.remove()
       throw error
     }
+    if (command === undefined) running.set(spec, setting)
     return setting
   }
 
@@ -189,6 +194,8 @@ export class ProgramEnvironment {
   }
 
   async remove(): Promise<void> {
+    const { spec } = this.#runSpec
+    if (running.get(spec) === this) running.delete(spec)
     await Promise.all([this.#files?.remove(), this.#layout.remove()])
   }
 

@@ -1,11 +1,8 @@
 import { closeSync, constants, fchownSync, openSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
 import { Socket } from 'node:net'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import type { Readable, Writable } from 'node:stream'
-import { runChild } from '../../../platform/os/index.ts'
 import type { ProgramUser } from '../program-user.ts'
+import { withPipes } from './spare-pipes.ts'
 
 /** The pipes for the standard output and error of one process. */
 export interface OutputPipes {
@@ -24,7 +21,7 @@ export interface OutputPipes {
  * @returns undefined if real pipes are not needed or cannot be created
  */
 export async function openOutputPipes(user?: Pick<ProgramUser, 'uid' | 'gid'>): Promise<OutputPipes | undefined> {
-  return withPipes(['stdout', 'stderr'], (paths) => {
+  return withPipes(2, (paths) => {
     const [stdout, stderr] = paths.map(openPipe) as [OpenPipe, OpenPipe]
     if (user) for (const { writeFd } of [stdout, stderr]) fchownSync(writeFd, user.uid, user.gid)
     return {
@@ -50,7 +47,7 @@ export interface InputPipe {
 
 /** Opens a real pipe for a process's input, like {@link openOutputPipes}, because programs also open `/dev/stdin` by path. */
 export async function openInputPipe(user?: ProgramUser): Promise<InputPipe | undefined> {
-  return withPipes(['stdin'], ([path]) => {
+  return withPipes(1, ([path]) => {
     // The process's end of the pipe must be in blocking mode. Keep a read-write descriptor open, so that opening either end does not block.
     const both = openSync(path as string, constants.O_RDWR)
     const readFd = openSync(path as string, constants.O_RDONLY)
@@ -63,27 +60,6 @@ export async function openInputPipe(user?: ProgramUser): Promise<InputPipe | und
       closeReadFd: () => closeSync(readFd),
     }
   })
-}
-
-/**
- * Creates temporary named pipes and passes their paths to `open`.
- * @returns undefined if they cannot be created
- */
-async function withPipes<T>(names: readonly string[], open: (paths: string[]) => T): Promise<T | undefined> {
-  if (process.platform !== 'linux') return undefined
-  let directory: string | undefined
-  try {
-    directory = await mkdtemp(join(tmpdir(), 'p2p-core-pipes-'))
-    const paths = names.map((name) => join(directory as string, name))
-    await runChild('mkfifo', ['-m', '600', ...paths])
-    return open(paths)
-  } catch {
-    // mkfifo is missing or the disk is full. Sockets work too, except that they cannot be opened by path.
-    return undefined
-  } finally {
-    // An open pipe no longer needs its path.
-    if (directory !== undefined) await rm(directory, { recursive: true, force: true }).catch(() => {})
-  }
 }
 
 interface OpenPipe {

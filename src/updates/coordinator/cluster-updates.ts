@@ -160,13 +160,17 @@ export class ClusterUpdates implements Updates, Component {
     if (!mayCheck && !checks.hasAnswers) return
 
     const listedAtMs = this.#needs.clock.wallMs()
-    const images = imagesOf(await this.#services(EVERYTHING))
+    const services = await this.#services(EVERYTHING)
+    const images = imagesOf(services)
     await checks.keepOnly(images, listedAtMs)
 
     if (mayCheck) {
       const due = images.filter((image) => checks.isDue(checks.image(image)))
       await checks.checkImages(due, false, signal)
-      if (checks.isDue(checks.nodeReleases())) await checks.checkNode(signal)
+
+      // By itself, the leader asks only about what the services have downloaded.
+      const usesNpm = services.some(({ node }) => node)
+      if (usesNpm && checks.isDue(checks.nodeReleases())) await checks.checkNode(signal)
     }
 
     const listed = new Set((await this.list(EVERYTHING)).map(({ service }) => service))

@@ -2,13 +2,18 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { DAY_MS, HOUR_MS } from '../../../src/base/time.ts'
+import { BUNDLED_NODE } from '../../../src/builds/contract/build.ts'
 import { ClusterUpdates, type UpdateNeeds } from '../../../src/updates/coordinator/cluster-updates.ts'
 import { UpdateChecks } from '../../../src/updates/coordinator/update-checks.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
 import { RecordingLogger } from '../../support/recording-logger.ts'
 
-function createLeader() {
+/** A review yields to the event loop each time it has looked at a service. */
+const TURNS_PER_REVIEW = 5
+
+/** @param env the variables in the bundle of the only service */
+function createLeader(env: object = { [BUNDLED_NODE]: '22.1.0 22' }) {
   const clock = new ManualClock()
   const registry = { requests: 0, isUp: true }
   const respond = async (found: unknown) => {
@@ -19,7 +24,10 @@ function createLeader() {
     clock,
     store: new MemoryStore(),
     log: new RecordingLogger(),
-    deployments: { list: () => [] },
+    deployments: { list: () => [{ deployment: { project: 'shop', service: 'shop-web' } }] },
+    bundles: { get: () => ({ manifest: { exec: { env } } }) },
+    projects: { sourceOf: () => 'source' },
+    isPreviewService: () => false,
     loginsOf: (project: string) => (project === 'private' ? '{}' : undefined),
     askRegistry: () => respond({ id: 'new' }),
     lookUpNodeReleases: () => respond([]),
@@ -29,7 +37,7 @@ function createLeader() {
   const pass = async (hours: number): Promise<number> => {
     for (let hour = 0; hour < hours; hour++) {
       clock.advance(HOUR_MS)
-      await nextTurn()
+      for (let turn = 0; turn < TURNS_PER_REVIEW; turn++) await nextTurn()
     }
     return registry.requests
   }
@@ -51,6 +59,12 @@ test('the check begins hours after the start, repeats weekly across leaders, and
 test('nothing is asked if the weekly check is off', async () => {
   const { needs, pass } = createLeader()
   await new ClusterUpdates(needs, { isWeekly: false }).start()
+  assert.equal(await pass(200), 0)
+})
+
+test('npm is not asked unless a build has downloaded Node.js', async () => {
+  const { needs, pass } = createLeader({})
+  await new ClusterUpdates(needs, { isWeekly: true }).start()
   assert.equal(await pass(200), 0)
 })
 

@@ -1,13 +1,15 @@
+import { hash } from 'node:crypto'
 import type { Membership } from '../../base/cluster/member.ts'
 import { databaseTitle } from '../../base/services/databases.ts'
 import { BUNDLED_NODE } from '../../builds/contract/build.ts'
+import { healthFields } from '../../builds/packing/image-defaults.ts'
 import { type ImageConfig, parseImageConfig, programIn } from '../../bundles/image/bundle-image.ts'
 import { type ArtifactFacts, type ArtifactStore, readBundleManifest } from '../../bundles/index.ts'
 import type { DatabaseActivities } from '../../databases/contract/activity.ts'
 import { isDatabase } from '../../databases/engines/recognition.ts'
 import type { Deployment, DeploymentStatus } from '../../deploy/contract/deployment.ts'
 import type { Projects } from '../../deploy/contract/project.ts'
-import { isWholeSite } from '../../service/index.ts'
+import { isWholeSite, type Manifest } from '../../service/index.ts'
 import type { OutdatedItem } from '../contract/updates.ts'
 import type { ImageSummary, UsedImage } from '../plan/compare-images.ts'
 
@@ -115,7 +117,9 @@ export class Inventory {
     const ownKind = isDatabase(running) ? 'database' : 'image'
     const images = named.map(({ name, config }): UsedImage => {
       const facts = parseImageConfig(config)
-      return { kind: bases ? 'base image' : ownKind, name, platform: facts.platform, running: summaryOf(facts) }
+      const summary = summaryOf(facts)
+      const inherited = inheritedSettings(manifest, summary)
+      return { kind: bases ? 'base image' : ownKind, name, platform: facts.platform, running: summary, inherited }
     })
 
     if (this.#images.size >= CACHED_MAX) this.#images.clear()
@@ -131,15 +135,28 @@ function serverKey({ service, generation }: Deployment): string {
 export function summaryOf(config: ImageConfig): ImageSummary {
   const createdMs = Date.parse(config.created ?? '')
   const cut = (text: string): string => text.slice(0, SUMMARY.charactersMax)
+  const keysOf = (declared: object): string[] => Object.keys(declared).slice(0, SUMMARY.entriesMax).map(cut)
   const variables = Object.entries(programIn(config).env).slice(-SUMMARY.entriesMax)
   return {
     id: config.id,
     createdMs: createdMs > 0 ? createdMs : undefined,
     versions: Object.fromEntries(variables.map(([name, value]) => [name, cut(value)])),
-    volumes: Object.keys(config.Volumes ?? {})
-      .slice(0, SUMMARY.entriesMax)
-      .map(cut),
+    volumes: keysOf(config.Volumes ?? {}),
+    ports: keysOf(config.ExposedPorts ?? {}).map((port) => port.replace('/tcp', '')),
+    healthCheck: commandDigest(healthFields(config.Healthcheck ?? {}).health),
   }
+}
+
+function inheritedSettings({ container, health }: Manifest, image: ImageSummary): NonNullable<UsedImage['inherited']> {
+  const ports = Object.values(container?.ports ?? {}).map(String)
+  return {
+    ports: ports.filter((port) => image.ports?.includes(port)),
+    healthCheck: commandDigest(health) === image.healthCheck ? image.healthCheck : undefined,
+  }
+}
+
+function commandDigest(health: Manifest['health']): string | undefined {
+  return health?.kind === 'script' ? hash('sha256', JSON.stringify([health.command, health.args])) : undefined
 }
 
 /** Identifies a lookup. */

@@ -8,6 +8,10 @@ export interface ImageSummary {
   /** The variables that state versions, such as `PG_VERSION`. */
   versions: Readonly<Record<string, string>>
   volumes: readonly string[]
+  /** Such as `80` or `53/udp`. */
+  ports?: readonly string[]
+  /** A digest of the command of its HEALTHCHECK. */
+  healthCheck?: string | undefined
 }
 
 export interface UsedImage {
@@ -15,6 +19,8 @@ export interface UsedImage {
   name: string
   platform: string
   running: ImageSummary
+  /** The settings of the running image that the service has too. */
+  inherited?: Pick<ImageSummary, 'ports' | 'healthCheck'>
 }
 
 /** A registry's response, or why there is none. */
@@ -65,7 +71,7 @@ export function compareImages(used: UsedImage, lookup: LookupResult<ImageSummary
     }
 
   const newest = buildText(name, found)
-  const reason = databaseObstacle(used, found) ?? volumeObstacle(used.running, found)
+  const reason = databaseObstacle(used, found) ?? volumeObstacle(used.running, found) ?? settingsObstacle(used, found)
   if (reason !== undefined) return { state: 'manual', running, newest, reason }
   return { state: 'outdated', running, newest, pullFor: platform }
 }
@@ -92,6 +98,17 @@ function volumeObstacle(running: ImageSummary, found: ImageSummary): string | un
   return (
     added && `The new image keeps data in ${added}, unlike the running one. Read its release notes, and run: ${BY_HAND}`
   )
+}
+
+/** An update keeps the port and the health check that a deploy took from the old image, so the service would not start. */
+function settingsObstacle({ inherited = {} }: UsedImage, found: ImageSummary): string | undefined {
+  const closed = inherited.ports?.find((port) => !found.ports?.includes(port))
+  if (closed !== undefined)
+    return `The new image no longer exposes port ${closed}. Read its release notes, and run: ${BY_HAND}`
+
+  if (inherited.healthCheck !== undefined && inherited.healthCheck !== found.healthCheck)
+    return `The new image has changed its HEALTHCHECK, which only a deploy applies. Run: ${BY_HAND}`
+  return undefined
 }
 
 function seriesOf({ versions }: ImageSummary): string | undefined {

@@ -2,7 +2,7 @@ import { type Command, Option } from '@commander-js/extra-typings'
 import { codeOf } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
-import { connect } from '../../../client/session/connect.ts'
+import { connect, type Session } from '../../../client/session/connect.ts'
 import { type ApiOutdatedItem, outdatedItems } from '../../../client/session/outdated-items.ts'
 import { showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -33,12 +33,7 @@ const outdatedCommand = (command: Command) =>
 /** `p2p outdated [PROJECT...]` */
 async function outdated(cli: CliContext, projects: string[], flags: FlagsOf<typeof outdatedCommand>): Promise<number> {
   const session = await connect(cli, flags)
-  try {
-    if (!flags.cached) await outdatedItems(session, 'POST', projects, { nodes: 'true' })
-  } catch (error) {
-    if (codeOf(error) !== 'P2P_RPC_ACCESS_DENIED') throw error
-    cli.stderr.write('Showing the last check, because only an operator can start one\n')
-  }
+  if (!flags.cached) await check(cli, session, projects)
 
   // The user may view more projects than they may check.
   const items = await outdatedItems(session, 'GET', projects, { nodes: 'true' })
@@ -50,6 +45,21 @@ async function outdated(cli: CliContext, projects: string[], flags: FlagsOf<type
   if (items.some(({ state }) => state === 'outdated'))
     cli.stderr.write(`\nTo install the newer builds: ${['p2p update', ...projects].join(' ')}\n`)
   return 0
+}
+
+/** A project that the user may only view does not keep the others from being checked. */
+async function check(cli: CliContext, session: Session, projects: readonly string[]): Promise<void> {
+  const selections = projects.length > 0 ? projects.map((project) => [project]) : [[]]
+  for (const selection of selections) {
+    try {
+      await outdatedItems(session, 'POST', selection, { nodes: 'true' })
+    } catch (error) {
+      if (codeOf(error) !== 'P2P_RPC_ACCESS_DENIED') throw error
+
+      const subject = ['the last check', ...selection].join(' of ')
+      cli.stderr.write(`Showing ${subject}, because only an operator can start one\n`)
+    }
+  }
 }
 
 /** Gives each reason once, with what it applies to. */

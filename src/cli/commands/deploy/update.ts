@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
-import { codeOf, messageOf } from '../../../base/errors.ts'
+import { codeOf, ERROR_CODES, messageOf } from '../../../base/errors.ts'
 import { toSnakeCase } from '../../../base/json/field-names.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
@@ -70,11 +70,15 @@ async function update(cli: CliContext, projects: string[], flags: Flags): Promis
     rows.push({ project, ...outcome })
     if (outcome.result === 'interrupted') break
   }
+
+  const hasShownProgress = rows.some(({ result }) => result !== 'unchanged')
+  if (hasShownProgress) cli.stderr.write('\n')
   await showRows(cli, flags.output, rows, COLUMNS, 'No project uses an image or a runtime')
 
   if (rows.some(({ result }) => result === 'interrupted')) return INTERRUPTED
   const hasFailedPull = [...run.pulled.values()].includes(undefined)
-  return hasFailedPull || rows.some(({ result }) => result === 'failed' || result === 'proposed') ? 1 : 0
+  if (hasFailedPull || rows.some(({ result }) => result === 'failed')) return 1
+  return rows.some(({ result }) => result === 'proposed') ? ERROR_CODES.P2P_DEPLOY_NEEDS_APPROVAL.exit : 0
 }
 
 async function updateProject(run: Run, project: string, known: readonly ApiOutdatedItem[]): Promise<Outcome> {
@@ -88,7 +92,7 @@ async function updateProject(run: Run, project: string, known: readonly ApiOutda
   const request = { params: { project }, body: toSnakeCase({ images }), timeoutMs: PREPARATION_MS_MAX }
   const { plan, items } = await session.call('POST /api/projects/{project}/update/plan', request)
   const reason = leftOutText(items, images)
-  if (!plan) return { result: 'unchanged', reason }
+  if (!plan) return { result: items.some((item) => lacksImage(item, images)) ? 'failed' : 'unchanged', reason }
 
   const style = styler(cli.stderr, cli.environment)
   cli.stderr.write(`\nUpdate of ${plain(project)}\n${projectChangesText(plan, style)}`)
@@ -148,11 +152,17 @@ async function pullImages(
   }
 }
 
+/** Whether the item's image should have been pulled, but was not. */
+function lacksImage({ name, pull_for: platform }: ApiOutdatedItem, pulled: readonly PulledImage[]): boolean {
+  return platform !== undefined && !pulled.some((image) => image.name === name)
+}
+
 /** Names what may still be outdated after the update. */
 function leftOutText(items: readonly ApiOutdatedItem[], pulled: readonly PulledImage[]): string | undefined {
-  const names = items.flatMap(({ name, state, pull_for: platform }) => {
-    if (platform !== undefined && !pulled.some((image) => image.name === name)) return `${name} (pull failed)`
-    return state === 'manual' || state === 'unknown' ? `${name} (${state})` : []
+  const names = items.flatMap((item) => {
+    const { name, service, state } = item
+    if (lacksImage(item, pulled)) return `${name} (pull failed)`
+    return state === 'manual' || state === 'unknown' ? `${name} of ${service} (${state})` : []
   })
   return names.length > 0 ? `Skipped ${[...new Set(names)].join(', ')}: see p2p outdated` : undefined
 }

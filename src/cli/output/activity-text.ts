@@ -7,6 +7,7 @@ import { TEXT_WIDTH_MIN } from '../../client/terminal/table.ts'
 import {
   costText,
   holdersText,
+  invalidIndexText,
   killCommand,
   lockText,
   ownerText,
@@ -74,14 +75,16 @@ function queriesText(cli: CliContext, { queries, queriesUnavailable, recentSpanM
   ])
 }
 
-function tablesText(cli: CliContext, { tables, tablesUnavailable }: DatabaseActivity): string {
+function tablesText(cli: CliContext, { tables, tablesUnavailable, invalidIndexes = [] }: DatabaseActivity): string {
   if (!tables?.length) return `${plain(tablesUnavailable ?? 'None yet')}.\n`
 
-  return table(cli, tables, [
+  const sizes = table(cli, tables, [
     { title: 'TABLE', value: ({ name }) => name },
     { title: 'SIZE', value: ({ totalBytes }) => formatBytes(totalBytes), align: 'right' },
     { title: 'INDEXES', value: ({ indexBytes }) => formatBytes(indexBytes), align: 'right' },
     { title: 'ROWS', value: ({ rows }) => rows, align: 'right' },
     { title: 'FULL SCANS', value: ({ sequentialScans }) => sequentialScans, align: 'right' },
   ])
+  const warnings = invalidIndexes.map((name) => `${plain(invalidIndexText(name))}\n`)
+  return sizes + warnings.join('')
 }

@@ -17,7 +17,8 @@ export function ownerText({ service, application, user, kind = 'client backend' 
 }
 
 export function stateText({ state, blockedBy }: ActivitySession): string {
-  return blockedBy.length > 0 ? 'waiting for a lock' : state
+  if (blockedBy.length > 0) return 'waiting for a lock'
+  return state === 'disabled' ? 'not tracked' : state
 }
 
 /** For example, `session 4711-9f3a1c of shop-web, idle in transaction for 40 s`. */
@@ -48,6 +49,10 @@ export function lockText(lock: ActivityLock): string {
 
   const queue = plural(waiting.length, 'session has waited', 'sessions have waited up to')
   return `${queue} ${spanText(waitingMs)} for ${lockName(lock)}, held by ${who}`
+}
+
+export function invalidIndexText(name: string): string {
+  return `The index ${name} is invalid, because its build was interrupted, and no query uses it. Drop it, or run: REINDEX INDEX CONCURRENTLY ${name}`
 }
 
 export function killCommand(database: string, ids: readonly string[]): string {

@@ -86,11 +86,15 @@ export const DATABASE_ACTIVITY = z
     queries_unavailable: describe(z.string().optional(), 'Why `queries` is absent, and the fix'),
     tables: describe(z.array(TABLE_SIZE).optional(), 'Largest first'),
     tables_unavailable: z.string().optional(),
+    invalid_indexes: describe(z.array(z.string()).optional(), 'Left by interrupted builds. Read with `tables`'),
   })
   .register(SCHEMA_DOCS, { id: 'DatabaseActivity' })
 
+/** Whether to disconnect a session, or only to cancel its statement. */
+export const END_SCOPE = z.enum(['session', 'statement'])
 export const ENDED_SESSION = z.object({ was_open: describe(z.boolean(), 'False if it had already ended') })
 
+export type EndScope = z.infer<typeof END_SCOPE>
 export type DatabaseActivity = Internal<typeof DATABASE_ACTIVITY>
 export type ActivitySession = Internal<typeof SESSION>
 export type ActivityLock = Internal<typeof LOCK>
@@ -117,5 +121,5 @@ export interface DatabaseActivities {
    * @returns false if it had already ended
    * @throws {DeployError} P2P_DEPLOY_REFUSED for a replication or system process
    */
-  endSession(service: string, id: string): Promise<boolean>
+  endSession(service: string, id: string, scope?: EndScope): Promise<boolean>
 }

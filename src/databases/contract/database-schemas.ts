@@ -151,7 +151,15 @@ export const DUMP_OPTIONS = z.strictObject({
 export type DumpOptions = z.input<typeof DUMP_OPTIONS>
 
 /** The functions of a database's library that the leader calls. */
-export const DATABASE_CALLS = ['facts', 'add', 'apply', 'collations', 'processes', 'end_process'] as const
+export const DATABASE_CALLS = [
+  'facts',
+  'add',
+  'apply',
+  'collations',
+  'processes',
+  'cancel_process',
+  'end_process',
+] as const
 export const DATABASE_CALL_MS_MAX = 60_000
 export type DatabaseCall = (typeof DATABASE_CALLS)[number]
 

@@ -10,6 +10,7 @@ import {
   DATABASE_ACTIVITY,
   type DatabaseActivities,
   type DatabaseActivity,
+  type EndScope,
 } from '../contract/activity.ts'
 import { hasActivity } from '../engines/recognition.ts'
 import { type DatabaseCallNeeds, runningWriter } from './database-calls.ts'
@@ -47,8 +48,8 @@ export class ClusterActivities implements DatabaseActivities {
     return reading
   }
 
-  async endSession(service: string, id: string): Promise<boolean> {
-    const result = (await this.#call(service, 'end_session', { id })) as { was_open: boolean }
+  async endSession(service: string, id: string, scope: EndScope = 'session'): Promise<boolean> {
+    const result = (await this.#call(service, 'end_session', { id, scope })) as { was_open: boolean }
     return result.was_open
   }
 

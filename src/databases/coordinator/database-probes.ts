@@ -17,6 +17,7 @@ export interface DatabaseProbe {
   database: string
   connections(client: string): Promise<ConnectionUse>
   migration(signs: MigrationSigns): Promise<MigrationState>
+  cancelStatement(id: string): Promise<unknown>
   endSession(id: string): Promise<unknown>
 }
 
@@ -39,6 +40,7 @@ export function probeOf(
       return { database, own: connections, free: Math.max(0, connectionsMax - connections) }
     },
     migration: async (signs) => migrationInProcesses(database, await callDatabase(needs, database, 'processes'), signs),
+    cancelStatement: (id) => callDatabase(needs, database, 'cancel_process', { process: Number(id) }),
     endSession: (id) => callDatabase(needs, database, 'end_process', { process: Number(id) }),
   }
 }
@@ -61,6 +63,7 @@ function activityProbe(activity: DatabaseActivities, database: string): Database
       return { database, ...connectionsOf(client, await activity.read(database)) }
     },
     migration: async (signs) => migrationInActivity(database, await activity.read(database), signs),
+    cancelStatement: (id) => activity.endSession(database, id, 'statement'),
     endSession: (id) => activity.endSession(database, id),
   }
 }

@@ -6,9 +6,12 @@ import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { DatabaseEvidence } from '../../deploy/plan/free-connections.ts'
 import { deploymentOf, neededBy, type ServicePlan } from '../../deploy/plan/index.ts'
 import { releaseSessionName } from '../../deploy/plan/release.ts'
+import type { MigrationState } from '../plan/migration-sessions.ts'
 import { connectionUse, type DatabaseProbe } from './database-probes.ts'
 
 const POLL_MS = 1_000
+/** After its statement was cancelled, a release command has this long to exit by itself. */
+const CLEAN_UP_MS = 5_000
 /** A rollout that has failed waits this long to learn whether the connections had run out. */
 const CONNECTIONS_MS_MAX = 10_000
 
@@ -120,8 +123,9 @@ export class RolloutWatch {
   }
 
   /** Reports a blockage that two consecutive readings show. A database that does not respond never fails the command. */
-  async #watchLocks({ id, service, startedMs, ended }: WatchedRelease, probe: DatabaseProbe): Promise<void> {
-    const { clock, reconciler } = this.#needs
+  async #watchLocks(release: WatchedRelease, probe: DatabaseProbe): Promise<void> {
+    const { id, service, startedMs, ended } = release
+    const { clock } = this.#needs
     const isOfRun = (ageMs: number): boolean => clock.nowMs() - ageMs >= startedMs
     let previousKey: string | undefined
 
@@ -129,13 +133,31 @@ export class RolloutWatch {
       const state = await probe.migration({ name: releaseSessionName(service, id), isOfRun }).catch(() => undefined)
       if (!state) continue
 
-      const evidence = this.evidenceOf(service)
-      if (evidence && state.blockage && state.blockage.key === previousKey) {
-        evidence.blockedRelease = { id, reason: state.blockage.reason }
-        reconciler.requestPass()
-      }
+      if (state.blockage && state.blockage.key === previousKey) return this.#stopRelease(release, probe, state.blockage)
       previousKey = state.blockage?.key
     }
+  }
+
+  /** Cancels the statement before the command is killed, so that a tool such as Knex can clear its own lock. */
+  async #stopRelease(
+    { id, service, ended }: WatchedRelease,
+    probe: DatabaseProbe,
+    { sessionId, reason }: NonNullable<MigrationState['blockage']>,
+  ): Promise<void> {
+    const { clock, reconciler } = this.#needs
+    const evidence = this.evidenceOf(service)
+    if (!evidence || ended.signal.aborted) return
+
+    evidence.blockedRelease = { id, reason, isCleaningUp: true }
+    try {
+      await probe.cancelStatement(sessionId)
+      await delay(clock, CLEAN_UP_MS, ended.signal)
+    } catch {
+      // Either the command has exited, or only killing it can end the statement.
+    }
+
+    evidence.blockedRelease = { id, reason, isCleaningUp: false }
+    reconciler.requestPass()
   }
 
   /** Not every server notices that a client has gone. A second round finds what the command began just before it was killed. */

@@ -6,7 +6,7 @@ import type { LogDamage, TaskOf, TaskResult } from '../../backups/contract/backu
 import type { ScriptFacts, ScriptRunner } from './service-script.ts'
 import type { TemporaryServer } from './temporary-server.ts'
 import type { BackupFormat, CopiedServer, Database } from '../../backups/contract/service-backups.ts'
-import type { ActivityParts, DatabaseActivity } from '../contract/activity.ts'
+import type { ActivityParts, DatabaseActivity, EndScope } from '../contract/activity.ts'
 import type { DumpFile } from './dump-file.ts'
 import type { DatabaseSession } from './session.ts'
 import type { ServerReplication } from './replication.ts'
@@ -171,7 +171,7 @@ export interface ServerActivity {
     request: ActivityRequest,
   ): Promise<{ activity: DatabaseActivity; counters: string | undefined }>
   /** @returns false if the session had already ended */
-  endSession(run: StatementRunner, id: string): Promise<boolean>
+  endSession(run: StatementRunner, id: string, scope?: EndScope): Promise<boolean>
 }
 
 export type SettingValue = string | number | boolean
@@ -209,7 +209,7 @@ export interface ManagedServer {
   usesEntryPoint?: true
   /** Set if the library's `start` adds settings, and its `set_defaults` changes those of a running server. */
   hasLibraryDefaults?: true
-  /** Set if the library has `processes` and `end_process ID`, with which a release command is watched. */
+  /** Set if the library has `processes`, `cancel_process ID` and `end_process ID`, with which a release command is watched. */
   listsProcesses?: true
   container?(memoryMb: number): NonNullable<Manifest['container']>
   /** Enabled if an image of the user's choice has them. */

@@ -19,7 +19,7 @@ export interface MigrationState {
   /** The sessions to end if the run has failed. */
   sessionIds: string[]
   /** Set if it waits for a lock with a queue behind it. `key` stays the same for as long as that wait lasts. */
-  blockage?: { key: string; reason: string } | undefined
+  blockage?: { key: string; sessionId: string; reason: string } | undefined
 }
 
 export function migrationInActivity(
@@ -61,6 +61,7 @@ function blockageOf(
   const remedy = ids.length > 0 ? `or end it with: ${killCommand(database, ids)}` : `or see: p2p db status ${database}`
   return {
     key: `${waiter.id} ${Math.min(...waiter.blockedBy)}`,
+    sessionId: waiter.id,
     reason: `${stoppedText(lockName(locks[0]), queued)} In its way is ${who}. Try again when that has finished, ${remedy}`,
   }
 }
@@ -91,7 +92,8 @@ export function migrationInProcesses(database: string, output: string, signs: Mi
   const advice = oldest
     ? `The likely holder is session ${oldest.id}, which has the oldest open transaction. Try again when that has finished, or end it with: ${shell} 'KILL ${oldest.id}'`
     : `Its holder is unknown. To list the sessions: ${shell} 'SHOW PROCESSLIST'`
-  return { sessionIds, blockage: { key: waiter.id, reason: `${stoppedText('a metadata lock', queued)} ${advice}` } }
+  const reason = `${stoppedText('a metadata lock', queued)} ${advice}`
+  return { sessionIds, blockage: { key: waiter.id, sessionId: waiter.id, reason } }
 }
 
 function stoppedText(lock: string, queued: number): string {

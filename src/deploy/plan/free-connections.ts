@@ -17,8 +17,8 @@ export interface ConnectionUse {
 /** What a service's databases have said during its rollout. */
 export interface DatabaseEvidence {
   connections: readonly ConnectionUse[] | 'pending'
-  /** Set if a run of the release command makes other sessions queue behind it. */
-  blockedRelease?: { id: string; reason: string }
+  /** Set if a run of the release command makes other sessions queue behind it. It is not killed while it cleans up. */
+  blockedRelease?: { id: string; reason: string; isCleaningUp: boolean }
 }
 
 /** A failure of the new version, or of its release command. */

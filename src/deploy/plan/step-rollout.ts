@@ -167,10 +167,13 @@ class Step {
     const before = rollout.release
     const release = stepRelease(before, this.#input)
     rollout.release = release
-    if (release.state === 'succeeded') return false
 
+    // A command may ignore that its statement was cancelled, and exit with 0.
     const blocked = this.#input.databases?.blockedRelease
-    if (blocked?.id === release.id) {
+    const isStopped = blocked?.id === release.id && !(blocked.isCleaningUp && release.state === 'running')
+    if (release.state === 'succeeded' && !isStopped) return false
+
+    if (isStopped) {
       rollout.release = { ...release, state: 'failed', reason: blocked.reason }
       rollBack(rollout, releaseText(rollout.release), true, this.#input.wallMs)
     } else if (release.state === 'failed') {

@@ -18,9 +18,9 @@ export type ThreadActivity =
   | 'running'
   /** All of them wait for locks within the program. */
   | 'locked'
-  /** They wait for a timer, an event or a child process, or the kernel does not say. */
+  /** They wait for a timer or an event, or the kernel does not say. */
   | 'sleeping'
-  /** A thread waits for a socket, the disk or a debugger. */
+  /** A thread waits for a socket, a child process, the disk or a debugger. */
   | 'waiting'
 
 export interface InspectedServer {

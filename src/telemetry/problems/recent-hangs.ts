@@ -42,7 +42,7 @@ export class RecentHangs {
       title: `Service ${service} hung and was restarted`,
       brief: 'hung and was restarted',
       detail: `An instance on ${nodeId} ${reason}.`,
-      remedy: `To find out why, read what it logged last: p2p logs ${service}. If a route needs that long, raise its host's timeout`,
+      remedy: `To find out why, read what it logged last: p2p logs ${service}. If a route needs that long, raise its host's timeout: p2p hosts set HOST --timeout 5m`,
       service,
       nodes: [nodeId],
       causedBy: [`service/${service}`],

@@ -1,6 +1,7 @@
 import { cutText } from '../../base/text/cut-text.ts'
 import { plural } from '../../base/text/plural.ts'
-import type { DatabaseActivity } from '../../databases/contract/activity.ts'
+import { killCommand, sessionText } from '../../databases/contract/activity-text.ts'
+import type { ActivitySession, DatabaseActivity } from '../../databases/contract/activity.ts'
 import type { DominantClient } from '../../gateway/contract/client-traffic.ts'
 import type { SlowRoute } from '../../gateway/contract/slow-routes.ts'
 import type { MachineMetrics } from '../contract/machine-metrics.ts'
@@ -66,13 +67,20 @@ export function findSlowCause(subject: SlowSubject, { databases, client, cpu }: 
 }
 
 /** Returns the sentences that say what was ruled out, and what could not be. */
-export function describeChecks({ service }: SlowSubject, { databases, client, cpu }: SlowEvidence): string[] {
+export function describeChecks(subject: SlowSubject, { databases, client, cpu }: SlowEvidence): string[] {
+  const { service } = subject
+  const sentences: string[] = []
   const ruledOut: string[] = []
   const unchecked: string[] = []
 
   for (const { service: database, activity } of databases) {
+    const [running] = activity ? longRunning(activity, subject) : []
     if (!activity) unchecked.push(`${database}, which did not respond`)
-    else if (activity.recentSpanMs !== undefined) ruledOut.push(`locks, connections and costly queries in ${database}`)
+    else if (running) {
+      ruledOut.push(`locks and connections in ${database}`)
+      sentences.push(suspectText(database, running))
+    } else if (activity.recentSpanMs !== undefined)
+      ruledOut.push(`locks, connections and costly queries in ${database}`)
     else {
       ruledOut.push(`locks and connections in ${database}`)
       unchecked.push(`the queries of ${database}`)
@@ -86,7 +94,6 @@ export function describeChecks({ service }: SlowSubject, { databases, client, cp
       `a CPU limit or a saturated machine (${service} uses ${Math.round(Math.max(...percents))} % of a core)`,
     )
 
-  const sentences: string[] = []
   if (ruledOut.length > 0) sentences.push(`Ruled out: ${ruledOut.join('; ')}`)
   if (unchecked.length > 0) sentences.push(`Not checked: ${unchecked.join('; ')}`)
   if (client && client.concurrency >= FLOOD.concurrencyMin)
@@ -149,12 +156,21 @@ function finishedQueryText(database: string, activity: DatabaseActivity, route: 
 }
 
 /** PostgreSQL's statistics lack the statements that have not finished. */
-function runningQueryText(database: string, { sessions }: DatabaseActivity, subject: SlowSubject): string | undefined {
-  const { service, route } = subject
-  const running = sessions
+function longRunning({ sessions }: DatabaseActivity, { service, route }: SlowSubject): ActivitySession[] {
+  return sessions
     .filter((session) => session.kind === 'client backend' && (session.service ?? service) === service)
     .filter(({ state, blockedBy }) => state === 'active' && blockedBy.length === 0)
     .filter(({ stateMs }) => stateMs >= QUERY_SHARE_MIN * route.wait_ms)
+}
+
+/** One long query stalls an app that has one worker, but it may also be a report that holds up nobody. */
+function suspectText(database: string, session: ActivitySession): string {
+  const query = cutText(session.query ?? 'unknown statement', QUERY_CHARACTERS_MAX)
+  return `A long query may occupy a worker: ${sessionText(session)} (${query}). To end it: ${killCommand(database, [session.id])}`
+}
+
+function runningQueryText(database: string, activity: DatabaseActivity, subject: SlowSubject): string | undefined {
+  const running = longRunning(activity, subject)
   const [same = []] = [...Map.groupBy(running, ({ query }) => query).values()].sort((a, b) => b.length - a.length)
   const query = same[0]?.query
   if (query === undefined || same.length < BUSY_SESSIONS.several) return undefined

@@ -159,6 +159,24 @@ test('a database does not hold up rollouts', {
     },
   )
 
+  await t.test('a stopped migration can clean up, and fails the deploy even if it ignores the error', async () => {
+    const holder = await shop.visit({ keep: 'BEGIN; SELECT pg_backend_pid() FROM orders' })
+    const statements = 'ALTER TABLE orders ADD blocked int; CREATE TABLE cleaned AS SELECT 1'
+    await shop.migrate(`\\set ON_ERROR_STOP 0\n${statements}`)
+    const deploy = failure('deploy', 'shop')
+    await shop.until(WAITING, '1')
+    assert.equal(await shop.visit(ORDERS), '1')
+
+    assert.match(await deploy, /was stopped, because it waited for a lock on orders/)
+    assert.equal(await shop.visit({ once: 'TABLE cleaned' }), '1')
+    await shop.visit({ once: `SELECT pg_terminate_backend(${holder})` })
+  })
+
+  await t.test('the status names an index whose build has failed', async () => {
+    await shop.visit({ once: 'CREATE INDEX CONCURRENTLY broken ON orders ((id / 0))' })
+    assert.match(await run('db', 'status', 'shop-db'), /The index broken is invalid/)
+  })
+
   await t.test('a migration that holds up nobody keeps waiting', async () => {
     const writer = await shop.visit({ keep: 'BEGIN; UPDATE orders SET id = 1 RETURNING pg_backend_pid()' })
     await shop.migrate('CREATE INDEX CONCURRENTLY ON orders (id)')

@@ -6,6 +6,7 @@ import { spanText } from '../../../../src/base/text/relative-time.ts'
 import {
   costText,
   holdersText,
+  invalidIndexText,
   lockText,
   ownerText,
   sessionText,
@@ -169,7 +170,7 @@ function Queries({ service, activity: { queries = [], queriesUnavailable, recent
   )
 }
 
-function Tables({ service, activity: { tables = [], tablesUnavailable } }: PartProps) {
+function Tables({ service, activity: { tables = [], tablesUnavailable, invalidIndexes = [] } }: PartProps) {
   const title = `Largest tables of ${service}`
   return (
     <Section title={title}>
@@ -190,6 +191,11 @@ function Tables({ service, activity: { tables = [], tablesUnavailable } }: PartP
           },
         ]}
       />
+      {invalidIndexes.map((name) => (
+        <p key={name} className="wrap">
+          {escapeInvisible(invalidIndexText(name))}
+        </p>
+      ))}
     </Section>
   )
 }

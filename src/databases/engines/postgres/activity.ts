@@ -42,7 +42,12 @@ const SERVER = shape.connections.extend({
     }),
   ),
 })
-const OUTPUT = z.object({ server: SERVER, tables: shape.tables, queries: shape.queries })
+const OUTPUT = z.object({
+  server: SERVER,
+  tables: shape.tables,
+  invalid_indexes: shape.invalid_indexes,
+  queries: shape.queries,
+})
 
 type Server = Internal<typeof SERVER>
 
@@ -58,7 +63,7 @@ export const POSTGRES_ACTIVITY: ServerActivity = {
     const valueOf = (name: string): string | undefined =>
       lines.find((line) => line.startsWith(`${name}=`))?.slice(name.length + 1)
 
-    const { server, tables, queries } = parseOutput(valueOf)
+    const { server, tables, invalidIndexes, queries } = parseOutput(valueOf)
     const locking = await sessionsOf(server, request)
     const activity: DatabaseActivity = {
       version: server.version,
@@ -69,6 +74,7 @@ export const POSTGRES_ACTIVITY: ServerActivity = {
       // The server replaces most values itself, but not those in comments and utility statements.
       queries: queries?.map((cost) => ({ ...cost, query: redactQuery(cost.query) })),
       tables,
+      invalidIndexes,
     }
 
     if (request.tables && !tables) activity.tablesUnavailable = 'The server could not measure its files in time'
@@ -76,8 +82,9 @@ export const POSTGRES_ACTIVITY: ServerActivity = {
     return { activity, counters: valueOf('counters') }
   },
 
-  async endSession(run, id) {
-    const output = await run(`\\set id ${SESSION_ID.parse(id)}\n${SQL.end}`)
+  async endSession(run, id, scope) {
+    const signal = scope === 'statement' ? 'pg_cancel_backend' : 'pg_terminate_backend'
+    const output = await run(`\\set id ${SESSION_ID.parse(id)}\n\\set signal ${signal}\n${SQL.end}`)
     if (output.includes('protected'))
       throw new Error(`${id} is a replication or system process. Only the session of a client can be ended`)
     return output.includes('ended')

@@ -9,6 +9,7 @@ import { type ListedProcess, LISTING_BYTES_MAX, LISTING_SCRIPT, parseListing } f
 const EVENT_LOOP_RUNTIME = /\/(node|nodejs|bun|deno)\b[^/]*$/
 /** The kernel functions behind poll, select, connect and a blocking read or write of a socket, but not epoll. */
 const SOCKET_WAIT = /^(do_(sys_)?poll|do_select|core_sys_select|poll_schedule|wait_woken|sk_|inet_|tcp_|unix_)/
+const CHILD_WAIT = /^(do_wait|kernel_wait)/
 /** If several apply to a server's threads, the first one counts. */
 const PRECEDENCE: readonly ThreadActivity[] = ['waiting', 'sleeping', 'running', 'stopped', 'locked']
 
@@ -121,6 +122,6 @@ function activitiesOf(worker: ListedProcess, accepted: readonly KernelSocket[]):
 
     // The main thread of a threaded server waits for connections. If nobody reads them, the other threads are the reason.
     if (id === pid && threads.size > 1 && !isEventLoop) return hasQueue ? [] : 'sleeping'
-    return SOCKET_WAIT.test(waitChannel) ? 'waiting' : 'sleeping'
+    return SOCKET_WAIT.test(waitChannel) || CHILD_WAIT.test(waitChannel) ? 'waiting' : 'sleeping'
   })
 }

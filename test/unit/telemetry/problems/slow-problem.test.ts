@@ -108,6 +108,12 @@ test('a hiccup, a route without a past and a long poll that falls silent are no 
   assert.equal(await explain({ url: () => '/socket.io/?transport=polling' }), '')
 })
 
+test('a single query that is still running is not ruled out', async () => {
+  const session = { id: '47-9f3a1c', kind: 'client backend', state: 'active', stateMs: 78_000, blockedBy: [] }
+  const text = await explain({ evidence: database({ sessions: [{ ...session, query: 'TABLE orders' }] }) })
+  assert.match(text, /\(TABLE orders\). To end it: p2p db kill db 47-9f3a1c. Ruled out: locks and connections in db/)
+})
+
 test('an unknown cause lists what was ruled out, and what could not be checked', async () => {
   assert.match(
     await explain({ evidence: { ...database(), ...cpu(2) } }),

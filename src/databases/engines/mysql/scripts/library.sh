@@ -30,6 +30,7 @@ dump() {
 }
 facts() { as_admin sql --database="$database" "$@" <./facts.sql; }
 processes() { as_admin sql <./processes.sql; }
+cancel_process() { as_admin sql -e "KILL QUERY $1"; }
 end_process() { as_admin sql -e "KILL $1"; }
 require_version() { case $1 in *MariaDB*) require_server mariadb "${1%%-*}" ;; *) require_server mysql "${1%% *}" ;; esac; }
 verify() { found=$(as_admin sql -e 'SELECT version()') && require_version "$found"; }

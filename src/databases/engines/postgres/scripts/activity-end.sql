@@ -1,3 +1,3 @@
--- Ends the session :id. One statement finds and signals it, which leaves no time for its process ID to be reused.
+-- Calls :signal, which ends the session :id or its statement. One statement finds and signals it, which leaves no time for its process ID to be reused.
 \ir activity-view.sql
-SELECT CASE WHEN NOT can_end THEN 'protected' WHEN pg_terminate_backend(pid) THEN 'ended' END FROM activity WHERE id = :'id';
+SELECT CASE WHEN NOT can_end THEN 'protected' WHEN :signal(pid) THEN 'ended' END FROM activity WHERE id = :'id';

@@ -17,3 +17,8 @@ WITH files AS (
   FROM parts JOIN pg_class USING (oid) WHERE relkind IN ('r', 'm') GROUP BY oid, reltuples ORDER BY 2 DESC, 1 LIMIT 10
 )
 SELECT 'tables=' || to_json(ARRAY(SELECT to_json(largest) FROM largest));
+-- An index is also invalid while it is being built.
+SELECT 'invalid_indexes=' || to_json(ARRAY(
+  SELECT regexp_replace(oid::regclass::text, '^public\.', '') FROM pg_index JOIN pg_class ON oid = indexrelid
+  WHERE NOT indisvalid AND relkind = 'i' AND NOT EXISTS (SELECT FROM pg_stat_progress_create_index WHERE relid = indrelid)
+  ORDER BY 1 LIMIT 10));

@@ -117,15 +117,21 @@ export class HostTable {
     const limited = this.#siteOf(name)?.limited
     if (!limited?.length) return undefined
 
-    const rules: AppliedClientRules[] = []
-    const { fileRules } = host
-    if (fileRules)
-      rules.push({ host, deny: fileRules.deny, rateLimit: host.rateLimit ? undefined : fileRules.rateLimit })
-
     const reading = readFor(limited, host, path)
-    for (const route of limited) {
-      const { deny, rateLimit } = route.host
-      if ((deny ?? rateLimit) && mayBeBelow(reading, route.segments)) rules.push({ host: route.host, deny, rateLimit })
+    const covering = limited.filter(({ segments }) => mayBeBelow(reading, segments)).map((route) => route.host)
+    const rules: AppliedClientRules[] = []
+
+    // A path that was added by hand must not be a way around the rules in its service's file.
+    const listed = host.fileRules ? host : covering.find((each) => each.fileRules && each.service === host.service)
+    if (listed?.fileRules) {
+      const { deny, rateLimit } = listed.fileRules
+      const isOverridden = (host.rateLimit ?? listed.rateLimit) !== undefined
+      rules.push({ host: listed, deny, rateLimit: isOverridden ? undefined : rateLimit })
+    }
+
+    for (const each of covering) {
+      const { deny, rateLimit } = each
+      if (deny ?? rateLimit) rules.push({ host: each, deny, rateLimit })
     }
     return rules
   }

@@ -88,3 +88,13 @@ test('a dominant client is found among thousands, unless other gateways outweigh
   clock.advance(30_000)
   assert.equal(await findDominantClient(['edge'], ask), undefined)
 })
+
+test("a path that is added by hand keeps the rules of its service's file", () => {
+  const { statusOf } = gatewayWith(
+    { fileRules: { deny: ['192.0.2.1'] } },
+    { path: '/login', rateLimit: '10/m' },
+    { path: '/blog', service: 'blog' },
+  )
+  assert.equal(statusOf('192.0.2.1', '/login'), 403)
+  assert.equal(statusOf('192.0.2.1', '/blog'), 200)
+})

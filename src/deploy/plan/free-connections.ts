@@ -50,7 +50,7 @@ export function withConnectionAdvice(failure: RolloutFailure, service: string, u
 
 /** Whether a rollout keeps the instances of a generation stopped. They start again as soon as it fails or is replaced. */
 export function isStoppedFirst({ stopFirst, state, isReturning, to }: Rollout, generation: number): boolean {
-  return stopFirst !== undefined && state === 'running' && !isReturning && generation !== to
+  return stopFirst !== undefined && !stopFirst.isResumed && state === 'running' && !isReturning && generation !== to
 }
 
 export function stopFirstWarnings(service: string, { stopFirst, state }: Rollout): string[] {

@@ -77,6 +77,8 @@ export interface Rollout {
     database: string
     /** How long its instances have been stopping; absent once they have exited. */
     waitMs?: number
+    /** Set if they run again, because the release command takes long. */
+    isResumed?: boolean
     /** Its pages, which can no longer be visited for a comparison. */
     pages?: NodePageReport | undefined
   }

@@ -18,6 +18,8 @@ const FETCH_MS_MAX = 15 * 60_000
 const HELD_MS_MAX = 10 * 60_000
 /** Maximum time that the nodes which have stopped a service first wait for the others. */
 const STOP_MS_MAX = 3 * 60_000
+/** A release command has its connection by then, so a version that was stopped for it can serve again. */
+const RESUME_AFTER_MS = 15_000
 
 export interface RolloutInput extends ReleaseInput {
   service: string
@@ -181,6 +183,7 @@ class Step {
       if (this.#awaitsDatabases) rollout.release = before
     } else {
       rollout.reason = releaseText(release)
+      if (rollout.stopFirst && release.pendingMs >= RESUME_AFTER_MS) rollout.stopFirst.isResumed = true
       this.#coverLost()
     }
     return true
@@ -193,7 +196,8 @@ class Step {
     const { connections = [] } = databases ?? {}
     const instances = rollout.nodes.flatMap(({ nodeId }) => this.#input.report(nodeId)?.instances ?? [])
     const isPreviousRunning = instances.some(({ generation }) => generation === rollout.fromProcess)
-    if (rollout.stopFirst || !isBad || !isPreviousRunning) return rollBack(rollout, failure.reason, isBad, wallMs)
+    const mayStop = !rollout.stopFirst || (rollout.stopFirst.isResumed && rollout.release?.state === 'succeeded')
+    if (!mayStop || !isBad || !isPreviousRunning) return rollBack(rollout, failure.reason, isBad, wallMs)
 
     if (connections === 'pending') {
       this.#awaitsDatabases = true
@@ -519,10 +523,11 @@ class Step {
   }
 
   #nextMs(): number | undefined {
-    const { state, heldMs, nodes, deadlineMs, release } = this.#rollout
+    const { state, heldMs, nodes, deadlineMs, release, stopFirst } = this.#rollout
     if (state !== 'running' || this.#awaitsDatabases) return undefined
     const dueMs = heldMs === undefined ? [] : [this.#heldMsMax() - heldMs]
     if (heldMs === undefined && isReleasing(release)) dueMs.push(releaseDueMs(release))
+    if (isReleasing(release) && stopFirst && !stopFirst.isResumed) dueMs.push(RESUME_AFTER_MS - release.pendingMs)
     if (this.#rollout.from === undefined && nodes.some((node) => node.state === 'waiting'))
       dueMs.push(...nodes.filter(holdsFetchSlot).map(({ fetchingMs }) => FETCH_SLOT_MS - fetchingMs))
     for (const node of nodes) {

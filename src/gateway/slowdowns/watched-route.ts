@@ -45,12 +45,12 @@ export class WatchedRoute {
   #open: DurationHistogram = []
   readonly #firstMs: number
   #lastNormalMs: number
-  #lastEndedMs: number
+  #lastEndedMs: number | undefined
   /** Since when it has had nothing but streaks. Idle nights end a streak, but do not restart this time. */
   #abnormalSinceMs: number | undefined
 
   constructor(nowMs: number) {
-    this.#firstMs = this.#lastNormalMs = this.#lastEndedMs = nowMs
+    this.#firstMs = this.#lastNormalMs = nowMs
   }
 
   /** Whether it also needs the reports that do not mention it. */
@@ -60,7 +60,7 @@ export class WatchedRoute {
 
   isUnused(nowMs: number): boolean {
     const unusedMsMax = this.#baseline.norm ? UNUSED_MS_MAX.withNorm : UNUSED_MS_MAX.withoutNorm
-    return !this.isActive && nowMs - this.#lastEndedMs > unusedMsMax
+    return !this.isActive && nowMs - (this.#lastEndedMs ?? this.#firstMs) > unusedMsMax
   }
 
   /** @returns undefined while the route has no past to compare with */
@@ -68,7 +68,9 @@ export class WatchedRoute {
     const { nowMs } = host
     const { norm } = this.#baseline
     const verdicts = norm && judge(waits, this.#open, norm)
-    const weightMs = Math.min(WEIGHT_MS.max, Math.max(WEIGHT_MS.min, nowMs - this.#lastEndedMs))
+    // A first request often meets a cold cache, so it weighs least.
+    const gapMs = nowMs - (this.#lastEndedMs ?? nowMs)
+    const weightMs = Math.min(WEIGHT_MS.max, Math.max(WEIGHT_MS.min, gapMs))
     this.#open = waits.open
     if (waits.ended.length > 0) this.#lastEndedMs = nowMs
 

@@ -198,6 +198,19 @@ test('a database does not hold up rollouts', {
     }
   })
 
+  await t.test('it serves again during a long migration', async () => {
+    // The migration ends only when a visitor has reached the app.
+    const loop = 'WHILE NOT EXISTS (SELECT FROM orders WHERE id = 2) LOOP PERFORM pg_sleep(0.2); END LOOP'
+    await shop.migrate(
+      `CREATE TABLE began AS SELECT 1; DO $$ BEGIN ${loop}; END $$; DELETE FROM orders WHERE id = 2; SELECT 6 * 7007`,
+    )
+    await shop.leak()
+    const deploy = run('deploy', 'shop')
+    await shop.until({ once: 'INSERT INTO orders SELECT 2 FROM began RETURNING id' }, '2')
+    assert.match(await deploy, /42042/)
+    await shop.migrate('SELECT 1')
+  })
+
   await t.test('it is started again if its replacement is broken', async () => {
     await shop.leak()
     assert.match(

@@ -73,6 +73,8 @@ function releaseView(write: WriteLine): (rollout: ShownRollout) => boolean {
     }
     const isUnfinished = release.state === 'waiting' || release.state === 'running'
     if (isUnfinished && state === 'running') announce(reason && `Waiting: ${reason}`)
+    // A second attempt counts its lines from zero.
+    if (release.state === 'waiting') printed = 0
     const { lines = [], total = 0 } = release.output ?? {}
     const missed = total - printed - lines.length
     if (missed > 0) print(`  (${missed} lines omitted; see p2p logs ${service})`)

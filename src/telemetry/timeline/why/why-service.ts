@@ -232,7 +232,10 @@ function explain(problem: Problem, facts: ServiceWhyFacts): WhyCause {
 
 /** Looks for a cause in the timeline, and then in the logs. */
 function causeFromHistory({ events, name, nodes, lines }: ServiceWhyFacts): WhyCause | undefined {
-  const failure = latestFailure(events, name)
+  // A deploy that failed before the last successful one explains nothing.
+  const deployedMs = events.find(({ type, service }) => type === 'deployed' && service === name)?.timeMs ?? 0
+  const relevant = events.filter(({ kind, timeMs }) => kind !== 'deploy' || timeMs >= deployedMs)
+  const failure = latestFailure(relevant, name)
   const hasLeft = ({ type, nodeId }: TimelineEvent): boolean =>
     type === 'node-left' && nodes.some((node) => node.nodeId === nodeId && node.status === 'left')
   const isAnyDead = nodes.some(({ status }) => status === 'dead')

@@ -102,6 +102,17 @@ test('a site is slow if all its clients are stuck, and send nothing more', async
   assert.match(visitors.problem?.detail ?? '', /waiting for \d\d s .* 4 still waiting/)
 })
 
+test('a cold first request does not hide a later slowdown', async () => {
+  const visitors = await SimulatedVisitors.open(SEED)
+  let waitMs = 90
+  let turn = 0
+  visitors.loop(() => ({ url: '/', waitMs: turn++ === 0 ? 20_000 : waitMs }), 500)
+  await visitors.run(80_000)
+
+  waitMs = 3_000
+  assert.ok(await visitors.run(FOUND_WITHIN_MS, () => visitors.problem))
+})
+
 test('a hiccup, a route without a past and a long poll that falls silent are no problem', async () => {
   assert.equal(await explain({ slow: (turn) => (turn < 30 ? { waitMs: 5_000 } : {}) }), '')
   assert.equal(await explain({ slow: () => ({ url: '/export', waitMs: 12_000 }) }), '')

@@ -16,6 +16,8 @@ import {
 import type { ActivityLock, ActivitySession, DatabaseActivity } from '../../databases/contract/activity.ts'
 
 const SESSIONS_SHOWN_MAX = 15
+/** A busy database always has shorter waits, which need no remedy. */
+const STUCK_MS_MIN = 1_000
 
 /** Presents what a database is doing, for `p2p db status`. */
 export function activityText(cli: CliContext, service: string, activity: DatabaseActivity, showsAll: boolean): string {
@@ -37,8 +39,8 @@ export function activityText(cli: CliContext, service: string, activity: Databas
 }
 
 function lockLines(service: string, lock: ActivityLock): string {
-  const { holder, waiting } = lock
-  const remedy = holder?.canEnd && waiting.length > 0 ? `  To end it: ${killCommand(service, [holder.id])}\n` : ''
+  const { holder, waitingMs } = lock
+  const remedy = holder?.canEnd && waitingMs >= STUCK_MS_MIN ? `  To end it: ${killCommand(service, [holder.id])}\n` : ''
   return `${plain(lockText(lock))}.\n${remedy}`
 }
 

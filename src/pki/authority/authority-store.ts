@@ -5,6 +5,7 @@ import { type ControlStore, getJson, jsonValue, type StoreWrite } from '../../ba
 import type { CaRotationPhase, RootSuccession, TrustResponse } from '../contract/enrolment.ts'
 import { PkiError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
+import { LastResult } from '../../base/last-result.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import { type Clock, MINUTE_MS } from '../../base/time.ts'
@@ -100,6 +101,8 @@ interface LoadedAuthority {
 export class AuthorityStore {
   readonly #needs: AuthorityStoreNeeds
   readonly #options: AuthorityStoreOptions
+  /** A gateway's plan asks for it once for each host. */
+  readonly #issuingId = new LastResult<string>()
   #loaded: LoadedAuthority | undefined
   #fingerprint: { rootPem: string; text: string } | undefined
 
@@ -138,7 +141,7 @@ export class AuthorityStore {
 
   /** Key identifier of the current issuing CA. */
   get issuingId(): string {
-    return idOf(this.issuing)
+    return this.#issuingId.get([this.issuing.certificatePem], () => idOf(this.issuing))
   }
 
   /**

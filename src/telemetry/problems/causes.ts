@@ -66,7 +66,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   ],
   'job-stuck': [
     'deploy',
-    "Check the job's logs. If it is stuck, stop and start the job; the next run will start on schedule.",
+    "Read the job's logs: p2p logs {service}. If it is stuck, run p2p stop {service}, and then p2p start {service}. The next run will start on schedule.",
   ],
   'node-down': [
     'node',
@@ -125,7 +125,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   'route-regressed': ['deploy', 'Go back to the previous version: p2p rollback {service}'],
   slow: [
     'errors',
-    'The app may be waiting for something that it calls, so read its log: p2p logs {service}. For the time of each request: p2p logs --host {host}',
+    'The app may be waiting for something that it calls, so read its log: p2p logs {service}. If it has leaked the connections of its own pool, restart it: p2p restart {service}. For the time of each request: p2p logs --host {host}',
   ],
   'trial-failed': ['deploy', 'Read the latest logs: p2p logs {service}'],
   'tasks-dead-lettered': [

@@ -44,6 +44,10 @@ export function unreadableProblem({ database, clients }: DatabaseCircumstances):
   }
 }
 
+export function isDeliberateWait({ kind, waiting }: ActivityLock): boolean {
+  return (kind === 'advisory' || kind === 'other') && waiting.length <= DELIBERATE_WAITERS_MAX
+}
+
 function lockProblem(activity: DatabaseActivity, circumstances: DatabaseCircumstances): Finding | undefined {
   const { database, clients, troubledMs } = circumstances
   const locks = activity.locks.filter((lock) => isHarmful(lock, circumstances))
@@ -79,7 +83,7 @@ function isHarmful(lock: ActivityLock, { troubledMs, earlier }: DatabaseCircumst
 
   // An app with a short timeout fails without forming a queue. The lock explains that only if it came first.
   if (waiting.length === 0) return isTroubled && heldMs >= troubledMs
-  if (kind === 'advisory' || kind === 'other') return isTroubled && waiting.length > DELIBERATE_WAITERS_MAX
+  if (kind === 'advisory' || kind === 'other') return isTroubled && !isDeliberateWait(lock)
   if (isTroubled) return true
   if (waiting.length === 1) return waitingMs >= LONE_WAIT_MS_MIN
 

@@ -115,9 +115,9 @@ export class SiteWatch implements Component {
       const slow = this.#slow.verdictOf(host)
       if (!slow || !status) return failure ?? []
 
-      const [failingRoute] = this.#failing.get(host)?.verdicts.keys() ?? []
+      const failingRoutes = [...(this.#failing.get(host)?.verdicts.keys() ?? [])]
       const finding = { ...about(host, status), ...slow.finding }
-      return failure ? relateToSlowness(failure, failingRoute, { ...slow, finding }) : finding
+      return failure ? relateToSlowness(failure, failingRoutes, { ...slow, finding }) : finding
     })
   }
 
@@ -272,8 +272,10 @@ function about(host: string, status: DeploymentStatus): Pick<Finding, 'host' | '
 }
 
 /** Visitors who give up count as failures, so a slow route may also be failing. Returns the explanation first. */
-function relateToSlowness(failure: Finding, failingRoute: string | undefined, slow: SlowVerdict): Finding[] {
-  const isSameRoute = failure.id.startsWith('hanging/') || slow.routes.includes(failingRoute ?? '')
+function relateToSlowness(failure: Finding, failingRoutes: readonly string[], slow: SlowVerdict): Finding[] {
+  // The route that fails most may have no past, like one that only a crawler requests, and then never counts as slow.
+  const compared = failure.cause === 'route-failing' ? failingRoutes : failingRoutes.slice(0, 1)
+  const isSameRoute = failure.id.startsWith('hanging/') || compared.some((route) => slow.routes.includes(route))
   if (!isSameRoute) return [failure, slow.finding]
 
   const knowsMore = failure.cause === 'route-regressed' && !slow.hasCause

@@ -5,6 +5,7 @@ import type { ActivitySession, DatabaseActivity } from '../../databases/contract
 import type { DominantClient } from '../../gateway/contract/client-traffic.ts'
 import type { SlowRoute } from '../../gateway/contract/slow-routes.ts'
 import type { MachineMetrics } from '../contract/machine-metrics.ts'
+import { isDeliberateWait } from './database-problems.ts'
 import { waitText } from './wording.ts'
 
 /* Decides what a slow route waits for. Something that is merely busy is no cause: it must be able to explain the wait. */
@@ -108,7 +109,7 @@ function blockedDatabase(
   route: SlowRoute,
 ): SlowCause | undefined {
   const remedy = `See which sessions to end: p2p db status ${database}`
-  const lock = locks.find(({ waitingMs }) => waitingMs >= QUERY_SHARE_MIN * route.wait_ms)
+  const lock = locks.find((each) => each.waitingMs >= QUERY_SHARE_MIN * route.wait_ms && !isDeliberateWait(each))
   if (lock) {
     const holder = lock.holder ? `session ${lock.holder.id}` : 'a prepared transaction'
     return { kind: 'database', text: `Queries in ${database} wait for a lock that ${holder} holds`, remedy }

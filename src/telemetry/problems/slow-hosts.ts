@@ -5,6 +5,7 @@ import type { DominantClient } from '../../gateway/contract/client-traffic.ts'
 import { NOTICEABLE_MS } from '../../gateway/contract/route-waits.ts'
 import type { SlowRoute } from '../../gateway/contract/slow-routes.ts'
 import type { Finding } from '../contract/problem.ts'
+import { isDeliberateWait } from './database-problems.ts'
 import type { RecentChanges } from './recent-changes.ts'
 import { type CpuUse, findSlowCause, type SlowCause, type SlowEvidence } from './slow-causes.ts'
 import { changeBehind, mergeSlowRoutes, slowProblem } from './slow-problem.ts'
@@ -16,6 +17,8 @@ const INQUIRIES_MAX = 10
 const EVIDENCE_WAIT_MS = 15_000
 /** A cause outlives its evidence by this time, since a route needs a while to show that it has recovered. */
 const CAUSE_KEPT_MS = 45_000
+/** A busy server always has shorter waits. */
+const LONG_LOCK_WAIT_MS = 5_000
 
 export interface SlowHostsNeeds {
   clock: Pick<Clock, 'wallMs'>
@@ -42,6 +45,8 @@ export interface SlowVerdict {
 interface SlowHost {
   sinceMs: number
   noticedMs: number
+  /** Earlier costs of queries may be those of another incident. */
+  costsFromMs: number
   answers: Omit<SlowEvidence, 'cpu'>
   answeredMs: number
   inquiries: number
@@ -83,8 +88,10 @@ export class SlowHosts {
 
   #begin({ host, routes, own }: SlowSite, nowMs: number): SlowHost {
     const databases = own.filter((service) => this.#needs.activity.supports(service))
+    const sinceMs = nowMs - Math.max(0, ...routes.map(({ lasted_ms: lastedMs }) => Math.round(lastedMs)))
     const state: SlowHost = {
-      sinceMs: nowMs - Math.max(0, ...routes.map(({ lasted_ms: lastedMs }) => Math.round(lastedMs))),
+      sinceMs,
+      costsFromMs: sinceMs,
       noticedMs: nowMs,
       answers: { databases: databases.map((service) => ({ service, activity: undefined })), client: undefined },
       answeredMs: nowMs,
@@ -104,9 +111,14 @@ export class SlowHosts {
     const readings = state.answers.databases.map(async ({ service, activity: earlier }) => {
       const activity = await needs.activity.read(service, { queries: true }).catch(() => undefined)
       const nowMs = needs.clock.wallMs()
-      if (!activity || (activity.recentSpanMs ?? 0) <= nowMs - state.sinceMs) return { service, activity }
 
-      // These costs reach back before the slowdown, so they may be those of an earlier incident.
+      // When a query finishes, its wait for a lock is added to its cost.
+      if (earlier?.locks.some((lock) => lock.waitingMs >= LONG_LOCK_WAIT_MS && !isDeliberateWait(lock))) {
+        state.costsFromMs = nowMs
+        return { service, activity: activity && { ...activity, recentSpanMs: undefined } }
+      }
+
+      if (!activity || (activity.recentSpanMs ?? 0) <= nowMs - state.costsFromMs) return { service, activity }
       return { service, activity: withCostsSince(activity, earlier, nowMs - state.answeredMs) }
     })
     state.answers.client = await needs.dominantClient(host).catch(() => undefined)

@@ -195,6 +195,34 @@ test('a query that was costly before the slowdown is blamed only if it still is'
   assert.match(visitors.problem?.detail ?? '', /costliest query in db ran \d+ times in \d+ s, for 11 s each/)
 })
 
+test('a worker that waits to become the leader does not hide a costly query', async () => {
+  const locks = [{ kind: 'advisory', waiting: ['47-9f3a1c'], waitingMs: HOUR_MS }]
+  const queries = [{ query: 'TABLE orders', recentCalls: 10, recentMs: 110_000 }]
+  assert.match(await explain({ evidence: database({ locks, queries }) }), /costliest query/)
+})
+
+test('a query is not blamed for the time that it has waited for a lock', async () => {
+  const cost = { id: '1', query: 'TABLE orders', calls: 100, totalMs: 100 }
+  const { visitors } = await begin({ evidence: database({ locks: [{ waitingMs: 50_000 }], queries: [cost] }) })
+  await visitors.run(FOUND_WITHIN_MS)
+  assert.match(visitors.problem?.detail ?? '', /wait for a lock/)
+
+  const released = { ...cost, calls: 106, totalMs: 400_100, recentCalls: 6, recentMs: 400_000 }
+  Object.assign(visitors.world.evidence, database({ recentSpanMs: MINUTE_MS, queries: [released] }))
+  await visitors.run(MINUTE_MS, () => !visitors.problem?.detail.includes('wait for a lock'))
+  assert.match(visitors.problem?.detail ?? '', /The cause is unknown/)
+})
+
+test('a slowdown explains the timeouts of a route without a past, if the slow route times out too', async () => {
+  const slow = (turn: number): Partial<Visit> => ({ url: turn % 5 ? '/search' : '/', waitMs: 10_000, status: 504 })
+  const { visitors } = await begin({ gapMs: 200, slow })
+  await visitors.run(FOUND_WITHIN_MS)
+
+  const [first, second] = visitors.world.sites.findings()
+  assert.deepEqual([first?.cause, second?.title], ['slow', 'GET /search is failing on shop.example'])
+  assert.ok(second?.causedBy?.includes('slow/shop.example'))
+})
+
 test('a wait of less than a second is a problem only if the database explains it', async () => {
   const slow = (): Partial<Visit> => ({ waitMs: 320 })
   assert.match(await explain({ slow, evidence: query(10, 300) }), /costliest query/)

@@ -56,6 +56,10 @@ test('the printed commands repair a disk that PostgreSQL has filled', {
   await eventually(fillAndQuery, ({ stderr }) => stderr.includes('Cannot write to the audit log'))
   await untilWhy(/taken by the database shop-db .* p2p nodes free-space c1\./)
   assert.match((await p2p(['why', 'shop'], { cwd })).stdout, /The disk of c1 is \d+ % full/)
+  await eventually(
+    () => p2p(['status'], { cwd }),
+    ({ stdout }) => /Attention +The disk of c1 .*Attention +Service shop-db is failing/s.test(stdout),
+  )
   assert.match(await run('nodes', 'free-space', 'c1'), /Released the reserve of 4[78]/)
 
   await eventually(

@@ -12,6 +12,7 @@ import { NAME, TEXT_WIDTH_MIN } from '../../../client/terminal/table.ts'
 import { type Application, readApplications } from '../../../client/session/applications.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { plural } from '../../../base/text/plural.ts'
+import { causesFirst } from '../../output/causes-first.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   statusCommand(command).action(wrap(status))
@@ -136,7 +137,8 @@ const PROBLEMS_SHOWN = 5
 
 /** Lists the cluster's problems, each with the command that explains it. */
 function attentionLines({ attention = [] }: ApiNodeStatus): [string, string][] {
-  const lines = attention.slice(0, PROBLEMS_SHOWN).map(({ id, cause, title, host, service, node_id: nodeId }) => {
+  const shown = causesFirst(attention).slice(0, PROBLEMS_SHOWN)
+  const lines = shown.map(({ id, cause, title, host, service, node_id: nodeId }) => {
     const subject = cause === 'repository' ? id.split('/')[1] : (host ?? service ?? nodeId)
     return plain(subject === undefined ? title : `${title}: p2p why ${subject}`)
   })

@@ -47,6 +47,10 @@ for (const [version, prefix, part] of POSTGRES)
       assert.doesNotMatch(await call('as_admin dump app'), /pg_stat/)
     })
 
+    await t.test('the query of those facts has the name that the list of sessions omits', async () => {
+      assert.equal(await call("facts -c 'SHOW application_name'"), 'p2p-activity')
+    })
+
     await t.test('the app cannot read a password while it is being set', async () => {
       assert.equal(await admin('SHOW track_activities', 'postgres'), 'off')
       const holder = await sleepAs(

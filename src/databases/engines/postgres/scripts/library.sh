@@ -19,7 +19,8 @@ dump() {
   pg_dump --no-password --no-owner --no-acl && created=$(pg_dump --no-password --create --schema-only --no-comments --exclude-schema='*') || return
   printf '%s\n' "$created" | sed -n '/^ALTER DATABASE [^ ]* SET /,/^$/{s/^ALTER DATABASE [^ ]*/ALTER DATABASE :"DBNAME"/;p;}'
 }
-facts() { as_admin sql "$@" <./facts.sql; }
+# The list of sessions, which is often read at the same moment, omits this name.
+facts() ( export PGAPPNAME=p2p-activity; as_admin sql "$@" <./facts.sql )
 verify() { found=$(as_admin sql -d postgres -c 'SHOW server_version') && require_server postgres "${found%% *}"; }
 
 . ./replica.sh

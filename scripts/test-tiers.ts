@@ -29,6 +29,7 @@ const ONLY_IN_FULL = [
   'test/unit/databases/replication/{interrupted-operations,simulation}.test.ts',
   'test/unit/backups/coordinator/{lost-machines,restores}.test.ts',
   'test/unit/{cli/deploy,project-file/init-from}.test.ts',
+  'test/unit/runtime/supervision/healthy-week.test.ts',
   'test/unit/telemetry/{logs/log-store,metrics/metric-store,problems/healthy-week}.test.ts',
   'test/unit/node/noisy-neighbour.test.ts',
   'test/unit/{access/sign-in/sign-ins,transport/streams/relay}.test.ts',

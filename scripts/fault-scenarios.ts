@@ -65,6 +65,7 @@ const WHOLE = {
   upgrade: ['work-in-progress'],
   breakages: ['breakages', ['bubblewrap', 'new-django', 'dokuwiki', 'php-sqlite3', 'rails']],
   'hung-instances': ['hung-instances', ['bubblewrap', 'nginx, mosquitto, gunicorn, postgres']],
+  incidents: ['incidents', 'nginx, mosquitto, gunicorn, postgres'],
   'routine-operations': ['routine-operations', SHOP],
   'routine-remote-database': ['routine-operations', SHOP],
   'routine-kills': ['routine-operations', SHOP],

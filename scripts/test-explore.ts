@@ -32,7 +32,7 @@ function importsSeed(file: string): boolean {
 /** Returns the variables of this run that change what tests generate or run on, as `NAME=VALUE`. */
 export function inputSettings(): string[] {
   const pattern =
-    /^P2P_(TEST_(SEED|RUNS|ROUNDS|ENGINE|BREAKAGES|CATALOGUE|EVENTS|KILLS|MEGABYTES|TUNNELLED)|SIMULATION_\w+|GATEWAY_SEEDS)$/
+    /^P2P_(TEST_(SEED|RUNS|ROUNDS|ENGINE|BREAKAGES|CATALOGUE|EVENTS|INCIDENTS|KILLS|MEGABYTES|TUNNELLED)|SIMULATION_\w+|GATEWAY_SEEDS)$/
   return Object.entries(process.env)
     .filter(([name]) => pattern.test(name))
     .map(([name, value]) => `${name}=${value}`)

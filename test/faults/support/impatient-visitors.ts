@@ -13,13 +13,15 @@ export interface VisitOptions extends Pick<RequestOptions, 'path' | 'localAddres
   port: number
   hostname: string
   timeoutMs: number
+  headers?: Record<string, string>
 }
 
 export function visit({ hostname, timeoutMs, ...options }: VisitOptions): Promise<Visit> {
   const signal = AbortSignal.timeout(timeoutMs)
+  const headers = { ...options.headers, host: hostname }
   return new Promise((resolve) => {
     const fail = (): void => resolve({ status: 0, body: '' })
-    get({ ...options, host: '127.0.0.1', headers: { host: hostname }, agent: false, signal }, (response) => {
+    get({ ...options, host: '127.0.0.1', headers, agent: false, signal }, (response) => {
       text(response).then((body) => resolve({ status: response.statusCode ?? 0, body }), fail)
     }).on('error', fail)
   })

@@ -176,7 +176,7 @@ export interface RouteSchemas {
   'GET /api/dashboard/services/{service}/history': { query: typeof GRAPH; response: typeof dashboard.SERVICE_HISTORY }
   'GET /api/dashboard/hosts/{host}/history': { query: typeof GRAPH; response: typeof dashboard.HOST_HISTORY }
 
-  'GET /api/deployments': { query: typeof WATCH_QUERY; response: typeof deploy.DEPLOYMENTS }
+  'GET /api/deployments': { query: typeof deployIn.DEPLOYMENTS_QUERY; response: typeof deploy.DEPLOYMENTS }
   'GET /api/deployments/{service}': { query: typeof WATCH_QUERY; response: typeof DEPLOYMENT_STATUS }
   'GET /api/deployments/{service}/history': { response: typeof deploy.DEPLOYMENT_HISTORY }
   'GET /api/deployments/{service}/env': { response: typeof deploy.DEPLOYMENT_VARIABLES }

@@ -13,6 +13,7 @@ import {
   boundLogFile,
   createLogger,
   freeBuffersEarly,
+  limitHeapGrowth,
   saveMemoryWhileIdle,
   systemClock,
   systemFiles,
@@ -205,6 +206,7 @@ async function runUntilStopped(
   setFlagsFromString('--semi-space-growth-factor=2')
   freeBuffersEarly()
   saveMemoryWhileIdle(systemClock)
+  limitHeapGrowth(systemClock)
   options.onStarted?.(node.services)
   const reason = await waitForStop(AbortSignal.any([signal, restart]), AbortSignal.any([node.failed, crashed]))
   onEvent({ type: 'stopping', reason: reason.text })

@@ -31,6 +31,7 @@ import { watchDeployments, WATCHED } from './watch-deployments.ts'
 import { WATCH_QUERY } from '../server/watch-query.ts'
 import { responses, bodyOf } from '../server/response-schemas.ts'
 import {
+  DEPLOYMENTS_QUERY,
   ROLLBACK_DEPLOYMENT_BODY,
   ROLLBACK_PREVIEW_QUERY,
   ROUTE_SERVICE_BODY,
@@ -88,13 +89,19 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
       summary: 'List the desired and actual state of all deployments',
       description: WATCHED,
       tags,
-      querystring: WATCH_QUERY,
+      querystring: DEPLOYMENTS_QUERY,
       response: responses({ 200: DEPLOYMENTS }),
     },
     handler: async ({ query, caller, rights }, reply) => {
       const deployments = api()
       await watchDeployments(needs, query, caller, reply)
-      return { deployments: toSnakeCase(deployments.list(rights.visible().limits?.services.toSorted())) }
+
+      const { for_project: wanted } = query
+      const visible = deployments.list(rights.visible().limits?.services.toSorted())
+      const listed = visible.filter(
+        ({ deployment: { project = wanted } }) => wanted === undefined || project === wanted,
+      )
+      return { deployments: toSnakeCase(listed) }
     },
   })
 

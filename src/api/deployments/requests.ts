@@ -72,6 +72,13 @@ export const ROLLBACK_PROJECT_BODY = z
   })
   .nullish()
 
+export const DEPLOYMENTS_QUERY = WATCH_QUERY.extend({
+  for_project: describe(
+    PROJECT_NAME.optional(),
+    "Leaves out other projects' services, but not those without a project",
+  ),
+})
+
 export const OPERATIONS_QUERY = WATCH_QUERY.extend({
   subject: describe(z.string().max(128).optional(), 'Only the operations on this project, service or node'),
 })

@@ -117,7 +117,7 @@ export async function deployProject(
   const summary = await Promise.all([
     project.preview ? '' : lossLine(session, project.name),
     addressLines(session, services),
-    checkedPages(cli, session, services),
+    checkedPages(cli, session, project.name, services),
   ])
   cli.stderr.write(summary.join(''))
   return 0
@@ -159,7 +159,7 @@ export async function prepareProject(
   mayPrompt = false,
 ): Promise<Prepared | undefined> {
   // A Compose file always needs all the lists.
-  const shared = withSharedLists(session, !project.isComplete)
+  const shared = withSharedLists(session, project.name, !project.isComplete)
   const [known, folderSource, operations] = await Promise.all([
     session.call('GET /api/projects').catch((error: unknown) => unlessOldRelease(error, project)),
     readSource(project.folder),

@@ -63,6 +63,20 @@ function isDeploying(project: ApiProject | undefined): boolean {
   return project?.operation?.kind === 'deploy' && project.operation.state === 'running'
 }
 
+/** Lists at least the deployments that a project has or could adopt. On a large cluster, the whole list is costly. */
+export async function deploymentsFor(
+  session: Session,
+  project: string,
+): Promise<{ deployments: ApiDeploymentStatus[] }> {
+  try {
+    return await session.call('GET /api/deployments', { query: { for_project: project } })
+  } catch (error) {
+    // Coordinators before 3.19 reject the parameter.
+    if (codeOf(error) !== 'P2P_HTTP_BODY_INVALID') throw error
+    return session.call('GET /api/deployments')
+  }
+}
+
 /** Returns all deployments, or none if the node is not a coordinator. */
 export async function allDeployments(session: Session): Promise<ApiDeploymentStatus[]> {
   try {

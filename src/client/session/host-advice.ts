@@ -3,6 +3,7 @@ import { addressForDns } from '../../base/net/private-address.ts'
 import { addressLine, dnsAdvice, NO_GATEWAY } from '../../gateway/contract/host-lines.ts'
 import type { CliContext } from '../context.ts'
 import { plain, styler } from '../terminal/style.ts'
+import { deploymentsFor } from './all-services.ts'
 import type { Session } from './connect.ts'
 import { confirmedGateways, gatewayWarnings } from './host-coverage.ts'
 import { pageLines } from '../../deploy/contract/text/page-lines.ts'
@@ -107,8 +108,13 @@ export async function addressLines(session: Session, services: readonly string[]
 }
 
 /** Says what visitors of these services get, including those that the deploy has left unchanged. Never rejects. */
-export async function checkedPages(cli: CliContext, session: Session, services: readonly string[]): Promise<string> {
-  const listed = await session.call('GET /api/deployments').catch(() => undefined)
+export async function checkedPages(
+  cli: CliContext,
+  session: Session,
+  project: string,
+  services: readonly string[],
+): Promise<string> {
+  const listed = await deploymentsFor(session, project).catch(() => undefined)
   if (!listed) return 'To see whether its pages work, run: p2p status\n'
   const own = listed.deployments.flatMap(({ deployment: { service }, pages }) =>
     services.includes(service) ? { service, pages } : [],

@@ -18,12 +18,15 @@ export interface PlanIndex {
   readonly singletons: readonly string[]
   /** Deployments in use that connect to other services. */
   readonly withUses: readonly Deployment[]
+  /** The desired deployments that have the key `database`. */
+  readonly databases: readonly Deployment[]
   readonly groups: Groups
 }
 
 /** Builds the index in time proportional to the number of assignments, however many nodes there are. */
 export function indexPlans(plans: readonly ServicePlan[]): PlanIndex {
-  const jobs = new Set(plans.filter((plan) => deploymentOf(plan).job).map(({ service }) => service))
+  const desired = plans.map((plan) => deploymentOf(plan))
+  const jobs = new Set(desired.filter(({ job }) => job).map(({ service }) => service))
   const assignments = new Map<NodeId, Assignment[]>()
   const holders = new Set<NodeId>()
   const held = new Map<NodeId, string[]>()
@@ -55,6 +58,7 @@ export function indexPlans(plans: readonly ServicePlan[]): PlanIndex {
     held,
     singletons,
     withUses,
+    databases: desired.filter(({ database }) => database),
     groups: groupsOf(plans.flatMap(({ deployments }) => deployments)),
   }
 }

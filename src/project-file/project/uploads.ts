@@ -1,7 +1,7 @@
 import { dirname } from 'node:path'
 import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
-import { allDeployments } from '../../client/session/all-services.ts'
+import { allDeployments, deploymentsFor } from '../../client/session/all-services.ts'
 import type { Session } from '../../client/session/connect.ts'
 import type { SharedImages } from '../images/deploy-image.ts'
 import { findBase, imageProvider, packThenUpload } from '../service/pack-and-upload.ts'
@@ -10,12 +10,12 @@ import type { Uploads } from './project.ts'
 const SHARED_LISTS: readonly string[] = ['GET /cluster/nodes', 'GET /api/deployments', 'GET /api/artifacts']
 
 /** Returns a session that fetches each list once for all services of a project. A request per service would soon exceed the rate limit. */
-export function withSharedLists(session: Session, isEager = false): Session {
+export function withSharedLists(session: Session, project: string, isEager = false): Session {
   const lists = new Map<string, Promise<unknown>>()
   const send = session.call.bind(session) as (route: string, options?: object) => Promise<unknown>
   const call: typeof send = (route, options) => {
     if (options || !SHARED_LISTS.includes(route)) return send(route, options)
-    const list = lists.get(route) ?? send(route)
+    const list = lists.get(route) ?? (route === 'GET /api/deployments' ? deploymentsFor(session, project) : send(route))
     lists.set(route, list)
     return list
   }

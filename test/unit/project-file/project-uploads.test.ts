@@ -68,7 +68,7 @@ test('an unchanged project needs no export, and no request for each service', as
         },
       }),
     )
-    const services = await prepareMembers(cli, withSharedLists(session), 'shop', members, rethrow)
+    const services = await prepareMembers(cli, withSharedLists(session, 'shop'), 'shop', members, rethrow)
     digests.push(...(services ?? []).map(({ request }) => request.artifact ?? ''))
     return { routes, exports: readFileSync(join(home, 'calls'), 'utf8').match(/^save$/gm)?.length ?? 0 }
   }

@@ -75,14 +75,20 @@ export function withDatabaseSecrets(
  * Returns the version of a database's login that a service gets, or undefined for any other secret. After an interrupted rotation, the database
  * may not know the latest one, and would revoke the previous one on receiving it, while apps still use that.
  */
-export function loginVersion(state: Pick<DesiredState, 'plans'>, service: string, name: string): number | undefined {
-  const all = state.plans().map((plan) => deploymentOf(plan))
-  const server = all.find(
-    ({ database, secrets }) =>
-      database && [secrets[DATABASE_SECRETS.user], secrets[DATABASE_SECRETS.password]].includes(name),
+export function loginVersion(
+  state: Pick<DesiredState, 'plan' | 'index'>,
+  service: string,
+  name: string,
+): number | undefined {
+  const { databases } = state.index()
+  const server = databases.find(({ secrets }) =>
+    [secrets[DATABASE_SECRETS.user], secrets[DATABASE_SECRETS.password]].includes(name),
   )
-  const holders = all.filter((each) => each === server || each.service === service)
-  return server && Math.max(...holders.map(({ secretVersions }) => secretVersions?.[name] ?? 0))
+  if (!server) return undefined
+
+  const plan = state.plan(service)
+  const holders = plan ? [server, deploymentOf(plan)] : [server]
+  return Math.max(...holders.map(({ secretVersions }) => secretVersions?.[name] ?? 0))
 }
 
 /** Data may be locked or encrypted with a secret, so a new value never takes the place of one that is gone. */

@@ -1,5 +1,6 @@
-import { createReadStream, existsSync } from 'node:fs'
+import { closeSync, existsSync, openSync, readSync } from 'node:fs'
 import { open, readdir, readlink } from 'node:fs/promises'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { familyOf, statOf } from './linux-processes.ts'
 
 /**
@@ -7,6 +8,7 @@ import { familyOf, statOf } from './linux-processes.ts'
  * (net/ipv4/tcp_ipv4.c).
  */
 const READ_BYTES = 64 * 1_024
+const PAGES_PER_TURN = 32
 export const TCP_STATES = { listening: '0A', closeWait: '08' } as const
 /** State of a listening socket: TCP_LISTEN for TCP, and TCP_CLOSE for UDP. */
 const WAITING = { tcp: TCP_STATES.listening, udp: '07' } as const
@@ -60,13 +62,30 @@ export async function tcpSocketsAround(
   // A kernel without IPv6 lacks the second table.
   for (const path of [`/proc/${pid}/net/tcp`, `/proc/${pid}/net/tcp6`].filter(existsSync)) {
     let rest = ''
-    for await (const part of createReadStream(path, 'latin1')) {
+    for await (const part of readPages(path)) {
       const lines = `${rest}${part}`.split('\n')
       rest = lines.pop() ?? ''
       sockets.push(...lines.map(parseSocket).filter((socket) => socket.port > 0 && isWanted(socket)))
     }
   }
   return sockets
+}
+
+/** The kernel returns one page, or about 27 sockets, for each read. A turn of the event loop for each would take a busy node many seconds. */
+async function* readPages(path: string): AsyncGenerator<string> {
+  const buffer = Buffer.alloc(READ_BYTES)
+  const fd = openSync(path, 'r')
+  try {
+    for (let page = 1; ; page++) {
+      const length = readSync(fd, buffer)
+      if (length === 0) return
+
+      yield buffer.toString('latin1', 0, length)
+      if (page % PAGES_PER_TURN === 0) await nextTurn()
+    }
+  } finally {
+    closeSync(fd)
+  }
 }
 
 export interface KernelSocket {

@@ -166,15 +166,8 @@ const REPORT = z.object({
   unreadable: z.array(z.string()).exactOptional(),
 })
 
-/** The usual case is checked in one step, because a report lists every service of its node. */
-const READABLE_REPORT = REPORT.extend({
-  assignments: z
-    .array(ASSIGNMENT.extend({ instances: z.array(INSTANCE).max(DEPLOYED_SERVICE.perNodeMax) }))
-    .max(ASSIGNMENTS_MAX),
-})
-
 /** Schema of a node's report. Invalid parts are dropped and listed in `unreadable`; the rest is accepted. */
-export const NODE_REPORT = z.union([READABLE_REPORT, z.preprocess(withoutUnreadable, REPORT)])
+export const NODE_REPORT = z.preprocess(withoutUnreadable, REPORT)
 
 export type PlanReport = Internal<typeof REPORT>
 export type AssignmentReport = Internal<typeof ASSIGNMENT>
@@ -184,7 +177,7 @@ export type UnusedData = NonNullable<PlanReport['unusedData']>[number]
 
 function withoutUnreadable(report: unknown): unknown {
   const { assignments } = (report ?? {}) as { assignments?: unknown }
-  if (!Array.isArray(assignments)) return report
+  if (!Array.isArray(assignments) || isReadable(assignments)) return report
   const unreadable: string[] = []
   const read = assignments.map((assignment: unknown) => {
     const { service, instances } = (assignment ?? {}) as { service?: unknown; instances?: unknown }
@@ -205,6 +198,13 @@ function withoutUnreadable(report: unknown): unknown {
     assignments: readable('assignment', ASSIGNMENT, read, { max: ASSIGNMENTS_MAX, unreadable }),
     ...(unreadable.length > 0 && { unreadable: unreadable.slice(0, UNREADABLE_NAMED_MAX) }),
   }
+}
+
+/** Checks the usual case in one step, because a report lists every service of its node. */
+function isReadable(assignments: readonly unknown[]): boolean {
+  const parsed =
+    assignments.length <= ASSIGNMENTS_MAX ? REPORT.shape.assignments.safeParse(assignments).data : undefined
+  return parsed?.every(({ instances }) => instances.length <= DEPLOYED_SERVICE.perNodeMax) ?? false
 }
 
 /** Returns the valid values. The invalid values are listed in `unreadable`. */

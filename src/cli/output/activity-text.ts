@@ -40,7 +40,8 @@ export function activityText(cli: CliContext, service: string, activity: Databas
 
 function lockLines(service: string, lock: ActivityLock): string {
   const { holder, waitingMs } = lock
-  const remedy = holder?.canEnd && waitingMs >= STUCK_MS_MIN ? `  To end it: ${killCommand(service, [holder.id])}\n` : ''
+  const remedy =
+    holder?.canEnd && waitingMs >= STUCK_MS_MIN ? `  To end it: ${killCommand(service, [holder.id])}\n` : ''
   return `${plain(lockText(lock))}.\n${remedy}`
 }
 

@@ -19,7 +19,7 @@ const WORKERS = ['w1', 'w2', 'w3', 'w4', 'w5', 'w6', 'w7']
 const KEYS = ['web', 'worker', 'report', 'cleanup']
 const JOB = { kind: 'cron', schedule: '0 3 1 7 *', time_zone: 'UTC', retries: 0 }
 const SECRETS_PER_SERVICE = 10
-const CONCURRENT_DEPLOYS = 12
+const CONCURRENT_DEPLOYS = 6
 const IDLE_MS = 20_000
 const MB = 1_000_000
 
@@ -57,7 +57,7 @@ export class GrownCluster {
       while (this.#projects < projects) {
         const number = ++this.#projects
         // An access token expires after ten minutes.
-        if (number % 100 === 0) await this.nodes.signInAt('c1')
+        if (number % 20 === 0) await this.nodes.signInAt('c1')
         await this.#addProject(`client${number}`)
       }
     }

@@ -1,4 +1,4 @@
-import { DeployError } from '../../base/errors.ts'
+import { codeOf, DeployError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'
 import type { Clock } from '../../base/time.ts'
@@ -218,7 +218,7 @@ async function swap(needs: DataStepNeeds, step: Step<'swap'>, context: StepConte
     await context.save({ copy: id, hasBegun: true, earlierCopies: earlier.map((each) => each.id) })
   }
   await onNode(needs, nodeId, context, async () => {
-    if (mayHaveSwapped && !(await copies.setAsideOn(nodeId, directory)).some((each) => each.id === id)) return
+    if (mayHaveSwapped) return swapUnlessDone(copies, { nodeId, directory, id })
     mayHaveSwapped = true
     await copies.swapOn(nodeId, directory, id)
   })
@@ -226,6 +226,22 @@ async function swap(needs: DataStepNeeds, step: Step<'swap'>, context: StepConte
   return {
     ...DONE,
     notes: [...notes, `Any previous data is kept. To restore or delete it, see: p2p data ${directory}`],
+  }
+}
+
+/** Repeats a swap that an earlier request may have made. The node may finish that one between the listing and this request. */
+export async function swapUnlessDone(
+  copies: Pick<ClusterUnusedData, 'setAsideOn' | 'swapOn'>,
+  { nodeId, directory, id }: { nodeId: NodeId; directory: string; id: string },
+): Promise<void> {
+  const isSetAside = async (): Promise<boolean> =>
+    (await copies.setAsideOn(nodeId, directory)).some((each) => each.id === id)
+  if (!(await isSetAside())) return
+
+  try {
+    await copies.swapOn(nodeId, directory, id)
+  } catch (error) {
+    if (codeOf(error) !== 'P2P_DEPLOY_REFUSED' || (await isSetAside())) throw error
   }
 }
 
@@ -257,7 +273,8 @@ async function unswap(needs: DataStepNeeds, step: Step<'unswap'>, context: StepC
       previous = setAside.find(({ id, kind }) => kind === 'replaced' && !earlierCopies.includes(id))?.id ?? empty
       await context.save({ previous })
     }
-    if (has(previous) || previous === empty) await copies.swapOn(nodeId, directory, previous)
+    if (previous === empty) await copies.swapOn(nodeId, directory, previous)
+    else await swapUnlessDone(copies, { nodeId, directory, id: previous })
   })
   return DONE
 }

@@ -7,7 +7,7 @@ const HOST_PROBLEMS = {
   crash: 'gateway crashed',
 } as const
 
-/** Older clients know only the keys above, so a slow host is told apart by its cause. */
+/** A slow host is identified by `cause`, because older clients would not recognise a new value of `what`. */
 export function hostProblemText({
   what,
   cause,

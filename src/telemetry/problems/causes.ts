@@ -153,7 +153,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   'alert-delivery': ['errors', 'Fix the target, then test it: p2p alerts test'],
 }
 
-/** Whether the cause lies in what a running database is doing, and therefore also holds up its apps. */
+/** Whether the cause is a database lock or exhausted connections. Both also block the apps that use the database. */
 export function isDatabaseStrain(cause: ProblemCause | undefined): boolean {
   return cause === 'database-lock' || cause === 'database-connections'
 }

@@ -20,6 +20,7 @@ export class BucketRunner implements ReplicaRoutes {
   #running: { server: BucketServer; run: string } | undefined
   #published: string | undefined
   #peersText: string | undefined
+  #endPause: (() => void) | undefined
 
   constructor(service: string, needs: BucketRunnerNeeds) {
     this.#service = service
@@ -36,6 +37,9 @@ export class BucketRunner implements ReplicaRoutes {
     const isMarked = mark?.state === 'complete' && mark.epoch === wanted.epoch && mark.dataId === wanted.dataId
 
     if (!isMarked || (this.#prepared && this.#prepared.duty !== duty)) {
+      await this.#pauseForRestart(layout)
+      signal.throwIfAborted()
+
       this.#prepared = undefined
       this.refresh()
       if (this.#hostState()) await host.remove(this.#service)
@@ -57,7 +61,7 @@ export class BucketRunner implements ReplicaRoutes {
     const spec = this.#prepared?.spec
     const instance = spec && this.#hostState()?.instances.find(({ state }) => state === 'running')
     const run = [instance?.id, instance?.startedAtMs, instance?.restarts].join()
-    if (this.#running?.run !== run) this.stop()
+    if (this.#running?.run !== run) this.#stopServer()
 
     const port = instance?.ports?.['admin']
     if (!this.#running && spec && port !== undefined && instance?.generation === spec.generation)
@@ -75,8 +79,8 @@ export class BucketRunner implements ReplicaRoutes {
   }
 
   stop(): void {
-    this.#running?.server.stop()
-    this.#running = undefined
+    this.#stopServer()
+    this.#resume()
   }
 
   report(): BucketReport {
@@ -102,6 +106,27 @@ export class BucketRunner implements ReplicaRoutes {
   hasTicket(nodeId: NodeId, ticket: number): boolean {
     const layout = this.#layout()
     return layout?.epoch === ticket && copyOn(layout, nodeId) !== undefined
+  }
+
+  /** Lets requests in flight finish, and has new ones wait. A copy that begins again is not waited for, because filling it can take hours. */
+  async #pauseForRestart(layout: BucketLayout | undefined): Promise<void> {
+    const { host, nodeId } = this.#needs
+    const keepsObjects = !layout || copyOn(layout, nodeId)?.isComplete
+    if (!keepsObjects || !this.admitsApps()) return
+
+    this.#endPause ??= host.pause(this.#service)
+    await host.drained(this.#service)
+  }
+
+  #resume(): void {
+    const end = this.#endPause
+    this.#endPause = undefined
+    end?.()
+  }
+
+  #stopServer(): void {
+    this.#running?.server.stop()
+    this.#running = undefined
   }
 
   #couldServe(): boolean {
@@ -140,12 +165,16 @@ export class BucketRunner implements ReplicaRoutes {
   }
 
   #publish(): void {
+    const { host, nodeId } = this.#needs
     const text = JSON.stringify(this.report())
-    if (text === this.#published) return
-    this.#published = text
+    if (text !== this.#published) {
+      this.#published = text
+      host.setHidden(this.#service, !this.admitsApps())
+      this.#needs.onChange()
+    }
 
-    this.#needs.host.setHidden(this.#service, !this.admitsApps())
-    this.#needs.onChange()
+    const hasCurrentDuty = this.#prepared?.duty === dutyOf(this.#layout(), nodeId)
+    if (hasCurrentDuty && this.admitsApps()) this.#resume()
   }
 
   #layout(): BucketLayout | undefined {

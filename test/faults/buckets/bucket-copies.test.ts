@@ -79,7 +79,7 @@ scenario('bucket-changes', 'a bucket in containers grows, restarts, changes its 
     await uploads.deploy({ image: 'garage:2', copies: 1 })
     await uploads.untilWritable()
 
-    await uploads.during(() => uploads.deploy({ copies: 3 }))
+    assert.deepEqual(await uploads.during(() => uploads.deploy({ copies: 3 }), 60_000), [])
     await uploads.whole()
     assert.deepEqual(await uploads.during(() => run('restart', uploads.service), 60_000), [])
     await untilNoOperationRuns()

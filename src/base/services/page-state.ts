@@ -3,7 +3,7 @@
 /** The scripts and stylesheets of one page that a visit requests. */
 export const ASSETS_MAX = 100
 
-/** `error` includes no response at all, and `local` is a redirect to localhost or to an internal port. */
+/** `error` includes no response at all, and `local` is a redirect that visitors cannot follow, as to localhost. */
 export const PAGE_FAULTS = ['error', 'loop', 'local', 'missing', 'empty'] as const
 
 /** What a later visit is compared with. It is stored and sent between nodes, so it holds nothing that the app has sent. */

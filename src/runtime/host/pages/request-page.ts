@@ -85,7 +85,8 @@ export async function requestPage(
       .trim()
       .toLowerCase()
     const mayBeDocument = kind === 'page' && status === 200 && (!contentType || contentType === 'text/html')
-    const { body, isComplete } = await readBody(clock, response, mayBeDocument ? DOCUMENT : OTHER)
+    const { body, isComplete, damage } = await readBody(clock, response, mayBeDocument ? DOCUMENT : OTHER)
+    if (status === 200 && damage !== undefined) return { error: damage }
 
     return {
       status,
@@ -121,23 +122,31 @@ function failureOf(error: unknown): PageResponse {
   return { error: code === 'ECONNREFUSED' ? 'nothing listens on its port' : messageOf(error) }
 }
 
+interface ReadBody {
+  body: string
+  isComplete: boolean
+  /** Why a browser would reject the body. */
+  damage?: string | undefined
+}
+
 function readBody(
   clock: Clock,
   response: IncomingMessage,
   { msMax, keptBytesMax }: typeof DOCUMENT,
-): Promise<{ body: string; isComplete: boolean }> {
-  const decoder = DECODERS.get(response.headers['content-encoding']?.toLowerCase() ?? '')?.()
+): Promise<ReadBody> {
+  const encoding = response.headers['content-encoding']?.toLowerCase() ?? ''
+  const decoder = DECODERS.get(encoding)?.()
   const source: Readable = decoder ? response.pipe(decoder) : response
   const text = new TextDecoder()
   let body = ''
   let bytes = 0
 
   return new Promise((resolve) => {
-    const finish = (isComplete: boolean): void => {
+    const finish = (isComplete: boolean, damage?: string): void => {
       limit.cancel()
       response.pause()
       decoder?.destroy()
-      resolve({ body, isComplete })
+      resolve({ body, isComplete, damage })
     }
     const limit = clock.after(msMax, () => finish(false))
 
@@ -147,7 +156,11 @@ function readBody(
       if (bytes > BODY_BYTES_MAX) finish(false)
     })
     source.once('end', () => finish(true))
-    response.on('error', () => finish(false))
-    decoder?.on('error', () => finish(false))
+    response.on('error', () => finish(false, 'the connection closed in the middle of the body'))
+    decoder?.on('error', ({ code }: NodeJS.ErrnoException) => {
+      // Browsers accept compressed data that ends early or has trailing bytes, and deflate without its header.
+      const isTolerated = bytes > 0 || code === 'Z_BUF_ERROR' || encoding === 'deflate'
+      finish(false, isTolerated ? undefined : `its Content-Encoding is ${encoding}, but its body is not`)
+    })
   })
 }

@@ -10,6 +10,8 @@ const REDIRECTS: ReadonlySet<number | undefined> = new Set([301, 302, 303, 307, 
 /** Gateways answer these paths themselves. */
 const GATEWAY_PATHS = '/.well-known/p2p/'
 const LOCAL_NAME = /^(localhost|127\.[\d.]+|0\.0\.0\.0|\[::1?\])$/
+/** What JavaScript, Java and Python put in an address in place of a variable that is not set. */
+const UNSET_NAME = /^(undefined|null|none)$/
 
 export interface VisitNeeds {
   clock: Clock
@@ -182,6 +184,8 @@ class PageVisit {
   }
 
   #isLocal({ protocol, hostname, port }: URL): boolean {
+    if (UNSET_NAME.test(hostname)) return true
+
     // The visitors of a local site do reach localhost.
     const own = this.#page.hostname
     if (LOCAL_NAME.test(own) || own.endsWith('.localhost')) return false

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
+import type { RequestListener } from 'node:http'
 import { test } from 'node:test'
-import { brotliCompressSync, gzipSync } from 'node:zlib'
+import { brotliCompressSync, deflateRawSync, gzipSync } from 'node:zlib'
 import { ASSETS_MAX, isWorse } from '../../../../src/base/services/page-state.ts'
 import { pageResult } from '../../../../src/runtime/host/pages/page-result.ts'
 import { type Answer, type Answers, HOME, startSite } from '../../../support/visited-site.ts'
@@ -10,6 +11,8 @@ const SCRIPT: Answer = [200, { 'content-type': 'text/javascript' }, 'void 0']
 const tags = (...paths: string[]): string => paths.map((path) => `<script src="${path}"></script>`).join('')
 const page = (...paths: string[]): Answer => [200, HTML, `<!doctype html>${tags(...paths)}`]
 const redirect = (location: string): Answer => [302, { location }]
+const cutOff: RequestListener = (_request, response) =>
+  response.writeHead(200).write('The start', () => response.destroy())
 
 test('each breakage of a first view is found and named, but only if it is new', async (t) => {
   const { visit } = await startSite(t)
@@ -24,7 +27,11 @@ test('each breakage of a first view is found and named, but only if it is new', 
       { '/': ({ headers }, response) => response.writeHead(302, { location: `http://${headers.host}:5000/` }).end() },
       /cannot reach/,
     ],
+    [{ '/': redirect('https://undefined/login') }, /visitors cannot reach/],
     [{ '/': [200, HTML, '\n'] }, /empty body/],
+    [{ '/': [200, { ...HTML, 'content-encoding': 'gzip' }, '<p>Not compressed'] }, /Content-Encoding is gzip/],
+    [{ '/': cutOff }, /closed in the middle of the body/],
+    [{ '/': page('a.js'), '/a.js': cutOff }, /a\.js does not respond \(the connection closed/],
     [{}, /404; the previous version sent 200/],
     [{ '/': page('a.js'), '/a.js': page() }, /script \/a\.js responds with an HTML page/],
     [{ '/': page('a.js'), '/a.js': redirect('/a.js') }, /a\.js redirects in a loop/],
@@ -47,6 +54,8 @@ test('healthy changes pass, however unusual', async (t) => {
     { '/': [401] },
     { '/': [200, { refresh: '0; url=/start' }] },
     { '/': redirect('https://accounts.example/') },
+    { '/': [200, { ...HTML, 'content-encoding': 'deflate' }, deflateRawSync('<p>Shop')] },
+    { '/': [200, { ...HTML, 'content-encoding': 'gzip' }, gzipSync('<p>Shop').subarray(0, -4)] },
     { '/': redirect(`http://localhost:${port}/start`), '/start': page() },
     { '/': page('a.js'), '/a.js': [429] },
     { '/': page('a.php'), '/a.php': [200, HTML, 'void 0'] },
@@ -100,5 +109,4 @@ test('a visit is bounded, whatever the page holds', async (t) => {
   const compressed = { ...HTML, 'content-encoding': 'gzip' }
   const huge = await visit({ '/': [200, compressed, gzipSync('<div>'.repeat(4_000_000))] })
   assert.ok(String(huge.response.body).length < 3_000_000)
-  assert.equal((await visit({ '/': [200, compressed, 'not gzip'] })).status, 200)
 })

@@ -26,8 +26,8 @@ export interface TemporaryServerNeeds {
 }
 
 /**
- * A second instance of a service under another name, with its own data directory. No host routes to it and no other service uses it. A
- * container has a network only for its uses, and a program has only the private one, if there is one.
+ * A second instance of a service under another name, with its own data directory. No host routes to it, no other service uses it, and
+ * other nodes do not list it. A container has a network only for its uses, and a program has only the private one, if there is one.
  */
 export class TemporaryServer {
   readonly #needs: TemporaryServerNeeds
@@ -65,6 +65,7 @@ export class TemporaryServer {
     const { clock, host } = this.#needs
     const { manifest } = this.#spec
     const spec = skipsHealthCheck ? { ...this.#spec, manifest: { ...manifest, health: NO_CHECK } } : this.#spec
+    host.setHidden(spec.name, true)
     await host.deploy(spec, { signal, readyTimeoutMs: START_MS_MAX }).catch((error: unknown) => {
       signal.throwIfAborted()
       throw notHealthy(messageOf(error))
@@ -98,8 +99,10 @@ export class TemporaryServer {
     return runScript((command) => host.runCommand(spec.name, command, idle), spec, { ...script, env })
   }
 
-  stop(): Promise<void> {
-    return this.#needs.host.remove(this.#spec.name)
+  async stop(): Promise<void> {
+    const { host } = this.#needs
+    await host.remove(this.#spec.name)
+    host.setHidden(this.#spec.name, false)
   }
 
   #instance() {

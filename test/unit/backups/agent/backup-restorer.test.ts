@@ -30,7 +30,7 @@ function service(t: TestContext, afterSwap: (undo: () => Promise<void>) => Promi
     clock: new ManualClock(),
     stateDirectory,
     data: createServiceData({ files: systemFiles }, { directoryOf }),
-    host: { stateOf: () => undefined, remove: async () => {}, runCommand },
+    host: { stateOf: () => undefined, remove: async () => {}, setHidden: () => {}, runCommand },
     whileStopped: (_name: string, work: () => Promise<void>, undo: () => Promise<void>) =>
       work().then(() => afterSwap(undo)),
   } as unknown as BackupRestorerNeeds)

@@ -122,6 +122,25 @@ test('why prints a repeated log line once', async (t) => {
   assert.deepEqual(output.match(/The disk failed.*/g), ['The disk failed (2 times)'])
 })
 
+test("why explains a project's shared cause once, before its healthy services", async (t) => {
+  const [user, node] = await nodeWith(t, [])
+  const project = { name: 'shop', services: ['shop-report', 'shop-db', 'shop-web'], hosts: [] }
+  node.answers['GET /api/projects/shop'] = { body: project }
+  node.answers['GET /api/status'] = { body: {} }
+  const healthy = { ...ANSWER, state: 'well', summary: 'The job has run.', cause: undefined }
+  node.answers['GET /api/why/service/shop-report'] = { body: healthy }
+  node.answers['GET /api/why/service/shop-db'] = { body: { ...ANSWER, summary: 'The database is down.', logs: [] } }
+  node.answers['GET /api/why/service/shop-web'] = { body: { ...ANSWER, summary: 'The site is down.' } }
+
+  const { output, stderr } = await user.run('why', 'shop')
+  assert.match(
+    output,
+    /^The site is down\.\nThe database is down\.\n.*The disk failed\n\nThe job has run\.\n$/s,
+    stderr,
+  )
+  assert.equal(output.match(/Make room/g)?.length, 1)
+})
+
 test('why rejects an unknown name', async (t) => {
   const [user, node] = await nodeWith(t, [])
   node.answers['GET /api/why/service/w7'] = problem('P2P_SERVICE_NOT_FOUND', 404)

@@ -118,14 +118,25 @@ function changeText({ name, operation, deploy }: ApiProject, shown: string): str
   return `The last deploy of ${name} ${result}. To see how: p2p history ${name} --follow\n${quoted}`
 }
 
-/** Gives one line for each service that needs no attention, followed by the full answer for each that does. */
+/** Explains each service that needs attention, but a shared cause only once. The other services get one line each. */
 function projectText(cli: CliContext, answers: readonly WhyAnswer[]): string {
   const style = styler(cli.output, cli.environment)
   const { fine = [], ill = [] } = Object.groupBy(answers, ({ state }) =>
     state === 'well' || state === 'stopped' ? 'fine' : 'ill',
   )
   const lines = fine.map(({ state, summary }) => `${style(STATE_STYLES[state], plain(summary))}\n`).join('')
-  return [...(lines === '' ? [] : [lines]), ...ill.map((answer) => answerText(cli, answer))].join('\n')
+
+  const byCause = Map.groupBy(ill, (answer) => (answer.cause ? `${answer.cause.text}\n${answer.remedy}` : answer))
+  const sections = [...byCause.values()].map((sharing) => causeText(cli, sharing))
+  return [...sections, lines].filter((text) => text !== '').join('\n')
+}
+
+/** Gives each service's summary, followed by the details of the first. The logs of all are shown, because any may have the error. */
+function causeText(cli: CliContext, answers: readonly WhyAnswer[]): string {
+  const style = styler(cli.output, cli.environment)
+  const [first, ...others] = answers as [WhyAnswer, ...WhyAnswer[]]
+  const summaries = others.map(({ state, summary }) => `${style(STATE_STYLES[state], plain(summary))}\n`)
+  return summaries.join('') + answerText(cli, { ...first, logs: answers.flatMap(({ logs }) => logs) })
 }
 
 function answerText(cli: CliContext, { state, summary, cause, before, logs, remedy }: WhyAnswer): string {

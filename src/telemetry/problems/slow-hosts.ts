@@ -108,6 +108,9 @@ export class SlowHosts {
     state.nextInquiryMs = Infinity
     this.#openInquiries++
 
+    // A flood makes queries costly. Once it has been denied, what they cost meanwhile must not pass for a second cause.
+    if (state.cause?.kind === 'client') state.costsFromMs = state.answeredMs
+
     const readings = state.answers.databases.map(async ({ service, activity: earlier }) => {
       const activity = await needs.activity.read(service, { queries: true }).catch(() => undefined)
       const nowMs = needs.clock.wallMs()

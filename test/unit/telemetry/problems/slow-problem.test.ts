@@ -195,6 +195,25 @@ test('a query that was costly before the slowdown is blamed only if it still is'
   assert.match(visitors.problem?.detail ?? '', /costliest query in db ran \d+ times in \d+ s, for 11 s each/)
 })
 
+test('the queries of a crawler are not blamed once it is gone', async () => {
+  const client = {
+    client: '198.51.100.7',
+    requests: 300,
+    allRequests: 330,
+    spanMs: 30_000,
+    concurrency: 80,
+    mayBeProxy: false,
+  }
+  const cost = { id: '1', query: 'TABLE orders', calls: 30, totalMs: 330_000, recentCalls: 30, recentMs: 330_000 }
+  const { visitors } = await begin({ evidence: { ...database({ recentSpanMs: 36_000, queries: [cost] }), client } })
+  await visitors.run(FOUND_WITHIN_MS, () => visitors.problem)
+  assert.match(visitors.problem?.detail ?? '', /One client/)
+
+  visitors.world.evidence.client = undefined
+  await visitors.run(FOUND_WITHIN_MS)
+  assert.match(visitors.problem?.detail ?? '', /The cause is unknown/)
+})
+
 test('a worker that waits to become the leader does not hide a costly query', async () => {
   const locks = [{ kind: 'advisory', waiting: ['47-9f3a1c'], waitingMs: HOUR_MS }]
   const queries = [{ query: 'TABLE orders', recentCalls: 10, recentMs: 110_000 }]

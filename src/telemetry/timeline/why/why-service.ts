@@ -288,17 +288,27 @@ function findTrigger(
         event.service === name &&
         isBefore(event, AFTER_DEPLOY_MS),
     )
-  return event && { event, beganMs }
+  return event && !wasWithdrawn(event, events, beganMs) ? { event, beganMs } : undefined
 }
 
-/** Returns the time of the first failure since the service was last healthy. */
+/** Whether an event began a deploy that had failed for another reason by that time. */
+function wasWithdrawn(start: TimelineEvent, events: readonly TimelineEvent[], atMs: number): boolean {
+  if (start.type !== 'deploy-started') return false
+
+  return events.some(
+    ({ type, service, timeMs }) =>
+      type === 'deploy-failed' && service === start.service && timeMs > start.timeMs && timeMs < atMs,
+  )
+}
+
+/** Returns the time of an instance's first failure since the service was last healthy. */
 function beginningOf(events: readonly TimelineEvent[], name: string, sinceMs: number): number {
   let beganMs = sinceMs
   for (const event of events) {
     if (event.timeMs >= beganMs || event.service !== name) continue
     if (beganMs - event.timeMs >= SAME_INCIDENT_MS || event.type === 'service-healthy' || event.type === 'deployed')
       break
-    if (isFailure(event, name)) beganMs = event.timeMs
+    if (isFailure(event, name) && event.kind === 'health') beganMs = event.timeMs
   }
   return beganMs
 }

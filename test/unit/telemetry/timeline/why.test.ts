@@ -255,6 +255,13 @@ describe('why a service', () => {
     assert.equal(answer.before.length, 8)
   })
 
+  test('blames no deploy that was rolled back before the problem began', () => {
+    const rolledBack = event(2.5, 'hello 1.1.0 was rolled back', { kind: 'deploy', type: 'deploy-failed' })
+    const events = [event(1, 'hello was given up on w1', { detail: 'it ran out of memory' }), rolledBack, DEPLOYED]
+    const failing = [{ nodeId: 'w1', reason: 'it ran out of memory' }]
+    assert.doesNotMatch(whyService(service({ running: 0, healthy: 0, failing, events })).summary, /The problem began/)
+  })
+
   test('blames the death of its node', () => {
     const answer = whyService(
       service({

@@ -188,7 +188,7 @@ export function undoReleaseText(
   const commands = atMs === undefined ? [] : restoreCommands(operation.subject, atMs)
   if (commands.length === 0)
     return atMs !== undefined && operation.cancellation ? '. Whatever its release command has changed stays' : ''
-  return `. A release command may have changed the database. To undo that, and lose every later change: ${commands.join('; ')}`
+  return `. A release command may have changed the database. Only if you must undo that, at the cost of every later change: ${commands.join('; ')}`
 }
 
 /** Returns the progress of a deploy in the form of the project's status. */

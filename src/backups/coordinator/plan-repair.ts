@@ -47,9 +47,13 @@ export function planRepair({ plans, directories, reports }: RepairFacts, request
         const isIdle = users.every((each) => deploymentOf(each).isStopped || each.job)
         const isDue = source.kind === 'standby' ? !isIdle && plan.replication?.change?.kind !== 'forced' : !!lacking
         const lacksMount = source.kind === 'backup' && isFolder && request.mounted !== undefined && !isMounted
+        const isLeftToUser = isIdle && !isDue && source.kind === 'backup'
+        const outcome = isLeftToUser
+          ? `${directory.name} is not restored automatically, because only jobs or stopped services use it`
+          : textOf(directory, plan, source, backup)
         const text = lacksMount
           ? `The new ${nodeId} lacks ${to}, which has the backups of ${directory.name}. Mount it there first`
-          : textOf(directory, plan, source, backup)
+          : outcome
         return {
           name: directory.name,
           node_id: nodeId,

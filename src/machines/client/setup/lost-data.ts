@@ -78,7 +78,8 @@ export async function repairData(cli: CliContext, session: Session, confirmed: D
 
 function taskOf({ name, service, source, advice }: Lost): string | [] {
   if (advice) return `${name} is stopped, and has no primary. Run p2p start ${service}. ${advice}`
-  return source === 'backup' ? `${name} is not in use, and was not restored: p2p backups restore ${name}` : []
+  if (source !== 'backup') return []
+  return `Restore ${name}, which ${service} needs before it next runs: p2p backups restore ${name}`
 }
 
 async function promote(cli: CliContext, session: Session, { service, node_id: lost }: Lost): Promise<void> {

@@ -183,6 +183,22 @@ test('default backups leave a dead node, whose backups can be restored once it r
   assert.equal(backups().key('shop-db').earlier?.[0]?.node, 'w2')
 })
 
+test('the plan for a replaced machine promises no restore of a volume that only a job uses', async (t) => {
+  const { cluster, backUp, deploy, fileOf, leader, reinstall, wait } = await start(t, '/nas')
+  await deploy()
+  await backUp('monday')
+  await cluster.awaited(cluster.orchestrator.remove('shop-web', 'ada'))
+  await wait(10)
+  await reinstall('w1')
+  await wait(30)
+  const { directories } = leader().operations.planRepair({ nodes: ['w1'], mounted: DIRECTORIES })
+  assert.match(directories.find(({ name }) => name === 'shop_volumes')?.text ?? '', /is not restored automatically/)
+
+  await cluster.awaited(leader().operations.restore({ name: 'shop_volumes', node: 'w1' }, 'ada'))
+  await wait(30)
+  assert.equal(fileOf('w1', 'shop_volumes'), 'monday')
+})
+
 test('a chosen node stays the destination, and its backups do not count after a reinstall', async (t) => {
   const { cluster, backups, backUp, covers, deploy, reinstall, wait } = await start(t, 'node:w2')
   await deploy()

@@ -417,6 +417,7 @@ export class Coordination {
         title: `Coordinator ${nodeId} ${isHealthy ? 'needs attention' : 'cannot take over'}`,
         detail: text,
         node_id: nodeId,
+        causedBy: [`node/${nodeId}`],
       })),
     )
     const { keyspace } = this.#participant

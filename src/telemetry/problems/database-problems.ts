@@ -138,11 +138,12 @@ function connectionsProblem(activity: DatabaseActivity, circumstances: DatabaseC
 
 function connectionsRemedy(
   { holders: [largest], allowed }: DatabaseActivity['connections'],
-  { database }: DatabaseCircumstances,
+  { database, clients }: DatabaseCircumstances,
 ): string {
   const service = largest?.service
   const limit = `under ${Math.floor(allowed / 2)} connections in total, which leaves enough for a deploy, or raise max_connections`
-  if (service === undefined)
+  // A service that is not running holds connections only through `p2p exec`, which a restart does not end.
+  if (service === undefined || !clients.includes(service))
     return `Keep the apps' pools ${limit}. To close all connections now: p2p restart ${database}`
   return `Keep the pools of ${service} ${limit}. To close its connections now: p2p restart ${service}`
 }

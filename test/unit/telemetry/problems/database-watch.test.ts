@@ -88,6 +88,14 @@ function watchShop(activity: DatabaseActivity | Error, findings: Finding[] = [],
   return { shop, watch, after }
 }
 
+test('connections of a service that is not running are closed by restarting the database', async () => {
+  const holders = FULL.holders.map((holder) => ({ ...holder, service: 'report' }))
+  const { watch, after } = watchShop({ ...CALM, connections: { ...FULL, holders } })
+  await after(5)
+  await watch.refresh('web')
+  assert.match((await after(0))[0]?.remedy ?? '', /To close all connections now: p2p restart db$/)
+})
+
 test('a database without visitors is read only when a user asks', async () => {
   const { shop, watch, after } = watchShop({ ...CALM, connections: FULL })
   shop.isVisited = false

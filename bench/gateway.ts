@@ -73,16 +73,11 @@ export async function benchGateway(options: GatewayBenchOptions): Promise<Gatewa
   })
 }
 
-export async function askAll(
-  port: number,
-  count: number,
-  isKeptAlive: boolean,
-  pathOf = (): string => '/',
-): Promise<void> {
+async function askAll(port: number, count: number, isKeptAlive: boolean): Promise<void> {
   const agent = new Agent({ keepAlive: isKeptAlive, maxSockets: CLIENTS, maxCachedSessions: 0 })
   let left = count
   const client = async (): Promise<void> => {
-    while (left-- > 0) await ask(port, agent, pathOf())
+    while (left-- > 0) await ask(port, agent, '/')
   }
   await Promise.all(Array.from({ length: CLIENTS }, client))
   agent.destroy()
@@ -148,7 +143,7 @@ if (import.meta.main) {
 }
 
 /** Median and range. */
-export function summary(values: readonly number[], digits: number): string {
+function summary(values: readonly number[], digits: number): string {
   const [middle, min, max] = [median(values), Math.min(...values), Math.max(...values)].map((each) =>
     each.toFixed(digits),
   )

@@ -1,6 +1,7 @@
 /*
  * Deploys the p2p.yaml of docs/guides/projects.md, and runs the commands of the guides that build on it as they appear on their pages. With
- * P2P_GUIDES_OUTPUT=1 it prints their output, from which the pages' output blocks are copied.
+ * P2P_GUIDES_OUTPUT=1 it prints their output, from which the pages' output blocks are copied. Only `bash` blocks are run, so a command that would
+ * end the walk, such as deleting the project, is in an `sh` block.
  */
 import '../support/own-network.ts'
 import assert from 'node:assert/strict'

@@ -191,7 +191,7 @@ test('the guides deploy and operate a Django project', { skip: reasonToSkip() },
   addKeys('services: { api: { path: api, healthy-for: 0s } }')
   await follow('deployments.md', {
     'p2p scale': () => run('p2p deploy'),
-    'p2p move': () => run('p2p services shop-db | grep -q worker-1 || p2p move shop-db worker-1'),
+    'p2p move': () => run('p2p services shop-web | grep -q worker-1 || p2p move shop-web worker-1'),
   })
   await serves('shop.example', "1 ['from-worker']")
   await serves('shop.example/env/BANNER', 'sale')

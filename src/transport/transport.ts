@@ -336,7 +336,6 @@ class TlsServer implements Transport, Component {
 
   /** @returns false if the stream should go to the fallback handler */
   #takeStream(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, flags: number): boolean {
-    // Without a listener, a stream reset by the client would crash the process.
     stream.on('error', this.#onStreamError)
     const connection = this.#sessions.get(stream.session as ServerHttp2Session)
     if (!connection) {

@@ -7,6 +7,7 @@ import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { messageOf } from '../../base/errors.ts'
+import { acceptStreams } from '../../base/net/accept-streams.ts'
 import type { Clock } from '../../base/time.ts'
 import { reset, spliceTcp } from '../../runtime/index.ts'
 import type { TunnelConnection } from '../tunnel/tunnel-connection.ts'
@@ -24,7 +25,6 @@ export function serveForward(
 ): ServerHttp2Session {
   const session = serveTunnels(socket, clock)
   const pass = async (stream: ServerHttp2Stream): Promise<void> => {
-    stream.on('error', () => {})
     const connection = await connect().catch(messageOf)
     const isFailure = typeof connection === 'string'
     if (stream.closed || stream.destroyed) return isFailure ? undefined : reset(connection.on('error', () => {}))
@@ -32,7 +32,8 @@ export function serveForward(
     if (isFailure) stream.resume().end(connection)
     else spliceTcp(stream, connection)
   }
-  return session.on('stream', (stream) => void pass(stream))
+  acceptStreams(session, (stream) => void pass(stream))
+  return session
 }
 
 /** The client's connections to the coordinator. */

@@ -3,6 +3,7 @@ import type { Socket } from 'node:net'
 import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
 import { leaderOf } from '../../base/cluster/leader.ts'
 import { isOnline, type Membership } from '../../base/cluster/member.ts'
+import { acceptStreams } from '../../base/net/accept-streams.ts'
 import type { Clock } from '../../base/time.ts'
 import { parseUse, type ReplicaRoutes, type UsePermit } from '../../base/services/uses.ts'
 import { closeGracefully } from '../../platform/os/index.ts'
@@ -70,7 +71,7 @@ export class UseServer {
       const session = serveTunnels(socket, this.#needs.clock, () => this.#isDead(nodeId))
       this.#sessions.add(session)
       session.once('close', () => this.#sessions.delete(session))
-      session.on('stream', (stream, headers) => void this.#onTunnel(stream, headers, facts.identity))
+      acceptStreams(session, (stream, headers) => void this.#onTunnel(stream, headers, facts.identity))
     }
     acceptTunnels(socket, take, USES_PROTOCOL)
   }
@@ -104,7 +105,6 @@ export class UseServer {
     headers: IncomingHttpHeaders,
     from: NodeIdentity | undefined,
   ): Promise<void> {
-    stream.on('error', () => {})
     const finish = (status: number): void => {
       if (!stream.closed && !stream.destroyed) stream.respond({ ':status': status }, { endStream: true })
     }

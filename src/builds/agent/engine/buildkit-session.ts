@@ -7,6 +7,7 @@ import { createReadStream } from 'node:fs'
 import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
+import { acceptStreams } from '../../../base/net/accept-streams.ts'
 import type { EngineClient } from '../../../runtime/index.ts'
 import { contextEntries } from './engine-build.ts'
 import { DecodedMessage, encodeMessage } from './protobuf.ts'
@@ -64,12 +65,9 @@ export async function openSession(
   }
   const socket = await client.attach('/session', { headers, signal })
   // BuildKit fails the build if a call breaks off.
-  createServer()
-    .on(
-      'stream',
-      (stream, request) => void respond(stream as ServerHttp2Stream, request, content).catch(() => stream.destroy()),
-    )
-    .emit('connection', socket)
+  const server = createServer()
+  acceptStreams(server, (stream, request) => void respond(stream, request, content).catch(() => stream.destroy()))
+  server.emit('connection', socket)
   return { id, close: () => void socket.destroy() }
 }
 
@@ -80,7 +78,9 @@ async function respond(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, 
     if (method) status = (yield* method({ content, headers, requests: requestsOf(stream) })) ?? STATUS.ok
     stream.resume()
   }
-  stream.on('error', () => {}).on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': status }))
+  stream.on('wantTrailers', () => {
+    if (!stream.closed) stream.sendTrailers({ 'grpc-status': status })
+  })
   stream.respond({ 'content-type': 'application/grpc' }, { waitForTrailers: true })
   await pipeline(responses(), framed, stream)
 }

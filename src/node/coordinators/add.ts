@@ -145,15 +145,16 @@ async function admit(group: Group, joiner: RosterEntry): Promise<void> {
 async function certify(group: Group, nodeId: NodeId): Promise<void> {
   const { gossip, peers, services, identity } = group.node
   const { promoting, term } = requireLeadership(group)
-  const isCertified = (): boolean =>
-    gossip.get(nodeId)?.record.role === 'coordinator' && peers.get(nodeId)?.peer.role === 'coordinator'
+  const hasRenewed = (): boolean => gossip.get(nodeId)?.record.role === 'coordinator'
+  const isCertified = (): boolean => hasRenewed() && peers.get(nodeId)?.peer.role === 'coordinator'
   if (isCertified()) return
   promoting.add(nodeId)
   try {
     const context = contextOfNode(group, identity, 'trust', STEP_MS, term.signal)
     await services.call('system/renew_certificate', {}, context, nodeId)
+    if (!(await waitUntil(group, STEP_MS, hasRenewed))) throw new Error('it did not renew its certificate; see its log')
     if (!(await waitUntil(group, STEP_MS, isCertified)))
-      throw new Error('it did not renew its certificate; see its log')
+      throw new Error('it did not reconnect with its new certificate; see its log')
   } finally {
     promoting.delete(nodeId)
   }

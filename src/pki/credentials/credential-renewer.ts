@@ -93,6 +93,8 @@ export class CredentialRenewer implements RenewableCredentials, Component {
   #wake: (() => void) | undefined
   /** Set after a permanent refusal. No more attempts are made until something changes. */
   #hasGivenUp = false
+  /** Set by {@link renewNow} until the next request starts. An earlier request does not count, because it may get the node's former role. */
+  #isRenewalRequested = false
   /** Set when the CA may have changed. */
   #isTrustStale = false
   #trustFailures = 0
@@ -162,6 +164,11 @@ export class CredentialRenewer implements RenewableCredentials, Component {
   }
 
   renewNow(): void {
+    this.#isRenewalRequested = true
+    this.#expedite()
+  }
+
+  #expedite(): void {
     if (this.#active) this.#active.renewAtMs = Number.NEGATIVE_INFINITY
     this.addressesChanged()
   }
@@ -172,7 +179,7 @@ export class CredentialRenewer implements RenewableCredentials, Component {
     this.#acceptance.refuse({ reason })
     this.#needs.log.warning('Node rejected by the cluster', { reason })
     if (isCopy) this.#rejoin = { trustPem: this.#now().stored.trustPem, needsApproval: true }
-    this.renewNow()
+    this.#expedite()
   }
 
   refusal(): NodeRefusal | undefined {
@@ -239,7 +246,7 @@ export class CredentialRenewer implements RenewableCredentials, Component {
   #isDue(): boolean {
     const { stored, renewAtMs } = this.#now()
     if (this.#hasGivenUp) return false
-    if (this.#needs.clock.wallMs() >= renewAtMs) return true
+    if (this.#isRenewalRequested || this.#needs.clock.wallMs() >= renewAtMs) return true
     return !isSameNames(stored.requested, this.#desiredNames()) || this.#hasNewToken(stored)
   }
 
@@ -321,7 +328,9 @@ export class CredentialRenewer implements RenewableCredentials, Component {
         if (isBanned) this.#acceptance.refuse({ reason: messageOf(error) })
         else if (isRefusal(error)) throw error
         this.#report(error)
-        await delay(this.#needs.clock, isBanned ? BANNED_DELAY_MS : this.#retryMs(++failures), signal)
+        if (isBanned) await delay(this.#needs.clock, BANNED_DELAY_MS, signal)
+        else if (!this.#isRenewalRequested) await this.#sleep(this.#retryMs(++failures), signal)
+        signal.throwIfAborted()
         if (!wasValid && this.#isValidNow()) return
       }
     }
@@ -329,6 +338,7 @@ export class CredentialRenewer implements RenewableCredentials, Component {
 
   /** Makes one certificate request. @returns true if a certificate was issued, false if the request is awaiting approval */
   async #attempt(signal: AbortSignal): Promise<boolean> {
+    this.#isRenewalRequested = false
     const current = this.#active?.stored
     if (this.#rejoin || !current) return this.#join(this.#rejoin, signal)
     try {

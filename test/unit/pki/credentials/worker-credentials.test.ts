@@ -544,6 +544,40 @@ test('renews a certificate early on request', async (t) => {
   assert.notEqual(worker.identity.certificate().serial, before.serial)
 })
 
+test('renews once more if it is asked to while a request is under way, as when the node has just been promoted', async (t) => {
+  const coordinator = await setUp(t, { enrolment: { plotJoinKey } })
+  let onDial = (): void => {}
+  const dial: EnrolmentDial = (address, options) => {
+    onDial()
+    return coordinator.dial(address, options)
+  }
+  const worker = createWorker(t, coordinator, { plotJoinKey, dial })
+  await worker.start()
+  let renewals = 0
+  worker.identity.onChange(() => renewals++)
+  onDial = () => {
+    onDial = () => {}
+    worker.identity.renewNow()
+  }
+
+  worker.identity.renewNow()
+  await until(() => renewals === 2)
+})
+
+test('does not wait out its retry delay when it is asked to renew', async (t) => {
+  const coordinator = await setUp(t, { enrolment: { plotJoinKey } })
+  const worker = createWorker(t, coordinator, { plotJoinKey })
+  await worker.start()
+  const before = worker.identity.certificate().serial
+  coordinator.network.isUp = false
+  worker.identity.renewNow()
+  await until(() => worker.log.matching(/Failed to obtain certificate/).length > 0)
+
+  coordinator.network.isUp = true
+  worker.identity.renewNow()
+  await until(() => worker.identity.certificate().serial !== before)
+})
+
 test('detects on startup that the address changed while the node was down', async (t) => {
   const coordinator = await setUp(t, { enrolment: { plotJoinKey } })
   const worker = createWorker(t, coordinator, { plotJoinKey })

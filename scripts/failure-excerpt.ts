@@ -8,6 +8,8 @@ const FAILURES_START = /^(?:✖ failing tests:|CRASH in )/m
 const FAILURE_START = /^(?=✖ |CRASH in )/m
 /** The properties of an error, which follow its stack and repeat its message. */
 const ERROR_PROPERTIES = /^ +at .* \{\n[^]*?^ {2}\}$/gm
+/** The frames of a stack that lie in the program. Nothing else tells where a crash came from. */
+const PROGRAM_FRAME = /^\s+at (.*\/(?:dist|src)\/.*)$/gm
 /** Blank lines, stack frames, and the reporter's headings and counts. */
 const NOISE = /^\s*$|^\s+at |^test at |^ℹ |^✖ failing tests:/
 
@@ -20,9 +22,16 @@ export function failureExcerpt(output: string, linesMax: number): string[] {
   if (start < 0) return meaningfulLines(output).slice(-linesMax)
 
   const sections = output.slice(start).split(FAILURE_START)
-  const failures = sections.map(meaningfulLines).filter((lines) => lines.length > 0)
+  const failures = sections
+    .map(keepCrashFrames)
+    .map(meaningfulLines)
+    .filter((lines) => lines.length > 0)
   const share = Math.max(FAILURE_LINES_MIN, Math.floor(linesMax / failures.length))
   return failures.flatMap((lines) => lines.slice(0, share)).slice(0, linesMax)
+}
+
+function keepCrashFrames(failure: string): string {
+  return failure.startsWith('CRASH in ') ? failure.replace(PROGRAM_FRAME, '  in $1') : failure
 }
 
 function meaningfulLines(text: string): string[] {

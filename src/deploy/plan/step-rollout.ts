@@ -1,4 +1,4 @@
-import { LONGER_DEADLINE } from '../../base/services/start-advice.ts'
+import { AWAITS_HEALTH_CHECK, LONGER_DEADLINE } from '../../base/services/start-advice.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { AssignmentReport } from '../model.ts'
 import type { RolloutState } from '../contract/deployment.ts'
@@ -20,6 +20,8 @@ const HELD_MS_MAX = 10 * 60_000
 const STOP_MS_MAX = 3 * 60_000
 /** A release command has its connection by then, so a version that was stopped for it can serve again. */
 const RESUME_AFTER_MS = 15_000
+/** Every program fails its first health checks. Their errors are shown only once a start takes longer than this. */
+const USUAL_START_MS = 10_000
 
 export interface RolloutInput extends ReleaseInput {
   service: string
@@ -334,7 +336,7 @@ class Step {
     }
     if (health.kind === 'stopping') node.isStopping = true
     else delete node.isStopping
-    if (health.kind === 'good' || health.reason === undefined) delete node.reason
+    if (health.kind === 'good' || health.reason === undefined || isUsualWait(node, health.reason)) delete node.reason
     else node.reason = health.reason
     if (health.kind === 'starting' && health.reason !== undefined) node.startReason = health.reason
     else if (health.kind === 'good' || health.kind === 'fetching') delete node.startReason
@@ -541,9 +543,15 @@ class Step {
       else if (node.state === 'fetching' || node.isStopping) dueMs.push(FETCH_MS_MAX - node.fetchingMs)
       else if (node.state !== 'done' && node.state !== 'returned')
         dueMs.push((deadlineMs - node.pendingMs) * this.#input.slowdown)
+      if (node.state === 'starting' && !node.isStopping && isUsualWait(node, node.startReason))
+        dueMs.push((USUAL_START_MS - node.pendingMs) * this.#input.slowdown)
     }
     return dueMs.length > 0 ? Math.max(0, Math.min(...dueMs)) : undefined
   }
+}
+
+function isUsualWait({ pendingMs }: RolloutNode, reason: string | undefined): boolean {
+  return pendingMs < USUAL_START_MS && reason?.startsWith(AWAITS_HEALTH_CHECK) === true
 }
 
 function seconds(ms: number): string {

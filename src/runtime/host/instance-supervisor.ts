@@ -5,6 +5,7 @@ import { cutReason } from '../../base/text/cut-text.ts'
 import { runsProgram } from '../../base/services/service-name.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import { causeOfOutput, type FailureCause } from '../../base/services/failure-cause.ts'
+import { AWAITS_HEALTH_CHECK } from '../../base/services/start-advice.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import { type Clock, DAY_MS, type Timer } from '../../base/time.ts'
@@ -674,7 +675,7 @@ export class InstanceSupervisor {
     const reason = this.#loops.find(({ waitsBecause }) => waitsBecause !== undefined)?.waitsBecause
     if (reason === undefined) return undefined
     this.#loggedError = this.#run?.log?.recentError() ?? this.#loggedError
-    return this.#withLoggedError(`health check has not passed: ${reason}`)
+    return this.#withLoggedError(`${AWAITS_HEALTH_CHECK}: ${reason}`)
   }
 
   #withLoggedError(reason: string): string {

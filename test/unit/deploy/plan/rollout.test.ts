@@ -494,3 +494,18 @@ test('a missed deadline names the last known reason, although the final report h
   cluster.run(15)
   assert.match(JSON.stringify(cluster.plan.rollout), /not healthy after 30 s: it listens on port 3000/)
 })
+
+test('shows the error of a health check only once a start takes unusually long', () => {
+  const cluster = running(1)
+  const reason = 'health check has not passed: nothing listens at 127.0.0.1:8000'
+  cluster.behaviour.set('*/2', 'slow')
+  cluster.instance = { reason }
+  cluster.change(second(1))
+  cluster.run(8)
+  assert.deepEqual(
+    [cluster.plan.rollout.nodes[0]?.state, cluster.plan.rollout.nodes[0]?.reason],
+    ['starting', undefined],
+  )
+  cluster.run(7)
+  assert.equal(cluster.plan.rollout.nodes[0]?.reason, reason)
+})

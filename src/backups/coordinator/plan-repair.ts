@@ -44,12 +44,12 @@ export function planRepair({ plans, directories, reports }: RepairFacts, request
           isGivenUp: (id) => request.nodes.includes(id),
           backupMs: backup && Date.parse(backup.latest),
         })
-        const isIdle = users.every((each) => deploymentOf(each).isStopped || each.job)
+        const isIdle = !users.some((each) => looksForData(each, nodeId))
         const isDue = source.kind === 'standby' ? !isIdle && plan.replication?.change?.kind !== 'forced' : !!lacking
         const lacksMount = source.kind === 'backup' && isFolder && request.mounted !== undefined && !isMounted
         const isLeftToUser = isIdle && !isDue && source.kind === 'backup'
         const outcome = isLeftToUser
-          ? `${directory.name} is not restored automatically, because only jobs or stopped services use it`
+          ? `${directory.name} is not restored automatically, because only stopped services or finished jobs use it`
           : textOf(directory, plan, source, backup)
         const text = lacksMount
           ? `The new ${nodeId} lacks ${to}, which has the backups of ${directory.name}. Mount it there first`
@@ -75,6 +75,12 @@ export function planRepair({ plans, directories, reports }: RepairFacts, request
 function nodesToRepair(plan: ServicePlan | undefined, lost: readonly NodeId[]): readonly NodeId[] {
   const layout = plan?.bucketLayout
   return layout ? lost.filter((nodeId) => copyOn(layout, nodeId)).slice(0, 1) : lost
+}
+
+/** A job looks for its data even between runs, but only on the node where it would run next. */
+function looksForData(plan: ServicePlan, nodeId: NodeId): boolean {
+  if (deploymentOf(plan).isStopped) return false
+  return !plan.job || plan.nodes.some((node) => node.nodeId === nodeId && node.instances > 0)
 }
 
 function isKnownToLack(plan: ServicePlan, nodeId: NodeId, reports: RepairFacts['reports']): boolean {

@@ -74,6 +74,7 @@ export class ServiceReconciler {
   #failureCause: FailureCause = 'start-failed'
   #waitsFor: string | undefined
   #lacksData = false
+  #hasFoundData = false
   /** Whether the host may have a process that was started under the lease. */
   #isLeased = false
   /** Whether the artifact and secrets for the current assignment have been fetched. */
@@ -218,6 +219,7 @@ export class ServiceReconciler {
       ...(state?.hasData && { hasData: true }),
       ...(state?.homeEntry !== undefined && { homeEntry: cutReason(state.homeEntry) }),
       ...(this.#lacksData && { lacksData: true }),
+      ...(this.#hasFoundData && { hasFoundData: true }),
       ...(state?.unreachableUses && { unreachableUses: state.unreachableUses.map(cutReason) }),
       ...(move && { move }),
       ...(commands !== undefined && { commands }),
@@ -307,6 +309,7 @@ export class ServiceReconciler {
     if (outcome === 'stays') return
     if (outcome === 'may-run') this.#expect()
     this.#lacksData = false
+    this.#hasFoundData = false
     if (!target || outcome === 'has-left' || target.deployment.isStopped || target.instances === 0) {
       this.#waitsFor = undefined
       await end()
@@ -385,7 +388,7 @@ export class ServiceReconciler {
       if (!end) await host.remove(this.service)
       await this.#saveRun({ ...last, ...(end ?? { state: 'failed', exit: RUN_STOPPED }) })
     }
-    if (!run || run.id === last?.id) return
+    if (!run || run.id === last?.id) return this.#lookForData(target)
     this.#waitsFor = missingDependency(deployment, this.#needs.membership.members())
     if (this.#waitsFor !== undefined) return
     this.#lacksData = await this.#needs.lacksData(target)
@@ -416,6 +419,13 @@ export class ServiceReconciler {
       if (this.#hasStopped && this.#hostState()?.isKept) return
       await this.#saveRun({ id: run.id, state: 'failed', exit: cutReason(messageOf(error)) })
     }
+  }
+
+  /** A job may not run again for weeks. Data that it lost with its machine has to be noticed and restored before then. */
+  async #lookForData(target: Assignment): Promise<void> {
+    if (target.dataOf === undefined) return
+    this.#lacksData = await this.#needs.lacksData(target)
+    this.#hasFoundData = !this.#lacksData
   }
 
   async #saveRun(run: LocalJobRun): Promise<void> {

@@ -116,6 +116,8 @@ const ASSIGNMENT = z.object({
   homeEntry: optional(TEXT),
   /** Set if the node was reinstalled and lost the service's data. The service does not start until a user intervenes. */
   lacksData: optional(z.boolean()),
+  /** Set if a job that is not running has looked for its data, and found it. */
+  hasFoundData: optional(z.boolean()),
   /** Describes each use whose target this node cannot reach. */
   unreachableUses: optional(z.array(TEXT).max(64)),
   move: optional(MOVE),

@@ -350,13 +350,14 @@ function dataOn(
   { service, hasVolumes }: { service: string; hasVolumes: boolean },
 ): DataPlace[] {
   const report = facts.report(nodeId, service)
+  const installation = facts.installation(nodeId)
   if (!report || report.instances.length === 0) {
     if (!before) return []
     const { isLost: wasLost, ...place } = before
+    if (report?.hasFoundData && installation !== undefined) return [{ ...place, instances, installation }]
     return [{ ...place, instances, ...((report ? report.lacksData : wasLost) && { isLost: true }) }]
   }
   if (!report.hasData && !hasVolumes) return []
-  const installation = facts.installation(nodeId)
   const own = hasVolumes && report.hasData && { hasOwnData: true as const }
   return [{ nodeId, instances, ...(installation !== undefined && { installation }), ...own }]
 }

@@ -249,7 +249,9 @@ export function summaryText(
   const lines = [
     `The cluster is ready at ${url}, and you are signed in as ${request.admin}.`,
     `Dashboard: ${url}/dashboard. Your browser warns about its certificate, which comes from the cluster's own CA.`,
-    `Next, in your app's folder, run "p2p init --from ." and then "p2p deploy${profile}".`,
+    ...(request.replace
+      ? []
+      : [`Next, in your app's folder, run "p2p init --from ." and then "p2p deploy${profile}".`]),
     '',
     view.defaultDomain === undefined
       ? "DNS records to create for each of your sites' hostnames:"

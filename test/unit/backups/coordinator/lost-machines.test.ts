@@ -183,20 +183,60 @@ test('default backups leave a dead node, whose backups can be restored once it r
   assert.equal(backups().key('shop-db').earlier?.[0]?.node, 'w2')
 })
 
-test('the plan for a replaced machine promises no restore of a volume that only a job uses', async (t) => {
+test('a volume that only a cron job uses is reported as lost before the job runs, and is restored only once', async (t) => {
   const { cluster, backUp, deploy, fileOf, leader, reinstall, wait } = await start(t, '/nas')
+  const repairs = () => {
+    const { directories } = leader().operations.planRepair({ nodes: ['w1'], mounted: DIRECTORIES })
+    return directories.filter(({ name }) => name === 'shop_volumes').map(({ source, state }) => `${source} ${state}`)
+  }
   await deploy()
   await backUp('monday')
   await cluster.awaited(cluster.orchestrator.remove('shop-web', 'ada'))
+  await wait(10)
+  await cluster.killWorker('w1')
+  await wait(60)
+  assert.deepEqual(repairs(), ['backup waiting'])
+  await cluster.startWorker('w1')
+  await wait(30)
+  assert.deepEqual(repairs(), [])
+
+  await reinstall('w1')
+  await wait(30)
+  assert.deepEqual(cluster.orchestrator.get('shop-cron').data?.lostOn, ['w1'])
+  assert.deepEqual(repairs(), ['backup due'])
+
+  await cluster.awaited(leader().operations.restore({ name: 'shop_volumes', node: 'w1' }, 'ada'))
+  await wait(30)
+  assert.equal(fileOf('w1', 'shop_volumes'), 'monday')
+  assert.equal(cluster.orchestrator.get('shop-cron').data?.lostOn, undefined)
+  assert.deepEqual(repairs(), [])
+})
+
+test('a volume that only a cron job uses can be given up after its machine was replaced', async (t) => {
+  const { cluster, deploy, reinstall, wait } = await start(t, undefined)
+  await deploy()
+  await cluster.awaited(cluster.orchestrator.remove('shop-web', 'ada'))
+  await wait(10)
+  await reinstall('w1')
+  await wait(30)
+  assert.deepEqual(cluster.orchestrator.get('shop-cron').data?.lostOn, ['w1'])
+
+  await cluster.awaited(cluster.orchestrator.move('shop-cron', { from: 'w1', to: 'w1', withoutData: true }, 'ada'))
+  await wait(30)
+  assert.equal(cluster.orchestrator.get('shop-cron').data?.lostOn, undefined)
+})
+
+test('the plan for a replaced machine promises no restore of a volume that only a stopped service uses', async (t) => {
+  const { cluster, backUp, deploy, leader, reinstall, wait } = await start(t, '/nas')
+  await deploy()
+  await backUp('monday')
+  await cluster.awaited(cluster.orchestrator.remove('shop-cron', 'ada'))
+  await cluster.awaited(cluster.orchestrator.stop('shop-web', 'ada'))
   await wait(10)
   await reinstall('w1')
   await wait(30)
   const { directories } = leader().operations.planRepair({ nodes: ['w1'], mounted: DIRECTORIES })
   assert.match(directories.find(({ name }) => name === 'shop_volumes')?.text ?? '', /is not restored automatically/)
-
-  await cluster.awaited(leader().operations.restore({ name: 'shop_volumes', node: 'w1' }, 'ada'))
-  await wait(30)
-  assert.equal(fileOf('w1', 'shop_volumes'), 'monday')
 })
 
 test('a chosen node stays the destination, and its backups do not count after a reinstall', async (t) => {

@@ -1002,7 +1002,7 @@ suite('p2p token, ca, status and logout', () => {
     assert.doesNotMatch(output, /Storage/)
     assert.match(output, /^Backup +2 h ago, restore tested, 3017 entries, \/mnt\/nas$/m)
     assert.match(output, /^Backup +none yet, \/mnt\/usb; the last one failed: it is full$/m)
-    assert.match(output, /^Backup +does not include the bundles of shop, which exist only on this node\. Redeploy/m)
+    assert.match(output, /^Backup +does not include the bundles of shop, which no other node runs\. Redeploy/m)
     assert.match(output, /^Recovery key +check that you still have it: p2p storage drill --recovery-key/m)
     assert.match(output, /^Restored .*p2p recovery$/m)
 

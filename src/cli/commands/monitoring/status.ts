@@ -263,7 +263,7 @@ function withoutBundles({
 }: NonNullable<ApiNodeStatus['backup']>): string | undefined {
   if (names.length === 0 || (places.length === 0 && byHand === undefined)) return undefined
   const shown = names.slice(0, 5).map(plain).join(', ')
-  return `does not include the bundles of ${shown}${names.length > 5 ? ` and ${names.length - 5} more` : ''}, which exist only on this node. Redeploy them after a restore`
+  return `does not include the bundles of ${shown}${names.length > 5 ? ` and ${names.length - 5} more` : ''}, which no other node runs. Redeploy them after a restore`
 }
 
 function refusalText({ certificate: { refused } }: ApiNodeStatus): string | undefined {

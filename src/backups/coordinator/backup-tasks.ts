@@ -20,6 +20,7 @@ import {
 import type { BackupWork } from './backup-work.ts'
 
 const RESUME_PAUSE_MS = 1_000
+const READ_ATTEMPTS_MAX = 5
 const TASK_ID_BYTES = 16
 const GRANT = z.object({ path: z.string().max(4_096) })
 /** The variables with which restic's backends sign in. Others, such as RESTIC_PASSWORD_COMMAND, would run programs on the node. */
@@ -72,10 +73,23 @@ export class BackupTasks {
     return this.#missing.has(placeOf({ name, to }))
   }
 
-  /** @returns the node's result, with the repository's path if it is on a node */
-  run(nodeId: NodeId, task: BackupTask, operation: BackupWork): Promise<TaskResult & { path?: string }> {
+  /**
+   * A task that only reads is repeated if it loses its connection, which a node that stalls for three seconds does.
+   * @returns the node's result, with the repository's path if it is on a node
+   */
+  async run(nodeId: NodeId, task: BackupTask, operation: BackupWork): Promise<TaskResult & { path?: string }> {
     const own = 'repository' in task ? [task.repository] : []
-    return this.#run(nodeId, task, operation, 'replay' in task && task.replay ? [...own, task.replay.repository] : own)
+    const repositories = 'replay' in task && task.replay ? [...own, task.replay.repository] : own
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.#run(nodeId, task, operation, repositories)
+      } catch (error) {
+        const hasLostConnection = error instanceof Error && codeOf(error.cause) === 'P2P_TRANSPORT_CHANNEL_CLOSED'
+        const mayRepeat = onlyReads(task) && attempt < READ_ATTEMPTS_MAX && !operation.delaysRecovery()
+        if (!hasLostConnection || !mayRepeat) throw error
+      }
+      await delay(this.#needs.clock, attempt * RESUME_PAUSE_MS, operation.signal)
+    }
   }
 
   /** @param repositories those that the node has not been granted yet */
@@ -188,6 +202,10 @@ function callError(nodeId: NodeId, cause: unknown): Error {
         cause,
       })
     : new Error(`The call to ${nodeId} failed: ${messageOf(cause)}`, { cause })
+}
+
+function onlyReads(task: BackupTask): boolean {
+  return task.action === 'list' || (task.action === 'scan_log' && !task.keep)
 }
 
 function accessFor(task: BackupTask): StoreAccess {

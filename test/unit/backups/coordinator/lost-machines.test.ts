@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { type TestContext, test } from 'node:test'
+import { TransportError } from '../../../../src/base/errors.ts'
 import { jsonValue, put } from '../../../../src/base/store/control-store.ts'
 import type { BackupTask, TaskEvent } from '../../../../src/backups/contract/backup-task.ts'
 import type { ServiceBackup } from '../../../../src/backups/contract/service-backups.ts'
@@ -337,4 +338,26 @@ test('a test restore that a stopping node interrupts does not count as failed', 
     .get('shop_volumes')
     .operations.find((each) => each.id === id)
   assert.deepEqual([operation?.state, problems('shop_volumes')], ['failed', []])
+})
+
+test('reading the list of backups survives a lost connection, but does not try for ever', async (t) => {
+  const { cluster, backups, backUp, deploy, wait } = await start(t, '/nas')
+  await deploy()
+  await backUp('monday')
+  const perform = cluster.backupTask as NonNullable<typeof cluster.backupTask>
+  const scanLosing = async (connections: number): Promise<string | undefined> => {
+    cluster.backupTask = (nodeId, task) => {
+      if ((task as BackupTask).action === 'list' && connections-- > 0)
+        throw new TransportError('P2P_TRANSPORT_CHANNEL_CLOSED', 'the peer stopped responding')
+      return perform(nodeId, task)
+    }
+    const { id } = await cluster.awaited(backups().scan('shop_volumes', { node: 'w1' }, 'ada'))
+    await wait(30)
+    return backups()
+      .get('shop_volumes')
+      .operations.find((operation) => operation.id === id)?.state
+  }
+
+  assert.equal(await scanLosing(2), 'succeeded')
+  assert.equal(await scanLosing(Infinity), 'failed')
 })

@@ -89,7 +89,7 @@ export class ClusterRepositories implements Repositories, Component {
   }
 
   async stop(): Promise<void> {
-    this.#stopped.abort(new Error('this node no longer leads'))
+    this.#stopped.abort(new RpcError('P2P_CLUSTER_NO_LEADER', 'This node has just lost the leadership. Try again'))
     await this.#changes.settled
     await Promise.all([...this.#watchers.values()].map((watcher) => watcher.stop()))
   }

@@ -91,6 +91,7 @@ export async function findForge(
   const responses = await Promise.all(
     candidates.map(({ api }) => request(api, { token, signal, external }).catch(() => undefined)),
   )
+  signal.throwIfAborted()
   return candidates.find((_, index) => {
     const response = responses[index]
     return response?.ok && response.isJson

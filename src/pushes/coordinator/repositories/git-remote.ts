@@ -226,6 +226,7 @@ async function run(
   const options = { cwd, signal, env: { PATH: process.env['PATH'], ...env }, maxBuffer: OUTPUT_BYTES_MAX }
   const { error, stdout, stderr } = await tryChild(program, args, { ...options, timeout: TIMEOUT_MS })
   if (!error || typeof error.code === 'number') return { isOk: !error, output: stdout, errors: stderr }
+  signal.throwIfAborted()
 
   const causes: Record<string, string> = {
     ENOENT: `${program} is not installed. Install git and the OpenSSH client on every coordinator`,

@@ -7,7 +7,7 @@ import type { Credentials, RevocationList } from '../../base/secrets/credentials
 import { messageOf } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
-import { acceptStreams } from '../../base/net/accept-streams.ts'
+import { acceptStream } from '../../base/net/accept-stream.ts'
 import { isServedPath } from '../../base/services/served-paths.ts'
 import type { Clock } from '../../base/time.ts'
 import type { NodeVerifier } from '../../deploy/index.ts'
@@ -150,7 +150,8 @@ export class TunnelServer implements Component {
     const session = serveTunnels(socket, this.#needs.clock)
     const { log } = this.#needs
     session.on('error', (error) => log.debug('Gateway connection failed', { reason: messageOf(error) }))
-    acceptStreams(session, (stream, headers) => {
+    session.on('stream', (stream, headers) => {
+      if (!acceptStream(stream)) return
       if (!isTrusted()) socket.destroy()
       else if (headers[':path'] === DRAINING_PATH) this.#reportDraining(stream)
       else if (SILENCE_HEADER in headers) this.#onSilence(stream, headers).catch(() => stream.close())

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { messageOf } from '../../base/errors.ts'
-import { acceptStreams } from '../../base/net/accept-streams.ts'
+import { acceptStream } from '../../base/net/accept-stream.ts'
 import type { Clock } from '../../base/time.ts'
 import { reset, spliceTcp } from '../../runtime/index.ts'
 import type { TunnelConnection } from '../tunnel/tunnel-connection.ts'
@@ -32,8 +32,9 @@ export function serveForward(
     if (isFailure) stream.resume().end(connection)
     else spliceTcp(stream, connection)
   }
-  acceptStreams(session, (stream) => void pass(stream))
-  return session
+  return session.on('stream', (stream) => {
+    if (acceptStream(stream)) void pass(stream)
+  })
 }
 
 /** The client's connections to the coordinator. */

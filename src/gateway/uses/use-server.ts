@@ -3,7 +3,7 @@ import type { Socket } from 'node:net'
 import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
 import { leaderOf } from '../../base/cluster/leader.ts'
 import { isOnline, type Membership } from '../../base/cluster/member.ts'
-import { acceptStreams } from '../../base/net/accept-streams.ts'
+import { acceptStream } from '../../base/net/accept-stream.ts'
 import type { Clock } from '../../base/time.ts'
 import { parseUse, type ReplicaRoutes, type UsePermit } from '../../base/services/uses.ts'
 import { closeGracefully } from '../../platform/os/index.ts'
@@ -71,7 +71,9 @@ export class UseServer {
       const session = serveTunnels(socket, this.#needs.clock, () => this.#isDead(nodeId))
       this.#sessions.add(session)
       session.once('close', () => this.#sessions.delete(session))
-      acceptStreams(session, (stream, headers) => void this.#onTunnel(stream, headers, facts.identity))
+      session.on('stream', (stream, headers) => {
+        if (acceptStream(stream)) void this.#onTunnel(stream, headers, facts.identity)
+      })
     }
     acceptTunnels(socket, take, USES_PROTOCOL)
   }

@@ -1,7 +1,7 @@
 import { type ClientHttp2Session, connect, performServerHandshake } from 'node:http2'
 import type { Duplex } from 'node:stream'
 import { RpcError } from '../../base/errors.ts'
-import { acceptStreams } from '../../base/net/accept-streams.ts'
+import { acceptStream } from '../../base/net/accept-stream.ts'
 
 /*
  * A node passes HTTP connections to a service's process over a single socket, so the service needs no port. The socket carries HTTP/2, and
@@ -70,7 +70,8 @@ export function takeConnections(socket: Duplex, accept: (connection: Duplex) => 
   })
   session.setLocalWindowSize(LINK_WINDOW_BYTES)
   session.on('error', () => {})
-  acceptStreams(session, (stream) => {
+  session.on('stream', (stream) => {
+    if (!acceptStream(stream)) return
     stream.respond({ ':status': 200 })
     accept(stream)
   })

@@ -10,7 +10,7 @@ import {
 } from 'node:http2'
 import type { SecureContextOptions, TlsOptions, TLSSocket } from 'node:tls'
 import { assert } from '../../base/assert.ts'
-import { acceptStreams } from '../../base/net/accept-streams.ts'
+import { acceptStream } from '../../base/net/accept-stream.ts'
 import type { TlsMaterial } from '../../base/secrets/credentials.ts'
 import type { TransportLimits } from '../transport-limits.ts'
 
@@ -139,7 +139,11 @@ function splitRequests(server: Http2SecureServer, { onHttp1Request, takeStream, 
   const [compatibility] = server.listeners('stream') as ((...event: unknown[]) => void)[]
   assert(compatibility, 'node:http2 registers a stream listener')
   server.removeAllListeners('stream')
-  acceptStreams(server, (stream, headers, flags, rawHeaders) => {
-    if (!takeStream(stream, headers, flags)) compatibility(stream, headers, flags, rawHeaders)
-  })
+  server.on(
+    'stream',
+    (stream: ServerHttp2Stream, headers: IncomingHttpHeaders, flags: number, rawHeaders: string[]) => {
+      if (!acceptStream(stream)) return
+      if (!takeStream(stream, headers, flags)) compatibility(stream, headers, flags, rawHeaders)
+    },
+  )
 }

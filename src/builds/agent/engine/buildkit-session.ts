@@ -7,7 +7,7 @@ import { createReadStream } from 'node:fs'
 import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
-import { acceptStreams } from '../../../base/net/accept-streams.ts'
+import { acceptStream } from '../../../base/net/accept-stream.ts'
 import type { EngineClient } from '../../../runtime/index.ts'
 import { contextEntries } from './engine-build.ts'
 import { DecodedMessage, encodeMessage } from './protobuf.ts'
@@ -66,7 +66,9 @@ export async function openSession(
   const socket = await client.attach('/session', { headers, signal })
   // BuildKit fails the build if a call breaks off.
   const server = createServer()
-  acceptStreams(server, (stream, request) => void respond(stream, request, content).catch(() => stream.destroy()))
+  server.on('stream', (stream, request) => {
+    if (acceptStream(stream)) void respond(stream as ServerHttp2Stream, request, content).catch(() => stream.destroy())
+  })
   server.emit('connection', socket)
   return { id, close: () => void socket.destroy() }
 }

@@ -43,6 +43,11 @@ test('Valkey 9 is dumped and loaded with the expiry of its hash fields', lacks('
     assert.equal(contentOf('recognised'), '')
     chmodSync(data, 0o777)
     await dumps.recognised()
+    // The server notices the end of that save a little later. Until then, it would be the one that is cancelled.
+    await eventually(
+      () => cli('info', 'persistence'),
+      (info) => info.includes('rdb_bgsave_in_progress:0'),
+    )
     await cli('config', 'set', 'rdb-key-save-delay', '100000000')
     const cancelled = assert.rejects(dumps.managed(), /could not save/)
     await eventually(

@@ -8,7 +8,7 @@ import { install, lockedPackages } from './install-program.ts'
 const root = resolve(import.meta.dirname, '..')
 
 /** Update this after each release (docs/internals/checklists/release.md). */
-export const PREVIOUS_RELEASE = { version: '3.18.0', commit: '27a7855f86f1cff197ba9fab6be2225bef20ed25' }
+export const PREVIOUS_RELEASE = { version: '3.19.0', commit: 'd2cf85881fde871e59c7480b7d1a979ba2079a94' }
 /** The last release without image advisories, `x-p2p-login` and writable mounted files. */
 export const RELEASE_3_14 = { version: '3.14.2', commit: 'd4d86facb1ecd7800b39c2267d7ff9ab40f3e957' }
 /** The first release with `p2p setup` and the key `database`. */

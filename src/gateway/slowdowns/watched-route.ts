@@ -25,6 +25,8 @@ interface Episode {
   withheld: DurationHistogram
   /** The median slow wait of each of the latest reports. */
   latestWaitsMs: number[]
+  /** When a slow request was last waiting. */
+  lastSlowMs: number
   usualHostRate: number
   /** Whether the whole host was confirmed to be slow meanwhile. */
   isOfSlowHost: boolean
@@ -89,6 +91,7 @@ export class WatchedRoute {
     episode.isOfSlowHost ||= host.isSlow
     addHistogram(episode.withheld, waits.ended, weightMs / countOf(waits.ended))
     addLatestWait(episode, waits, norm)
+    if (verdicts.unanswered + countOf(longerThan(waits.ended, norm.limitMs)) > 0) episode.lastSlowMs = nowMs
     this.#endIfOver(episode, host)
     return verdicts
   }
@@ -98,7 +101,7 @@ export class WatchedRoute {
     const { norm } = this.#baseline
     if (!this.#episode || !norm) return undefined
 
-    const { streak, latestWaitsMs, usualHostRate } = this.#episode
+    const { streak, latestWaitsMs, lastSlowMs, usualHostRate } = this.#episode
     const isMostlySlow = 2 * streak.slowRequests > streak.requests
     if (!streak.isConfirmed && !(isHostSlow && isMostlySlow)) return undefined
 
@@ -111,6 +114,7 @@ export class WatchedRoute {
       usual_ms: norm.medianMs,
       lasted_ms: nowMs - streak.sinceMs,
       since_normal_ms: nowMs - this.#lastNormalMs,
+      since_slow_ms: nowMs - lastSlowMs,
       watched_ms: nowMs - this.#firstMs,
       requests: streak.requests,
       slow_requests: streak.slowRequests,
@@ -135,6 +139,7 @@ function beginEpisode({ nowMs, usualRate }: HostState): Episode {
     streak: new SlowStreak(nowMs),
     withheld: [],
     latestWaitsMs: [],
+    lastSlowMs: nowMs,
     usualHostRate: usualRate,
     isOfSlowHost: false,
   }

@@ -106,18 +106,18 @@ export class SiteWatch implements Component {
     const statuses = new Map(this.#needs.deployments.list(services).map((each) => [each.deployment.service, each]))
     return hosts.flatMap(({ host, service = '' }) => {
       const status = statuses.get(service)
+      const failing = this.#failing.get(host)
       const found = [
         status && pageProblem(host, status, this.#needs.projects),
-        this.#failing.get(host)?.finding,
+        failing?.finding,
         this.#missProblems.get(host),
       ]
       const failure = found.find((each) => each?.severity === 'error') ?? found.find(Boolean)
       const slow = this.#slow.verdictOf(host)
       if (!slow || !status) return failure ?? []
 
-      const failingRoutes = [...(this.#failing.get(host)?.verdicts.keys() ?? [])]
       const finding = { ...about(host, status), ...slow.finding }
-      return failure ? relateToSlowness(failure, failingRoutes, { ...slow, finding }) : finding
+      return failure ? relateToSlowness(failure, failing, { ...slow, finding }) : finding
     })
   }
 
@@ -272,7 +272,12 @@ function about(host: string, status: DeploymentStatus): Pick<Finding, 'host' | '
 }
 
 /** Visitors who give up count as failures, so a slow route may also be failing. Returns the explanation first. */
-function relateToSlowness(failure: Finding, failingRoutes: readonly string[], slow: SlowVerdict): Finding[] {
+function relateToSlowness(failure: Finding, failing: FailingHost | undefined, slow: SlowVerdict): Finding[] {
+  // A slowdown is still reported for a while after its end, and must not hide an outage that begins then.
+  const failingSinceMs = failing?.finding.sinceMs ?? Number.NEGATIVE_INFINITY
+  if (failingSinceMs > slow.lastSlowMs) return [failure, slow.finding]
+
+  const failingRoutes = [...(failing?.verdicts.keys() ?? [])]
   // The route that fails most may have no past, like one that only a crawler requests, and then never counts as slow.
   const compared = failure.cause === 'route-failing' ? failingRoutes : failingRoutes.slice(0, 1)
   const isSameRoute = failure.id.startsWith('hanging/') || compared.some((route) => slow.routes.includes(route))

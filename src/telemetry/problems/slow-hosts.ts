@@ -40,6 +40,8 @@ export interface SlowVerdict {
   finding: Finding
   routes: readonly string[]
   hasCause: boolean
+  /** When a slow request was last waiting. */
+  lastSlowMs: number
 }
 
 interface SlowHost {
@@ -154,6 +156,7 @@ export class SlowHosts {
       finding: { ...slowProblem(subject, { routes, evidence, cause, change }), sinceMs: state.sinceMs },
       routes: routes.map((each) => each.route),
       hasCause: cause !== undefined,
+      lastSlowMs: nowMs - Math.min(...reported.map(({ since_slow_ms: sinceSlowMs = 0 }) => sinceSlowMs)),
     }
   }
 }

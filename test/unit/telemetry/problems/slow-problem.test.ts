@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HOUR_MS, MINUTE_MS } from '../../../../src/base/time.ts'
 import type { DatabaseActivity } from '../../../../src/databases/contract/activity.ts'
+import type { Finding } from '../../../../src/telemetry/contract/problem.ts'
 import type { CpuUse, SlowEvidence } from '../../../../src/telemetry/problems/slow-causes.ts'
 import { SEED } from '../../../support/seed.ts'
 import { SimulatedVisitors, type Visit } from './simulated-visitors.ts'
@@ -240,6 +241,28 @@ test('a slowdown explains the timeouts of a route without a past, if the slow ro
   const [first, second] = visitors.world.sites.findings()
   assert.deepEqual([first?.cause, second?.title], ['slow', 'GET /search is failing on shop.example'])
   assert.ok(second?.causedBy?.includes('slow/shop.example'))
+})
+
+test('a slowdown that has ended does not explain the errors that follow it', async () => {
+  const visitors = await SimulatedVisitors.open(SEED)
+  let response: Omit<Visit, 'url'> = { waitMs: 20 }
+  visitors.arrive(
+    () => 3_000,
+    () => ({ url: '/', ...response }),
+  )
+  await visitors.run(10 * MINUTE_MS)
+  response = { waitMs: 2_000 }
+  assert.ok(await visitors.run(FOUND_WITHIN_MS, () => visitors.problem))
+
+  response = { waitMs: 20 }
+  await visitors.run(6_000)
+  response = { waitMs: 20, status: 500 }
+  const findings = (): Finding[] => visitors.world.sites.findings()
+  assert.ok(await visitors.run(FOUND_WITHIN_MS, () => findings().length === 2), 'both are reported')
+
+  const [outage, slowdown] = findings()
+  assert.deepEqual([outage?.cause, slowdown?.cause], ['route-failing', 'slow'])
+  assert.ok(!outage?.causedBy?.includes('slow/shop.example'))
 })
 
 test('a wait of less than a second is a problem only if the database explains it', async () => {

@@ -231,9 +231,9 @@ async function setHost(cli: CliContext, name: string, flags: FlagsOf<typeof setH
   const password = isPasswordSet ? await passwordOf(cli, flags) : undefined
   const body = { host: name, move: true, force: flags.force, ...changes, password }
   const set = await session.call('PUT /api/hosts', { body })
+  if (Object.values(clientRules).some((each) => each !== undefined)) showClientRules(cli, set)
   const coverage = await hostCoverage(session, set)
   cli.stderr.write((await hostAdvice(cli, session, [set])) + coverage)
-  if (Object.values(clientRules).some((each) => each !== undefined)) showClientRules(cli, set)
 }
 
 /** Shows all that applies now, because the project's file and parent hosts have rules that the flags do not change. */

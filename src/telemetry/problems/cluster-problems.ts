@@ -47,6 +47,8 @@ const NODES = 'alerts/nodes'
 /** Log lines that are already this old when they arrive are not counted. */
 const LATE_MS = 300_000
 const EARLIER_EXITS_MAX = 500
+/** For this long, a dead node explains why a site that ran there has no instance. */
+const REPLACEMENT_MS = 300_000
 
 const MACHINE_CAUSES: ReadonlySet<ProblemCause> = new Set([
   'node-down',
@@ -172,9 +174,9 @@ export class ClusterProblems implements ProblemSource {
         const outage = id === `service/${service}` && engines.get(nodeId ?? '')
         if (outage && deployed.get(service ?? '')?.deployment.requires?.includes('containers'))
           return { ...finding, cause: 'engine-down', detail: outage.reason, causedBy: [`engine/${nodeId}`] }
+        if (cause === 'no-instance') return withRecentLosses(finding, dead, nowMs)
         if (cause !== 'unknown' || service === undefined || nodeId !== undefined) return finding
-        const lostOn = dead.filter((member) => servicesOf(member).includes(service)).map(({ record }) => record.nodeId)
-        return withExplanation(finding, deployed.get(service), lostOn)
+        return withExplanation(finding, deployed.get(service), nodesThatRan(service, dead))
       })
       .filter((finding) => !isExpectedAtFirst(finding, deployed, this.#needs.operations))
     const ids = new Set(reported.map(({ id }) => id))
@@ -220,6 +222,18 @@ export class ClusterProblems implements ProblemSource {
     if (cause !== 'exit' || service === undefined || remedy !== undefined) return finding
     return { ...finding, remedy: this.#needs.changeRemedy?.(service) }
   }
+}
+
+/** While the replacement of a lost instance starts, its service has no problem that could link the site's outage to the node. */
+function withRecentLosses(outage: Finding, dead: readonly Member[], nowMs: number): Finding {
+  const { service = '', causedBy = [] } = outage
+  const recent = dead.filter(({ sinceMs }) => nowMs - sinceMs < REPLACEMENT_MS)
+  const losses = nodesThatRan(service, recent).map((nodeId) => `node/${nodeId}`)
+  return { ...outage, causedBy: [...causedBy, ...losses] }
+}
+
+function nodesThatRan(service: string, members: readonly Member[]): NodeId[] {
+  return members.filter((member) => servicesOf(member).includes(service)).map(({ record }) => record.nodeId)
 }
 
 /** A problem of a machine affects the services that run there, and those whose data it has. */

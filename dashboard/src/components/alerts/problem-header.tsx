@@ -25,6 +25,8 @@ import { KeepDataButton } from '../services/keep-data-button.tsx'
 /** If a problem starts within this time after a deployment, the deployment is the likely cause. */
 const AFTER_DEPLOY_MS = 3_600_000
 const RECENT_LINES = 2
+/** A line that was logged more than this long before a problem began is unlikely to explain it. */
+const LINES_BEFORE_MS = 120_000
 const OTHERS_MAX = 4
 const SUPERVISION = 'Services'
 
@@ -114,7 +116,7 @@ export function ProblemHeader(props: {
       }
     >
       <OtherProblems problems={others} />
-      {hasWords && <RecentLogLines why={why} />}
+      {hasWords && <RecentLogLines why={why} since={since} />}
     </PageHeader>
   )
 }
@@ -261,9 +263,11 @@ function OtherProblems({ problems }: { problems: readonly Problem[] }): ReactNod
   return <p className="lead">Also: {listText(headlines, '; ')}.</p>
 }
 
-function RecentLogLines({ why }: { why: ReturnType<typeof useWhy> }): ReactNode {
+function RecentLogLines({ why, since }: { why: ReturnType<typeof useWhy>; since: string }): ReactNode {
+  const earliestMs = toUnixMs(since) - LINES_BEFORE_MS
+  const recent = why?.logs.filter(({ timestamp }) => toUnixMs(timestamp) >= earliestMs) ?? []
   // Skip the log lines in which the node reports the service's exit, because the header already shows that.
-  const lines = why?.logs.filter(({ logger_name: logger }) => logger !== SUPERVISION).slice(-RECENT_LINES) ?? []
+  const lines = recent.filter(({ logger_name: logger }) => logger !== SUPERVISION).slice(-RECENT_LINES)
   if (lines.length === 0) return null
 
   return (

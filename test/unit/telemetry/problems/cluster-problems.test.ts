@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { LogLine } from '../../../../src/telemetry/contract/log-line.ts'
-import { clusterProblems } from './support.ts'
+import type { Finding } from '../../../../src/telemetry/contract/problem.ts'
+import { routingProblems } from '../../../../src/telemetry/problems/host-problems.ts'
+import { clusterProblems, member } from './support.ts'
 
 test("reports a spike in a node's errors, unless the lines arrive late", () => {
   const { clock, problems } = clusterProblems([])
@@ -39,4 +41,25 @@ test('reports a memory shortage with its victim for ten minutes, and not as a cr
   )
   clock.advance(600_000)
   assert.deepEqual(problems.list().all, [])
+})
+
+test('a site without an instance is explained by the node that it has just lost, but not by an old loss', () => {
+  const host = { host: 'shop.example', name: 'shop.example', service: 'web', recent: { requests: 0, failures: 0 } }
+  const outages = routingProblems({
+    nowMs: 0,
+    gateways: [{ nodeId: 'a', status: 'alive', problem: undefined }],
+    hosts: [{ ...host, instances: 'none-running' }],
+  })
+  const death: Finding = { id: 'node/c', cause: 'node-down', severity: 'error', title: '', detail: '', node_id: 'c' }
+  const lost = member('c', 'dead', ['web'])
+  const { clock, problems } = clusterProblems([...outages, death], [], [lost])
+  const groups = () => problems.list().groups.map(({ id, impact, hosts }) => [id, impact, hosts])
+
+  lost.sinceMs = clock.wallMs()
+  assert.deepEqual(groups(), [['node/c', 'site-down', ['shop.example']]])
+  clock.advance(300_000)
+  assert.deepEqual(groups(), [
+    ['host/shop.example', 'site-down', ['shop.example']],
+    ['node/c', 'indirect', []],
+  ])
 })

@@ -33,6 +33,8 @@ export const ENVIRONMENT_VARIABLES: readonly string[] = [
   'P2P_ARCHIVE_PASSWORD',
   /** Overrides `container_engine`. `p2p local` passes it to its nodes. */
   'P2P_CONTAINER_ENGINE',
+  /** The other coordinators' URLs, separated by commas. With `P2P_TOKEN`, they are tried if `P2P_URL` does not respond. */
+  'P2P_FALLBACK_URLS',
   /** The fingerprint from `p2p ca show`. `P2P_TOKEN` is sent only to a server that matches it. */
   'P2P_FINGERPRINT',
   /** Token with which a new worker joins the cluster, like `--join`. */

@@ -5,6 +5,7 @@ import { CliError, codeOf, RpcError } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
 import type { FlagsOf, withConnection, withOutput } from '../options.ts'
 import { type ApiRequest, type ApiTarget, requestFor, type RouteArguments } from './api-client.ts'
+import { checkedUrl } from './checked-url.ts'
 import { type Access, LeaderFinder } from './leader-finder.ts'
 import { type ResponseListener, noticeOlderCommand } from './older-command.ts'
 import { type EventsRequest, type ServerEvent, serverEvents } from './server-events.ts'
@@ -21,6 +22,8 @@ export type ConnectionFlags = FlagsOf<typeof withConnection> & Partial<FlagsOf<t
 export interface Session {
   /** URL of the node that responded last. */
   readonly url: string
+  /** URLs of the coordinators that are known so far. Empty if the cluster has only one. */
+  readonly coordinatorUrls: readonly string[]
   /** Call target for services that run only on the leader. A standby passes calls with this target on to the leader. */
   readonly leaderTarget: 'local' | 'coordinator'
   readonly login: Login
@@ -95,14 +98,6 @@ export function hasEnvironmentLogin({ environment }: CliContext): boolean {
   return Boolean(environment.P2P_TOKEN || environment.P2P_FINGERPRINT)
 }
 
-/** Returns the origin of a user-supplied URL. `https://` is optional. @throws {CliError} P2P_CLI_USAGE */
-export function checkedUrl(text: string | undefined): string | undefined {
-  if (text === undefined || text === '') return undefined
-  const url = URL.parse(text.includes('://') ? text : `https://${text}`)
-  if (url?.protocol === 'https:' && url.hostname !== '') return url.origin
-  throw new CliError('P2P_CLI_USAGE', `Invalid node URL "${text}": expected a URL such as https://192.168.1.100:8001`)
-}
-
 function isStale(login: Login, nowMs: number): boolean {
   if (nowMs > login.expires_at_ms - EXPIRY_MARGIN_MS) return true
   const current = readIfPossible(login.credential_file)
@@ -148,6 +143,10 @@ class NodeSession implements Session {
 
   get url(): string {
     return this.#finder.url
+  }
+
+  get coordinatorUrls(): readonly string[] {
+    return this.#finder.coordinatorUrls
   }
 
   get leaderTarget(): 'local' | 'coordinator' {

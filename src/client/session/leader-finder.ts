@@ -74,6 +74,10 @@ export class LeaderFinder {
     return this.#url
   }
 
+  get coordinatorUrls(): readonly string[] {
+    return this.#known.coordinators
+  }
+
   /** Whether the cluster is known to have several coordinators. */
   get hasSeveral(): boolean {
     return this.#known.coordinators.length > 1

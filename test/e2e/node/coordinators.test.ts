@@ -99,8 +99,14 @@ test('two coordinators and a voter survive a frozen and a killed leader, and go 
     (newOrder) => newOrder === `${url}/acme/new-order`,
   )
 
+  const token = await run('users', 'add', 'assistant', '--program', 'viewer')
+  const agent = { ...JSON.parse(await run('mcp', '--print', 'config')).mcpServers.p2p.env, P2P_TOKEN: token }
+  assert.equal(Number(new URL(agent.P2P_URL).port), cluster.ports.c2)
+
   await cluster.kill('c2')
   await cluster.setSecret('after/kill')
+  const ofAgent = await p2p(['nodes'], { cwd, env: agent })
+  assert.equal(ofAgent.code, 0, ofAgent.stderr)
   const degraded = await until('c1', (view) => states(view) === 'c1:leader c2:unreachable pi:voter')
   assert.equal(degraded.failures_tolerated, 0)
 

@@ -72,6 +72,25 @@ test('sends no token to another server that returns the right root certificate',
   assert.deepEqual(tokens(), [])
 })
 
+test('a fallback that is unreachable or of another cluster gets no token, and is named if none works', async (t) => {
+  const { user, node, run, tokens } = await runner(t)
+  const stranger = await runner(t, other)
+  const closed = 'https://127.0.0.1:1'
+  const environment = { ...user.environment, P2P_URL: closed }
+
+  user.environment = { ...environment, P2P_FALLBACK_URLS: stranger.node.url }
+  assert.match((await run()).stderr, /Cannot reach https:\/\/127.0.0.1:1\b.*\n.*belongs to a different cluster/)
+
+  user.environment = { ...environment, P2P_FALLBACK_URLS: `${stranger.node.url}, ${node.url}` }
+  assert.match((await run('--url', closed)).stderr, /P2P_CLI_UNREACHABLE/)
+  assert.deepEqual(tokens(), [])
+  assert.equal((await run()).code, 0)
+  assert.deepEqual(stranger.tokens(), [])
+
+  user.environment = { ...environment, P2P_FALLBACK_URLS: 'http://b:8001' }
+  assert.match((await run()).stderr, /Invalid URL in P2P_FALLBACK_URLS "http:\/\/b:8001"/)
+})
+
 test('explains a token that is rejected at the start or later', async (t) => {
   const { node, run } = await runner(t)
   for (const route of [HISTORY, 'GET /auth/session']) {

@@ -53,6 +53,24 @@ test('passes over a frozen coordinator, and sends later commands straight to the
   assert.equal(old.requests.at(-1)?.path, '/api/tokens/t1')
 })
 
+test("an agent's configuration keeps working while its first coordinator is frozen", async (t) => {
+  const first = await stubNode(t, authority)
+  const next = await stubNode(t, authority)
+  const admin = await signedIn(t, first, next)
+  const { env } = JSON.parse((await admin.run('mcp', '--print', 'config')).output).mcpServers.p2p
+  assert.deepEqual([env.P2P_URL, env.P2P_FALLBACK_URLS], [first.url, next.url])
+
+  next.answers['GET /internal/ca-cert'] = { body: { ca_certificate: authority.ca } }
+  next.answers['GET /auth/session'] = { body: { name: 'assistant', role: 'viewer', program: 'agent' } }
+  next.answers['GET /api/status'] = { body: { cluster: 'c1' } }
+  next.answers['GET /api/deployments/shop/history'] = { body: { history: [] } }
+  const frozen = await listening(t, createServer())
+  const agent = fakeUser(t)
+  agent.environment = { ...env, P2P_URL: `https://${addressOf(frozen)}`, P2P_TOKEN: 'P2PP1-agent' }
+  const { code, stderr } = await agent.run('history', 'shop')
+  assert.equal(code, 0, stderr)
+})
+
 test('prefers the leader to a coordinator that knows none, but accepts its answer if nobody leads', async (t) => {
   const isolated = await stubNode(t, authority)
   const other = await stubNode(t, authority)

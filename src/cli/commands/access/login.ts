@@ -3,7 +3,7 @@ import { codeOf } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, wholeNumber } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
-import { checkedUrl } from '../../../client/session/connect.ts'
+import { checkedUrl } from '../../../client/session/checked-url.ts'
 import { chooseCredentialFile } from '../../../client/session/sign-in/credential-file.ts'
 import {
   DEFAULT_PROFILE,

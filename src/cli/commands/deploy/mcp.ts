@@ -78,6 +78,12 @@ async function printConfig(cli: CliContext, flags: McpFlags): Promise<void> {
 
 async function clusterVariables(cli: CliContext, flags: McpFlags): Promise<ClusterVariables> {
   const fix = 'Unset P2P_TOKEN and P2P_FINGERPRINT, and run "p2p login". The agent\'s token belongs in P2P_AGENT_TOKEN'
-  const { url, login } = await connect({ ...cli, tokenSource: { variable: 'P2P_TOKEN', fix } }, flags)
-  return { P2P_URL: url, P2P_FINGERPRINT: rootFingerprint(login.ca_certificate) }
+  const session = await connect({ ...cli, tokenSource: { variable: 'P2P_TOKEN', fix } }, flags)
+
+  const others = session.coordinatorUrls.filter((url) => url !== session.url)
+  return {
+    P2P_URL: session.url,
+    ...(others.length > 0 && { P2P_FALLBACK_URLS: others.join(',') }),
+    P2P_FINGERPRINT: rootFingerprint(session.login.ca_certificate),
+  }
 }

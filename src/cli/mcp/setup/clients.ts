@@ -7,9 +7,10 @@ import { type Table, tableAt } from './table.ts'
 /** Codex gives up on a tool after a minute, but a build may take 30. */
 const CODEX_TOOL_TIMEOUT_SECONDS = 1_800
 
-/** The variables that identify a cluster. Neither is secret. */
+/** The variables that identify a cluster. None is secret. */
 export interface ClusterVariables {
   P2P_URL: string
+  P2P_FALLBACK_URLS?: string
   P2P_FINGERPRINT: string
 }
 

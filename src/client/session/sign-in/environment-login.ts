@@ -1,5 +1,6 @@
 import { CliError, codeOf, messageOf, PkiError } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
+import { checkedUrl } from '../checked-url.ts'
 import { LeaderFinder } from '../leader-finder.ts'
 import { DEFAULT_PROFILE, type Login, readLogin } from './login-file.ts'
 import { normalFingerprint, rootFingerprint, rootOf } from './sign-in-by-name.ts'
@@ -11,9 +12,12 @@ const SOURCES = {
   P2P_FINGERPRINT: 'the fingerprint from "p2p ca show"',
 }
 
+/** Each address has this long to respond before the next one is tried too. */
+const HEAD_START_MS = 500
+
 /**
  * Signs in with P2P_URL, P2P_TOKEN and P2P_FINGERPRINT. Stores nothing, and sends the token only to a server that matches the fingerprint.
- * @param isChosen whether `url` comes from `--url`
+ * @param isChosen whether `url` comes from `--url`, which rules out P2P_FALLBACK_URLS
  * @returns undefined if the variables are incomplete but agree with the stored login, as in a script that passes them to `p2p login`
  * @throws {P2PError} naming the variable that is missing or wrong
  */
@@ -38,18 +42,55 @@ export async function environmentLogin(
       `P2P_TOKEN is not a service account token. ${fix ?? `Set it to ${SOURCES.P2P_TOKEN}`}`,
     )
   }
-  const caCertificate = await rootOf(url, fingerprint, 'P2P_FINGERPRINT').catch((error: unknown) => {
-    if (!(error instanceof PkiError)) throw error
-    const message = `${error.message}. The token was not sent. Check P2P_URL, and set P2P_FINGERPRINT to ${SOURCES.P2P_FINGERPRINT}`
-    throw new PkiError(error.code, message, error.details)
-  })
-  const finder = new LeaderFinder(cli, { url, isChosen, storesNothing: true })
-  const login = await tokenLogin(finder, { url, caCertificate, accessToken: token }).catch((error: unknown) => {
+
+  const urls = isChosen ? [url] : [url, ...fallbackUrls(cli)]
+  const coordinator = await findCoordinator(cli, urls, fingerprint)
+  const finder = new LeaderFinder(cli, { url: coordinator.url, isChosen, storesNothing: true })
+  const login = await tokenLogin(finder, { ...coordinator, accessToken: token }).catch((error: unknown) => {
     const isRejected =
       codeOf(error)?.startsWith('P2P_AUTH_TOKEN_') || codeOf(error) === 'P2P_RPC_AUTHENTICATION_REQUIRED'
-    throw isRejected ? tokenRejected(cli, url, messageOf(error)) : error
+    throw isRejected ? tokenRejected(cli, coordinator.url, messageOf(error)) : error
   })
   return { login, finder }
+}
+
+function fallbackUrls({ environment }: CliContext): string[] {
+  const entries = environment.P2P_FALLBACK_URLS?.split(/[\s,]+/) ?? []
+  return entries.flatMap((entry) => checkedUrl(entry, 'URL in P2P_FALLBACK_URLS') ?? [])
+}
+
+/** Returns the first address that responds with the root certificate of this fingerprint. */
+async function findCoordinator(
+  cli: CliContext,
+  urls: readonly string[],
+  fingerprint: string,
+): Promise<{ url: string; caCertificate: string }> {
+  const done = new AbortController()
+  const attempts = urls.map(async (url, index) => {
+    if (index > 0) await cli.pause(index * HEAD_START_MS, done.signal)
+    const caCertificate = await rootOf(url, fingerprint, { label: 'P2P_FINGERPRINT', signal: done.signal })
+    return { url, caCertificate }
+  })
+
+  try {
+    return await Promise.any(attempts)
+  } catch (error) {
+    throw noCoordinator((error as AggregateError).errors)
+  } finally {
+    done.abort()
+  }
+}
+
+/** @param errors the one for P2P_URL comes first */
+function noCoordinator([first, ...others]: readonly unknown[]): unknown {
+  const reasons = others.map((error) => `\n  ${messageOf(error)}`).join('')
+  if (first instanceof PkiError) {
+    const advice = `The token was not sent. Check P2P_URL, and set P2P_FINGERPRINT to ${SOURCES.P2P_FINGERPRINT}`
+    return new PkiError(first.code, `${first.message}. ${advice}${reasons}`, first.details)
+  }
+
+  const isUnreachable = first instanceof CliError && first.code === 'P2P_CLI_UNREACHABLE'
+  return isUnreachable ? new CliError(first.code, first.message + reasons, first.details, { cause: first }) : first
 }
 
 export function tokenRejected({ tokenSource }: CliContext, url: string, reason = 'it has been revoked'): CliError {

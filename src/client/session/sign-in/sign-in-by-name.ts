@@ -123,12 +123,16 @@ function readRoot(cli: CliContext, file: string): string {
  * Fetches the root certificate over an unverified connection and checks the certificate against the fingerprint. No credentials are sent until
  * this check has passed.
  */
-export async function rootOf(url: string, fingerprint: string, label = 'fingerprint'): Promise<string> {
+export async function rootOf(
+  url: string,
+  fingerprint: string,
+  { label = 'fingerprint', signal }: { label?: string; signal?: AbortSignal } = {},
+): Promise<string> {
   const expected = normalFingerprint(fingerprint)
   if (!/^[\da-f]{64}$/.test(expected)) {
     throw new CliError('P2P_CLI_USAGE', `Invalid ${label}: expected 64 hexadecimal digits, as shown by "p2p ca show"`)
   }
-  const root = rootIn(await fetchUnverified(new URL('/internal/ca-cert', url)), url)
+  const root = rootIn(await fetchUnverified(new URL('/internal/ca-cert', url), signal), url)
   if (root.fingerprint === expected) return root.pem
   throw new PkiError(
     'P2P_PKI_UNTRUSTED_COORDINATOR',
@@ -160,10 +164,11 @@ export function rootFingerprint(pem: string): string {
 }
 
 /** @param mayRedirect whether to follow a standby's refusal to the leader */
-function fetchUnverified(url: URL, mayRedirect = true): Promise<string> {
+function fetchUnverified(url: URL, signal: AbortSignal | undefined, mayRedirect = true): Promise<string> {
   return new Promise((resolve, reject) => {
     const refuse = (error: Error): void => reject(connectionError(error, url.origin))
-    const outgoing = request(url, { rejectUnauthorized: false, agent: false, timeout: TIMEOUT_MS }, (incoming) => {
+    const options = { rejectUnauthorized: false, agent: false, timeout: TIMEOUT_MS, signal }
+    const outgoing = request(url, options, (incoming) => {
       let text = ''
       incoming.setEncoding('utf8')
       incoming.on('data', (chunk: string) => {
@@ -173,7 +178,7 @@ function fetchUnverified(url: URL, mayRedirect = true): Promise<string> {
       incoming.on('end', () => {
         const leader = mayRedirect ? leaderNamedIn(text) : undefined
         if (incoming.statusCode === 200) resolve(text)
-        else if (leader) resolve(fetchUnverified(new URL(url.pathname, leader), false))
+        else if (leader) resolve(fetchUnverified(new URL(url.pathname, leader), signal, false))
         else refuse(new Error(`not a coordinator (status ${incoming.statusCode})`))
       })
       incoming.on('error', refuse)

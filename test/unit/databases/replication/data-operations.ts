@@ -33,6 +33,8 @@ export const RESTORE: DataOperation = {
 }
 
 /** A new kind of operation does not compile until it is listed here. Changes of roles are stored in the plan instead. */
+export const STOP: DataOperation = { begin: (shop) => shop.leader.orchestrator.stop(DB, 'ada') }
+
 export const DATA_OPERATIONS: Record<OperationKind | 'roles', Record<string, DataOperation>> = {
   upgrade: { 'an upgrade': UPGRADE },
   restore: { 'a restore': RESTORE, 'a restore of a single copy': { ...RESTORE, database: ONE } },
@@ -57,7 +59,7 @@ export const DATA_OPERATIONS: Record<OperationKind | 'roles', Record<string, Dat
   },
   rotate: { 'a rotation': { begin: (shop) => shop.leader.databases.rotate(DB, 'ada') } },
   restart: { 'a restart': { begin: (shop) => shop.leader.orchestrator.restart(DB, 'ada') } },
-  stop: { 'a stop': { begin: (shop) => shop.leader.orchestrator.stop(DB, 'ada') } },
+  stop: { 'a stop': STOP },
   start: {
     'a start': {
       prepare: (shop) => shop.cluster.awaited(shop.leader.orchestrator.stop(DB, 'ada')),

@@ -4,7 +4,7 @@ import type { TestContext } from 'node:test'
 import type { OperationStatus } from '../../../../src/deploy/contract/operation.ts'
 import { advisedCommands } from '../../../support/generated-projects.ts'
 import { CopiedShop, DB } from './copied-shop.ts'
-import { type DataOperation, THREE } from './data-operations.ts'
+import { type DataOperation, STOP, THREE } from './data-operations.ts'
 
 const COMMANDS_MAX = 4
 const PATIENCE_S = 45
@@ -121,7 +121,8 @@ export class InterruptedRun {
     const shop = this.#shop
     const isBack = (): boolean => shop.isWritable && !this.#isOperating()
     const isStopped = (): boolean => shop.leader.orchestrator.get(DB).deployment.isStopped && !this.#isOperating()
-    if (this.operation?.kind === 'stop') {
+    // The leader may die after it has stored the stop, and before it has stored the operation.
+    if (this.#subject === STOP) {
       await shop.wait(PATIENCE_S, () => !this.#isOperating())
       if (isStopped()) await shop.cluster.awaited(shop.leader.orchestrator.start(DB, 'ada'))
     }

@@ -114,7 +114,9 @@ export async function findEmptyStarts(
       return !state.plan(user) && !users.every(isListed) && (isAlike || mayBeAlike)
     }
     const found = earlier.filter((old) => old.title !== title && isPredecessor(old))
-    const old = found.find(isRepointed) ?? found[0]
+    const wasOwn = (old: Data): boolean => own(history, old) !== undefined
+    const isSameForm = (old: Data): boolean => (old.folder === undefined) === (access.folder === undefined)
+    const old = found.find(isRepointed) ?? found.find(wasOwn) ?? found.find(isSameForm) ?? found[0]
     if (!old) continue
     const isReturn = rollback !== undefined || settled.includes(title)
     // One deploy may add the successor, and the next switch to it. Only a database can say whether it was filled in between.
@@ -123,7 +125,9 @@ export async function findEmptyStarts(
         ? state.plan(access.name) !== undefined && (await needs.isEmptyDatabase(access.name))
         : own(now, access) !== undefined && isUnused(old)
     const isEmpty = !exists(access) || (!isReturn && (await isUnfilled()))
-    for (const each of found) if (isEmpty || isReturn || own(now, each)) replaced.add(each.title)
+    // The user's consent does not cover another service's data that the refusal has not named.
+    const isGivenUp = (each: Data): boolean => isEmpty && (each === old || wasOwn(each))
+    for (const each of found) if (isGivenUp(each) || isReturn || own(now, each)) replaced.add(each.title)
     if (!isEmpty || starts.some(({ consent }) => consent === access.name)) continue
     const isCompose = listed.some((each) => manifestOf(each).container?.compose)
     starts.push({

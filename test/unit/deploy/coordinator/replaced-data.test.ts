@@ -53,6 +53,16 @@ test('a rename is refused across two deploys, in either order', async (t) => {
   await shop.deploy(switched)
 })
 
+test("starting a removed project's volume empty does not give up the data of another service", async (t) => {
+  const shop = await deployed(t, { wiki: { hasData: true }, web: { volumes: ['uploads'] } })
+  await shop.ended((await shop.leader.projects.remove('shop', 'ada')).id)
+  await assert.rejects(shop.deploy({ web: { volumes: ['media'] } }), /"media=uploads"/)
+
+  const web = { volumes: ['media'], startEmpty: ['media'] }
+  await shop.deploy({ web })
+  await assert.rejects(shop.deploy({ web, docs: { hasData: true } }), /"name: shop-wiki"/)
+})
+
 for (const isContainer of [false, true])
   test(`the volume of a ${isContainer ? 'container' : 'program'} starts empty only if the file names it`, async (t) => {
     const file = (volumes: string[], startEmpty?: string[]): ShopFile => ({ web: { isContainer, volumes, startEmpty } })

@@ -74,6 +74,8 @@ test('a visit requests the assets that Chromium requests, and finds the same one
   const args = [
     ...BROWSER_FLAGS,
     '--no-proxy-server',
+    // The preload scanner also requests what the page turns out not to use, such as a <link> within <svg>.
+    '--blink-settings=doHtmlPreloadScanning=false',
     `--host-resolver-rules=MAP shop.example 127.0.0.1:${port}, MAP * ~NOTFOUND`,
   ]
   const browser = await chromium.launch({ executablePath: chromiumPath(), args })

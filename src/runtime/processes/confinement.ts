@@ -121,7 +121,7 @@ export function confinedCommand(
 
 /** Returns a command prefix that sets the working directory, which entering a mount namespace resets. */
 function startingIn(cwd: string): string[] {
-  return ['/bin/sh', '-c', 'cd "$0" && exec "$@"', cwd]
+  return ['/bin/sh', '-c', 'cd "$0" && unset OLDPWD && exec "$@"', cwd]
 }
 
 interface SandboxEnvironment {

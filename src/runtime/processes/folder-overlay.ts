@@ -29,6 +29,7 @@ done
 shift
 echo $$ >pid
 cd "$place"
+unset OLDPWD
 exec "$@"
 `
 

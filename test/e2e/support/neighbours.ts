@@ -78,17 +78,17 @@ export async function startNeighbours(t: TestContext, forgeAddress: string) {
 
   const repositories = async () => (await getJson<ApiResult<'GET /api/repos'>>(admin, '/api/repos')).repositories
 
-  async function isIdle(): Promise<boolean> {
+  async function unfinishedWork(): Promise<object[]> {
     const pushes = (await repositories()).flatMap((each) => [each.last_push ?? [], each.preview_pushes].flat())
     const { previews } = await getJson<ApiResult<'GET /api/previews'>>(admin, '/api/previews')
     const { operations } = await getJson<ApiResult<'GET /api/operations'>>(admin, '/api/operations')
-    return [...pushes, ...previews, ...operations].every(({ state }) => !/waiting|running|removing/.test(state))
+    return [...pushes, ...previews, ...operations].filter(({ state }) => /waiting|running|removing/.test(state))
   }
 
   /** Makes every repository poll, and waits for all the work that follows. */
   async function settle(): Promise<void> {
     for (const { name } of await repositories()) await answer(admin, ['GET', `/api/repos/${name}/log?poll=true`])
-    await eventually(isIdle, Boolean)
+    await eventually(unfinishedWork, ({ length }) => length === 0)
   }
 
   /** Creates an owner, and signs them in to the API and the command line. */

@@ -375,6 +375,18 @@ test('connecting a repository again removes the previews of branches that were d
   assert.deepEqual([...world.previews.keys()], ['shop-preview-try-b'])
 })
 
+test('disconnecting a repository frees the place of a preview that it was still checking out', async () => {
+  const world = await simulate()
+  await world.push('try-a', 'good-1')
+  await world.push('try-b', 'good-2', 0)
+  await world.notify()
+  await world.clock.run(1_000)
+  assert.equal(world.previews.size, 2)
+
+  await world.leader().remove('shop')
+  assert.deepEqual([...world.previews.keys()], ['shop-preview-try-a'])
+})
+
 test('an environment replaces the preview of its branch only in the same repository, however its URL is written', async () => {
   const world = await simulate()
   await world.push('try-a', 'good-1')

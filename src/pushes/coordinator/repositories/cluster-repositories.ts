@@ -213,7 +213,7 @@ export class ClusterRepositories implements Repositories, Component {
         operations: [REPOSITORIES_PREFIX, EXTERNAL_PREFIX].map((prefix) => ({ type: 'delete', key: prefix + name })),
       })
       this.#watchers.delete(name)
-      await watcher.stop()
+      await watcher.disconnect()
       await this.#releaseFile(name)
       await this.#deletePushes(name)
       log.info('Repository disconnected', { project: name })

@@ -103,6 +103,16 @@ export class RepositoryWatcher {
     await this.#store.settled
   }
 
+  /** Stops for good. A preview whose first deploy had not begun would keep waiting, and count towards the limit, so it is removed. */
+  async disconnect(): Promise<void> {
+    await this.stop()
+
+    const previews = this.#needs.previews.list()
+    const unfinished = [...this.pushes.values()].filter(({ state }) => state === 'waiting' || state === 'running')
+    const reserved = unfinished.flatMap((push) => ownPreview(previews, this.record.url, push) ?? [])
+    await this.#removePreviews(reserved.filter(({ state }) => state === 'waiting'))
+  }
+
   /** Resolves after a poll that began after this call. Calls share a poll that has yet to begin. Never rejects. */
   poll(): Promise<void> {
     return (this.#nextPoll ??= this.#polls.run(() => {
@@ -257,13 +267,15 @@ export class RepositoryWatcher {
   }
 
   async #removeOrphans(): Promise<void> {
-    const { previews, log } = this.#needs
     const { record, heads } = this
-    if (!heads) return
+    if (heads) await this.#removePreviews(orphanedPreviews(this.#needs.previews.list(), record, heads, this.pushes))
+  }
 
-    for (const { project, name, branch, runsAs } of orphanedPreviews(previews.list(), record, heads, this.pushes)) {
+  async #removePreviews(unwanted: readonly PreviewStatus[]): Promise<void> {
+    const { previews, log } = this.#needs
+    for (const { project, name, branch, runsAs } of unwanted) {
       await previews.remove(project, name, pushActorOf(runsAs)).catch((error: unknown) => {
-        log.warning('Failed to remove a preview', { repository: record.name, branch, reason: messageOf(error) })
+        log.warning('Failed to remove a preview', { repository: this.record.name, branch, reason: messageOf(error) })
       })
     }
   }

@@ -25,6 +25,7 @@ export function withSharedLists(session: Session, project: string, isEager = fal
     get url() {
       return session.url
     },
+    coordinatorUrls: session.coordinatorUrls,
     leaderTarget: session.leaderTarget,
     login: session.login,
     call: call as Session['call'],

@@ -82,7 +82,9 @@ export async function startNeighbours(t: TestContext, forgeAddress: string) {
     const pushes = (await repositories()).flatMap((each) => [each.last_push ?? [], each.preview_pushes].flat())
     const { previews } = await getJson<ApiResult<'GET /api/previews'>>(admin, '/api/previews')
     const { operations } = await getJson<ApiResult<'GET /api/operations'>>(admin, '/api/operations')
-    return [...pushes, ...previews, ...operations].filter(({ state }) => /waiting|running|removing/.test(state))
+    // A preview whose project was removed is waiting too, but nothing happens until its next push.
+    const removals = previews.filter(({ state }) => state === 'removing')
+    return [...removals, ...[...pushes, ...operations].filter(({ state }) => /waiting|running/.test(state))]
   }
 
   /** Makes every repository poll, and waits for all the work that follows. */

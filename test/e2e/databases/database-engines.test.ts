@@ -111,6 +111,9 @@ for (const [version, prefix, part] of POSTGRES)
           : `UPDATE pg_database SET datcollversion = nullif('${old}', '') WHERE datname = current_database()`,
       )
     await sortLike('C')
+    // An automatic ANALYZE takes a transaction ID, which would look like a write of the check.
+    await sql('ALTER SYSTEM SET autovacuum = off', 'app')
+    await sql('SELECT pg_reload_conf()', 'app')
     await sql(`CREATE DATABASE "${SHOP}" TEMPLATE template0 LOCALE 'xx_XX.utf8'`, 'app')
     await sql(`CREATE TABLE users (id serial PRIMARY KEY, name text UNIQUE, tags jsonb); CREATE INDEX ON users (tags);
       CREATE INDEX ON users (lower(name)); CREATE TABLE parts (name text) PARTITION BY RANGE (name);

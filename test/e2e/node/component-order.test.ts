@@ -16,8 +16,8 @@ interface Recorded {
 }
 
 const NODE = `
-  control, coordination, kept revocations, identity,
-  transport, peers, cache, uses,
+  write-watch, control, coordination, kept revocations, identity,
+  transport, peers, cache, disk reserve, uses,
   artifact store, bundle folders, bundle folders, coordinator,
   tunnels, service, gossip, kept neighbours, log-shipper, path optimiser, path monitor,
   revocations, known coordinators, CA of the cluster, record, certificate record, tasks,
@@ -28,7 +28,7 @@ const CONTROL_PLANE = `
   recovery, certificate authority, bans, enrolment, acme server, token-issuer, people,
   machine installer, built-in services, authority record,
   kept members, CA rotation, orchestrator, upgrades, gateway admin, site watch, timeline-sources, alerts,
-  unrecorded certificates, state files, repositories, templates`
+  unrecorded certificates, state files, repositories, templates, update checks`
 const COORDINATOR_STORES = 'timeline, history copier, log-store, metric-store, built-in services, artifact repository'
 
 function namesIn(text: string): string[] {

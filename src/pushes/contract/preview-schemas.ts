@@ -61,7 +61,7 @@ export const PREVIEW = z
     ),
     state: describe(
       z.enum(['waiting', 'deploying', 'seeding', 'ready', 'failed', 'removing']),
-      'In the state `waiting`, its first deploy has not begun',
+      'In the state `waiting`, its first deploy has not begun, or its project was removed',
     ),
     problem: describe(z.string().optional(), 'Why it has failed, or what its removal is waiting for'),
     hosts: z.array(z.string()),

@@ -21,11 +21,11 @@ import { eventually, freePort, makeHome, p2p, p2pRunner } from '../support/node-
 const CONFINED_KEYS =
   `services path command image port pull platform count every label spread-by per-node memory cpus env-file config strategy check sticky rate-limit deny
   batch watch healthy-for deadline release release-timeout once time-zone retries version description exec container files ports web health
-  restart limits scratch data update singleton reload startTimeoutMs stopTimeoutMs stopSignal user volumes start-empty database settings`.split(
-    /\s+/,
-  )
+  restart limits scratch data update singleton reload startTimeoutMs stopTimeoutMs stopSignal user volumes start-empty database settings
+  bucket quota keep readOnly serve strip-prefix undo`.split(/\s+/)
 
 const REFUSED = 1
+const INVALID = 2
 const ACCEPTED = 3
 
 /** How each other key could reach production or the node, and what `p2p plan` does about it. */
@@ -40,6 +40,7 @@ const ATTEMPTS: Record<string, [keys: object, exitCode: number, output: RegExp][
   env: [[{ env: { KEY: '{secret:key}' } }, REFUSED, /secret shop-preview\/key is not set/]],
   build: [[{ build: { command: 'true', secrets: { KEY: 'shop/key' } } }, REFUSED, /cannot use the secret shop\/key/]],
   uses: [[{ uses: { web: 'shop-web:http' } }, REFUSED, /cannot use shop-web:http/]],
+  s3: [[{ s3: 'shop-files' }, INVALID, /shop-files is not a service with "bucket"/]],
   after: [[{ after: 'shop-web' }, REFUSED, /cannot depend on shop-web/]],
   dependsOn: [[{ dependsOn: ['shop-web'] }, REFUSED, /cannot depend on shop-web/]],
   grant: [[{ grant: ['read=/', 'write=/srv', 'subject'] }, REFUSED, /(cannot grant .*){3}/s]],

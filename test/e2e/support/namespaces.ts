@@ -17,7 +17,7 @@ export interface TestMachine {
    * container engines, so nodes do not announce it.
    */
   controlAddress: string
-  /** Takes a link down or brings it up. */
+  /** Takes a link down, or brings it up and waits for its carrier, as a server does before it starts a node. */
   setLink(name: string, state: 'up' | 'down'): void
   /** Adds an address to an interface. */
   addAddress(name: string, address: string): void
@@ -94,9 +94,12 @@ export function makeNetwork(t: Cleanup, plans: readonly MachinePlan[], options: 
       controlAddress,
       setLink(device, state) {
         ip('-n', name, 'link', 'set', device, state)
+        if (state === 'down') return
+
         // The kernel dropped the default route, and there is no DHCP client to restore it.
         const isFirst = device === Object.keys(plan)[0]
-        if (state === 'up' && isFirst && options.hasRouter) addDefaultRoute(name, plan[device] as string)
+        if (isFirst && options.hasRouter) addDefaultRoute(name, plan[device] as string)
+        waitForCarriers(name, [device])
       },
       addAddress: (device, cidr) => setAddress(name, 'add', device, cidr),
       replaceAddress(device, from, to) {
@@ -112,7 +115,7 @@ export function makeNetwork(t: Cleanup, plans: readonly MachinePlan[], options: 
       isThrottled: () => tc('show').includes('tbf'),
     }
   })
-  for (const { name } of hosts) waitForCarriers(name)
+  for (const [index, { name }] of hosts.entries()) waitForCarriers(name, [CONTROL, ...Object.keys(plans[index] ?? {})])
   return hosts
 }
 
@@ -127,13 +130,13 @@ function ip(...args: string[]): void {
 }
 
 /**
- * Waits until all interfaces have a carrier. The kernel's link watch reports a carrier up to a second late, and the interface is not listed
+ * Waits until these interfaces have a carrier. The kernel's link watch reports a carrier up to a second late, and the interface is not listed
  * until then.
  */
-function waitForCarriers(namespace: string): void {
+function waitForCarriers(namespace: string, devices: readonly string[]): void {
   const pause = new Int32Array(new SharedArrayBuffer(4))
-  const isDown = (link: { operstate: string; flags: string[] }): boolean =>
-    link.operstate !== 'UP' && !link.flags.includes('LOOPBACK')
+  const isDown = (link: { ifname: string; operstate: string }): boolean =>
+    devices.includes(link.ifname) && link.operstate !== 'UP'
   const limit = Date.now() + 10_000
   while (
     (JSON.parse(execFileSync('ip', ['-n', namespace, '-j', 'link'], { encoding: 'utf8' })) as never[]).some(isDown)

@@ -721,6 +721,23 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     assert.deepEqual(complaints, [])
   })
 
+  await t.test('leaves log lines from long before a problem out of its header', async (t) => {
+    const own = await startDashboardStub(t, { isTaken: false })
+    const { page } = await enter(t, browser, own)
+    await page.getByText('retrying 3 refunds').waitFor()
+    await page.route('**/api/why/service/payments*', async (route) => {
+      const response = await route.fetch()
+      const why = await response.json()
+      why.logs[0].timestamp = new Date(Date.now() - 3_600_000).toISOString()
+      await route.fulfill({ json: why })
+    })
+
+    await page.reload()
+    const lines = page.locator('.words-short p')
+    await lines.getByText('Connection refused').waitFor()
+    assert.equal(await lines.count(), 1)
+  })
+
   await t.test('explains a service’s state with the cause, preceding events, logs and a fix', async (t) => {
     const { page } = await enter(t, browser, stub, '/services/shop')
     await page.getByRole('button', { name: 'Why?' }).click()

@@ -728,13 +728,13 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     await page.route('**/api/why/service/payments*', async (route) => {
       const response = await route.fetch()
       const why = await response.json()
-      why.logs[0].timestamp = new Date(Date.now() - 3_600_000).toISOString()
+      why.logs[0].timestamp = new Date(Date.parse(why.cause.since) - 3_600_000).toISOString()
       await route.fulfill({ json: why })
     })
 
     await page.reload()
     const lines = page.locator('.words-short p')
-    await lines.getByText('Connection refused').waitFor()
+    await lines.getByText('ECONNREFUSED').waitFor()
     assert.equal(await lines.count(), 1)
   })
 

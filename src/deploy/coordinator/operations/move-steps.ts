@@ -80,7 +80,10 @@ async function move(needs: MoveStepNeeds, step: Step<'move'>, context: StepConte
     const moving = orchestrator.move(service, { ...request, to }, context.operation().by)
     const { warnings = [] } = await context.complete(moving).catch((error: unknown) => {
       const isSuspected = suspectedNodes(needs).some((nodeId) => nodeId === request.from || nodeId === to)
-      if (!isSuspected || codeOf(error) !== 'P2P_DEPLOY_REFUSED') throw error
+      // A job may have become due while the data was being measured.
+      const hasObstacle = obstacleTo(needs, service, request) !== undefined
+      const isTemporary = isSuspected || hasObstacle
+      if (!isTemporary || codeOf(error) !== 'P2P_DEPLOY_REFUSED') throw error
       // Unlike a refusal, a plain error is retried.
       throw new Error(messageOf(error), { cause: error })
     })

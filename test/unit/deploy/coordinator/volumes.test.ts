@@ -346,6 +346,37 @@ test('keeps a group with data on a drained node, and names a node for it', async
   assert.equal(orchestrator.get('db').data?.problem?.moveTo, otherThan(home))
 })
 
+test('a drain waits for a job that becomes due while the data of its group is measured', async () => {
+  await using world = await start()
+  const { cluster } = world
+  for (const { artifacts } of cluster.workers.values()) artifacts.kind = 'exec'
+  const shape = { volumes: ['uploads'], isProgram: true }
+  await world.deploy('web', shape)
+  await world.deploy('report', { ...shape, job: { kind: 'cron', schedule: '0 * * * *', timeZone: 'UTC', retries: 0 } })
+  const [home = ''] = world.nodesOf('web')
+  const job = () => cluster.orchestrator.get('report').job
+  const passMinute = async () => {
+    for (let seconds = 0; seconds < 60; seconds++) await cluster.pass(1_000)
+  }
+  const measured = Promise.withResolvers<void>()
+  cluster.onCall = async (method) => (method.endsWith('measure_data') ? measured.promise : undefined)
+
+  await cluster.pass((job()?.nextRunMs ?? 0) - cluster.clock.wallMs() - 10_000)
+  const { operations } = cluster.coordinator ?? assert.fail()
+  const { id } = await operations.drain(home, ADA)
+  await cluster.pass(15_000)
+  assert.equal(job()?.runs[0]?.state, 'running')
+  measured.resolve()
+  await passMinute()
+  assert.match(JSON.stringify(operations.get(id)?.steps), /Waiting: the job report is running/)
+
+  cluster.host(home).happens('report', 'stopped')
+  await passMinute()
+  assert.equal(operations.get(id)?.state, 'succeeded')
+  assert.deepEqual(world.nodesOf('web'), [otherThan(home)])
+  assert.equal(job()?.runs[0]?.state, 'succeeded')
+})
+
 test("pins a project's container that may write to a folder of its node, and suggests no move", async () => {
   await using world = await start()
   const { orchestrator } = world.cluster

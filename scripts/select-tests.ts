@@ -1,32 +1,32 @@
 /* Turns the runner's command line into a list of tests. */
 import { resolve, sep } from 'node:path'
-import type { Source } from './checkout.ts'
-import { divideIntoShards } from './choose-tests.ts'
+import { CI_TESTS } from './ci-tests.ts'
 import { featureOf } from './features.ts'
-import { chooseAndExplain } from './print-choice.ts'
+import { divideIntoShards } from './shards.ts'
 import { type SlowTest, slowTests } from './slow-tests.ts'
 import { generatedFiles } from './test-explore.ts'
 import { type TestOptions, usageError } from './test-options.ts'
 import { UNDER_EMULATION } from './test-platforms.ts'
-import { hasPassedOn, readResults, whyStale } from './test-results.ts'
+import type { TestResult } from './test-results.ts'
 import { quickFiles } from './test-tiers.ts'
 
 const root = resolve(import.meta.dirname, '..')
 
 export interface Selection {
-  /** Files, whose results are not recorded because every CI run includes them. */
+  /** Files of `npm test`. */
   quick: string[]
   slow: SlowTest[]
 }
 
-/** Returns the slow tests in the order in which they start. */
-export function selectTests(options: TestOptions, source: Source | undefined): Selection {
-  const { shard, resume, stale, minutes } = options
+/**
+ * Returns the slow tests in the order in which they start.
+ * @param results the newest result of each test on this source
+ */
+export function selectTests(options: TestOptions, results: ReadonlyMap<string, TestResult>): Selection {
+  const { shard, resume, minutes } = options
   let { quick, slow } = selectByName(options)
-  if (slow.length === 0 && (resume || stale || minutes !== undefined))
-    usageError(
-      '--resume, --stale and --minutes apply only to slow tests. Use npm run test:full, or npm test -- FEATURE.',
-    )
+  if (slow.length === 0 && (resume || minutes !== undefined))
+    usageError('--resume and --minutes apply only to slow tests. Use npm run test:full, or npm test -- FEATURE.')
 
   // Dividing comes first, so that a test stays in its shard whatever has passed.
   if (shard) {
@@ -35,10 +35,7 @@ export function selectTests(options: TestOptions, source: Source | undefined): S
     quick = quick.filter((_, position) => position % shard.count === shard.index)
   }
 
-  const results = readResults()
-  if (resume) slow = slow.filter(({ id }) => !hasPassedOn(source, results.get(id)))
-  if (stale) slow = slow.filter((test) => whyStale(results.get(test.id), source?.featureDigest(test)))
-  if (resume || stale) quick = []
+  if (resume) return { quick: [], slow: slow.filter(({ id }) => results.get(id)?.outcome !== 'passed') }
   return { quick, slow }
 }
 
@@ -59,20 +56,29 @@ export function selectGenerated(paths: readonly string[]): string[] {
 export function selectFiles(files: readonly string[]): Selection {
   const slow = slowTests()
     .filter(({ file, isOnlyRepeated }) => files.includes(file) && !isOnlyRepeated)
-    .map((test) => ({ ...test, platforms: [], isPartial: test.platforms.length > 0 }))
+    .map(withoutRepeats)
   const quick = files.filter((file) => !slow.some((test) => test.file === file))
   return { quick, slow }
 }
 
-function selectByName({ tier, names, files, resume, stale }: TestOptions): Selection {
+function selectByName({ tier, names, files }: TestOptions): Selection {
   if (files.length > 0) return selectFiles(files)
   if (tier === 'quick') return names.length > 0 ? selectFeatures(names) : { quick: quickFiles(), slow: [] }
+  if (tier === 'ci') return { quick: [], slow: selectForCi() }
   if (tier === 'platforms') return { quick: [], slow: selectOtherPlatforms() }
-  if (names.length > 0 && !names.includes('all')) return { quick: [], slow: selectScenarios(names) }
+  if (tier === 'faults') return { quick: [], slow: selectScenarios(names) }
+  return { quick: [], slow: slowTests() }
+}
 
-  const isInTier = ({ scenario }: SlowTest): boolean => tier === 'full' || scenario !== undefined
-  const wantsAll = names.includes('all') || resume || stale
-  return { quick: [], slow: wantsAll ? slowTests().filter(isInTier) : chooseAndExplain(slowTests(), isInTier) }
+/** Leaves out the repeats, because those on the newest Node.js would differ from one day to the next. */
+function selectForCi(): SlowTest[] {
+  return slowTests()
+    .filter(({ id }) => CI_TESTS.includes(id))
+    .map(withoutRepeats)
+}
+
+function withoutRepeats(test: SlowTest): SlowTest {
+  return { ...test, platforms: [], isPartial: test.platforms.length > 0 }
 }
 
 function selectFeatures(features: readonly string[]): Selection {
@@ -98,6 +104,6 @@ function selectScenarios(names: readonly string[]): SlowTest[] {
   const available = all.map(({ id }) => id)
 
   const unknown = names.find((name) => !available.includes(name))
-  if (unknown !== undefined) usageError(`Unknown scenario "${unknown}". Available: all, ${available.join(', ')}`)
-  return all.filter(({ id }) => names.includes(id))
+  if (unknown !== undefined) usageError(`Unknown scenario "${unknown}". Available: ${available.join(', ')}`)
+  return all.filter(({ id }) => names.length === 0 || names.includes(id))
 }

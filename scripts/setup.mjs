@@ -137,13 +137,11 @@ function fetchPinnedNpm() {
 }
 
 const BUILT_FROM = ['src', 'services', 'dashboard', 'bin', 'scripts']
-/** Every slow test rewrites this file, and a rebuild would delete the installation of those that still run. */
-const TEST_RESULTS = 'test-results.jsonl'
 
 function build() {
   const files = BUILT_FROM.flatMap((folder) =>
     readdirSync(join(root, folder), { recursive: true, withFileTypes: true })
-      .filter((entry) => entry.isFile() && entry.name !== TEST_RESULTS)
+      .filter((entry) => entry.isFile())
       .map((entry) => join(entry.parentPath ?? entry.path, entry.name).slice(root.length + 1)),
   ).sort()
   const stamp = join(root, 'dist', '.stamp')

@@ -1,54 +1,29 @@
 /* Lists the tests that `npm test` leaves out, with their estimates, the programs that they need and the processes that run them. */
 import { readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { type Candidate, failedFirst } from './choose-tests.ts'
 import { needsOf, SCENARIOS } from './fault-scenarios.ts'
 import { featureOf } from './features.ts'
 import { APPS } from './gallery.ts'
 import { PARTS } from './parts.ts'
+import { longestFirst } from './shards.ts'
+import { readDurations } from './test-durations.ts'
 import type { Job } from './test-jobs.ts'
 import { CAN_EMULATE, type Platform, PLATFORMS, UNDER_EMULATION } from './test-platforms.ts'
-import { readCommittedResults } from './test-results.ts'
-import { fileJob, isDataTest, slowFiles } from './test-tiers.ts'
+import { fileJob, slowFiles } from './test-tiers.ts'
 
 const root = resolve(import.meta.dirname, '..')
-
-/** The data tests of every CI run. Keep them short: the changed features get as much time again. */
-export const CORE = [
-  // Backup and restore
-  'test/e2e/backups/ca-backup.test.ts',
-  'test/e2e/backups/restic-streams.test.ts',
-  'test/e2e/backups/restore-guide.test.ts',
-  'test/e2e/backups/service-backups.test.ts',
-  'test/e2e/deploy/disaster-recovery.test.ts',
-  'test/unit/backups/coordinator/lost-machines.test.ts',
-  'test/unit/backups/coordinator/restores.test.ts',
-  // Continuous backups
-  'test/e2e/backups/postgres-log.test.ts',
-  'test/faults/backups/continuous-backups.test.ts',
-  // The coordinators' data
-  'test/e2e/node/coordinators.test.ts',
-  'test/e2e/storage/etcd-restore.test.ts',
-  'test/e2e/storage/vault-crash.test.ts',
-  'test/faults/storage/linearizability.test.ts',
-  'restore',
-  // Databases
-  'test/e2e/databases/database-scripts.test.ts',
-  'test/unit/databases/replication/simulation.test.ts',
-  'copies-failover',
-  'managed-postgres',
-  'managed-redis',
-  // Data that moves, or that an earlier release has stored
-  'test/e2e/data/data-transfers.test.ts',
-  'test/e2e/machines/reinstalled-machine.test.ts',
-  'test/e2e/upgrades/previous-release.test.ts',
-  'test/unit/deploy/coordinator/volumes.test.ts',
-]
 
 const DEFAULT_SECONDS = { unit: 15, file: 30, scenario: 180 }
 
 /** A fault scenario, or a file with its repeats on other platforms. They run together, because each may skip tests that only another can run. */
-export interface SlowTest extends Candidate {
+export interface SlowTest {
+  /** The file, or the name of a scenario. */
+  id: string
+  feature: string
+  /** The estimate for all its processes together. */
+  seconds: number
+  /** False if the test is newer than the durations, so that its estimate is a default. */
+  isMeasured: boolean
   file: string
   scenario?: string
   platforms: readonly Platform[]
@@ -60,12 +35,9 @@ export interface SlowTest extends Candidate {
 
 type Definition = Pick<SlowTest, 'id' | 'file' | 'scenario' | 'platforms' | 'isOnlyRepeated'>
 
-/**
- * Lists failed tests first, and then the longest, because starting those last would leave processors idle. The estimates and last results are
- * the committed ones, so a commit always gets the same choice and the same shards.
- */
+/** Lists the longest tests first, because starting those last would leave processors idle. */
 export function slowTests(): SlowTest[] {
-  const results = readCommittedResults()
+  const durations = readDurations()
   const scenarios = SCENARIOS.map(({ name, file }): Definition => ({ id: name, file, scenario: name, platforms: [] }))
 
   const tests = [...fileDefinitions(), ...scenarios].map((definition) => {
@@ -76,27 +48,19 @@ export function slowTests(): SlowTest[] {
         `${file} belongs to no feature. Move it to test/TIER/FEATURE/, where FEATURE is a folder of src/.`,
       )
 
-    const lastResult = results.get(id)
-    const seconds = lastResult?.estimate ?? lastResult?.seconds ?? defaultSeconds(definition)
-    return { ...definition, feature, isCore: CORE.includes(id), isData: isDataTest(file), seconds, lastResult }
+    const seconds = durations.get(id) ?? defaultSeconds(definition)
+    return { ...definition, feature, seconds, isMeasured: durations.has(id) }
   })
-  return tests.sort((a, b) => failedFirst(a, b) || b.seconds - a.seconds)
+  return tests.sort(longestFirst)
 }
 
 function fileDefinitions(): Definition[] {
   const slow = new Set([...slowFiles(), ...UNDER_EMULATION])
   const repeated = new Set(PLATFORMS.flatMap(({ files }) => files))
 
-  return [...slow.union(repeated)].flatMap((file): Definition[] => {
+  return [...slow.union(repeated)].map((file) => {
     const platforms = PLATFORMS.filter(({ files }) => files.includes(file))
-    if (!CORE.includes(file) || platforms.length === 0)
-      return [{ id: file, file, platforms, isOnlyRepeated: !slow.has(file) }]
-
-    // The file runs every time, so its repeats can take their turn without it.
-    return [
-      { id: file, file, platforms: [] },
-      { id: `${file} repeats`, file, platforms, isOnlyRepeated: true },
-    ]
+    return { id: file, file, platforms, isOnlyRepeated: !slow.has(file) }
   })
 }
 

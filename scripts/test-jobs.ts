@@ -21,8 +21,6 @@ const FOLLOW_INTERVAL_MS = 200
 export const TEST_TIMEOUT_MS = 30 * 60_000
 /** More failed processes than this are no coincidence, so none is retried. */
 export const RETRIES_MAX = 5
-/** No further retry starts once the retries have taken this long. */
-const RETRY_SECONDS_MAX = 15 * 60
 /** The failed processes share this many lines of the summary, because CI shows only about the last 70 of its log. */
 const EXCERPT_LINES_MAX = 40
 
@@ -36,8 +34,8 @@ export interface Job {
   timeoutMs?: number | undefined
   /** Jobs with the same key do not overlap. A file that is repeated on another platform may use the same ports and paths. */
   exclusiveKey?: string | undefined
-  /** It must give the same result every time, so a failure is never retried. */
-  isDeterministic?: boolean
+  /** Set for quick tests that start no node and guard no data. Any other failure may be one that a user would meet. */
+  mayRetry?: boolean
   /** By default, the output is printed only after a failure. */
   showOutput?: 'live' | 'at the end'
 }
@@ -53,10 +51,10 @@ export interface JobResult {
   output: string
 }
 
-/** Both are called for first attempts and for retries. */
 export interface RunHooks {
   /** Asked when it is the job's turn. If the answer is no, the job is dropped. */
   mayStart?(job: Job): boolean
+  /** Also called for retries. */
   onResult?(result: JobResult): void
 }
 
@@ -109,24 +107,17 @@ export async function runJobs(
 }
 
 /**
- * Runs each failed job once more, alone. Stops at the first that fails again, because the run has then failed.
+ * Runs each failed job that allows it once more, alone. Stops at the first that fails again, because the run has then failed.
  * @returns the results, with each retry in the place of its first attempt
  */
-export async function retryFailed(
-  results: readonly JobResult[],
-  hooks: RunHooks = {},
-  secondsMax = RETRY_SECONDS_MAX,
-): Promise<readonly JobResult[]> {
-  const failed = results.filter(({ job, hasPassed, hasCrashed }) => !hasPassed && !hasCrashed && !job.isDeterministic)
+export async function retryFailed(results: readonly JobResult[], hooks: RunHooks = {}): Promise<readonly JobResult[]> {
+  const failed = results.filter(({ job, hasPassed, hasCrashed }) => !hasPassed && !hasCrashed && job.mayRetry)
   if (failed.length > RETRIES_MAX) {
     console.log(`\nNot retrying: ${failed.length} processes failed, and the limit is ${RETRIES_MAX}.`)
     return results
   }
   const retries = new Map<JobResult, JobResult>()
-  let seconds = 0
   for (const first of failed) {
-    if (hooks.mayStart?.(first.job) === false) break
-
     console.log(`\nRetrying alone: ${first.job.label}`)
     const second = await runJob(first.job)
     const result = { ...second, isFlaky: second.hasPassed }
@@ -134,8 +125,7 @@ export async function retryFailed(
     hooks.onResult?.(result)
     console.log(result.isFlaky ? `It passed. The first attempt had failed with:\n${first.output}` : second.output)
     printResult(result)
-    seconds += second.seconds
-    if (!second.hasPassed || seconds > secondsMax) break
+    if (!second.hasPassed) break
   }
   for (const { job } of failed.slice(retries.size)) console.log(`Not retried: ${job.label}`)
   return results.map((result) => retries.get(result) ?? result)

@@ -9,20 +9,24 @@ const root = resolve(import.meta.dirname, '..')
 
 const USAGE = `npm test                              static checks, unit and simulation tests, and one end-to-end test
 npm test -- FEATURE…                  the tests of these features, from every tier
-npm test -- FILE…                     these files, without retries or repeats on other platforms
-npm run test:full [-- all]            the slow tests that CI chooses, or all of them
-npm run test:faults [-- all | NAME…]  only fault scenarios; by default, those that CI chooses
+npm test -- FILE…                     these files, without repeats on other platforms
+npm run test:ci                       the slow tests of every CI run
+npm run test:full                     all slow tests
+npm run test:faults [-- NAME…]        all fault scenarios, or these
 npm run test:platforms                only the repeats on other platforms, and workers under Wine and QEMU
 npm run test:explore [-- PATH…]       generated tests with fresh seeds, for --minutes N (default 10)
 
---list                 print the tests instead of running them
---resume               only slow tests that have not passed on exactly this source; implies "all"
---stale                only slow tests that have not passed since their feature changed; implies "all"
---shard I/N            only the Ith of N parts of about equal duration
---minutes N            start only slow tests that are expected to end within N minutes
---core-only-after N    after N minutes, start only the tests of CI's core`
+--list              print the tests instead of running them
+--resume            only slow tests that have not passed on exactly this source
+--shard I/N         only the Ith of N parts of about equal duration
+--minutes N         start only slow tests that are expected to end within N minutes
 
-const TIERS = ['quick', 'full', 'platforms', 'faults', 'explore'] as const
+npm test -- --flaky                   list the tests that have both failed and passed on one source
+npm test -- --save-durations          store the durations for a release, once every slow test has passed on this source`
+
+const TIERS = ['quick', 'ci', 'full', 'platforms', 'faults', 'explore'] as const
+/** Options that read the recorded results instead of running tests. */
+const REPORTS = ['flaky', 'save-durations'] as const
 const SHARDS_MAX = 1_000
 
 const FLAGS = {
@@ -30,27 +34,26 @@ const FLAGS = {
   help: { type: 'boolean', short: 'h' },
   list: { type: 'boolean' },
   resume: { type: 'boolean' },
-  stale: { type: 'boolean' },
   shard: { type: 'string' },
   minutes: { type: 'string' },
-  'core-only-after': { type: 'string' },
+  flaky: { type: 'boolean' },
+  'save-durations': { type: 'boolean' },
 } as const
 
 type Flags = ReturnType<typeof parseArgs<{ options: typeof FLAGS }>>['values']
 
 export interface TestOptions {
   tier: (typeof TIERS)[number]
-  /** Features, scenarios, paths or `all`, depending on the tier. */
+  /** Features, scenarios or paths, depending on the tier. */
   names: readonly string[]
   /** The files that `npm test -- FILE…` names, relative to the checkout. */
   files: readonly string[]
   list: boolean
   resume: boolean
-  stale: boolean
   /** The index counts from 0. */
   shard: { index: number; count: number } | undefined
   minutes: number | undefined
-  coreOnlyAfterMinutes: number | undefined
+  report: (typeof REPORTS)[number] | undefined
 }
 
 export function usageError(message: string): never {
@@ -66,23 +69,24 @@ export function readOptions(): TestOptions {
   }
 
   const tier = TIERS.find((each) => each === flags.tier) ?? usageError(`Unknown tier "${flags.tier}".`)
-  const takesNames = tier === 'full' ? names.join() === 'all' : tier !== 'platforms'
-  if (names.length > 0 && !takesNames)
+  if (names.length > 0 && ['ci', 'full', 'platforms'].includes(tier))
     usageError(`npm run test:${tier} takes no features or files. Use npm test -- FEATURE, or npm test -- FILE.`)
   checkCombination(tier, flags)
 
-  const minutes = parseMinutes('--minutes', flags.minutes)
-  if (minutes === 0) usageError('Invalid --minutes "0": expected a positive number.')
+  const report = REPORTS.find((name) => flags[name])
+  const others = Object.keys(flags).filter((name) => name !== report && name !== 'tier')
+  if (report && (tier !== 'quick' || names.length + others.length > 0))
+    usageError(`--${report} runs no test, and takes nothing else. Use npm test -- --${report}.`)
+
   return {
     tier,
     names,
     files: tier === 'quick' ? namedFiles(names) : [],
     list: flags.list === true,
     resume: flags.resume === true,
-    stale: flags.stale === true,
     shard: parseShard(flags.shard),
-    minutes,
-    coreOnlyAfterMinutes: parseMinutes('--core-only-after', flags['core-only-after']),
+    minutes: parseMinutes(flags.minutes),
+    report,
   }
 }
 
@@ -100,12 +104,10 @@ function checkCombination(tier: TestOptions['tier'], flags: Flags): void {
     if (given) usageError(`--${given} ${reason}.`)
   }
 
-  if (tier !== 'full') refuse(['core-only-after'], 'applies only to npm run test:full')
-  if (flags.list) refuse(['minutes', 'core-only-after'], 'does not apply to --list, which runs nothing')
-  if (flags.resume) refuse(['stale'], 'cannot be combined with --resume. Choose one')
+  if (flags.list) refuse(['minutes'], 'does not apply to --list, which runs nothing')
   if (tier !== 'explore') return
 
-  refuse(['list', 'resume', 'stale', 'shard'], 'does not apply to npm run test:explore')
+  refuse(['list', 'resume', 'shard'], 'does not apply to npm run test:explore')
   if (process.env['P2P_TEST_SEED'] !== undefined)
     usageError('npm run test:explore chooses its own seeds. Unset P2P_TEST_SEED, or use npm test -- FILE.')
 }
@@ -124,9 +126,10 @@ function namedFiles(names: readonly string[]): string[] {
   return [...new Set(files)]
 }
 
-function parseMinutes(flag: string, text: string | undefined): number | undefined {
+function parseMinutes(text: string | undefined): number | undefined {
   if (text === undefined) return undefined
-  if (!/^\d*\.?\d+$/.test(text)) usageError(`Invalid ${flag} "${text}": expected a positive number.`)
+  if (!/^\d*\.?\d+$/.test(text) || Number(text) === 0)
+    usageError(`Invalid --minutes "${text}": expected a positive number.`)
   return Number(text)
 }
 

@@ -1,91 +1,76 @@
-/* The record of the slow tests: one line of JSON for each, with its latest result. */
-import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
-import { resolve } from 'node:path'
+/* The history of test runs in this checkout: one line of JSON for each attempt, and the output of those that failed. Git ignores it. */
+import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
 import { z } from 'zod'
-import { readCommittedFile, RESULTS_FILE, type Source } from './checkout.ts'
+import type { Source } from './checkout.ts'
 
-const RESULTS_PATH = resolve(import.meta.dirname, '..', RESULTS_FILE)
+export const RESULTS_DIRECTORY = '.test-results'
+
+const RESULTS_PATH = resolve(import.meta.dirname, '..', RESULTS_DIRECTORY)
+const RESULTS_FILE = 'results.jsonl'
 
 const TEST_RESULT = z.object({
-  /** The file, or the name of a scenario. */
+  /** The file, the name of a scenario, or the label of a process of `npm test`. */
   test: z.string(),
-  /** `unknown` marks a line that holds only an estimate. */
-  outcome: z.enum(['passed', 'failed', 'skipped', 'unknown']),
+  outcome: z.enum(['passed', 'failed', 'skipped']),
   /** Measured while other tests ran too. */
   seconds: z.number(),
-  /** The earlier estimate, kept if this run did not pass, because it may have ended early or hung. */
-  estimate: z.number().optional(),
-  retries: z.number().optional(),
-  date: z.iso.datetime().optional(),
+  date: z.iso.datetime(),
   commit: z.string().optional(),
   sourceDigest: z.string().optional(),
-  featureDigest: z.string().optional(),
+  /** The file with the output of a failure, next to the results. */
+  outputFile: z.string().optional(),
 })
 
 export type TestResult = z.infer<typeof TEST_RESULT>
-export type TestResults = ReadonlyMap<string, TestResult>
 
-export function readResults(path = RESULTS_PATH): TestResults {
-  return parseResults(existsSync(path) ? readFileSync(path, 'utf8') : '')
+/** A test that has both failed and passed on the same source. */
+export interface FlakyTest {
+  test: string
+  runs: number
+  failures: TestResult[]
 }
 
-/** Returns the results as they were committed. Unlike the file, they do not change while tests run. */
-export function readCommittedResults(): TestResults {
-  const text = readCommittedFile(RESULTS_FILE)
-  if (text === undefined) return readResults()
+/** Returns the results from the oldest to the newest, also if the files of several machines were concatenated. */
+export function readResults(directory = RESULTS_PATH): TestResult[] {
+  const path = join(directory, RESULTS_FILE)
+  const lines = existsSync(path) ? readFileSync(path, 'utf8').split('\n') : []
 
-  try {
-    return parseResults(text)
-  } catch {
-    // The file either has been repaired since, or gives the same error with the right line number.
-    return readResults()
+  const results = lines.flatMap((line, index) => (line.trim() === '' ? [] : parseLine(line, `${path}:${index + 1}`)))
+  return results.sort((a, b) => Date.parse(a.date) - Date.parse(b.date))
+}
+
+/** @param output what the test printed, which is kept if it failed */
+export function appendResult(result: TestResult, output: string, directory = RESULTS_PATH): void {
+  mkdirSync(directory, { recursive: true })
+
+  let outputFile: string | undefined
+  if (result.outcome === 'failed') {
+    outputFile = `${`${result.date} ${result.test}`.replaceAll(/\W+/g, '-')}.log`
+    writeFileSync(join(directory, outputFile), output)
   }
+  appendFileSync(join(directory, RESULTS_FILE), `${JSON.stringify({ ...result, outputFile })}\n`)
 }
 
-/** Replaces a test's result, and drops those of tests that no longer exist. */
-export function writeResult(result: TestResult, existingTests: readonly string[], path = RESULTS_PATH): void {
-  // Another run in this checkout may have written to the file meanwhile.
-  const results = new Map(readResults(path))
-  results.set(result.test, result)
-
-  const kept = existingTests.toSorted().flatMap((test) => results.get(test) ?? [])
-  const temporary = `${path}.${process.pid}`
-  writeFileSync(temporary, kept.map((each) => `${JSON.stringify(each)}\n`).join(''))
-  renameSync(temporary, path)
+/** Returns the newest result of each test on exactly this source. */
+export function resultsOn(source: Source | undefined, results: readonly TestResult[]): Map<string, TestResult> {
+  const onSource = results.filter(({ sourceDigest }) => source !== undefined && sourceDigest === source.digest)
+  return new Map(onSource.map((result) => [result.test, result]))
 }
 
-export function hasPassedOn(source: Source | undefined, result: TestResult | undefined): boolean {
-  return source !== undefined && result?.outcome === 'passed' && result.sourceDigest === source.digest
+/** A failure counts only if the same source has also passed. Otherwise a change may have caused it, or fixed it. */
+export function flakyTests(results: readonly TestResult[]): FlakyTest[] {
+  return [...Map.groupBy(results, ({ test }) => test)].flatMap(([test, runs]) => {
+    const passedSources = new Set(runs.flatMap((run) => (run.outcome === 'passed' ? (run.sourceDigest ?? []) : [])))
+    const failures = runs.filter((run) => run.outcome === 'failed' && passedSources.has(run.sourceDigest ?? ''))
+    return failures.length === 0 ? [] : { test, runs: runs.length, failures }
+  })
 }
 
-/** Says why a result does not vouch for the test's feature as it is now. Returns undefined if it does. */
-export function whyStale(result: TestResult | undefined, featureDigest: string | undefined): string | undefined {
-  if (result === undefined || result.outcome === 'unknown') return 'no recorded run'
-
-  const lastRun = `${result.outcome} on ${result.commit ?? 'an unknown commit'}, ${result.date?.slice(0, 10)}`
-  if (result.outcome !== 'passed') return lastRun
-  if (featureDigest === undefined || result.featureDigest !== featureDigest) return `changed since it ${lastRun}`
-  if (result.retries) return `${lastRun}, but only after a retry`
-  return undefined
-}
-
-/** After a merge, or after the files of several shards were concatenated, a test has several lines. The latest counts. */
-function parseResults(text: string): TestResults {
-  const results = new Map<string, TestResult>()
-  for (const [index, line] of text.split('\n').entries()) {
-    if (line.trim() === '') continue
-
-    const result = parseLine(line.trim(), index + 1)
-    const knownDate = results.get(result.test)?.date ?? ''
-    if ((result.date ?? '') >= knownDate) results.set(result.test, result)
-  }
-  return results
-}
-
-function parseLine(line: string, lineNumber: number): TestResult {
+function parseLine(line: string, place: string): TestResult {
   try {
     return TEST_RESULT.parse(JSON.parse(line))
   } catch (cause) {
-    throw new Error(`${RESULTS_FILE}:${lineNumber} is not a test result. Delete that line.`, { cause })
+    throw new Error(`${place} is not a test result. Delete that line.`, { cause })
   }
 }

@@ -48,7 +48,7 @@ const FEW_SEEDS: Record<string, number> = {
   'test/unit/telemetry/problems/generated-trials.test.ts': 20,
 }
 
-/** Files that guard against losing data. They run in a sandbox and without a retry. */
+/** Files that guard against losing data. They run in a sandbox. */
 const DATA_FILES = [
   'test/e2e/access/delete-project.test.ts',
   'test/e2e/access/owners.test.ts',
@@ -85,7 +85,7 @@ const DATA_FILES = [
   'test/faults/storage/linearizability.test.ts',
 ]
 
-/** The same holds for these unit tests and simulations, but they start no services and need no sandbox. */
+/** Unit tests and simulations that guard against losing data. They are never retried, because an occasional failure may be a race. */
 const DATA_UNITS = /^test\/unit\/(backups|data|databases|deploy|machines|pushes|storage|upgrades)\//
 
 /** Marks of a unit test that changes or measures its whole process, and therefore gets its own. */
@@ -113,7 +113,7 @@ export function slowFiles(): string[] {
   return filesOf(['test/**/*.test.ts']).filter((file) => !covered.has(file) || file in FEW_SEEDS)
 }
 
-export const STATIC_CHECKS: Job = { label: 'static checks', args: ['scripts/check.ts'], isDeterministic: true }
+export const STATIC_CHECKS: Job = { label: 'static checks', args: ['scripts/check.ts'] }
 
 export function quickJobs(files: readonly string[], env: NodeJS.ProcessEnv): Job[] {
   const canShare = (file: string): boolean =>
@@ -122,7 +122,10 @@ export function quickJobs(files: readonly string[], env: NodeJS.ProcessEnv): Job
     !NEEDS_OWN_PROCESS.test(readFileSync(join(root, file), 'utf8'))
   const alone = files
     .filter((file) => !canShare(file))
-    .map((file) => fileJob(file, file in FEW_SEEDS ? { P2P_SIMULATION_SEEDS: `${FEW_SEEDS[file]}`, ...env } : env))
+    .map((file): Job => {
+      const seeds = file in FEW_SEEDS ? { P2P_SIMULATION_SEEDS: `${FEW_SEEDS[file]}` } : {}
+      return { ...fileJob(file, { ...seeds, ...env }), mayRetry: mayRetry(file) }
+    })
   // Files of one layer import mostly the same modules.
   const groups = [...Map.groupBy(files.filter(canShare), (file) => file.split('/')[2])].flatMap(([layer, members]) => {
     const count = Math.ceil(members.length / GROUP_FILES_MAX)
@@ -130,7 +133,7 @@ export function quickJobs(files: readonly string[], env: NodeJS.ProcessEnv): Job
       const group = members.filter((_, position) => position % count === index)
       const label = `test/unit/${layer}${count > 1 ? ` (${index + 1} of ${count})` : ''}`
       const args = [...TEST_FLAGS, '--test-reporter=spec', 'scripts/test-group.ts', ...group]
-      return { label, args, env, isDeterministic: group.some((file) => DATA_UNITS.test(file)) }
+      return { label, args, env, mayRetry: group.every(mayRetry) }
     })
   })
   // The longest jobs start first, so that no core is idle at the end.
@@ -152,7 +155,6 @@ export function fileJob(file: string, env: NodeJS.ProcessEnv, ...flags: string[]
     timeoutMs,
     env: guardsData(file) ? withSandbox(env) : env,
     exclusiveKey: file,
-    isDeterministic: isDataTest(file),
   }
 }
 
@@ -161,8 +163,8 @@ export function guardsData(file: string): boolean {
   return DATA_FILES.includes(file)
 }
 
-export function isDataTest(file: string): boolean {
-  return guardsData(file) || DATA_UNITS.test(file)
+function mayRetry(file: string): boolean {
+  return !file.startsWith('test/e2e/') && !DATA_UNITS.test(file)
 }
 
 export function withSandbox(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {

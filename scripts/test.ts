@@ -3,17 +3,18 @@
  * an error. `npm test -- --help` lists its commands and options.
  */
 import { delimiter, resolve } from 'node:path'
-import { readSource, RESULTS_FILE, type Source } from './checkout.ts'
+import { readSource, type Source } from './checkout.ts'
 import { installedProgram, PROGRAM_VARIABLE } from './install-program.ts'
 import { installMissing, MONGODB, PARTS } from './parts.ts'
-import { printList, printNotStarted } from './print-choice.ts'
+import { printFlaky, printList, printNotStarted } from './print-tests.ts'
 import { selectFiles, selectGenerated, type Selection, selectTests } from './select-tests.ts'
-import { SlowRun, type SlowRunNeeds } from './slow-run.ts'
 import { jobsOf, partsOf, type SlowTest, slowTests } from './slow-tests.ts'
+import { DURATIONS_FILE, saveDurations } from './test-durations.ts'
 import { explore, inputSettings } from './test-explore.ts'
 import { type Job, type JobResult, neverRun, printSummary, retryFailed, runJobs } from './test-jobs.ts'
 import { readOptions, type TestOptions } from './test-options.ts'
-import { readResults, whyStale, writeResult } from './test-results.ts'
+import { appendResult, flakyTests, readResults, resultsOn, type TestResult } from './test-results.ts'
+import { TestRun, type TestRunNeeds } from './test-run.ts'
 import { fileJob, quickFiles, quickJobs, STATIC_CHECKS } from './test-tiers.ts'
 
 const root = resolve(import.meta.dirname, '..')
@@ -31,11 +32,18 @@ async function main(options: TestOptions): Promise<boolean> {
     return explore(files, { minutes: options.minutes ?? EXPLORE_MINUTES, env: prepare(selectFiles(files).slow) })
   }
 
+  if (options.report === 'flaky') {
+    printFlaky(flakyTests(readResults()))
+    return true
+  }
+
   const source = readSource()
-  const { quick, slow } = selectTests(options, source)
+  const results = resultsOn(source, readResults())
+  if (options.report === 'save-durations') return saveForRelease(results)
+
+  const { quick, slow } = selectTests(options, results)
   if (options.list) {
-    const results = readResults()
-    printList(quick, slow, (test) => whyStale(results.get(test.id), source?.featureDigest(test)))
+    printList(quick, slow, results)
     return true
   }
   if (quick.length + slow.length === 0) {
@@ -45,19 +53,30 @@ async function main(options: TestOptions): Promise<boolean> {
   return runTests({ quick, slow }, options, source)
 }
 
+function saveForRelease(results: ReadonlyMap<string, TestResult>): boolean {
+  const tests = slowTests().map(({ id }) => id)
+  const notPassed = saveDurations(tests, results)
+  if (notPassed.length > 0) {
+    console.error(
+      `${notPassed.length} of ${tests.length} slow tests have not passed on this source, such as ${notPassed[0]}.`,
+    )
+    console.error('Run npm run test:full -- --resume first.')
+    return false
+  }
+
+  console.log(`All ${tests.length} slow tests have passed on this source. Commit ${DURATIONS_FILE}.`)
+  printFlaky(flakyTests(readResults()))
+  return true
+}
+
 async function runTests(
   { quick, slow }: Selection,
   options: TestOptions,
   source: Source | undefined,
 ): Promise<boolean> {
   const env = prepare(slow)
-  const run = new SlowRun(
-    { elapsedSeconds: () => process.uptime(), record: createRecorder(source) },
-    {
-      endSeconds: 60 * (options.minutes ?? Infinity),
-      coreOnlySeconds: 60 * (options.coreOnlyAfterMinutes ?? Infinity),
-    },
-  )
+  const needs = { elapsedSeconds: () => process.uptime(), record: createRecorder(source) }
+  const run = new TestRun(needs, 60 * (options.minutes ?? Infinity))
   for (const test of slow) {
     const unavailable: string[] = []
     const jobs = jobsOf(test, env, (what) => unavailable.push(what))
@@ -68,9 +87,9 @@ async function runTests(
 
   let results: readonly JobResult[]
   if (options.files.length > 0) {
-    results = await runWithOutput([...quick.map((file) => fileJob(file, env)), ...run.jobs], run)
+    results = await runWithOutput([...quick.map((file) => fileJob(file, env)), ...run.slowJobs], run)
   } else {
-    const attempts = await runJobs([...staticChecks(options), ...quickJobs(quick, env), ...run.jobs], run)
+    const attempts = await runJobs([...staticChecks(options), ...quickJobs(quick, env), ...run.slowJobs], run)
     results = await retryFailed(attempts, run)
     // A repeat alone leaves out the tests that run only with, or only without, a sandbox.
     if (options.tier !== 'platforms') skipped.push(...skippedTitles(results))
@@ -85,7 +104,7 @@ async function runTests(
   return results.every(({ hasPassed }) => hasPassed)
 }
 
-function runWithOutput(jobs: readonly Job[], run: SlowRun): Promise<JobResult[]> {
+function runWithOutput(jobs: readonly Job[], run: TestRun): Promise<JobResult[]> {
   for (const job of jobs) job.showOutput = jobs.length === 1 ? 'live' : 'at the end'
   return runJobs(jobs, run)
 }
@@ -95,25 +114,16 @@ function staticChecks({ tier, names, shard }: TestOptions): Job[] {
   return tier === 'quick' && names.length === 0 && isFirstShard ? [STATIC_CHECKS] : []
 }
 
-function createRecorder(source: Source | undefined): SlowRunNeeds['record'] {
+function createRecorder(source: Source | undefined): TestRunNeeds['record'] {
   const settings = inputSettings()
   if (settings.length > 0) {
-    console.log(`Not recording results in ${RESULTS_FILE}, because of ${settings.join(' ')}.`)
+    console.log(`Not recording results, because of ${settings.join(' ')}.`)
     return () => {}
   }
 
-  const existingTests = slowTests().map(({ id }) => id)
-  return (test, measurement) => {
-    const result = {
-      test: test.id,
-      ...measurement,
-      estimate: measurement.outcome === 'passed' ? undefined : test.seconds,
-      date: new Date().toISOString(),
-      commit: source?.commit,
-      sourceDigest: source?.digest,
-      featureDigest: source?.featureDigest(test),
-    }
-    writeResult(result, existingTests)
+  return (measurement, output) => {
+    const date = new Date().toISOString()
+    appendResult({ ...measurement, date, commit: source?.commit, sourceDigest: source?.digest }, output)
   }
 }
 

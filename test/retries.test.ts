@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { jobsOf, slowTests } from '../scripts/slow-tests.ts'
 import { type Job, printSummary, RETRIES_MAX, retryFailed, runJobs } from '../scripts/test-jobs.ts'
 import { quickFiles, quickJobs, STATIC_CHECKS } from '../scripts/test-tiers.ts'
 import { temporaryDirectory } from './support/temporary-directory.ts'
@@ -17,22 +18,19 @@ fs.appendFileSync(file, label + ' ends\\n')
 process.exitCode = attempt > Number(failures) ? 0 : 1`
 
 /** @param failures how often each job fails before it passes */
-async function run(t: TestContext, failures: Record<string, number>, fields: Partial<Job> = {}, secondsMax?: number) {
+async function run(t: TestContext, failures: Record<string, number>, fields: Partial<Job> = {}) {
   const file = join(temporaryDirectory(t), 'events')
   writeFileSync(file, '')
   const log = t.mock.method(console, 'log', () => {})
   const jobs = Object.entries(failures).map(([label, count]) => ({
     label,
     args: ['-e', SCRIPT, file, label, `${count}`],
+    mayRetry: true,
     ...fields,
   }))
   const attempts = await runJobs(jobs)
   log.mock.resetCalls()
-  const results = await retryFailed(
-    attempts.toSorted((a, b) => a.job.label.localeCompare(b.job.label)),
-    {},
-    secondsMax,
-  )
+  const results = await retryFailed(attempts.toSorted((a, b) => a.job.label.localeCompare(b.job.label)))
   printSummary(results)
   return {
     failed: results.filter(({ hasPassed }) => !hasPassed).map(({ job }) => job.label),
@@ -65,7 +63,7 @@ test('the summary ends with the message of each failed test, without its stack',
     test('long', () => assert.fail('first cause' + '\\ndetail'.repeat(200)))
     test('short', () => assert.fail('second cause'))`
   const args = ['--test-reporter=spec', '-e', script]
-  const { printed } = await run(t, { a: 1 }, { args, env: {}, isDeterministic: true })
+  const { printed } = await run(t, { a: 1 }, { args, env: {}, mayRetry: false })
 
   assert.match(printed, /FAIL .* a\n +✖ long .*\n.*first cause\n( +detail\n){18} +✖ short .*\n.*second cause$/)
 })
@@ -81,17 +79,19 @@ test('nothing is retried if too many processes failed', async (t) => {
   assert.deepEqual([failed.length, retryEvents], [RETRIES_MAX + 1, []])
 })
 
-test('no retry starts after the time limit', async (t) => {
-  assert.deepEqual((await run(t, { a: 1, b: 1 }, {}, 0)).failed, ['b'])
-})
-
-test('the static checks and the unit tests of stored data are never retried', async (t) => {
-  const { failed, retryEvents } = await run(t, { a: 1 }, { isDeterministic: true })
+test('the static checks, tests with real nodes and the unit tests of stored data are never retried', async (t) => {
+  const { failed, retryEvents } = await run(t, { a: 1 }, { mayRetry: false })
   assert.deepEqual([failed, retryEvents], [['a'], []])
-  for (const { label, args, isDeterministic } of [STATIC_CHECKS, ...quickJobs(quickFiles(), {})])
-    assert.equal(
-      isDeterministic,
-      /scripts\/check|test\/unit\/(backups|data|databases|deploy|machines|pushes|storage|upgrades)\//.test(args.join()),
-      label,
-    )
+
+  const neverRetried =
+    /scripts\/check|test\/e2e\/|test\/unit\/(backups|data|databases|deploy|machines|pushes|storage|upgrades)\//
+  for (const { label, args, mayRetry } of [STATIC_CHECKS, ...quickJobs(quickFiles(), {})])
+    assert.equal(mayRetry !== true, neverRetried.test(args.join()), label)
+
+  // The repeats on the newest Node.js would download it.
+  const slowJobs = slowTests().flatMap((each) => jobsOf({ ...each, platforms: [] }, {}, () => {}))
+  assert.deepEqual(
+    slowJobs.filter(({ mayRetry }) => mayRetry),
+    [],
+  )
 })

@@ -1,17 +1,26 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { appendFileSync, copyFileSync, existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { featuresChangedSince, readSource, RESULTS_FILE } from '../scripts/checkout.ts'
-import { type Measurement, SlowRun, type TimeLimits } from '../scripts/slow-run.ts'
+import { readSource } from '../scripts/checkout.ts'
 import type { SlowTest } from '../scripts/slow-tests.ts'
+import { readDurations, saveDurations } from '../scripts/test-durations.ts'
 import { type Job, retryFailed, runJobs } from '../scripts/test-jobs.ts'
-import { hasPassedOn, readResults, type TestResult, whyStale, writeResult } from '../scripts/test-results.ts'
+import {
+  appendResult,
+  flakyTests,
+  RESULTS_DIRECTORY,
+  readResults,
+  resultsOn,
+  type TestResult,
+} from '../scripts/test-results.ts'
+import { type Measurement, TestRun } from '../scripts/test-run.ts'
 import { temporaryDirectory } from './support/temporary-directory.ts'
 
-const PKI_TEST = { feature: 'pki', file: 'test/e2e/pki/a.test.ts' }
-const PASSED: TestResult = { test: 'a', outcome: 'passed', seconds: 5, retries: 0, date: '2027-01-02T00:00:00.000Z' }
+function resultOf(name: string, outcome: TestResult['outcome'], sourceDigest: string | undefined, day = 1): TestResult {
+  return { test: name, outcome, seconds: 5, date: new Date(day * 86_400_000).toISOString(), sourceDigest }
+}
 
 function createCheckout(t: TestContext) {
   const cwd = temporaryDirectory(t)
@@ -24,133 +33,132 @@ function createCheckout(t: TestContext) {
   }
   const commit = () => {
     git('add', '--all')
-    git('commit', '--message', 'change')
-    return git('rev-parse', 'HEAD')
+    git('commit', '--allow-empty', '--message', 'change')
   }
 
   git('init')
-  for (const path of ['src/pki/a.ts', 'src/gateway/a.ts', PKI_TEST.file, RESULTS_FILE]) change(path)
-  return { cwd, git, change, commit, first: commit() }
+  copyFileSync(new URL('../.gitignore', import.meta.url), join(cwd, '.gitignore'))
+  change('src/pki/a.ts')
+  commit()
+  return { cwd, change, commit }
 }
 
-for (const { path, isResumed, isStale } of [
-  { path: RESULTS_FILE, isResumed: false, isStale: false },
-  { path: 'src/gateway/a.ts', isResumed: true, isStale: false },
-  { path: 'test/unit/pki/other.test.ts', isResumed: true, isStale: false },
-  { path: 'src/pki/a.ts', isResumed: true, isStale: true },
-  { path: 'src/pki/new.ts', isResumed: true, isStale: true },
-  { path: PKI_TEST.file, isResumed: true, isStale: true },
+for (const { path, isTestedAgain } of [
+  { path: `${RESULTS_DIRECTORY}/results.jsonl`, isTestedAgain: false },
+  { path: 'src/pki/a.ts', isTestedAgain: true },
+  { path: 'docs/new.md', isTestedAgain: true },
 ]) {
-  test(`--resume and --stale treat a change of ${path} the same before and after its commit`, (t) => {
+  test(`--resume treats a change of ${path} the same before and after its commit`, (t) => {
     const { cwd, change, commit } = createCheckout(t)
-    const tested = readSource(cwd)
-    const result = { ...PASSED, sourceDigest: tested?.digest, featureDigest: tested?.featureDigest(PKI_TEST) }
+    const results = [resultOf('a', 'passed', readSource(cwd)?.digest)]
 
     change(path)
     const uncommitted = readSource(cwd)
-    assert.equal(uncommitted?.commit.endsWith('-dirty'), isResumed)
+    assert.equal(uncommitted?.commit.endsWith('-dirty'), isTestedAgain)
     commit()
 
-    for (const source of [uncommitted, readSource(cwd)]) {
-      assert.equal(!hasPassedOn(source, result), isResumed)
-      assert.equal(whyStale(result, source?.featureDigest(PKI_TEST)) !== undefined, isStale)
-    }
+    for (const source of [uncommitted, readSource(cwd)])
+      assert.equal(resultsOn(source, results).has('a'), !isTestedAgain)
   })
 }
 
 test('without git, no result counts as current', (t) => {
   const source = readSource(temporaryDirectory(t))
-  assert.equal(hasPassedOn(source, PASSED), false)
-  assert.ok(whyStale(PASSED, source?.featureDigest(PKI_TEST)))
+  assert.equal(resultsOn(source, [resultOf('a', 'passed', undefined)]).size, 0)
 })
 
-test('a failed, skipped or retried test is stale although nothing has changed', () => {
-  const current = { ...PASSED, commit: 'abc', featureDigest: 'same' }
-  assert.equal(whyStale({ ...current, outcome: 'failed' }, 'same'), 'failed on abc, 2027-01-02')
-  assert.equal(whyStale({ ...current, outcome: 'skipped' }, 'same'), 'skipped on abc, 2027-01-02')
-  assert.equal(whyStale({ ...current, retries: 1 }, 'same'), 'passed on abc, 2027-01-02, but only after a retry')
+test('the history keeps every attempt and the output of failures, and the newest attempt counts', (t) => {
+  const directory = join(temporaryDirectory(t), 'results')
+  appendResult(resultOf('test/a.test.ts', 'failed', 'same', 2), 'the cause', directory)
+  appendResult(resultOf('test/a.test.ts', 'passed', 'same', 1), '', directory)
+
+  const results = readResults(directory)
+  assert.deepEqual(
+    results.map(({ outcome }) => outcome),
+    ['passed', 'failed'],
+  )
+  const newest = resultsOn({ commit: 'abc', digest: 'same' }, results).get('test/a.test.ts')
+  assert.equal(readFileSync(join(directory, newest?.outputFile ?? ''), 'utf8'), 'the cause')
+
+  appendFileSync(join(directory, 'results.jsonl'), '{"test":')
+  assert.throws(() => readResults(directory), /results\.jsonl:3 is not a test result\. Delete that line/)
 })
 
-test('the changed features include deleted files, and are unknown in a shallow clone', (t) => {
-  const { cwd, git, change, commit, first } = createCheckout(t)
-  rmSync(join(cwd, 'src/gateway/a.ts'))
-  change('test/e2e/api/a.test.ts')
-  change('docs/a.md')
-  commit()
-  assert.deepEqual(featuresChangedSince(first, cwd), new Set(['api', 'gateway']))
-
-  git('clone', '--no-local', '--depth=1', '.', 'shallow')
-  assert.equal(featuresChangedSince(first, join(cwd, 'shallow')), undefined)
+test('a test is flaky if it failed and passed on one source, but not if a change broke or fixed it', () => {
+  const failure = resultOf('flaky', 'failed', 'old')
+  const results = [
+    failure,
+    resultOf('flaky', 'passed', 'old'),
+    resultOf('flaky', 'passed', 'new'),
+    resultOf('fixed', 'failed', 'old'),
+    resultOf('fixed', 'passed', 'new'),
+    resultOf('unknown source', 'failed', undefined),
+    resultOf('unknown source', 'passed', undefined),
+  ]
+  assert.deepEqual(flakyTests(results), [{ test: 'flaky', runs: 3, failures: [failure] }])
 })
 
-test('the record keeps the latest result of each existing test, also after a merge', (t) => {
-  const path = join(temporaryDirectory(t), 'results.jsonl')
-  const later = { ...PASSED, outcome: 'failed', date: '2027-01-03T00:00:00.000Z' }
-  const merged = [PASSED, later, PASSED, { ...PASSED, test: 'deleted' }]
-  writeFileSync(path, merged.map((result) => JSON.stringify(result)).join('\r\n'))
+test('the durations are saved only once every test has passed', (t) => {
+  const path = join(temporaryDirectory(t), 'durations.json')
+  const attempts = [resultOf('a', 'passed', 'same'), resultOf('b', 'skipped', 'same'), resultOf('c', 'passed', 'other')]
+  const results = resultsOn({ commit: 'abc', digest: 'same' }, attempts)
 
-  const added = { ...PASSED, test: 'b' }
-  writeResult(added, ['b', 'a', 'never run'], path)
-  assert.equal(readFileSync(path, 'utf8'), `${JSON.stringify(later)}\n${JSON.stringify(added)}\n`)
+  assert.deepEqual(saveDurations(['a', 'b', 'c'], results, path), ['b', 'c'])
+  assert.equal(existsSync(path), false)
 
-  appendFileSync(path, '<<<<<<< HEAD\n')
-  assert.throws(() => readResults(path), /test-results\.jsonl:3 is not a test result\. Delete that line/)
+  assert.deepEqual(saveDurations(['a'], results, path), [])
+  assert.deepEqual(readDurations(path), new Map([['a', 5]]))
 })
 
-/** Returns a run whose tests have one real process for each script. Its clock stands at 100 s. */
-function createRun(t: TestContext, limits: Partial<TimeLimits> = {}) {
+/** Returns a run whose tests have one real process for each script. Its clock is at 100 s. */
+function createRun(t: TestContext, endSeconds = Infinity) {
   t.mock.method(console, 'log', () => {})
   const clock = { seconds: 100 }
   const recorded: Record<string, string[]> = {}
-  const record = ({ id }: SlowTest, { outcome, retries }: Measurement) => {
-    recorded[id] = [...(recorded[id] ?? []), `${outcome}, ${retries} retries`]
+  const record = ({ test: name, outcome }: Measurement) => {
+    recorded[name] = [...(recorded[name] ?? []), outcome]
   }
-  const run = new SlowRun(
-    { elapsedSeconds: () => clock.seconds, record },
-    { endSeconds: Infinity, coreOnlySeconds: Infinity, ...limits },
-  )
+  const run = new TestRun({ elapsedSeconds: () => clock.seconds, record }, endSeconds)
   const add = (id: string, scripts: string[], fields: Partial<SlowTest> = {}) => {
     const jobs = scripts.map((script): Job => ({ label: id, args: ['-e', `;${script}`], exclusiveKey: id }))
-    run.add({ id, ...PKI_TEST, isCore: false, isData: false, seconds: 10, platforms: [], ...fields }, jobs, false)
+    run.add({ id, feature: 'pki', file: id, seconds: 10, isMeasured: true, platforms: [], ...fields }, jobs, false)
   }
-  const notStarted = () => [...run.notStarted].map(({ id }) => id)
-  return { run, add, clock, recorded, notStarted }
+  return { run, add, clock, recorded }
 }
 
-test('a test is recorded when all its processes have ended, and again after a retry', async (t) => {
+test('a slow test is recorded when all its processes have ended, and a quick one after each attempt', async (t) => {
   const { run, add, recorded } = createRun(t)
-  const marker = JSON.stringify(join(temporaryDirectory(t), 'marker'))
   add('repeated', ['', ''])
-  add('flaky', ['', `if (!fs.existsSync(${marker})) process.exitCode = 1; fs.writeFileSync(${marker}, '')`])
+  add('failing once', ['process.exitCode = 1', ''])
   add('skipping', ['console.log("﹣ needs restic (0.1ms) # SKIP")'])
   add('partial', [''], { isPartial: true })
+  add('failing part', ['process.exitCode = 1'], { isPartial: true })
 
-  await retryFailed(await runJobs(run.jobs, run), run)
+  const marker = JSON.stringify(join(temporaryDirectory(t), 'marker'))
+  const script = `if (!fs.existsSync(${marker})) process.exitCode = 1; fs.writeFileSync(${marker}, '')`
+  const quick: Job = { label: 'flaky', args: ['-e', script], mayRetry: true }
+
+  await retryFailed(await runJobs([quick, ...run.slowJobs], run), run)
   assert.deepEqual(recorded, {
-    repeated: ['passed, 0 retries'],
-    flaky: ['failed, 0 retries', 'passed, 1 retries'],
-    skipping: ['skipped, 0 retries'],
+    repeated: ['passed'],
+    'failing once': ['failed'],
+    skipping: ['skipped'],
+    'failing part': ['failed'],
+    'flaky (quick)': ['failed', 'passed'],
   })
 })
 
-test('--minutes starts no test and no retry that would end too late, but finishes the repeats of a test', async (t) => {
-  const { run, add, clock, recorded, notStarted } = createRun(t, { endSeconds: 120 })
-  add('long', ['', ''], { seconds: 21, isCore: true })
-  add('short', ['', 'process.exitCode = 1'])
+test('--minutes starts no test that would end too late, but finishes the repeats of a test', async (t) => {
+  const { run, add, clock, recorded } = createRun(t, 120)
+  add('long', ['', ''], { seconds: 21 })
+  add('short', ['', ''])
 
-  const attempts = runJobs(run.jobs, run)
+  const attempts = runJobs(run.slowJobs, run)
   clock.seconds = 119
-  await retryFailed(await attempts, run)
-  assert.deepEqual(recorded, { short: ['failed, 0 retries'] })
-  assert.deepEqual(notStarted(), ['long'])
-})
-
-test('after the time of --core-only-after, only the core starts', async (t) => {
-  const { run, add, recorded, notStarted } = createRun(t, { coreOnlySeconds: 100 })
-  add('other', [''])
-  add('core', [''], { isCore: true })
-
-  await runJobs(run.jobs, run)
-  assert.deepEqual(recorded, { core: ['passed, 0 retries'] })
-  assert.deepEqual(notStarted(), ['other'])
+  await attempts
+  assert.deepEqual(recorded, { short: ['passed'] })
+  assert.deepEqual(
+    [...run.notStarted].map(({ id }) => id),
+    ['long'],
+  )
 })

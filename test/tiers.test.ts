@@ -5,13 +5,13 @@ import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { NEEDS } from '../bench/support/needs.ts'
+import { CI_TESTS } from '../scripts/ci-tests.ts'
 import { needsOf, SCENARIOS } from '../scripts/fault-scenarios.ts'
 import { FEATURES, featureOf } from '../scripts/features.ts'
 import * as parts from '../scripts/parts.ts'
-import { CORE, jobsOf, partsOf, type SlowTest, slowTests } from '../scripts/slow-tests.ts'
+import { jobsOf, labelOf, partsOf, type SlowTest, slowTests } from '../scripts/slow-tests.ts'
 import { neverRun } from '../scripts/test-jobs.ts'
 import { PLATFORMS } from '../scripts/test-platforms.ts'
-import { readResults } from '../scripts/test-results.ts'
 import { filesOf, guardsData, quickFiles, quickJobs } from '../scripts/test-tiers.ts'
 import { temporaryDirectory } from './support/temporary-directory.ts'
 
@@ -57,7 +57,6 @@ test('every path in the scripts and workflows matches a file, and so does each a
       .map((each) => `${file}: ${each}`),
   )
   assert.deepEqual(unmatched, [])
-  for (const id of [...CORE, ...readResults().keys()]) byId(id)
 })
 
 test('the list of fault scenarios matches their files, which contain no other tests', () => {
@@ -112,26 +111,18 @@ test('a benchmark lists the unpacked programs that it and its support files use'
   assert.deepEqual(unlisted, [])
 })
 
-test('the core has each kind of data test, and those that start processes run in a sandbox and without a retry', () => {
-  for (const name of [
-    'service-backups',
-    'continuous-backups',
-    'disaster-recovery',
-    'coordinators',
-    'vault-crash',
-    'managed-postgres',
-    'copies-failover',
-  ])
+test('data tests that start processes run in a sandbox', () => {
+  const dataTests = SLOW.filter(({ file }) => guardsData(file))
+  for (const name of ['service-backups', 'disaster-recovery', 'vault-crash', 'copies-failover'])
     assert.ok(
-      SLOW.some(({ id, file, isCore }) => isCore && guardsData(file) && id.includes(name)),
+      dataTests.some(({ id }) => id.includes(name)),
       name,
     )
-  for (const each of SLOW.filter(({ isData }) => isData)) {
+
+  for (const each of dataTests) {
     // The repeats on the newest Node.js would download it.
-    for (const { isDeterministic, env } of jobsOf({ ...each, platforms: [] }, {}, assert.fail)) {
-      assert.ok(isDeterministic, each.id)
-      assert.ok(each.file.startsWith('test/unit/') || env?.['PATH']?.endsWith(parts.SANDBOX), each.id)
-    }
+    for (const { env } of jobsOf({ ...each, platforms: [] }, {}, assert.fail))
+      assert.ok(env?.['PATH']?.endsWith(parts.SANDBOX), each.id)
   }
 })
 
@@ -169,6 +160,7 @@ test('an invalid option, or one that would have no effect, is refused', async ()
   await assert.rejects(runner('--list', '--shard', '3/2'), { code: 2, stderr: /^Invalid --shard "3\/2"/ })
   await assert.rejects(runner('--list', '--minutes', '5'), { code: 2, stderr: /does not apply to --list/ })
   await assert.rejects(runner('--list', '--resume'), { code: 2, stderr: /apply only to slow tests/ })
+  await assert.rejects(runner('--flaky', 'pki'), { code: 2, stderr: /^--flaky runs no test/ })
 })
 
 test("a feature's name selects its tests of every tier, and an unknown name is refused", async () => {
@@ -180,11 +172,13 @@ test("a feature's name selects its tests of every tier, and an unknown name is r
   await assert.rejects(runner('--tier', 'faults', 'restor'), { code: 2, stderr: /^Unknown scenario "restor"/ })
 })
 
-test('--list names every slow test, as chosen or as left out', async () => {
-  const { stdout } = await runner('--tier', 'full', '--list')
-  assert.equal(stdout.match(/^ +~?\d+ s {2}test\//gm)?.length, SLOW.length)
-  assert.match(stdout, /^Left out of [\w-]+, because /m)
-  assert.match(stdout, new RegExp(`^ {2}core: ${CORE.length} tests`, 'm'))
+test('CI runs exactly its fixed list, and the full tier runs every slow test', async () => {
+  const listed = async (tier: string) => {
+    const { stdout } = await runner('--tier', tier, '--list')
+    return stdout.match(/(?<=^ +~?\d+ s {2})test\/\S+( [\w-]+)?/gm)?.sort()
+  }
+  assert.deepEqual(await listed('ci'), CI_TESTS.map(byId).map(labelOf).sort())
+  assert.deepEqual(await listed('full'), SLOW.map(labelOf).sort())
 })
 
 test('files that share a process keep their own hooks, and no failure or skipped test is lost', async (t) => {

@@ -16,10 +16,10 @@ jobs:
       matrix:
         script:
           - test:explore -- --minutes 60
-          - test:full -- all --shard 1/4
-          - test:full -- all --shard 2/4
-          - test:full -- all --shard 3/4
-          - test:full -- all --shard 4/4
+          - test:full -- --shard 1/4
+          - test:full -- --shard 2/4
+          - test:full -- --shard 3/4
+          - test:full -- --shard 4/4
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     # The tests install Debian 12 packages, and create namespaces and cgroups as root.

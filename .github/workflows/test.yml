@@ -19,7 +19,7 @@ jobs:
           # Some slow tests need x64, and CI may not skip any.
           - { os: ubuntu-24.04-arm, command: npm test }
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 90
+    timeout-minutes: 45
     # The tests install Debian 12 packages, and create namespaces and cgroups as root.
     container:
       image: node:26-bookworm
@@ -27,7 +27,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The history decides which slow tests run, and the upgrade tests build the previous release from it.
+          # The upgrade tests build earlier releases from the history.
           fetch-depth: 0
       # The checkout belongs to the runner's user, and the container runs as root.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"

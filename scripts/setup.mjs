@@ -105,26 +105,36 @@ function checkNode(name, platform) {
   if (createHash('sha256').update(program).digest('hex') === broughtNode.sha256[platform]) return
   rmSync(folder, { recursive: true })
   fail(
-    `the downloaded Node ${broughtNode.version} does not match the official checksum and was removed. Install Node ${NODE_MAJOR_MIN} or later from https://nodejs.org.`,
+    `the downloaded ${name} does not match the pinned checksum and was removed. Install Node ${NODE_MAJOR_MIN} or later from https://nodejs.org.`,
   )
 }
 
+/** Says why this clone needs to download that version of Node.js, if it does. */
+function reasonToDownload(name, version) {
+  if (nodeOfScripts().isBrought) {
+    const downloaded = JSON.parse(readFileSync(join(modules, name, 'package.json'), 'utf8')).version
+    return downloaded.replace(/^v/, '') === version ? undefined : `Node ${downloaded} is no longer the pinned version`
+  }
+  if (!hasOwnNode()) return 'npm has removed Node'
+
+  const isNewEnough = Number.parseInt(process.versions.node, 10) >= NODE_MAJOR_MIN
+  return isNewEnough ? undefined : `Node ${process.versions.node} is older than ${NODE_MAJOR_MIN}`
+}
+
 function ensureNode() {
-  const isNewEnough = hasOwnNode() && Number.parseInt(process.versions.node, 10) >= NODE_MAJOR_MIN
-  if (isNewEnough || nodeOfScripts().isBrought) return
   const platform = `${process.platform}-${process.arch}`
   const name = broughtNode.packages[platform]
+  const version = broughtNode.otherVersions[platform] ?? broughtNode.version
+  const reason = reasonToDownload(name, version)
+  if (reason === undefined) return
   if (!name) {
     fail(
       `Node ${process.versions.node} is too old, and no newer build can be downloaded for ${platform}. Install Node ${NODE_MAJOR_MIN} or later.`,
     )
   }
-  const reason = hasOwnNode() ? `Node ${process.versions.node} is older than ${NODE_MAJOR_MIN}` : 'npm has removed Node'
+
   // Install alongside the locked packages without changing them. `--no-package-lock` would resolve all versions again.
-  npm(
-    ['install', '--no-save', `${name}@${broughtNode.version}`],
-    `${reason}: installing Node ${broughtNode.version} in node_modules`,
-  )
+  npm(['install', '--no-save', `${name}@${version}`], `${reason}: installing Node ${version} in node_modules`)
   checkNode(name, platform)
 }
 

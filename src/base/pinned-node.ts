@@ -8,4 +8,6 @@ export const PINNED_NODE: {
   /** The npm package and the checksum of the binary, by platform. */
   packages: Record<string, string>
   sha256: Record<string, string>
+  /** What a clone downloads on platforms for which npm lacks `version`. Servers never get these. */
+  otherVersions: Record<string, string>
 } = pinned

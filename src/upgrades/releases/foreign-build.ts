@@ -79,7 +79,7 @@ async function fetchNode(architecture: Architecture, folder: string, signal: Abo
   await npmInstall(folder, ['--force', `${name}@${version}`], signal)
   const node = join(folder, 'node_modules', name, 'bin', 'node')
   if ((await digestOf(node)) === sha256[`linux-${architecture}`]) return node
-  throw new Error(`${name}@${version} does not match the checksum of the official Node.js release`)
+  throw new Error(`${name}@${version} does not match the pinned checksum`)
 }
 
 /** Returns npm, and the dependencies at the versions that this coordinator runs. */

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import brought from '../../../src/base/pinned-node.json' with { type: 'json' }
+import { PINNED_NODE } from '../../../src/base/pinned-node.ts'
 import { PARTS_DIRECTORY } from '../../../scripts/parts.ts'
 
 function run(cwd: string, command: string, ...args: string[]): string {
@@ -29,9 +29,10 @@ export function installForWindows(directory: string, ...packages: string[]): voi
 
 /** Returns a directory with node.exe and npm.cmd, laid out as by the Node.js installer. */
 function windowsNode(): string {
-  return cached(`windows-node-${brought.version}`, (directory) => {
-    const name = brought.packages['win32-x64']
-    installForWindows(directory, '--force', `${name}@${brought.version}`, 'npm@11')
+  const version = PINNED_NODE.otherVersions['win32-x64'] ?? PINNED_NODE.version
+  return cached(`windows-node-${version}`, (directory) => {
+    const name = PINNED_NODE.packages['win32-x64'] as string
+    installForWindows(directory, '--force', `${name}@${version}`, 'npm@11')
     cpSync(join(directory, 'node_modules', name, 'bin/node.exe'), join(directory, 'node.exe'))
     writeFileSync(join(directory, 'npm.cmd'), '@"%~dp0node.exe" "%~dp0node_modules\\npm\\bin\\npm-cli.js" %*\r\n')
   })

@@ -1,5 +1,6 @@
 /* Finds the generators that a Go module declares, and whose output is not in its source. */
 import { posix } from 'node:path'
+import { PINS } from '../../base/pins.ts'
 import { isAtOrBelow } from '../../base/system/is-within.ts'
 import { shellWord } from '../../base/text/shell-words.ts'
 import type { CodeFile } from '../detect/app-code.ts'
@@ -24,7 +25,7 @@ interface Generator {
 }
 
 /** Apps do not import sqlc, so go.mod rarely has its version. */
-const SQLC_VERSION = 'v1.30.0'
+const SQLC_VERSION = `v${PINS.sqlc.version}`
 /** Each directive becomes a command, and a build has at most 64. */
 const DIRECTIVES_MAX = 24
 /** A directive may be outdated, and its output unused. If the output is needed, the compiler says so next. */

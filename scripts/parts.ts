@@ -1,6 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join, resolve } from 'node:path'
+import { PINNED_NODE } from '../src/base/pinned-node.ts'
 import { APPS, type AppName, exampleOf, LANGUAGES, STAND_INS, type StandIn, TEMPLATE_IMAGES } from './gallery.ts'
 
 /** An external program that the tests need, and how to install it. */
@@ -44,6 +45,14 @@ export const KNEX = join(PARTS_DIRECTORY, 'node_modules/knex')
 
 /** The oldest Node.js that package.json supports. It comes from npm because conda-forge starts at 24.3, and the point is to test 24.0. */
 export const OLDEST_NODE = join(PARTS_DIRECTORY, `node_modules/node-linux-${process.arch}/bin/node`)
+
+/** The Node.js that release 3.19 installed, which has known security flaws. */
+export const FLAWED_NODEJS = '26.10.0'
+
+/** Returns npm's archive of that Node.js or of the pinned one. Below its top folder, it has the layout of the official archive. */
+export function nodejsArchive(version: string): string {
+  return join(PARTS_DIRECTORY, 'nodejs-archives', `node-linux-${process.arch}-${version}.tgz`)
+}
 
 /** A dynamically linked Node.js, like the one in most distributions. */
 export const LINKED_NODE = join(condaFolder('nodejs'), 'bin/node')
@@ -490,6 +499,14 @@ export const PARTS: readonly Part[] = [
     npmPackage: `node-linux-${process.arch}@24.0.0`,
   },
   {
+    name: 'nodejs archives',
+    tier: 'listed',
+    usedBy: 'moving nodes to another Node.js',
+    isThere: () => [FLAWED_NODEJS, PINNED_NODE.version].map(nodejsArchive).every(existsSync),
+    debianPackages: [],
+    build: fetchNodejsArchives,
+  },
+  {
     name: 'express',
     usedBy: 'a new project from a git URL',
     isThere: () => existsSync(EXPRESS),
@@ -756,6 +773,13 @@ function fetchTemplatePackages(name: string): void {
   const script = `${npm} install --package-lock-only; ${npm} ci --cache npm-cache; rm -r node_modules package.json`
   const { status } = spawnSync('sh', ['-ec', script], { cwd: partial, stdio: ['ignore', 'ignore', 'inherit'] })
   if (status === 0) renameSync(partial, templatePackages(name))
+}
+
+function fetchNodejsArchives(): void {
+  const cwd = dirname(nodejsArchive(FLAWED_NODEJS))
+  mkdirSync(cwd, { recursive: true })
+  const packages = [FLAWED_NODEJS, PINNED_NODE.version].map((version) => `node-linux-${process.arch}@${version}`)
+  spawnSync('npm', ['pack', '--loglevel=error', ...packages], { cwd, stdio: ['ignore', 'ignore', 'inherit'] })
 }
 
 function fetchS3Clients(): void {

@@ -339,8 +339,8 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
     },
     {
       name: 'upgrade',
-      usage: '[options] <file>',
-      summary: 'Upgrade P2P Core on the nodes from an npm tarball',
+      usage: '[options] [file]',
+      summary: 'Upgrade P2P Core or Node.js on the nodes',
       load: () => import('./commands/machines/upgrade.ts'),
     },
     {

@@ -49,8 +49,7 @@ export async function run(cli: CliContext, flags: RunFlags): Promise<number> {
   if (flags.redisUrl?.includes('@')) warnOfArgument(cli, '--redis-url', 'P2P_REDIS_URL')
   const context = await cli.loadNodeRunner()
   // Switch to the upgraded release before prompting for a password, because the new process would otherwise prompt a second time.
-  const why = context.runSelectedRelease(config.stateDirectory)
-  if (why !== undefined) cli.stderr.write(`${why}\n`)
+  await context.runSelectedRelease(config.stateDirectory, (text) => cli.stderr.write(`${text}\n`))
   const unlock = await chooseUnlock(cli, flags, config.storagePath)
   const logFile = cli.sendToParent ? logFileIn(config.stateDirectory) : cli.environment[LAUNCHD_LOG_VARIABLE]
   const interruption = cli.interruption()

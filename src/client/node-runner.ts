@@ -6,10 +6,10 @@ export interface NodeRunner {
   /** Runs a node until it is stopped or fails. @returns the process exit code */
   runNode(options: RunNodeOptions): Promise<number>
   /**
-   * Replaces this process with the release that an upgrade selected for this node. If the process is replaced, this call never returns.
-   * @returns a message for the user if the selected release is not being used
+   * Replaces this process with the release and Node.js that an upgrade selected for this node. If the process is replaced, this call never returns.
+   * @param say receives a message for the user if the selected release is not being used
    */
-  runSelectedRelease(stateDirectory: string): string | undefined
+  runSelectedRelease(stateDirectory: string, say: (text: string) => void): Promise<void>
   /** Reloads the node that uses this state directory, and waits until it is ready again. @throws {CliError} */
   requestReload(stateDirectory: string): Promise<void>
   createStorageTools(): StorageTools

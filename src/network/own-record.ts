@@ -30,6 +30,8 @@ export type RecordPatch = Partial<
     | 'labels'
     | 'capacity'
     | 'platform'
+    | 'nodejs'
+    | 'installedNodejs'
     | 'runtimes'
     | 'servers'
     | 'features'

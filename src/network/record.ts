@@ -72,6 +72,8 @@ const nodeRecord = z.object({
   labels: z.record(z.string().regex(/^[A-Za-z0-9][A-Za-z0-9._/-]{0,127}$/), z.string().max(256)),
   capacity: z.object({ cpus: z.number().min(0), memoryBytes: z.number().min(0) }),
   platform: z.string().max(32).optional(),
+  nodejs: z.string().max(64).optional(),
+  installedNodejs: z.string().max(64).optional(),
   runtimes: z.record(z.string().max(32), z.string().max(32)).optional(),
   servers: z.array(z.string().max(32)).optional(),
   certificateSerial: z.string().max(64),

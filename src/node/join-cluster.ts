@@ -13,6 +13,7 @@ import {
   type MethodPriority,
 } from '../network/index.ts'
 import { createMachineFacts, systemClock as clock, systemRandom as random } from '../platform/index.ts'
+import { installedNodejs } from '../platform/os/index.ts'
 import { createPeers, createTransport, formatHostPort, type MovablePeers, type Transport } from '../transport/index.ts'
 import { losesLargePackets } from './probe-mtu.ts'
 import { advertisedAddresses, interfacesOf } from './membership/advertised-addresses.ts'
@@ -172,6 +173,8 @@ export async function joinCluster(
         ...(identity.role === 'coordinator' && (!control.term || control.term.group) && { term: 0 }),
         capacity: { cpus: host.cpuCount, memoryBytes: host.memory().totalBytes },
         platform: `${process.platform}-${process.arch}`,
+        nodejs: process.versions.node,
+        ...(!installedNodejs().isRunning && { installedNodejs: installedNodejs().version }),
         runtimes,
         servers,
       },

@@ -1,4 +1,4 @@
-import { HTTP2_DEADLOCK, hasHttp2Deadlock } from '../base/system/node-version.ts'
+import { nodejsFlaw } from '../base/system/node-version.ts'
 import { HAND_OVER_MS } from '../databases/agent/node-replicas.ts'
 import type { ServiceHost } from '../runtime/index.ts'
 import { protectFromOomKiller } from '../platform/os/index.ts'
@@ -26,9 +26,12 @@ export interface RunningNode {
  * @throws {P2PError} if a component fails to start; the components that had already started are stopped first
  */
 export async function startNode(options: NodeOptions): Promise<RunningNode> {
-  if (hasHttp2Deadlock(process.versions.node)) {
-    options.log.warning(`Node.js ${process.versions.node} ${HTTP2_DEADLOCK.effect}: ${HTTP2_DEADLOCK.fix}`)
-  }
+  const flaw = nodejsFlaw(process.versions.node)
+  if (flaw)
+    options.log.warning(
+      `Node.js ${process.versions.node} has known security flaws. ${flaw.detail} To update it: ${flaw.command}`,
+    )
+
   protectFromOomKiller()
   const stack = new ComponentStack(options.signal)
   try {

@@ -1,6 +1,7 @@
 import { toSnakeCase } from '../../base/json/field-names.ts'
 import { isoTime } from '../../base/time.ts'
 import { healthOf } from './health.ts'
+import { isAdvisory } from '../../telemetry/contract/advisories.ts'
 import type { Problem, ProblemList } from '../../telemetry/contract/problem.ts'
 import type { RouteNeeds, NodeFacts } from '../http-needs.ts'
 import { memberCounts } from './node-view.ts'
@@ -92,7 +93,7 @@ function needsAttention(problem: Problem): boolean {
 /** Whether the status lists a problem without calling the cluster degraded. */
 function isNotice({ severity, cause, is_of_preview: isOfPreview = false }: Problem): boolean {
   if (severity !== 'info') return isOfPreview
-  return cause === 'repository' || cause === 'image-advisory'
+  return cause === 'repository' || isAdvisory({ cause })
 }
 
 function serviceNames(problems: readonly Problem[]): string[] {

@@ -63,6 +63,9 @@ export const CLUSTER_NODE = z
         description:
           'The servers that were installed when the node started, such as `postgres:17.2`. Absent before 3.18',
       }),
+      nodejs: z.string().optional().register(SCHEMA_DOCS, {
+        description: 'The version of Node.js that the node and its gateway run on. Absent before 3.20',
+      }),
       runtimes: z.record(z.string(), z.string()).optional().register(SCHEMA_DOCS, {
         description:
           'The versions of `node`, `python`, `php`, `ruby` and `go` that the node had when it started, or `unknown`',
@@ -190,7 +193,7 @@ export const NODE_STATUS = z
       .register(SCHEMA_DOCS, { description: 'Services whose image or runtime has a newer build' }),
     notices: z.array(PROBLEM).optional().register(SCHEMA_DOCS, {
       description:
-        'Coordinator only: security advisories for images, what pushes have left behind, and the problems of previews. They leave the cluster healthy',
+        'Coordinator only: security advisories for images and Node.js, what pushes have left behind, and the problems of previews. They leave the cluster healthy',
     }),
     stale_installations: z.array(PROBLEM).optional().register(SCHEMA_DOCS, {
       description:

@@ -155,6 +155,10 @@ export interface NodeRecord {
   capacity: { cpus: number; memoryBytes: number }
   /** Such as `linux-x64`. Absent in records of earlier releases, as is `runtimes`. */
   platform?: string | undefined
+  /** The version of Node.js that the node and its gateway run on. Absent before 3.20. */
+  nodejs?: string | undefined
+  /** The version of the machine's own Node.js, if `nodejs` is another one that an upgrade delivered. */
+  installedNodejs?: string | undefined
   /** The versions of `node`, `python`, `php`, `ruby` and `go` that the node had when it started, or `unknown`. */
   runtimes?: Record<string, string> | undefined
   /** The database servers that were installed when the node started, such as `postgres:17.2`. */

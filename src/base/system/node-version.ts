@@ -1,3 +1,5 @@
+export const NODE_MAJOR_MIN = 24
+
 /** Whether `version`, as in `process.versions.node`, is at least `major.minor`. */
 export function isNodeAtLeast(version: string, major: number, minor: number): boolean {
   const [actualMajor = 0, actualMinor = 0] = version.split('.').map(Number)
@@ -12,9 +14,25 @@ export function hasHttp2Deadlock(version: string): boolean {
   return !isNodeAtLeast(version, 24, 22) || (isNodeAtLeast(version, 25, 0) && !isNodeAtLeast(version, 26, 9))
 }
 
-/** Text that explains the effect of {@link hasHttp2Deadlock} to a user, and how to fix it. */
-export const HTTP2_DEADLOCK = {
-  effect:
-    'has an HTTP/2 bug that slows down gateways and can stall large transfers to and from nodes that run an earlier release',
-  fix: 'upgrade to the latest Node.js 24 (24.22 or later), or to 26.9 or later',
-} as const
+/** The newest security releases of Node.js. Each release of P2P Core reviews them (docs/internals/checklists/release.md). */
+const SECURITY_RELEASES = ['24.22.3', '26.13.1']
+const EFFECT = 'anyone who can connect may crash a gateway or a node, or read its memory (CVE-2026-123863 and others)'
+
+export interface NodejsFlaw {
+  /** The oldest release without it. A major version that is no longer maintained is fixed only by the next one. */
+  fixedIn: string
+  /** A sentence on what the flaw allows. */
+  detail: string
+  /** Moves a cluster to a release without the flaw. */
+  command: string
+}
+
+/** Describes the security flaws of a version, as in `process.versions.node`, that were known when this release was made. */
+export function nodejsFlaw(version: string): NodejsFlaw | undefined {
+  const major = Number.parseInt(version, 10)
+  const fixedIn = SECURITY_RELEASES.find((release) => Number.parseInt(release, 10) >= major)
+  if (fixedIn === undefined || version.localeCompare(fixedIn, 'en', { numeric: true }) >= 0) return undefined
+
+  const command = `p2p upgrade --nodejs ${Number.parseInt(fixedIn, 10)}`
+  return { fixedIn, detail: `Before Node.js ${fixedIn}, ${EFFECT}.`, command }
+}

@@ -133,12 +133,20 @@ export interface UpgradeStatus {
   /** Sequence number of the upgrade on this coordinator, starting at 1. */
   number: number
   version: string
+  /** Set if the upgrade also chooses the Node.js: its version, or `installed`. */
+  nodejs?: string | undefined
   /** Oldest version that any node ran before the upgrade. */
   fromVersion: string
   nodes: { nodeId: NodeId; state: RolloutNodeState; reason?: string }[]
   state: 'running' | 'succeeded' | 'failed'
   reason?: string
   by: string
+}
+
+/** Names what an upgrade installs, such as `3.20.0 on Node.js 26.15.1`. */
+export function upgradeTarget({ version, nodejs }: Pick<UpgradeStatus, 'version' | 'nodejs'>): string {
+  if (nodejs === undefined) return version
+  return `${version} on ${nodejs === 'installed' ? 'the installed Node.js' : `Node.js ${nodejs}`}`
 }
 
 export interface HistoryEntry extends Internal<typeof schemas.HISTORY_ENTRY> {

@@ -70,14 +70,14 @@ async function problemOfConfig(config: NodeConfig, sources: ConfigSources): Prom
 
 /** Has the release load its code and read the configuration, in a process of its own. */
 async function problemOfRelease(
-  { folder, version }: ReleaseFiles,
+  { folder, version, node }: ReleaseFiles,
   sources: ConfigSources,
 ): Promise<string | undefined> {
   const entry = pathToFileURL(join(folder, 'dist', 'index.js')).href
   const args = ['--input-type=module', '--eval', RELEASE_CHECK, entry]
   const options = { timeout: RELEASE_CHECK_MS_MAX, killSignal: 'SIGKILL', windowsHide: true } as const
   const input = JSON.stringify(sources)
-  const { error, stdout, stderr } = await tryChild(process.execPath, args, { ...options, input })
+  const { error, stdout, stderr } = await tryChild(node, args, { ...options, input })
   if (!error) return undefined
 
   const reason = error.killed

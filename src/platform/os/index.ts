@@ -26,3 +26,4 @@ export { canReplaceProcess, needsSupervisor, replaceProcess, supervise } from '.
 export { runScript } from './run-script.ts'
 export { openWindowsGroup, type WindowsGroup } from './windows-group.ts'
 export { turnToStart } from './start-turn.ts'
+export { installedNodejs, installedNodejsVariables, nodejsDirectories } from './installed-nodejs.ts'

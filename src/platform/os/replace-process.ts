@@ -23,13 +23,14 @@ export function needsSupervisor(): boolean {
  * Replaces this process with a new Node.js process.
  * @param args arguments of Node.js; a supervisor reuses its own
  * @param added variables to add to the environment
+ * @param node the binary to run; a supervisor reuses its own
  */
-export function replaceProcess(args: readonly string[], added: Record<string, string>): never {
+export function replaceProcess(args: readonly string[], added: Record<string, string>, node = process.execPath): never {
   if (process.platform === 'win32') {
     writeFileSync(process.env[RESTART_VARIABLE] as string, JSON.stringify(added))
     process.exit(0)
   }
-  process.execve?.(process.execPath, [process.execPath, ...args], { ...process.env, ...added })
+  process.execve?.(node, [node, ...args], { ...process.env, ...added })
   throw new Error('Cannot replace this process with another release')
 }
 

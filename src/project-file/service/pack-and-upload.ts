@@ -12,7 +12,6 @@ import type { BaseBundle } from '../../bundles/contract/artifact-uploads.ts'
 import type { ContainerOptions } from '../../builds/packing/pack-container.ts'
 import { packBundle, packImage } from '../../builds/packing/pack-bundle.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
-import { packRelease } from '../../upgrades/releases/pack-release.ts'
 import type { Manifest } from '../../service/index.ts'
 import type { CliContext } from '../../client/context.ts'
 import { canRedraw, createLiveText } from '../../client/terminal/live-text.ts'
@@ -138,32 +137,15 @@ export function imageProvider(needs: ImageNeeds): ContainerOptions['imageOf'] {
   }
 }
 
-/**
- * Packs a release tarball and uploads it to the coordinator.
- * @param isNeeded called before uploading; returning false cancels the upload
- * @returns undefined if cancelled or interrupted
- * @throws {P2PError} if the tarball is invalid or rejected
- */
-export async function uploadRelease(
-  cli: CliContext,
-  session: Session,
-  tarball: string,
-  isNeeded: (version: string) => Promise<boolean>,
-): Promise<UploadedBundle | undefined> {
-  return packThenUpload(cli, session, (file, signal) => packRelease(tarball, file, signal), { isNeeded })
-}
-
-/** Packs a bundle into a temporary directory and uploads it. @returns undefined if cancelled or interrupted */
+/** Packs a bundle into a temporary directory and uploads it. @returns undefined if interrupted */
 export async function packThenUpload(
   cli: CliContext,
   session: Session,
   pack: (file: string, signal: AbortSignal, mayPatch: boolean) => Promise<PackedBundle>,
   {
-    isNeeded,
     isStored,
     worded = (text) => text,
   }: {
-    isNeeded?: (version: string) => Promise<boolean>
     isStored?: (digest: string) => Promise<boolean>
     worded?: ((text: string) => string) | undefined
   } = {},
@@ -183,7 +165,6 @@ export async function packThenUpload(
     const count = plural(files.length, 'file')
     cli.stderr.write(`Packed ${plain(withVersion(service, version))}: ${count}, ${formatBytes(sizeBytes)}\n`)
     cli.stderr.write(worded(notesOn(packed)))
-    if (isNeeded && !(await isNeeded(version))) return undefined
     const upload = (bundle: PackedBundle) =>
       uploadWithProgress(
         cli,

@@ -1,17 +1,18 @@
 import { existsSync, realpathSync } from 'node:fs'
-import { delimiter, dirname, isAbsolute, join } from 'node:path'
+import { delimiter, isAbsolute, join } from 'node:path'
+import { nodejsDirectories } from '../../platform/os/index.ts'
 import { programLibraries } from './program-libraries.ts'
 
 /** The default search path of a shell when PATH is not set. */
 const DEFAULT_PATH = ['/usr/local/bin', '/usr/bin', '/bin'].join(delimiter)
 
 /**
- * Returns the PATH for services: the node's own PATH, followed by the directory of the running Node.js. That directory comes last, so it is
- * used only if the machine has no other Node.js installed.
+ * Returns the PATH for services: the node's own PATH, followed by the directories of its Node.js and npm. They come last, so they are used only
+ * if the machine has no other Node.js installed.
  */
-export function servicePath(path = process.env['PATH'], node = process.execPath): string {
+export function servicePath(path = process.env['PATH'], ownFolders = nodejsDirectories()): string {
   const folders = (path || DEFAULT_PATH).split(delimiter)
-  return (folders.includes(dirname(node)) ? folders : [...folders, dirname(node)]).join(delimiter)
+  return [...folders, ...ownFolders.filter((folder) => !folders.includes(folder))].join(delimiter)
 }
 
 /**

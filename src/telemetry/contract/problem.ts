@@ -59,6 +59,7 @@ export const PROBLEM_CAUSE = z
     'project-limit',
     'cluster-limit',
     'image-advisory',
+    'nodejs-advisory',
     'newer-build',
     'repository',
     'coordinator',

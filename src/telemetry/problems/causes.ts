@@ -148,6 +148,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   'cluster-limit': ['limit', 'Remove what is no longer used'],
   'newer-build': ['deploy', 'List the newer builds with p2p outdated'],
   'image-advisory': ['deploy', 'Update the application to a maintained release'],
+  'nodejs-advisory': ['node', 'Move the nodes to a newer Node.js with p2p upgrade --nodejs'],
   repository: ['deploy', 'The repository is checked again every 30 s. For its state: p2p repos'],
   coordinator: ['node', 'To see the state of every coordinator: p2p coordinators'],
   'alert-delivery': ['errors', 'Fix the target, then test it: p2p alerts test'],

@@ -19,6 +19,7 @@ import {
   serverProblems,
   silentNodeProblem,
 } from './node-problems.ts'
+import { nodejsAdvisories } from './nodejs-advisories.ts'
 import { pathProblems } from './path-problems.ts'
 import { type ServiceFacts, serviceProblems } from './service-problems.ts'
 import { TaskProblems } from './task-problems.ts'
@@ -94,6 +95,7 @@ export class ReportedProblems {
       ...nodes.flatMap((node) => this.#memoryProblems(node)),
       ...serverProblems(serverCertificates?.() ?? [], nowMs),
       ...pathProblems(members),
+      ...nodejsAdvisories(members),
       ...this.#tasks.find(new Map(nodes.map(({ nodeId, report }) => [nodeId, report.tasks])), drained?.() ?? new Set()),
     ]
   }

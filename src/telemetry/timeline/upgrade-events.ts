@@ -1,10 +1,11 @@
-import type { UpgradeStatus } from '../../deploy/contract/deployment.ts'
+import { type UpgradeStatus, upgradeTarget } from '../../deploy/contract/deployment.ts'
 import { displayName } from './deployment-events.ts'
 import type { EventRecorder } from './event-store.ts'
 
 /** Records P2P Core upgrades: their start, their result, and any nodes that rolled back. */
 export function recordUpgradeEvent(recorder: EventRecorder, upgrade: UpgradeStatus, nowMs: number): void {
-  const { number, version, fromVersion, nodes, state, reason, by } = upgrade
+  const { number, fromVersion, nodes, state, reason, by } = upgrade
+  const version = upgradeTarget(upgrade)
   const common = { timeMs: nowMs, kind: 'deploy' } as const
   for (const { nodeId, state: ofNode, reason: why } of nodes) {
     if (ofNode !== 'failed' && ofNode !== 'returned') continue

@@ -49,22 +49,34 @@ export function compareNode(running: string, range: string, releases: LookupResu
   return gt(newest, running) ? { state: 'outdated', running, newest } : { state: 'current', running }
 }
 
-/** Lists the runtimes that a machine had when its node started. No update changes them. */
-export function machineItems({ nodeId, runtimes = {} }: NodeRecord, releases: LookupResult<string[]>): OutdatedItem[] {
-  return Object.entries(runtimes).map(([runtime, running]): OutdatedItem => {
-    const item = { nodeId, kind: 'runtime', name: runtime === 'node' ? 'Node.js' : runtime, running } as const
-    if (runtime !== 'node' || !valid(running))
-      return {
-        ...item,
-        state: 'unknown',
-        reason: "The machine's package manager updates it. To check that, run p2p doctor there",
-      }
+/** Lists a node's own Node.js, and the runtimes that its machine had when it started. `p2p update` changes none of them. */
+export function machineItems(record: NodeRecord, releases: LookupResult<string[]>): OutdatedItem[] {
+  const { node: inPath, ...others } = record.runtimes ?? {}
+  // A node before 3.20 reports only the Node.js that programs find.
+  const own = record.nodejs ?? inPath
+  const item = { nodeId: record.nodeId, kind: 'runtime' } as const
+  const items: OutdatedItem[] = []
 
-    const verdict = compareNode(running, `${major(running)}.x`, releases)
-    if (verdict.state !== 'outdated') return { ...item, ...verdict }
+  if (own !== undefined) {
+    const fix = `Move the nodes to it: p2p upgrade --nodejs ${Number.parseInt(own, 10)}`
+    items.push({ ...item, name: 'Node.js', ...judgeNode(own, releases, fix) })
+  }
+  if (inPath !== undefined && inPath !== own) {
+    const fix = 'Programs use this one. Update it on the machine, and restart them'
+    items.push({ ...item, name: 'Node.js in PATH', ...judgeNode(inPath, releases, fix) })
+  }
+  for (const [name, running] of Object.entries(others)) items.push({ ...item, name, ...leftToMachine(running) })
+  return items
+}
 
-    const reason =
-      'If it came with P2P Core, run p2p upgrade and then p2p setup with a newer release. Otherwise update it on the machine, and restart the node'
-    return { ...item, ...verdict, state: 'manual', reason }
-  })
+function judgeNode(running: string, releases: LookupResult<string[]>, fix: string): UpdateVerdict {
+  if (!valid(running)) return leftToMachine(running)
+
+  const verdict = compareNode(running, `${major(running)}.x`, releases)
+  return verdict.state === 'outdated' ? { ...verdict, state: 'manual', reason: fix } : verdict
+}
+
+function leftToMachine(running: string): UpdateVerdict {
+  const reason = "The machine's package manager updates it. To check that, run p2p doctor there"
+  return { state: 'unknown', running, reason }
 }

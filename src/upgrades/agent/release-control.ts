@@ -4,6 +4,8 @@ import type { ReleasePointer, ReleaseVersion } from './release-pointer.ts'
 export interface ReleaseFiles {
   folder: string
   version: string
+  /** The binary of Node.js that it runs on. */
+  node: string
 }
 
 /** Controls the node's own P2P Core files and process. */
@@ -21,8 +23,9 @@ export interface ReleaseControl {
   /** Checks that this process can be replaced by another release. @throws {DeployError} P2P_DEPLOY_REFUSED, including the fix */
   requireReplaceable(): void
   /**
-   * Links an unpacked release to the dependencies of the installed release.
-   * @throws {DeployError} P2P_BUNDLE_DEPENDENCY if a package is missing or has the wrong version, or Node.js is too old
+   * Links an unpacked release to its Node.js, and to the dependencies of the installed release.
+   * @throws {DeployError} P2P_BUNDLE_DEPENDENCY if a package is missing or has the wrong version, or Node.js is too old; P2P_DEPLOY_REFUSED if
+   * that Node.js does not run
    */
   prepare(folder: string): Promise<void>
   /**

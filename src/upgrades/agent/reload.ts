@@ -21,6 +21,8 @@ const PROCESS = z.object({ pid: z.int().min(1), startTicks: z.number() })
 const STATUS = z.object({
   node: PROCESS,
   shim: PROCESS.optional(),
+  /** The version of Node.js that the node process runs on. Absent before 3.20. */
+  nodejs: z.string().optional(),
   /** Why the last request was refused. `count` tells one refusal from the next. */
   refusal: z.object({ count: z.int(), reason: z.string() }).optional(),
 })
@@ -42,6 +44,7 @@ export async function acceptReloads(needs: ReloadNeeds): Promise<void> {
   const identify = async (pid: number) => ({ pid, startTicks: (await statOf(pid))?.startTicks ?? 0 })
   const status: Status = {
     node: await identify(process.pid),
+    nodejs: process.versions.node,
     ...(needs.hasShim && { shim: await identify(process.ppid) }),
   }
   const save = (): void => {
@@ -87,6 +90,12 @@ export async function requestReload(stateDirectory: string): Promise<void> {
     if (isRestartPaused() && !(await isAlive(before.node))) return
   }
   throw new CliError('P2P_CLI_UNREACHABLE', 'The node did not become ready after the reload. See its log for the cause')
+}
+
+/** Returns the Node.js of the node that uses this state directory, or undefined if none is running. @throws as {@link readStatus} does */
+export async function runningNodejs(stateDirectory: string): Promise<string | undefined> {
+  const status = readStatus(stateDirectory)
+  return status && (await isAlive(status.node)) ? status.nodejs : undefined
 }
 
 async function isAlive({ pid, startTicks }: Status['node']): Promise<boolean> {

@@ -16,7 +16,20 @@ import type { NodeRole } from '../../base/cluster/identity.ts'
 import { VERSION } from '../../base/version.ts'
 import { parsePointer, type ReleasePointer, releaseToStart, type ReleaseVersion } from './release-pointer.ts'
 import type { ReleaseControl, ReleaseFiles } from './release-control.ts'
-import { canReplaceProcess, replaceProcess } from '../../platform/os/index.ts'
+import {
+  dropOutdatedNodejs,
+  handOverNodejs,
+  nodejsOfInstalledRelease,
+  nodejsOfRelease,
+  nodejsToSwitchTo,
+  provideNodejs,
+} from './selected-nodejs.ts'
+import {
+  canReplaceProcess,
+  installedNodejs,
+  installedNodejsVariables,
+  replaceProcess,
+} from '../../platform/os/index.ts'
 import { placePackages } from '../releases/release-archive.ts'
 import { installedDirectory, installedPackage, launcherPath, releaseDirectory } from '../../platform/release-files.ts'
 
@@ -34,11 +47,37 @@ export function releasesDirectory(stateDirectory: string): string {
 }
 
 /**
- * Switches to the release selected by an upgrade, unless it is already running. On a switch this function does not return: the process is
- * replaced, and keeps its PID except on Windows.
- * @returns a user-facing message if the selected release cannot be run
+ * Switches to the release and the Node.js that an upgrade has selected, unless they are already running. On a switch this function does not
+ * return: the process is replaced, and keeps its PID except on Windows.
+ * @param say receives the reason if something else runs than what was selected
+ * @throws {DeployError} P2P_DEPLOY_REFUSED if the Node.js of an unconfirmed release does not run
  */
-export function runSelectedRelease(stateDirectory: string): string | undefined {
+export async function runSelectedRelease(stateDirectory: string, say: (text: string) => void): Promise<void> {
+  const why = switchRelease(stateDirectory, say)
+  if (why !== undefined) say(why)
+
+  try {
+    await switchNodejs(stateDirectory)
+  } catch (error) {
+    // The launcher then rolls the upgrade back.
+    const path = pointerPath(stateDirectory)
+    if (existsSync(path) && readPointer(path)?.isConfirmed === false) throw error
+    say(`${messageOf(error)}. Running on Node.js ${process.versions.node} instead`)
+  }
+}
+
+/** Each release does this for itself, because the installed one may be too old to know about it. */
+async function switchNodejs(stateDirectory: string): Promise<void> {
+  const isInstalled = runningDigest(stateDirectory) === undefined
+  if (isInstalled) await dropOutdatedNodejs(stateDirectory)
+
+  const selected = isInstalled ? nodejsOfInstalledRelease(stateDirectory) : nodejsOfRelease(releaseDirectory())
+  const node = await nodejsToSwitchTo(stateDirectory, selected)
+  if (node !== undefined) restartProcess(isInstalled ? {} : { [RELEASE_VARIABLE]: releaseDirectory() }, node)
+}
+
+/** @returns why the selected release cannot be run, if it cannot */
+function switchRelease(stateDirectory: string, say: (text: string) => void): string | undefined {
   const failure = process.env[FAILURE_VARIABLE]
   delete process.env[FAILURE_VARIABLE]
   const path = pointerPath(stateDirectory)
@@ -54,10 +93,11 @@ export function runSelectedRelease(stateDirectory: string): string | undefined {
   if (decision.run && !canReplaceProcess()) {
     return `This process cannot switch to version ${decision.run.version}. Running the installed release, ${VERSION}`
   }
+  if (decision.pointer === undefined && pointer.current) handOverNodejs(stateDirectory, folder(pointer.current.digest))
   if (decision.pointer === undefined) renameSync(path, `${path}.old`)
   else if (decision.pointer !== pointer) writePointer(path, decision.pointer)
   if (!decision.run) return decision.why
-  if (decision.why !== undefined) process.stderr.write(`${decision.why}\n`)
+  if (decision.why !== undefined) say(decision.why)
   return restartProcess({ [RELEASE_VARIABLE]: folder(decision.run.digest) })
 }
 
@@ -99,13 +139,15 @@ export function createReleaseControl(options: ReleaseControlOptions): ReleaseCon
       const why = cannotRestart ?? reasonAgainstReplacing()
       if (why !== undefined) throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot upgrade this node in place: ${why}`)
     },
-    prepare: (folder) => linkDependencies(folder),
+    prepare: async (folder) => linkDependencies(folder, await provideNodejs(folder)),
     async problemOfStarting(release) {
       try {
         const folder = folderOf(stateDirectory, release)
         const { version } = await readPackage(folder)
+        const delivered = release ? nodejsOfRelease(folder) : nodejsOfInstalledRelease(stateDirectory)
+        const node = existsSync(delivered) ? delivered : installedNodejs().path
         const isRunning = release?.digest === digest && version === VERSION
-        return await options.problemOfSuccessor?.(isRunning ? undefined : { folder, version })
+        return await options.problemOfSuccessor?.(isRunning ? undefined : { folder, version, node })
       } catch (error) {
         return messageOf(error)
       }
@@ -158,13 +200,18 @@ function channelDescriptor(): number {
   return (process.channel as unknown as { fd: number }).fd
 }
 
-function restartProcess(added: Record<string, string>): never {
-  const environment: Record<string, string> = {}
+/** By default it runs the installed Node.js, because a release before 3.20 would stay on any other. */
+function restartProcess(added: Record<string, string>, node = installedNodejs().path): never {
+  const environment = installedNodejsVariables(node)
   if (process.connected) {
     environment['NODE_CHANNEL_FD'] = String(channelDescriptor())
     environment['NODE_CHANNEL_SERIALIZATION_MODE'] = 'json'
   }
-  return replaceProcess([...process.execArgv, launcherPath(), ...process.argv.slice(2)], { ...environment, ...added })
+  return replaceProcess(
+    [...process.execArgv, launcherPath(), ...process.argv.slice(2)],
+    { ...environment, ...added },
+    node,
+  )
 }
 
 function pointerPath(stateDirectory: string): string {
@@ -205,15 +252,13 @@ function writePointer(path: string, pointer: ReleasePointer): void {
 
 /**
  * Links the dependencies of the release in `folder` to the packages of the running release.
+ * @param nodejs the version that the release will run on
  * @throws {DeployError} P2P_BUNDLE_DEPENDENCY listing each dependency that is missing or has the wrong version
  */
-export async function linkDependencies(folder: string): Promise<void> {
+export async function linkDependencies(folder: string, nodejs: string): Promise<void> {
   const { dependencies = {}, engines = {}, version } = await readPackage(folder)
   const required = engines['node']
-  const faults =
-    required === undefined || satisfies(process.versions.node, required)
-      ? []
-      : [`Node.js ${required} (found ${process.versions.node})`]
+  const faults = required === undefined || satisfies(nodejs, required) ? [] : [`Node.js ${required} (found ${nodejs})`]
   const links = new Map<string, string>()
   for (const [name, range] of Object.entries(dependencies)) {
     const existing = installedPackage(name)

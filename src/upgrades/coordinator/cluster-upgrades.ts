@@ -8,7 +8,7 @@ import { type ControlStore, jsonValue } from '../../base/store/control-store.ts'
 import { delay } from '../../base/time.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { ArtifactFacts } from '../../bundles/index.ts'
-import type { RolloutStatus } from '../../deploy/contract/deployment.ts'
+import { type RolloutStatus, upgradeTarget } from '../../deploy/contract/deployment.ts'
 import type { NewOperation, OperationRunner } from '../../deploy/coordinator/operations/operation-runner.ts'
 import type { OperationStore } from '../../deploy/coordinator/operations/operation-store.ts'
 import type { OperationHandlers } from '../../deploy/coordinator/operations/operation.ts'
@@ -119,10 +119,10 @@ export class ClusterUpgrades implements Component {
 
   async #begin(request: BeginRequest, by: string): Promise<RolloutStatus> {
     const { clock, random, log, artifacts, beginOperation } = this.#needs
-    const { digest, version } = request
+    const { digest, version, nodejs } = request
     const current = this.#record.latest
     if (current?.state === 'running') {
-      const message = `An upgrade to ${current.version} is already in progress. Wait for it to finish`
+      const message = `An upgrade to ${upgradeTarget(current)} is already in progress. Wait for it to finish`
       throw new DeployError('P2P_DEPLOY_BUSY', message, { version: current.version })
     }
     const facts = artifacts.get(digest)
@@ -134,7 +134,9 @@ export class ClusterUpgrades implements Component {
     const { refusals, waves, fromVersion } = this.#plan(request)
     if (refusals.length > 0) {
       const reasons = refusals.map(({ message }) => message).join('; ')
-      throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot upgrade to ${version}: ${reasons}`, { refusals })
+      throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot upgrade to ${upgradeTarget(request)}: ${reasons}`, {
+        refusals,
+      })
     }
     await artifacts.replicate?.(digest)
     const upgrade: Upgrade = {
@@ -142,6 +144,7 @@ export class ClusterUpgrades implements Component {
       number: (current?.number ?? 0) + 1,
       digest,
       version,
+      ...(nodejs !== undefined && { nodejs }),
       fromVersion,
       waves,
       ...(request.interrupt && { interrupts: true }),
@@ -152,7 +155,7 @@ export class ClusterUpgrades implements Component {
     }
     await beginOperation(operationOf(upgrade), [{ type: 'put', key: UPGRADE_KEY, value: jsonValue(upgrade) }], () => {
       this.#record.remember(upgrade)
-      log.info('Upgrade started', { version, nodes: upgrade.nodes.length, by })
+      log.info('Upgrade started', { version, nodejs, nodes: upgrade.nodes.length, by })
     })
     return upgradeStatus(upgrade)
   }

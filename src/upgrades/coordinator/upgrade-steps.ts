@@ -3,7 +3,7 @@ import { type ErrorCode, messageOf, P2PError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import { type Clock, delay, HOUR_MS } from '../../base/time.ts'
-import type { DeploymentStatus } from '../../deploy/contract/deployment.ts'
+import { type DeploymentStatus, upgradeTarget } from '../../deploy/contract/deployment.ts'
 import { actorOf, firstFailure } from '../../deploy/coordinator/operations/operation-text.ts'
 import {
   type OperationRules,
@@ -56,12 +56,14 @@ export interface UpgradeStepNeeds {
 }
 
 /** Plans a step for each node, which needs those of the previous wave. */
-export function upgradeSteps({ key, version, waves }: Upgrade): PlannedStep[] {
+export function upgradeSteps(upgrade: Upgrade): PlannedStep[] {
+  const { key, waves } = upgrade
+  const target = upgradeTarget(upgrade)
   const order = waves.flat()
   return waves.flatMap((wave, index) => {
     const needs = (waves[index - 1] ?? []).map((nodeId) => order.indexOf(nodeId))
     return wave.map((nodeId): PlannedStep => {
-      return { action: 'switch-release', title: `Upgrade ${nodeId} to ${version}`, upgrade: key, nodeId, needs }
+      return { action: 'switch-release', title: `Upgrade ${nodeId} to ${target}`, upgrade: key, nodeId, needs }
     })
   })
 }
@@ -179,7 +181,7 @@ export function clusterUpgradeRules({ clock, record }: UpgradeStepNeeds): Operat
       const upgrade = record.find(key)
       if (!upgrade) return RESULT_UNKNOWN
       const done = upgrade.nodes.filter((node) => node.state === 'done').length
-      const result = `Nodes upgraded to ${upgrade.version}: ${done} of ${upgrade.nodes.length}`
+      const result = `Nodes upgraded to ${upgradeTarget(upgrade)}: ${done} of ${upgrade.nodes.length}`
       return upgrade.reason === undefined || cancellation ? result : `${result}. ${upgrade.reason}`
     },
   }

@@ -1,3 +1,4 @@
+import { valid } from 'semver'
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
 import { type NodeId, principalLabel } from '../../base/cluster/identity.ts'
@@ -6,6 +7,7 @@ import { defineService, method, type ServiceDefinition, requireUser, requireServ
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { RolloutStatus } from '../../deploy/contract/deployment.ts'
 import type { UpgradePlan, UpgradeRequest } from '../plan/prepare-upgrade.ts'
+import { INSTALLED_NODEJS } from '../contract/nodejs.ts'
 import { type ReleaseReport, UPGRADE_AGENT_SERVICE, UPGRADES_SERVICE } from '../contract/upgrade.ts'
 
 export interface BeginRequest extends UpgradeRequest {
@@ -28,8 +30,14 @@ const FOLLOW_IDLE_MS_MAX = 15 * 60 * 1_000
 
 const NODES_MAX = 10_000
 const NODE_ID = z.string().min(1).max(63)
+const VERSION = z
+  .string()
+  .max(64)
+  .refine((text) => valid(text) === text, 'expected a version such as 3.20.0')
 const REQUEST = {
-  version: z.string().max(64),
+  version: VERSION,
+  nodejs: VERSION.or(z.literal(INSTALLED_NODEJS)).optional(),
+  keep: z.boolean().optional(),
   nodes: z.array(NODE_ID).min(1).max(NODES_MAX).optional(),
   batch: z.int().min(1).max(NODES_MAX).default(1),
   force: z.boolean().default(false),

@@ -1,17 +1,23 @@
-import { compare, lt } from 'semver'
-import type { Member } from '../../base/cluster/member.ts'
+import { compare, lt, valid } from 'semver'
+import type { Member, NodeRecord } from '../../base/cluster/member.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { DeployPlan } from '../../deploy/contract/deployment.ts'
+import type { Architecture } from '../../base/system/architecture.ts'
+import { type DeployPlan, upgradeTarget } from '../../deploy/contract/deployment.ts'
 import { UPGRADE_AGENT_SERVICE } from '../contract/upgrade.ts'
+import { architectureOf, nodejsObjections, reasonAgainstNodejs, runsNodejs } from './nodejs-change.ts'
 import { upgradeWaves } from './step-upgrade.ts'
 
 export interface UpgradeRequest {
   version: string
+  /** A version of Node.js, or `installed`. Without it, each node keeps its Node.js. */
+  nodejs?: string | undefined
+  /** Set if only Node.js should change. `version` is then that of the user's command, which supplies the release. */
+  keep?: boolean | undefined
   /** Nodes to upgrade; undefined for all online nodes. */
   nodes?: readonly NodeId[] | undefined
   /** Number of workers upgraded at a time. */
   batch: number
-  /** Whether to allow downgrades and to include nodes that already run the requested version. */
+  /** Whether to allow downgrades and risky changes of Node.js, and to include nodes that already run the requested version. */
   force: boolean
 }
 
@@ -19,49 +25,85 @@ export interface UpgradeRequest {
 export interface UpgradePlan {
   fromVersion: string
   toVersion: string
+  /** Set if the request names a Node.js. `from` lists the versions that the nodes run. */
+  nodejs?: { from: string[]; to: string; architectures: Architecture[] }
   waves: NodeId[][]
   /** Skipped nodes, with the reason. */
   leftOut: { nodeId: NodeId; why: string }[]
   /** Reasons why the upgrade would be rejected; empty if it would be accepted. */
   refusals: DeployPlan['refusals'][number][]
+  /** The risks that `force` has accepted. Absent if there are none. */
+  warnings?: string[]
 }
 
 /** Previews an upgrade: its changes and any reasons to reject it. Has no side effects. */
 export function prepareUpgrade(request: UpgradeRequest, members: readonly Member[], leader: NodeId): UpgradePlan {
-  const { version, nodes, batch, force } = request
-  const refusals: UpgradePlan['refusals'] = []
+  const { version, nodejs, nodes, batch, force } = request
+  const reasons: string[] = []
   const leftOut: UpgradePlan['leftOut'] = []
-  const refuse = (message: string): void => void refusals.push({ code: 'P2P_DEPLOY_REFUSED', message })
 
   for (const id of nodes ?? []) {
-    if (!members.some(({ record }) => record.nodeId === id)) refuse(`unknown node ${id}`)
+    if (!members.some(({ record }) => record.nodeId === id)) reasons.push(`unknown node ${id}`)
   }
+
   const requested = members.filter(({ record, status }) => {
     if (nodes && !nodes.includes(record.nodeId)) return false
-    const why = reasonToSkip(record, status)
+    const why = reasonToSkip(record, status) ?? (nodejs === undefined ? undefined : reasonAgainstNodejs(record))
     if (why === undefined) return true
-    if (nodes) refuse(`node ${record.nodeId} ${why}`)
+    if (nodes) reasons.push(`node ${record.nodeId} ${why}`)
     else leftOut.push({ nodeId: record.nodeId, why })
     return false
   })
-  const targets = requested.filter(({ record }) => {
-    if (force || record.softwareVersion !== version) return true
-    leftOut.push({ nodeId: record.nodeId, why: `already runs ${version}` })
-    return false
+  const targets = requested.flatMap(({ record }) => {
+    if (force || !isUpToDate(record, request)) return record
+    leftOut.push({
+      nodeId: record.nodeId,
+      why: `already runs ${upgradeTarget({ version: record.softwareVersion, nodejs })}`,
+    })
+    return []
   })
-  for (const { record } of force ? [] : targets) {
-    if (!lt(version, record.softwareVersion)) continue
-    refuse(`${version} is older than ${record.softwareVersion} on node ${record.nodeId}: use --force to downgrade`)
+
+  const { obstacles, risks } = nodejsObjections(request, targets)
+  reasons.push(...obstacles, ...targets.flatMap((record) => reasonAgainstRelease(record, request) ?? []))
+  if (!force) reasons.push(...risks.map((risk) => `${risk}: use --force to go ahead`))
+  if (targets.length === 0 && reasons.length === 0) reasons.push(`no nodes need upgrading to ${upgradeTarget(request)}`)
+
+  const versions = targets.map(({ softwareVersion }) => softwareVersion).sort(compare)
+  return {
+    fromVersion: versions[0] ?? version,
+    toVersion: version,
+    ...(nodejs !== undefined && { nodejs: nodejsSummary(targets, nodejs) }),
+    waves: upgradeWaves(targets, { batch, leader }),
+    leftOut,
+    refusals: reasons.map((message) => ({ code: 'P2P_DEPLOY_REFUSED', message })),
+    ...(force && risks.length > 0 && { warnings: risks }),
   }
-  if (targets.length === 0 && refusals.length === 0) refuse(`no nodes need upgrading to ${version}`)
-  const versions = targets.map(({ record }) => record.softwareVersion).sort(compare)
-  const records = targets.map(({ record }) => record)
-  const waves = upgradeWaves(records, { batch, leader })
-  return { fromVersion: versions[0] ?? version, toVersion: version, waves, leftOut, refusals }
 }
 
-function reasonToSkip(record: Member['record'], status: Member['status']): string | undefined {
+function reasonToSkip(record: NodeRecord, status: Member['status']): string | undefined {
   if (status !== 'alive') return `is ${status}: run the same command again when it is back online`
   if (record.services.some(({ name }) => name === UPGRADE_AGENT_SERVICE)) return undefined
   return `runs ${record.softwareVersion}, which does not support p2p upgrade: install the new version on it manually`
+}
+
+function isUpToDate(record: NodeRecord, { version, nodejs, keep }: UpgradeRequest): boolean {
+  if (nodejs !== undefined && !runsNodejs(record, nodejs)) return false
+  return keep === true || record.softwareVersion === version
+}
+
+function reasonAgainstRelease(
+  { nodeId, softwareVersion: running }: NodeRecord,
+  { version, keep, force }: UpgradeRequest,
+): string | undefined {
+  if (keep && running !== version)
+    return `node ${nodeId} runs ${running}, but your CLI is ${version}: also name the package that it should run, such as p2p-core-${running}.tgz`
+  if (!force && lt(version, running))
+    return `${version} is older than ${running} on node ${nodeId}: use --force to downgrade`
+  return undefined
+}
+
+function nodejsSummary(records: readonly NodeRecord[], to: string): NonNullable<UpgradePlan['nodejs']> {
+  const from = new Set(records.flatMap(({ nodejs }) => valid(nodejs) ?? []))
+  const architectures = new Set(records.flatMap((record) => architectureOf(record) ?? []))
+  return { from: [...from].sort(compare), to, architectures: [...architectures].sort() }
 }

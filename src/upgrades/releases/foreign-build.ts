@@ -1,14 +1,14 @@
 import { createHash } from 'node:crypto'
 import { createReadStream, existsSync } from 'node:fs'
 import { mkdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
-import { delimiter, dirname, join } from 'node:path'
+import { delimiter, join } from 'node:path'
 import type { Architecture } from '../../base/system/architecture.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import { PINNED_NODE } from '../../base/pinned-node.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
 import { VERSION } from '../../base/version.ts'
 import { NODE_SECRETS } from '../../config/index.ts'
-import { invocationOf, runChild } from '../../platform/os/index.ts'
+import { invocationOf, nodejsDirectories, runChild } from '../../platform/os/index.ts'
 import { installedPackage, releaseDirectory } from '../../platform/release-files.ts'
 import { writeReleaseArchive } from './release-archive.ts'
 
@@ -118,7 +118,7 @@ async function npmInstall(folder: string, words: readonly string[], signal: Abor
     ...process.env,
     ...added,
     NODE_OPTIONS: '',
-    PATH: [process.env['PATH'], dirname(process.execPath)].join(delimiter),
+    PATH: [process.env['PATH'], ...nodejsDirectories()].join(delimiter),
   }
   for (const name of NODE_SECRETS) delete env[name]
   const options = { cwd: folder, env, signal, timeout: NPM_TIMEOUT_MS, windowsHide: true, windowsVerbatimArguments }

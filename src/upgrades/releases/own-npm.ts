@@ -1,6 +1,7 @@
 import { existsSync, readFileSync, realpathSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 import { PINNED_NODE } from '../../base/pinned-node.ts'
+import { installedNodejs } from '../../platform/os/index.ts'
 import { releaseDirectory } from '../../platform/release-files.ts'
 
 /** Where an archive has npm. Builds find it through the links, because the directory of Node.js is on their PATH. */
@@ -16,7 +17,7 @@ export const NPM_CONTENTS = ['LICENSE', 'package.json', 'index.js', 'bin', 'lib'
  * Returns the directory of an npm on this machine that can be copied to another, in the pinned version if possible. Debian's cannot be copied,
  * because its dependencies are elsewhere.
  */
-export function ownNpm(node = process.execPath, path = searchPath()): string | undefined {
+export function ownNpm(node = installedNodejs().path, path = searchPath()): string | undefined {
   const found = [dirname(node), ...path.split(delimiter)]
     .map((directory) => join(directory, 'npm'))
     .filter((command) => existsSync(command))

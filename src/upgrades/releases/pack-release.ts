@@ -1,4 +1,5 @@
 import { createReadStream } from 'node:fs'
+import { realpath, stat } from 'node:fs/promises'
 import { basename } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { createGunzip } from 'node:zlib'
@@ -8,12 +9,15 @@ import {
   bundleError,
   BUNDLE_LIMITS,
   checkNames,
+  fileOnDisk,
   type PackedBundle,
   packFiles,
   generatedFile,
   type PackedFile,
 } from '../../bundles/index.ts'
+import { releaseDirectory } from '../../platform/release-files.ts'
 import { PACKAGE_NAME } from '../contract/upgrade.ts'
+import { ownReleaseFiles } from './release-archive.ts'
 
 /** Maximum total size of a release's files, which are held in memory. A typical release is about a tenth of this size. */
 const RELEASE_BYTES_MAX = 128 * 1_024 * 1_024
@@ -22,19 +26,48 @@ const ROOT = 'package/'
 /** Files that a node needs to start a release. */
 const NEEDED = ['package.json', 'bin/p2p.cjs', 'dist/p2p.js', 'dist/service-host.js']
 
+/** The files of a P2P Core package. It has no node_modules, because the node provides the dependencies. */
+export interface Release {
+  version: string
+  files: readonly PackedFile[]
+}
+
 /**
- * Packs a P2P Core tarball from `npm pack` as a bundle of kind `program`. The bundle has no node_modules, because the node provides the
- * dependencies.
- * @param output file to write, which must not exist; deleted if packing fails
+ * Reads a P2P Core tarball from `npm pack`.
  * @throws {DeployError} P2P_BUNDLE_DAMAGED if the file is not a tarball or is truncated; P2P_BUNDLE_INVALID if it is another package or was
  * not built; P2P_BUNDLE_ENTRY_FORBIDDEN; P2P_BUNDLE_TOO_LARGE
  */
-export async function packRelease(tarball: string, output: string, signal: AbortSignal): Promise<PackedBundle> {
-  const files = await readTarball(tarball, signal)
-  await checkNames(files.map(({ path }) => path))
-  const { version } = await readPackage(files, basename(tarball))
+export async function readRelease(tarball: string, signal: AbortSignal): Promise<Release> {
+  return checkRelease(await readTarball(tarball, signal), basename(tarball))
+}
+
+/** Returns the release that this command belongs to. @throws {DeployError} P2P_BUNDLE_INVALID if it is not built */
+export async function ownRelease(): Promise<Release> {
+  const files: PackedFile[] = []
+  for (const [path, source] of await ownReleaseFiles()) {
+    const real = await realpath(source)
+    files.push(fileOnDisk(path, real, await stat(real)))
+  }
+  return checkRelease(files, releaseDirectory())
+}
+
+/**
+ * Packs a release as a bundle of kind `program`.
+ * @param output file to write, which must not exist; deleted if packing fails
+ */
+export function packRelease({ version, files }: Release, output: string, signal: AbortSignal): Promise<PackedBundle> {
   const manifest = { name: PACKAGE_NAME, version }
-  return packFiles(files, { service: PACKAGE_NAME, version, kind: 'program', manifest }, output, signal)
+  return packFiles(sortedByPath(files), { service: PACKAGE_NAME, version, kind: 'program', manifest }, output, signal)
+}
+
+async function checkRelease(files: readonly PackedFile[], name: string): Promise<Release> {
+  await checkNames(sortedByPath(files).map(({ path }) => path))
+  const { version } = await readPackage(files, name)
+  return { version, files }
+}
+
+function sortedByPath(files: readonly PackedFile[]): PackedFile[] {
+  return files.toSorted((a, b) => (a.path < b.path ? -1 : 1))
 }
 
 async function readTarball(tarball: string, signal: AbortSignal): Promise<PackedFile[]> {
@@ -69,7 +102,7 @@ async function readTarball(tarball: string, signal: AbortSignal): Promise<Packed
     const sentence = `is truncated or was not created by "npm pack": ${messageOf(error)}. Pack it again.`
     throw bundleError('P2P_BUNDLE_DAMAGED', 'tarball', basename(tarball), sentence, { cause: error })
   }
-  return files.sort((a, b) => (a.path < b.path ? -1 : 1))
+  return files
 }
 
 async function bytesOf(entry: AsyncIterable<unknown>): Promise<Uint8Array> {

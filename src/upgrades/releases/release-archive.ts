@@ -99,18 +99,13 @@ export async function writeReleaseArchive(
 async function archiveEntries(parts: ArchiveRuntime, npm: string | undefined): Promise<ArchiveEntry[]> {
   const { node = process.execPath, packages, beside = [], runtime = [] } = parts
   const program = releaseDirectory()
-  const packageJson = await readPackage(program)
   const sources = new Map([
     ['bin/p2p', join(program, 'bin', 'p2p.sh')],
     ['lib/node', node],
-    ['lib/p2p-core/package.json', join(program, 'package.json')],
   ])
   for (const [place, library] of beside) sources.set(posix.join('lib', place), library)
   for (const library of runtime) sources.set(`lib/shared/${basename(library)}`, library)
-  for (const pattern of packageJson.files.filter((each) => each !== NOT_PACKED)) {
-    for await (const found of glob(pattern, { cwd: program }))
-      await addFiles(sources, program, found.replaceAll(sep, '/'), 'lib/p2p-core')
-  }
+  for (const [name, source] of await ownReleaseFiles()) sources.set(`lib/p2p-core/${name}`, source)
   for (const [at, folder] of await placePackages(program, packages, packages && (await realpath(packages))))
     await addFiles(sources, folder, '', `lib/p2p-core/${at}`)
   if (npm !== undefined) for (const name of NPM_CONTENTS) await addFiles(sources, npm, name, NPM_FOLDER, true)
@@ -123,6 +118,19 @@ async function archiveEntries(parts: ArchiveRuntime, npm: string | undefined): P
   return entries
 }
 
+/** Lists the files of the running release without its dependencies. Maps each path within the package to the file on this machine. */
+export async function ownReleaseFiles(): Promise<Map<string, string>> {
+  const program = releaseDirectory()
+  const { files } = await readPackage(program)
+  const sources = new Map<string, string>()
+
+  for (const pattern of ['package.json', ...files.filter((each) => each !== NOT_PACKED)]) {
+    for await (const found of glob(pattern, { cwd: program }))
+      await addFiles(sources, program, found.replaceAll(sep, '/'), '.')
+  }
+  return sources
+}
+
 /** Adds a file, or all files under a directory. By default, `node_modules` is skipped, because packages are added individually. */
 async function addFiles(
   sources: Map<string, string>,
@@ -133,7 +141,7 @@ async function addFiles(
 ): Promise<void> {
   const source = join(folder, path)
   if ((await stat(source)).isFile()) {
-    sources.set(`${at}/${path}`, source)
+    sources.set(posix.join(at, path), source)
     return
   }
   for (const entry of await readdir(source, { withFileTypes: true })) {

@@ -83,6 +83,8 @@ export interface StartOptions {
   prefix?: string[]
   /** Another installation's `p2p`. */
   command?: string
+  /** Another binary of Node.js. */
+  node?: string
   /** Receives events over the node's stdin, as `p2p local` does, so that they continue after it executes another release. */
   isReplaceable?: boolean
   /** Starts the node as a terminal or systemd does, without the IPC channel that would keep its process alive. It sends no events. */
@@ -93,7 +95,7 @@ export interface StartOptions {
 export function startNode(t: Cleanup, configFile: string, options: StartOptions = {}): NodeProcess {
   const command = [
     ...(options.prefix ?? []),
-    process.execPath,
+    options.node ?? process.execPath,
     options.command ?? P2P,
     '--config',
     configFile,

@@ -99,7 +99,7 @@ function hostOf(user: FakeUser, argv: string[], said: { output: string; stderr: 
     loadNodeRunner: async () => ({
       keepOutOfRepository: async () => {},
       runNode: () => Promise.reject(new Error('no node expected')),
-      runSelectedRelease: () => undefined,
+      runSelectedRelease: async () => {},
       requestReload: () => Promise.reject(new Error('no reload expected')),
       createStorageTools: () => {
         throw new Error('no storage tools expected')

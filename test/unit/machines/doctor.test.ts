@@ -246,7 +246,10 @@ suite('p2p doctor', () => {
   })
 
   test('reports an old Node.js and a misspelt variable', () => {
-    assert.equal(checkNodeVersion('24.22.0').result, 'ok')
+    assert.equal(checkNodeVersion('24.22.3').result, 'ok')
+    assert.match(JSON.stringify(checkNodeVersion('26.10.0')), /warning.*security flaws.*p2p upgrade --nodejs 26/)
+    assert.equal(checkNodeVersion('26.10.0', '26.15.1').result, 'ok')
+    assert.equal(checkNodeVersion('26.15.1', '26.10.0').result, 'warning')
     assert.equal(checkNodeVersion('24.0.0').result, 'warning')
     assert.equal(checkNodeVersion('22.9.1').result, 'problem')
     assert.equal(checkEnvironment({ P2P_PASWORD: 'x', PATH: '' }, ['P2P_PASSWORD']).result, 'warning')

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { suite, test, type TestContext } from 'node:test'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { pack } from 'tar-stream'
-import { packRelease } from '../../../src/upgrades/releases/pack-release.ts'
+import { packRelease, readRelease } from '../../../src/upgrades/releases/pack-release.ts'
 import { readBundleManifest } from '../../../src/bundles/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
@@ -34,10 +34,10 @@ async function tarball(files: Record<string, string>, more: (Headers & { content
 function packing(t: TestContext): (bytes: Uint8Array) => ReturnType<typeof packRelease> {
   const folder = temporaryDirectory(t, 'p2p-program-')
   let count = 0
-  return (bytes) => {
+  return async (bytes) => {
     const file = join(folder, `${++count}.tgz`)
     writeFileSync(file, bytes)
-    return packRelease(file, join(folder, `${count}.bundle`), never)
+    return packRelease(await readRelease(file, never), join(folder, `${count}.bundle`), never)
   }
 }
 
@@ -59,7 +59,7 @@ suite('a release tarball', () => {
     const folder = temporaryDirectory(t, 'p2p-program-')
     writeFileSync(join(folder, 'p.tgz'), await tarball(PROGRAM))
     const output = join(folder, 'p.bundle')
-    const { manifest } = await packRelease(join(folder, 'p.tgz'), output, never)
+    const { manifest } = await packRelease(await readRelease(join(folder, 'p.tgz'), never), output, never)
     assert.deepEqual(await readBundleManifest(createReadStream(output), never), manifest)
     assert.ok(gunzipSync(readFileSync(output)).byteLength > 0)
   })

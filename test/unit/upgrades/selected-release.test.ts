@@ -59,8 +59,8 @@ suite('dependencies of an unpacked release', () => {
 
   test('are linked to the packages of the running release, including native packages', async (t) => {
     const path = write(t, { dependencies, engines: { node: '>=24' } })
-    await linkDependencies(path)
-    await linkDependencies(path)
+    await linkDependencies(path, process.versions.node)
+    await linkDependencies(path, process.versions.node)
     const require = createRequire(join(path, 'dist/p2p.js'))
     for (const name of Object.keys(dependencies)) {
       assert.ok(lstatSync(join(path, 'node_modules', name)).isSymbolicLink())
@@ -74,7 +74,7 @@ suite('dependencies of an unpacked release', () => {
   test('are rejected by name if a package is missing or has the wrong version, or Node.js is too old', async (t) => {
     const wanted = { ...dependencies, zod: '^99.0.0', 'no-such-package': '1.0.0' }
     const path = write(t, { dependencies: wanted, engines: { node: '>=999' } })
-    await assert.rejects(linkDependencies(path), (error: Error & { code?: string }) => {
+    await assert.rejects(linkDependencies(path, process.versions.node), (error: Error & { code?: string }) => {
       assert.equal(error.code, 'P2P_BUNDLE_DEPENDENCY')
       assert.match(error.message, /Version 3\.9\.0 needs Node\.js >=999 \(found \d+[^;]*\); /)
       assert.match(error.message, /zod \^99\.0\.0 \(found 4\.[\d.]+\)/)
@@ -89,6 +89,11 @@ suite('dependencies of an unpacked release', () => {
 suite('the pointer file', () => {
   const control = (stateDirectory: string, cannotRestart?: string) =>
     createReleaseControl({ stateDirectory, cannotRestart, onRestart: () => {} })
+  const start = async (stateDirectory: string): Promise<string> => {
+    const said: string[] = []
+    await runSelectedRelease(stateDirectory, (text) => said.push(text))
+    return said.join('\n')
+  }
 
   test('is persisted and readable only by its owner', (t) => {
     const state = folder(t)
@@ -98,23 +103,23 @@ suite('the pointer file', () => {
     assert.equal(statSync(join(state, 'program.json')).mode & 0o077, 0)
   })
 
-  test('skips a release whose directory is missing, and is reported if unreadable', (t) => {
+  test('skips a release whose directory is missing, and is reported if unreadable', async (t) => {
     const state = folder(t)
-    assert.equal(runSelectedRelease(state), undefined)
+    assert.equal(await start(state), '')
     control(state).save(POINTER)
-    assert.match(runSelectedRelease(state) ?? '', /Version 99\.0\.0 failed: its directory is missing/)
+    assert.match(await start(state), /Version 99\.0\.0 failed: its directory is missing/)
     assert.equal(control(state).pointer()?.current, null)
     writeFileSync(join(state, 'program.json'), '{"format":')
-    assert.match(runSelectedRelease(state) ?? '', /Cannot read .*Running the installed release/)
+    assert.match(await start(state), /Cannot read .*Running the installed release/)
   })
 
-  test('is discarded when a different version is installed', (t) => {
+  test('is discarded when a different version is installed', async (t) => {
     const state = folder(t)
     mkdirSync(join(state, 'program'))
     control(state).save({ ...POINTER, installed: '1.0.0' })
-    assert.match(runSelectedRelease(state) ?? '', /changed from 1\.0\.0 to/)
+    assert.match(await start(state), /changed from 1\.0\.0 to/)
     assert.equal(control(state).pointer(), undefined)
-    assert.equal(runSelectedRelease(state), undefined)
+    assert.equal(await start(state), '')
   })
 
   test('refuses an upgrade with advice if the process cannot restart itself', (t) => {

@@ -40,7 +40,7 @@ async function doctor(cli: CliContext, flags: FlagsOf<typeof doctorCommand>): Pr
   const file = flags.config ?? (isInUse ? service.state.configurationFile : undefined)
   const tools = await nodeTools(isInUse ? service.state : undefined)
   const findings = [
-    checkNodeVersion(process.versions.node),
+    checkNodeVersion(process.versions.node, await nodejsOfNode(cli, file)),
     checkEnvironment(cli.environment, ENVIRONMENT_VARIABLES),
     ...(service ? [checkService(service.manager, service.state)] : []),
     ...(file === undefined ? [] : await checkConfiguration(cli, file, service?.state, tools)),
@@ -53,6 +53,18 @@ async function doctor(cli: CliContext, flags: FlagsOf<typeof doctorCommand>): Pr
   const problems = findings.filter((finding) => finding.result === 'problem').length
   if (file === undefined) cli.stderr.write("To check a node's configuration too: p2p doctor --config FILE\n")
   return problems === 0 ? 0 : 1
+}
+
+async function nodejsOfNode(cli: CliContext, file: string | undefined): Promise<string | undefined> {
+  if (file === undefined) return undefined
+  try {
+    const config = loadConfig({ file, environment: cli.environment, workingDirectory: cli.workingDirectory })
+    const { runningNodejs } = await import('../../../node/index.ts')
+    return await runningNodejs(config.stateDirectory)
+  } catch {
+    // Other checks report an invalid file, and a state directory that this user may not read.
+    return undefined
+  }
 }
 
 async function checkConfiguration(

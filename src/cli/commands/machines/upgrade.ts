@@ -1,31 +1,51 @@
-import { statSync } from 'node:fs'
-import { resolve } from 'node:path'
+import { mkdtempSync, rmSync, statSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
 import type { ApiRollout } from '../../../api/types.ts'
 import { DEPLOYED_SERVICE } from '../../../base/services/bounds.ts'
-import { CliError } from '../../../base/errors.ts'
+import { CliError, codeOf } from '../../../base/errors.ts'
 import type { SnakeCased } from '../../../base/json/field-names.ts'
 import { VERSION } from '../../../base/version.ts'
 import type { UpgradePlan } from '../../../upgrades/plan/prepare-upgrade.ts'
+import { ownRelease, packRelease, type Release, readRelease } from '../../../upgrades/releases/pack-release.ts'
+import { upgradeTarget } from '../../../deploy/contract/deployment.ts'
 import { confirmDowntime, dataOn } from '../../deploy/confirm-downtime.ts'
-import { uploadRelease } from '../../../project-file/service/pack-and-upload.ts'
+import { packThenUpload } from '../../../project-file/service/pack-and-upload.ts'
 import { announceWork } from '../../deploy/running-work.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, countOption, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import {
+  type ActionWrapper,
+  collect,
+  countOption,
+  type FlagsOf,
+  withConnection,
+  withOutput,
+} from '../../../client/options.ts'
 import { show } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { callMethod } from '../../../client/session/call-method.ts'
-import { connect } from '../../../client/session/connect.ts'
+import { connect, type Session } from '../../../client/session/connect.ts'
 import { INTERRUPTED } from '../../../client/session/follow/follow-rollout.ts'
 import { followUpgrade } from '../../../client/session/follow/follow-upgrade.ts'
 import { olderCommand } from '../../../client/session/older-command.ts'
+import type { NodejsChoice } from './upgrade-nodejs.ts'
+
+/** Coordinators of earlier releases do not wait for running jobs before an upgrade, so in that case this command waits for them. */
+type Plan = SnakeCased<UpgradePlan> & { waits_for_jobs?: true }
+type Flags = FlagsOf<typeof upgradeCommand>
 
 export function register(command: Command, wrap: ActionWrapper): void {
   upgradeCommand(command).action(wrap(upgrade))
 }
 
 const upgradeCommand = (command: Command) =>
-  withOutput(withConnection(command.argument('<file>')))
+  withOutput(withConnection(command.argument('[file]')))
+    .option(
+      '--nodejs <version>',
+      'move the nodes to this Node.js: a version such as 26 or 26.15.1, a .tar.gz, or "installed"',
+      collect,
+    )
     .option('--node <id...>', 'upgrade only these nodes')
     .addOption(
       countOption(
@@ -36,7 +56,7 @@ const upgradeCommand = (command: Command) =>
       ),
     )
     .option('--dry-run', 'show the upgrade order without upgrading')
-    .option('--force', 'allow downgrading or reinstalling the same version')
+    .option('--force', 'allow a downgrade, a reinstall, or another major version of Node.js')
     .option('--interrupt', 'kill running jobs and p2p exec commands instead of waiting')
     .option('-y, --yes', 'skip the confirmation prompt for stopping services with data')
     .addHelpText(
@@ -47,64 +67,145 @@ and containers keep running if both releases are 3.5 or later. Otherwise, as whe
 3.4, every service restarts with its node. TypeScript services and singletons always restart.
 The next node follows once the services are as healthy as before. Otherwise the node rolls back
 automatically and the upgrade stops. Afterwards, "p2p status" lists the p2p commands and systemd
-units that are outdated.
+units that are outdated. Nodes keep their Node.js, unless --nodejs chooses another.
 Exit codes: 0 done, 1 refused or failed, 130 interrupted.
 
 Examples:
   npm pack && p2p upgrade p2p-core-3.20.0.tgz      in a clone of the new version
   p2p upgrade p2p-core-3.20.0.tgz --dry-run
   p2p upgrade p2p-core-3.20.0.tgz --node worker-1 --node worker-2
+  p2p upgrade --nodejs 26                          the newest Node.js 26, and the same P2P Core
 `,
     )
 
-/** `p2p upgrade FILE.tgz` */
-async function upgrade(cli: CliContext, file: string, flags: FlagsOf<typeof upgradeCommand>): Promise<number> {
-  const tarball = resolve(cli.workingDirectory, file)
-  if (statSync(tarball, { throwIfNoEntry: false })?.isFile() !== true) {
+/** `p2p upgrade [FILE.tgz] [--nodejs VERSION]` */
+async function upgrade(cli: CliContext, file: string | undefined, flags: Flags): Promise<number> {
+  if (file === undefined && flags.nodejs === undefined)
+    throw new CliError(
+      'P2P_CLI_USAGE',
+      'Nothing to upgrade to. Specify the p2p-core tarball created by "npm pack", or --nodejs VERSION',
+    )
+
+  const tarball = file === undefined ? undefined : resolve(cli.workingDirectory, file)
+  if (tarball !== undefined && statSync(tarball, { throwIfNoEntry: false })?.isFile() !== true)
     throw new CliError('P2P_CLI_USAGE', `File "${file}" not found. Specify the p2p-core tarball created by "npm pack"`)
-  }
+
   // Suppress the usual notice that the CLI is outdated, because this command prints a similar notice when it finishes.
   const session = await connect(cli, flags, async () => {})
+  const directory = mkdtempSync(join(tmpdir(), 'p2p-upgrade-'))
+  const removeDirectory = (): void => rmSync(directory, { recursive: true, force: true })
+  // A closed pipe or a second Ctrl-C exits the process without running `finally`.
+  process.once('exit', removeDirectory)
+  try {
+    const target = await readTarget(cli, { tarball, nodejs: flags.nodejs, directory })
+    return target ? await upgradeTo(cli, session, { ...target, file }, flags) : INTERRUPTED
+  } finally {
+    process.off('exit', removeDirectory)
+    removeDirectory()
+  }
+}
+
+interface Target {
+  release: Release
+  nodejs: NodejsChoice | undefined
+}
+
+/** @returns undefined if interrupted */
+async function readTarget(
+  cli: CliContext,
+  given: { tarball: string | undefined; nodejs: string[] | undefined; directory: string },
+): Promise<Target | undefined> {
+  const interruption = cli.interruption()
+  const { signal } = interruption
+  try {
+    const release = given.tarball === undefined ? await ownRelease() : await readRelease(given.tarball, signal)
+    if (given.nodejs === undefined) return { release, nodejs: undefined }
+
+    const { chooseNodejs } = await cli.load(() => import('./upgrade-nodejs.ts'))
+    return { release, nodejs: await chooseNodejs(cli, given.nodejs, given.directory, signal) }
+  } catch (error) {
+    if (signal.aborted) return undefined
+    throw error
+  } finally {
+    interruption.dispose()
+  }
+}
+
+async function upgradeTo(
+  cli: CliContext,
+  session: Session,
+  { release, nodejs, file }: Target & { file: string | undefined },
+  flags: Flags,
+): Promise<number> {
+  const { version } = release
   const request = {
+    version,
+    ...(nodejs && { nodejs: nodejs.version }),
+    ...(file === undefined && { keep: true }),
     ...(flags.node && { nodes: flags.node }),
     ...(flags.batch !== undefined && { batch: flags.batch }),
     ...(flags.force && { force: true }),
   }
-  // Coordinators of earlier releases do not wait for running jobs before an upgrade, so in that case this command waits for them.
-  let plan: (SnakeCased<UpgradePlan> & { waits_for_jobs?: true }) | undefined
-  const program = await uploadRelease(cli, session, tarball, async (version) => {
-    plan = (await callMethod(session, {
-      method: 'upgrades/plan',
-      params: { ...request, version },
-      node: session.leaderTarget,
-    })) as SnakeCased<UpgradePlan>
-    cli.stderr.write(planText(plan))
-    if (plan.refusals.length > 0) return false
-    const nodeIds = plan.waves.flat()
-    if (!flags.dryRun) await confirmDowntime(cli, await dataOn(session, nodeIds, version), flags)
-    const action = flags.interrupt ? 'interrupt' : plan.waits_for_jobs || flags.dryRun ? 'name' : 'wait'
-    return (await announceWork(cli, session, nodeIds, action)) && !flags.dryRun
-  })
-  if (plan && plan.refusals.length > 0) {
+
+  const plan = await requestPlan(session, request)
+  cli.stderr.write(planText(plan))
+  if (plan.refusals.length > 0) {
     cli.stderr.write('Nothing was changed\n')
     await show(cli, flags.output, plan, () => '')
     return 1
   }
-  if (plan && flags.dryRun) {
+
+  const architectures = plan.nodejs?.architectures ?? []
+  nodejs?.requireBuilds(architectures)
+  const mayProceed = await announceRestarts(cli, session, plan, flags)
+  if (flags.dryRun) {
     await show(cli, flags.output, plan, () => '')
     return 0
   }
-  if (!program) return INTERRUPTED
-  const { digest, version } = program
+  if (!mayProceed) return INTERRUPTED
+
+  const bundle = await packThenUpload(cli, session, async (output, signal) => {
+    const added = (await nodejs?.files(architectures, signal)) ?? []
+    return packRelease({ version, files: [...release.files, ...added] }, output, signal)
+  })
+  if (!bundle) return INTERRUPTED
+
   const started = (await callMethod(session, {
     method: 'upgrades/begin',
-    params: { ...request, digest, version, ...(flags.interrupt && plan?.waits_for_jobs && { interrupt: true }) },
+    params: { ...request, digest: bundle.digest, ...(flags.interrupt && plan.waits_for_jobs && { interrupt: true }) },
     node: session.leaderTarget,
   })) as ApiRollout
   const { rollout, exitCode } = await followUpgrade(cli, session, started)
-  if (rollout.state === 'succeeded') cli.stderr.write(`${commandText(version, file)}\n`)
+
+  if (rollout.state === 'succeeded' && nodejs) cli.stderr.write(nodejsText(request))
+  if (rollout.state === 'succeeded' && file !== undefined) cli.stderr.write(`${commandText(version, file)}\n`)
   await show(cli, flags.output, rollout, () => '')
   return exitCode
+}
+
+async function requestPlan(session: Session, params: { version: string; nodejs?: string }): Promise<Plan> {
+  try {
+    return (await callMethod(session, { method: 'upgrades/plan', params, node: session.leaderTarget })) as Plan
+  } catch (error) {
+    if (params.nodejs === undefined || codeOf(error) !== 'P2P_RPC_INVALID_PARAMS') throw error
+    const message =
+      'The coordinator runs an earlier release, which has no --nodejs. First upgrade the cluster without that option'
+    throw new CliError('P2P_CLI_USAGE', message, {}, { cause: error })
+  }
+}
+
+/** Names the services with data that will stop, and the work that the upgrade waits for. @returns false if interrupted */
+async function announceRestarts(cli: CliContext, session: Session, plan: Plan, flags: Flags): Promise<boolean> {
+  const nodeIds = plan.waves.flat()
+  if (!flags.dryRun) await confirmDowntime(cli, await dataOn(session, nodeIds, plan.to_version), flags)
+
+  const action = flags.interrupt ? 'interrupt' : plan.waits_for_jobs || flags.dryRun ? 'name' : 'wait'
+  return announceWork(cli, session, nodeIds, action)
+}
+
+function nodejsText(target: { version: string; nodejs?: string }): string {
+  const programs = "A program that uses its node's Node.js gets it at its next start: p2p restart SERVICE"
+  return `These nodes, their gateways and their TypeScript services now run ${upgradeTarget(target)}. ${programs}\n`
 }
 
 /** Returns a message stating whether the local CLI needs updating too. An upgrade changes the nodes, not the npm installation on this machine. */
@@ -113,24 +214,22 @@ function commandText(version: string, file: string): string {
 }
 
 /** Formats an upgrade plan: the order in which nodes are upgraded, and why any nodes are skipped. */
-function planText({
-  from_version: from,
-  to_version: to,
-  waves,
-  left_out: leftOut,
-  refusals,
-}: SnakeCased<UpgradePlan>): string {
-  const names = (ids: readonly string[]): string => ids.map(plain).join(', ')
+function planText(plan: Plan): string {
+  const { waves, left_out: leftOut, refusals, warnings = [] } = plan
   const lines = [
     ...refusals.map(({ message }) => `Refused: ${plain(message)}`),
+    ...warnings.map((warning) => `Warning: ${plain(warning)}`),
     ...leftOut.map(({ node_id: id, why }) => `Skipped: ${plain(id)} ${plain(why)}`),
-    ...(waves.length > 0 ? [`From ${plain(from)} to ${plain(to)}, in this order:`] : []),
-    ...waves.map((ids, index) => `  ${index + 1}. ${names(ids)}`),
-    ...(waves.length > 0
-      ? [
-          'On Linux, programs and containers keep running if both releases are 3.5 or later. Other services restart with their node',
-        ]
-      : []),
   ]
+
+  if (waves.length > 0) {
+    const from = upgradeTarget({ version: plan.from_version, nodejs: plan.nodejs?.from.join(' or ') })
+    const to = upgradeTarget({ version: plan.to_version, nodejs: plan.nodejs?.to })
+    lines.push(
+      `From ${plain(from)} to ${plain(to)}, in this order:`,
+      ...waves.map((ids, index) => `  ${index + 1}. ${ids.map(plain).join(', ')}`),
+      'On Linux, programs and containers keep running if both releases are 3.5 or later. Other services restart with their node',
+    )
+  }
   return lines.map((line) => `${line}\n`).join('')
 }

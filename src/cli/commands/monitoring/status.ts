@@ -12,6 +12,7 @@ import { NAME, TEXT_WIDTH_MIN } from '../../../client/terminal/table.ts'
 import { type Application, readApplications } from '../../../client/session/applications.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { plural } from '../../../base/text/plural.ts'
+import { isAdvisory } from '../../../telemetry/contract/advisories.ts'
 import { causesFirst } from '../../output/causes-first.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
@@ -146,9 +147,9 @@ function attentionLines({ attention = [] }: ApiNodeStatus): [string, string][] {
   return [...lines, ...(more > 0 ? [`and ${more} more: p2p alerts`] : [])].map((line) => ['Attention', line])
 }
 
-/** Names every affected service, and prints each advisory once. */
+/** Names every affected service or node, and prints each advisory once. */
 function advisoryLines({ notices = [] }: ApiNodeStatus): [string, string][] {
-  const advisories = notices.filter(({ cause }) => cause === 'image-advisory')
+  const advisories = notices.filter(isAdvisory)
   const byAdvice = Map.groupBy(advisories, ({ detail, remedy }) => `${detail} ${remedy}`)
   const lines = [...byAdvice].flatMap(([advice, affected]) => [...affected.map(({ title }) => title), advice])
 
@@ -156,7 +157,7 @@ function advisoryLines({ notices = [] }: ApiNodeStatus): [string, string][] {
 }
 
 function noticeLines({ notices = [] }: ApiNodeStatus): [string, string][] {
-  const others = notices.filter(({ cause }) => cause !== 'image-advisory')
+  const others = notices.filter((notice) => !isAdvisory(notice))
   const groups = Map.groupBy(others, ({ cause }) => (cause === 'repository' ? 'Push' : 'Preview'))
   return [...groups].flatMap(([label, all]) => {
     const lines = all

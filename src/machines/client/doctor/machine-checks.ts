@@ -1,17 +1,22 @@
-import { HTTP2_DEADLOCK, hasHttp2Deadlock } from '../../../base/system/node-version.ts'
+import { NODE_MAJOR_MIN, nodejsFlaw } from '../../../base/system/node-version.ts'
 import { APPARMOR_REMEDY, confinementGap } from '../../../runtime/index.ts'
 import { type DoctorFinding, ok, problem, warning } from './finding.ts'
 import type { NodeTools } from './node-tools.ts'
 
-const NODE_MAJOR_MIN = 24
+/**
+ * @param own the Node.js of this command, as in `process.versions.node`
+ * @param ofNode that of the node on this machine, if it is running. It differs after `p2p upgrade --nodejs`
+ */
+export function checkNodeVersion(own: string, ofNode = own): DoctorFinding {
+  if (Number.parseInt(own, 10) < NODE_MAJOR_MIN)
+    return problem('Node.js', `${own} is too old`, `install Node.js ${NODE_MAJOR_MIN} or later (nodejs.org)`)
 
-/** @param version as in `process.versions.node` */
-export function checkNodeVersion(version: string): DoctorFinding {
-  const major = Number.parseInt(version, 10)
-  if (major < NODE_MAJOR_MIN)
-    return problem('Node.js', `${version} is too old`, `install Node.js ${NODE_MAJOR_MIN} or later (nodejs.org)`)
-  if (hasHttp2Deadlock(version)) return warning('Node.js', `${version} ${HTTP2_DEADLOCK.effect}`, HTTP2_DEADLOCK.fix)
-  return ok('Node.js', version)
+  const versions = ofNode === own ? own : `${ofNode} for the node, and ${own} for this command`
+  const flaw = nodejsFlaw(ofNode)
+  if (!flaw) return ok('Node.js', versions)
+
+  const fix = `${flaw.command}, or install Node.js ${flaw.fixedIn} or later and restart the node`
+  return warning('Node.js', `${versions}, with known security flaws. ${flaw.detail}`, fix)
 }
 
 /** Warns about unknown `P2P_` environment variables, because a misspelt secret would be silently ignored. */

@@ -18,7 +18,11 @@ function check(t: TestContext, text: string, code?: string): Promise<string | un
   writeFileSync(join(folder, 'node.yaml'), text)
   mkdirSync(join(folder, 'dist'))
   writeFileSync(join(folder, 'dist/index.js'), code ?? '')
-  return problemOfSuccessor(config, sources, code === undefined ? undefined : { folder, version: '9.0.0' })
+  return problemOfSuccessor(
+    config,
+    sources,
+    code === undefined ? undefined : { folder, version: '9.0.0', node: process.execPath },
+  )
 }
 
 test('names the line that would keep the next process from starting', async (t) => {

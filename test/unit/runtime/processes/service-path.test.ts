@@ -6,9 +6,9 @@ import { ownNodeFiles, packageManagerAdvice, servicePath } from '../../../../src
 const skip = process.platform === 'win32'
 
 test("appends the node's Node.js to PATH once", { skip }, () => {
-  assert.equal(servicePath('/a:/b', '/opt/p2p-core/lib/node'), '/a:/b:/opt/p2p-core/lib')
-  assert.equal(servicePath('/a:/b', '/a/node'), '/a:/b')
-  assert.equal(servicePath('', '/opt/node'), '/usr/local/bin:/usr/bin:/bin:/opt')
+  assert.equal(servicePath('/a:/b', ['/state/nodejs', '/opt/p2p-core/lib']), '/a:/b:/state/nodejs:/opt/p2p-core/lib')
+  assert.equal(servicePath('/a:/b', ['/a']), '/a:/b')
+  assert.equal(servicePath('', ['/opt']), '/usr/local/bin:/usr/bin:/bin:/opt')
 })
 
 test('lets env find that Node.js on a machine without another, including in a sandbox', { skip }, () => {

@@ -1,6 +1,6 @@
 import { cpSync, mkdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { APPARMOR_PROFILE } from '../../src/machines/client/system-service/apparmor-profile.ts'
+import { APPARMOR_PROFILE, LAUNCHER_SCRIPT } from '../../src/machines/client/system-service/apparmor-profile.ts'
 import { NEEDRESTART_OVERRIDE } from '../../src/machines/client/system-service/needrestart.ts'
 import { SERVICE_USER } from '../../src/machines/client/system-service/systemd-unit.ts'
 import { systemd } from '../../src/machines/client/system-service/systemd.ts'
@@ -39,6 +39,7 @@ export function makeDebianPackage(file: string, program: string, root: string, o
   writeCopyright(root)
   // postinst copies it to /etc/apparmor.d where it is needed. AppArmor before version 4 would fail on it at every boot.
   writeFileSync(join(root, PROGRAM, 'apparmor-profile'), APPARMOR_PROFILE)
+  writeFileSync(join(root, PROGRAM, 'apparmor-launcher'), LAUNCHER_SCRIPT)
   writeFileSync(join(root, 'usr/lib/systemd/system/p2p.service'), unit())
   cpSync(join(SOURCES, 'node.yaml'), join(root, CONFIGURATION))
   writeFileSync(join(root, NEEDRESTART), NEEDRESTART_OVERRIDE)

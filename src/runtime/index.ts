@@ -22,7 +22,16 @@ export { derivesKeyIds, encodesSecrets, escapePlaceholders } from './drivers/pla
 export { holdsService, whyNoService } from './drivers/unusable-folder.ts'
 export type { ListenerOptions, UseListeners } from './drivers/use-addresses.ts'
 export { connectionAdvice } from './processes/app-advice.ts'
+export type { TrialResult } from './containers/engine-firewall.ts'
+export {
+  APPARMOR_REMEDY,
+  launcherOwner,
+  profilesOf,
+  restrictsUserNamespaces,
+  USERNS_LAUNCHER,
+} from './processes/apparmor.ts'
 export { confinementGap } from './processes/confinement.ts'
+export { overlaySupport } from './processes/folder-overlay.ts'
 export { hiddenPathFinder } from './processes/hidden-paths.ts'
 export { installedRuntimes } from './processes/installed-runtimes.ts'
 export { statOf } from './processes/linux-processes.ts'
@@ -30,16 +39,11 @@ export { listenOnFirstFree } from './processes/listen-on-first-free.ts'
 export { listenersInside } from './processes/listening-ports.ts'
 export { signalTo } from './processes/process-group.ts'
 export { recordSharedHomes } from './processes/program-home.ts'
-export {
-  APPARMOR_REMEDY,
-  isBlockedByAppArmor,
-  restrictsUserNamespaces,
-  type SandboxFailure,
-} from './processes/sandbox-failure.ts'
+export type { SandboxFailure } from './processes/sandbox-failure.ts'
 export { dataDirectoryOf, installationFileOf, servicesStateOf, volumesFileOf } from './processes/service-directories.ts'
 export { servicePath } from './processes/service-path.ts'
 export { reset, spliceTcp } from './processes/splice-tcp.ts'
-export { systemTools, type SystemTools, trySandbox, findCommand } from './processes/system-tools.ts'
+export { systemTools, type SystemTools, findCommand } from './processes/system-tools.ts'
 export { createServiceManager, type ServiceManager, type ServiceManagerOptions } from './service-manager.ts'
 export {
   type BuildProcess,

@@ -1,7 +1,6 @@
 import { once } from 'node:events'
-import { dirname, join } from 'node:path'
 import { startChild } from '../../platform/os/index.ts'
-import { systemTools } from '../../runtime/index.ts'
+import { findCommand, systemTools } from '../../runtime/index.ts'
 
 /** The namespace lasts until this script's input closes, so it also ends with the node. */
 const HOLD = 'PATH=$PATH:/usr/sbin:/sbin; ip link set lo up && echo ready && read -r _'
@@ -20,18 +19,19 @@ export interface PrivateNetwork {
  * @returns undefined if this machine cannot create one
  */
 export async function openPrivateNetwork(changesUser: boolean): Promise<PrivateNetwork | undefined> {
-  const [unshare, ...options] = (await systemTools()).unshareNet ?? []
-  const isUnprivileged = options.includes('--map-current-user')
-  if (unshare === undefined || (isUnprivileged && changesUser)) return undefined
-  const holder = startChild(unshare, [...(isUnprivileged ? ['--keep-caps'] : []), ...options, '/bin/sh', '-c', HOLD], {
-    stdio: ['pipe', 'pipe', 'ignore'],
-  })
+  const { unshareNet } = await systemTools()
+  const nsenter = findCommand('nsenter', '/')
+  const isUnprivileged = unshareNet?.includes('--map-current-user') === true
+  if (unshareNet === undefined || nsenter === undefined || (isUnprivileged && changesUser)) return undefined
+
+  const [command = '', ...args] = isUnprivileged ? unshareNet.toSpliced(-1, 0, '--keep-caps') : unshareNet
+  const holder = startChild(command, [...args, '/bin/sh', '-c', HOLD], { stdio: ['pipe', 'pipe', 'ignore'] })
   const isReady = await Promise.race([once(holder.stdout, 'data').then(() => true), holder.exited.then(() => false)])
   if (!isReady || holder.pid === undefined) return undefined
   const asUser = isUnprivileged ? ['--user', '--preserve-credentials'] : []
   return {
     pid: holder.pid,
-    entry: [join(dirname(unshare), 'nsenter'), '--target', String(holder.pid), ...asUser, '--net', '--'],
+    entry: [nsenter, '--target', String(holder.pid), ...asUser, '--net', '--'],
     close: () => holder.stdin.destroy(),
   }
 }

@@ -33,7 +33,7 @@ import { createStateFileWriter } from '../trust/state-file-writer.ts'
 import { createMachineInstaller } from '../upgrade/machine-installer.ts'
 import { builtInServices } from './built-ins.ts'
 import type { ControlPlaneNeeds } from './coordinator-parts.ts'
-import type { FirewallBlock } from '../../base/services/container-ports.ts'
+import type { ContainerTrial } from '../../base/services/container-trial.ts'
 import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
 import { isNearlyFull, type LimitUse } from '../../base/cluster/limit-use.ts'
 import { DiskWatch, Trials } from '../../telemetry/coordinator/index.ts'
@@ -146,7 +146,7 @@ export async function buildControlPlane(
           FIREWALL_TIMEOUT_MS,
           new AbortController().signal,
         )
-        return ((await services.call('system/check_firewall', {}, context, nodeId)) as { block?: FirewallBlock }).block
+        return (await services.call('system/check_firewall', {}, context, nodeId)) as ContainerTrial
       },
       changeRemedy: (service) => trials.remedyFor(service),
       onForeignLock: (clients) => trials.excuse(clients),

@@ -2,13 +2,12 @@ import { mkdtemp, rm, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { toHex } from '../../base/binary/bytes.ts'
-import type { FirewallBlock } from '../../base/services/container-ports.ts'
 import { silentLogger } from '../../base/logging/log.ts'
 import { ENGINE_LABEL } from '../../base/cluster/member.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { installationId } from '../../data/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
-import { ContainerEngine, EngineClient, installationFileOf } from '../../runtime/index.ts'
+import { ContainerEngine, EngineClient, installationFileOf, type TrialResult } from '../../runtime/index.ts'
 import type { ComponentStack } from '../lifecycle.ts'
 import type { NodeOptions } from '../options.ts'
 
@@ -55,8 +54,8 @@ export async function imageBytesOf({ client, stateDirectory }: ContainerEngine):
   return usage.LayersSize ?? 0
 }
 
-/** Connects to this machine from a container, as an installation of its own, so that it touches nothing of a running node. @throws {RpcError} */
-export async function probeFirewall(socketPath: string): Promise<FirewallBlock | undefined> {
+/** Runs the test container, as an installation of its own, so that it touches nothing of a running node. @throws {RpcError} */
+export async function probeContainer(socketPath: string): Promise<TrialResult> {
   const stateDirectory = await mkdtemp(join(tmpdir(), 'p2p-doctor-'))
   const installation = toHex(random.bytes(8))
   const engine = new ContainerEngine({ clock, random, log: silentLogger }, { socketPath, stateDirectory, installation })

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import type { FirewallBlock } from '../../base/services/container-ports.ts'
+import type { ContainerTrial } from '../../base/services/container-trial.ts'
 import { USER_ROLES } from '../../base/cluster/identity.ts'
 import { RpcError } from '../../base/errors.ts'
 import { roundTo } from '../../base/text/rounded.ts'
@@ -25,7 +25,7 @@ export interface SystemServiceNeeds {
   /** Starts renewing the node's certificate. */
   renewCertificate: () => void
   /** Set if the node has a container engine. */
-  checkFirewall?: (() => Promise<FirewallBlock | undefined>) | undefined
+  checkFirewall?: (() => Promise<ContainerTrial>) | undefined
   /** Coordinator only: returns the IDs of revoked access tokens and sessions, most recently revoked first. */
   revokedTokens?: () => readonly string[]
   /** Coordinator only: returns the service accounts that its gossip record does not list. */
@@ -260,12 +260,22 @@ export function createSystemService(needs: SystemServiceNeeds, options: SystemSe
       }),
       ...(checkFirewall && {
         check_firewall: method({
-          description: 'Connects to this node from a container, and returns the firewall rule that is missing, if any',
+          description:
+            'Runs a test container, and returns the firewall rule that it lacks, if any, and whether its processes can signal each other',
           public: true,
           requiredRole: 'operator',
           params: NOTHING,
-          result: z.object({ block: z.object({ reason: z.string(), rule: z.string() }).optional() }),
-          handler: async () => ({ block: await checkFirewall() }),
+          result: z.object({
+            block: z.object({ reason: z.string(), rule: z.string() }).optional(),
+            signals: z
+              .object({
+                state: z.enum(['delivered', 'denied', 'unknown']),
+                reason: z.string().optional(),
+                remedy: z.string().optional(),
+              })
+              .optional(),
+          }),
+          handler: () => checkFirewall(),
         }),
       }),
       ...(revokedTokens && {

@@ -29,7 +29,7 @@ import type { Finding } from '../../telemetry/contract/problem.ts'
 import type { BackupStatus, ScheduledBackups } from '../backup/scheduled-backups.ts'
 import type { HostFinding } from '../../gateway/contract/gateway-admin.ts'
 import type { CoordinatorParts } from '../control/coordinator-parts.ts'
-import type { FirewallBlock } from '../../base/services/container-ports.ts'
+import type { ContainerTrial } from '../../base/services/container-trial.ts'
 import type { LimitUse } from '../../base/cluster/limit-use.ts'
 
 export interface ClusterTimelineNeeds extends CoordinatorParts, Pick<AlertsNeeds, 'audienceOf' | 'external'> {
@@ -48,7 +48,7 @@ export interface ClusterTimelineNeeds extends CoordinatorParts, Pick<AlertsNeeds
   backups: ScheduledBackups | undefined
   isRevoked: (nodeId: NodeId) => boolean
   /** Checks each step of a client's route to a host. Resolves to undefined for an unknown host. */
-  checkFirewall?: (nodeId: string) => Promise<FirewallBlock | undefined>
+  checkFirewall?: (nodeId: string) => Promise<ContainerTrial>
   checkHost: ((host: string) => Promise<HostFinding[] | undefined>) | undefined
 }
 

@@ -3,6 +3,8 @@ import { readFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { DOCKER_BRIDGES, type FirewallBlock, USE_PORTS } from '../../base/services/container-ports.ts'
+import type { SignalTrial } from '../../base/services/container-trial.ts'
+import { tryParseJson } from '../../base/json/parse-json.ts'
 import { Listeners } from '../../base/async/listeners.ts'
 import { type Clock, MINUTE_MS, type Timer } from '../../base/time.ts'
 import type { ServiceSpec } from '../service-spec.ts'
@@ -10,6 +12,7 @@ import { listenOnFirstFree } from '../processes/listen-on-first-free.ts'
 import { EngineError } from './engine-client.ts'
 import type { EngineNetworks } from './engine-networks.ts'
 import { type NodeContainerNeeds, runNodeContainer } from './node-container.ts'
+import { judgeSignals, SIGNAL_CAPABILITIES, SIGNAL_FUNCTION, type SignalOutcome } from './signal-trial.ts'
 
 /** A container's start repeats a check that is older than this. */
 const FRESH_MS = 10 * MINUTE_MS
@@ -20,10 +23,26 @@ const PORTS = Array.from({ length: 64 }, (_, index) => USE_PORTS.last - index)
 /** No service has a dot in its name, so the network belongs to the check alone. */
 const SPEC = { name: 'firewall.check', instances: 1, manifest: {} }
 /** The kernel accepts the connection, however busy the node is. Ticks are counted, because a container may wait long for the CPU. */
-const CONNECT = `const end = (outcome) => { console.log(outcome); process.exit() }
-net.connect(process.argv[2], process.argv[1], () => end('connected')).on('error', ({ code }) => end(code === 'ECONNRESET' ? 'connected' : code))
-let ticks = 0
-setInterval(() => ++ticks < 40 || end('ETIMEDOUT'), 100)`
+const CONNECT_FUNCTION = `() => new Promise((end) => {
+  net.connect(process.argv[2], process.argv[1], () => end('connected')).on('error', ({ code }) => end(code === 'ECONNRESET' ? 'connected' : code))
+  let ticks = 0
+  setInterval(() => ++ticks < 40 || end('ETIMEDOUT'), 100)
+})`
+const PROGRAM = `Promise.all([(${CONNECT_FUNCTION})(), (${SIGNAL_FUNCTION})()]).then(([connection, signals]) => {
+  console.log(JSON.stringify({ connection, signals }))
+  process.exit()
+})`
+
+interface ProgramOutput {
+  /** `connected`, or the code of the error. */
+  connection: string
+  signals: SignalOutcome
+}
+
+export interface TrialResult {
+  block: FirewallBlock | undefined
+  signals: SignalTrial
+}
 
 interface FirewallEngine extends NodeContainerNeeds {
   networks: EngineNetworks
@@ -37,13 +56,16 @@ export function usesThroughBridge({ manifest, uses = manifest.uses ?? {}, isIsol
   return !!container && !container.hostNamespaces?.includes('network') && !isIsolated && Object.keys(uses).length > 0
 }
 
-/** Finds out whether the machine's firewall lets containers connect to the node's listeners for `uses`. A node may not read the rules, so it tries. */
+/**
+ * Finds out whether the machine's firewall lets containers connect to the node's listeners for `uses`. A node may not read the rules, so it
+ * tries. The same container tries whether its processes can signal each other.
+ */
 export class EngineFirewall {
   readonly #clock: Clock
   readonly #engine: FirewallEngine
   readonly #changes = new Listeners()
-  #block: FirewallBlock | undefined
-  #running: Promise<FirewallBlock | undefined> | undefined
+  #last: TrialResult | undefined
+  #running: Promise<TrialResult> | undefined
   /** Removing the container and its network takes as long as creating them, so the answer does not wait for that. */
   #cleaned = Promise.resolve()
   #startedMs = -Infinity
@@ -56,7 +78,7 @@ export class EngineFirewall {
 
   /** What the last check has found. */
   get block(): FirewallBlock | undefined {
-    return this.#block
+    return this.#last?.block
   }
 
   onChange(listener: () => void): () => void {
@@ -64,16 +86,16 @@ export class EngineFirewall {
   }
 
   /** Checks now, or joins the check that is running. @throws {EngineError} if the answer is unknown */
-  check(): Promise<FirewallBlock | undefined> {
+  check(): Promise<TrialResult> {
     this.#running ??= this.#update()
     return this.#running
   }
 
   /** Like {@link check}, but trusts a recent success. Never rejects. */
-  async checkIfDue(): Promise<FirewallBlock | undefined> {
-    const isDue =
-      this.#running !== undefined || this.#block !== undefined || this.#clock.nowMs() - this.#startedMs > FRESH_MS
-    return isDue ? this.check().catch(() => this.#block) : undefined
+  async checkIfDue(): Promise<TrialResult | undefined> {
+    const hasFailed = this.block !== undefined || this.#last?.signals.state === 'denied'
+    const isDue = this.#running !== undefined || hasFailed || this.#clock.nowMs() - this.#startedMs > FRESH_MS
+    return isDue ? this.check().catch(() => this.#last) : this.#last
   }
 
   async stop(): Promise<void> {
@@ -82,26 +104,26 @@ export class EngineFirewall {
     this.#recheck?.cancel()
   }
 
-  async #update(): Promise<FirewallBlock | undefined> {
+  async #update(): Promise<TrialResult> {
     this.#recheck?.cancel()
     this.#startedMs = this.#clock.nowMs()
-    const before = this.#block
+    const before = this.block
     const cleanup = new AsyncDisposableStack()
     try {
       await this.#cleaned
-      this.#block = await this.#connectFromContainer(cleanup)
-      if (before?.reason !== this.#block?.reason) this.#changes.emit()
-      return this.#block
+      this.#last = await this.#runContainer(cleanup)
+      if (before?.reason !== this.block?.reason) this.#changes.emit()
+      return this.#last
     } finally {
       // The node removes any leftover at its next start.
       this.#cleaned = cleanup.disposeAsync().catch(() => {})
       this.#running = undefined
-      if (this.#block && !this.#engine.isClosing)
+      if (this.block && !this.#engine.isClosing)
         this.#recheck = this.#clock.after(RECHECK_MS, () => void this.checkIfDue())
     }
   }
 
-  async #connectFromContainer(cleanup: AsyncDisposableStack): Promise<FirewallBlock | undefined> {
+  async #runContainer(cleanup: AsyncDisposableStack): Promise<TrialResult> {
     const engine = this.#engine
     const { isPodman } = await engine.client.version()
     const name = await engine.reserve('firewall-check')
@@ -116,7 +138,8 @@ export class EngineFirewall {
     cleanup.defer(() => engine.networks.removeIfUnused(network.name))
     // Podman creates a network's interface only when its first container starts.
     const port = await listenOnFirstFree(server, isPodman ? '0.0.0.0' : host, PORTS)
-    const program = await runNodeContainer(engine, name, ['-e', CONNECT, host, String(port)], {
+    const program = await runNodeContainer(engine, name, ['-e', PROGRAM, host, String(port)], {
+      CapAdd: SIGNAL_CAPABILITIES,
       NetworkMode: network.name,
     })
     cleanup.defer(() => program.close())
@@ -126,13 +149,16 @@ export class EngineFirewall {
     const [output, errors] = await Promise.all([text(program.stdout), text(program.stderr)]).finally(() =>
       limit.cancel(),
     )
-    const outcome = output.trim()
-    if (outcome === 'connected') return undefined
-    if (!/^E[A-Z]+$/.test(outcome)) throw new EngineError(`The test container failed: ${errors.trim().slice(-300)}`)
-    return {
-      reason: `the machine's firewall keeps containers from their databases and other used services (${outcome})`,
-      rule: await missingRule(isPodman),
-    }
+
+    const result = tryParseJson(output) as ProgramOutput | undefined
+    if (!result || !/^(connected|E[A-Z]+)$/.test(result.connection))
+      throw new EngineError(`The test container failed: ${errors.trim().slice(-300)}`)
+
+    const signals = judgeSignals(result.signals, isPodman)
+    if (result.connection === 'connected') return { block: undefined, signals }
+
+    const reason = `the machine's firewall keeps containers from their databases and other used services (${result.connection})`
+    return { block: { reason, rule: await missingRule(isPodman) }, signals }
   }
 }
 

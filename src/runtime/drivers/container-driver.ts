@@ -7,7 +7,8 @@ import { NAME_LABEL } from '../containers/container-engine.ts'
 import { guardContainers } from '../containers/container-guard.ts'
 import type { MountNeeds } from '../containers/container-mounts.ts'
 import { EngineError, ignoreStatuses } from '../containers/engine-client.ts'
-import { usesThroughBridge } from '../containers/engine-firewall.ts'
+import { type TrialResult, usesThroughBridge } from '../containers/engine-firewall.ts'
+import { restrictsUserNamespaces } from '../processes/apparmor.ts'
 import { finishFirstStart, prepareFirstStart } from '../containers/first-start.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 import { appAdvice } from '../processes/app-advice.ts'
@@ -316,12 +317,16 @@ class ContainerRun implements InstanceRun, RunContainer {
     }
     signal.throwIfAborted()
     this.#facts = await container.start()
-    // A failed deploy shows this log.
-    if (usesThroughBridge(spec))
-      void engine.firewall
-        .checkIfDue()
-        .then((block) => block && this.log.write('ERROR', `On this node, ${firewallBlockText(block)}`, {}))
+    // Ubuntu may deny signals in any container. A failed deploy shows this log.
+    if (usesThroughBridge(spec) || restrictsUserNamespaces())
+      void engine.firewall.checkIfDue().then((trial) => trial && this.#logTrial(trial, spec))
     return container
+  }
+
+  #logTrial({ block, signals }: TrialResult, spec: ServiceSpec): void {
+    if (block && usesThroughBridge(spec)) this.log.write('ERROR', `On this node, ${firewallBlockText(block)}`, {})
+    if (signals.state === 'denied')
+      this.log.write('ERROR', `On this node, ${signals.reason}. To fix that, ${signals.remedy}`, {})
   }
 
   /** Takes over a container from an earlier node process. @returns how the run has ended, if it has */

@@ -90,6 +90,7 @@ export function confinedCommand(
       ...networkEntry,
       ...withoutCapabilities,
       ...(overlay?.entry ?? []),
+      ...(tools.launcher ?? []),
       bwrap,
       ...sandbox.args,
       ...(permissions.net ? [] : ['--unshare-net']),

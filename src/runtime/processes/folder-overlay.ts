@@ -6,6 +6,8 @@ import { hash } from 'node:crypto'
 import { mkdir, mkdtemp, readFile, rm, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { tryChild } from '../../platform/os/index.ts'
+import { APPARMOR_REMEDY, isBlockedByAppArmor, profilesOf, userNamespaceLauncher } from './apparmor.ts'
+import { USER_NAMESPACE_REMEDY } from './sandbox-failure.ts'
 import type { Bind, Overlay } from './sandbox-view.ts'
 import { findCommand, findUnshare, systemTools } from './system-tools.ts'
 
@@ -33,6 +35,9 @@ unset OLDPWD
 exec "$@"
 `
 
+const MOUNT_REMEDY =
+  'keep the state directory on a local file system, such as ext4 or XFS, with Linux 5.11 or later. If that is so, look for a denial in "journalctl -k"'
+
 /** Where one run keeps what it writes to a folder. Both are real paths. */
 export interface OverlayPlace {
   root: string
@@ -47,7 +52,7 @@ export interface OverlayTools {
 }
 
 /** Either the tools, or why this machine cannot mount an overlay. */
-type OverlaySupport = { tools: OverlayTools; problem?: never } | { tools?: never; problem: string }
+type OverlaySupport = { tools: OverlayTools; problem?: never } | { tools?: never; problem: string; remedy: string }
 
 const workingTools = new Map<string, OverlayTools>()
 
@@ -58,20 +63,34 @@ export async function overlaySupport(stateDirectory: string): Promise<OverlaySup
 
   const { setpriv } = await systemTools()
   const nsenter = findCommand('nsenter', '/')
-  if (setpriv === undefined || nsenter === undefined) return { problem: 'it lacks the programs of util-linux' }
+  if (setpriv === undefined || nsenter === undefined)
+    return { problem: 'it lacks the programs of util-linux', remedy: 'install util-linux' }
 
   const unshare = await findUnshare(['--mount', '--propagation', 'slave'], ['true'], ['--keep-caps'])
-  if (!unshare) return { problem: 'it may not create a mount namespace' }
+  if (!unshare) return namespaceFailure()
 
   const tools = { unshare, nsenter, setpriv }
   const problem = await tryOverlay(tools, stateDirectory)
-  if (problem !== undefined) return { problem }
+  if (problem !== undefined) return { problem, remedy: MOUNT_REMEDY }
 
   workingTools.set(stateDirectory, tools)
   return { tools }
 }
 
-/** @returns the error, if any */
+function namespaceFailure(): OverlaySupport {
+  if (!isBlockedByAppArmor()) return { problem: 'it may not create a mount namespace', remedy: USER_NAMESPACE_REMEDY }
+
+  const label = profilesOf('self').join('//&')
+  if (userNamespaceLauncher().length === 0)
+    return { problem: `AppArmor denies user namespaces to its label, ${label}`, remedy: APPARMOR_REMEDY }
+
+  return {
+    problem: 'it may not create a mount namespace, even through the launcher of its AppArmor profile',
+    remedy: `check that "sudo aa-status" lists p2p-core, and ${USER_NAMESPACE_REMEDY}`,
+  }
+}
+
+/** Includes the sandbox, because a machine may allow each namespace alone, but not one inside the other. @returns the error, if any */
 async function tryOverlay(tools: OverlayTools, stateDirectory: string): Promise<string | undefined> {
   const directory = await mkdtemp(join(stateDirectory, '.overlay-'))
   try {
@@ -79,7 +98,9 @@ async function tryOverlay(tools: OverlayTools, stateDirectory: string): Promise<
     await mkdir(place.root)
     await createOverlayDirectories(place)
 
-    const [command = '', ...args] = newOverlay(tools, place, []).entry
+    const { bwrap, launcher = [], withoutCapabilities = [] } = await systemTools()
+    const sandbox = bwrap === undefined ? [] : [...launcher, bwrap, '--bind', '/', '/', '--']
+    const [command = '', ...args] = [...withoutCapabilities, ...newOverlay(tools, place, []).entry, ...sandbox]
     const { error, stderr } = await tryChild(command, [...args, 'mkdir', join(place.root, 'trial')], { cwd: directory })
     return error ? stderr.trim().split('\n')[0] || error.message : undefined
   } finally {

@@ -2,7 +2,8 @@ import { accessSync, constants, readFileSync, realpathSync, statSync } from 'nod
 import { delimiter, isAbsolute, join, resolve, sep } from 'node:path'
 import { isNodeAtLeast } from '../../base/system/node-version.ts'
 import { commandExtensions, startChild, tryChild } from '../../platform/os/index.ts'
-import { explainSandboxFailure, isBlockedByAppArmor, type SandboxFailure } from './sandbox-failure.ts'
+import { isBlockedByAppArmor, userNamespaceLauncher } from './apparmor.ts'
+import { explainSandboxFailure, type SandboxFailure } from './sandbox-failure.ts'
 
 /**
  * Finds a command as a shell would.
@@ -50,6 +51,8 @@ export interface SystemTools {
   readonly canDropNetPermission?: boolean
   /** Command prefix that drops the node's capabilities, such as binding ports below 1024. */
   readonly withoutCapabilities?: readonly string[]
+  /** Command prefix that AppArmor requires before `bwrap`. The prefixes for `unshare` include it. */
+  readonly launcher?: readonly string[]
 }
 
 let found: Promise<SystemTools> | undefined
@@ -70,11 +73,12 @@ async function findTools(): Promise<SystemTools> {
   const setpriv = findCommand('setpriv', '/')
   const bwrap = findCommand('bwrap', '/')
   const withoutCapabilities = setpriv !== undefined && hasCapabilities() ? [setpriv, '--ambient-caps=-all', '--'] : []
+  const launcher = userNamespaceLauncher()
   // Test each tool first. The setpriv in BusyBox lacks `--pdeathsig`, and a kernel or container may forbid sandboxes.
   const [canSetpriv, sandboxFailure, unshareNet, unshareMounts] = await Promise.all([
     setpriv !== undefined && succeeds(setpriv, ['--pdeathsig', 'KILL', 'true']),
     // bubblewrap refuses to run with inherited capabilities.
-    trySandbox(withoutCapabilities, isBlockedByAppArmor()),
+    trySandbox([...withoutCapabilities, ...launcher], isBlockedByAppArmor() && launcher.length === 0),
     findUnshare(['--net'], ['true']),
     findUnshare(['--mount', '--propagation', 'private'], ['mount', '-o', 'bind', '/usr', '/mnt'], ['--keep-caps']),
   ])
@@ -90,6 +94,7 @@ async function findTools(): Promise<SystemTools> {
     hasNetPermission,
     canDropNetPermission,
     withoutCapabilities,
+    launcher,
   }
 }
 
@@ -98,7 +103,7 @@ async function findTools(): Promise<SystemTools> {
  * @param isBlocked whether AppArmor restricts that command
  * @returns undefined if the sandbox works
  */
-export async function trySandbox(prefix: readonly string[], isBlocked: boolean): Promise<SandboxFailure | undefined> {
+async function trySandbox(prefix: readonly string[], isBlocked: boolean): Promise<SandboxFailure | undefined> {
   const bwrap = findCommand('bwrap', '/')
   if (bwrap === undefined) return explainSandboxFailure({ output: undefined, isBlocked })
   const [command = '', ...args] = [...prefix, bwrap, ...TRIAL]
@@ -111,6 +116,7 @@ export async function trySandbox(prefix: readonly string[], isBlocked: boolean):
  * the machine may forbid.
  * @param trial a command that must succeed in the namespace
  * @param ofUser extra options for a user namespace
+ * @returns a command prefix that ends with `--`
  */
 export async function findUnshare(
   kind: readonly string[],
@@ -119,8 +125,12 @@ export async function findUnshare(
 ): Promise<readonly string[] | undefined> {
   const unshare = findCommand('unshare', '/')
   if (unshare === undefined) return undefined
-  for (const options of [kind, ['--map-current-user', ...ofUser, ...kind]]) {
-    if (await succeeds(unshare, [...options, '--', ...trial])) return [unshare, ...options, '--']
+
+  const direct = [unshare, ...kind, '--']
+  const asUser = [...userNamespaceLauncher(), unshare, '--map-current-user', ...ofUser, ...kind, '--']
+  for (const prefix of [direct, asUser]) {
+    const [command = '', ...args] = [...prefix, ...trial]
+    if (await succeeds(command, args)) return prefix
   }
   return undefined
 }

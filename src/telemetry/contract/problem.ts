@@ -25,6 +25,7 @@ export const PROBLEM_CAUSE = z
     'node-silent',
     'node-duplicate',
     'engine-down',
+    'container-signals',
     'no-path',
     'indirect-path',
     'clock',

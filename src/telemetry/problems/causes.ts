@@ -83,6 +83,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
     'Give the refused machine a different node_id and restart it. To replace the existing node with that machine instead, run: p2p nodes approve {node}',
   ],
   'engine-down': ['node', 'Start or restart Docker or Podman on {node}. To check the engine, run p2p doctor there.'],
+  'container-signals': ['node', 'Run sudo p2p doctor on {node}.'],
   'no-path': ['node', 'Open the port in one direction, or upgrade both nodes and a coordinator so that it can relay'],
   'indirect-path': ['node', 'Open the port in both directions if you want a direct connection'],
   clock: ['node', 'Enable time synchronisation (NTP) on both machines.'],

@@ -89,6 +89,7 @@ test('the Debian package can be installed, run, upgraded, removed and purged', {
     await must('test', '-s', `/usr/share/${file}`)
   }
   assert.match(await must('cat', '/usr/lib/p2p-core/apparmor-profile'), /^profile p2p-core /m)
+  assert.equal(await must('sh', '/usr/lib/p2p-core/apparmor-launcher', 'echo', 'launched'), 'launched\n')
   await must('bash', '-n', '/usr/share/bash-completion/completions/p2p')
 
   const unconfigured = await machine.run(['p2p', '--config', '/etc/p2p-core/node.yaml'])

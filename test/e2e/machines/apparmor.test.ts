@@ -1,15 +1,15 @@
-/* Nothing here loads a profile. The kernel's files are stand-ins, and bubblewrap is a script that fails as it does under AppArmor. */
+/* Nothing here loads a profile. The kernel's files are stand-ins, with labels as Ubuntu's kernels print them. */
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
-import { chmodSync, globSync, mkdirSync, writeFileSync } from 'node:fs'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { globSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { APPARMOR } from '../../../scripts/parts.ts'
-import { checkConfinement } from '../../../src/machines/client/doctor/machine-checks.ts'
-import { nodeTools } from '../../../src/machines/client/doctor/node-tools.ts'
 import { APPARMOR_PROFILE } from '../../../src/machines/client/system-service/apparmor-profile.ts'
 import { systemdUnit } from '../../../src/machines/client/system-service/systemd-unit.ts'
-import { isBlockedByAppArmor, trySandbox } from '../../../src/runtime/index.ts'
+import { judgeSignals, type SignalOutcome } from '../../../src/runtime/containers/signal-trial.ts'
+import { isBlockedByAppArmor, USERNS_LAUNCHER } from '../../../src/runtime/processes/apparmor.ts'
+import { explainSandboxFailure } from '../../../src/runtime/processes/sandbox-failure.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { isLeftOut } from '../support/left-out.ts'
 
@@ -30,45 +30,56 @@ test('AppArmor 4 compiles the profile that the unit selects', { skip: isLeftOut(
   assert.throws(() => parse(APPARMOR_PROFILE.replace('userns,', 'usernss,')), /syntax error/)
   const unit = systemdUnit({ command: ['/p2p'], configurationFile: '/node.yaml', user: 'p2p', writablePaths: [] })
   assert.ok(unit.includes(`\nAppArmorProfile=-${parse(APPARMOR_PROFILE, '--names')}`))
+
+  // The parser compiles the attachment into an automaton, and shows the expression that it starts from.
+  const dump = spawnSync(loader, [...parser, ...options, '--dump=rule-exprs'], {
+    input: APPARMOR_PROFILE,
+    encoding: 'utf8',
+  })
+  assert.ok(`${dump.stdout}${dump.stderr}`.includes(USERNS_LAUNCHER), 'the profile is attached to the launcher')
 })
 
-test('p2p doctor says why the sandbox fails for the node', { skip: process.platform !== 'linux' }, async (t) => {
-  const root = temporaryDirectory(t)
+test('a label is restricted as long as it includes unconfined', (t) => {
+  const proc = temporaryDirectory(t)
   const write = (path: string, text: string): void => {
-    mkdirSync(dirname(join(root, path)), { recursive: true })
-    writeFileSync(join(root, path), text, { mode: 0o755 })
+    mkdirSync(dirname(join(proc, path)), { recursive: true })
+    writeFileSync(join(proc, path), `${text}\n`)
   }
-  const asProcess = (pid: number | 'self', profile: string, capabilities: string): void => {
-    write(`${pid}/attr/apparmor/current`, `${profile}\n`)
-    write(`${pid}/status`, `CapEff:\t${capabilities}\n`)
+  const isBlocked = (label: string, capabilities = '0000000000000400'): boolean => {
+    write('self/attr/apparmor/current', label)
+    write('self/status', `CapEff:\t${capabilities}`)
+    return isBlockedByAppArmor(proc)
   }
-  const advice = async (pid: number): Promise<string> =>
-    checkConfinement('linux', await nodeTools({ pid }, root))
-      .map(({ result, detail, remedy }) => `${result}: ${detail}; ${remedy}`)
-      .join('\n')
-  chmodSync(root, 0o755)
-  process.env['PATH'] = join(root, 'bin')
-  assert.partialDeepStrictEqual(await trySandbox([], false), { isInstalled: false, remedy: 'install bubblewrap' })
-  assert.match((await trySandbox([], true))?.remedy ?? '', /^install bubblewrap, and run "sudo p2p service install/)
+  assert.equal(isBlocked('unconfined'), false, 'Debian has no restriction')
 
-  write('bin/bwrap', '#!/bin/sh\necho "bwrap: setting up uid map: Permission denied" >&2; exit 1\n')
-  write('bin/setpriv', '#!/bin/sh\nshift 4; exec "$@"\n')
-  asProcess(1, 'unconfined', '0000000000000400')
-  asProcess(2, 'p2p-core (unconfined)', '0000000000000400')
-  asProcess('self', 'unconfined', '000001ffffffffff')
-  assert.equal(isBlockedByAppArmor(1, root), false)
-  assert.match((await trySandbox([], false))?.reason ?? '', /is installed, but fails \(bwrap: setting up uid map/)
-  assert.doesNotMatch(await advice(1), /install bubblewrap/)
+  write('sys/kernel/apparmor_restrict_unprivileged_userns', '1')
+  assert.equal(isBlocked('unconfined'), true)
+  assert.equal(isBlocked('p2p-core//&unconfined (unconfined)'), true)
+  assert.equal(isBlocked('unconfined//&p2p-core (unconfined)'), true)
+  assert.equal(isBlocked('p2p-core (unconfined)'), false)
+  assert.equal(isBlocked('unconfined', '000001ffffffffff'), false, 'root is exempt')
+})
 
-  write('sys/kernel/apparmor_restrict_unprivileged_userns', '1\n')
+test('AppArmor is named as the cause of a failed sandbox only where it applies', () => {
+  const output = 'bwrap: setting up uid map: Permission denied'
+  assert.match(explainSandboxFailure({ output, isBlocked: false }).reason, /installed, but fails \(bwrap: setting up/)
+  assert.match(explainSandboxFailure({ output, isBlocked: true }).remedy, /^run "sudo p2p service install/)
+  assert.match(explainSandboxFailure({ output: undefined, isBlocked: true }).remedy, /^install bubblewrap, and run/)
+})
+
+test("a stacked label explains a container's denied signal, and is no failure by itself", () => {
+  const stacked = 'docker-default//&unconfined (enforce)'
+  const verdict = (outcome: SignalOutcome): string => Object.values(judgeSignals(outcome, false)).join('; ')
+
+  assert.equal(verdict({ step: 'signal-after-switch', label: stacked }), 'delivered')
   assert.match(
-    await advice(1),
-    /^warning: .*because AppArmor denies bubblewrap and unshare.*; run "sudo p2p service install/s,
+    verdict({ step: 'signal', error: 'EACCES', label: stacked }),
+    /^denied; .* stacked label docker-default\/\/&unconfined; install Docker 29\.10\.1 or later, and reboot/,
   )
-  asProcess('self', 'unconfined', '0000000000000000')
-  assert.match(await advice(2), /^ok: enforced by bubblewrap[^\n]*$/)
-
-  asProcess('self', 'unconfined', '000001ffffffffff')
-  write('bin/bwrap', '#!/bin/sh\n')
-  assert.match(await advice(1), /^ok: .*\nwarning: it may deny unshare/)
+  assert.match(
+    verdict({ step: 'signal-after-switch', error: 'EACCES', label: 'docker-default (enforce)' }),
+    /^denied; .* after a switch of user .* AppArmor profile \(docker-default \(enforce\)\)/,
+  )
+  assert.match(verdict({ step: 'switch', error: 'EINVAL', label: stacked }), /^unknown; .* cannot switch its user/)
+  assert.match(verdict({ step: 'signal', error: 'ETIMEDOUT', label: stacked }), /^unknown/)
 })

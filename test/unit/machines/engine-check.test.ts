@@ -22,7 +22,7 @@ async function startDocker(t: TestContext, Version: string, DockerRootDir = '/va
   t.after(() => server.close())
   await once(server.listen(socketPath), 'listening')
   const complaints = async (): Promise<string> =>
-    (await checkEngine(socketPath, directory, { bwrap: '/usr/bin/bwrap' }))
+    (await checkEngine(socketPath, directory))
       .filter(({ result }) => result !== 'ok')
       .map(({ result, detail }) => `${result}: ${detail}`)
       .join('\n')

@@ -1,6 +1,6 @@
 import { userInfo } from 'node:os'
 import { resolve } from 'node:path'
-import type { Command } from '@commander-js/extra-typings'
+import { type Command, Option } from '@commander-js/extra-typings'
 import { ConfigError } from '../../../base/errors.ts'
 import { ENVIRONMENT_VARIABLES, loadConfig, type NodeConfig, secretsFrom } from '../../../config/index.ts'
 import { checkBackup, checkRestic } from '../../../machines/client/doctor/backup-check.ts'
@@ -8,16 +8,16 @@ import { checkEtcd } from '../../../machines/client/doctor/etcd-check.ts'
 import { checkCompose, checkEngine } from '../../../machines/client/doctor/engine-check.ts'
 import { checkSecrets, checkServices, checkStateDirectory } from '../../../machines/client/doctor/file-checks.ts'
 import { type DoctorFinding, ok, problem, warning } from '../../../machines/client/doctor/finding.ts'
-import { checkFirewall } from '../../../machines/client/doctor/firewall-check.ts'
 import { checkLogin } from '../../../machines/client/doctor/login-check.ts'
-import { checkConfinement, checkEnvironment, checkNodeVersion } from '../../../machines/client/doctor/machine-checks.ts'
+import { checkEnvironment, checkNodeVersion } from '../../../machines/client/doctor/machine-checks.ts'
 import { checkCoordinators, checkPorts } from '../../../machines/client/doctor/network-checks.ts'
 import { checkOidc } from '../../../machines/client/doctor/oidc-check.ts'
 import { checkRedis } from '../../../machines/client/doctor/redis-check.ts'
-import { type NodeTools, nodeTools } from '../../../machines/client/doctor/node-tools.ts'
 import { checkSandboxes } from '../../../machines/client/doctor/sandbox-check.ts'
 import { checkService, checkServiceUser } from '../../../machines/client/doctor/service-checks.ts'
 import { checkStart } from '../../../machines/client/doctor/start-checks.ts'
+import { runTrials } from '../../../machines/client/doctor/trial-checks.ts'
+import { runTrialsAsNode, type TrialTarget } from '../../../machines/client/doctor/trials-as-node.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { installedService } from '../../../machines/client/system-service/machine-manager.ts'
 import { type ActionWrapper, type FlagsOf, withOutput } from '../../../client/options.ts'
@@ -30,36 +30,79 @@ export function register(command: Command, wrap: ActionWrapper): void {
   doctorCommand(command).action(wrap(doctor))
 }
 
-const doctorCommand = (command: Command) => withOutput(command).option('--config <file>', 'node config file to check')
+const doctorCommand = (command: Command) =>
+  withOutput(command)
+    .option('--config <file>', 'node config file to check')
+    .option('--trials', "only try a sandbox, an overlay and a container, as the node's user")
+    .addOption(new Option('--trials-here', 'run the trials in this process').hideHelp())
 
 /** `p2p doctor`. @returns 1 if any check finds a problem */
 async function doctor(cli: CliContext, flags: FlagsOf<typeof doctorCommand>): Promise<number> {
+  if (flags.trialsHere) {
+    const config = flags.config === undefined ? undefined : loadNode(cli, flags.config).config
+    return showFindings(cli, flags, await runTrials(cli.platform, config))
+  }
+
   const service = installedService(cli)
   // The Debian package installs a unit that stays inactive until it is configured.
   const isInUse = service && (service.state.isEnabled || service.state.state !== 'inactive')
   const file = flags.config ?? (isInUse ? service.state.configurationFile : undefined)
-  const tools = await nodeTools(isInUse ? service.state : undefined)
+  const target = trialTarget(cli, file, isInUse && service.manager.name === 'systemd' ? service.state : undefined)
+  if (flags.trials) {
+    // Without a valid config file, most trials would silently be left out.
+    if (file !== undefined) loadNode(cli, file)
+    return showFindings(cli, flags, await runTrialsAsNode(cli, target))
+  }
+
   const findings = [
     checkNodeVersion(process.versions.node),
     checkEnvironment(cli.environment, ENVIRONMENT_VARIABLES),
     ...(service ? [checkService(service.manager, service.state)] : []),
-    ...(file === undefined ? [] : await checkConfiguration(cli, file, service?.state, tools)),
-    ...checkConfinement(cli.platform, tools),
+    ...(file === undefined ? [] : await checkConfiguration(cli, file, service?.state)),
+    ...(await runTrialsAsNode(cli, target)),
     ...(cli.platform === 'linux' && isInUse ? [await checkSecurityUpdates()] : []),
     ...(await checkCompose(cli)),
     ...(await checkLogin(cli)),
   ]
-  await show(cli, flags.output, findings, () => report(cli, findings))
-  const problems = findings.filter((finding) => finding.result === 'problem').length
+  const code = await showFindings(cli, flags, findings)
   if (file === undefined) cli.stderr.write("To check a node's configuration too: p2p doctor --config FILE\n")
-  return problems === 0 ? 0 : 1
+  return code
+}
+
+/** @returns the exit code */
+async function showFindings(
+  cli: CliContext,
+  { output }: FlagsOf<typeof doctorCommand>,
+  findings: readonly DoctorFinding[],
+): Promise<number> {
+  await show(cli, output, findings, () => report(cli, findings))
+  return findings.some(({ result }) => result === 'problem') ? 1 : 0
+}
+
+/** @throws {ConfigError} */
+function loadNode({ environment, workingDirectory }: CliContext, file: string): { file: string; config: NodeConfig } {
+  return { file: resolve(workingDirectory, file), config: loadConfig({ file, environment, workingDirectory }) }
+}
+
+/** The service counts only if it runs the node in question. */
+function trialTarget(cli: CliContext, file: string | undefined, service: SystemServiceState | undefined): TrialTarget {
+  if (file === undefined) return { node: undefined, service }
+
+  try {
+    const node = loadNode(cli, file)
+    const isOtherNode = (service?.configurationFile ?? node.file) !== node.file
+    return { node, service: isOtherNode ? undefined : service }
+  } catch (error) {
+    // The check of the configuration reports this.
+    if (error instanceof ConfigError) return { node: undefined, service }
+    throw error
+  }
 }
 
 async function checkConfiguration(
   cli: CliContext,
   file: string,
   service: SystemServiceState | undefined,
-  tools: NodeTools,
 ): Promise<DoctorFinding[]> {
   let config: NodeConfig
   try {
@@ -77,19 +120,10 @@ async function checkConfiguration(
     ),
     checkCoordinators(config, () => cli.wallMs()),
     checkRedis(config.redisUrl),
-    checkContainers(config, tools),
+    checkEngine(config.containerEngineSocket, config.stateDirectory),
     checkOidc(config.oidc),
   ])
   return [ok('Configuration', `${file}: ${role} ${config.nodeId}`), ...findings, ...checked.flat()]
-}
-
-async function checkContainers(
-  { containerEngineSocket: socket, stateDirectory }: NodeConfig,
-  tools: NodeTools,
-): Promise<DoctorFinding[]> {
-  const findings = await checkEngine(socket, stateDirectory, tools)
-  // The first finding says whether the engine responds.
-  return socket !== undefined && findings[0]?.result === 'ok' ? [...findings, await checkFirewall(socket)] : findings
 }
 
 /**

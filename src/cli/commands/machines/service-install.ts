@@ -6,8 +6,10 @@ import { loadConfig, type NodeConfig } from '../../../config/index.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import {
-  APPARMOR_PROFILE,
+  installLauncher,
+  installProfile,
   lacksProfile,
+  needsProfile,
   PROFILE_FILE,
 } from '../../../machines/client/system-service/apparmor-profile.ts'
 import { startOnce } from '../../../machines/client/system-service/first-start.ts'
@@ -30,6 +32,7 @@ import type {
 } from '../../../machines/client/system-service/service-manager.ts'
 import { writeDurably } from '../../../machines/client/system-service/write-durably.ts'
 import type { FlagsOf } from '../../../client/options.ts'
+import { USERNS_LAUNCHER } from '../../../runtime/index.ts'
 import { announce } from '../../run-node.ts'
 import { isResponding, requireRoot, RUNNING_WORK, servicesWithData } from './service-checks.ts'
 
@@ -130,7 +133,7 @@ async function findPendingChanges(
   let needsJoin = Boolean(environment.P2P_JOIN_TOKEN)
   if (needsJoin && isRunning) needsJoin = !(await isResponding(config))
 
-  const needsAppArmorProfile = lacksProfile(before?.pid)
+  const needsAppArmorProfile = lacksProfile(plan.user, before?.pid)
   const needsNeedrestartOverride = manager.name === 'systemd' && !hasText(NEEDRESTART_FILE, NEEDRESTART_OVERRIDE)
   const hasSameFiles = !needsAppArmorProfile && !needsNeedrestartOverride && hasText(manager.file, definition)
   const hasSecrets = secretNames(environment).length > 0
@@ -169,7 +172,7 @@ async function installAndStart(
   try {
     const user = handOver(plan)
     if (needsTrialStart) awaitsApproval = (await firstStart(cli, { ...plan, user })) === 'pending'
-    writeServiceFiles(cli, installation, changes)
+    writeServiceFiles(cli, installation, changes, user)
     manager.start()
   } catch (error) {
     putBack?.()
@@ -183,11 +186,16 @@ async function installAndStart(
   return await outcome(cli, manager, config, putBack)
 }
 
-function writeServiceFiles(cli: CliContext, { manager, definition }: Installation, changes: PendingChanges): void {
+function writeServiceFiles(
+  cli: CliContext,
+  { manager, definition }: Installation,
+  changes: PendingChanges,
+  user: MachineUser,
+): void {
   const { secretsFile } = manager
   if (changes.hasSecrets && secretsFile !== undefined)
     writeDurably(secretsFile, secretsFileWith(cli.environment, secretsFile), 0o600)
-  if (changes.needsAppArmorProfile) installProfile(cli)
+  if (changes.needsAppArmorProfile) installProfileOrWarn(cli, user)
   if (changes.needsNeedrestartOverride) writeDurably(NEEDRESTART_FILE, NEEDRESTART_OVERRIDE, 0o644)
   writeDurably(manager.file, definition, 0o644)
 }
@@ -211,7 +219,8 @@ function stopForChange(
       }
       if (configurationFile !== undefined) {
         const config = loadConfig({ file: configurationFile, environment: cli.environment })
-        handOver(planInstall(config, configurationFile, user))
+        const owner = handOver(planInstall(config, configurationFile, user))
+        if (existsSync(USERNS_LAUNCHER)) installLauncher(owner)
       }
     } finally {
       manager.start()
@@ -232,7 +241,9 @@ function planText(
     ...(replaced === undefined ? [] : [`  replaces  the service for ${replaced}, stopping that node`]),
     `  writes    ${file}`,
     ...(name === 'systemd' ? [`  writes    ${NEEDRESTART_FILE}, so that apt does not restart the node`] : []),
-    ...(lacksProfile(undefined) ? [`  writes    ${PROFILE_FILE}, so that AppArmor allows the node's sandboxes`] : []),
+    ...(needsProfile()
+      ? [`  writes    ${PROFILE_FILE} and ${USERNS_LAUNCHER}, so that AppArmor allows the node's sandboxes`]
+      : []),
     ...(secrets === '' || secretsFile === undefined ? [] : [`  writes    ${secretsFile}, for root only: ${secrets}`]),
     ...(user.ids ? [] : [`  creates   the system user ${user.name}`]),
     ...handOver.map(({ path, isWhole }) => {
@@ -246,10 +257,9 @@ function planText(
 }
 
 /** A failure is only a warning, because the node has been stopped by now, and can run without sandboxes. */
-function installProfile(cli: CliContext): void {
+function installProfileOrWarn(cli: CliContext, user: MachineUser): void {
   try {
-    writeDurably(PROFILE_FILE, APPARMOR_PROFILE, 0o644)
-    runTool('apparmor_parser', ['--replace', PROFILE_FILE])
+    installProfile(user)
   } catch (error) {
     cli.stderr.write(
       `Warning: programs will not be sandboxed, because the AppArmor profile cannot be loaded: ${messageOf(error)}\n`,

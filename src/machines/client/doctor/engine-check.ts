@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { statSync } from 'node:fs'
 import { messageOf } from '../../../base/errors.ts'
-import { socketAccessFix, type SystemTools } from '../../../runtime/index.ts'
+import { socketAccessFix } from '../../../runtime/index.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { EngineCommand } from '../../../project-file/images/engine-command.ts'
 import { type DoctorFinding, ok, problem, warning } from './finding.ts'
@@ -11,15 +11,11 @@ const CHECK = 'Containers'
 export const DOCKER_PROTECTS_LOOPBACK = 28
 const COMPOSE_MS_MAX = 20_000
 
-/** Checks that the node can use its container engine, and hide the socket from programs. Returns nothing if no engine is configured. */
-export async function checkEngine(
-  socketPath: string | undefined,
-  stateDirectory: string,
-  { bwrap, sandboxFailure }: Pick<SystemTools, 'bwrap' | 'sandboxFailure'>,
-): Promise<DoctorFinding[]> {
+/** Checks that the node can use its container engine. Returns nothing if no engine is configured. */
+export async function checkEngine(socketPath: string | undefined, stateDirectory: string): Promise<DoctorFinding[]> {
   if (socketPath === undefined) return []
   const { probeEngine } = await import('../../../node/index.ts')
-  const found = await probeEngine(socketPath).then(
+  return probeEngine(socketPath).then(
     ({ name, platform, directory }) => [
       ok(CHECK, `${name} (${platform}) at ${socketPath}`),
       ...checkAccess(socketPath, stateDirectory),
@@ -29,15 +25,6 @@ export async function checkEngine(
       problem(CHECK, messageOf(error), `check the engine with: docker --host unix://${socketPath} version`),
     ],
   )
-  if (bwrap !== undefined) return found
-  return [
-    ...found,
-    problem(
-      CHECK,
-      "programs can use the engine's socket, which gives them root access",
-      sandboxFailure?.remedy ?? 'install bubblewrap',
-    ),
-  ]
 }
 
 /** Root reaches every socket, so this asks as the user who owns the node's state. */

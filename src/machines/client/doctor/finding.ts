@@ -1,3 +1,5 @@
+import { tryParseJson } from '../../../base/json/parse-json.ts'
+
 /** Result of one check of `p2p doctor`. */
 export interface DoctorFinding {
   check: string
@@ -22,4 +24,10 @@ export function problem(check: string, detail: string, remedy: string): DoctorFi
 
 export function skippedFinding(check: string, detail: string): DoctorFinding {
   return { check, result: 'skipped', detail }
+}
+
+/** Reads the output of `p2p doctor --output json`. @returns undefined if it has no findings */
+export function parseFindings(output: string): DoctorFinding[] | undefined {
+  const findings = tryParseJson(output)
+  return Array.isArray(findings) && findings.length > 0 ? findings : undefined
 }

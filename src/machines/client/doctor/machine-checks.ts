@@ -1,7 +1,6 @@
 import { HTTP2_DEADLOCK, hasHttp2Deadlock } from '../../../base/system/node-version.ts'
-import { APPARMOR_REMEDY, confinementGap } from '../../../runtime/index.ts'
+import { confinementGap, type SystemTools } from '../../../runtime/index.ts'
 import { type DoctorFinding, ok, problem, warning } from './finding.ts'
-import type { NodeTools } from './node-tools.ts'
 
 const NODE_MAJOR_MIN = 24
 
@@ -25,7 +24,7 @@ export function checkEnvironment(
 }
 
 /** Checks whether this machine can enforce service permissions, assuming that the node runs on this Node.js. */
-export function checkConfinement(platform: NodeJS.Platform, tools: NodeTools): DoctorFinding[] {
+export function checkConfinement(platform: NodeJS.Platform, tools: SystemTools): DoctorFinding[] {
   const check = 'Permissions'
   const ofServices = confinementGap('process', tools, platform)
   const ofPrograms = confinementGap('exec', tools, platform)
@@ -35,10 +34,6 @@ export function checkConfinement(platform: NodeJS.Platform, tools: NodeTools): D
         check,
         'enforced by bubblewrap. Since 3.1.0, a program sees only system directories, its installation, its folder, its data and its grants',
       ),
-      // From 25.04 on, Ubuntu has a profile for bubblewrap, but none for unshare.
-      ...(tools.isBlocked
-        ? [warning('AppArmor', 'it may deny unshare the private networks in which backups are tested', APPARMOR_REMEDY)]
-        : []),
     ]
   }
   const cause = tools.sandboxFailure ? `, because ${tools.sandboxFailure.reason}` : ''

@@ -11,7 +11,7 @@ import type { WhyAnswer, WhyOptions, WhySource } from '../../contract/why-schema
 import type { Problem, ProblemList, ProblemSource } from '../../contract/problem.ts'
 import type { DeployedService } from '../deployment-events.ts'
 import type { ServiceWhyFacts } from './why-facts.ts'
-import { type FirewallNeeds, withFirewallCheck } from './why-firewall.ts'
+import { type ContainerTrialNeeds, withContainerTrial } from './why-container-trial.ts'
 import { whyHost } from './why-host.ts'
 import { whyNode } from './why-node.ts'
 import { whyService } from './why-service.ts'
@@ -36,7 +36,7 @@ export interface WhyDeployments {
   }[]
 }
 
-export interface ClusterWhyNeeds extends FirewallNeeds {
+export interface ClusterWhyNeeds extends ContainerTrialNeeds {
   clock: Clock
   membership: Membership
   metrics: Pick<DashboardSource, 'services' | 'metrics' | 'hosts'>
@@ -139,9 +139,11 @@ async function serviceAnswer(
       },
     }),
   }
-  const connectsToNode = ['containers', 'uses'].every((feature) => deployed?.deployment.requires?.includes(feature))
   const answer = whyService(facts)
-  return mayProbe && connectsToNode ? withFirewallCheck(needs, answer, nodes) : answer
+  const features = deployed?.deployment.requires ?? []
+  if (!mayProbe || !features.includes('containers')) return answer
+
+  return withContainerTrial(needs, answer, { nodes, connectsToNode: features.includes('uses') })
 }
 
 /** Returns the reason why a rollout is waiting, either as a whole or on one of its nodes. */

@@ -1,0 +1,13 @@
+import type { FirewallBlock } from './container-ports.ts'
+
+/** Whether the processes of a container can signal each other. */
+export type SignalTrial =
+  { state: 'delivered' } | { state: 'denied'; reason: string; remedy: string } | { state: 'unknown'; reason: string }
+
+/** What a short-lived container has found on a node. */
+export interface ContainerTrial {
+  /** Set if it cannot connect to the node. */
+  block?: FirewallBlock | undefined
+  /** Nodes of earlier releases do not try this. */
+  signals?: SignalTrial | undefined
+}

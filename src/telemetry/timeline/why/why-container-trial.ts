@@ -1,0 +1,102 @@
+import type { ContainerTrial } from '../../../base/services/container-trial.ts'
+import { codeOf, messageOf } from '../../../base/errors.ts'
+import type { NodeId } from '../../../base/cluster/identity.ts'
+import type { WhyAnswer } from '../../contract/why-schemas.ts'
+import { categoryOf } from '../../problems/causes.ts'
+import { sentence } from '../../problems/wording.ts'
+import type { ServiceWhyFacts } from './why-facts.ts'
+
+const EARLIER_RELEASE = 'it runs an earlier release'
+
+export interface ContainerTrialNeeds {
+  /** Has a node run its test container. */
+  checkFirewall?: ((nodeId: NodeId) => Promise<ContainerTrial>) | undefined
+}
+
+/** `failure` says why the container did not run. */
+type NodeTrial = ContainerTrial & { nodeId: NodeId; failure?: string }
+
+/**
+ * Runs a test container on the nodes of a container service. A firewall in the way of its uses becomes the cause, because it explains the
+ * symptoms. So do denied signals, if the service is unhealthy.
+ */
+export async function withContainerTrial(
+  { checkFirewall }: ContainerTrialNeeds,
+  answer: WhyAnswer,
+  { nodes, connectsToNode }: { nodes: ServiceWhyFacts['nodes']; connectsToNode: boolean },
+): Promise<WhyAnswer> {
+  if (!checkFirewall || answer.state === 'stopped' || answer.cause?.code === 'engine-down') return answer
+
+  const isUnhealthy = answer.state !== 'well'
+  if (!connectsToNode && !isUnhealthy) return answer
+
+  const tryNode = async (nodeId: NodeId): Promise<NodeTrial> => {
+    try {
+      return { ...(await checkFirewall(nodeId)), nodeId }
+    } catch (error) {
+      return { nodeId, failure: codeOf(error) === 'P2P_RPC_METHOD_NOT_FOUND' ? EARLIER_RELEASE : messageOf(error) }
+    }
+  }
+  const alive = nodes.filter(({ status }) => status === 'alive')
+  const trials = await Promise.all(alive.map(({ nodeId }) => tryNode(nodeId)))
+
+  const blocked = connectsToNode ? withFirewallCause(answer, trials) : undefined
+  const denied = isUnhealthy ? withSignalCause(answer, trials) : undefined
+  const explained = denied ?? blocked
+  if (explained) return explained
+
+  const notes = [
+    ...(connectsToNode ? trials.flatMap(uncheckedFirewall) : []),
+    ...trials.flatMap(isUnhealthy ? uncheckedSignals : deniedSignals),
+  ]
+  return { ...answer, summary: [answer.summary, ...notes.map(sentence)].join(' ') }
+}
+
+function withFirewallCause(answer: WhyAnswer, trials: readonly NodeTrial[]): WhyAnswer | undefined {
+  const blocks = trials.flatMap(({ nodeId, block }) => (block ? { ...block, nodeId } : []))
+  const [first] = blocks
+  if (!first) return undefined
+
+  const text = sentence(`On ${namesOf(blocks)}, ${first.reason}`)
+  return {
+    ...answer,
+    ...(answer.state === 'well' && {
+      state: 'degraded',
+      summary: `${answer.name} cannot reach the services that it uses.`,
+    }),
+    cause: { code: 'dependency', what: categoryOf('dependency'), text },
+    remedy: `Run this on ${namesOf(blocks.filter(({ rule }) => rule === first.rule))}: ${first.rule}`,
+  }
+}
+
+/** Not every image needs signals, so the cause that was found before stays in the text. */
+function withSignalCause(answer: WhyAnswer, trials: readonly NodeTrial[]): WhyAnswer | undefined {
+  const denials = trials.flatMap(({ nodeId, signals }) => (signals?.state === 'denied' ? { ...signals, nodeId } : []))
+  const [first] = denials
+  if (!first) return undefined
+
+  const names = namesOf(denials.filter(({ reason }) => reason === first.reason))
+  const text = [sentence(`On ${names}, ${first.reason}`), answer.cause?.text ?? []].flat().join(' ')
+  return {
+    ...answer,
+    cause: { ...answer.cause, code: 'container-signals', what: categoryOf('container-signals'), text },
+    remedy: sentence(`On ${names}, ${first.remedy}`),
+  }
+}
+
+function uncheckedFirewall({ nodeId, failure }: NodeTrial): string[] {
+  return failure === undefined ? [] : [`The firewall of ${nodeId} was not checked: ${failure}`]
+}
+
+function uncheckedSignals({ nodeId, failure, signals }: NodeTrial): string[] {
+  if (signals?.state === 'delivered') return []
+  return [`Signals in the containers of ${nodeId} were not checked: ${failure ?? signals?.reason ?? EARLIER_RELEASE}`]
+}
+
+function deniedSignals({ nodeId, signals }: NodeTrial): string[] {
+  return signals?.state === 'denied' ? [`On ${nodeId}, ${signals.reason}. To fix that, ${signals.remedy}`] : []
+}
+
+function namesOf(some: readonly { nodeId: NodeId }[]): string {
+  return some.map(({ nodeId }) => nodeId).join(', ')
+}

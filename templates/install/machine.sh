@@ -152,7 +152,8 @@ install_packages() {
   write_file "$unfinished" "$offered"
   sync -f /var/lib
   outcome=0
-  run_apt install --no-remove $again $offered || outcome=1
+  # Nobody can answer dpkg's question about a config file that the administrator has edited, so that file stays.
+  run_apt install --no-remove -o Dpkg::Options::=--force-confold $again $offered || outcome=1
   if [ $outcome != 0 ]; then say "apt-get install failed (see $package_log): $(package_errors)"; fi
   # dpkg does not sync what the packages' own scripts write.
   sync -f /etc /var/lib

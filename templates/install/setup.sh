@@ -48,7 +48,7 @@ step() {
   export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C
   cd /
   # The checks write nothing, not even the lock file.
-  case $1 in inspect | listen | probe | list_directory | read_file) ;; *) : >>"$lock" ;; esac
+  case $1 in inspect | listen | probe | run_trials | list_directory | read_file) ;; *) : >>"$lock" ;; esac
   if [ -e "$lock" ]; then
     exec 9<"$lock"
     flock -n 9 || { say 'Waiting for an earlier p2p setup to finish' && flock -w 600 9; } ||
@@ -88,6 +88,7 @@ inspect() {
   fact missing "$(missing_packages)"
   if is_wanted security-updates; then fact security_updates "$(updates_state)"; fi
   if command -v etcd >/dev/null; then fact etcd yes; fi
+  if lacks_launcher; then fact lacks_launcher yes; fi
   docker_fact
   if [ -n "$backup_parent" ] && [ -d "$backup_parent" ]; then fact backup_parent yes; fi
   if grep -qs '^AWS_SECRET_ACCESS_KEY=' /etc/p2p/secrets.env; then fact s3_credentials yes; fi
@@ -110,6 +111,12 @@ inspect() {
     if [ -e "$needs_restart" ]; then fact needs_restart yes; fi
   fi
   fact time_s "$(date +%s)"
+}
+
+# Since Ubuntu 25.04, the node's AppArmor profile works only through this file, which earlier releases did not install.
+lacks_launcher() {
+  [ -e /etc/apparmor.d/abi/4.0 ] && [ ! -e /usr/libexec/p2p-core-userns ] &&
+    grep -qsx 1 /proc/sys/kernel/apparmor_restrict_unprivileged_userns && grep -qsx 1 /proc/sys/kernel/apparmor_restrict_unprivileged_unconfined
 }
 
 stop_listening() {
@@ -201,7 +208,7 @@ $nrconf{override_rc}{qr(^(docker|containerd)\.service$)} = 0;'
   [ -e "$updates_config" ] || write_file "$updates_config" '// Written by p2p setup, which keeps your changes. Later files override this one.
 APT::Periodic::Update-Package-Lists "1";
 APT::Periodic::Unattended-Upgrade "1";
-// These packages restart their daemons. Upgrade them yourself, after "p2p drain".
+// These packages restart their daemons. Upgrade Docker with "p2p nodes reboot --update-docker".
 Unattended-Upgrade::Package-Blacklist { "docker[.]io$"; "docker-ce$"; "containerd"; "moby-"; "p2p-core$"; };'
 }
 
@@ -289,6 +296,11 @@ start() {
   file_fact operator "$state/state/operator.json"
 }
 
+# Tries a sandbox, an overlay and a container as the node. A failure is a finding, and does not stop setup.
+run_trials() {
+  fact findings "$("$p2p" doctor --trials --config "$config" --output json 2>/dev/null 9>&- || :)"
+}
+
 # Replaces a recovery key that an interrupted run may not have delivered. The cluster has nothing to serve yet.
 replace_recovery_key() {
   systemctl stop p2p
@@ -349,9 +361,25 @@ change_vault() {
 }
 
 # The name may lead to another machine by now, so the identity is checked in the same command.
-reboot_machine() {
+require_same_boot() {
   [ "$(cat /proc/sys/kernel/random/boot_id)" = "$boot_id" ] ||
     fail 'This is not the machine that was checked, or it has been rebooted since. Run the command again'
+}
+
+# Prints the installed packages of Docker that the automatic updates leave alone.
+held_packages() {
+  dpkg-query -W -f '${db:Status-Status} ${Package}\n' | sed -nE 's/^(installed|half-.*|unpacked) (docker[.]io|docker-ce|containerd.*|moby-.*)$/\2/p'
+}
+
+update_docker() {
+  require_same_boot
+  held=$(held_packages)
+  if [ -z "$held" ]; then say 'Docker was not installed with apt, so it is not updated'; fi
+  install_packages $held || fail 'Docker could not be updated, and the machine was not rebooted. Fix the error above'
+}
+
+reboot_machine() {
+  require_same_boot
   say Rebooting
   # The shutdown may terminate this command before it has returned.
   trap '' TERM

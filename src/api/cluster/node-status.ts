@@ -78,6 +78,7 @@ function reminderFields(problems: readonly Problem[]): Partial<ApiNodeStatus> {
     data_beside_backup: unlessEmpty(serviceNames(withCause('backup-beside-data'))),
     nodes_without_sandbox: unlessEmpty(nodeIds(unconfined)),
     nodes_needing_reboot: unlessEmpty(nodeIds(withCause('needs-reboot'))),
+    nodes_needing_docker_update: unlessEmpty(nodeIds(withCause('docker-update'))),
     outdated_services: unlessEmpty(serviceNames(withCause('newer-build'))),
     notices: unlessEmpty(problems.filter(isNotice)),
     stale_installations: unlessEmpty(withCause('stale-installation')),

@@ -184,6 +184,9 @@ export const NODE_STATUS = z
     nodes_needing_reboot: z.array(z.string()).optional().register(SCHEMA_DOCS, {
       description: 'Leader only: the nodes on whose machines an installed update needs a reboot',
     }),
+    nodes_needing_docker_update: z.array(z.string()).optional().register(SCHEMA_DOCS, {
+      description: 'Leader only: the nodes on whose machines apt has an update of Docker',
+    }),
     outdated_services: z
       .array(z.string())
       .optional()

@@ -28,6 +28,7 @@ type ClusterProblems = Pick<
   | 'data_beside_backup'
   | 'nodes_without_sandbox'
   | 'nodes_needing_reboot'
+  | 'nodes_needing_docker_update'
   | 'stale_installations'
   | 'waiting_nodes'
 >
@@ -93,6 +94,7 @@ export async function readApplications(
     data_beside_backup: leader.data_beside_backup,
     nodes_without_sandbox,
     nodes_needing_reboot: leader.nodes_needing_reboot,
+    nodes_needing_docker_update: leader.nodes_needing_docker_update,
     stale_installations: leader.stale_installations,
     waiting_nodes,
     applications,

@@ -30,6 +30,7 @@ export function createUpdates(
     deployments: admin.deployments,
     projects: admin.projects,
     loginsOf: (project) => pushVariables(project, false).values[LOGIN_SECRET],
+    dockerUpdateOf: (nodeId) => coordinator.metrics.dockerUpdateOf(nodeId),
     askRegistry: (question, signal) => askRegistry({ clock, external }, question, signal),
     lookUpNodeReleases: (signal) => lookUpNodeReleases(directory, signal),
   }

@@ -12,6 +12,7 @@ import {
   systemClock as clock,
   systemRandom as random,
   needsReboot,
+  watchDockerPackages,
 } from '../../platform/index.ts'
 import type { GatewayTraffic } from '../../gateway/contract/host-traffic.ts'
 import { type ServiceManager, type SandboxFailure, systemTools } from '../../runtime/index.ts'
@@ -86,6 +87,7 @@ export function createMetrics(
       sandboxFailure,
       staleParts: previousResult(staleParts, []),
       needsReboot: previousResult(needsReboot, false),
+      dockerUpdate: previousResult(watchDockerPackages(), undefined),
       own: { report: (from, report) => void cluster()?.report(from, report) },
       folderSizes,
       diskFacts,

@@ -280,6 +280,16 @@ export const NODE_REPORT = z.object({
     'Present if a Linux node has no sandbox. `programs` counts the services of kind `exec` that run there',
   ),
   needs_reboot: describe(z.literal(true).optional(), 'Set if an installed update needs a reboot of the machine'),
+  docker_update: describe(
+    z
+      .object({
+        packages: z.array(z.object({ name: text(100), installed: text(100), available: text(100) })).max(16),
+        failure: text(500).optional(),
+      })
+      .optional()
+      .catch(undefined),
+    "Present if apt has a newer version of one of Docker's packages, or could not be asked",
+  ),
   stale_parts: describe(
     z
       .array(z.object({ part: z.enum(INSTALLATION_PARTS), detail: text(500), remedy: text(500) }))

@@ -32,6 +32,7 @@ export const PROBLEM_CAUSE = z
     'no-sandbox',
     'stale-installation',
     'needs-reboot',
+    'docker-update',
     'log-errors',
     'node-certificate',
     'server-certificate',

@@ -47,6 +47,8 @@ export interface ClusterMetrics extends DashboardSource {
   slowRoutes(): ReadonlyMap<string, readonly SlowRoute[]>
   /** Returns a service's latest CPU use on each node that has measured it. */
   cpuUse(service: string): CpuUse[]
+  /** Returns the pending update of Docker in a node's last report. */
+  dockerUpdateOf(nodeId: NodeId): MetricsReport['docker_update']
   /** Records a node's report. @returns false if the report was discarded because the maximum number of nodes has been reached */
   report(nodeId: NodeId, report: MetricsReport): boolean
   /** Deletes the history of one node, or of all nodes and services, including persisted history. @returns the number of nodes cleared */
@@ -254,6 +256,10 @@ class ReportedMetrics implements ClusterMetrics {
 
   hostHistory(host: string, range: HistoryRange, points: number): Promise<ServicePoint[]> {
     return this.#hosts.history(host, range, points)
+  }
+
+  dockerUpdateOf(nodeId: NodeId): MetricsReport['docker_update'] {
+    return this.#nodes.get(nodeId)?.report.docker_update
   }
 
   gatewayProblem(nodeId: NodeId): string | undefined {

@@ -26,6 +26,7 @@ export interface MachineProblemFacts {
   noSandbox?: MetricsReport['no_sandbox']
   staleParts?: readonly StalePart[] | undefined
   needsReboot?: boolean | undefined
+  dockerUpdate?: MetricsReport['docker_update']
 }
 
 /**
@@ -122,6 +123,7 @@ export function machineProblems(machine: MachineProblemFacts, nowMs: number): Fi
     ...sandboxProblems(machine),
     ...installationProblems(machine),
     ...rebootProblems(machine),
+    ...dockerUpdateProblems(machine),
   ]
 }
 
@@ -279,6 +281,24 @@ function rebootProblems({ nodeId, needsReboot }: MachineProblemFacts): Finding[]
       title: `Node ${nodeId} needs a reboot`,
       brief: 'needs a reboot',
       detail: 'An installed update takes effect only after a reboot.',
+      node_id: nodeId,
+    },
+  ]
+}
+
+function dockerUpdateProblems({ nodeId, dockerUpdate }: MachineProblemFacts): Finding[] {
+  const packages = dockerUpdate?.packages ?? []
+  if (packages.length === 0) return []
+
+  const versions = packages.map(({ name, available }) => `${name} ${available}`).join(', ')
+  return [
+    {
+      id: `docker-update/${nodeId}`,
+      cause: 'docker-update',
+      severity: 'info',
+      title: `Node ${nodeId} needs an update of Docker`,
+      brief: 'needs an update of Docker',
+      detail: `An update of Docker is available (${versions}), and installing it restarts every container.`,
       node_id: nodeId,
     },
   ]

@@ -147,6 +147,7 @@ export class ReportedProblems {
       noSandbox: report.no_sandbox,
       staleParts: report.stale_parts,
       needsReboot: report.needs_reboot,
+      dockerUpdate: report.docker_update,
     }
   }
 }

@@ -4,6 +4,7 @@ import type { Membership } from '../../base/cluster/member.ts'
 import type { Component } from '../../base/component.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
+import type { DockerUpdate } from '../../base/system/docker-update.ts'
 import { HOUR_MS, MINUTE_MS, type Timer } from '../../base/time.ts'
 import { type ImageConfig, parseImageConfig } from '../../bundles/index.ts'
 import type { Deployment } from '../../deploy/contract/deployment.ts'
@@ -12,6 +13,7 @@ import type { Projects, ServiceUpdate } from '../../deploy/contract/project.ts'
 import type { Finding } from '../../telemetry/contract/problem.ts'
 import type { OutdatedItem, PulledImage, Updates, UpdateScope } from '../contract/updates.ts'
 import { compareImages, type ImageSummary, type LookupResult, type UsedImage } from '../plan/compare-images.ts'
+import { dockerItems } from './docker-items.ts'
 import { imageKey, Inventory, type InventoryNeeds, type ServiceParts, summaryOf } from './inventory.ts'
 import { compareNode, machineItems } from './node-releases.ts'
 import { replaceImages, type ReplaceNeeds } from './replace-images.ts'
@@ -28,6 +30,7 @@ export interface UpdateNeeds extends CheckNeeds, InventoryNeeds, ReplaceNeeds {
   deployments: Pick<Orchestrator, 'list'>
   projects: Pick<Projects, 'sourceOf' | 'servicesOf'>
   isPreviewService: (service: string) => boolean
+  dockerUpdateOf?: (nodeId: string) => DockerUpdate | undefined
 }
 
 interface Service extends ServiceParts {
@@ -94,6 +97,7 @@ export class ClusterUpdates implements Updates, Component {
 
     for (const { record, status } of scope.hasNodes ? this.#needs.membership.members() : []) {
       if (status !== 'left') items.push(...machineItems(record, this.#checks.nodeReleases()))
+      if (status !== 'left') items.push(...dockerItems(record.nodeId, this.#needs.dockerUpdateOf?.(record.nodeId)))
       await nextTurn()
     }
     return items

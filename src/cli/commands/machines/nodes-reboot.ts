@@ -18,6 +18,7 @@ const rebootCommand = (command: Command) =>
       "how ssh reaches a node's machine (repeatable; default: as in p2p setup, or root at its address)",
       collect,
     )
+    .option('--update-docker', 'install the pending update of Docker on each drained machine before it reboots')
     .option('--timeout <duration>', 'how long a machine and its services may take to return', '10m')
     .option('--dry-run', 'check the machines and show what would pause')
     .option('-y, --yes', 'skip the confirmation prompt')

@@ -57,8 +57,9 @@ const setupCommand = (command: Command) =>
       'after',
       `
 Name each machine as you would for ssh, as root or as a user with sudo. It must
-run Debian 12, Ubuntu 24.04 or later. Run the command again to resume or
-repair, or with one more machine to add it.
+run Debian 12, Ubuntu 24.04 or later; Debian 13 and Ubuntu 24.04 are
+recommended. Run the command again to resume or repair, or with one more
+machine to add it.
 
 It asks where to send alerts. With --yes, set P2P_ALERT_URL instead.
 

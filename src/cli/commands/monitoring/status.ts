@@ -2,6 +2,7 @@ import type { Command } from '@commander-js/extra-typings'
 import type { ApiNodeStatus } from '../../../api/types.ts'
 import { formatBytes } from '../../../base/binary/bytes.ts'
 import { P2PError } from '../../../base/errors.ts'
+import { dockerUpdateCommand } from '../../../base/system/docker-update.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
@@ -82,6 +83,7 @@ function clusterFacts(cli: CliContext, all: Status): string {
     ['Sandbox', withoutSandboxText(all)],
     ...installationLines(all),
     ['Reboot', rebootText(all)],
+    ['Docker', dockerUpdateText(all)],
     ['Members', countsText(members)],
     ['Waiting', waiting.length > 0 ? `${waiting.map(plain).join(', ')} for approval: p2p nodes pending` : undefined],
   ])
@@ -191,6 +193,12 @@ function rebootText({ nodes_needing_reboot: names }: ApiNodeStatus): string | un
   if (!names) return undefined
   const which = names.length > PROBLEMS_SHOWN ? '--all' : plain(names.join(' '))
   return `${firstNames(names)} ${names.length === 1 ? 'needs' : 'need'} a reboot: p2p nodes reboot ${which}`
+}
+
+function dockerUpdateText({ nodes_needing_docker_update: names }: ApiNodeStatus): string | undefined {
+  if (!names) return undefined
+  const which = names.length > PROBLEMS_SHOWN ? '--all' : plain(names.join(' '))
+  return `${firstNames(names)} ${names.length === 1 ? 'needs' : 'need'} an update: ${dockerUpdateCommand(which)}`
 }
 
 /** Lists what is stale, each with its fix. */

@@ -37,6 +37,7 @@ interface RebootOptions {
   /** The cluster before the first reboot. */
   before: ClusterState
   timeoutMs: number
+  updateDocker?: boolean | undefined
 }
 
 /** Drains one node, reboots its machine, and waits until the cluster has recovered. */
@@ -60,6 +61,7 @@ export class MachineReboot {
     const { target, before } = this.#options
     try {
       await this.#empty()
+      if (this.#options.updateDocker) await this.#updateDocker()
       await this.#reboot()
     } catch (error) {
       await this.#undrain().catch(() => {})
@@ -116,6 +118,13 @@ export class MachineReboot {
       return lasting === undefined ? obstaclesIn(now, before)[0] : undefined
     })
     if (lasting !== undefined) throw failure(`${problem}. ${lasting}`)
+  }
+
+  /** Ubuntu's package leaves the old daemon running, and a restart leaves the old AppArmor profile loaded. The reboot replaces both. */
+  async #updateDocker(): Promise<void> {
+    const { connection, bootId } = this.#options.target
+    this.#needs.signal.throwIfAborted()
+    await connection.step('update_docker', { boot_id: bootId }, (text) => this.#say(text))
   }
 
   async #reboot(): Promise<void> {

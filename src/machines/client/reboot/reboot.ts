@@ -20,6 +20,7 @@ export interface RebootRequest {
   /** The SSH destinations that the user has given, by node. */
   destinations: ReadonlyMap<string, string>
   timeoutMs: number
+  updateDocker?: boolean | undefined
   yes?: boolean | undefined
   dryRun?: boolean | undefined
 }
@@ -31,7 +32,7 @@ export async function rebootMachines(cli: CliContext, session: Session, request:
   return withConnections(cli, [...destinations.values()], async (connections) => {
     const targets = await checkMachines(cli, session, before, { nodeIds: [...destinations.keys()], connections })
     cli.stderr.write(
-      `\n${planLines(targets, before)
+      `\n${planLines(targets, before, request)
         .map((line) => `${line}\n`)
         .join('')}\n`,
     )
@@ -40,8 +41,9 @@ export async function rebootMachines(cli: CliContext, session: Session, request:
     saveDestinations(cli, session.login.cluster, request.destinations)
     const interruption = cli.interruption()
     const { signal } = interruption
+    const { timeoutMs, updateDocker } = request
     const reboots = targets.map(
-      (target) => new MachineReboot({ cli, session, signal }, { target, before, timeoutMs: request.timeoutMs }),
+      (target) => new MachineReboot({ cli, session, signal }, { target, before, timeoutMs, updateDocker }),
     )
     try {
       for (const reboot of reboots) await reboot.run()
@@ -50,7 +52,9 @@ export async function rebootMachines(cli: CliContext, session: Session, request:
         cli.stderr.write(`${nodeId} stays drained. When it is online, run: p2p undrain ${nodeId}\n`)
       const rest = reboots.flatMap(({ nodeId, hasRebooted }) => (hasRebooted ? [] : nodeId))
       if (rest.length > 0)
-        cli.stderr.write(`Not rebooted: ${rest.join(', ')}. To continue later: p2p nodes reboot ${rest.join(' ')}\n`)
+        cli.stderr.write(
+          `Not rebooted: ${rest.join(', ')}. To continue later: p2p nodes reboot ${rest.join(' ')}${updateDocker ? ' --update-docker' : ''}\n`,
+        )
       if (signal.aborted) return INTERRUPTED
       throw error
     } finally {
@@ -126,7 +130,7 @@ async function checkMachines(
   return targets
 }
 
-function planLines(targets: readonly RebootTarget[], state: ClusterState): string[] {
+function planLines(targets: readonly RebootTarget[], state: ClusterState, { updateDocker }: RebootRequest): string[] {
   const { coordinators, failures_tolerated: tolerated } = state.control
   const gateways = runningGateways(state)
   const unhealthy = state.deployments.flatMap(({ deployment, job, healthy, wanted }) =>
@@ -158,6 +162,7 @@ function planLines(targets: readonly RebootTarget[], state: ClusterState): strin
   return [
     'These machines are rebooted, one at a time:',
     ...lines,
+    ...(updateDocker ? ['Each one first installs its pending update of Docker, if it has one.'] : []),
     ...(gateways.length > 1 && targets.some(({ nodeId }) => gateways.includes(nodeId))
       ? [
           'While a gateway reboots, clients have to use the others. It first leaves any connected DNS zone, and waits for its records to expire.',

@@ -61,6 +61,8 @@ export interface Machine {
   /** As `updates_state` in setup.sh prints it. Undefined with `--without security-updates`. */
   securityUpdates: string | undefined
   hasEtcd: boolean
+  /** Whether the node needs the launcher of its AppArmor profile, and has none. */
+  lacksLauncher: boolean
   hasDocker: boolean
   /** The major version. */
   dockerVersion: number | undefined
@@ -129,6 +131,7 @@ export function machineOf(
     missingPackages: [...new Set(wordsOf(text('missing')))],
     securityUpdates: facts.get('security_updates'),
     hasEtcd: facts.has('etcd'),
+    lacksLauncher: facts.has('lacks_launcher'),
     ...dockerOf(facts),
     hasBackupParent: facts.has('backup_parent'),
     hasS3Credentials: facts.has('s3_credentials'),

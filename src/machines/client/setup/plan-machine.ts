@@ -72,7 +72,9 @@ export function planMachine(
 
   const { hasVault, unit } = machine
   const isSetUp = hasVault && unit !== undefined
-  const installsUnit = !isSetUp || outdatedSettings(unit).length > 0 || addsS3Credentials
+  // The command of an earlier release would restart the node, and still write no launcher.
+  const addsLauncher = machine.lacksLauncher && (installsProgram || machine.installedVersion === VERSION)
+  const installsUnit = !isSetUp || outdatedSettings(unit).length > 0 || addsS3Credentials || addsLauncher
 
   return {
     machine,

@@ -22,6 +22,7 @@ import { changesOf, planText, summaryText } from './texts.ts'
 import { inspectAll, refuse, withConnections } from './connections.ts'
 import { saveDestinations } from './destinations.ts'
 import { planReplacement } from './replace.ts'
+import { tryMachines } from './trials.ts'
 import { planRestoration } from './restore.ts'
 
 interface Mode {
@@ -125,6 +126,8 @@ async function setUpMachines(
     plan.machines.map(({ nodeId, machine }) => [nodeId, machine.destination] as const),
   )
 
+  const trialTasks = await tryMachines(plan.machines, connectionOf)
+
   cli.stderr.write('\n')
   cli.output.write(
     summaryText(plan, request, {
@@ -134,6 +137,7 @@ async function setUpMachines(
       secretFiles: credentials.files(cluster),
       backupWarnings: run.backupWarnings,
       repairTasks: run.repairTasks,
+      trialTasks,
       outOfReach: await coordinatorsOutOfReach(plan),
     }),
   )

@@ -19,6 +19,7 @@ export type SetupStep =
   | 'prepare'
   | 'enable_updates'
   | 'start'
+  | 'run_trials'
   | 'make_mounted_directory'
   | 'replace_recovery_key'
   | 'mark'
@@ -26,6 +27,7 @@ export type SetupStep =
   | 'read_file'
   | 'note_succession'
   | 'restore_vault'
+  | 'update_docker'
   | 'reboot_machine'
 
 /** The values that a step has reported, by name. */

@@ -144,9 +144,21 @@ export function planText(
   }
   if (machines.some(({ firewallRules }) => firewallRules.length > 0))
     lines.push('To leave the firewall as it is, add --without ufw.')
+  lines.push(...untestedSystemLines(machines))
   if (isNewCluster) lines.push("You get the cluster's recovery key once.")
   if (signIn !== undefined) lines.push(signIn)
   return textOf(lines)
+}
+
+/** Since 25.04, Ubuntu's AppArmor has stricter defaults, which affect both sandboxes and containers. */
+function untestedSystemLines(machines: readonly MachinePlan[]): string[] {
+  const untested = machines.filter(({ machine: { system } }) => system.id === 'ubuntu' && Number(system.version) >= 25)
+  const byVersion = Map.groupBy(untested, ({ machine }) => machine.system.version)
+  return Array.from(
+    byVersion,
+    ([version, some]) =>
+      `Warning: P2P Core has never been tested on Ubuntu ${version} (${some.map(({ nodeId }) => nodeId).join(', ')}), whose AppArmor can keep PostgreSQL from starting in Docker. Ubuntu 24.04 or Debian 13 is recommended.`,
+  )
 }
 
 interface Outcome {
@@ -157,6 +169,8 @@ interface Outcome {
   secretFiles: readonly string[]
   backupWarnings: readonly string[]
   repairTasks?: readonly string[]
+  /** What has failed on the machines, or could not be tried. */
+  trialTasks?: readonly string[]
   /** The coordinators to which this computer cannot connect. */
   outOfReach?: readonly MachinePlan[]
 }
@@ -165,7 +179,7 @@ interface Outcome {
 export function summaryText(
   plan: SetupPlan,
   request: SetupRequest,
-  { view, url, hasAlerts, secretFiles, repairTasks = [], backupWarnings, outOfReach = [] }: Outcome,
+  { view, url, hasAlerts, secretFiles, repairTasks = [], trialTasks = [], backupWarnings, outOfReach = [] }: Outcome,
 ): string {
   const { machines, shared } = plan
   const names = (some: readonly MachinePlan[]): string => some.map(({ nodeId }) => nodeId).join(', ')
@@ -180,6 +194,7 @@ export function summaryText(
   const databasesTo = view.defaultBackups?.settings?.to
   const tasks = [
     ...repairTasks,
+    ...trialTasks,
     ...view.nodes.flatMap(({ id, isAlive }) =>
       isAlive
         ? []

@@ -38,6 +38,7 @@ export interface MetricsReporterNeeds extends ServiceMeterNeeds, DiskMeterNeeds 
   /** Returns the parts of the node's installation that do not match the others. */
   staleParts?: () => StalePart[]
   needsReboot?: () => boolean
+  dockerUpdate?: () => MetricsReport['docker_update']
   /** Returns the validity period of the node's certificate, in Unix milliseconds. */
   certificate: () => { notBeforeMs: number; notAfterMs: number }
   /** On a coordinator, receives the coordinator's own reports. */
@@ -160,6 +161,7 @@ class PeriodicReporter implements MetricsReporter, Component {
       overdue_ms: overdueMs,
     }))
     const failure = this.#needs.sandboxFailure?.()
+    const dockerUpdate = this.#needs.dockerUpdate?.()
     const stale = this.#needs.staleParts?.() ?? []
     const report: MetricsReport = {
       worker_id: this.#options.nodeId,
@@ -174,6 +176,7 @@ class PeriodicReporter implements MetricsReporter, Component {
       ...(failure && { no_sandbox: this.#withPrograms(failure) }),
       ...(stale.length > 0 && { stale_parts: stale }),
       ...(this.#needs.needsReboot?.() && { needs_reboot: true }),
+      ...(dockerUpdate && { docker_update: dockerUpdate }),
     }
     this.#callsBefore = calls
     return report

@@ -86,13 +86,16 @@ function lastError({ lines, sinceMs }: NodeWhyFacts): LogLine | undefined {
   )
 }
 
+/** The causes of problems that leave a node healthy, but that its administrator has to act on. */
+const REMINDERS = new Set<Problem['cause']>(['stale-installation', 'needs-reboot', 'docker-update'])
+
 function diagnoseAlive(facts: NodeWhyFacts, problems: readonly Problem[]): Diagnosis {
   const { name, nowMs, failing, startedAtMs, events } = facts
   const sentences = [
     `${name} is alive and has been running for ${spanText(nowMs - startedAtMs)}`,
     ...titlesOf(problems.filter(({ cause }) => cause === 'indirect-path')),
     ...problems.flatMap(({ cause, severity, detail, remedy }) =>
-      (cause === 'stale-installation' || cause === 'needs-reboot') && severity === 'info' ? `${detail} ${remedy}` : [],
+      REMINDERS.has(cause) && severity === 'info' ? `${detail} ${remedy}` : [],
     ),
   ]
   if (failing.length > 0) sentences.push(`Unhealthy services: ${failing.map(({ service }) => service).join(', ')}`)

@@ -234,6 +234,21 @@ test('says what is left on a single machine', () => {
   )
 })
 
+test('warns about Ubuntu 26.04, and not about the recommended systems', () => {
+  const textFor = (id: string, version: string): string =>
+    planText(plan([empty('a', { os_release: `ID=${id}\nVERSION_ID="${version}"` })]), REQUEST, {})
+  assert.match(textFor('ubuntu', '26.04'), /never been tested on Ubuntu 26\.04 \(a\).* Ubuntu 24\.04 or Debian 13/)
+  assert.doesNotMatch(textFor('ubuntu', '24.04') + textFor('debian', '13'), /Warning/)
+})
+
+test("installs the launcher of the AppArmor profile, unless the machine's command is too old to write it", () => {
+  const installsUnit = (changes: Changes, version = VERSION): boolean =>
+    plan([coordinator('a', changes)], { ...viewOf('a'), version }).lead.installsUnit
+  assert.equal(installsUnit({}), false)
+  assert.equal(installsUnit({ lacks_launcher: 'yes' }), true)
+  assert.equal(installsUnit({ lacks_launcher: 'yes', package: '{"version":"3.0.0"}' }, '3.0.0'), false)
+})
+
 test('refuses systems that cannot run a node', () => {
   const problem = (changes: Changes): string => systemProblems([empty('a', changes)]).join()
   for (const release of [

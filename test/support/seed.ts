@@ -11,3 +11,6 @@ export const SEED = Number(text)
 export function seeds(count: number): number[] {
   return Array.from({ length: count }, (_, index) => SEED + index)
 }
+
+/** Set for every seed but the usual one. A test that would only repeat itself with that seed then tries more combinations. */
+export const IS_EXPLORING = SEED !== 1

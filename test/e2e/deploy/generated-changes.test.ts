@@ -1,7 +1,8 @@
 /*
  * Changes a real project through the CLI, and compares it with the model after each step. Knex and Alembic both reject
  * a database with migrations that they do not know, so older code's release command cannot run unnoticed.
- * In each round, the two tests share out the kinds of change. P2P_TEST_ROUNDS sets the number of rounds.
+ * Between them, the two tests make every kind of change. The simulation in test/unit/deploy/coordinator/ tries the other orders.
+ * With another seed, a generated round follows, in which they share out the kinds. P2P_TEST_ROUNDS sets the number of rounds.
  */
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
@@ -22,7 +23,7 @@ import {
   type Version,
   works,
 } from '../../support/projects/project-model.ts'
-import { SEED } from '../../support/seed.ts'
+import { IS_EXPLORING, SEED } from '../../support/seed.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
 import { startCluster } from '../support/cluster.ts'
 import { isLeftOut } from '../support/left-out.ts'
@@ -37,7 +38,7 @@ import {
 } from '../support/migrating-shop.ts'
 import { eventually, freePort, makeHome, p2p, p2pRunner } from '../support/node-process.ts'
 
-const ROUNDS = Number(process.env['P2P_TEST_ROUNDS'] ?? 1)
+const ROUNDS = Number(process.env['P2P_TEST_ROUNDS'] ?? (IS_EXPLORING ? 1 : 0))
 const TOOLS = [
   ['alembic', ALEMBIC_TOOL],
   ['knex', KNEX_TOOL],
@@ -278,7 +279,7 @@ class Shop {
 }
 
 /** Applies the sequences in which a release command is most easily left out or run by mistake. */
-async function applyOpening(shop: Shop): Promise<void> {
+async function restoreAndRefuse(shop: Shop): Promise<void> {
   // The restored data lacks a migration.
   await shop.backUp()
   await shop.apply('deploy')
@@ -288,14 +289,25 @@ async function applyOpening(shop: Shop): Promise<void> {
   // The refused version has already migrated the data.
   await shop.apply('deploy', BAD)
   await shop.apply('variables')
+  await shop.forceOlderCommand()
+}
 
+async function rollBackAndRename(shop: Shop): Promise<void> {
   // A rollback leaves newer data too, and a rejected command does not change that.
   await shop.apply('deploy')
   await shop.apply('rollback')
   await shop.apply('variables')
   await shop.forceOlderCommand()
   await shop.apply('service')
+  await shop.apply('service rollback')
+  await shop.apply('secrets')
+
+  // The rename prunes the added host.
+  await shop.apply('host')
+  await shop.apply('rename')
 }
+
+const OPENINGS = [rollBackAndRename, restoreAndRefuse]
 
 /** Returns one test's share of the kinds, in the order of a round. */
 function kindsOf(round: number, toolIndex: number): ChangeKind[] {
@@ -312,14 +324,12 @@ for (const [toolIndex, [name, tool]] of TOOLS.entries()) {
     t.diagnostic(`Seed ${SEED}`)
     const shop = new Shop(t, tool)
     await shop.start()
-    await applyOpening(shop)
+    await OPENINGS[(toolIndex + SEED + 1) % OPENINGS.length]!(shop)
 
     for (let round = 0; round < ROUNDS; round++) {
-      if (round > 0) {
-        await shop.backUp()
-        // The history is limited, so a long run needs new revisions to roll back to.
-        await shop.apply('deploy')
-      }
+      await shop.backUp()
+      // The history is limited, so a long run needs new revisions to roll back to.
+      await shop.apply('deploy')
       for (const kind of kindsOf(round, toolIndex))
         await shop.apply(kind, draw(`${round} ${kind} value`) % 2 === 0 ? BAD : 'good')
     }

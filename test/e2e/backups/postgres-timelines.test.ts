@@ -5,12 +5,11 @@ import { NEW_POSTGRES, OLD_POSTGRES, RESTIC } from '../../../scripts/parts.ts'
 import { SimulatedRandom } from '../../../src/testing/simulated-random.ts'
 import { withCleanup } from '../../support/cleanup.ts'
 import { pick } from '../../support/generated-projects.ts'
-import { SEED } from '../../support/seed.ts'
+import { IS_EXPLORING, SEED } from '../../support/seed.ts'
 import { isLeftOut } from '../support/left-out.ts'
 import { type PhysicalBackup, PostgresPair } from '../support/postgres-pair.ts'
 
 const VERSIONS = { 13: OLD_POSTGRES, 15: '/usr/lib/postgresql/15', 18: NEW_POSTGRES }
-const CHANGES = 4
 const ROWS = "SELECT string_agg(n::text, ' ' ORDER BY n) FROM ledger"
 const missing = ['restic 0.14', 'postgresql 13', 'postgresql 18'].find(isLeftOut)
 process.env['PATH'] = `${RESTIC.oldest}:${process.env['PATH']}`
@@ -73,13 +72,15 @@ for (const [major, prefix] of Object.entries(VERSIONS)) {
       },
     ]
     const moments: Moment[] = []
-    for (let change = 0; change < CHANGES; change++) {
+    // With the usual seed, the older versions get one switchover and one failover.
+    const isShort = !IS_EXPLORING && prefix !== NEW_POSTGRES
+    for (let change = 0; change < (isShort ? 2 : 4); change++) {
       moments.push(write())
       await pick(random, steps)()
       // wal_keep_size is enough for one round.
       await (change % 2 === 0 ? stores(pair) : pick(random, steps.slice(2))())
       moments.push(write())
-      if (random.float() < 0.6) pair.switchOver()
+      if (isShort ? change === 0 : random.float() < 0.6) pair.switchOver()
       else {
         pair.failOver()
         await stores(pair)

@@ -14,6 +14,7 @@ import { POSTGRES_LOG } from '../../../src/databases/engines/postgres/log.ts'
 import { script } from '../../../src/databases/engines/script.ts'
 import { systemClock } from '../../../src/platform/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { useCheapKey } from './cheap-restic-key.ts'
 import type { Cleanup } from './node-process.ts'
 
 const CHAIN = '0000000a'
@@ -62,6 +63,7 @@ export class PostgresPair {
     this.start('a')
     this.clone()
     await this.#repository.list('create')
+    useCheapKey(join(this.#cwd, this.#access.name), this.#access.password)
     await POSTGRES_LOG.begin(this.#runner('a'), { next: CHAIN }, this.#signal)
   }
 

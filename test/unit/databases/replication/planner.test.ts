@@ -198,6 +198,22 @@ test("a former primary's data may be deleted only after a lossless failover and 
   }
 })
 
+test("a standby is cloned again if its unfinished last record begins before the primary's log", () => {
+  const isClonedAfter = (replayed: number): boolean => {
+    const cluster = new Cluster()
+    const [a, b] = cluster.copies
+    const dataId = () => standbyOn(cluster.plan.replication as Replication, b)?.dataId
+    const before = dataId()
+
+    cluster.reported[a] = { oldestOffset: 100 }
+    cluster.reported[b] = { state: 'waiting', position: { timeline: 1, offset: 150, replayed } }
+    cluster.run(2)
+    return dataId() !== before
+  }
+
+  assert.deepEqual([isClonedAfter(99), isClonedAfter(100)], [true, false])
+})
+
 test('a spare node takes the place of a lost one only after a reboot would have ended', () => {
   const cluster = new Cluster(4)
   const [a] = cluster.copies

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SimulatedRandom } from '../../../../src/testing/index.ts'
 import { measureRate } from '../../../support/rate.ts'
-import { SEED } from '../../../support/seed.ts'
+import { IS_EXPLORING, SEED } from '../../../support/seed.ts'
 import { TrialWorld } from './trial-world.ts'
 
-const CHANGES = Number(process.env['P2P_SIMULATION_SEEDS'] ?? 3_000)
+const CHANGES = Number(process.env['P2P_SIMULATION_SEEDS'] ?? (IS_EXPLORING ? 3_000 : 400))
 const STEP_S = 5
 const BEFORE_S = 300
 const AFTER_S = 660
@@ -88,14 +88,15 @@ async function simulate(seed: number, met: Set<string>): Promise<TrialWorld> {
   return world
 }
 
-test('fewer than 1 in 1,000 healthy changes fail their trial', async (t) => {
-  // The few changes of `npm test` can only rule out a much higher rate.
-  const limit = Math.max(1 / 1_000, 2 / CHANGES)
+/** The target is 1 in 1,000, but fewer changes can only rule out a higher rate. */
+const ONE_IN = Math.min(1_000, CHANGES / 2)
+
+test(`fewer than 1 in ${ONE_IN} healthy changes fail their trial`, async (t) => {
   const met = new Set<string>()
   const blamed: string[] = []
   let undone = 0
 
-  const rate = await measureRate({ usual: 1 / 2_500, limit, trialsMin: CHANGES }, async (index) => {
+  const rate = await measureRate({ usual: 1 / 2_500, limit: 1 / ONE_IN, trialsMin: CHANGES }, async (index) => {
     const world = await simulate(SEED + index, met)
     for (const number of world.blamed) blamed.push(`seed ${SEED + index}: ${world.failureOf(number).detail}`)
     undone += world.undone.length
@@ -104,5 +105,5 @@ test('fewer than 1 in 1,000 healthy changes fail their trial', async (t) => {
 
   t.diagnostic([`${rate.events} of ${rate.trials} blamed, ${undone} undone`, ...blamed].join('\n'))
   assert.ok(rate.isBelowLimit)
-  if (rate.trials >= 1_000) assert.equal(met.size, 7, `only these occurred: ${[...met].join(', ')}`)
+  if (rate.trials >= 400) assert.equal(met.size, 7, `only these occurred: ${[...met].join(', ')}`)
 })

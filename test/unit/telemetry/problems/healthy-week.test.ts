@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../../src/base/time.ts'
-import { SEED } from '../../../support/seed.ts'
+import { IS_EXPLORING, SEED } from '../../../support/seed.ts'
 import { SimulatedVisitors, type Visit } from './simulated-visitors.ts'
 
 /** The 5 s that a node's report may take are not simulated. */
 const FOUND_WITHIN_MS = 84_000
+/** Two days have every daily event, both with and without a history of it. */
+const HEALTHY_DAYS = IS_EXPLORING ? 7 : 2
 const PAGES = [
   ['/', 15],
   ['/products/17', 60],
@@ -98,12 +100,12 @@ class HealthySite {
 }
 
 for (const [kind, peakGapMs] of Object.entries({ busy: 700, quiet: 20_000 })) {
-  test(`a healthy week of a ${kind} site raises no problem, but each slowdown after it does`, async () => {
+  test(`${HEALTHY_DAYS} healthy days of a ${kind} site raise no problem, but each slowdown after them does`, async () => {
     const visitors = await SimulatedVisitors.open(SEED)
     const site = new HealthySite(visitors, peakGapMs)
     const { world } = visitors
 
-    await visitors.run(7 * DAY_MS, () => visitors.problem)
+    await visitors.run(HEALTHY_DAYS * DAY_MS, () => visitors.problem)
     assert.equal(
       visitors.problem?.detail,
       undefined,

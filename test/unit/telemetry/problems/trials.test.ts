@@ -210,6 +210,17 @@ test('a worker that crashes during a brief outage and then runs is not blamed', 
   assert.deepEqual(world.blamed, [])
 })
 
+test('a worker that keeps failing to start after its database has returned is not blamed', async () => {
+  const world = await afterChange()
+  await world.run(60)
+
+  world.isDatabaseDown = true
+  await world.run(30, (passedS) => world.crash('worker', passedS === 5 ? 65_000 : 500), 5)
+  world.isDatabaseDown = false
+  await world.run(180, () => world.crash('worker', 500), 5)
+  assert.deepEqual(world.blamed, [])
+})
+
 test("no revision is blamed for failures during someone else's lock, but it is for later ones", async () => {
   const world = await afterChange()
   for (let reading = 0; reading < 18; reading++) {

@@ -20,10 +20,10 @@ import {
   type Version,
   works,
 } from '../../../support/projects/project-model.ts'
-import { SEED } from '../../../support/seed.ts'
+import { IS_EXPLORING, SEED } from '../../../support/seed.ts'
 import { commitOf, HOST, ModelledShop } from './modelled-shop.ts'
 
-const ROUNDS = Number(process.env['P2P_TEST_ROUNDS'] ?? 2)
+const ROUNDS = Number(process.env['P2P_TEST_ROUNDS'] ?? (IS_EXPLORING ? 2 : 1))
 const KINDS = [...CHANGE_KINDS, 'undo'] as const
 const COURSES = ['plain', 'bad value', 'cancel', 'plain', 'lose leader'] as const
 /** Within the number of revisions that a project keeps. */

@@ -23,6 +23,7 @@ import { type Caller, CALLERS, EXPECTED, FOR_AGENTS, FOR_PREVIEWS } from '../sup
 import { callMethod } from '../support/node-api.ts'
 import { isLeftOut } from '../support/left-out.ts'
 import { freePort, makeHome, p2p, startNode } from '../support/node-process.ts'
+import { KEPT_ALIVE } from '../support/route-walk.ts'
 
 /** The credentials that a client presents. */
 interface Client {
@@ -81,7 +82,8 @@ function askOver(
         ca: node.ca,
         ...(tls && { cert: tls.certificateChainPem, key: tls.keyPem }),
         checkServerIdentity: () => undefined,
-        agent: false,
+        // A certificate is judged during the handshake.
+        agent: tls ? false : KEPT_ALIVE,
         // The first request for the installer waits until the release is packed.
         timeout: 600_000,
         headers: {

@@ -9,7 +9,7 @@ import { test, type TestContext } from 'node:test'
 import type { ApiResult } from '../../../src/api/types.ts'
 import { type Random, shuffle } from '../../../src/base/random.ts'
 import { SimulatedRandom } from '../../../src/testing/index.ts'
-import { SEED } from '../../support/seed.ts'
+import { IS_EXPLORING, SEED } from '../../support/seed.ts'
 import { send } from '../support/deployments.ts'
 import { NO_FORGE } from '../support/git-client.ts'
 import { BRANCHES, type Neighbours, projectFiles, PROJECTS, SERVICE, startNeighbours } from '../support/neighbours.ts'
@@ -22,6 +22,9 @@ const skip = NO_FORGE || (process.env['P2P_TEST_OWN_NETWORK'] === undefined && '
 if (!skip) execFileSync('ip', ['route', 'add', 'local', OUTSIDE, 'dev', 'lo'])
 
 const NAMES = PROJECTS.flatMap((project) => [project, `${project}-preview`, `${project}-preview-eu`])
+
+/** The routes that can reach a neighbour's previews through the repository of an environment. */
+const ROUTES_OF_ENVIRONMENT = / \/api\/(repos|previews|projects|hosts)\b/
 
 type Owner = Awaited<ReturnType<Neighbours['addOwner']>>
 
@@ -46,8 +49,9 @@ async function isAccepted(api: NodeApi, request: Request): Promise<boolean> {
   return response.startsWith('2')
 }
 
-function routeSteps({ api }: Owner, own: string, other: string): Step[] {
-  const keys = ROUTES.map(({ key }) => key).filter((key) => !key.startsWith('GET ') && !key.includes('/auth/'))
+function routeSteps({ api }: Owner, own: string, other: string, pattern: RegExp): Step[] {
+  const changes = ROUTES.map(({ key }) => key).filter((key) => !key.startsWith('GET ') && !key.includes('/auth/'))
+  const keys = changes.filter((key) => pattern.test(key))
   const requests = keys.flatMap((key) => NAMES.flatMap((name) => requestsFor(key, name)))
   for (const name of NAMES) requests.push(['DELETE', `/api/previews/${name}/eu`])
   for (const host of hostsOf(other)) requests.push(['PUT', '/api/hosts', { host, service: `${own}-web`, move: true }])
@@ -162,8 +166,10 @@ async function walk(t: TestContext, own: string, other: string, environment?: st
   assert.equal(before.hosts.length, projects.length)
 
   const random = new SimulatedRandom(SEED)
+  // The same owner tries the other routes in the walk without an environment.
+  const routes = environment === undefined || IS_EXPLORING ? /./ : ROUTES_OF_ENVIRONMENT
   const steps = [
-    ...routeSteps(actor, own, other),
+    ...routeSteps(actor, own, other, routes),
     ...repositorySteps(neighbours, actor, own, random),
     ...deploySteps(actor, own, other),
   ]

@@ -12,7 +12,7 @@ import { gitClient, variablesFor } from './git-client.ts'
 import { startGitea } from './gitea.ts'
 import { getJson, signIn } from './node-api.ts'
 import { eventually, freePort, makeHome, p2p, p2pRunner } from './node-process.ts'
-import { answer } from './route-walk.ts'
+import { answer, KEPT_ALIVE } from './route-walk.ts'
 import { PASSWORD } from './two-projects.ts'
 
 export const PROJECTS = ['shop', 'shop-eu']
@@ -57,7 +57,7 @@ export async function startNeighbours(t: TestContext, forgeAddress: string) {
     config: { rate_limit_enabled: false },
     start: { env: variablesFor(forge) },
   })
-  const admin = { url: cluster.url, ...(await signIn(cluster.url, cluster.operatorFile)) }
+  const admin = { url: cluster.url, agent: KEPT_ALIVE, ...(await signIn(cluster.url, cluster.operatorFile)) }
   const run = p2pRunner({ cwd })
   await run('login', '--credential-file', cluster.operatorFile, cluster.url)
   await send(admin, 'PUT', '/api/gateways/coordinator-1', { http_port: await freePort(), https_port: await freePort() })

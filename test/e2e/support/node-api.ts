@@ -11,6 +11,8 @@ export interface Login {
 /** A node's address and the credentials to use with it. */
 export interface NodeApi extends Login {
   url: string
+  /** By default, each request has its own connection. */
+  agent?: Agent
 }
 
 interface ApiCall {
@@ -74,7 +76,7 @@ export function ask(api: NodeApi, { method, path, body, headers, signal, agent }
         method,
         ca: api.caCertificate,
         checkServerIdentity: () => undefined,
-        agent: agent ?? false,
+        agent: agent ?? api.agent ?? false,
         timeout: IDLE_TIMEOUT_MS,
         ...(signal && { signal }),
         headers: {

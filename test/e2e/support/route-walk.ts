@@ -8,7 +8,8 @@ export const ROUTES = Object.entries<AccessRule>(ACCESS).flatMap(([key, rule]) =
   rule === 'open' || /install|channel|DELETE \/auth\/session$/.test(key) ? [] : { key, rule },
 )
 
-const agent = new Agent({ keepAlive: true, timeout: 2_000 })
+/** Saves thousands of handshakes. Node.js reuses no connection if only the request has `checkServerIdentity`. */
+export const KEPT_ALIVE = new Agent({ keepAlive: true, timeout: 2_000, checkServerIdentity: () => undefined })
 
 export type Request = [method: string, path: string, body?: object | undefined]
 
@@ -72,8 +73,10 @@ export function requestsFor(key: string, project: string): Request[] {
 
 /** @returns the status and the body. Endless streams are checked separately. */
 export async function answer(api: NodeApi, [method, path, body]: Request): Promise<string> {
-  const response = await ask(api, { method, path, agent, ...(body && { body }) })
-  const isEndless = /event-stream/.test(response.headers['content-type'] ?? '') && !path.includes('rollout')
+  const response = await ask(api, { method, path, agent: KEPT_ALIVE, ...(body && { body }) })
+  const isEventStream = /event-stream/.test(response.headers['content-type'] ?? '') && !path.includes('rollout')
+  // An accepted import would wait a minute for its archive.
+  const isEndless = isEventStream || (response.statusCode === 200 && path.endsWith('/data/import'))
   if (isEndless) response.destroy()
   return `${response.statusCode} ${isEndless ? '' : await text(response)}`
 }

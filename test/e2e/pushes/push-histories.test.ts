@@ -12,6 +12,7 @@ import type { ApiResult } from '../../../src/api/types.ts'
 import { previewNameOf } from '../../../src/pushes/contract/previews.ts'
 import { skip as hasNoEtcd } from '../support/etcd.ts'
 import { fc } from '../../support/fast-check.ts'
+import { IS_EXPLORING } from '../../support/seed.ts'
 import { startCluster } from '../support/cluster.ts'
 import { startForEtcd } from '../support/coordinators.ts'
 import { gitClient, NO_FORGE, variablesFor } from '../support/git-client.ts'
@@ -240,6 +241,14 @@ const MONOREPO_HISTORY = fc
     fc.array(fc.constantFrom(...EPISODES.flat()), { minLength: 8, maxLength: 8 }),
   )
   .map(([episodes, more]) => [...episodes.flat(), ...more])
+/** The history of the usual seed has each kind of step. test/unit/pushes/histories.test.ts simulates their combinations. */
+const SHORT_HISTORY = [
+  ['crash', 'other app', 'revert'],
+  ['invalid', 'edit', 'rollback of web'],
+  ['rename job', 'rollback', 'retry'],
+  ['rename volume', 'revert', 'rename volume', 'approve'],
+  ['skip'],
+] as const
 const REASONS = /failed|needs approval|(has replaced the last push|by hand stays)|was skipped/
 
 function shopFiles({ page, job, volume, fault }: Shop): Record<string, string> {
@@ -264,7 +273,7 @@ require('http').createServer((_, response) => response.end('${page} on ${volume}
 test('after any history of a monorepo, a project runs its file, or its status says why not', {
   skip: NO_FORGE,
 }, async (t) => {
-  const [history = []] = fc.sample(MONOREPO_HISTORY, 1)
+  const history = IS_EXPLORING ? fc.sample(MONOREPO_HISTORY, 1).flat() : SHORT_HISTORY.flat()
   const forge = await startGitea(t)
   const home = makeHome(t)
   const port = await freePort()

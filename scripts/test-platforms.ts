@@ -5,7 +5,8 @@ import { filesOf, withSandbox } from './test-tiers.ts'
 
 /** Tests that start or sandbox services, or use `node:sqlite`, zstd or V8 flags. These features differ between Node.js versions. */
 const ON_OLDEST_NODE = [
-  'test/e2e/*/{deploy,logs,package,service-*,sites,transport-peers}.test.ts',
+  'test/e2e/*/{data-transfers,deploy,logs,package,sites,transport-peers}.test.ts',
+  'test/e2e/runtime/service-{exec,exit-reason,permissions,process,supervision,updated-node,variables}.test.ts',
   'test/unit/bundles/image/layers.test.ts',
   'test/unit/transport/keep-reading.test.ts',
   'test/unit/platform/{file-lock,while-loading}.test.ts',
@@ -13,7 +14,7 @@ const ON_OLDEST_NODE = [
 ]
 
 /** The README's walkthroughs with the installed package, and the permission model, which changes in minor releases. */
-const ON_NEWEST_NODES = ['test/e2e/*/{deploy,install-machine,package,service-process,sites}.test.ts']
+const ON_NEWEST_NODES = ['test/e2e/*/{install-machine,package,service-process,sites}.test.ts']
 
 /** Tests that copy Node.js to other machines or hide the machine's files from it. */
 const ON_LINKED_NODE = ['test/e2e/*/{install-machine,service-process,service-exec}.test.ts']
@@ -58,7 +59,12 @@ function onEngine(label: string, engine: string): Platform {
 let newestNodes: ReturnType<typeof installNewestNodes> | undefined
 
 export const PLATFORMS: readonly Platform[] = [
-  { label: 'in a sandbox', files: filesOf(IN_SANDBOX), part: 'bubblewrap', adapt: withSandbox },
+  {
+    label: 'in a sandbox',
+    files: filesOf(IN_SANDBOX),
+    part: 'bubblewrap',
+    adapt: (env) => withSandbox({ ...env, P2P_TEST_REPEAT: '1' }),
+  },
   { label: 'through tunnels', files: filesOf(THROUGH_TUNNELS), adapt: (env) => ({ ...env, P2P_TEST_TUNNELLED: '1' }) },
   onEngine('on Podman', 'podman'),
   onEngine('on Docker 20.10', 'docker-20'),
@@ -71,7 +77,8 @@ export const PLATFORMS: readonly Platform[] = [
   {
     label: 'on the newest Node.js',
     files: filesOf(ON_NEWEST_NODES),
-    nodes: () => (newestNodes ??= installNewestNodes()),
+    // Every file has already run on this process's version.
+    nodes: () => (newestNodes ??= installNewestNodes()).filter(({ version }) => version !== process.versions.node),
   },
   {
     label: 'on a Node.js that needs shared libraries',

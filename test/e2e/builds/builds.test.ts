@@ -60,6 +60,8 @@ const SITE = {
   'healthy-for': '0s',
 }
 
+const WITHOUT_REPEAT = { skip: process.env['P2P_TEST_REPEAT'] !== undefined && 'the sandbox plays no part in it' }
+
 test('a node builds a project from its source', async (t) => {
   const home = makeHome(t)
   const cwd = home.directory
@@ -110,28 +112,36 @@ test('a node builds a project from its source', async (t) => {
     assert.ok(!existsSync(join(folder, 'node_modules')))
   })
 
-  await t.test('an equal source builds nothing, other variables do, and a rollback does not', async () => {
-    assert.doesNotMatch(await deploy({}, '--prune'), /Building/)
-    assert.doesNotMatch(await deploy({ web: { ...WEB, env: { TITLE: 'second' } } }), /Building shop-site/)
-    await shows(/^second/)
-    assert.doesNotMatch(await run('rollback', 'shop', '2', '--yes'), /Building/)
-    assert.equal(await shows(/^first/), first)
-  })
+  await t.test(
+    'an equal source builds nothing, other variables do, and a rollback does not',
+    WITHOUT_REPEAT,
+    async () => {
+      assert.doesNotMatch(await deploy({}, '--prune'), /Building/)
+      assert.doesNotMatch(await deploy({ web: { ...WEB, env: { TITLE: 'second' } } }), /Building shop-site/)
+      await shows(/^second/)
+      assert.doesNotMatch(await run('rollback', 'shop', '2', '--yes'), /Building/)
+      assert.equal(await shows(/^first/), first)
+    },
+  )
 
-  await t.test('a variable that the build does not read, a secret or a setting runs no command again', async () => {
-    const changed = { ...WEB, env: { TITLE: 'third' } }
-    await deploy({ web: changed })
-    const built = await shows(/^third/)
-    const web = { ...changed, env: { ...changed.env, BANNER: 'sale' }, hosts: [...WEB.hosts, 'www.shop.example'] }
-    const output = await deploy({ web })
-    assert.match(output, /No new build for BANNER/)
-    assert.doesNotMatch(output, /Building/)
-    const secrets = { ...WEB.secrets, ADDED: 'token' }
-    assert.match(await deploy({ web: { ...web, secrets, limits: { memoryMb: 300 } } }), /Reusing the previous build/)
-    assert.match(await run('exec', 'shop-web', '--', 'sh', '-c', 'echo $BANNER ${#ADDED}'), /^sale 19$/m)
-    assert.equal(await page(), built)
-    assert.doesNotMatch(await deploy({}), /Building/)
-  })
+  await t.test(
+    'a variable that the build does not read, a secret or a setting runs no command again',
+    WITHOUT_REPEAT,
+    async () => {
+      const changed = { ...WEB, env: { TITLE: 'third' } }
+      await deploy({ web: changed })
+      const built = await shows(/^third/)
+      const web = { ...changed, env: { ...changed.env, BANNER: 'sale' }, hosts: [...WEB.hosts, 'www.shop.example'] }
+      const output = await deploy({ web })
+      assert.match(output, /No new build for BANNER/)
+      assert.doesNotMatch(output, /Building/)
+      const secrets = { ...WEB.secrets, ADDED: 'token' }
+      assert.match(await deploy({ web: { ...web, secrets, limits: { memoryMb: 300 } } }), /Reusing the previous build/)
+      assert.match(await run('exec', 'shop-web', '--', 'sh', '-c', 'echo $BANNER ${#ADDED}'), /^sale 19$/m)
+      assert.equal(await page(), built)
+      assert.doesNotMatch(await deploy({}), /Building/)
+    },
+  )
 
   await t.test('a failed build names its cause, keeps its log and changes nothing', async () => {
     const failures: [build: object, cause: RegExp][] = [
@@ -180,7 +190,7 @@ test('a node builds a project from its source', async (t) => {
     await closed
   })
 
-  await t.test("a preview's build gives way to another build, and then starts again", async () => {
+  await t.test("a preview's build gives way to another build, and then starts again", WITHOUT_REPEAT, async () => {
     const request = once(gate, 'request')
     const build = { command: `${wait} && mkdir dist && cp page.html dist/index.html`, label: { node: 'builder' } }
     const services = { site: { path: 'site', build, grant: ['net'], 'healthy-for': '0s' } }
@@ -205,7 +215,7 @@ test('a node builds a project from its source', async (t) => {
     await shows(/^late/, 'site.example')
   })
 
-  await t.test("a project's token cannot give its build another project's secret", async () => {
+  await t.test("a project's token cannot give its build another project's secret", WITHOUT_REPEAT, async () => {
     const P2P_TOKEN = (
       await p2pRunner({ cwd })('users', 'add', 'ci', '--program', 'deploy', '--project', 'shop')
     ).trim()

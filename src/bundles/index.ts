@@ -13,7 +13,7 @@ export { type PackedBundle, packFiles } from './archive/write-bundle.ts'
 export { type ImageConfig, parseImageConfig } from './image/bundle-image.ts'
 export { imageArchive } from './image/image-archive.ts'
 export { imageFailure, isImageFailure } from './image/image-failure.ts'
-export { gzippedLayer, SavedArchive, type SavedImage } from './image/saved-image.ts'
+export { CutExportError, gzippedLayer, SavedArchive, type SavedImage } from './image/saved-image.ts'
 export {
   NO_PERMISSIONS,
   effectivePermissions,

@@ -9,11 +9,21 @@ import { pipeline } from 'node:stream/promises'
 import { promisify } from 'node:util'
 import { createZstdDecompress, gzip } from 'node:zlib'
 import { z } from 'zod'
-import { CliError } from '../../base/errors.ts'
+import { formatBytes } from '../../base/binary/bytes.ts'
+import { CliError, messageOf } from '../../base/errors.ts'
+import { tryParseJson } from '../../base/json/parse-json.ts'
+import { plain } from '../../base/text/plain.ts'
+import { TAR_BLOCK_BYTES } from '../archive/tar-header.ts'
 import { type ImageConfig, parseImageConfig } from './bundle-image.ts'
 
 /** `manifest.json`, which Docker also writes next to the OCI layout that it has used since version 25. */
 const MANIFEST = z.array(z.object({ Config: z.string(), Layers: z.array(z.string()).nullish() }))
+const END_MARKER = Buffer.alloc(2 * TAR_BLOCK_BYTES)
+/** Holds the end marker, or an engine's error. */
+const TAIL_BYTES = 4_096
+/** The error of tar-stream has no code. */
+const ENDS_IN_ENTRY = 'Unexpected end of data'
+const ENGINE_ERROR = z.object({ errorDetail: z.object({ message: z.string() }) })
 const GZIP_MAGIC = '1f8b'
 const ZSTD_MAGIC = '28b52ffd'
 /** A layer is compressed in blocks, several at a time. Each becomes a member of the gzip file. */
@@ -31,6 +41,19 @@ export interface SavedImage {
   layerFiles: (string | undefined)[]
 }
 
+/** An export has ended before its end marker. */
+export class CutExportError extends Error {
+  /** @param tail its last bytes. If Docker fails after its response has begun, it appends the error, and still reports success */
+  constructor(sizeBytes: number, tail: Buffer) {
+    const start = tail.lastIndexOf('{"errorDetail"')
+    const reported = start === -1 ? undefined : ENGINE_ERROR.safeParse(tryParseJson(tail.toString('utf8', start))).data
+    const reason = reported ? ` (${plain(reported.errorDetail.message)})` : ''
+    super(
+      `the container engine's export of the image broke off after ${formatBytes(sizeBytes)}${reason}. Check the engine's log and its free disk space, and deploy again`,
+    )
+  }
+}
+
 /** The output of `docker save`, spooled to a directory because `manifest.json` comes last. */
 export class SavedArchive {
   readonly #directory: string
@@ -38,17 +61,21 @@ export class SavedArchive {
   readonly #files = new Map<string, string>()
   /** An archive stores a repeated layer as a link. */
   readonly #links = new Map<string, string>()
+  #cut: CutExportError | undefined
 
   constructor(directory: string) {
     this.#directory = directory
   }
 
+  /** It leaves a cut archive to {@link images}, so that the caller can first report why the engine has failed. */
   async spool(archive: Readable): Promise<void> {
     const { extract } = await import('tar-stream')
     const entries = extract()
+    let entriesEnd = 0
     const spoolEntries = async (): Promise<void> => {
       for await (const entry of entries) {
-        const { type, linkname } = entry.header
+        const { type, linkname, size } = entry.header
+        entriesEnd = entry.offset + TAR_BLOCK_BYTES + Math.ceil(size / TAR_BLOCK_BYTES) * TAR_BLOCK_BYTES
         const name = posix.normalize(entry.header.name)
         if (linkname) this.#links.set(name, posix.join(type === 'symlink' ? posix.dirname(name) : '.', linkname))
         if (type !== 'file') {
@@ -60,13 +87,29 @@ export class SavedArchive {
         await pipeline(entry, createWriteStream(file, { mode: 0o600 }))
       }
     }
+
+    let sizeBytes = 0
+    let tail = Buffer.alloc(0)
+    archive.on('data', (chunk: Uint8Array) => {
+      sizeBytes += chunk.byteLength
+      tail = Buffer.concat([tail, chunk.subarray(-TAIL_BYTES)]).subarray(-TAIL_BYTES)
+    })
+
     // A failure to spool also fails the pipeline, with a less useful error.
     const ends = await Promise.allSettled([spoolEntries(), pipeline(archive, entries)])
-    for (const end of ends) if (end.status === 'rejected') throw end.reason
+    const failure = ends.find((end) => end.status === 'rejected')
+    if (failure && messageOf(failure.reason) !== ENDS_IN_ENTRY) throw failure.reason
+
+    // tar-stream accepts an archive that ends between two entries. A layer ends with zeros too, so the marker must follow the last entry.
+    const hasMarker =
+      sizeBytes >= entriesEnd + END_MARKER.length && END_MARKER.equals(tail.subarray(-END_MARKER.length))
+    if (failure || !hasMarker) this.#cut = new CutExportError(sizeBytes, tail)
   }
 
-  /** Lists the images in the archive. @throws {Error} if the archive is malformed */
+  /** Lists the images in the archive. @throws {CutExportError}; {Error} if the archive is malformed */
   async images(): Promise<SavedImage[]> {
+    if (this.#cut) throw this.#cut
+
     const images: SavedImage[] = []
     for (const { Config, Layers } of MANIFEST.parse(JSON.parse(await this.#text('manifest.json')))) {
       const config = await this.#text(Config)

@@ -6,7 +6,7 @@ import { messageOf } from '../../base/errors.ts'
 import { isDiskFull } from '../../base/system/system-errors.ts'
 import { checkBuildContext } from '../../builds/packing/build-context.ts'
 import { DOCKERFILES } from '../../builds/detect/detect-service.ts'
-import { parseImageConfig, SavedArchive, type SavedImage } from '../../bundles/index.ts'
+import { CutExportError, parseImageConfig, SavedArchive, type SavedImage } from '../../bundles/index.ts'
 import type { CliContext } from '../../client/context.ts'
 import { buildArguments, isRemoteContext } from './build-arguments.ts'
 import { type EngineCommand, toolFailed } from './engine-command.ts'
@@ -209,7 +209,10 @@ async function save(engine: EngineCommand, name: string, request: ImageRequest):
     )
     .catch((error: unknown) => {
       if (isDiskFull(error)) throw error
-      const fix = INCOMPLETE.test(messageOf(error))
+      const lacksLayer = INCOMPLETE.test(messageOf(error))
+      if (error instanceof CutExportError && !lacksLayer) throw toolFailed(`Cannot export ${shown}: ${error.message}`)
+
+      const fix = lacksLayer
         ? `Docker's containerd image store does not pull a layer that it has already unpacked. Remove this image and those that share its layers, and deploy again`
         : 'Deploy with --pull to download it again'
       throw toolFailed(`Cannot export ${shown}: ${messageOf(error)}. ${fix}`)

@@ -72,8 +72,11 @@ export async function startEngine(kind = process.env['P2P_TEST_ENGINE'] ?? 'dock
 }
 
 /** Starts a second Docker, such as that of the user who deploys. */
-export function startBuilder(first: TestEngine, directory: string): Promise<TestEngine> {
-  const kind = first.kind === 'podman' ? 'docker-20' : first.kind
+export function startBuilder(
+  first: TestEngine,
+  directory: string,
+  kind = first.kind === 'podman' ? 'docker-20' : first.kind,
+): Promise<TestEngine> {
   const socketPath = '/run/test-engine/builder.sock'
   const apart = [
     '--exec-root',
@@ -87,7 +90,10 @@ export function startBuilder(first: TestEngine, directory: string): Promise<Test
   // With `--bridge none`, Docker would delete the bridge of the first engine.
   execFileSync('sh', ['-c', 'ip link add builder type bridge && ip address add 10.200.0.1/24 dev builder'])
   mkdirSync(directory)
-  return launch(kind, [...dockerd(kind, `unix://${socketPath}`, directory), ...apart], socketPath, directory)
+  // The current Docker's programs hide those of the older one.
+  const older =
+    kind === first.kind ? [] : ['env', `PATH=${ENGINES}/usr/bin:${ENGINES}/usr/sbin:/usr/bin:/usr/sbin:/run/bin`]
+  return launch(kind, [...older, ...dockerd(kind, `unix://${socketPath}`, directory), ...apart], socketPath, directory)
 }
 
 /** Starts a current Docker in the network namespace of a test machine. Call {@link startEngine} first. */

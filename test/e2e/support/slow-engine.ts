@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import { pipeline } from 'node:stream/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { ignoreWriteErrors } from '../../../src/platform/os/index.ts'
 import type { Cleanup } from './node-process.ts'
 
 const LAST_HTTP_CHUNK = '0\r\n\r\n'
@@ -17,11 +18,15 @@ export async function delayFailedBuilds(t: Cleanup, engineSocket: string): Promi
   const relay = createServer({ allowHalfOpen: true }, (client) => {
     const engine = connect({ path: engineSocket, allowHalfOpen: true })
     const { signal } = stopping
-    const directions = [pipeline(client, engine, { signal }), pipeline(engine, delayEndAfterError, client, { signal })]
-    Promise.all(directions).catch(() => {
-      client.destroy()
-      engine.destroy()
-    })
+
+    // An engine may close its socket before a slow client has read the response. The client must still get all of it.
+    pipeline(engine, delayEndAfterError, client, { signal }).then(
+      () => client.destroySoon(),
+      () => client.destroy(),
+    )
+    ignoreWriteErrors(engine)
+    client.pipe(engine)
+    client.on('error', () => {}).once('close', () => engine.destroy())
   })
   t.after(() => {
     relay.close()

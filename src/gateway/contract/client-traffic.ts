@@ -22,8 +22,12 @@ export interface HostClients {
   busiest: ClientTraffic[]
 }
 
+/** What an address is, if many visitors may share it: a proxy in a gateway's settings, a node's own, or not a public one. */
+export type SharedAddress = 'listed' | 'node' | 'private'
+
 /** A client that has sent most of a host's recent requests. */
 export interface DominantClient extends Omit<ClientTraffic, 'durationMsTotal'> {
+  shared?: SharedAddress | undefined
   allRequests: number
   spanMs: number
   /** The mean number of its requests that were waiting for a response. */
@@ -41,6 +45,7 @@ export function sumClients(parts: readonly HostClients[]): HostClients {
     const sum = sums.get(traffic.client) ?? { ...traffic, requests: 0, durationMsTotal: 0 }
     sum.requests += traffic.requests
     sum.durationMsTotal += traffic.durationMsTotal
+    sum.mayBeProxy ||= traffic.mayBeProxy
     sums.set(traffic.client, sum)
   }
 

@@ -349,7 +349,19 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
   }
 
   dominantClient(host: string): ReturnType<typeof findDominantClient> {
-    return findDominantClient(...this.#askGateways('gateway/get_clients', { host }))
+    const nodes = this.#needs.membership
+      .members()
+      .flatMap(({ record: { addresses, gatewayAddress } }) => [
+        ...addresses.flatMap((address) => parseHostPort(address)?.host ?? []),
+        ...(gatewayAddress === undefined ? [] : [gatewayAddress]),
+      ])
+    const listed = this.gateways().flatMap(({ trustedProxies, proxyProtocol = [] }) => [
+      ...trustedProxies,
+      ...proxyProtocol,
+    ])
+    const proxies = [...listed, ...(this.zones.cloudflare()?.ranges ?? [])]
+
+    return findDominantClient(...this.#askGateways('gateway/get_clients', { host }), { nodes, proxies })
   }
 
   #askGateways(method: string, params: Record<string, unknown>): Parameters<typeof collectRoutes> {

@@ -1,6 +1,7 @@
 import { busiestClients, type ClientTraffic, type HostClients } from '../contract/client-traffic.ts'
 import { clientKey } from './client-check.ts'
 import type { GatewayRequest } from './host-headers.ts'
+import { bareAddress } from './request-headers.ts'
 import { userAgentText } from './request-log.ts'
 
 /** With n counters, a client is undercounted by at most 1/(n + 1) of the host's requests. */
@@ -29,8 +30,9 @@ export class ClientCounter {
       counter.durationMsTotal += durationMs
     } else if (counters.size < COUNTERS_MAX) {
       const { 'user-agent': userAgent, 'x-forwarded-for': forwardedFor } = request.headers
-      // Behind a trusted proxy, the client's address is one of the header's entries.
-      const mayBeProxy = forwardedFor !== undefined && !forwardedFor.includes(address)
+      // Behind a trusted proxy, the first entry is the client's own address, unless it forwards too.
+      const [origin = ''] = String(forwardedFor).split(',', 1)
+      const mayBeProxy = forwardedFor !== undefined && bareAddress(origin) !== address
       counters.set(client, { client, lead: 1, requests: 1, durationMsTotal: durationMs, userAgent, mayBeProxy })
     } else {
       for (const other of counters.values()) if (--other.lead === 0) counters.delete(other.client)

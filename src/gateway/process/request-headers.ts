@@ -72,7 +72,7 @@ export function behindCloudflare(proxy: Client, headers: IncomingHttpHeaders, is
 }
 
 /** Strips the port and brackets that some proxies add to an `X-Forwarded-For` entry. */
-function bareAddress(entry: string): string {
+export function bareAddress(entry: string): string {
   const text = entry.trim()
   const [, ipv6, ipv4] = /^(?:\[(.+)\](?::\d+)?|([\d.]+):\d+)$/.exec(text) ?? []
   return plainAddress(ipv6 ?? ipv4 ?? text)

@@ -5,6 +5,7 @@ import type { ActivitySession, DatabaseActivity } from '../../databases/contract
 import type { DominantClient } from '../../gateway/contract/client-traffic.ts'
 import type { SlowRoute } from '../../gateway/contract/slow-routes.ts'
 import type { MachineMetrics } from '../contract/machine-metrics.ts'
+import { floodRemedy, proxyEvidence } from './flood-advice.ts'
 import { isDeliberateWait } from './database-problems.ts'
 import { waitText } from './wording.ts'
 
@@ -120,16 +121,16 @@ function blockedDatabase(
 }
 
 function floodingClient({ host, route }: SlowSubject, dominant: DominantClient): SlowCause | undefined {
-  const { client, requests, allRequests, spanMs, concurrency, mayBeProxy } = dominant
+  const { client, requests, allRequests, spanMs, concurrency } = dominant
   const usualRequests = (route.usual_host_requests_per_s * spanMs) / 1_000
   if (concurrency < FLOOD.concurrencyMin || allRequests < FLOOD.rateFactorMin * usualRequests) return undefined
 
-  const deny = `p2p hosts set ${host} --deny ${client}`
-  const ofProxy = `It forwards for others. If it is your proxy or CDN, give it to each gateway as --trust-proxy. Otherwise, deny it: ${deny}`
+  const flood = `One client, ${client}, sent ${requests} of the last ${allRequests} requests, about ${Math.round(concurrency)} at a time`
+  const evidence = proxyEvidence(dominant)
   return {
     kind: 'client',
-    text: `One client, ${client}, sent ${requests} of the last ${allRequests} requests, about ${Math.round(concurrency)} at a time`,
-    remedy: mayBeProxy ? ofProxy : `Deny it: ${deny}`,
+    text: evidence === undefined ? flood : `${flood}. ${evidence}`,
+    remedy: floodRemedy(host, dominant),
   }
 }
 

@@ -43,7 +43,8 @@ test('client rules cover HTTP/2 and WebSockets, ignore forged addresses, and nee
   assert.equal(await statusOf('/', WEBSOCKET), 429)
 
   const dominant = await eventually(() => door.dominantClient(SHOP.name), Boolean)
-  await door.setHost({ ...SHOP, addDeny: [dominant?.client ?? ''] })
+  assert.ok(dominant?.shared)
+  await door.setHost({ ...SHOP, addDeny: [dominant.client] })
   await closed
   assert.equal(await statusOf('/', { 'x-forwarded-for': '192.0.2.1' }), 403)
   assert.equal(await statusOf('/', WEBSOCKET), 403)

@@ -15,7 +15,7 @@ import { startVisitedNode } from '../../e2e/support/visited-node.ts'
 import { withCleanup } from '../../support/cleanup.ts'
 import { SEED } from '../../support/seed.ts'
 import { keepVisiting } from '../support/impatient-visitors.ts'
-import { type Incident, INCIDENTS, SITE_INCIDENTS } from '../support/incidents/incidents.ts'
+import { CRAWLER, type Incident, INCIDENTS, SITE_INCIDENTS } from '../support/incidents/incidents.ts'
 import { OnCall, type OnCallNeeds, pollProblems } from '../support/incidents/on-call.ts'
 import { openShop, type Shop, type VisitedNode } from '../support/incidents/shop.ts'
 import { scenario } from '../support/scenario.ts'
@@ -98,6 +98,7 @@ async function runTogether(cleanup: Cleanup, cases: readonly Case[]) {
   // Linux divides the CPU between sessions. Each service has its own, so the node must not share one with the visitors.
   const start = { prefix: ['setsid', 'setpriv', '--pdeathsig', 'TERM'] }
   const node = await startVisitedNode(cleanup, { start })
+  await node.run('gateways', 'add', 'c1', '--trust-proxy', CRAWLER.proxy)
   const { url, operatorFile } = node.cluster
   const nextProblems = pollProblems({ ...(await signIn(url, operatorFile)), url })
 

@@ -79,14 +79,15 @@ test('a dominant client is found among thousands, unless other gateways outweigh
     return nodeId === 'busy' ? { requests: 4_000, busiest: [] } : history.of('shop')
   }
 
-  const found = await findDominantClient(['edge', 'old'], ask)
+  const known = { nodes: [], proxies: [] }
+  const found = await findDominantClient(['edge', 'old'], ask, known)
   assert.equal(found?.client, '2001:db8:0:0::/64')
   assert.equal(found.concurrency, 80)
   assert.equal(found.userAgent, `bot?${'x'.repeat(196)}`)
-  assert.equal(await findDominantClient(['edge', 'busy'], ask), undefined)
+  assert.equal(await findDominantClient(['edge', 'busy'], ask, known), undefined)
 
   clock.advance(30_000)
-  assert.equal(await findDominantClient(['edge'], ask), undefined)
+  assert.equal(await findDominantClient(['edge'], ask, known), undefined)
 })
 
 test("a path that is added by hand keeps the rules of its service's file", () => {

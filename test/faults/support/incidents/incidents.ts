@@ -3,7 +3,8 @@ import { eventually } from '../../../e2e/support/node-process.ts'
 import { CREATE_INDEX, type Shop, type ShopOptions } from './shop.ts'
 
 export const UNKNOWN = /The cause is unknown/
-const CRAWLER = { address: '127.0.2.9', connections: 60 }
+/** Only a public address is to be denied, so its requests come through a trusted proxy. */
+export const CRAWLER = { address: '198.51.100.9', proxy: '127.0.2.9', connections: 60 }
 
 /** What `p2p why` has printed under "What to do". */
 export interface Remedy {
@@ -76,8 +77,9 @@ export const SITE_INCIDENTS: Record<string, Incident> = {
   crawler: {
     diagnosis: new RegExp(`One client, ${CRAWLER.address},`),
     cause(shop) {
+      const headers = { 'x-forwarded-for': CRAWLER.address }
       for (let count = 0; count < CRAWLER.connections; count++)
-        void shop.keepRequesting({ path: '/search', localAddress: CRAWLER.address })
+        void shop.keepRequesting({ path: '/search', localAddress: CRAWLER.proxy, headers })
 
       // Without any further request, a route that has failed stays a problem for five minutes.
       void shop.keepRequesting({ path: '/search' }, 3_000)

@@ -112,7 +112,10 @@ export async function openShop(cleanup: Cleanup, { cwd, port, run }: VisitedNode
   }
 
   /** Sends one request after another until the shop closes, even if they are refused. */
-  async function keepRequesting(client: Pick<VisitOptions, 'path' | 'localAddress'>, gapMs = 0): Promise<void> {
+  async function keepRequesting(
+    client: Pick<VisitOptions, 'path' | 'localAddress' | 'headers'>,
+    gapMs = 0,
+  ): Promise<void> {
     while (!closed.signal.aborted) {
       const { status } = await visit({ ...address, ...client, timeoutMs: 15_000 })
       await setTimeout(status >= 400 ? RETRY_MS : gapMs)

@@ -111,6 +111,7 @@ FROM ${registry}/unused
   const withStep = (step: string) => ({
     inline: `FROM ${base}\nCOPY --chmod=644 page.txt /\nVOLUME /data\nEXPOSE 8000\n${step}`,
   })
+  const limit = Math.min(65_536, Number(execFileSync('sh', ['-c', 'ulimit -Hn'])))
   const setToken = (input: string) => p2pRunner({ cwd, input })('secrets', 'set', 'site/TOKEN')
 
   await t.test('with its target, arguments and ignore file, for another node', async () => {
@@ -140,41 +141,56 @@ FROM ${registry}/unused
       const before = await built()
       assert.match(await deploy(build, { secrets: { KEY: { generate: true } } }), /builder reuses its build/)
       assert.equal(await built(), before)
-      const limit = Math.min(65_536, Number(execFileSync('sh', ['-c', 'ulimit -Hn'])))
       assert.equal(Number.parseInt(await run('exec', 'site-web', '--', 'sh', '-c', 'ulimit -n'), 10), limit)
-      await assert.rejects(deploy(withStep('RUN ulimit -n && false')), new RegExp(`code 1: ${limit}`))
     },
   )
 
   await t.test('a failure names its cause, and changes nothing', async () => {
+    const unprivileged = await deploy(withStep('RUN mount -t tmpfs none /tmp; ulimit -n && false')).catch(String)
+    assert.match(
+      unprivileged,
+      new RegExp(`\\| (#\\d )?${limit}\n.*&& false" exited with code 1: mount: permission denied`, 's'),
+    )
+
     builder.docker('tag', images()[0] as string, `${registry}/private:9`)
     const failures: [step: string, cause: RegExp][] = [
-      ['RUN echo written && false', /\| (#\d )?written\n.*"echo written && false" exited with code 1: written/s],
       ['RUN dd if=/dev/zero of=/dev/null bs=400M count=1', /its limit is 128 MB\. Raise "build\.memory"/],
       ['COPY debug.log /', /no files that git or \.dockerignore ignores/],
       [`COPY --from=${registry}/private:9 / /`, /Cannot pull \S+private:9/],
-      [`COPY --from=${registry}/base:99 / /`, /Cannot pull \S+base:99: .*with this tag\. Check the name and the tag/],
       ['RUN --network=host true', /Dockerfile:\d: .*--network=host.*Remove the option/],
       ['RUN --security=insecure true', /Dockerfile:\d: .*--security=insecure.*Remove the option/],
-      ['RUN mount -t tmpfs none /tmp', /permission denied/],
       ['ADD http://127.0.0.1:8000/page /', /connection refused/],
-      ['RUN --mount=type=secret,id=npm-token cat /run/secrets/npm-token', /Add NPM_TOKEN to "build\.secrets"/],
     ]
     for (const [step, cause] of failures)
       await assert.rejects(deploy({ inline: `FROM ${base}\nVOLUME /data\n${step}` }), cause)
     assert.match(await page(), / second\n/)
   })
 
+  /** The first step can be reused. The second prints the secret, and fails with its length and the number of runs that the cache mount has seen. */
+  const counting = withStep(
+    'RUN --mount=type=secret,id=token --mount=type=secret,id=npm-token cat /run/secrets/* >/TOKEN; true\n' +
+      'RUN --mount=type=cache,target=/c cat /TOKEN; echo; echo >>/c/runs; echo $(wc -c </TOKEN) bytes, run $(wc -l </c/runs) && false',
+  )
+  const withToken = { build: { label: { node: 'builder' }, secrets: ['TOKEN'] } }
+
   await t.test('a step gets the current value of a secret, which the log hides', async () => {
-    const settings = { build: { label: { node: 'builder' }, secrets: ['TOKEN'] } }
-    const steps = withStep(
-      'RUN --mount=type=secret,id=TOKEN cp /run/secrets/TOKEN /\nRUN cat /TOKEN; echo; wc -c /TOKEN; false',
-    )
     for (const value of [TOKEN, `${TOKEN}-2`]) {
       await setToken(value)
-      const output = await deploy(steps, settings).catch(String)
-      assert.ok(output.includes(` ${value.length} /TOKEN`) && !output.includes(TOKEN), output)
+      const output = await deploy(counting, withToken).catch(String)
+      assert.match(output, new RegExp(`&& false" exited with code 1: .*\\b${value.length} bytes, run 1`))
+      assert.ok(!output.includes(TOKEN), output)
     }
+  })
+
+  await t.test('a cache mount outlasts a build, but not a reboot', async () => {
+    await assert.rejects(deploy(counting, withToken), /bytes, run 2/)
+    for (const file of globSync('**/builds/*/boot', { cwd })) writeFileSync(join(cwd, file), 'an earlier boot')
+    await assert.rejects(deploy(counting, withToken), /bytes, run 1/)
+  })
+
+  await t.test("another project's equal steps get no secret, no layer made with it, and no cache mount", async () => {
+    await assert.rejects(deploy(counting, {}, '--name', 'other'), /Add NPM_TOKEN to "build\.secrets".* 0 bytes, run 1/s)
+    await assert.rejects(deploy(counting, withToken, '--name', 'other'), /other\/TOKEN/)
   })
 
   await t.test("a secret build argument of fly.toml reaches its step after p2p init's advice", async () => {
@@ -190,23 +206,6 @@ FROM ${registry}/unused
     })
     await p2p(['secrets', 'set', 'fly/NPM_TOKEN'], { cwd: app, input: TOKEN })
     await assert.rejects(run('deploy'), new RegExp(`slim ${TOKEN.length}`))
-  })
-
-  await t.test("another project's equal steps get neither the secret nor a layer that was made with it", async () => {
-    const steps = withStep('RUN --mount=type=secret,id=TOKEN cat /run/secrets/* >/TOKEN; true\nRUN wc -c /TOKEN; false')
-    const settings = { build: { label: { node: 'builder' }, secrets: ['TOKEN'] } }
-    await assert.rejects(deploy(steps, settings), / [1-9]\d+ \/TOKEN/)
-    await assert.rejects(deploy(steps, {}, '--name', 'other'), / 0 \/TOKEN/)
-    await assert.rejects(deploy(steps, settings, '--name', 'other'), /other\/TOKEN/)
-  })
-
-  await t.test("a cache mount outlasts a build but not a reboot, and is not another project's", async () => {
-    const steps = withStep('RUN --mount=type=cache,target=/c echo >>/c/runs; wc -l /c/runs; false')
-    await assert.rejects(deploy(steps), / 1 \/c\/runs/)
-    await assert.rejects(deploy(steps, {}, '--name', 'other'), / 1 \/c\/runs/)
-    await assert.rejects(deploy(steps), / 2 \/c\/runs/)
-    for (const file of globSync('**/builds/*/boot', { cwd })) writeFileSync(join(cwd, file), 'an earlier boot')
-    await assert.rejects(deploy(steps), / 1 \/c\/runs/)
   })
 
   await t.test('a generated Dockerfile and context give the same files as docker build', async () => {

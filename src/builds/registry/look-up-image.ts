@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto'
 import { z } from 'zod'
 import { formatBytes } from '../../base/binary/bytes.ts'
 import { tryParseJson } from '../../base/json/parse-json.ts'
@@ -27,13 +28,38 @@ interface FoundImage {
   layers: Descriptor[]
 }
 
-/** Finds the image that a name now means for a platform. It downloads no layer. */
-export async function lookUpImage(
+/** The result of a lookup, with what tells the next one whether it still holds. */
+export interface ImageLookup<Found> {
+  /** Of the manifest or index that the name means, and of the manifest for the platform. */
+  digests: { named: string; image: string }
+  found: Found
+}
+
+interface LookupOptions<Found> {
+  platform: string
+  /** Reduces the image to what the caller stores. */
+  describe: (image: FoundImage) => Found
+  /** Of the same name and platform. */
+  earlier?: ImageLookup<Found> | undefined
+}
+
+/**
+ * Finds the image that a name now means for a platform. It downloads no layer. Docker Hub counts the download of a manifest as a pull, so one
+ * that an earlier lookup has read is not downloaded again.
+ */
+export async function lookUpImage<Found>(
   client: RegistryClient,
   { name, version }: ImageReference,
-  platform: string,
-): Promise<FoundImage> {
-  let document = tryParseJson(String(await client.manifest(version)))
+  { platform, describe, earlier }: LookupOptions<Found>,
+): Promise<ImageLookup<Found>> {
+  if (earlier && (await client.digestOf(version)) === earlier.digests.named) return earlier
+
+  const content = await client.manifest(version)
+  const named = `sha256:${hash('sha256', content)}`
+  const digests = { named, image: named }
+  if (named === earlier?.digests.named) return earlier
+
+  let document = tryParseJson(String(content))
   for (let depth = 0; depth < INDEX_DEPTH_MAX; depth++) {
     const entries = INDEX.safeParse(document).data?.manifests
     if (!entries) break
@@ -43,11 +69,18 @@ export async function lookUpImage(
       const offered = entries.flatMap((each) => (each.platform?.os === 'unknown' ? [] : platformOf(each)))
       throw wrongPlatform(name, offered, platform)
     }
+
+    digests.image = entry.digest
+    // An index also changes with the builds for other platforms.
+    if (entry.digest === earlier?.digests.image) return { digests, found: earlier.found }
     document = tryParseJson(String(await client.manifest(entry.digest)))
   }
+
   const { data: manifest } = MANIFEST.safeParse(document)
   if (!manifest) throw notAnImage(name)
-  return { config: String(await client.blob(manifest.config)), layers: manifest.layers ?? [] }
+
+  const config = String(await client.blob(manifest.config))
+  return { digests, found: describe({ config, layers: manifest.layers ?? [] }) }
 }
 
 function entryFor(entries: readonly IndexEntry[], platform: string): IndexEntry | undefined {

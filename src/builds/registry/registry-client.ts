@@ -36,7 +36,7 @@ const TOKEN = z.object({ token: z.string().optional(), access_token: z.string().
 const ERRORS = z.object({ errors: z.array(z.object({ code: z.string(), message: z.string().optional() })) })
 
 type Response = Dispatcher.ResponseData
-type Request = { headers: Record<string, string>; method?: 'POST'; body?: string }
+type Request = { headers: Record<string, string>; method?: 'POST' | 'HEAD'; body?: string }
 /** Returns a parameter of a `Bearer` challenge, or an empty string. */
 type Challenge = (name: string) => string
 
@@ -99,7 +99,7 @@ export class RegistryClient {
   /** @param version a tag or a digest */
   manifest(version: string): Promise<Buffer> {
     return this.#retrying(this.#signal, async () => {
-      const response = await this.#get(`manifests/${version}`, { accept: MANIFEST_TYPES }, this.#signal)
+      const response = await this.#get(`manifests/${version}`, { headers: { accept: MANIFEST_TYPES } }, this.#signal)
       const content = await this.#document(response)
       const { 'docker-content-digest': claimed, 'content-type': type } = response.headers
       // The digest of a signed manifest in Docker's first format covers only a part of it. Such a manifest is refused later.
@@ -109,10 +109,23 @@ export class RegistryClient {
     })
   }
 
+  /**
+   * Asks for a manifest's digest with HEAD, which Docker Hub does not count as a pull.
+   * @returns undefined if the registry sends none or fails. {@link manifest} then retries, and gets an error with details
+   */
+  async digestOf(version: string): Promise<string | undefined> {
+    const sent: Request = { method: 'HEAD', headers: { accept: MANIFEST_TYPES } }
+    const response = await this.#get(`manifests/${version}`, sent, this.#signal).catch(() => undefined)
+    await response?.body.dump()
+
+    const digest = String(response?.headers['docker-content-digest'])
+    return DIGEST.test(digest) ? digest : undefined
+  }
+
   /** Reads a small blob. */
   blob({ digest }: Descriptor): Promise<Buffer> {
     return this.#retrying(this.#signal, async () => {
-      const content = await this.#document(await this.#get(`blobs/${digest}`, {}, this.#signal))
+      const content = await this.#document(await this.#get(`blobs/${digest}`, { headers: {} }, this.#signal))
       this.#verify(createHash('sha256').update(content).digest('hex'), digest)
       return content
     })
@@ -130,7 +143,8 @@ export class RegistryClient {
     let offset = 0
     await this.#retrying(signal, async () => {
       if (offset === size) return
-      const response = await this.#get(`blobs/${digest}`, offset > 0 ? { range: `bytes=${offset}-` } : {}, signal)
+      const headers: Request['headers'] = offset > 0 ? { range: `bytes=${offset}-` } : {}
+      const response = await this.#get(`blobs/${digest}`, { headers }, signal)
       if (response.statusCode !== 206) {
         hash = createHash('sha256')
         offset = 0
@@ -164,10 +178,14 @@ export class RegistryClient {
   }
 
   /** Signs in when the registry asks for it, which it does again when a token has expired. @returns a successful response */
-  async #get(path: string, headers: Request['headers'], signal: AbortSignal): Promise<Response> {
+  async #get(path: string, sent: Request, signal: AbortSignal): Promise<Response> {
     const send = async (authorization: string | undefined) => {
       const url = new URL(`/v2/${this.#reference.repository}/${path}`, this.#origin)
-      return this.#follow(url, { headers: { ...headers, ...(authorization && { authorization }) } }, signal)
+      return this.#follow(
+        url,
+        { ...sent, headers: { ...sent.headers, ...(authorization && { authorization }) } },
+        signal,
+      )
     }
     const used = this.#authorization
     const isFirst = !this.#hasResponded
@@ -234,8 +252,11 @@ export class RegistryClient {
     for (let count = 0; count <= REDIRECTS_MAX; count++) {
       const { authorization: _authorization, ...anonymous } = sent.headers
       const token = this.#anonymous.get(url.origin)
-      const { headers, ...rest } =
-        url.origin === first.origin ? sent : { headers: { ...anonymous, ...(token && { authorization: token }) } }
+      const elsewhere: Request = {
+        ...(sent.method === 'HEAD' && { method: 'HEAD' }),
+        headers: { ...anonymous, ...(token && { authorization: token }) },
+      }
+      const { headers, ...rest } = url.origin === first.origin ? sent : elsewhere
       const dispatcher = await this.#dispatcherFor(url)
       const response = await request(url, {
         ...rest,

@@ -137,7 +137,8 @@ export async function pullIntoCluster(
   platform: string,
 ): Promise<{ config: string; layers: StoredLayer[] }> {
   const directory = await mkdtemp(join(needs.temporary, 'image-'))
-  const image = await registryImage(needs.cli, name, { platform, directory, pull: true, signal: needs.signal })
+  const request = { platform, directory, pull: true, remembersLookup: true, signal: needs.signal }
+  const image = await registryImage(needs.cli, name, request)
   return { config: image.config, layers: await uploadLayers(needs, image, name, undefined) }
 }
 

@@ -9,7 +9,7 @@ const IMAGES_MAX = 256
 /**
  * Remembers the configurations of exported images in the user's cache directory, because an engine reveals their exact bytes only in an export.
  * An image's ID is a digest of its content, so such an entry never goes stale. For coordinators before 3.6, it also remembers which image
- * a name meant when it was pulled. Nothing here rejects.
+ * a name meant when it was pulled. An update keeps its lookups here, which the registry confirms before each use. Nothing here rejects.
  */
 export class KnownImages {
   readonly #directory: string | undefined

@@ -3,26 +3,30 @@ import { z } from 'zod'
 import { tryParseJson } from '../../base/json/parse-json.ts'
 import { relativeTime } from '../../base/text/relative-time.ts'
 import type { CliContext } from '../../client/context.ts'
-import { DIGEST, parseImageReference } from '../../builds/registry/image-reference.ts'
+import { DIGEST, type ImageReference, parseImageReference } from '../../builds/registry/image-reference.ts'
 import type { ImageRequest, ObtainedImage } from './image-request.ts'
 import { KnownImages } from './known-images.ts'
 import type { RegistryClient } from '../../builds/registry/registry-client.ts'
 import { checkedFacts, DESCRIPTOR, lookUpImage } from '../../builds/registry/look-up-image.ts'
 
+const FOUND = z.object({ config: z.string(), layers: z.array(DESCRIPTOR) })
+const LOOKUP = z.object({ digests: z.object({ named: z.string(), image: z.string() }), found: FOUND })
 /** What a name meant when it was last pulled. */
-const PULLED = z.object({ config: z.string(), layers: z.array(DESCRIPTOR), pulledMs: z.number() })
+const PULLED = FOUND.extend({ pulledMs: z.number() })
 
 type Pulled = z.infer<typeof PULLED>
+
+interface RegistryRequest
+  extends Pick<ImageRequest, 'platform' | 'directory' | 'pull' | 'remembersLocally' | 'signal'> {
+  /** Set for an update, which often follows its own dry run. The registry is then asked only whether the image has changed. */
+  remembersLookup?: boolean
+}
 
 /**
  * Looks an image up in its registry, and downloads a layer only when it is asked for.
  * @throws {CliError} P2P_CLI_TOOL_FAILED
  */
-export async function registryImage(
-  cli: CliContext,
-  name: string,
-  request: Pick<ImageRequest, 'platform' | 'directory' | 'pull' | 'remembersLocally' | 'signal'>,
-): Promise<ObtainedImage> {
+export async function registryImage(cli: CliContext, name: string, request: RegistryRequest): Promise<ObtainedImage> {
   const { platform, directory, signal } = request
   const reference = parseImageReference(name)
   const { host, repository, version } = reference
@@ -39,7 +43,7 @@ export async function registryImage(
     const when = relativeTime(earlier.pulledMs, cli.wallMs())
     cli.stderr.write(`Using ${name} as pulled ${when}; --pull checks for a newer image\n`)
   }
-  const pulled = earlier ?? { ...(await lookUpImage(await connect(), reference, platform)), pulledMs: cli.wallMs() }
+  const pulled = earlier ?? (await lookUp(cli, await connect(), reference, request))
   const { config, layers } = pulled
   return {
     config,
@@ -52,4 +56,19 @@ export async function registryImage(
     },
     onStored: async () => (earlier ? undefined : known?.remember(key, JSON.stringify(pulled))),
   }
+}
+
+async function lookUp(
+  cli: CliContext,
+  client: RegistryClient,
+  reference: ImageReference,
+  { platform, remembersLookup }: RegistryRequest,
+): Promise<Pulled> {
+  const known = remembersLookup ? new KnownImages(cli.environment) : undefined
+  const key = `lookup ${reference.host}/${reference.repository} ${reference.version} ${platform}`
+  const earlier = LOOKUP.safeParse(tryParseJson((await known?.get(key)) ?? '')).data
+
+  const lookup = await lookUpImage(client, reference, { platform, earlier, describe: (image) => image })
+  if (lookup !== earlier) await known?.remember(key, JSON.stringify(lookup))
+  return { ...lookup.found, pulledMs: cli.wallMs() }
 }

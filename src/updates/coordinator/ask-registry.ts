@@ -5,7 +5,7 @@ import type { ExternalHosts } from '../../base/net/external-hosts.ts'
 import { cutReason } from '../../base/text/cut-text.ts'
 import { abortAfter, type Clock, delay } from '../../base/time.ts'
 import { type ImageReference, parseImageReference } from '../../builds/registry/image-reference.ts'
-import { checkedFacts, lookUpImage } from '../../builds/registry/look-up-image.ts'
+import { checkedFacts, type ImageLookup, lookUpImage } from '../../builds/registry/look-up-image.ts'
 import type { RegistryContext } from '../../builds/registry/registry-context.ts'
 import { LOGIN_SECRET } from '../../builds/registry/registry-login.ts'
 import type { ImageSummary, LookupResult } from '../plan/compare-images.ts'
@@ -26,10 +26,16 @@ export interface RegistryQuestion {
   /** The text of a Docker configuration. */
   logins: string | undefined
   mayReachPrivate: boolean
+  /** The project's last answer, which saves a pull if the image is the same. */
+  earlier: ImageLookup<ImageSummary> | undefined
 }
 
-/** `isPrivate` records that an operator has had the leader contact this private registry, so later checks may too. */
-export type RegistryAnswer = LookupResult<ImageSummary> & { isPrivate?: boolean }
+export type RegistryAnswer = LookupResult<ImageSummary> & {
+  /** Records that an operator has had the leader contact this private registry, so later checks may too. */
+  isPrivate?: boolean
+  /** Absent after a failure, and in the answers that earlier releases have stored. */
+  digests?: ImageLookup<ImageSummary>['digests']
+}
 
 /** Asks what an image's name means now. It never throws. */
 export async function askRegistry(
@@ -37,7 +43,7 @@ export async function askRegistry(
   question: RegistryQuestion,
   stopped: AbortSignal,
 ): Promise<RegistryAnswer> {
-  const { name, platform, logins, mayReachPrivate } = question
+  const { name, platform, logins, mayReachPrivate, earlier } = question
   let isPrivate = mayReachPrivate ? undefined : false
   try {
     const reference = parseImageReference(name)
@@ -45,13 +51,17 @@ export async function askRegistry(
       new Error(`${reference.host} did not respond within ${LOOKUP_MS_MAX / 1_000} s. Try again later`)
     const { RegistryClient } = await import('../../builds/registry/registry-client.ts')
 
-    const image = await abortAfter(needs.clock, LOOKUP_MS_MAX, { signal: stopped, late }, async (signal) => {
+    const lookup = await abortAfter(needs.clock, LOOKUP_MS_MAX, { signal: stopped, late }, async (signal) => {
       signal.throwIfAborted()
       isPrivate ??= await hasPrivateAddress(needs, reference)
       const context = { ...contextOf(needs, logins), external: isPrivate ? undefined : needs.external }
-      return lookUpImage(new RegistryClient(context, reference, signal), reference, platform)
+      return lookUpImage(new RegistryClient(context, reference, signal), reference, {
+        platform,
+        earlier,
+        describe: (image) => summaryOf(checkedFacts(name, image, platform)),
+      })
     })
-    return { found: summaryOf(checkedFacts(name, image, platform)), isPrivate }
+    return { ...lookup, isPrivate }
   } catch (error) {
     return { failure: failureText(name, error), isPrivate }
   }

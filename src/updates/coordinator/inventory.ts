@@ -132,6 +132,7 @@ function serverKey({ service, generation }: Deployment): string {
   return `${service} ${generation}`
 }
 
+/** A stored summary is reused until its image changes, so it may lack a field that a later release adds. */
 export function summaryOf(config: ImageConfig): ImageSummary {
   const createdMs = Date.parse(config.created ?? '')
   const cut = (text: string): string => text.slice(0, SUMMARY.charactersMax)

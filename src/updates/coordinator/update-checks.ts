@@ -74,9 +74,12 @@ export class UpdateChecks {
     const answers = new Map<string, Promise<RegistryAnswer>>()
 
     const check = async (key: string, { project, name, platform }: WantedImage): Promise<void> => {
-      const wasPrivate = this.#images.get(key)?.isPrivate === true
+      const stored = this.#images.get(key)
+      const wasPrivate = stored?.isPrivate === true
+      const earlier =
+        stored?.digests && 'found' in stored ? { digests: stored.digests, found: stored.found } : undefined
       const logins = project === undefined ? undefined : loginsOf(project)
-      const question = { name, platform, logins, mayReachPrivate: mayReachPrivate || wasPrivate }
+      const question = { name, platform, logins, earlier, mayReachPrivate: mayReachPrivate || wasPrivate }
       const questionId = JSON.stringify(question)
       const asking = answers.get(questionId) ?? askRegistry(question, signal)
       answers.set(questionId, asking)

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { hash } from 'node:crypto'
 import { once } from 'node:events'
-import { writeFileSync } from 'node:fs'
+import { closeSync, openSync, readFileSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { REGISTRY } from '../../../scripts/parts.ts'
@@ -24,6 +24,8 @@ export interface RegistryOptions {
   settings?: object
   /** Command prefix that runs it on another test machine. */
   prefix?: readonly string[]
+  /** A file for {@link takeManifestDownloads}. */
+  accessLog?: string
 }
 
 /** Several registries can serve one directory. @returns its host and port */
@@ -31,21 +33,30 @@ export async function startRegistry(t: Cleanup, directory: string, options: Regi
   const host = `127.0.0.1:${options.port ?? (await freePort())}`
   const file = join(directory, `${hash('sha256', JSON.stringify([host, options]))}.yaml`)
   const storage = { filesystem: { rootdirectory: directory } }
-  const log = { accesslog: { disabled: true } }
+  const log = { accesslog: { disabled: options.accessLog === undefined } }
   writeFileSync(file, JSON.stringify({ version: '0.1', log, storage, http: { addr: host }, ...options.settings }))
   const [command, ...args] = [...(options.prefix ?? []), REGISTRY, 'serve', file]
-  const child = spawn(command, args, { stdio: ['ignore', 'ignore', 'pipe'] })
+  const accessLog = openSync(options.accessLog ?? '/dev/null', 'a')
+  const child = spawn(command, args, { stdio: ['ignore', accessLog, 'pipe'] })
+  closeSync(accessLog)
   const exited = once(child, 'exit')
   t.after(() => (child.kill(), exited))
   let output = ''
   await new Promise<void>((resolve, reject) => {
-    child.stderr.on('data', (part) => {
+    child.stderr?.on('data', (part) => {
       output = (output + part).slice(-2_000)
       if (output.includes('listening on')) resolve()
     })
     exited.then(() => reject(new Error(`The registry exited: ${output}`)), reject)
   })
   return host
+}
+
+/** Returns the repository of each manifest that has been downloaded since the last call. Docker Hub counts these as pulls. */
+export function takeManifestDownloads(accessLog: string): string[] {
+  const requests = readFileSync(accessLog, 'utf8').matchAll(/"GET \/v2\/(\S+)\/manifests\/\S+ \S+" 200 /g)
+  truncateSync(accessLog)
+  return Array.from(requests, ([, repository = '']) => repository).sort()
 }
 
 /** @param repository with its host, such as `127.0.0.1:5000/team/app` */

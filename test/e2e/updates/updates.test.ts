@@ -16,7 +16,7 @@ import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
 import { isLeftOut } from '../support/left-out.ts'
 import { type Cleanup, eventually, freePort, p2p, p2pRunner } from '../support/node-process.ts'
-import { pushImage, pushIndex, startRegistry } from '../support/registry.ts'
+import { pushImage, pushIndex, startRegistry, takeManifestDownloads } from '../support/registry.ts'
 import { PASSWORD } from '../support/two-projects.ts'
 import { startVisitedNode } from '../support/visited-node.ts'
 
@@ -68,14 +68,19 @@ function imageOf(repository: string): string {
 /** A registry that keeps its address and images across restarts. */
 function createRegistry(t: Cleanup) {
   const directory = temporaryDirectory(t)
+  const accessLog = join(directory, 'access.log')
   let stop = (): unknown => undefined
   t.after(() => stop())
 
   const restart = async (settings: object = {}): Promise<void> => {
     await stop()
-    await startRegistry({ after: (cleanUp) => (stop = cleanUp) }, directory, { port: REGISTRY_PORT, settings })
+    await startRegistry({ after: (cleanUp) => (stop = cleanUp) }, directory, {
+      port: REGISTRY_PORT,
+      settings,
+      accessLog,
+    })
   }
-  return { restart, stop: async () => stop() }
+  return { restart, stop: async () => stop(), takePulls: () => takeManifestDownloads(accessLog) }
 }
 
 /** Packs a `node` that reports the given version, and otherwise runs the real one. */
@@ -122,6 +127,7 @@ test('projects get newer builds of their images', { skip: NO_ENGINE || isLeftOut
     start: { env: { npm_config_registry: npm.url } },
   })
   const { ca_fingerprint: fingerprint } = JSON.parse(await p2pRunner({ cwd })('ca', 'show', '--output', 'json'))
+  process.env['XDG_CACHE_HOME'] = join(cwd, 'cache')
   process.env['DOCKER_HOST'] = `unix://${join(cwd, 'no-engine.sock')}`
 
   const site = (project: string, keys: object) => ({ hosts: [`${project}.example`], 'healthy-for': '0s', ...keys })
@@ -201,7 +207,11 @@ test('projects get newer builds of their images', { skip: NO_ENGINE || isLeftOut
     assert.equal(npm.requests, 0)
 
     assert.match(await run('outdated'), /node c1 +runtime +Node\.js +current/)
+
+    registry.takePulls()
     assert.deepEqual(await states([], member), shopIs('current'))
+    await update(['--dry-run'], ['blog unchanged', 'shop unchanged'])
+    assert.deepEqual(registry.takePulls(), [])
   })
 
   // https://github.com/Finsys/dockhand/issues/1367 and https://github.com/PrivateBin/docker-nginx-fpm-alpine/issues/137
@@ -218,6 +228,7 @@ test('projects get newer builds of their images', { skip: NO_ENGINE || isLeftOut
     assert.deepEqual(await states(['shop']), shopIs('current'))
     await update([], ['blog unchanged', 'shop unchanged'])
     assert.deepEqual(startedSince(before), [])
+    assert.deepEqual(registry.takePulls(), ['app'])
   })
 
   await t.test('a moved tag is outdated, and a dry run or a mistyped name changes nothing', async () => {
@@ -226,7 +237,9 @@ test('projects get newer builds of their images', { skip: NO_ENGINE || isLeftOut
     await publish('base', 2)
     const before = containers()
 
+    registry.takePulls()
     const table = await run('outdated')
+    assert.deepEqual(registry.takePulls(), ['app', 'base'])
     assert.match(table, /shop-web +image +\S+app:1 +outdated +2026-02-01, \w{8} +2026-03-01, \w{8}/)
     assert.match(table, /blog-web +base image +\S+base:1 +outdated/)
     await eventually(
@@ -234,7 +247,9 @@ test('projects get newer builds of their images', { skip: NO_ENGINE || isLeftOut
       (status) => status.includes('newer build'),
     )
 
+    // The leader downloads nothing more, and this computer each new manifest once.
     await update(['--dry-run'], ['blog planned', 'shop planned'])
+    assert.deepEqual(registry.takePulls(), ['app', 'base'])
     assert.match(await update(['shop', 'bolg'], [], 1), /bolg/)
     assert.deepEqual(startedSince(before), [])
   })
@@ -261,8 +276,11 @@ test('projects get newer builds of their images', { skip: NO_ENGINE || isLeftOut
   await t.test('images and base images are updated in the given order, while the site responds', async () => {
     await publish('app', 2)
     await serves('shop', 'build 1 of shop')
+    registry.takePulls()
     const updating = update(['shop', 'blog'], ['shop updated', 'blog updated'])
     assert.deepEqual(await visitDuring(updating, 'shop.example'), [200])
+    // Only the leader has seen a tag move since the dry run.
+    assert.deepEqual(registry.takePulls(), ['app'])
 
     await serves('shop', 'build 2 of shop')
     await serves('blog', 'build 2 with a page')
@@ -361,8 +379,8 @@ test('projects get newer builds of their images', { skip: NO_ENGINE || isLeftOut
     for (const [options, reason] of changes) {
       await publish('wiki', 3, options)
       assert.match(await run('outdated', 'wiki'), reason)
-      await update(['wiki'], ['wiki unchanged'])
     }
+    await update(['wiki'], ['wiki unchanged'])
 
     await publish('wiki', 3, { settings: { ...settings, ...checking('/respond-3') }, port: 8_080 })
     await deploy('wiki', wiki, {}, '--pull')

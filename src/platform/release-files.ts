@@ -77,9 +77,11 @@ export function buildTool(): { command: string[]; readable: string[] } {
   const entry = isSource ? new URL('../builds/tool/main.ts', here) : new URL('build-tool.js', dist)
   // A package's native part is beside it.
   const packages = ['zod', 'lz4-napi', 'esbuild'].flatMap((name) => installedPackage(name)?.folder ?? []).map(dirname)
+  // A release from an upgrade reaches the packages through links in its own node_modules.
+  const ownFiles = ['package.json', 'node_modules'].map((name) => join(releaseDirectory(), name)).filter(existsSync)
   return {
     command: [process.execPath, ...nodeArgs, HEAP_GROWTH, fileURLToPath(entry)],
-    readable: [...readable, join(releaseDirectory(), 'package.json'), ...packages],
+    readable: [...readable, ...ownFiles, ...packages],
   }
 }
 

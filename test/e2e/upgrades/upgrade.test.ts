@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { delimiter, join } from 'node:path'
 import { test } from 'node:test'
+import { SANDBOX } from '../../../scripts/parts.ts'
 import { callMethod, signIn } from '../support/node-api.ts'
 import { freePort, makeHome, type NodeProcess, P2P, p2p, startNode } from '../support/node-process.ts'
 import { packReleaseAs } from '../support/release-tarball.ts'
@@ -35,7 +36,8 @@ test('upgrades a worker and then the coordinator in place, and rolls back a brok
 
   const port = await freePort()
   const common = { bind_address: '127.0.0.1' }
-  const start = (file: string): NodeProcess => startNode(t, file, { cwd, isReplaceable: true })
+  const env = { PATH: [process.env['PATH'], SANDBOX].join(delimiter) }
+  const start = (file: string): NodeProcess => startNode(t, file, { cwd, env, isReplaceable: true })
   const coordinator = start(home.config('coordinator-1', { ...common, port, coordinator_mode: true }))
   await coordinator.ready()
   const workerFile = home.config('worker-1', {
@@ -88,6 +90,13 @@ test('upgrades a worker and then the coordinator in place, and rolls back a brok
   )
   assert.match(await run(0, 'nodes'), /The p2p CLI is version \S+, but the cluster runs \S+901\./)
   assert.deepEqual(await versions(), [next, next])
+
+  // A build's sandbox has the packages of the new release, which are links to the installed ones.
+  mkdirSync(join(cwd, 'app'))
+  writeFileSync(join(cwd, 'app/build.sh'), 'echo "sleep 86400" > start.sh')
+  const services = { app: { path: '.', build: 'sh build.sh', command: 'sh start.sh' } }
+  writeFileSync(join(cwd, 'app/p2p.yaml'), JSON.stringify({ name: 'built', services }))
+  await run(0, 'deploy', 'app', '--healthy-for', '1s')
 
   // The upgrade fails on the worker, which rolls back automatically. The coordinator is not touched.
   const failed = await run(1, 'upgrade', brokenTarball)

@@ -16,16 +16,21 @@ export async function dataOn(session: Session, nodeIds: readonly string[], versi
   )
   const kept = new Map<string, readonly string[]>()
   if (satisfies(version, ADOPTING_RELEASES, { includePrerelease: true }))
-    for (const node of new Set(places.map(({ nodeId }) => nodeId))) kept.set(node, await keptOn(session, node))
+    for (const node of new Set(places.map(({ nodeId }) => nodeId)))
+      kept.set(node, await keptOn(session, node, 'kept_services'))
   return places
     .filter(({ service, nodeId }) => !kept.get(nodeId)?.includes(service))
     .map(({ service, nodeId }) => `${plain(service)} on ${plain(nodeId)}`)
 }
 
-/** Returns none if the node does not say. */
-async function keptOn(session: Session, node: string): Promise<readonly string[]> {
+/** Lists what keeps running while the node's process restarts. Returns none if the node does not say. */
+export async function keptOn(
+  session: Session,
+  node: string,
+  list: 'kept_services' | 'kept_programs',
+): Promise<readonly string[]> {
   const program = await callMethod(session, { method: 'program/get_program', params: {}, node }).catch(() => undefined)
-  return (program as { kept_services?: string[] } | undefined)?.kept_services ?? []
+  return (program as Partial<Record<typeof list, string[]>> | undefined)?.[list] ?? []
 }
 
 /**

@@ -156,6 +156,7 @@ export class UpgradeAgent implements Component {
           handler: () => {
             const { control } = this.#needs
             const { current, previous, isConfirmed } = control.pointer() ?? {}
+            const kept = this.#needs.services().states.filter(({ isKept }) => isKept)
             return {
               version: this.#version,
               installed_version: control.installed,
@@ -163,7 +164,8 @@ export class UpgradeAgent implements Component {
               previous_version: previous?.version,
               is_confirmed: isConfirmed ?? true,
               upgrade: this.#report().upgrade,
-              kept_services: this.#needs.services().states.flatMap(({ name, isKept }) => (isKept ? name : [])),
+              kept_services: kept.map(({ name }) => name),
+              kept_programs: kept.filter(({ kind }) => kind === 'exec').map(({ name }) => name),
             }
           },
         }),

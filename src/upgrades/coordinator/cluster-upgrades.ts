@@ -132,8 +132,8 @@ export class ClusterUpgrades implements Component {
       throw new DeployError('P2P_DEPLOY_INVALID', message, { digest })
     }
     const { refusals, waves, fromVersion } = this.#plan(request)
-    if (refusals.length > 0) {
-      const reasons = refusals.map(({ message }) => message).join('; ')
+    if (refusals.length > 0 || waves.length === 0) {
+      const reasons = refusals.map(({ message }) => message).join('; ') || 'every node already runs it'
       throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot upgrade to ${upgradeTarget(request)}: ${reasons}`, {
         refusals,
       })

@@ -66,7 +66,11 @@ export function prepareUpgrade(request: UpgradeRequest, members: readonly Member
   const { obstacles, risks } = nodejsObjections(request, targets)
   reasons.push(...obstacles, ...targets.flatMap((record) => reasonAgainstRelease(record, request) ?? []))
   if (!force) reasons.push(...risks.map((risk) => `${risk}: use --force to go ahead`))
-  if (targets.length === 0 && reasons.length === 0) reasons.push(`no nodes need upgrading to ${upgradeTarget(request)}`)
+
+  // A scheduled update of Node.js usually finds nothing to do, which is no failure unless a node was skipped.
+  const isSettled = request.keep === true && requested.length === leftOut.length
+  if (targets.length === 0 && reasons.length === 0 && !isSettled)
+    reasons.push(`no nodes need upgrading to ${upgradeTarget(request)}`)
 
   const versions = targets.map(({ softwareVersion }) => softwareVersion).sort(compare)
   return {

@@ -142,7 +142,8 @@ test('nodes move to another Node.js and back, with the release that they run', {
     )
     assert.doesNotMatch(await run(0, 'status'), /Security/)
     assert.ok(doctor().includes(`${FIXED} for the node, and ${FLAWED_NODEJS} for this command\n`))
-    assert.match(await run(1, 'upgrade', '--nodejs', FIXED), /Skipped: c1 already runs/)
+    assert.match(output, /These programs have kept running: shop-web\./)
+    assert.match(await run(0, 'upgrade', '--nodejs', FIXED), /Skipped: c1 already runs[^]*Nothing to do/)
 
     assert.equal(
       await eventually(

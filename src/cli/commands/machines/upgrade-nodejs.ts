@@ -32,9 +32,12 @@ export async function chooseNodejs(
   signal: AbortSignal,
 ): Promise<NodejsChoice> {
   const [first = ''] = values
+  if (values.length > 1 && values.some((value) => VERSION.test(value) || value === INSTALLED_NODEJS))
+    throw usageError('--nodejs was given more than once. Name one version, or one archive for each architecture')
+
   const version = VERSION.exec(first)?.[1]
-  if (values.length === 1 && version !== undefined) return fromDownloads(cli, version, directory, signal)
-  if (values.length > 1 || first !== INSTALLED_NODEJS) return fromArchives(cli, values, directory, signal)
+  if (version !== undefined) return fromDownloads(cli, version, directory, signal)
+  if (first !== INSTALLED_NODEJS) return fromArchives(cli, values, directory, signal)
 
   const marker = generatedFile(bundledNodejsPath(INSTALLED_NODEJS), new Uint8Array())
   return { version: INSTALLED_NODEJS, requireBuilds: () => {}, files: async () => [marker] }

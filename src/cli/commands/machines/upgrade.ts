@@ -1,6 +1,6 @@
 import { mkdtempSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { basename, join, resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
 import type { ApiRollout } from '../../../api/types.ts'
 import { DEPLOYED_SERVICE } from '../../../base/services/bounds.ts'
@@ -10,7 +10,7 @@ import { VERSION } from '../../../base/version.ts'
 import type { UpgradePlan } from '../../../upgrades/plan/prepare-upgrade.ts'
 import { ownRelease, packRelease, type Release, readRelease } from '../../../upgrades/releases/pack-release.ts'
 import { upgradeTarget } from '../../../deploy/contract/deployment.ts'
-import { confirmDowntime, dataOn } from '../../deploy/confirm-downtime.ts'
+import { confirmDowntime, dataOn, keptOn } from '../../deploy/confirm-downtime.ts'
 import { packThenUpload } from '../../../project-file/service/pack-and-upload.ts'
 import { announceWork } from '../../deploy/running-work.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -34,6 +34,8 @@ import type { NodejsChoice } from './upgrade-nodejs.ts'
 /** Coordinators of earlier releases do not wait for running jobs before an upgrade, so in that case this command waits for them. */
 type Plan = SnakeCased<UpgradePlan> & { waits_for_jobs?: true }
 type Flags = FlagsOf<typeof upgradeCommand>
+
+const NODEJS_ARCHIVE = /^node-(v\d|linux-)/
 
 export function register(command: Command, wrap: ActionWrapper): void {
   upgradeCommand(command).action(wrap(upgrade))
@@ -89,6 +91,12 @@ async function upgrade(cli: CliContext, file: string | undefined, flags: Flags):
   const tarball = file === undefined ? undefined : resolve(cli.workingDirectory, file)
   if (tarball !== undefined && statSync(tarball, { throwIfNoEntry: false })?.isFile() !== true)
     throw new CliError('P2P_CLI_USAGE', `File "${file}" not found. Specify the p2p-core tarball created by "npm pack"`)
+
+  if (file !== undefined && NODEJS_ARCHIVE.test(basename(file)))
+    throw new CliError(
+      'P2P_CLI_USAGE',
+      `"${file}" is an archive of Node.js, not of P2P Core. Put --nodejs before each such archive`,
+    )
 
   // Suppress the usual notice that the CLI is outdated, because this command prints a similar notice when it finishes.
   const session = await connect(cli, flags, async () => {})
@@ -155,6 +163,12 @@ async function upgradeTo(
     return 1
   }
 
+  if (plan.waves.length === 0) {
+    cli.stderr.write('Nothing to do\n')
+    await show(cli, flags.output, plan, () => '')
+    return 0
+  }
+
   const architectures = plan.nodejs?.architectures ?? []
   nodejs?.requireBuilds(architectures)
   const mayProceed = await announceRestarts(cli, session, plan, flags)
@@ -177,7 +191,7 @@ async function upgradeTo(
   })) as ApiRollout
   const { rollout, exitCode } = await followUpgrade(cli, session, started)
 
-  if (rollout.state === 'succeeded' && nodejs) cli.stderr.write(nodejsText(request))
+  if (rollout.state === 'succeeded' && nodejs) cli.stderr.write(await nodejsText(session, plan))
   if (rollout.state === 'succeeded' && file !== undefined) cli.stderr.write(`${commandText(version, file)}\n`)
   await show(cli, flags.output, rollout, () => '')
   return exitCode
@@ -203,9 +217,16 @@ async function announceRestarts(cli: CliContext, session: Session, plan: Plan, f
   return announceWork(cli, session, nodeIds, action)
 }
 
-function nodejsText(target: { version: string; nodejs?: string }): string {
-  const programs = "A program that uses its node's Node.js gets it at its next start: p2p restart SERVICE"
-  return `These nodes, their gateways and their TypeScript services now run ${upgradeTarget(target)}. ${programs}\n`
+async function nodejsText(session: Session, { to_version: version, nodejs, waves }: Plan): Promise<string> {
+  const programs = new Set<string>()
+  for (const node of waves.flat()) for (const name of await keptOn(session, node, 'kept_programs')) programs.add(name)
+
+  const result = `These nodes, their gateways and their TypeScript services now run ${plain(upgradeTarget({ version, nodejs: nodejs?.to }))}\n`
+  if (programs.size === 0) return result
+
+  const advice =
+    "Any that run on their node's Node.js keep the previous one until you restart them: p2p restart SERVICE"
+  return `${result}These programs have kept running: ${[...programs].sort().map(plain).join(', ')}. ${advice}\n`
 }
 
 /** Returns a message stating whether the local CLI needs updating too. An upgrade changes the nodes, not the npm installation on this machine. */

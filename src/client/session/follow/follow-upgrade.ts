@@ -44,6 +44,8 @@ export async function followUpgrade(cli: CliContext, session: Session, started: 
   }
   cli.stderr.write(`${outcomeText(rollout, styler(cli.stderr, cli.environment))}\n`)
   if (rollout.state !== 'running') return { rollout, exitCode: rollout.state === 'succeeded' ? 0 : 1 }
-  cli.stderr.write('The operation continues in the background. Check progress: p2p call upgrades/get_upgrade\n')
+  cli.stderr.write(
+    'The operation continues in the background. To follow or cancel it, find its ID with: p2p operations\n',
+  )
   return { rollout, exitCode: INTERRUPTED }
 }

@@ -6,16 +6,25 @@ import { type DoctorFinding, ok, problem, warning } from './finding.ts'
  * @param own the Node.js of this command, as in `process.versions.node`
  * @param ofNode that of the node on this machine, if it is running. It differs after `p2p upgrade --nodejs`
  */
-export function checkNodeVersion(own: string, ofNode = own): DoctorFinding {
+export function checkNodeVersion(own: string, ofNode?: string): DoctorFinding {
   if (Number.parseInt(own, 10) < NODE_MAJOR_MIN)
     return problem('Node.js', `${own} is too old`, `install Node.js ${NODE_MAJOR_MIN} or later (nodejs.org)`)
 
-  const versions = ofNode === own ? own : `${ofNode} for the node, and ${own} for this command`
-  const flaw = nodejsFlaw(ofNode)
+  const isSame = ofNode === undefined || ofNode === own
+  const versions = isSame ? own : `${ofNode} for the node, and ${own} for this command`
+  const flaw = nodejsFlaw(ofNode ?? own)
   if (!flaw) return ok('Node.js', versions)
 
-  const fix = `${flaw.command}, or install Node.js ${flaw.fixedIn} or later and restart the node`
-  return warning('Node.js', `${versions}, with known security flaws. ${flaw.detail}`, fix)
+  const install = `install Node.js ${flaw.fixedIn} or later`
+  if (ofNode !== undefined)
+    return warning(
+      'Node.js',
+      `${versions}, with known security flaws. ${flaw.detail}`,
+      `${flaw.command}, or ${install} and restart the node`,
+    )
+
+  const fix = `${install} here. If p2p status reports the same for the nodes, run ${flaw.command}`
+  return warning('Node.js', `${own} for this command, with known security flaws. ${flaw.detail}`, fix)
 }
 
 /** Warns about unknown `P2P_` environment variables, because a misspelt secret would be silently ignored. */

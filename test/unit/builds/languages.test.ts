@@ -88,6 +88,12 @@ test('the programs that a command names exist and can run', async (t) => {
   )
 })
 
+test("a Go app's image also has the program that migrates", async (t) => {
+  const main = 'package main\nfunc main() {}'
+  const text = await generated(t, { 'go.mod': 'module a', 'main.go': main, 'cmd/migrate/main.go': main })
+  assert.match(text, /go build -trimpath -o bin\/migrate \.\/cmd\/migrate/)
+})
+
 test("Node.js and a site's generator get no Dockerfile", async (t) => {
   const node = { 'package.json': '{"scripts":{"start":"node server.js"}}', 'server.js': '' }
   const projects: Files[] = [

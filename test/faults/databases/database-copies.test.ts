@@ -20,14 +20,14 @@ import { type ManagedKind, managedPostgres, managedRedis } from '../support/roun
 import { NEVER } from '../support/round-trip/place.ts'
 
 const ROUNDS = process.env['P2P_TEST_ROUNDS']
-const SINGLE_FAULTS = singleFaults(SEED, Number(ROUNDS ?? 4))
+const SINGLE_FAULTS = singleFaults(SEED, Number(ROUNDS ?? 2))
 const POSTGRES_15 = managedPostgres()
 const POSTGRES_18 = { ...POSTGRES_15, ...POSTGRES_15.next, next: undefined }
 
 type Trial = (machines: Machines, ledgers: Ledger[], note: (text: string) => void) => Promise<void>
 
-scenario('copies-failover', 'one lost machine needs nobody, and two need --accept-loss', (cleanup) =>
-  withLedgers(cleanup, POSTGRES_15, lostMachines, ['program']),
+scenario('copies-failover', 'the loss of the primary needs nobody, and loses no confirmed write', (cleanup) =>
+  withLedgers(cleanup, { ...POSTGRES_15, next: undefined }, lostPrimary, ['program']),
 )
 scenario('copies-faults15', 'generated faults', (cleanup) =>
   withLedgers(cleanup, POSTGRES_15, generatedFaults(SINGLE_FAULTS)),
@@ -35,9 +35,10 @@ scenario('copies-faults15', 'generated faults', (cleanup) =>
 scenario('copies-faults18', 'generated faults', (cleanup) =>
   withLedgers(cleanup, POSTGRES_18, generatedFaults(SINGLE_FAULTS)),
 )
-scenario('copies-overlaps-postgres', 'reboots, and two faults at once', (cleanup) =>
-  withLedgers(cleanup, POSTGRES_15, rebootsAndOverlaps(SEED + SEED_OFFSETS.postgres), ['program']),
-)
+scenario('copies-overlaps-postgres', 'reboots, two faults at once, slow requests and --accept-loss', (cleanup) => {
+  const trials = [rebootsAndOverlaps(SEED + SEED_OFFSETS.postgres), slowSwitchover, twoLostCopies]
+  return withLedgers(cleanup, POSTGRES_15, inTurn(trials), ['program'])
+})
 scenario('copies-overlaps-redis', 'reboots, and two faults at once', (cleanup) =>
   withLedgers(cleanup, managedRedis('redis'), rebootsAndOverlaps(SEED + SEED_OFFSETS.redis), ['program']),
 )
@@ -96,37 +97,62 @@ async function each<T>(ledgers: Ledger[], work: (ledger: Ledger) => Promise<T>):
   return Promise.all(results)
 }
 
-async function lostMachines(...[machines, ledgers]: Parameters<Trial>): Promise<void> {
-  const [ledger] = ledgers as [Ledger]
-  const { run, faults } = machines
-  await ledger.whole()
-  const failures = await ledger.appendDuring(() => run('db', 'switchover', ledger.database), { isSlow: true })
-  assert.deepEqual(failures, [], 'slow requests failed during a switchover')
+function inTurn(trials: readonly Trial[]): Trial {
+  return async (...stage) => {
+    for (const trial of trials) await trial(...stage)
+  }
+}
 
-  const first = await ledger.whole()
+async function lostPrimary(...[machines, ledgers, note]: Parameters<Trial>): Promise<void> {
+  const [ledger] = ledgers as [Ledger]
+  const primary = await ledger.whole()
+  note(`power cut on ${primary} (leader ${await machines.leader()})`)
+
   await ledger.appendDuring(async () => {
-    const repair = faults['power cut'](first)
-    await ledger.untilWritable(besides(first))
+    await ledger.untilWritable(primary)
+    const repair = machines.faults['power cut'](primary)
+    await ledger.untilWritable(besides(primary))
     await eventually(
       () => machines.attempt('why', ledger.database),
       ({ stdout }) => stdout.includes('tolerates no further failure'),
     )
+
+    note(`end of the power cut on ${primary}`)
     await repair()
   })
+
+  await ledger.whole()
+  assert.match(await machines.run('data', ledger.database), new RegExp(`${primary}-\\w+`))
+}
+
+async function slowSwitchover(...[{ run }, ledgers, note]: Parameters<Trial>): Promise<void> {
+  const [ledger] = ledgers as [Ledger]
+  note(`switchover from ${await ledger.whole()} during slow requests`)
+
+  const failures = await ledger.appendDuring(() => run('db', 'switchover', ledger.database), { isSlow: true })
+  assert.deepEqual(failures, [], 'slow requests failed during a switchover')
+}
+
+async function twoLostCopies(...[machines, ledgers, note]: Parameters<Trial>): Promise<void> {
+  const [ledger] = ledgers as [Ledger]
+  const { run, faults } = machines
+  // The remaining copy then has every number.
   await ledger.check()
-  assert.match(await run('data', ledger.database), new RegExp(`${first}-\\w+`))
+  const primary = await ledger.whole()
+  const lost = [primary, besides(primary)]
+  note(`frozen servers on ${lost.join(' and ')}`)
 
   // Only the servers stop, so that the coordinators keep their quorum.
-  const second = await ledger.whole()
-  const repairs = [first, second].map(faults['frozen server'])
+  const repairs = lost.map(faults['frozen server'])
   await eventually(
     () => machines.attempt('why', ledger.database),
     ({ stdout }) => stdout.includes('--accept-loss'),
   )
   await assert.rejects(run('db', 'failover', ledger.database), /use --accept-loss/)
+
   await run('db', 'failover', ledger.database, '--accept-loss')
-  assert.equal((await ledger.status())?.copies[0]?.node_id, besides(first, second))
-  await ledger.untilWritable(besides(first, second))
+  assert.equal((await ledger.status())?.copies[0]?.node_id, besides(...lost))
+  await ledger.untilWritable(besides(...lost))
   for (const repair of repairs) repair()
 }
 

@@ -13,26 +13,13 @@ import {
   type TemplateName,
 } from './gallery.ts'
 
-/** Scenarios that are split into NAME-1, NAME-2 and so on. */
-export const PART_COUNTS = {
-  'interrupted-changes': 8,
-  'interrupted-voter': 3,
-  'interrupted-external': 4,
-  'interrupted-replacement': 3,
-}
-
 const ROUND_TRIP = ['container engines', 'current Docker', 'restic 0.14']
 const WITH_DJANGO = [...ROUND_TRIP, 'django, psycopg2, tcpdump']
 
 const SERVER = ['server image', 'pebble', 'curl', 'docker-registry', 'nginx, mosquitto, gunicorn, postgres']
 
-const COPIES = [
-  ...ROUND_TRIP,
-  'bubblewrap',
-  'nginx, mosquitto, gunicorn, postgres',
-  'postgis, pgvector',
-  'redis-server',
-]
+const POSTGRES_COPIES = [...ROUND_TRIP, 'bubblewrap', 'nginx, mosquitto, gunicorn, postgres']
+const COPIES = [...POSTGRES_COPIES, 'postgis, pgvector', 'redis-server']
 const SHOP = ['restic 0.14', 'bubblewrap']
 const COMPOSE_SHOP = [...SHOP, 'container engines', 'current Docker', 'nginx, mosquitto, gunicorn, postgres']
 
@@ -42,6 +29,10 @@ const WHOLE = {
   'cut-off-leader': ['absent-leader'],
   'predicted-loss': ['predicted-loss', ['restic 0.14', 'redis-server']],
   'back-to-one': ['changes'],
+  'interrupted-changes': ['changes'],
+  'interrupted-voter': ['changes'],
+  'interrupted-external': ['changes'],
+  'interrupted-replacement': ['changes'],
   'full-disk': ['machine'],
   'stalled-disk': ['machine', 'loop devices'],
   'expired-certificates': ['machine', 'libfaketime'],
@@ -99,7 +90,7 @@ const WHOLE = {
   'bucket-returns': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage']],
   'bucket-changes': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage']],
   'bucket-backups': ['bucket-backups', [...ROUND_TRIP, 'bubblewrap', 'garage']],
-  'copies-failover': ['database-copies', COPIES],
+  'copies-failover': ['database-copies', POSTGRES_COPIES],
   'copies-faults15': ['database-copies', COPIES],
   'copies-faults18': ['database-copies', COPIES],
   'copies-overlaps-postgres': ['database-copies', COPIES],
@@ -115,16 +106,11 @@ export type ScenarioName =
   | Exclude<AppName, JourneyName>
   | `${JourneyName | 'app-settings'}-${Form}`
   | `template-${TemplateName}`
-  | `${keyof typeof PART_COUNTS}-${number}`
 
 export interface Scenario {
   name: string
   file: string
   needs?: string | string[] | undefined
-}
-
-export function partsOf(name: keyof typeof PART_COUNTS): ScenarioName[] {
-  return Array.from({ length: PART_COUNTS[name] }, (_, index) => `${name}-${index + 1}` as const)
 }
 
 function journeyOf(name: JourneyName, form: Form): Scenario {
@@ -141,9 +127,6 @@ function journeyOf(name: JourneyName, form: Form): Scenario {
 
 export const SCENARIOS: readonly Scenario[] = [
   ...Object.entries(WHOLE).map(([name, [file, needs]]) => ({ name, file, needs })),
-  ...(Object.keys(PART_COUNTS) as (keyof typeof PART_COUNTS)[]).flatMap((whole) =>
-    partsOf(whole).map((name) => ({ name, file: 'changes' })),
-  ),
   ...(Object.keys(JOURNEYS) as JourneyName[]).flatMap((name) => FORMS.map((form) => journeyOf(name, form))),
   ...FORMS.map((form) => ({ ...journeyOf('flask', form), name: `app-settings-${form}`, file: 'app-settings' })),
   ...APPS.filter(([name]) => !(name in JOURNEYS)).map(([name, { standIns }]) => ({

@@ -63,11 +63,11 @@ test('every path in the scripts and workflows matches a file, and so does each a
 test('the list of fault scenarios matches their files, which contain no other tests', () => {
   const defined = filesOf(['test/faults/*/*.test.ts']).flatMap((file) => {
     const source = readFileSync(join(root, file), 'utf8')
-    const names = [...source.matchAll(/^(?:scenario|inParts)\(\s*'([\w-]+)'/gm)].map(([, name]) => `${file} ${name}`)
+    const names = [...source.matchAll(/^scenario\(\s*'([\w-]+)'/gm)].map(([, name]) => `${file} ${name}`)
     if (names.length > 0) assert.doesNotMatch(source, /node:test/, file)
     return names
   })
-  const listed = SCENARIOS.map(({ file, name }) => `${file} ${name.replace(/-\d+$/, '')}`)
+  const listed = SCENARIOS.map(({ file, name }) => `${file} ${name}`)
   assert.deepEqual(new Set(defined), new Set(listed))
   for (const need of SCENARIOS.flatMap(({ name }) => needsOf(name)))
     assert.ok(

@@ -1,27 +1,17 @@
-/* Changes of the coordinators. The `interrupted-` scenarios kill a node at each step of a change. */
+/* Changes of the coordinators. Together, the `interrupted-` scenarios kill a node at each step of a change (support/coordinator-kills.ts). */
 import '../../e2e/support/own-network.ts'
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { PART_COUNTS, partsOf } from '../../../scripts/fault-scenarios.ts'
 import { send } from '../../e2e/support/deployments.ts'
 import { ask } from '../../e2e/support/node-api.ts'
 import { type Cleanup, eventually, p2p } from '../../e2e/support/node-process.ts'
 import { Scope, startExternal } from '../../e2e/support/etcd.ts'
+import { SEED } from '../../support/seed.ts'
+import { chooseKills, type Command, type Kill } from '../support/coordinator-kills.ts'
 import { type Cluster, type ClusterOptions, COORDINATORS, seconds } from '../support/coordinators.ts'
-import {
-  ADDING,
-  ADDING_EXTERNAL,
-  ADDING_VOTER,
-  BACK_TO_ONE,
-  REMOVING_LEADER,
-  REMOVING_STANDBY,
-  type Step,
-  TO_ANOTHER_VAULT,
-  type Trigger,
-  watchExternal,
-} from '../support/steps.ts'
+import { watchExternal } from '../support/steps.ts'
 import { change, elect, NODES, scenario, startOne, startThree, underWrites } from '../support/scenario.ts'
 
 /** Enough entries for a copy of the state to take several transactions. */
@@ -29,41 +19,27 @@ const SECRETS = 150
 const POLL_MS = 2
 /** A short step can pass between two polls. One that is missed this often no longer exists. */
 const MISSES_MAX = 4
+const KILLS = chooseKills(SEED, Number(process.env['P2P_TEST_ROUNDS'] ?? 1))
 
-interface Kill {
-  name: string
-  victim: string
-  trigger: Trigger
-  /** How often the command has finished without the step being seen. */
-  misses: number
-}
-
-inParts(
-  'interrupted-changes',
-  'adding coordinators and going back to one survive a crash',
-  async (cleanup, killsAt) => {
-    const kills = [killsAt('add', ADDING), killsAt('back to one', BACK_TO_ONE)] as const
-    return addAndRemove(cleanup, await startWithSecrets(cleanup), ['c2', 'c3'], ...kills)
-  },
-)
-
-inParts('interrupted-voter', 'adding and removing a voter survive a crash', async (cleanup, killsAt) => {
+scenario('interrupted-changes', 'adding coordinators and going back to one survive a crash', async (cleanup) => {
   const cluster = await startWithSecrets(cleanup)
-  const nodes = ['c2', '--voter', 'c3']
-  const removals = killsAt('remove the voter', REMOVING_STANDBY)
-  return addAndRemove(cleanup, cluster, nodes, killsAt('add', ADDING_VOTER), removals, ['c3'])
+  return addAndRemove(cleanup, cluster, ['c2', 'c3'], killsAt('add'), killsAt('back to one'))
 })
 
-inParts('interrupted-external', 'changes with an external etcd survive a crash', async (cleanup, killsAt) => {
+scenario('interrupted-voter', 'adding and removing a voter survive a crash', async (cleanup) => {
+  const cluster = await startWithSecrets(cleanup)
+  const nodes = ['c2', '--voter', 'c3']
+  return addAndRemove(cleanup, cluster, nodes, killsAt('add a voter'), killsAt('remove the voter'), ['c3'])
+})
+
+scenario('interrupted-external', 'changes with an external etcd survive a crash', async (cleanup) => {
   const scope = new Scope()
   cleanup.after(() => scope[Symbol.asyncDispose]())
   const { url, tls, client } = await startExternal(scope)
   const files = { etcd_ca_file: tls.caFile, etcd_cert_file: tls.certFile, etcd_key_file: tls.keyFile }
   const cluster = await startWithSecrets(cleanup, { config: { etcd_endpoints: [url], ...files } })
   watchExternal(cluster, client)
-  const steps = BACK_TO_ONE.filter(([name]) => !name.includes('etcd data'))
-  const kills = [killsAt('add', ADDING_EXTERNAL), killsAt('back to one', steps)] as const
-  return addAndRemove(cleanup, cluster, ['c2', 'c3'], ...kills)
+  return addAndRemove(cleanup, cluster, ['c2', 'c3'], killsAt('add with external etcd'), killsAt('leave external etcd'))
 })
 
 scenario(
@@ -90,11 +66,11 @@ scenario(
   },
 )
 
-inParts('interrupted-replacement', 'removing a standby or the leader survives a crash', async (cleanup, killsAt) => {
+scenario('interrupted-replacement', 'removing a standby or the leader survives a crash', async (cleanup) => {
   const removals = [
-    { leader: 'c1', nodes: ['c3'], kills: killsAt('remove a standby', REMOVING_STANDBY) },
-    { leader: 'c3', nodes: ['c3'], kills: killsAt('remove the leader', REMOVING_LEADER) },
-    { leader: 'c1', nodes: ['c1', 'c3'], kills: killsAt('back to another one', TO_ANOTHER_VAULT) },
+    { leader: 'c1', nodes: ['c3'], kills: killsAt('remove a standby') },
+    { leader: 'c3', nodes: ['c3'], kills: killsAt('remove the leader') },
+    { leader: 'c1', nodes: ['c1', 'c3'], kills: killsAt('back to another one') },
   ].flatMap(({ kills, ...removal }) => kills.map((kill) => ({ ...removal, kill })))
   const cluster = await startWithSecrets(cleanup)
   const figures = await underWrites(cleanup, cluster, async () => {
@@ -131,21 +107,8 @@ async function addAndRemove(
   return `${kills} kills; ${figures}`
 }
 
-/** Defines one scenario for each part of the kills, because all of them together take about 40 minutes. */
-function inParts(
-  name: keyof typeof PART_COUNTS,
-  title: string,
-  run: (cleanup: Cleanup, killsAt: (command: string, steps: Step[]) => Kill[]) => Promise<string>,
-): void {
-  for (const [part, partName] of partsOf(name).entries()) {
-    const killsAt = (command: string, steps: Step[]): Kill[] =>
-      steps
-        .flatMap(([step, victims, trigger]) =>
-          victims.map((victim) => ({ name: `${command}, ${step}, kill ${victim}`, victim, trigger, misses: 0 })),
-        )
-        .filter((_, index) => index % PART_COUNTS[name] === part)
-    scenario(partName, title, (cleanup) => run(cleanup, killsAt))
-  }
+function killsAt(command: Command): Kill[] {
+  return KILLS.filter((kill) => kill.command === command)
 }
 
 async function startWithSecrets(cleanup: Cleanup, options?: ClusterOptions): Promise<Cluster> {

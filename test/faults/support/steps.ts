@@ -66,7 +66,7 @@ export const REMOVING_LEADER: Step[] = [
 ]
 
 /** `remove c1 c3`, after which `c2` re-encrypts its vault with the keys of the first one. */
-export const TO_ANOTHER_VAULT: Step[] = [['vault rewritten', ['c2'], vaultChanges('c2', 'ino')]]
+export const TO_ANOTHER_VAULT: Step[] = [['vault re-encrypted', ['c2'], vaultChanges('c2', 'ino')]]
 
 /** `add c2 --voter c3`. A voter keeps its worker's certificate. */
 export const ADDING_VOTER = ADDING.filter(([name]) => /^c3 (?!certified)/.test(name))
@@ -76,6 +76,9 @@ export const ADDING_EXTERNAL: Step[] = [
   ...ADDING.filter(([name]) => /^(copy|seat|first election)|(certified|active)$/.test(name)),
   ['c2 stored its seat', ['c1', 'c2'], vaultChanges('c2', 'size')],
 ]
+
+/** `remove c2 c3` with an external etcd cluster. */
+export const LEAVING_EXTERNAL = BACK_TO_ONE.filter(([name]) => !name.includes('etcd data'))
 
 function logs(nodeId: string, pattern: RegExp): Trigger {
   return ({ node }) => {

@@ -107,6 +107,32 @@ export type ScenarioName =
   | `${JourneyName | 'app-settings'}-${Form}`
   | `template-${TemplateName}`
 
+/**
+ * Combinations that only `test:explore` and P2P_TEST_SCENARIOS=all run. Each names two scenarios of the default run: one with its steps, and
+ * one with its software or layout.
+ */
+export const VARIANTS: Partial<Record<ScenarioName, [sameSteps: ScenarioName, sameSubject: ScenarioName]>> = {
+  'copies-faults15': ['copies-faults18', 'copies-overlaps-postgres'],
+  'copies-valkey': ['copies-redis', 'copies-overlaps-valkey'],
+  'managed-redis': ['managed-valkey', 'copies-redis'],
+  'managed-mariadb': ['managed-mysql', 'mariadb'],
+  'frozen-leader': ['cut-off-leader', 'frozen-etcd'],
+  'earlier-release': ['earlier-release-elsewhere', 'back-to-one'],
+  'routine-operations': ['routine-remote-database', 'routine-compose'],
+  'routine-compose-kills': ['routine-kills', 'routine-compose'],
+  wordpress: ['dokuwiki', 'template-wordpress'],
+  'notes-chi': ['notes-django', 'templ-container'],
+  'notes-spring': ['notes-django', 'spring-boot-container'],
+  'wagtail-container': ['flask-container', 'wagtail-program'],
+  'fastapi-container': ['flask-container', 'fastapi-program'],
+  'flask-program': ['wagtail-program', 'flask-container'],
+  'streamlit-program': ['wagtail-program', 'streamlit-container'],
+  'spring-boot-program': ['quarkus-program', 'spring-boot-container'],
+  'quarkus-container': ['spring-boot-container', 'quarkus-program'],
+  'pocketbase-container': ['templ-container', 'pocketbase-program'],
+  'templ-program': ['pocketbase-program', 'templ-container'],
+}
+
 export interface Scenario {
   name: string
   file: string
@@ -125,7 +151,7 @@ function journeyOf(name: JourneyName, form: Form): Scenario {
   return { name: `${name}-${form}`, file: 'journeys', needs }
 }
 
-export const SCENARIOS: readonly Scenario[] = [
+export const ALL_SCENARIOS: readonly Scenario[] = [
   ...Object.entries(WHOLE).map(([name, [file, needs]]) => ({ name, file, needs })),
   ...(Object.keys(JOURNEYS) as JourneyName[]).flatMap((name) => FORMS.map((form) => journeyOf(name, form))),
   ...FORMS.map((form) => ({ ...journeyOf('flask', form), name: `app-settings-${form}`, file: 'app-settings' })),
@@ -156,9 +182,13 @@ export const SCENARIOS: readonly Scenario[] = [
   ) as string,
 }))
 
+export const SCENARIOS = ALL_SCENARIOS.filter(
+  ({ name }) => !(name in VARIANTS) || process.env['P2P_TEST_SCENARIOS'] === 'all',
+)
+
 /** Returns the names of the parts that a scenario needs. */
 export function needsOf(name: string): string[] {
-  const own = SCENARIOS.find((scenario) => scenario.name === name)?.needs ?? []
+  const own = ALL_SCENARIOS.find((scenario) => scenario.name === name)?.needs ?? []
   return ['etcd, etcdctl', 'network namespaces'].concat(own)
 }
 

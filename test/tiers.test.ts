@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { NEEDS } from '../bench/support/needs.ts'
-import { needsOf, SCENARIOS } from '../scripts/fault-scenarios.ts'
+import { ALL_SCENARIOS, needsOf, VARIANTS } from '../scripts/fault-scenarios.ts'
 import { FEATURES, featureOf } from '../scripts/features.ts'
 import * as parts from '../scripts/parts.ts'
 import { CORE, jobsOf, partsOf, type SlowTest, slowTests } from '../scripts/slow-tests.ts'
@@ -67,13 +67,20 @@ test('the list of fault scenarios matches their files, which contain no other te
     if (names.length > 0) assert.doesNotMatch(source, /node:test/, file)
     return names
   })
-  const listed = SCENARIOS.map(({ file, name }) => `${file} ${name}`)
+  const listed = ALL_SCENARIOS.map(({ file, name }) => `${file} ${name}`)
   assert.deepEqual(new Set(defined), new Set(listed))
-  for (const need of SCENARIOS.flatMap(({ name }) => needsOf(name)))
+  for (const need of ALL_SCENARIOS.flatMap(({ name }) => needsOf(name)))
     assert.ok(
       parts.PARTS.some(({ name }) => name === need),
       need,
     )
+})
+
+test('the default run has the steps and the subject of each variant', () => {
+  const names = new Set(ALL_SCENARIOS.map(({ name }) => name))
+  const inDefaultRun = names.difference(new Set(Object.keys(VARIANTS)))
+  for (const [variant, examples] of Object.entries(VARIANTS))
+    assert.ok(names.has(variant) && new Set(examples).isSubsetOf(inDefaultRun), variant)
 })
 
 test('a benchmark that needs a build or other programs prepares them before it imports anything else', () => {
@@ -148,7 +155,11 @@ test('a test gets the programs that only it needs', () => {
   assert.ok(partsOf(byId('test/e2e/databases/database-engines.test.ts')).includes('valkey server'))
   assert.ok(partsOf(byId('test/faults/backups/continuous-copies.test.ts')).includes('postgis, pgvector'))
   assert.ok(partsOf(byId('test/e2e/telemetry/logs.test.ts')).includes('node 24'))
-  const used = new Set([...SLOW.flatMap(partsOf), ...Object.values(NEEDS).flat()])
+  const used = new Set([
+    ...SLOW.flatMap(partsOf),
+    ...Object.keys(VARIANTS).flatMap(needsOf),
+    ...Object.values(NEEDS).flat(),
+  ])
   assert.deepEqual(
     parts.PARTS.filter(({ tier, name }) => tier === 'listed' && !used.has(name)),
     [],

@@ -56,6 +56,8 @@ interface Upload {
   verifying?: Promise<void> | undefined
   /** Set while a chunk is being received or the bundle is being verified. */
   isBusy: boolean
+  /** The number of terms that had ended when it began. */
+  term: number
   expiry: Timer
 }
 
@@ -74,6 +76,7 @@ export class ArtifactRepository implements ArtifactUploads, Component {
   readonly #uploaders = new Map<ArtifactDigest, { project: string; sizeBytes: number; isStarting: boolean }>()
   /** Number of uploads whose files are being opened. */
   #pendingStarts = 0
+  #endedTerms = 0
   readonly #stopped = new AbortController()
   /** Upload operations in progress. */
   readonly #running = new Set<Promise<unknown>>()
@@ -97,6 +100,15 @@ export class ArtifactRepository implements ArtifactUploads, Component {
       await writer.close()
     }
     this.#uploads.clear()
+  }
+
+  /**
+   * Closes the uploads, each as soon as it is idle. They continue at the next leader, and an open one would keep this node from fetching that
+   * bundle.
+   */
+  async endTerm(): Promise<void> {
+    this.#endedTerms++
+    await Promise.all([...this.#uploads].map(([digest, upload]) => this.#closeIfOrphaned(digest, upload)))
   }
 
   async list(): Promise<StoredArtifact[]> {
@@ -331,6 +343,7 @@ export class ArtifactRepository implements ArtifactUploads, Component {
         },
       )
     }
+    const term = this.#endedTerms
     this.#pendingStarts++
     try {
       const writer = await this.#store.write(digest, sizeBytes, this.#stopped.signal, diffId ? 'layer' : 'bundle')
@@ -338,7 +351,9 @@ export class ArtifactRepository implements ArtifactUploads, Component {
         diffId === undefined || isZstd ? undefined : verifyLayer(writer.follow(), diffId, this.#stopped.signal)
       // `commit` reports a failure.
       verifying?.catch(() => {})
-      this.#uploads.set(digest, { writer, diffId, isZstd, verifying, isBusy: false, expiry: this.#expire(digest) })
+      const upload = { writer, diffId, isZstd, verifying, isBusy: false, term, expiry: this.#expire(digest) }
+      this.#uploads.set(digest, upload)
+      await this.#closeIfOrphaned(digest, upload)
       return { digest, sizeBytes, offset: writer.offset }
     } finally {
       this.#pendingStarts--
@@ -367,8 +382,17 @@ export class ArtifactRepository implements ArtifactUploads, Component {
         upload.isBusy = false
         if (upload.writer.isOpen) upload.expiry = this.#expire(digest)
         else this.#uploads.delete(digest)
+        await this.#closeIfOrphaned(digest, upload)
       }
     })
+  }
+
+  async #closeIfOrphaned(digest: ArtifactDigest, { writer, isBusy, term, expiry }: Upload): Promise<void> {
+    if (isBusy || term === this.#endedTerms) return
+
+    expiry.cancel()
+    this.#uploads.delete(digest)
+    await writer.close()
   }
 
   #expire(digest: ArtifactDigest): Timer {

@@ -72,6 +72,7 @@ export async function buildControlPlane(
     { directory: join(config.stateDirectory, 'install') },
   )
   await stack.start(machineInstaller)
+  await stack.start({ name: 'uploads', start: async () => {}, stop: () => coordinator.artifacts.endTerm() })
   const deployments = createOrchestration(needs, options)
   const gateways = await createGatewayControl(needs, deployments, options)
   const backups = await createBackups(needs, options, deployments)

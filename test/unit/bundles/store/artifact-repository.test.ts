@@ -72,6 +72,25 @@ test('retains an interrupted chunk and reports where to resume', async () => {
   assert.ok((await repository.commit(digest)).artifact)
 })
 
+for (const moment of ['begins', 'is idle', 'receives a chunk']) {
+  test(`a former leader can fetch a bundle whose upload ${moment} as its term ends`, async () => {
+    const { store, repository } = await stage()
+    const begun = repository.begin({ digest, sizeBytes })
+    if (moment === 'begins') {
+      // The upload has then asked for its file, which is not open yet.
+      await Promise.resolve()
+      await Promise.resolve()
+    } else await begun
+
+    const chunk = moment === 'receives a chunk' ? repository.append(digest, 0, part(0, 50 * KIB)) : undefined
+    await Promise.all([repository.endTerm(), begun, chunk])
+
+    assert.equal(await repository.status(digest), undefined)
+    const writer = await store.write(digest, sizeBytes, never)
+    await writer.close()
+  })
+}
+
 test('resumes an upload after the coordinator restarts', async () => {
   const w = world(2)
   const first = await stage(w)

@@ -8,7 +8,7 @@ import { install, lockedPackages } from './install-program.ts'
 const root = resolve(import.meta.dirname, '..')
 
 /** Update this after each release (docs/internals/checklists/release.md). */
-export const PREVIOUS_RELEASE = { version: '3.19.1', commit: 'b9b7c9bd7e5982f7dd25b09a63361ceff9717d5c' }
+export const PREVIOUS_RELEASE = { version: '3.19.2', commit: 'a686bb1c7af5881def39802b00c34d144d436e2e' }
 /** The last release without image advisories, `x-p2p-login` and writable mounted files. */
 export const RELEASE_3_14 = { version: '3.14.2', commit: 'd4d86facb1ecd7800b39c2267d7ff9ab40f3e957' }
 /** The first release with `p2p setup` and the key `database`. */

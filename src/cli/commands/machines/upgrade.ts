@@ -51,9 +51,9 @@ units that are outdated.
 Exit codes: 0 done, 1 refused or failed, 130 interrupted.
 
 Examples:
-  npm pack && p2p upgrade p2p-core-3.19.2.tgz      in a clone of the new version
-  p2p upgrade p2p-core-3.19.2.tgz --dry-run
-  p2p upgrade p2p-core-3.19.2.tgz --node worker-1 --node worker-2
+  npm pack && p2p upgrade p2p-core-3.20.0.tgz      in a clone of the new version
+  p2p upgrade p2p-core-3.20.0.tgz --dry-run
+  p2p upgrade p2p-core-3.20.0.tgz --node worker-1 --node worker-2
 `,
     )
 

@@ -1,11 +1,16 @@
-/* Builds the previous release from the git history and installs it outside the checkout, for the tests that upgrade from it. */
-import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
+/* The earlier releases that tests run. Each is built from the git history once, and installed outside the checkout. */
+import { execFileSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
-import { install, lockedPackages } from './install-program.ts'
+import { join } from 'node:path'
 
-const root = resolve(import.meta.dirname, '..')
+export interface Release {
+  version: string
+  /** The full hash. */
+  commit: string
+  /** Leaves out the dashboard, the scripts of the API pages and the type declarations, which take most of a build's time. */
+  isProgramOnly?: boolean
+}
 
 /** Update this after each release (docs/internals/checklists/release.md). */
 export const PREVIOUS_RELEASE = { version: '3.19.2', commit: 'a686bb1c7af5881def39802b00c34d144d436e2e' }
@@ -17,41 +22,26 @@ export const RELEASE_3_8 = { version: '3.8.0', commit: '27ae81d5a96244e65b557aa3
 export const RELEASE_WITHOUT_SHIM = { version: '3.4.0', commit: 'a50d66d806c68a33d7ed3143d410353634cc3bb7' }
 
 /** Builds and installs an earlier release, unless an earlier run has. @returns the path of its `p2p` command */
-export function previousRelease(release = PREVIOUS_RELEASE): string {
-  const place = join(tmpdir(), `p2p-core-release-${release.commit}`)
-  const command = join(place, 'node_modules/p2p-core/bin/p2p.cjs')
-  if (existsSync(command)) return command
-  const checkout = mkdtempSync(join(tmpdir(), 'p2p-core-checkout-'))
-  try {
-    checkOut(release, checkout)
-    build(checkout)
-    // A cleaner of temporary files may have left empty directories.
-    if (!existsSync(command)) rmSync(place, { recursive: true, force: true })
-    install(checkout, place)
-  } finally {
-    rmSync(checkout, { recursive: true, force: true })
-  }
-  return command
+export function previousRelease(release: Release = PREVIOUS_RELEASE): string {
+  installReleases([release])
+  return commandOf(release)
 }
 
-function checkOut({ version, commit }: typeof PREVIOUS_RELEASE, checkout: string): void {
-  if (spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: root }).status !== 0) {
-    throw new Error(
-      `Cannot build release ${version}: commit ${commit} is not in the git history of ${root}. Use a full clone, or run: git fetch --unshallow`,
-    )
-  }
-  const archive = join(checkout, 'source.tar')
-  execFileSync('git', ['archive', '--output', archive, commit], { cwd: root })
-  execFileSync('tar', ['-xf', archive, '-C', checkout])
+/** Builds those that are missing. Releases of one call share their packages where their lock files allow it, so list the newest first. */
+export function installReleases(releases: readonly Release[]): void {
+  const missing = releases.filter((release) => !existsSync(commandOf(release)))
+  if (missing.length === 0) return
+
+  const args = [join(import.meta.dirname, 'build-releases.ts'), JSON.stringify(missing)]
+  execFileSync(process.execPath, args, { stdio: ['ignore', 2, 2] })
 }
 
-/** Uses this checkout's packages if they include all that the release has locked. Otherwise the release installs its own. */
-function build(checkout: string): void {
-  const ours = lockedPackages(root)
-  const canShare = Object.entries(lockedPackages(checkout)).every(
-    ([path, { version }]) => path === '' || ours[path]?.version === version,
-  )
-  if (canShare) symlinkSync(join(root, 'node_modules'), join(checkout, 'node_modules'), 'junction')
-  const args = canShare ? ['scripts/build.ts'] : ['scripts/setup.mjs', '--build']
-  execFileSync(process.execPath, args, { cwd: checkout, stdio: ['ignore', 2, 2] })
+/** Returns the directory that a release is installed in. */
+export function placeOf({ commit, isProgramOnly }: Release): string {
+  return join(tmpdir(), `p2p-core-release-${commit}${isProgramOnly ? '-program' : ''}`)
+}
+
+/** Returns the path of a release's `p2p` command, which exists only once the installation is complete. */
+export function commandOf(release: Release): string {
+  return join(placeOf(release), 'node_modules/p2p-core/bin/p2p.cjs')
 }

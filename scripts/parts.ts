@@ -1,6 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join, resolve } from 'node:path'
+import { PINNED_GARAGE } from '../src/base/pinned-garage.ts'
 import { APPS, type AppName, exampleOf, LANGUAGES, STAND_INS, type StandIn, TEMPLATE_IMAGES } from './gallery.ts'
 
 /** An external program that the tests need, and how to install it. */
@@ -34,6 +35,8 @@ export interface Part {
   requires?: string | undefined
   /** Makes the part, once its packages are installed. */
   build?(): void
+  /** The directory that `build` fills, if a benchmark uses it. */
+  builtIn?: string
 }
 
 export const PARTS_DIRECTORY = resolve(import.meta.dirname, '../node_modules/.cache/parts')
@@ -79,8 +82,13 @@ export const RESTIC = { oldest: join(PARTS_DIRECTORY, 'restic/usr/bin'), current
 /** A server that speaks S3. */
 export const SEAWEEDFS = join(condaFolder('seaweedfs'), 'bin/weed')
 
-/** The server of buckets. */
-export const GARAGE = join(condaFolder('garage'), 'bin/garage')
+const GARAGE_FOLDER = join(PARTS_DIRECTORY, `garage-${PINNED_GARAGE.version}`)
+
+/** The server of buckets, in the version of their default image. */
+export const GARAGE = join(GARAGE_FOLDER, 'bin/garage')
+
+/** An earlier version, whose buckets the pinned one must open. */
+export const OLD_GARAGE = join(condaFolder('garage'), 'bin/garage')
 
 /** The AWS SDK for JavaScript in `node_modules`, and boto3 and django-storages in `python`. */
 export const S3_CLIENTS = join(PARTS_DIRECTORY, 's3-clients')
@@ -164,8 +172,10 @@ function condaFolder(name: string): string {
 }
 
 /** Returns the directories below {@link PARTS_DIRECTORY} in which a part is installed. */
-export function foldersOf({ unpackedPackages = [], suite = unpackedPackages[0], condaPackage, app }: Part): string[] {
+export function foldersOf(part: Part): string[] {
+  const { unpackedPackages = [], suite = unpackedPackages[0], condaPackage, app, builtIn } = part
   return [
+    builtIn,
     suite && join(PARTS_DIRECTORY, suite),
     condaPackage && condaFolder(condaPackage),
     app && fetchedApp(app),
@@ -302,7 +312,23 @@ export const PARTS: readonly Part[] = [
       debianPackages: [name],
     }),
   ),
-  { name: 'garage', usedBy: 'buckets', isThere: () => existsSync(GARAGE), debianPackages: [], condaPackage: 'garage' },
+  {
+    name: 'garage',
+    tier: 'listed',
+    usedBy: "buckets; building it takes Rust's cargo",
+    isThere: () => existsSync(GARAGE),
+    debianPackages: ['build-essential'],
+    build: buildGarage,
+    builtIn: GARAGE_FOLDER,
+  },
+  {
+    name: 'old garage',
+    tier: 'listed',
+    usedBy: 'buckets that an earlier Garage has stored',
+    isThere: () => existsSync(OLD_GARAGE),
+    debianPackages: [],
+    condaPackage: 'garage=2.2.0',
+  },
   {
     name: 'seaweedfs',
     usedBy: 'service backups to S3',
@@ -766,6 +792,17 @@ function fetchS3Clients(): void {
     /usr/bin/python3 -m pip install --quiet --no-compile --target python boto3 django-storages`
   const { status } = spawnSync('sh', ['-ec', script], { cwd: partial, stdio: ['ignore', 'ignore', 'inherit'] })
   if (status === 0) renameSync(partial, S3_CLIENTS)
+}
+
+/** Cargo installs the program only when it is complete. A debug build would abort on overflows that the image's build ignores. */
+function buildGarage(): void {
+  if (process.platform !== 'linux') return
+  const crate = `garage@${PINNED_GARAGE.version}`
+  if (!hasCommand('cargo')) return console.error(`Cannot build ${crate} without cargo. Install a current Rust`)
+
+  console.error(`Building ${crate}, which takes about half an hour on two cores`)
+  const args = ['install', '--quiet', '--locked', '--root', GARAGE_FOLDER, crate]
+  spawnSync('cargo', args, { stdio: ['ignore', 'ignore', 'inherit'] })
 }
 
 function installPackages(parts: readonly Part[]): void {

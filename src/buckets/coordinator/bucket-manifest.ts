@@ -1,8 +1,9 @@
+import { PINNED_GARAGE } from '../../base/pinned-garage.ts'
 import type { DatabaseForm } from '../../base/services/databases.ts'
 import type { Manifest } from '../../service/index.ts'
 import { CONTAINER_PORTS, CONTAINER_STORE, STORE_FOLDER } from '../contract/garage.ts'
 
-const GARAGE_IMAGE = 'dxflrs/garage:v2.4.1@sha256:9c96caa2612d3411acc5b0e6701fb238dbfba33e533a6d7d3d811a4b12d0d020'
+const GARAGE_IMAGE = `dxflrs/garage:v${PINNED_GARAGE.version}@${PINNED_GARAGE.digest}`
 
 /**
  * Expands the key `bucket`. Each node adds the server's configuration, which depends on its copy. Any change of the result restarts every

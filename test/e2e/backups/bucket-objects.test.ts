@@ -1,7 +1,7 @@
 /* Backs up, restores and imports objects with the real Garage and restic. aws4fetch and GNU tar check the results. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { createHash, hash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { once } from 'node:events'
 import { linkSync, mkdirSync, readFileSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer } from 'node:net'
@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
-import { RESTIC } from '../../../scripts/parts.ts'
+import { GARAGE, OLD_GARAGE, RESTIC } from '../../../scripts/parts.ts'
 import { backUpObjects, loadObjects, testObjects } from '../../../src/backups/agent/object-backups.ts'
 import { Repository } from '../../../src/backups/agent/repository.ts'
 import { importFiles, volumeItems } from '../../../src/buckets/agent/objects/import-files.ts'
@@ -20,7 +20,7 @@ import { VolumeData } from '../../../src/data/directories/volume-data.ts'
 import { systemClock } from '../../../src/platform/index.ts'
 import { fc } from '../../support/fast-check.ts'
 import { isLeftOut } from '../support/left-out.ts'
-import { GarageHost, specOf } from '../support/lone-garage.ts'
+import { bytesOf, contentsOf, GarageHost, putInParts, specOf } from '../support/lone-garage.ts'
 import { makeHome } from '../support/node-process.ts'
 
 const OPTIONS = { skip: isLeftOut('garage') || isLeftOut('restic 0.14'), timeout: 240_000 }
@@ -49,13 +49,9 @@ const OBJECT = fc.record({
   ),
 })
 
-function bytesOf(seed: string, outputLength: number): Buffer {
-  return createHash('shake256', { outputLength }).update(seed).digest()
-}
-
-async function start(t: TestContext, { freeBytes = Infinity, quotaMb = 0 } = {}) {
+async function start(t: TestContext, { freeBytes = Infinity, quotaMb = 0, program = GARAGE } = {}) {
   const root = makeHome(t).directory
-  const host = new GarageHost(t, root)
+  const host = new GarageHost(t, root, program)
   await host.serve(specOf('live', quotaMb))
   const data = {
     measure: async () => ({ sizeBytes: 0, freeBytes, hasData: false }),
@@ -63,31 +59,6 @@ async function start(t: TestContext, { freeBytes = Infinity, quotaMb = 0 } = {})
   }
   const put = (key: string, body: Buffer | string) => host.send('live', 'PUT', key, { body: Buffer.from(body) })
   return { root, host, put, needs: { clock: systemClock, host, data } }
-}
-
-async function putInParts(host: GarageHost, key: string, sizes: readonly number[], isCompleted = true): Promise<void> {
-  const begun = await host.send('live', 'POST', key, { query: { uploads: '' }, headers: { expires: '0' } })
-  const uploadId = /<UploadId>(\w+)/.exec(begun.body.toString())?.[1]
-
-  let list = ''
-  for (const [index, size] of sizes.entries()) {
-    const query = { uploadId, partNumber: 2 * index + 1 }
-    const { headers } = await host.send('live', 'PUT', key, { query, body: bytesOf(key + index, size) })
-    list += `<Part><PartNumber>${query.partNumber}</PartNumber><ETag>${headers.etag}</ETag></Part>`
-  }
-
-  const body = Buffer.from(`<CompleteMultipartUpload>${list}</CompleteMultipartUpload>`)
-  if (isCompleted) await host.send('live', 'POST', key, { query: { uploadId }, body })
-}
-
-/** Returns everything that a client can see of a bucket, apart from the times. */
-async function contentsOf(host: GarageHost, name: string): Promise<object[]> {
-  const objects = []
-  for (const key of await host.keys(name)) {
-    const { headers, body } = await host.send(name, 'GET', key)
-    objects.push({ key, ...headers, date: '', 'last-modified': '', digest: hash('sha256', body) })
-  }
-  return objects
 }
 
 /** @param meanwhile runs once the backup has written its first block */
@@ -112,9 +83,9 @@ test('generated objects come back from restic with their keys, headers, bytes an
   for (const { key, sizeBytes, ...rest } of fc.sample(OBJECT, 50))
     await host.send('live', 'PUT', key, { ...rest, body: bytesOf(key, sizeBytes) })
   for (const key of [...AWKWARD, ...Array.from({ length: 260 }, (_, n) => `page/ü+${n}`)]) await put(key, key)
-  await putInParts(host, 'parts/../large', [5 * MIB, 5 * MIB + 1, 17])
-  await putInParts(host, 'parts/one', [100])
-  await putInParts(host, 'parts/abandoned', [100], false)
+  await putInParts(host, 'live', 'parts/../large', [5 * MIB, 5 * MIB + 1, 17])
+  await putInParts(host, 'live', 'parts/one', [100])
+  await putInParts(host, 'live', 'parts/abandoned', [100], false)
 
   const env = { PATH: RESTIC.oldest, RESTIC_REPOSITORY: join(root, 'repository'), RESTIC_PASSWORD: 'secret' }
   const repository = new Repository(systemClock, env.RESTIC_REPOSITORY, env, signal)
@@ -133,6 +104,24 @@ test('generated objects come back from restic with their keys, headers, bytes an
   assert.equal(readFileSync(join(root, 'objects/page/ü+7'), 'utf8'), 'page/ü+7')
   assert.equal(readFileSync(join(root, 'other', hash('sha256', 'd/x')), 'utf8'), 'd/x')
 })
+
+for (const [part, program] of Object.entries({ garage: GARAGE, 'old garage': OLD_GARAGE }))
+  test(`${part} restores metadata with any kind of white space`, { ...OPTIONS, skip: isLeftOut(part) }, async (t) => {
+    const { host, needs } = await start(t, { program })
+    // HTTP allows no control character but the tab in a header.
+    const characters = Array.from({ length: 2 ** 16 }, (_, code) => String.fromCharCode(code))
+    const spaces = characters.filter((each) => /[\s\x85\u180e\u200b]/.test(each) && !/[\n-\r]/.test(each))
+    for (const space of spaces) {
+      const edge = /[ \t]/.test(space) ? '' : space
+      const query = { 'x-amz-meta-name': `${edge}9.41${space}AM${space} ${space}à${edge}` }
+      await host.send('live', 'PUT', `a${space}b`, { query })
+    }
+
+    const { archive } = await archiveOf(needs)
+    await loadObjects(needs, { spec: LIVE, read: () => Readable.from([archive]), signal }, 'restored')
+    await host.serve(specOf('restored'))
+    assert.deepEqual(await contentsOf(host, 'restored'), await contentsOf(host, 'live'))
+  })
 
 test(
   'a backup has one whole version of an object that changes, and names one that it cannot read',

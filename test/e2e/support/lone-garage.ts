@@ -1,6 +1,7 @@
 /* Real Garage servers without a node, and a client whose signatures come from aws4fetch. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
+import { createHash, hash } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { type IncomingMessage, request } from 'node:http'
@@ -30,10 +31,12 @@ export function specOf(name: string, quotaMb?: number): ServiceSpec {
 /** Stands in for a node's `ServiceHost`. Each server keeps its data in the folder with its name. */
 export class GarageHost {
   readonly #root: string
-  readonly #servers = new Map<string, { child: ChildProcess; ports: Record<string, number> }>()
+  readonly #program: string
+  readonly #servers = new Map<string, { child: ChildProcess; ports: Record<string, number>; spec: ServiceSpec }>()
 
-  constructor(cleanup: Cleanup, root: string) {
+  constructor(cleanup: Cleanup, root: string, program = GARAGE) {
     this.#root = root
+    this.#program = program
     cleanup.after(() => Promise.all([...this.#servers.keys()].map((name) => this.remove(name))))
   }
 
@@ -41,11 +44,15 @@ export class GarageHost {
   async serve(plain: ServiceSpec): Promise<void> {
     const spec = bucketSpec(plain, 'node')
     await this.deploy(spec)
-    await startAlone(this.#adminOf(spec))
-    await setUpBucket(this.#adminOf(spec), spec, true)
+    await startAlone(this.adminOf(spec.name))
+    await setUpBucket(this.adminOf(spec.name), spec, true)
   }
 
-  async deploy(spec: ServiceSpec): Promise<void> {
+  deploy(spec: ServiceSpec): Promise<void> {
+    return this.start(spec, this.#program)
+  }
+
+  async start(spec: ServiceSpec, program: string): Promise<void> {
     const data = join(this.#root, spec.name)
     const ports: Record<string, number> = { s3: await freePort(), rpc: await freePort(), admin: await freePort() }
     const text = (spec.manifest.exec?.files?.['garage.toml'] ?? '')
@@ -54,9 +61,9 @@ export class GarageHost {
     mkdirSync(data, { recursive: true })
     writeFileSync(`${data}.toml`, text)
 
-    const child = spawn(GARAGE, ['-c', `${data}.toml`, 'server'], { stdio: 'ignore' })
-    this.#servers.set(spec.name, { child, ports })
-    const admin = this.#adminOf(spec)
+    const child = spawn(program, ['-c', `${data}.toml`, 'server'], { stdio: 'ignore' })
+    this.#servers.set(spec.name, { child, ports, spec })
+    const admin = this.adminOf(spec.name)
     await eventually(() => admin.health().catch(() => undefined), Boolean)
   }
 
@@ -109,7 +116,45 @@ export class GarageHost {
     return [...body.toString().matchAll(/<Key>(.*?)</g)].map(([, key = '']) => decodeURIComponent(key))
   }
 
-  #adminOf(spec: ServiceSpec): GarageAdmin {
-    return new GarageAdmin(this.portOf(spec.name, 'admin'), adminTokenOf(spec), new AbortController().signal)
+  adminOf(name: string): GarageAdmin {
+    const { spec } = this.#servers.get(name) ?? assert.fail(`${name} is not running`)
+    return new GarageAdmin(this.portOf(name, 'admin'), adminTokenOf(spec), new AbortController().signal)
   }
+}
+
+export function bytesOf(seed: string, outputLength: number): Buffer {
+  return createHash('shake256', { outputLength }).update(seed).digest()
+}
+
+export async function putInParts(
+  host: GarageHost,
+  name: string,
+  key: string,
+  sizes: readonly number[],
+  isCompleted = true,
+): Promise<{ complete(): Promise<unknown> }> {
+  const begun = await host.send(name, 'POST', key, { query: { uploads: '' }, headers: { expires: '0' } })
+  const uploadId = /<UploadId>(\w+)/.exec(begun.body.toString())?.[1]
+
+  let list = ''
+  for (const [index, size] of sizes.entries()) {
+    const query = { uploadId, partNumber: 2 * index + 1 }
+    const { headers } = await host.send(name, 'PUT', key, { query, body: bytesOf(key + index, size) })
+    list += `<Part><PartNumber>${query.partNumber}</PartNumber><ETag>${headers.etag}</ETag></Part>`
+  }
+
+  const body = Buffer.from(`<CompleteMultipartUpload>${list}</CompleteMultipartUpload>`)
+  const complete = () => host.send(name, 'POST', key, { query: { uploadId }, body })
+  if (isCompleted) await complete()
+  return { complete }
+}
+
+/** Returns everything that a client can see of a bucket, apart from the times. */
+export async function contentsOf(host: GarageHost, name: string): Promise<object[]> {
+  const objects = []
+  for (const key of await host.keys(name)) {
+    const { headers, body } = await host.send(name, 'GET', key)
+    objects.push({ key, ...headers, date: '', 'last-modified': '', digest: hash('sha256', body) })
+  }
+  return objects
 }

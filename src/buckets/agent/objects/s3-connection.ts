@@ -53,7 +53,8 @@ export class S3Connection implements Disposable {
 
   /** The caller must read or destroy the response. @throws {S3Refusal} */
   async send(message: S3Request): Promise<IncomingMessage> {
-    const isAmbiguous = Object.values(message.headers ?? {}).some((value) => collapse(value) !== value)
+    const values = Object.values(message.headers ?? {})
+    const isAmbiguous = values.some((value) => signedValue(value, true) !== signedValue(value, false))
     if (!isAmbiguous) return this.#exchange(message, false)
 
     this.#collapsesSpaces ??= this.#probeSpaces()
@@ -64,7 +65,7 @@ export class S3Connection implements Disposable {
     this.#agent.destroy()
   }
 
-  /** AWS signs a run of spaces in a header as one space, which Garage 2.2 does not. */
+  /** AWS signs a run of spaces in a header as one space, which Garage does only since 2.4. */
   async #probeSpaces(): Promise<boolean> {
     try {
       await textOf(await this.#exchange({ method: 'HEAD', headers: { 'x-amz-meta-probe': 'a  b' } }, true))
@@ -115,10 +116,7 @@ export class S3Connection implements Disposable {
     const own = { host: `127.0.0.1:${this.#port}`, 'x-amz-content-sha256': UNSIGNED, 'x-amz-date': time }
     const headers = { ...message.headers, ...own }
     const sorted = Object.entries(headers).sort(([a], [b]) => (a < b ? -1 : 1))
-    const lines = sorted.map(([name, value]) => {
-      const text = Buffer.from(value, 'latin1').toString().trim()
-      return `${name}:${collapsesSpaces ? collapse(text) : text}`
-    })
+    const lines = sorted.map(([name, value]) => `${name}:${signedValue(value, collapsesSpaces)}`)
     const names = sorted.map(([name]) => name).join(';')
     const canonical = [method, path, query, ...lines, '', names, UNSIGNED].join('\n')
 
@@ -147,8 +145,13 @@ export function elementIn(xml: string, name: string): string | undefined {
   return new RegExp(`<${name}>([^<]*)<`).exec(xml)?.[1]
 }
 
-function collapse(value: string): string {
-  return value.replace(/[ \t]+/g, ' ')
+/** Garage trims and collapses what Unicode calls white space. Unlike `\s` and `trim`, that includes U+0085 but not U+FEFF. */
+function signedValue(value: string, collapsesSpaces: boolean): string {
+  const text = Buffer.from(value, 'latin1').toString()
+  return text.replace(/\p{White_Space}+/gu, (spaces: string, at: number) => {
+    if (at === 0 || at + spaces.length === text.length) return ''
+    return collapsesSpaces ? ' ' : spaces
+  })
 }
 
 /** Garage drops the slashes at the start of a key, unless the first is encoded. */

@@ -4,6 +4,7 @@ import { wildcardOf } from '../../base/net/web-paths.ts'
 import { BUCKET_NAME } from '../../base/services/buckets.ts'
 import type { HostBucket } from '../contract/gateway-admin.ts'
 import { PUBLIC_OBJECTS_PORT } from '../tunnel/tunnel-target.ts'
+import { formFieldLimit } from './bucket-refusals.ts'
 import type { GatewayRequest } from './host-headers.ts'
 import type { ProxiedRequest } from './pass-request.ts'
 import type { Response } from './response-page.ts'
@@ -43,7 +44,8 @@ export function setCorsHeaders(bucket: HostBucket, request: GatewayRequest, resp
 export function bucketRequest(bucket: HostBucket, proxied: ProxiedRequest): ProxiedRequest {
   const { host, request, headers } = proxied
   const path = publicPath(bucket, request, request.method)
-  if (path === undefined) return { ...proxied, adjust: (head) => makeHarmless(head, request) }
+  if (path === undefined)
+    return { ...proxied, hasTooManyFields: formFieldLimit(request), adjust: (head) => makeHarmless(head, request) }
 
   return {
     ...proxied,

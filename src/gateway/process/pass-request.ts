@@ -59,6 +59,8 @@ export interface ProxiedRequest {
   affinity?: Affinity | undefined
   /** Changes the instance's status and headers, before the host's own headers apply. */
   adjust?: (head: ResponseHead) => void
+  /** Sees each chunk of the body before the instance does. */
+  hasTooManyFields?: ((chunk: Buffer) => boolean) | undefined
 }
 
 /**
@@ -85,7 +87,8 @@ export async function passRequest(needs: Needs, incoming: ProxiedRequest): Promi
   if (hasBody(request)) {
     // A streaming call may be idle for a long time.
     const silenceMsMax = isHttp2 && isGrpcCall(request) ? Infinity : undefined
-    await passWithBody(needs, incoming, tunnel, new RequestBody(clock, bodyBytesMax, silenceMsMax))
+    const body = new RequestBody(clock, bodyBytesMax, silenceMsMax, incoming.hasTooManyFields)
+    await passWithBody(needs, incoming, tunnel, body)
     return
   }
   for (let attempt = 1; ; attempt++) {

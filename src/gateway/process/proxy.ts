@@ -30,6 +30,7 @@ import { behindCloudflare, type Client, clientOf, dashboardHeaders, instanceHead
 import type { Traffic } from './traffic.ts'
 import type { Tunnels } from './tunnels.ts'
 import { encodePath } from '../../base/net/web-paths.ts'
+import { bucketRefusal } from './bucket-refusals.ts'
 import { bucketRequest, isFromS3Client, setCorsHeaders } from './bucket-requests.ts'
 import { ClientCheck, type ClientRefusal, isDenied } from './client-check.ts'
 
@@ -188,8 +189,9 @@ export class Proxy {
 
     this.#needs.traffic.began(withPause(routed), request, response, address)
     const secured = keepsProtocol(routed, request) ? undefined : this.#securedAddress(routed)
-    const refusal =
+    const accessRefusal =
       secured === undefined ? await this.#access.refusalOf(rules, { name, address }, request, response) : undefined
+    const refusal = accessRefusal ?? (host.bucket && bucketRefusal(request))
     // Browsers send no password with a CORS preflight request, so the gateway responds itself instead of forwarding the request to the
     // service.
     const isBucketPreflight = host.bucket && !refusal && request.method === 'OPTIONS'

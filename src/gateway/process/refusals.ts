@@ -54,7 +54,13 @@ const TIMED_OUT: GatewayRefusal = {
 }
 const BODY_REFUSALS: Readonly<Record<BodyFault, GatewayRefusal>> = {
   'too-large': { status: 413, title: 'Upload too large', text: 'The upload exceeds the size limit of this site.' },
+  'too-many-fields': { status: 400, title: 'Bad request', text: 'The form has too many fields.' },
   silent: { status: 408, title: 'Upload timed out', text: 'No data was received for a minute.' },
+}
+const BODY_MESSAGES: Readonly<Record<BodyFault, string>> = {
+  'too-large': "the request body exceeds the host's size limit",
+  'too-many-fields': 'the form has too many fields',
+  silent: 'the client sent nothing for a minute',
 }
 
 /** The client's body could not be forwarded completely. */
@@ -62,9 +68,7 @@ export class BodyError extends Error {
   readonly fault: BodyFault
 
   constructor(fault: BodyFault) {
-    super(
-      fault === 'silent' ? 'the client sent nothing for a minute' : "the request body exceeds the host's size limit",
-    )
+    super(BODY_MESSAGES[fault])
     this.fault = fault
   }
 }

@@ -5,7 +5,7 @@ import type { Clock, Timer } from '../../base/time.ts'
 const IDLE_MS_MAX = 60_000
 
 /** Why a client's body could not be forwarded completely. */
-export type BodyFault = 'too-large' | 'silent'
+export type BodyFault = 'too-large' | 'too-many-fields' | 'silent'
 
 /** A request body being forwarded to an instance. It fails if it is too large or the client stops sending. */
 export class RequestBody extends Transform {
@@ -13,6 +13,7 @@ export class RequestBody extends Transform {
   readonly #clock: Clock
   readonly #bytesMax: number
   readonly #idleMsMax: number
+  readonly #hasTooManyFields: ((chunk: Buffer) => boolean) | undefined
   /** Bytes received so far. */
   bytes = 0
   /** When its last byte was received. */
@@ -20,11 +21,17 @@ export class RequestBody extends Transform {
   #lastMs: number
   readonly #timer: Timer
 
-  constructor(clock: Clock, bytesMax = Infinity, silenceMsMax = IDLE_MS_MAX) {
+  constructor(
+    clock: Clock,
+    bytesMax = Infinity,
+    silenceMsMax = IDLE_MS_MAX,
+    hasTooManyFields?: (chunk: Buffer) => boolean,
+  ) {
     super()
     this.#clock = clock
     this.#bytesMax = bytesMax
     this.#idleMsMax = silenceMsMax
+    this.#hasTooManyFields = hasTooManyFields
     this.#lastMs = clock.nowMs()
     this.#timer = clock.every(IDLE_MS_MAX / 4, () => this.#checkIdle())
   }
@@ -33,6 +40,7 @@ export class RequestBody extends Transform {
     this.#lastMs = this.#clock.nowMs()
     this.bytes += chunk.length
     if (this.bytes > this.#bytesMax) this.#fail('too-large')
+    else if (this.#hasTooManyFields?.(chunk)) this.#fail('too-many-fields')
     else done(null, chunk)
   }
 

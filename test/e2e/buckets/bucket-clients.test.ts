@@ -11,10 +11,14 @@ import { promisify } from 'node:util'
 import { chromium } from 'playwright-core'
 import { parse, stringify } from 'yaml'
 import { GARAGE, S3_CLIENTS } from '../../../scripts/parts.ts'
+import type { ApiDeploymentStatus } from '../../../src/api/types.ts'
+import { fc } from '../../support/fast-check.ts'
 import { BROWSER_FLAGS, chromiumPath, openTab } from '../support/browser.ts'
 import { startCluster } from '../support/cluster.ts'
 import { isLeftOut } from '../support/left-out.ts'
+import { getJson, signIn } from '../support/node-api.ts'
 import { eventually, makeHome, p2p, p2pRunner } from '../support/node-process.ts'
+import { formWith, RAW_PATH, sendRaw, unknownSignature } from './support/raw-requests.ts'
 
 type Variables = Record<string, string>
 
@@ -95,7 +99,14 @@ test('apps and their visitors use a bucket', { skip }, async (t) => {
     await sdk(shop, 'put', ...AWKWARD_KEYS)
     assert.deepEqual(await sdk(shop, 'list'), AWKWARD_KEYS.toSorted())
     await sdk(shop, 'multipart', 'large', '11')
-    await runClient('/usr/bin/python3', 'client.py', shop, AWKWARD_KEYS)
+
+    const { url, fields } = JSON.parse(await runClient('/usr/bin/python3', 'client.py', shop, AWKWARD_KEYS))
+    const form = new FormData()
+    for (const [name, value] of Object.entries<string>(fields)) form.set(name, value)
+    form.set('file', new Blob([PAGE]))
+    const { status, headers } = await fetch(url, { method: 'POST', body: form })
+    assert.deepEqual([status, headers.get('location')], [204, '/s3.app/python/form'])
+
     await assert.rejects(sdk(shop, 'multipart', 'too-large', '31'), /quota/)
   })
 
@@ -200,6 +211,46 @@ test('apps and their visitors use a bucket', { skip }, async (t) => {
     await call('deleteObject', { Key: 'assets/index-B3xk9Qz1.js' })
     assert.deepEqual([await statusOf('/moved'), await statusOf('/assets/index-B3xk9Qz1.js')], [404, 404])
     await run('hosts', 'check', '127.0.0.1')
+  })
+
+  await t.test('the gateway refuses the paths that Garage cannot decode, and the requests that abort it', async () => {
+    const url = `https://127.0.0.1:${cluster.port}`
+    const api = { ...(await signIn(url, cluster.operatorFile)), url }
+    const { instances } = await getJson<ApiDeploymentStatus>(api, '/api/deployments/shop-files')
+    const garagePort = instances[0]?.ports?.['s3'] ?? assert.fail('the bucket has no port')
+    const isRefused = async (path: string, options: object = {}, body?: string): Promise<boolean> => {
+      const response = await sendRaw({ port: 8080, path, ...options }, body)
+      assert.ok(response.status < 500, `${path}: ${response.body}`)
+      return response.status === 400 && response.body.includes('<h1>Bad request')
+    }
+
+    const decodable = new Map<string, string>()
+    const paths = new Set(fc.sample(RAW_PATH, 200))
+    for (const path of paths) {
+      const { status } = await sendRaw({ port: garagePort, path: path + unknownSignature() })
+      for (const target of [path + unknownSignature(), `/s3.app${path}${unknownSignature()}`, path])
+        assert.equal(await isRefused(target), status === 400, target)
+
+      const escaped = path.replace(/[+\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16)}`)
+      if (status !== 400) decodable.set(path, new URLSearchParams(`key=${escaped.slice(1)}`).get('key') ?? '')
+    }
+    assert.ok(decodable.size > 20 && decodable.size < paths.size - 20, `${decodable.size} of ${paths.size}`)
+
+    await sdk(shop, 'put', ...decodable.values())
+    for (const [path, key] of decodable) {
+      const { status, body } = await sendRaw({ port: 8080, path })
+      assert.deepEqual([status, body], [200, key], path)
+    }
+
+    for (const lifetime of ['X-Amz-Expires=-9223372036854775807', 'x-amz-%65xpires=%2D9223372036854775807'])
+      assert.ok(await isRefused(`/s3.app/a${unknownSignature(lifetime)}`))
+    assert.ok(await isRefused(`/s3.app/a?${'a&'.repeat(1_001)}`))
+    for (const parameters of ['boundary=b', 'BOUNDARY="b"; a=c', 'a="; boundary=c"; boundary=b']) {
+      const post = { method: 'POST', headers: { 'content-type': `multipart/form-data; ${parameters}` } }
+      assert.equal(await isRefused('/s3.app', post, formWith(50)), false)
+      assert.equal(await isRefused('/s3.app', post, formWith(30_000)), true)
+    }
+    assert.equal((await sendRaw({ port: garagePort, path: '/s3.app/a' })).status, 403)
   })
 
   await t.test('the dashboard shows the bucket and its copy', async () => {

@@ -1,5 +1,6 @@
 """Uses boto3 and django-storages as an app would, with nothing but the variables of the key `s3`."""
 import io
+import json
 import os
 import sys
 from urllib.request import Request, urlopen
@@ -23,6 +24,9 @@ assert copy.getvalue() == large
 
 link = s3.generate_presigned_url("put_object", {"Bucket": bucket, "Key": "python/empty"})
 urlopen(Request(link, b"", method="PUT"))
+
+# The test submits this form.
+print(json.dumps(s3.generate_presigned_post(bucket, "python/form")))
 
 settings.configure(STORAGES={"default": {"BACKEND": "storages.backends.s3.S3Storage", "OPTIONS": {"bucket_name": bucket}}})
 name = default_storage.save("django/résumé 1.txt", ContentFile(b"hello"))

@@ -97,7 +97,7 @@ const WHOLE = {
   'managed-valkey': ['managed-databases', [...ROUND_TRIP, 'valkey server', 'python3-redis']],
   'bucket-faults': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage']],
   'bucket-returns': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage']],
-  'bucket-changes': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage']],
+  'bucket-changes': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage', 'old garage']],
   'bucket-backups': ['bucket-backups', [...ROUND_TRIP, 'bubblewrap', 'garage']],
   'copies-failover': ['database-copies', COPIES],
   'copies-faults15': ['database-copies', COPIES],

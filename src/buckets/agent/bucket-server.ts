@@ -8,7 +8,7 @@ import { type BucketCopy, type BucketLayout, type BucketReport, copyOn } from '.
 import { adminTokenOf } from './bucket-spec.ts'
 import { BlockFetcher, IndexSender } from './catch-up.ts'
 import { GarageAdmin, type GarageCluster } from './garage-admin.ts'
-import { hasLayout, serverIdOf, startAlone, updateLayout } from './garage-layout.ts'
+import { hasLayout, identityOf, startAlone, updateLayout } from './garage-layout.ts'
 import { setUpBucket } from './set-up-bucket.ts'
 
 const POLL_MS = { busy: 500, failed: 2_000, settled: 5_000 }
@@ -91,7 +91,7 @@ export class BucketServer {
 
   /** @returns whether nothing is left to do */
   async #step(): Promise<boolean> {
-    if (this.#facts.serverId === undefined) this.#update({ serverId: await serverIdOf(this.#admin) })
+    if (this.#facts.serverId === undefined) this.#update(await identityOf(this.#admin))
 
     const layout = this.#needs.layout()
     if (!layout && !this.#facts.isServing) {

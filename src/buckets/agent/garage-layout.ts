@@ -6,15 +6,20 @@ import type { GarageAdmin, GarageCluster } from './garage-admin.ts'
 /** Garage uses this only to weigh the servers against each other, and each of ours stores everything. */
 const CAPACITY_BYTES = 2 ** 40
 
-export async function serverIdOf(admin: GarageAdmin): Promise<string> {
-  const { nodeId } = await admin.callOn('self', 'GetNodeInfo', z.object({ nodeId: z.string() }))
-  return nodeId
+const NODE_INFO = z.object({ nodeId: z.string(), garageVersion: z.string() })
+
+/** Returns a server's ID, and its version unless its build states only a commit. */
+export async function identityOf(admin: GarageAdmin): Promise<{ serverId: string; version: string | undefined }> {
+  const { nodeId, garageVersion } = await admin.callOn('self', 'GetNodeInfo', NODE_INFO)
+  const [, version] = /^(?:\w+:)?v?(\d{1,4}\.\d{1,4}\.\d{1,4})/.exec(garageVersion) ?? []
+  return { serverId: nodeId, version }
 }
 
 /** Has a server without copies store everything itself. */
 export async function startAlone(admin: GarageAdmin): Promise<void> {
   if ((await admin.health()) === 'whole') return
-  await applyRoles(admin, await admin.cluster(), [await serverIdOf(admin)], 0)
+  const { serverId } = await identityOf(admin)
+  await applyRoles(admin, await admin.cluster(), [serverId], 0)
 }
 
 /** Whether Garage stores the objects on the servers of a layout, and on no others. */

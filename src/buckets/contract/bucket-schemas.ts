@@ -19,6 +19,7 @@ const COPY = z.object({
   ),
   is_complete: describe(z.boolean(), 'Whether it has received the objects from before it was added'),
   reason: z.string().optional(),
+  version: describe(z.string().optional(), 'The version of Garage that it runs, if that is known'),
 })
 
 export const BUCKET_STATUS = z.object({

@@ -36,6 +36,8 @@ export const BUCKET_REPORT = z.object({
   /** See {@link dutyOf}. The other fields hold only for this duty. */
   duty: z.string().max(64),
   serverId: SERVER_ID.optional(),
+  /** Of Garage, if its build states one. */
+  version: z.string().max(32).optional(),
   isServing: z.boolean(),
   /** Whether it is about to serve, so that a rollout should wait for it. */
   isStarting: z.boolean(),

@@ -34,6 +34,7 @@ export function bucketStatus(service: ObservedService): BucketStatus {
     nodeId: copy.nodeId,
     isComplete: copy.isComplete,
     ...stateOf(service, copy),
+    ...withoutUndefined({ version: reportOf(copy.nodeId)?.bucket?.version }),
   }))
 
   const [usage] = servingNodes(plan, reportOf).flatMap((nodeId) => reportOf(nodeId)?.bucket?.usage ?? [])

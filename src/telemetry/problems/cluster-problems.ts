@@ -15,7 +15,7 @@ import { type Crash, CRASHES_KEPT_MS, CrashLoops } from './crash-loops.ts'
 import type { DatabaseWatch } from './database-watch.ts'
 import { ErrorSpikes } from './error-spikes.ts'
 import { isExpectedAtFirst, type OperationList } from './first-deploy.ts'
-import { imageAdvisories } from './image-advisories.ts'
+import { serviceAdvisories } from './image-advisories.ts'
 import { MemoryShortages } from './memory-shortages.ts'
 import { ProblemTracker } from './problem-list.ts'
 import { RecentHangs } from './recent-hangs.ts'
@@ -156,7 +156,7 @@ export class ClusterProblems implements ProblemSource {
       ...bucketProblems(status),
       ...deploymentProblems(status, nowMs),
       ...outsideDataProblems(status.deployment.service, status.outsideData ?? [], nowMs),
-      ...imageAdvisories(status.deployment.service, status.container?.image),
+      ...serviceAdvisories(status.deployment.service, status),
     ])
     // A node reports a job's failed run as a failing instance. That is the same problem, and the job is not a service that is down.
     const failedJobs = new Set(

@@ -1,3 +1,4 @@
+import { PINNED_GARAGE } from '../../base/pinned-garage.ts'
 import type { Finding } from '../contract/problem.ts'
 
 interface Advisory {
@@ -10,7 +11,22 @@ interface Advisory {
   remedy: string
 }
 
-/** Published vulnerabilities in images that a built-in template has used. Each release reviews them (docs/internals/checklists/release.md). */
+/** The parts of a deployment's status that say what it runs. */
+interface RunningSoftware {
+  container?: { image?: string | undefined } | undefined
+  bucket?: { copies: readonly { version?: string | undefined }[] } | undefined
+}
+
+const GARAGE: Advisory = {
+  application: 'Garage',
+  repository: /(^|\/)garage$/,
+  versions: /^2\.[34]\.\d+$/,
+  detail:
+    "In 2.3.0 to 2.4.1, a request without a key crashes the server if its path is not UTF-8. Up-to-date gateways refuse such requests at a bucket's host, but other services can still send them.",
+  remedy: `Move to Garage ${PINNED_GARAGE.version}. For a bucket in containers, remove any "image" and run p2p deploy. For an installed Garage, replace it on each node and run p2p restart. Either restarts one copy at a time`,
+}
+
+/** Published vulnerabilities in images that buckets or a built-in template have used. Each release reviews them (docs/internals/checklists/release.md). */
 const ADVISORIES: readonly Advisory[] = [
   {
     application: 'WordPress',
@@ -37,23 +53,38 @@ const ADVISORIES: readonly Advisory[] = [
     detail: 'Releases before 2.3.1 lack several security fixes, including one for a possible SQL injection.',
     remedy: 'Back it up, and deploy a current release, such as miniflux/miniflux:2.3.6',
   },
+  GARAGE,
 ]
+
+/** Lists the advisories for a service's image, or else for the versions that a bucket's servers state, which also covers installed ones. */
+export function serviceAdvisories(service: string, { container, bucket }: RunningSoftware): Finding[] {
+  const ofImage = imageAdvisories(service, container?.image)
+  if (ofImage.length > 0) return ofImage
+
+  const versions = new Set(bucket?.copies.flatMap(({ version }) => version ?? []))
+  const affected = [...versions].filter((version) => GARAGE.versions.test(version))
+  return affected.length > 0 ? findingsOf(service, [GARAGE], affected.join(', ')) : []
+}
 
 /**
  * Lists the advisories for a service's image. They are informational, because a tag does not prove which code runs.
  * @param image as the deploy named it; undefined if the service has none, or has built its own
  */
 export function imageAdvisories(service: string, image: string | undefined): Finding[] {
-  const [, repository, version] = /^([^@]+):([\d.]+)(?:-[\w.-]+)?(?:@.+)?$/.exec(image ?? '') ?? []
-  if (repository === undefined || version === undefined) return []
+  const [, repository, version] = /^([^@]+):v?([\d.]+)(?:-[\w.-]+)?(?:@.+)?$/.exec(image ?? '') ?? []
+  if (image === undefined || repository === undefined || version === undefined) return []
 
   const matching = ADVISORIES.filter((each) => each.repository.test(repository) && each.versions.test(version))
-  return matching.map(({ application, detail, remedy }, index) => ({
+  return findingsOf(service, matching, image)
+}
+
+function findingsOf(service: string, advisories: readonly Advisory[], release: string): Finding[] {
+  return advisories.map(({ application, detail, remedy }, index) => ({
     id: `advisory/${service}/${index}`,
     cause: 'image-advisory',
     severity: 'info',
     service,
-    title: `${service} may run a vulnerable release of ${application} (${image})`,
+    title: `${service} may run a vulnerable release of ${application} (${release})`,
     detail,
     remedy,
   }))

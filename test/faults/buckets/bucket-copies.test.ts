@@ -4,6 +4,8 @@
  */
 import { type Machines, NODES, startMachines } from '../support/copies/machines.ts'
 import assert from 'node:assert/strict'
+import { OLD_GARAGE } from '../../../scripts/parts.ts'
+import { PINNED_GARAGE } from '../../../src/base/pinned-garage.ts'
 import { SimulatedRandom } from '../../../src/testing/simulated-random.ts'
 import { type Cleanup, eventually } from '../../e2e/support/node-process.ts'
 import { pick } from '../../support/generated-projects.ts'
@@ -67,41 +69,57 @@ scenario('bucket-returns', 'a removed bucket returns, and restarts, without the 
   }),
 )
 
-scenario('bucket-changes', 'a bucket in containers grows, restarts, changes its key and shrinks', (cleanup) =>
-  withUploads(cleanup, true, async ({ run, get, engine }, uploads) => {
-    await engine.load(await garageImage(), 'garage:2')
-    const untilNoOperationRuns = () =>
-      eventually(
-        () => get<{ operations: { state: string }[] }>('/api/operations'),
-        (found) => found?.operations.every(({ state }) => state !== 'running') === true,
+scenario(
+  'bucket-changes',
+  'a bucket in containers grows, gets a newer Garage, restarts, changes its key and shrinks',
+  (cleanup) =>
+    withUploads(cleanup, true, async ({ run, get, engine }, uploads) => {
+      // Its tag says that it has a known flaw.
+      await engine.load(await garageImage(OLD_GARAGE), 'garage:v2.4.1')
+      await engine.load(await garageImage(), 'garage:2')
+      const untilNoOperationRuns = () =>
+        eventually(
+          () => get<{ operations: { state: string }[] }>('/api/operations'),
+          (found) => found?.operations.every(({ state }) => state !== 'running') === true,
+        )
+
+      await uploads.deploy({ image: 'garage:v2.4.1', copies: 1 })
+      await uploads.untilWritable()
+
+      assert.deepEqual(await uploads.during(() => uploads.deploy({ copies: 3 }), 60_000), [])
+      await uploads.whole()
+
+      assert.match(await run('status'), /shop-files may run a vulnerable release of Garage/)
+      assert.deepEqual(await uploads.during(() => uploads.deploy({ image: 'garage:2' }), 60_000), [])
+      await uploads.whole()
+      const versions = (await uploads.status())?.copies.map(({ version }) => version)
+      assert.deepEqual(
+        versions,
+        NODES.map(() => PINNED_GARAGE.version),
       )
+      assert.doesNotMatch(await run('status'), /release of Garage/)
 
-    await uploads.deploy({ image: 'garage:2', copies: 1 })
-    await uploads.untilWritable()
+      assert.deepEqual(await uploads.during(() => run('restart', uploads.service), 60_000), [])
+      await untilNoOperationRuns()
+      await assert.rejects(run('move', uploads.service, 'b', '--from', 'a'), /it has copies/)
+      await assert.rejects(run('scale', uploads.service, '2'), /copies/)
 
-    assert.deepEqual(await uploads.during(() => uploads.deploy({ copies: 3 }), 60_000), [])
-    await uploads.whole()
-    assert.deepEqual(await uploads.during(() => run('restart', uploads.service), 60_000), [])
-    await untilNoOperationRuns()
-    await assert.rejects(run('move', uploads.service, 'b', '--from', 'a'), /it has copies/)
-    await assert.rejects(run('scale', uploads.service, '2'), /copies/)
+      assert.match(await run('drain', 'b'), /keeps a copy on b, because no other node can take it/)
+      await run('undrain', 'b')
 
-    assert.match(await run('drain', 'b'), /keeps a copy on b, because no other node can take it/)
-    await run('undrain', 'b')
+      const { secret } = uploads
+      await uploads.setSecret('b2'.repeat(32))
+      await untilNoOperationRuns()
+      await uploads.untilWritable()
+      assert.equal((await uploads.send('a', 'GET', '/', { secret })).status, 403)
 
-    const { secret } = uploads
-    await uploads.setSecret('b2'.repeat(32))
-    await untilNoOperationRuns()
-    await uploads.untilWritable()
-    assert.equal((await uploads.send('a', 'GET', '/', { secret })).status, 403)
-
-    await run('stop', uploads.service)
-    await run('start', uploads.service)
-    await untilNoOperationRuns()
-    await uploads.whole()
-    await uploads.during(() => uploads.deploy({ copies: 1 }))
-    assert.equal((await uploads.status())?.copies.length, 1)
-  }),
+      await run('stop', uploads.service)
+      await run('start', uploads.service)
+      await untilNoOperationRuns()
+      await uploads.whole()
+      await uploads.during(() => uploads.deploy({ copies: 1 }))
+      assert.equal((await uploads.status())?.copies.length, 1)
+    }),
 )
 
 async function withUploads(

@@ -109,6 +109,7 @@ function textOf(cli: CliContext, { copies, objects, size_bytes: sizeBytes, probl
   const rows = table(cli, copies, [
     { title: 'NODE', value: (copy) => copy.node_id },
     { title: 'STATE', value: (copy) => copy.state },
+    { title: 'GARAGE', value: (copy) => copy.version },
   ])
   const isRedundant = copies.length > 1 && copies.every(({ state }) => state === 'serving')
   const summary = facts(cli, [

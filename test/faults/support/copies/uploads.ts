@@ -149,9 +149,9 @@ function contentOf(key: string): Buffer {
 }
 
 /** Like the official image, it runs `/garage server` as root. That program is static, and this one needs its libraries. */
-export function garageImage(): ReturnType<typeof busyboxImage> {
-  const libraries = execFileSync('ldd', [GARAGE], { encoding: 'utf8' }).match(/\/\S+/g) ?? []
+export function garageImage(program = GARAGE): ReturnType<typeof busyboxImage> {
+  const libraries = execFileSync('ldd', [program], { encoding: 'utf8' }).match(/\/\S+/g) ?? []
   const files = libraries.map((path) => ({ name: `lib64/${basename(path)}`, content: readFileSync(path) }))
   const config = { Cmd: ['/garage', 'server'], Env: ['LD_LIBRARY_PATH=/lib64', 'RUST_LOG=garage=info'] }
-  return busyboxImage(config, [{ name: 'garage', content: readFileSync(GARAGE) }, { name: 'lib64/' }, ...files])
+  return busyboxImage(config, [{ name: 'garage', content: readFileSync(program) }, { name: 'lib64/' }, ...files])
 }

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parse } from 'yaml'
-import { imageAdvisories } from '../../../../src/telemetry/problems/image-advisories.ts'
+import { PINNED_GARAGE } from '../../../../src/base/pinned-garage.ts'
+import { bucketManifest } from '../../../../src/buckets/coordinator/bucket-manifest.ts'
+import { imageAdvisories, serviceAdvisories } from '../../../../src/telemetry/problems/image-advisories.ts'
 import { BUILT_IN, renderBuiltIn } from '../../../../src/templates/built-in.ts'
 
 const FORMER_IMAGES: Record<string, string> = {
@@ -30,6 +32,21 @@ test('recognises an affected version with any registry, variant or digest', () =
     'miniflux/miniflux:2.3.0-distroless',
   ]
   for (const image of images) assert.equal(imageAdvisories('web', image).length, 1, image)
+})
+
+test("reports a bucket's Garage once, by its image or by the version of any copy, but not the pinned one", () => {
+  const titlesOf = (image: string | undefined, ...versions: (string | undefined)[]): string[] => {
+    const bucket = { copies: versions.map((version) => ({ version })) }
+    return serviceAdvisories('files', { container: { image }, bucket }).map(({ title }) => title)
+  }
+  const former = `dxflrs/garage:v2.4.1@sha256:${'0'.repeat(64)}`
+  const pinned = bucketManifest({ access: 'private' }, 'container').container?.image
+
+  assert.deepEqual(titlesOf(former, '2.4.1'), [`files may run a vulnerable release of Garage (${former})`])
+  assert.deepEqual(titlesOf(undefined, '2.5.0', '2.3.0', '2.3.0'), [
+    'files may run a vulnerable release of Garage (2.3.0)',
+  ])
+  assert.deepEqual(titlesOf(pinned, PINNED_GARAGE.version, '2.2.0', undefined), [])
 })
 
 test('reports neither fixed versions, nor tags that received the fix, nor other images', () => {

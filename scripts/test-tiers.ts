@@ -60,6 +60,7 @@ const DATA_FILES = [
   'test/e2e/backups/restore-guide.test.ts',
   'test/e2e/backups/service-backups.test.ts',
   'test/e2e/backups/undo-migration.test.ts',
+  'test/e2e/buckets/garage-copies.test.ts',
   'test/e2e/data/container-writes.test.ts',
   'test/e2e/data/data-transfers.test.ts',
   'test/e2e/data/outside-volumes.test.ts',

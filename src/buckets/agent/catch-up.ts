@@ -10,6 +10,9 @@ const BLOCK_DELAY_MS = 2 * GARAGE_RPC_TIMEOUT_MS + 1_000
 const IDLE_POLLS = 2
 /** With the defaults, a copy takes six times as long. */
 const RESYNC_SETTINGS = { 'resync-tranquility': '0', 'resync-worker-count': '4' }
+/** Since Garage 2.5, a block waits in the memory of the second kind of worker before it enters the queue of the first. */
+const RESYNC_WORKERS = /^Block resync (worker|queue deferred worker)/
+const REPAIR_WORKER = 'Block repair worker'
 
 const WORKERS = z.array(
   z.object({
@@ -73,7 +76,10 @@ export class IndexSender {
 export class BlockFetcher {
   readonly #admin: GarageAdmin
   readonly #clock: Clock
+  /** The number of repair workers that Garage lists once the one that this has launched has begun. */
+  #repairs: number | undefined
   #allDueMs: number | undefined
+  #emptyPolls = 0
 
   constructor(admin: GarageAdmin, clock: Clock) {
     this.#admin = admin
@@ -86,22 +92,53 @@ export class BlockFetcher {
    * @throws {Error} if it has failed to fetch some
    */
   async step(sources: readonly string[]): Promise<boolean> {
-    const workers = await workersNamed(this.#admin, /^Block resync worker/)
-    if (workers.every(({ queueLength, persistentErrors }) => !queueLength && !persistentErrors)) return true
-
     if (this.#allDueMs === undefined) {
-      for (const [variable, value] of Object.entries(RESYNC_SETTINGS))
-        await this.#admin.callOn('self', 'SetWorkerVariable', z.unknown(), { variable, value })
+      if (!(await this.#queueAll())) return false
+      await this.#wakeWorkers()
       this.#allDueMs = this.#clock.nowMs() + BLOCK_DELAY_MS
     }
+
+    const workers = await workersNamed(this.#admin, RESYNC_WORKERS)
+    const isEmpty = workers.every(({ queueLength, persistentErrors }) => !queueLength && !persistentErrors)
+    this.#emptyPolls = isEmpty ? this.#emptyPolls + 1 : 0
+    if (isEmpty) return this.#emptyPolls >= IDLE_POLLS
 
     // The queue of a bucket in use is never empty, because uploads and deletions enter it too, to be checked later.
     if (this.#clock.nowMs() < this.#allDueMs || workers.some(({ state }) => state !== 'idle')) return false
 
     const missing = await this.#missingBlocks(sources)
     if (missing.size === 0) return true
-    await this.#admin.callOn('self', 'RetryBlockResync', z.unknown(), { all: true })
+    await this.#retryFailed()
     throw new Error(`it could not fetch ${missing.size} of the blocks`)
+  }
+
+  /**
+   * Has Garage check every block that its index names, because it forgets those that were not in its queue yet when it last stopped.
+   * @returns whether it has gone through the index
+   */
+  async #queueAll(): Promise<boolean> {
+    const repairs = (await listWorkers(this.#admin)).filter(({ name }) => name === REPAIR_WORKER)
+    if (this.#repairs === undefined) {
+      await this.#admin.callOn('self', 'LaunchRepairOperation', z.unknown(), { repairType: 'blocks' })
+      this.#repairs = repairs.length + 1
+    }
+    return repairs.length >= this.#repairs && repairs.every(({ state }) => state === 'done')
+  }
+
+  /** Setting a variable wakes them, even if its value stays the same. */
+  async #wakeWorkers(): Promise<void> {
+    for (const [variable, value] of Object.entries(RESYNC_SETTINGS))
+      await this.#admin.callOn('self', 'SetWorkerVariable', z.unknown(), { variable, value })
+  }
+
+  /** Garage 2.5 clears the errors but lets its workers sleep, which looks as if they had finished. */
+  async #retryFailed(): Promise<void> {
+    const allDueMs = this.#allDueMs
+    // If either call fails, the next step wakes them.
+    this.#allDueMs = undefined
+    await this.#admin.callOn('self', 'RetryBlockResync', z.unknown(), { all: true })
+    await this.#wakeWorkers()
+    this.#allDueMs = allDueMs
   }
 
   /** An interrupted upload can leave a block that no server has, which does not count. */
@@ -118,9 +155,12 @@ export class BlockFetcher {
   }
 }
 
+function listWorkers(admin: GarageAdmin): Promise<z.infer<typeof WORKERS>> {
+  return admin.callOn('self', 'ListWorkers', WORKERS, { busyOnly: false, errorOnly: false })
+}
+
 async function workersNamed(admin: GarageAdmin, names: RegExp): Promise<z.infer<typeof WORKERS>> {
-  const all = await admin.callOn('self', 'ListWorkers', WORKERS, { busyOnly: false, errorOnly: false })
-  const workers = all.filter(({ name }) => names.test(name))
+  const workers = (await listWorkers(admin)).filter(({ name }) => names.test(name))
   if (workers.length === 0) throw new Error('this version of Garage does not report its progress. Use version 2')
   return workers
 }

@@ -106,7 +106,10 @@ test('generated objects come back from restic with their keys, headers, bytes an
 })
 
 for (const [part, program] of Object.entries({ garage: GARAGE, 'old garage': OLD_GARAGE }))
-  test(`${part} restores metadata with any kind of white space`, { ...OPTIONS, skip: isLeftOut(part) }, async (t) => {
+  test(`${part} restores keys that begin with a slash, and metadata with any white space`, {
+    ...OPTIONS,
+    skip: isLeftOut(part),
+  }, async (t) => {
     const { host, needs } = await start(t, { program })
     // HTTP allows no control character but the tab in a header.
     const characters = Array.from({ length: 2 ** 16 }, (_, code) => String.fromCharCode(code))
@@ -114,7 +117,7 @@ for (const [part, program] of Object.entries({ garage: GARAGE, 'old garage': OLD
     for (const space of spaces) {
       const edge = /[ \t]/.test(space) ? '' : space
       const query = { 'x-amz-meta-name': `${edge}9.41${space}AM${space} ${space}à${edge}` }
-      await host.send('live', 'PUT', `a${space}b`, { query })
+      await host.send('live', 'PUT', `/a${space}b`, { query })
     }
 
     const { archive } = await archiveOf(needs)

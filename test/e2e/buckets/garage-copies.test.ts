@@ -72,7 +72,7 @@ test('the pinned Garage takes over the copies of an earlier one, one at a time, 
   const unfinished = await putInParts(host, 'a', 'unfinished', [70_000], false)
 
   const replace = async (name: string, program: string): Promise<void> => {
-    await put(name, `last of ${name} before ${program}`, 70_000)
+    await put(name, `last of ${name} before ${program === GARAGE ? 'update' : 'return'}`, 70_000)
     const expected = await contentsOf(host, name)
     await restart(name, program)
     for (const reader of NAMES) assert.deepEqual(await contentsOf(host, reader), expected)

@@ -8,7 +8,7 @@ import { type IncomingMessage, request } from 'node:http'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { AwsV4Signer } from 'aws4fetch'
-import { GARAGE } from '../../../scripts/parts.ts'
+import { GARAGE, OLD_GARAGE } from '../../../scripts/parts.ts'
 import { accessKeyIdOf } from '../../../src/base/secrets/access-key-id.ts'
 import { BUCKET_SECRETS } from '../../../src/base/services/buckets.ts'
 import { adminTokenOf, bucketSpec } from '../../../src/buckets/agent/bucket-spec.ts'
@@ -22,6 +22,13 @@ import { type Cleanup, eventually } from './node-process.ts'
 
 const SECRET = 'a1'.repeat(32)
 
+interface Server {
+  child: ChildProcess
+  ports: Record<string, number>
+  spec: ServiceSpec
+  program: string
+}
+
 export function specOf(name: string, quotaMb?: number): ServiceSpec {
   const manifest = bucketManifest({ access: 'private', ...(quotaMb && { quotaMb }) }, 'program')
   const secrets: ServiceSpec['secrets'] = { [BUCKET_SECRETS.admin]: 'admin', [BUCKET_SECRETS.key]: SECRET }
@@ -32,7 +39,7 @@ export function specOf(name: string, quotaMb?: number): ServiceSpec {
 export class GarageHost {
   readonly #root: string
   readonly #program: string
-  readonly #servers = new Map<string, { child: ChildProcess; ports: Record<string, number>; spec: ServiceSpec }>()
+  readonly #servers = new Map<string, Server>()
 
   constructor(cleanup: Cleanup, root: string, program = GARAGE) {
     this.#root = root
@@ -62,7 +69,7 @@ export class GarageHost {
     writeFileSync(`${data}.toml`, text)
 
     const child = spawn(program, ['-c', `${data}.toml`, 'server'], { stdio: 'ignore' })
-    this.#servers.set(spec.name, { child, ports, spec })
+    this.#servers.set(spec.name, { child, ports, spec, program })
     const admin = this.adminOf(spec.name)
     await eventually(() => admin.health().catch(() => undefined), Boolean)
   }
@@ -100,8 +107,14 @@ export class GarageHost {
     const url = `http://127.0.0.1:${port}/?${new URLSearchParams({ ...query }).toString()}`
     const credentials = { accessKeyId: accessKeyIdOf(SECRET), secretAccessKey: SECRET }
     const signer = new AwsV4Signer({ ...credentials, url, method, service: 's3', region: 'auto', signQuery: true })
-    signer.encodedPath = `/s3.app/${encodeURIComponent(key)}`
-    const path = signer.encodedPath + (await signer.sign()).url.search
+    const escaped = encodeURIComponent(key).replace(
+      /[!'()*]/g,
+      (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`,
+    )
+    // Garage 2.2 expects the path to be signed as it is sent.
+    const isOld = this.#servers.get(name)?.program === OLD_GARAGE
+    signer.encodedPath = `/s3.app/${isOld ? escaped : escaped.replaceAll('%2F', '/')}`
+    const path = `/s3.app/${escaped}${(await signer.sign()).url.search}`
 
     const outgoing = request({ host: '127.0.0.1', port, method, path, headers, agent: false }).end(body)
     const [response] = (await once(outgoing, 'response')) as [IncomingMessage]

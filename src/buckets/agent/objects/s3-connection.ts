@@ -26,6 +26,14 @@ export interface S3Request {
   body?: { sizeBytes: number; content: Content }
 }
 
+/** How versions of Garage differ in what they expect to be signed. */
+interface Dialect {
+  /** Since 2.4, a run of spaces in a header counts as one space, as it does for AWS. */
+  collapsesSpaces?: boolean
+  /** Since 2.3, an encoded slash in the path counts as a plain one. */
+  decodesSlashes?: boolean
+}
+
 export class S3Refusal extends Error {
   readonly status: number
 
@@ -42,7 +50,7 @@ export class S3Connection implements Disposable {
   readonly #secret: string
   readonly #signal: AbortSignal
   readonly #agent = new Agent({ keepAlive: true })
-  #collapsesSpaces: Promise<boolean> | undefined
+  readonly #dialect: Dialect = {}
 
   constructor(clock: Clock, { port, secret }: { port: number; secret: string }, signal: AbortSignal) {
     this.#clock = clock
@@ -54,32 +62,37 @@ export class S3Connection implements Disposable {
   /** The caller must read or destroy the response. @throws {S3Refusal} */
   async send(message: S3Request): Promise<IncomingMessage> {
     const values = Object.values(message.headers ?? {})
-    const isAmbiguous = values.some((value) => signedValue(value, true) !== signedValue(value, false))
-    if (!isAmbiguous) return this.#exchange(message, false)
+    if (values.some((value) => signedValue(value, true) !== signedValue(value, false)))
+      this.#dialect.collapsesSpaces ??= await this.#accepts(
+        { headers: { 'x-amz-meta-probe': 'a  b' } },
+        { collapsesSpaces: true },
+      )
 
-    this.#collapsesSpaces ??= this.#probeSpaces()
-    return this.#exchange(message, await this.#collapsesSpaces)
+    if (message.key?.startsWith('/'))
+      this.#dialect.decodesSlashes ??= await this.#accepts({ key: '/probe' }, { decodesSlashes: true })
+
+    return this.#exchange(message, this.#dialect)
   }
 
   [Symbol.dispose](): void {
     this.#agent.destroy()
   }
 
-  /** AWS signs a run of spaces in a header as one space, which Garage does only since 2.4. */
-  async #probeSpaces(): Promise<boolean> {
+  /** Whether the server accepts the signature of a HEAD request. Its version does not say, because some builds state none. */
+  async #accepts(probe: Omit<S3Request, 'method'>, dialect: Dialect): Promise<boolean> {
     try {
-      await textOf(await this.#exchange({ method: 'HEAD', headers: { 'x-amz-meta-probe': 'a  b' } }, true))
+      await textOf(await this.#exchange({ ...probe, method: 'HEAD' }, dialect))
       return true
     } catch (error) {
-      if (error instanceof S3Refusal && error.status === 403) return false
+      if (error instanceof S3Refusal && [403, 404].includes(error.status)) return error.status === 404
       throw error
     }
   }
 
-  async #exchange(message: S3Request, collapsesSpaces: boolean): Promise<IncomingMessage> {
+  async #exchange(message: S3Request, dialect: Dialect): Promise<IncomingMessage> {
     this.#signal.throwIfAborted()
     const { method, body } = message
-    const { path, headers } = this.#sign(message, collapsesSpaces)
+    const { path, headers } = this.#sign(message, dialect)
     const outgoing = request({
       host: '127.0.0.1',
       port: this.#port,
@@ -106,7 +119,8 @@ export class S3Connection implements Disposable {
   }
 
   /** Applies AWS Signature Version 4. */
-  #sign(message: S3Request, collapsesSpaces: boolean): { path: string; headers: Record<string, string> } {
+  #sign(message: S3Request, dialect: Dialect): { path: string; headers: Record<string, string> } {
+    const { collapsesSpaces = false, decodesSlashes } = dialect
     const { method, key } = message
     const path = key === undefined ? `/${BUCKET_NAME}` : `/${BUCKET_NAME}/${encodeKey(key)}`
     const parameters = Object.entries(message.query ?? {}).map((pair) => pair.map(encode).join('='))
@@ -118,7 +132,8 @@ export class S3Connection implements Disposable {
     const sorted = Object.entries(headers).sort(([a], [b]) => (a < b ? -1 : 1))
     const lines = sorted.map(([name, value]) => `${name}:${signedValue(value, collapsesSpaces)}`)
     const names = sorted.map(([name]) => name).join(';')
-    const canonical = [method, path, query, ...lines, '', names, UNSIGNED].join('\n')
+    const signedPath = decodesSlashes ? path.replaceAll('%2F', '/') : path
+    const canonical = [method, signedPath, query, ...lines, '', names, UNSIGNED].join('\n')
 
     const scope = [time.slice(0, 8), BUCKET_REGION, 's3', 'aws4_request']
     const signed = [ALGORITHM, time, scope.join('/'), hash('sha256', canonical)].join('\n')

@@ -231,8 +231,9 @@ test('apps and their visitors use a bucket', { skip }, async (t) => {
       for (const target of [path + unknownSignature(), `/s3.app${path}${unknownSignature()}`, path])
         assert.equal(await isRefused(target), status === 400, target)
 
-      const escaped = path.replace(/[+\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16)}`)
-      if (status !== 400) decodable.set(path, new URLSearchParams(`key=${escaped.slice(1)}`).get('key') ?? '')
+      const key = new URLSearchParams(`key=${path.slice(1).replaceAll('+', '%2B')}`).get('key') ?? ''
+      // A public bucket serves no folders.
+      if (status !== 400 && !key.endsWith('/')) decodable.set(path, key)
     }
     assert.ok(decodable.size > 20 && decodable.size < paths.size - 20, `${decodable.size} of ${paths.size}`)
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { formFieldLimit } from '../../../src/gateway/process/bucket-refusals.ts'
+import { bucketRefusal, formFieldLimit } from '../../../src/gateway/process/bucket-refusals.ts'
 import type { GatewayRequest } from '../../../src/gateway/process/host-headers.ts'
 import { fc } from '../../support/fast-check.ts'
 
@@ -16,6 +16,11 @@ async function isRefused(fieldCount: number, file: string, chunkBytes: number): 
   for (let at = 0; at < body.length; at += chunkBytes) if (hasTooMany(body.subarray(at, at + chunkBytes))) return true
   return false
 }
+
+test('the unescaped bytes that HTTP/2 allows in a path must be UTF-8 too', () => {
+  const statuses = ['/caf\xc3\xa9', '/caf\xe9'].map((url) => bucketRefusal({ url } as GatewayRequest)?.status)
+  assert.deepEqual(statuses, [undefined, 400])
+})
 
 test('a form may have 1,000 fields, however its body is split and whatever its file contains', async () => {
   const mailbox = '\r\n--other\r\nContent-Disposition: form-data; name="a"\r\n\r\n'.repeat(2_000)

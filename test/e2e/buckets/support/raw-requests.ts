@@ -7,15 +7,14 @@ import { fc } from '../../../support/fast-check.ts'
 const BYTE = fc.integer({ min: 1, max: 255 }).map((byte) => `%${byte.toString(16).padStart(2, '0')}`)
 const CHARACTER = fc.string({ unit: 'binary', minLength: 1, maxLength: 1 }).filter((each) => each > '\x7f')
 
-/** Paths with one character per byte: escaped and raw UTF-8, stray percent signs, and truncated, overlong and surrogate sequences. */
+/** Paths with escaped UTF-8, stray percent signs, and truncated, overlong and surrogate sequences. */
 export const RAW_PATH = fc
   .array(
     fc.oneof(
       BYTE,
       CHARACTER.map(encodeURIComponent),
-      CHARACTER.map((each) => Buffer.from(each).toString('latin1')),
       fc.constantFrom('/k', '+', '%', '%zz', '%4g', '%25E9', '%2F', '%EF%BB%BF', '%EF%BF%BD', '%F4%8F%BF%BF'),
-      fc.constantFrom('a', '%E9', '%C3', '%C0%AF', '%E0%80%80', '%ED%A0%80', '%F4%90%80%80', '%F0%9F%98', '\xff'),
+      fc.constantFrom('a', '%E9', '%C3', '%C0%AF', '%E0%80%80', '%ED%A0%80', '%F4%90%80%80', '%F0%9F%98'),
     ),
     { minLength: 1, maxLength: 3 },
   )

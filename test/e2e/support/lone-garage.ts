@@ -1,13 +1,14 @@
 /* Real Garage servers without a node, and a client whose signatures come from aws4fetch. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
+import { createHash, hash } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { type IncomingMessage, request } from 'node:http'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { AwsV4Signer } from 'aws4fetch'
-import { GARAGE } from '../../../scripts/parts.ts'
+import { GARAGE, OLD_GARAGE } from '../../../scripts/parts.ts'
 import { accessKeyIdOf } from '../../../src/base/secrets/access-key-id.ts'
 import { BUCKET_SECRETS } from '../../../src/base/services/buckets.ts'
 import { adminTokenOf, bucketSpec } from '../../../src/buckets/agent/bucket-spec.ts'
@@ -21,6 +22,13 @@ import { type Cleanup, eventually } from './node-process.ts'
 
 const SECRET = 'a1'.repeat(32)
 
+interface Server {
+  child: ChildProcess
+  ports: Record<string, number>
+  spec: ServiceSpec
+  program: string
+}
+
 export function specOf(name: string, quotaMb?: number): ServiceSpec {
   const manifest = bucketManifest({ access: 'private', ...(quotaMb && { quotaMb }) }, 'program')
   const secrets: ServiceSpec['secrets'] = { [BUCKET_SECRETS.admin]: 'admin', [BUCKET_SECRETS.key]: SECRET }
@@ -30,10 +38,12 @@ export function specOf(name: string, quotaMb?: number): ServiceSpec {
 /** Stands in for a node's `ServiceHost`. Each server keeps its data in the folder with its name. */
 export class GarageHost {
   readonly #root: string
-  readonly #servers = new Map<string, { child: ChildProcess; ports: Record<string, number> }>()
+  readonly #program: string
+  readonly #servers = new Map<string, Server>()
 
-  constructor(cleanup: Cleanup, root: string) {
+  constructor(cleanup: Cleanup, root: string, program = GARAGE) {
     this.#root = root
+    this.#program = program
     cleanup.after(() => Promise.all([...this.#servers.keys()].map((name) => this.remove(name))))
   }
 
@@ -41,11 +51,15 @@ export class GarageHost {
   async serve(plain: ServiceSpec): Promise<void> {
     const spec = bucketSpec(plain, 'node')
     await this.deploy(spec)
-    await startAlone(this.#adminOf(spec))
-    await setUpBucket(this.#adminOf(spec), spec, true)
+    await startAlone(this.adminOf(spec.name))
+    await setUpBucket(this.adminOf(spec.name), spec, true)
   }
 
-  async deploy(spec: ServiceSpec): Promise<void> {
+  deploy(spec: ServiceSpec): Promise<void> {
+    return this.start(spec, this.#program)
+  }
+
+  async start(spec: ServiceSpec, program: string): Promise<void> {
     const data = join(this.#root, spec.name)
     const ports: Record<string, number> = { s3: await freePort(), rpc: await freePort(), admin: await freePort() }
     const text = (spec.manifest.exec?.files?.['garage.toml'] ?? '')
@@ -54,9 +68,9 @@ export class GarageHost {
     mkdirSync(data, { recursive: true })
     writeFileSync(`${data}.toml`, text)
 
-    const child = spawn(GARAGE, ['-c', `${data}.toml`, 'server'], { stdio: 'ignore' })
-    this.#servers.set(spec.name, { child, ports })
-    const admin = this.#adminOf(spec)
+    const child = spawn(program, ['-c', `${data}.toml`, 'server'], { stdio: 'ignore' })
+    this.#servers.set(spec.name, { child, ports, spec, program })
+    const admin = this.adminOf(spec.name)
     await eventually(() => admin.health().catch(() => undefined), Boolean)
   }
 
@@ -93,8 +107,14 @@ export class GarageHost {
     const url = `http://127.0.0.1:${port}/?${new URLSearchParams({ ...query }).toString()}`
     const credentials = { accessKeyId: accessKeyIdOf(SECRET), secretAccessKey: SECRET }
     const signer = new AwsV4Signer({ ...credentials, url, method, service: 's3', region: 'auto', signQuery: true })
-    signer.encodedPath = `/s3.app/${encodeURIComponent(key)}`
-    const path = signer.encodedPath + (await signer.sign()).url.search
+    const escaped = encodeURIComponent(key).replace(
+      /[!'()*]/g,
+      (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`,
+    )
+    // Garage 2.2 expects the path to be signed as it is sent.
+    const isOld = this.#servers.get(name)?.program === OLD_GARAGE
+    signer.encodedPath = `/s3.app/${isOld ? escaped : escaped.replaceAll('%2F', '/')}`
+    const path = `/s3.app/${escaped}${(await signer.sign()).url.search}`
 
     const outgoing = request({ host: '127.0.0.1', port, method, path, headers, agent: false }).end(body)
     const [response] = (await once(outgoing, 'response')) as [IncomingMessage]
@@ -109,7 +129,45 @@ export class GarageHost {
     return [...body.toString().matchAll(/<Key>(.*?)</g)].map(([, key = '']) => decodeURIComponent(key))
   }
 
-  #adminOf(spec: ServiceSpec): GarageAdmin {
-    return new GarageAdmin(this.portOf(spec.name, 'admin'), adminTokenOf(spec), new AbortController().signal)
+  adminOf(name: string): GarageAdmin {
+    const { spec } = this.#servers.get(name) ?? assert.fail(`${name} is not running`)
+    return new GarageAdmin(this.portOf(name, 'admin'), adminTokenOf(spec), new AbortController().signal)
   }
+}
+
+export function bytesOf(seed: string, outputLength: number): Buffer {
+  return createHash('shake256', { outputLength }).update(seed).digest()
+}
+
+export async function putInParts(
+  host: GarageHost,
+  name: string,
+  key: string,
+  sizes: readonly number[],
+  isCompleted = true,
+): Promise<{ complete(): Promise<unknown> }> {
+  const begun = await host.send(name, 'POST', key, { query: { uploads: '' }, headers: { expires: '0' } })
+  const uploadId = /<UploadId>(\w+)/.exec(begun.body.toString())?.[1]
+
+  let list = ''
+  for (const [index, size] of sizes.entries()) {
+    const query = { uploadId, partNumber: 2 * index + 1 }
+    const { headers } = await host.send(name, 'PUT', key, { query, body: bytesOf(key + index, size) })
+    list += `<Part><PartNumber>${query.partNumber}</PartNumber><ETag>${headers.etag}</ETag></Part>`
+  }
+
+  const body = Buffer.from(`<CompleteMultipartUpload>${list}</CompleteMultipartUpload>`)
+  const complete = () => host.send(name, 'POST', key, { query: { uploadId }, body })
+  if (isCompleted) await complete()
+  return { complete }
+}
+
+/** Returns everything that a client can see of a bucket, apart from the times. */
+export async function contentsOf(host: GarageHost, name: string): Promise<object[]> {
+  const objects = []
+  for (const key of await host.keys(name)) {
+    const { headers, body } = await host.send(name, 'GET', key)
+    objects.push({ key, ...headers, date: '', 'last-modified': '', digest: hash('sha256', body) })
+  }
+  return objects
 }

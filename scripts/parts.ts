@@ -2,7 +2,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join, resolve } from 'node:path'
 import { PINNED_NODE } from '../src/base/pinned-node.ts'
-import { PINNED_GARAGE } from '../src/base/pinned-garage.ts'
+import { PINS } from '../src/base/pins.ts'
 import { APPS, type AppName, exampleOf, LANGUAGES, STAND_INS, type StandIn, TEMPLATE_IMAGES } from './gallery.ts'
 
 /** An external program that the tests need, and how to install it. */
@@ -91,7 +91,7 @@ export const RESTIC = { oldest: join(PARTS_DIRECTORY, 'restic/usr/bin'), current
 /** A server that speaks S3. */
 export const SEAWEEDFS = join(condaFolder('seaweedfs'), 'bin/weed')
 
-const GARAGE_FOLDER = join(PARTS_DIRECTORY, `garage-${PINNED_GARAGE.version}`)
+const GARAGE_FOLDER = join(PARTS_DIRECTORY, `garage-${PINS.garage.version}`)
 
 /** The server of buckets, in the version of their default image. */
 export const GARAGE = join(GARAGE_FOLDER, 'bin/garage')
@@ -821,7 +821,7 @@ function fetchS3Clients(): void {
 /** Cargo installs the program only when it is complete. A debug build would abort on overflows that the image's build ignores. */
 function buildGarage(): void {
   if (process.platform !== 'linux') return
-  const crate = `garage@${PINNED_GARAGE.version}`
+  const crate = `garage@${PINS.garage.version}`
   if (!hasCommand('cargo')) return console.error(`Cannot build ${crate} without cargo. Install a current Rust`)
 
   console.error(`Building ${crate}, which takes about half an hour on two cores`)

@@ -1,9 +1,7 @@
-import { PINNED_GARAGE } from '../../base/pinned-garage.ts'
+import { PINS } from '../../base/pins.ts'
 import type { DatabaseForm } from '../../base/services/databases.ts'
 import type { Manifest } from '../../service/index.ts'
 import { CONTAINER_PORTS, CONTAINER_STORE, STORE_FOLDER } from '../contract/garage.ts'
-
-const GARAGE_IMAGE = `dxflrs/garage:v${PINNED_GARAGE.version}@${PINNED_GARAGE.digest}`
 
 /**
  * Expands the key `bucket`. Each node adds the server's configuration, which depends on its copy. Any change of the result restarts every
@@ -23,5 +21,5 @@ export function bucketManifest(managedBucket: NonNullable<Manifest['managedBucke
     return { ...common, user: 'nobody', exec: { command: 'garage', args: ['server'], env: { HOME: '{data}' } } }
 
   const volumes = { [CONTAINER_STORE]: STORE_FOLDER }
-  return { ...common, container: { image: GARAGE_IMAGE, ports: CONTAINER_PORTS, volumes } }
+  return { ...common, container: { image: PINS.garage.image, ports: CONTAINER_PORTS, volumes } }
 }

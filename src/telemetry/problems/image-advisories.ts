@@ -1,4 +1,4 @@
-import { PINNED_GARAGE } from '../../base/pinned-garage.ts'
+import { PINS } from '../../base/pins.ts'
 import type { Finding } from '../contract/problem.ts'
 
 interface Advisory {
@@ -23,7 +23,7 @@ const GARAGE: Advisory = {
   versions: /^2\.[34]\.\d+$/,
   detail:
     "In 2.3.0 to 2.4.1, a request without a key crashes the server if its path is not UTF-8. Up-to-date gateways refuse such requests at a bucket's host, but other services can still send them.",
-  remedy: `Move to Garage ${PINNED_GARAGE.version}. For a bucket in containers, remove any "image" and run p2p deploy. For an installed Garage, replace it on each node and run p2p restart. Either restarts one copy at a time`,
+  remedy: `Move to Garage ${PINS.garage.version}. For a bucket in containers, remove any "image" and run p2p deploy. For an installed Garage, replace it on each node and run p2p restart. Either restarts one copy at a time`,
 }
 
 /** Published vulnerabilities in images that buckets or a built-in template have used. Each release reviews them (docs/internals/checklists/release.md). */

@@ -5,7 +5,7 @@ import { basename, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { GARAGE, OLD_GARAGE } from '../../../scripts/parts.ts'
 import { messageOf } from '../../../src/base/errors.ts'
-import { PINNED_GARAGE } from '../../../src/base/pinned-garage.ts'
+import { PINS } from '../../../src/base/pins.ts'
 import { bucketSpec } from '../../../src/buckets/agent/bucket-spec.ts'
 import { BlockFetcher, IndexSender } from '../../../src/buckets/agent/catch-up.ts'
 import { identityOf, updateLayout } from '../../../src/buckets/agent/garage-layout.ts'
@@ -78,7 +78,7 @@ test('the pinned Garage takes over the copies of an earlier one, one at a time, 
     for (const reader of NAMES) assert.deepEqual(await contentsOf(host, reader), expected)
   }
   for (const name of NAMES) await replace(name, GARAGE)
-  assert.equal((await identityOf(host.adminOf('a'))).version, PINNED_GARAGE.version)
+  assert.equal((await identityOf(host.adminOf('a'))).version, PINS.garage.version)
 
   await unfinished.complete()
   assert.deepEqual((await host.send('b', 'GET', 'unfinished')).body, bytesOf('unfinished0', 70_000))

@@ -5,7 +5,7 @@
 import { type Machines, NODES, startMachines } from '../support/copies/machines.ts'
 import assert from 'node:assert/strict'
 import { OLD_GARAGE } from '../../../scripts/parts.ts'
-import { PINNED_GARAGE } from '../../../src/base/pinned-garage.ts'
+import { PINS } from '../../../src/base/pins.ts'
 import { SimulatedRandom } from '../../../src/testing/simulated-random.ts'
 import { type Cleanup, eventually } from '../../e2e/support/node-process.ts'
 import { pick } from '../../support/generated-projects.ts'
@@ -95,7 +95,7 @@ scenario(
       const versions = (await uploads.status())?.copies.map(({ version }) => version)
       assert.deepEqual(
         versions,
-        NODES.map(() => PINNED_GARAGE.version),
+        NODES.map(() => PINS.garage.version),
       )
       assert.doesNotMatch(await run('status'), /release of Garage/)
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parse } from 'yaml'
-import { PINNED_GARAGE } from '../../../../src/base/pinned-garage.ts'
+import { PINS } from '../../../../src/base/pins.ts'
 import { bucketManifest } from '../../../../src/buckets/coordinator/bucket-manifest.ts'
 import { imageAdvisories, serviceAdvisories } from '../../../../src/telemetry/problems/image-advisories.ts'
 import { BUILT_IN, renderBuiltIn } from '../../../../src/templates/built-in.ts'
@@ -46,7 +46,7 @@ test("reports a bucket's Garage once, by its image or by the version of any copy
   assert.deepEqual(titlesOf(undefined, '2.5.0', '2.3.0', '2.3.0'), [
     'files may run a vulnerable release of Garage (2.3.0)',
   ])
-  assert.deepEqual(titlesOf(pinned, PINNED_GARAGE.version, '2.2.0', undefined), [])
+  assert.deepEqual(titlesOf(pinned, PINS.garage.version, '2.2.0', undefined), [])
 })
 
 test('reports neither fixed versions, nor tags that received the fix, nor other images', () => {

@@ -33,7 +33,7 @@ function createMachine(t: TestContext) {
     check: watchDockerPackages(root, env),
     apt: (...args: string[]): string => execFileSync('apt-get', args, { env, encoding: 'utf8', stdio: 'pipe' }),
     offer: (versions: Versions): void => write('repository/Packages', stanzas(versions, 'Filename: x.deb\nSize: 1')),
-    install(versions: Versions): void {
+    install: (versions: Versions): void => {
       write('var/lib/dpkg/status', stanzas(versions, 'Status: install ok installed'))
       for (const name of Object.keys(versions)) write(`var/lib/dpkg/info/${name}.list`, '')
     },

@@ -1,6 +1,6 @@
 /* Requests that no S3 client would send. */
 import { once } from 'node:events'
-import { type IncomingMessage, request, type RequestOptions } from 'node:http'
+import { type IncomingMessage, type OutgoingHttpHeaders, request, type RequestOptions } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { fc } from '../../../support/fast-check.ts'
 
@@ -40,7 +40,10 @@ export function formWith(fieldCount: number): string {
 }
 
 /** Sends a request to a port of this machine, without normalising its path. */
-export async function sendRaw(options: RequestOptions, body?: string): Promise<{ status: number; body: string }> {
+export async function sendRaw(
+  options: Omit<RequestOptions, 'headers'> & { headers?: OutgoingHttpHeaders },
+  body?: string,
+): Promise<{ status: number; body: string }> {
   const headers = { connection: 'keep-alive', ...options.headers }
   const outgoing = request({ ...options, host: '127.0.0.1', headers, agent: false }).end(body)
   const [response] = (await once(outgoing, 'response')) as [IncomingMessage]

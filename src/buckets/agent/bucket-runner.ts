@@ -100,7 +100,10 @@ export class BucketRunner implements ReplicaRoutes {
   }
 
   admitsStandby(nodeId: NodeId, ticket: number): boolean {
-    return this.hasTicket(nodeId, ticket) && this.#prepared?.layout?.epoch === ticket
+    const isAdmitted = this.hasTicket(nodeId, ticket) && this.#prepared?.layout?.epoch === ticket
+    // Each server needs a connection of its own to one that has restarted, before the rollout stops the third.
+    if (isAdmitted) this.#running?.server.wake()
+    return isAdmitted
   }
 
   hasTicket(nodeId: NodeId, ticket: number): boolean {

@@ -134,7 +134,7 @@ async function withUploads(
     await uploads.untilWritable()
     await uploads.check()
   } catch (error) {
-    console.log(machines.logs(), JSON.stringify(await uploads.status()))
+    console.log(machines.logs(), JSON.stringify(await uploads.status()), uploads.failures.slice(-5))
     throw error
   }
   return `seed ${SEED}: ${uploads.confirmed.length} objects`

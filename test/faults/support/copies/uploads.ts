@@ -27,6 +27,8 @@ const UPLOAD_EVERY_MS = 1_000
 export class Uploads {
   readonly service = 'shop-files'
   readonly confirmed: string[] = []
+  /** The time, node and response of each upload that failed. */
+  readonly failures: string[] = []
   secret = ''
   readonly #machines: Machines
   readonly #otherServices: object
@@ -68,8 +70,9 @@ export class Uploads {
   /** @returns the status, or 0 without a response */
   async upload(nodeId: string, timeoutMs = 3_000): Promise<number> {
     const key = `object-${++this.#last}`
-    const { status } = await this.send(nodeId, 'PUT', `/${key}`, { body: contentOf(key), timeoutMs })
+    const { status, body } = await this.send(nodeId, 'PUT', `/${key}`, { body: contentOf(key), timeoutMs })
     if (status === 200) this.confirmed.push(key)
+    else this.failures.push(`${new Date().toISOString()} ${nodeId} ${status} ${body.toString()}`)
     return status
   }
 

@@ -41,7 +41,8 @@ export async function afterBucketRollout(
   // After a restart, complete copies catch up while they serve.
   if (completeNodes(plan.bucketLayout).length === bucket.copies) return { state: 'succeeded' }
 
-  // The planner changes the copies in the pass after the one that has ended the rollout.
+  // The planner changes the copies only in a pass that begins once the rollout has ended and the first copy serves.
+  await untilSettled(needs, service, context, (status) => !isFirstStarting(status))
   await needs.reconciler.inTurn(() => needs.reconciler.passOrRetry())
   const fillsForLong = ({ sizeBytes = 0 }: BucketStatus): boolean =>
     sizeBytes > AWAITED_BYTES_MAX &&
@@ -95,6 +96,10 @@ export async function handOverBucket(
   }
 }
 
+function isFirstStarting({ copies }: BucketStatus): boolean {
+  return copies.length === 1 && copies[0]?.state === 'starting'
+}
+
 function untilSettled(
   { orchestrator, clock }: MoveStepNeeds,
   service: string,
@@ -106,12 +111,11 @@ function untilSettled(
     const status = orchestrator.list([service])[0]?.bucket ?? { copies: [] }
     if (isEnough(status)) return status
 
-    const isStarting = status.copies.length === 1 && status.copies[0]?.state === 'starting'
     const isFailing = status.copies.some(({ state }) => state === 'failing')
     if (isFailing) failingSinceMs ??= clock.nowMs()
 
     const mayRecover = isFailing && clock.nowMs() - (failingSinceMs ?? 0) < FAILING_MS_MAX
-    if (status.problem?.kind !== 'changing' && !isStarting && !mayRecover) return status
+    if (status.problem?.kind !== 'changing' && !isFirstStarting(status) && !mayRecover) return status
 
     context.report(`${service}: ${status.problem?.text ?? 'It is starting'}`)
     return undefined

@@ -6,6 +6,7 @@ import { type AddressInfo, createServer } from 'node:net'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { MARIADB, MONGO_TOOLS, MONGODB, RESTIC } from '../../../scripts/parts.ts'
+import { cheapRestic } from '../support/cheap-restic.ts'
 import { startCluster } from '../support/cluster.ts'
 import { isLeftOut } from '../support/left-out.ts'
 import { POSTGRES_PROGRAM } from '../support/server-programs.ts'
@@ -99,7 +100,9 @@ test('service backups', lacks('restic 0.14'), async (t) => {
     fs.writeFileSync(join(cwd, path), content, { mode: path.endsWith('.sh') ? 0o755 : 0o644 })
   }
   const tools = [MONGODB, MONGO_TOOLS, join(MARIADB, 'usr/bin'), join(MARIADB, 'usr/sbin')]
-  const startWith = (restic: string) => ({ env: { PATH: [restic, process.env['PATH'], ...tools].join(':') } })
+  const startWith = (restic: string) => ({
+    env: { PATH: [cheapRestic(t, restic), process.env['PATH'], ...tools].join(':') },
+  })
   const cluster = await startCluster(t, home, {
     workers: { w1: {}, w2: {} },
     config: { rate_limit_enabled: false },

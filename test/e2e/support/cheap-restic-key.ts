@@ -23,8 +23,8 @@ function poly1305(message: Buffer, factor: Buffer, pad: Buffer): Buffer {
   return Buffer.from(tag.toString(16).padStart(32, '0'), 'hex').reverse()
 }
 
-/** Replaces the keys of a local repository with one for the same password. */
-export function useCheapKey(repository: string, password: string): void {
+/** Returns the text of another key file for the same password. */
+export function cheapKeyOf(repository: string, password: string): string {
   const env = { ...process.env, RESTIC_REPOSITORY: repository, RESTIC_PASSWORD: password }
   const masterKey = execFileSync('restic', ['--no-cache', '--no-lock', '--quiet', 'cat', 'masterkey'], { env })
 
@@ -35,7 +35,12 @@ export function useCheapKey(repository: string, password: string): void {
   const pad = createCipheriv('aes-128-ecb', derived.subarray(32, 48), null).update(nonce)
   const data = Buffer.concat([nonce, encrypted, poly1305(encrypted, derived.subarray(48), pad)])
 
-  const key = JSON.stringify({ kdf: 'scrypt', ...EFFORT, salt: salt.toString('base64'), data: data.toString('base64') })
+  return JSON.stringify({ kdf: 'scrypt', ...EFFORT, salt: salt.toString('base64'), data: data.toString('base64') })
+}
+
+/** Replaces the keys of a local repository with one for the same password. */
+export function useCheapKey(repository: string, password: string): void {
+  const key = cheapKeyOf(repository, password)
   const keys = join(repository, 'keys')
   rmSync(keys, { recursive: true })
   mkdirSync(keys)

@@ -8,13 +8,13 @@ import { test, type TestContext } from 'node:test'
 import { promisify } from 'node:util'
 import { RESTIC } from '../../../scripts/parts.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { cheapRestic } from '../support/cheap-restic.ts'
 import { isLeftOut } from '../support/left-out.ts'
 import { eventually, freePort, makeHome, P2P, p2pRunner, startNode } from '../support/node-process.ts'
 import { POSTGRES_PROGRAM } from '../support/server-programs.ts'
 
 const page = fs.readFileSync(join(import.meta.dirname, '../../../docs/reference/recovery.md'), 'utf8')
 const START = 'p2p --config config/coordinator.yaml'
-const PATH = `${RESTIC.oldest}:${process.env['PATH']}:/usr/lib/postgresql/15/bin`
 const AS_POSTGRES = process.getuid?.() === 0 ? 'runuser -u postgres --' : ''
 const PSQL = 'PGPASSWORD=$(cat "$PASSWORD") psql -U postgres -h "$PGDATA" -qAt'
 const execute = promisify(execFile)
@@ -69,6 +69,7 @@ async function newMachines(t: TestContext, safe: string, to = join(safe, 'nas'),
   })
   writeShop(join(cwd, 'shop'), to)
   const run = p2pRunner({ cwd })
+  const PATH = `${cheapRestic(t, RESTIC.oldest)}:${process.env['PATH']}:/usr/lib/postgresql/15/bin`
   const env: Record<string, string> = { PATH, XDG_CONFIG_HOME: join(cwd, 'xdg'), HOME: cwd }
   const startCoordinator = async () => {
     const node = startNode(t, config, { cwd, env })
@@ -130,7 +131,7 @@ async function newMachines(t: TestContext, safe: string, to = join(safe, 'nas'),
 
 const missing = ['restic 0.14', 'nginx, mosquitto, gunicorn, postgres'].find(isLeftOut)
 
-test('the guide to losing every machine', { skip: missing && `needs ${missing}` }, async (t) => {
+test('the guide to losing every machine', { skip: missing && `needs ${missing}`, concurrency: true }, async (t) => {
   const safe = temporaryDirectory(t)
   const lost = await newMachines(t, safe, 'node:coordinator')
   const coordinator = await lost.startCoordinator()
@@ -160,8 +161,18 @@ test('the guide to losing every machine', { skip: missing && `needs ${missing}` 
   await Promise.all([worker.stop(), coordinator.stop()])
   fs.renameSync(join(lost.cwd, 'data/coordinator/service-backups'), join(safe, 'nas'))
 
-  await t.test("with the coordinator's backup", async (own) => {
-    const machines = await newMachines(own, safe)
+  // A recovery waits for the lost nodes, so they run together, each with its own copy of what was saved.
+  const recoveries: Promise<void>[] = []
+  const recover = (title: string, steps: (machines: typeof lost, own: TestContext) => Promise<void>): void => {
+    const recovery = t.test(title, async (own) => {
+      const copy = temporaryDirectory(own)
+      fs.cpSync(safe, copy, { recursive: true })
+      await steps(await newMachines(own, copy), own)
+    })
+    recoveries.push(recovery)
+  }
+
+  recover("with the coordinator's backup", async (machines) => {
     const [restoreCoordinator, restoreData, restoreNewer] = blocksOf("With the coordinator's backup")
     await machines.addWorker('worker-2', await machines.follow(restoreCoordinator, recoveryKey))
     const output = await machines.follow(restoreData)
@@ -172,8 +183,7 @@ test('the guide to losing every machine', { skip: missing && `needs ${missing}` 
     assert.equal(await machines.run('exec', 'blog-db', '--', 'sh', '-c', `${PSQL} -c 'table posts'`), '7\n')
   })
 
-  await t.test("with the coordinator's backup and another build", async (own) => {
-    const machines = await newMachines(own, safe)
+  recover("with the coordinator's backup and another build", async (machines) => {
     const [restoreCoordinator, deploy] = blocksOf("With the coordinator's backup")
     for (const folder of ['db', 'web']) fs.writeFileSync(join(machines.cwd, 'shop', folder, 'build'), '2')
     await machines.addWorker('worker-2', await machines.follow(restoreCoordinator, recoveryKey))
@@ -185,8 +195,7 @@ test('the guide to losing every machine', { skip: missing && `needs ${missing}` 
     assert.equal(await machines.contents(), '42\npicture\n')
   })
 
-  await t.test('with only the keys', async (own) => {
-    const machines = await newMachines(own, safe)
+  recover('with only the keys', async (machines) => {
     const [deploy, restore] = blocksOf('With only the keys')
     await machines.startCoordinator()
     await machines.logIn()
@@ -199,8 +208,7 @@ test('the guide to losing every machine', { skip: missing && `needs ${missing}` 
     assert.equal(await machines.contents(), '42\npicture\n')
   })
 
-  await t.test('with restic alone', async (own) => {
-    const machines = await newMachines(own, safe)
+  recover('with restic alone', async (machines, own) => {
     const server = temporaryDirectory(own)
     fs.chmodSync(server, 0o777)
     Object.assign(machines.env, { PGDATA: join(server, 'main'), PGHOST: server, PGUSER: 'postgres' })
@@ -214,6 +222,8 @@ test('the guide to losing every machine', { skip: missing && `needs ${missing}` 
       await machines.shell(`${AS_POSTGRES} pg_ctl stop -m immediate`)
     }
   })
+
+  await Promise.all(recoveries)
 })
 
 test('the guide to a backup on a node', async (t) => {

@@ -91,11 +91,14 @@ function enter(t: TestContext, browser: Browser, stub: DashboardStub, path = '',
 /** Overview headline for the stub's cluster: the most severe unacknowledged problem. */
 const HEADLINE = /^worker-lisbon-1 is not responding for \d/
 
+/** The rules of axe that depend on the colour scheme. */
+const COLOUR_RULES = ['color-contrast', 'link-in-text-block']
+
 /** Returns the accessibility violations that axe finds. */
-async function violationsOf(page: Page): Promise<string[]> {
+async function violationsOf(page: Page, rules?: string[]): Promise<string[]> {
   // The default mode opens another tab for each analysis in order to cover cross-origin frames, which the dashboard does not have.
   const axe = new AxeBuilder({ page }).options({ resultTypes: ['violations'] }).setLegacyMode()
-  const { violations } = await axe.analyze()
+  const { violations } = await (rules ? axe.withRules(rules) : axe).analyze()
   return violations.map(({ id, nodes }) => `${id}: ${nodes.map(({ html }) => html).join(' ')}`)
 }
 
@@ -292,7 +295,6 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
   for (const [size, colorScheme] of [
     ['phone', 'dark'],
     ['desktop', 'light'],
-    ['desktop', 'dark'],
   ] as const) {
     await t.test(`renders every page completely and accessibly within the ${size} width, ${colorScheme}`, async (t) => {
       const { page, complaints } = await enter(t, browser, stub, '', { viewport: SCREENS[size], colorScheme })
@@ -307,6 +309,13 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
           `${path} has a second scroll bar`,
         )
         assert.deepEqual(await violationsOf(page), [], path)
+        if (colorScheme === 'dark') continue
+
+        // The scheme changes only the colours, so the page is not loaded again.
+        await page.emulateMedia({ colorScheme: 'dark', reducedMotion: 'reduce' })
+        await page.locator('html[data-mantine-color-scheme="dark"]').waitFor()
+        assert.deepEqual(await violationsOf(page, COLOUR_RULES), [], `${path}, dark`)
+        await page.emulateMedia({ colorScheme, reducedMotion: null })
       }
       assert.deepEqual(complaints, [])
     })

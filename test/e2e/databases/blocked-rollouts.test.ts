@@ -41,6 +41,7 @@ const missing = ['mariadb', 'mysql server', 'nginx, mosquitto, gunicorn, postgre
 test('a database does not hold up rollouts', {
   skip: NO_ENGINE || (missing && `needs ${missing}`),
   timeout: 900_000,
+  concurrency: true,
 }, async (t) => {
   const { engine, cli } = await startPlace(t, await startEngine('docker'), managedMysql('mysql').image, ['w1'])
   const { cwd } = cli
@@ -109,6 +110,30 @@ test('a database does not hold up rollouts', {
   const FORGOTTEN = { keep: 'BEGIN; SELECT * FROM orders' }
   const WAITING = { once: 'SELECT count(*) FROM pg_locks WHERE NOT granted' }
   const shop = await project('shop', managedPostgres(), PSQL)
+
+  // Most of the time goes by while a rollout waits for its database, so the engines wait together.
+  const otherEngines = (['mariadb', 'mysql'] as const).map((kind) =>
+    t.test(`the metadata locks and connections of ${kind} are treated alike`, async () => {
+      const { PATH, LD_LIBRARY_PATH = '' } = managedMysql(kind).image.env
+      const client = `env PATH=${PATH} LD_LIBRARY_PATH=${LD_LIBRARY_PATH} ${kind} ${MYSQL_OPTIONS}`
+      const blog = await project(kind, managedMysql(kind), client)
+      await blog.visit(FORGOTTEN)
+      await blog.migrate('ALTER TABLE orders ADD blocked int')
+      const deploy = failure('deploy', kind)
+      await blog.until(
+        { once: "SELECT count(*) FROM information_schema.processlist WHERE state LIKE '%metadata lock'" },
+        '1',
+      )
+      assert.equal(await blog.visit(ORDERS), '1')
+
+      const [, remedy = ''] = /waited for a metadata lock .* -e '(KILL \d+)'/.exec(await deploy) ?? []
+      assert.ok(remedy, await deploy)
+      await run('db', 'shell', `${kind}-db`, '--admin', '--', '-e', remedy)
+      await blog.leak()
+      assert.match(await run('deploy', kind), /-web was stopped before its replacement started/)
+      await blog.until(ORDERS, '1\tNULL')
+    }),
+  )
 
   await t.test('a container collects the statistics of queries from its first start', async () => {
     const queries = await run(
@@ -220,25 +245,5 @@ test('a database does not hold up rollouts', {
     await shop.until({}, 'hello')
   })
 
-  for (const kind of ['mariadb', 'mysql'] as const)
-    await t.test(`the metadata locks and connections of ${kind} are treated alike`, async () => {
-      const { PATH, LD_LIBRARY_PATH = '' } = managedMysql(kind).image.env
-      const client = `env PATH=${PATH} LD_LIBRARY_PATH=${LD_LIBRARY_PATH} ${kind} ${MYSQL_OPTIONS}`
-      const blog = await project(kind, managedMysql(kind), client)
-      await blog.visit(FORGOTTEN)
-      await blog.migrate('ALTER TABLE orders ADD blocked int')
-      const deploy = failure('deploy', kind)
-      await blog.until(
-        { once: "SELECT count(*) FROM information_schema.processlist WHERE state LIKE '%metadata lock'" },
-        '1',
-      )
-      assert.equal(await blog.visit(ORDERS), '1')
-
-      const [, remedy = ''] = /waited for a metadata lock .* -e '(KILL \d+)'/.exec(await deploy) ?? []
-      assert.ok(remedy, await deploy)
-      await run('db', 'shell', `${kind}-db`, '--admin', '--', '-e', remedy)
-      await blog.leak()
-      assert.match(await run('deploy', kind), /-web was stopped before its replacement started/)
-      await blog.until(ORDERS, '1\tNULL')
-    })
+  await Promise.all(otherEngines)
 })

@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { type AddressInfo, connect } from 'node:net'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { describe, test } from 'node:test'
 import { createServer } from 'node:tls'
 import type { ApiNodeStatus } from '../../../src/api/types.ts'
 import { formatRecoveryKey, RECOVERY_KEY_BYTES } from '../../../src/storage/vault/recovery-key.ts'
@@ -57,64 +57,71 @@ async function backUpCoordinator(laptop: Laptop): Promise<void> {
 
 const lacksS3 = lacksServers || isLeftOut('seaweedfs')
 
-test('setup and a deploy bring three lost machines back from S3', { skip: lacksS3 }, async (t) => {
-  const { servers, laptop } = await bootServers(t, ['a', 'b', 'c'], { hasPackages: true })
-  const [a] = servers as [Server]
-  const bucket = await startBucket(t, servers, laptop)
-  const { run, attempt, refusal, openShop, contents, recoveryKey, assertThreeCoordinators } = shopOwner(laptop)
-  await run(...setupOf(servers, '--backup-to', bucket))
-  const filled = await openShop()
-  // The last backup comes from a coordinator that began as a worker.
-  await a.must(['systemctl', 'restart', 'p2p'])
-  await backUpCoordinator(laptop)
-  const key = recoveryKey()
-  laptop.env['P2P_RECOVERY_KEY'] = key
+// Both wait for minutes, for backups of the coordinator and for lost nodes. Each has its own network.
+describe('restores of lost machines', { concurrency: true }, () => {
+  test('setup and a deploy bring three lost machines back from S3', { skip: lacksS3 }, async (t) => {
+    const { servers, laptop } = await bootServers(t, ['a', 'b', 'c'], { hasPackages: true })
+    const [a] = servers as [Server]
+    const bucket = await startBucket(t, servers, laptop)
+    const { run, attempt, refusal, openShop, contents, recoveryKey, assertThreeCoordinators } = shopOwner(laptop)
+    await run(...setupOf(servers, '--backup-to', bucket))
+    const filled = await openShop()
+    // The last backup comes from a coordinator that began as a worker.
+    await a.must(['systemctl', 'restart', 'p2p'])
+    await backUpCoordinator(laptop)
+    const key = recoveryKey()
+    laptop.env['P2P_RECOVERY_KEY'] = key
 
-  await reinstall(a)
-  assert.match(await refusal(setupOf([a])), /still runs at .*--replace NAME/)
-  rmSync(join(laptop.cwd, 'xdg'), { recursive: true })
-  assert.match(await refusal(setupOf([a], '--restore', bucket)), /is still running \(. at /)
-  await Promise.all(servers.slice(1).map(reinstall))
-  const restore = setupOf(servers, '--restore', bucket)
-  const otherKey = formatRecoveryKey(randomBytes(RECOVERY_KEY_BYTES))
-  assert.match(await refusal(restore, { P2P_RECOVERY_KEY: otherKey }), /recovery key does not open.*P2P_RECOVERY_KEY/)
-  assert.match(await refusal(restore, { P2P_RECOVERY_KEY: key.slice(0, -1) }), /mistyped recovery key/)
-  assert.match(
-    await refusal(restore, { AWS_SECRET_ACCESS_KEY: 'wrong' }),
-    /nothing was changed.*(signature|credentials)/i,
-  )
-  assert.match(await refusal(setupOf(servers, '--restore', '/mnt/nas')), /Mount the directory/)
-  assert.ok(
-    servers.every(({ root }) => !existsSync(join(root, 'etc/p2p-core')) && !existsSync(join(root, 'opt/p2p-core'))),
-  )
+    await reinstall(a)
+    assert.match(await refusal(setupOf([a])), /still runs at .*--replace NAME/)
+    rmSync(join(laptop.cwd, 'xdg'), { recursive: true })
+    assert.match(await refusal(setupOf([a], '--restore', bucket)), /is still running \(. at /)
+    await Promise.all(servers.slice(1).map(reinstall))
+    const restore = setupOf(servers, '--restore', bucket)
+    const otherKey = formatRecoveryKey(randomBytes(RECOVERY_KEY_BYTES))
+    assert.match(await refusal(restore, { P2P_RECOVERY_KEY: otherKey }), /recovery key does not open.*P2P_RECOVERY_KEY/)
+    assert.match(await refusal(restore, { P2P_RECOVERY_KEY: key.slice(0, -1) }), /mistyped recovery key/)
+    assert.match(
+      await refusal(restore, { AWS_SECRET_ACCESS_KEY: 'wrong' }),
+      /nothing was changed.*(signature|credentials)/i,
+    )
+    assert.match(await refusal(setupOf(servers, '--restore', '/mnt/nas')), /Mount the directory/)
+    assert.ok(
+      servers.every(({ root }) => !existsSync(join(root, 'etc/p2p-core')) && !existsSync(join(root, 'opt/p2p-core'))),
+    )
 
-  for (const at of [/: Restoring /, /Gateways added/]) await interrupt(laptop, restore, { how: 'kill', at, nth: 1 })
-  assert.match(await run(...restore), /Deploy or push these again.*: shop\n/)
-  await assertThreeCoordinators()
-  await run('deploy', 'shop')
-  await eventually(contents, (text) => text === filled)
-  await eventually(
-    () => attempt(['backups', 'run', 'shop']),
-    ({ code }) => code === 0,
-  )
-  await backUpCoordinator(laptop)
-  for (const server of servers)
-    assert.equal((await server.run(['grep', '-rlsF', key, '/etc', '/var/lib/p2p-core', '/var/log'])).stdout, '')
-})
+    for (const at of [/: Restoring /, /Gateways added/]) await interrupt(laptop, restore, { how: 'kill', at, nth: 1 })
+    assert.match(await run(...restore), /Deploy or push these again.*: shop\n/)
+    await assertThreeCoordinators()
+    await run('deploy', 'shop')
+    await eventually(contents, (text) => text === filled)
+    await Promise.all([
+      eventually(
+        () => attempt(['backups', 'run', 'shop']),
+        ({ code }) => code === 0,
+      ),
+      backUpCoordinator(laptop),
+    ])
+    for (const server of servers)
+      assert.equal((await server.run(['grep', '-rlsF', key, '/etc', '/var/lib/p2p-core', '/var/log'])).stdout, '')
+  })
 
-test('restores the only coordinator from a surviving worker, at another address', { skip: lacksServers }, async (t) => {
-  const { servers, laptop } = await bootServers(t, ['a', 'b', 'spare'], { hasPackages: true })
-  const [a, b, spare] = servers as [Server, Server, Server]
-  const { run, refusal, nodes, recoveryKey } = shopOwner(laptop)
-  await run(...setupOf([a, b]))
-  await backUpCoordinator(laptop)
-  await a.powerOff()
-  assert.match(await refusal(setupOf([spare, b], '--replace', 'a')), /--restore .* node:b/)
-  laptop.env['P2P_RECOVERY_KEY'] = recoveryKey()
-  assert.doesNotMatch(await run(...setupOf([spare, b], '--restore', 'node:b')), /have been reset/)
-  assert.deepEqual(
-    (await nodes()).map(({ node_id: id, address, status }) => `${id} ${address} ${status}`),
-    [`a ${spare.host.address} alive`, `b ${b.host.address} alive`],
-  )
-  assert.match(await run('secrets', 'list'), /last/)
+  test('restores the only coordinator from a surviving worker, at another address', {
+    skip: lacksServers,
+  }, async (t) => {
+    const { servers, laptop } = await bootServers(t, ['a', 'b', 'spare'], { hasPackages: true })
+    const [a, b, spare] = servers as [Server, Server, Server]
+    const { run, refusal, nodes, recoveryKey } = shopOwner(laptop)
+    await run(...setupOf([a, b]))
+    await backUpCoordinator(laptop)
+    await a.powerOff()
+    assert.match(await refusal(setupOf([spare, b], '--replace', 'a')), /--restore .* node:b/)
+    laptop.env['P2P_RECOVERY_KEY'] = recoveryKey()
+    assert.doesNotMatch(await run(...setupOf([spare, b], '--restore', 'node:b')), /have been reset/)
+    assert.deepEqual(
+      (await nodes()).map(({ node_id: id, address, status }) => `${id} ${address} ${status}`),
+      [`a ${spare.host.address} alive`, `b ${b.host.address} alive`],
+    )
+    assert.match(await run('secrets', 'list'), /last/)
+  })
 })

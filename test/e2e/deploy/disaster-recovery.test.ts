@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
-import { test, type TestContext } from 'node:test'
+import { describe, test, type TestContext } from 'node:test'
 import { promisify } from 'node:util'
 import { RESTIC } from '../../../scripts/parts.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -131,126 +131,130 @@ async function newMachines(t: TestContext, safe: string, to = join(safe, 'nas'),
 
 const missing = ['restic 0.14', 'nginx, mosquitto, gunicorn, postgres'].find(isLeftOut)
 
-test('the guide to losing every machine', { skip: missing && `needs ${missing}`, concurrency: true }, async (t) => {
-  const safe = temporaryDirectory(t)
-  const lost = await newMachines(t, safe, 'node:coordinator')
-  const coordinator = await lost.startCoordinator()
-  const { recoveryKey } = await coordinator.event('vault-created')
-  await lost.logIn()
-  const worker = await lost.addWorker('worker-1', await lost.shell('p2p token create'))
-  await lost.shell('p2p secrets set shop/password && p2p deploy shop', 'first password')
-  await eventually(
-    () => lost.run('backups', 'run', 'shop-app').catch(() => undefined),
-    (output) => output !== undefined,
-  )
-  await lost.follow(blocksOf('Prepare')[0])
-  // The coordinator's backup knows nothing of these backups.
-  const fill = `${PSQL} -c 'create database shop' -c '\\c shop' -c 'create table orders as select 42'`
-  await lost.run('exec', 'shop-db', '--', 'sh', '-c', fill)
-  await lost.run('exec', 'shop-web', '--', 'sh', '-c', 'echo picture >"$UPLOADS/a"')
-  await lost.run('backups', 'run', 'shop')
-  // Nor of this database.
-  await lost.run('backups', 'default', '--to', 'node:coordinator')
-  assert.match(await lost.shell('p2p deploy blog'), /blog-db will be backed up continuously to node:coordinator/)
-  await eventually(
-    () => lost.shell('p2p backups blog-db'),
-    (output) => output.includes('postgres-copy'),
-  )
-  await lost.run('exec', 'blog-db', '--', 'sh', '-c', `${PSQL} -c 'create table posts as select 7'`)
-  await lost.run('backups', 'blog-db', '--scan')
-  await Promise.all([worker.stop(), coordinator.stop()])
-  fs.renameSync(join(lost.cwd, 'data/coordinator/service-backups'), join(safe, 'nas'))
+describe('the guides to recovery', { concurrency: true }, () => {
+  test('the guide to losing every machine', { skip: missing && `needs ${missing}` }, async (t) => {
+    const safe = temporaryDirectory(t)
+    const lost = await newMachines(t, safe, 'node:coordinator')
+    const coordinator = await lost.startCoordinator()
+    const { recoveryKey } = await coordinator.event('vault-created')
+    await lost.logIn()
+    const worker = await lost.addWorker('worker-1', await lost.shell('p2p token create'))
+    await lost.shell('p2p secrets set shop/password && p2p deploy shop', 'first password')
+    await eventually(
+      () => lost.run('backups', 'run', 'shop-app').catch(() => undefined),
+      (output) => output !== undefined,
+    )
+    await lost.follow(blocksOf('Prepare')[0])
+    // The coordinator's backup knows nothing of these backups.
+    const fill = `${PSQL} -c 'create database shop' -c '\\c shop' -c 'create table orders as select 42'`
+    await lost.run('exec', 'shop-db', '--', 'sh', '-c', fill)
+    await lost.run('exec', 'shop-web', '--', 'sh', '-c', 'echo picture >"$UPLOADS/a"')
+    await lost.run('backups', 'run', 'shop')
+    // Nor of this database.
+    await lost.run('backups', 'default', '--to', 'node:coordinator')
+    assert.match(await lost.shell('p2p deploy blog'), /blog-db will be backed up continuously to node:coordinator/)
+    await eventually(
+      () => lost.shell('p2p backups blog-db'),
+      (output) => output.includes('postgres-copy'),
+    )
+    await lost.run('exec', 'blog-db', '--', 'sh', '-c', `${PSQL} -c 'create table posts as select 7'`)
+    await lost.run('backups', 'blog-db', '--scan')
+    await Promise.all([worker.stop(), coordinator.stop()])
+    fs.renameSync(join(lost.cwd, 'data/coordinator/service-backups'), join(safe, 'nas'))
 
-  // A recovery waits for the lost nodes, so they run together, each with its own copy of what was saved.
-  const recoveries: Promise<void>[] = []
-  const recover = (title: string, steps: (machines: typeof lost, own: TestContext) => Promise<void>): void => {
-    const recovery = t.test(title, async (own) => {
-      const copy = temporaryDirectory(own)
-      fs.cpSync(safe, copy, { recursive: true })
-      await steps(await newMachines(own, copy), own)
-    })
-    recoveries.push(recovery)
-  }
-
-  recover("with the coordinator's backup", async (machines) => {
-    const [restoreCoordinator, restoreData, restoreNewer] = blocksOf("With the coordinator's backup")
-    await machines.addWorker('worker-2', await machines.follow(restoreCoordinator, recoveryKey))
-    const output = await machines.follow(restoreData)
-    assert.match(output, /Restored shop-db on worker-2 from backup/)
-    assert.match(output, /Make sure that worker-1 is switched off/)
-    assert.equal(await machines.contents(), '42\npicture\n')
-    assert.match(await machines.follow(restoreNewer), /Restored blog-db on worker-2/)
-    assert.equal(await machines.run('exec', 'blog-db', '--', 'sh', '-c', `${PSQL} -c 'table posts'`), '7\n')
-  })
-
-  recover("with the coordinator's backup and another build", async (machines) => {
-    const [restoreCoordinator, deploy] = blocksOf("With the coordinator's backup")
-    for (const folder of ['db', 'web']) fs.writeFileSync(join(machines.cwd, 'shop', folder, 'build'), '2')
-    await machines.addWorker('worker-2', await machines.follow(restoreCoordinator, recoveryKey))
-    const file = join(machines.cwd, 'shop/p2p.yaml')
-    const release = `release: 'cat "$UPLOADS/a" >>"$UPLOADS/released"', volumes:`
-    fs.writeFileSync(file, fs.readFileSync(file, 'utf8').replace('volumes:', release))
-    await machines.follow(deploy)
-    assert.equal(await machines.run('exec', 'shop-web', '--', 'sh', '-c', 'cat "$UPLOADS/released"'), 'picture\n')
-    assert.equal(await machines.contents(), '42\npicture\n')
-  })
-
-  recover('with only the keys', async (machines) => {
-    const [deploy, restore] = blocksOf('With only the keys')
-    await machines.startCoordinator()
-    await machines.logIn()
-    await machines.addWorker('worker-2', await machines.shell('p2p token create'))
-    await assert.rejects(machines.follow(deploy), /has a different key/)
-    await assert.rejects(machines.shell('p2p backups set shop --to /x --key-secret old-key'), /Name one of/)
-    await machines.follow(restore?.replaceAll('shop-db', 'shop-app').split('\n', 2).join('\n'))
-    // shop-web has all of its data in a volume, which is restored.
-    assert.doesNotMatch(await machines.follow(restore), /no known backup/)
-    assert.equal(await machines.contents(), '42\npicture\n')
-  })
-
-  recover('with restic alone', async (machines, own) => {
-    const server = temporaryDirectory(own)
-    fs.chmodSync(server, 0o777)
-    Object.assign(machines.env, { PGDATA: join(server, 'main'), PGHOST: server, PGUSER: 'postgres' })
-    await machines.follow(blocksOf('With restic alone')[0])
-    await machines.shell(`echo 'local all all trust' >"$PGDATA/pg_hba.conf"`)
-    await machines.shell(`${AS_POSTGRES} pg_ctl start -l ${server}/log -o "-h '' -k ${server}"`)
-    try {
-      const contents = await machines.shell(`psql -XAt -d shop -c 'table orders' && cat shop-files/uploads/a`)
-      assert.equal(contents, '42\npicture\n')
-    } finally {
-      await machines.shell(`${AS_POSTGRES} pg_ctl stop -m immediate`)
+    // A recovery waits for the lost nodes, so they run together, each with its own copy of what was saved.
+    const recoveries: Promise<void>[] = []
+    const recover = (title: string, steps: (machines: typeof lost, own: TestContext) => Promise<void>): void => {
+      const recovery = t.test(title, async (own) => {
+        const copy = temporaryDirectory(own)
+        fs.cpSync(safe, copy, { recursive: true })
+        await steps(await newMachines(own, copy), own)
+      })
+      recoveries.push(recovery)
     }
+
+    recover("with the coordinator's backup", async (machines) => {
+      const [restoreCoordinator, restoreData, restoreNewer] = blocksOf("With the coordinator's backup")
+      await machines.addWorker('worker-2', await machines.follow(restoreCoordinator, recoveryKey))
+      const output = await machines.follow(restoreData)
+      assert.match(output, /Restored shop-db on worker-2 from backup/)
+      assert.match(output, /Make sure that worker-1 is switched off/)
+      assert.equal(await machines.contents(), '42\npicture\n')
+      assert.match(await machines.follow(restoreNewer), /Restored blog-db on worker-2/)
+      assert.equal(await machines.run('exec', 'blog-db', '--', 'sh', '-c', `${PSQL} -c 'table posts'`), '7\n')
+    })
+
+    recover("with the coordinator's backup and another build", async (machines) => {
+      const [restoreCoordinator, deploy] = blocksOf("With the coordinator's backup")
+      for (const folder of ['db', 'web']) fs.writeFileSync(join(machines.cwd, 'shop', folder, 'build'), '2')
+      await machines.addWorker('worker-2', await machines.follow(restoreCoordinator, recoveryKey))
+      const file = join(machines.cwd, 'shop/p2p.yaml')
+      const release = `release: 'cat "$UPLOADS/a" >>"$UPLOADS/released"', volumes:`
+      fs.writeFileSync(file, fs.readFileSync(file, 'utf8').replace('volumes:', release))
+      await machines.follow(deploy)
+      assert.equal(await machines.run('exec', 'shop-web', '--', 'sh', '-c', 'cat "$UPLOADS/released"'), 'picture\n')
+      assert.equal(await machines.contents(), '42\npicture\n')
+    })
+
+    recover('with only the keys', async (machines) => {
+      const [deploy, restore] = blocksOf('With only the keys')
+      await machines.startCoordinator()
+      await machines.logIn()
+      await machines.addWorker('worker-2', await machines.shell('p2p token create'))
+      await assert.rejects(machines.follow(deploy), /has a different key/)
+      await assert.rejects(machines.shell('p2p backups set shop --to /x --key-secret old-key'), /Name one of/)
+      await machines.follow(restore?.replaceAll('shop-db', 'shop-app').split('\n', 2).join('\n'))
+      // shop-web has all of its data in a volume, which is restored.
+      assert.doesNotMatch(await machines.follow(restore), /no known backup/)
+      assert.equal(await machines.contents(), '42\npicture\n')
+    })
+
+    recover('with restic alone', async (machines, own) => {
+      const server = temporaryDirectory(own)
+      fs.chmodSync(server, 0o777)
+      Object.assign(machines.env, { PGDATA: join(server, 'main'), PGHOST: server, PGUSER: 'postgres' })
+      await machines.follow(blocksOf('With restic alone')[0])
+      await machines.shell(`echo 'local all all trust' >"$PGDATA/pg_hba.conf"`)
+      await machines.shell(`${AS_POSTGRES} pg_ctl start -l ${server}/log -o "-h '' -k ${server}"`)
+      try {
+        const contents = await machines.shell(`psql -XAt -d shop -c 'table orders' && cat shop-files/uploads/a`)
+        assert.equal(contents, '42\npicture\n')
+      } finally {
+        await machines.shell(`${AS_POSTGRES} pg_ctl stop -m immediate`)
+      }
+    })
+
+    await Promise.all(recoveries)
   })
 
-  await Promise.all(recoveries)
-})
-
-test('the guide to a backup on a node', async (t) => {
-  const safe = temporaryDirectory(t)
-  const machines = await newMachines(t, safe, undefined, { backup: { every: '6h', to: 'node:worker-1' } })
-  const coordinator = await machines.startCoordinator()
-  const { recoveryKey } = await coordinator.event('vault-created')
-  await machines.logIn()
-  // These make the vault larger than one chunk.
-  for (const name of ['a', 'b', 'c'])
-    await machines.shell(`p2p secrets set ${name}`, randomBytes(45_000).toString('base64'))
-  const worker = await machines.addWorker('worker-1', await machines.shell('p2p token create'))
-  await eventually(
-    () => machines.shell('p2p status -o json'),
-    (status) => status.includes('"last_good"'),
-  )
-  await coordinator.stop()
-  for (const lost of ['data', 'dist']) fs.rmSync(join(machines.cwd, lost), { recursive: true })
-  await assert.rejects(
-    machines.shell(`P2P_RECOVERY_KEY=${recoveryKey} p2p storage restore --config config/coordinator.yaml`),
-    /Copy coordinator-backups from the state directory of worker-1/,
-  )
-  fs.cpSync(join(worker.stateDirectory, 'coordinator-backups'), join(safe, 'coordinator-backups'), { recursive: true })
-  await machines.follow(blocksOf('From a backup on a node')[0], recoveryKey)
-  assert.match(await machines.shell('p2p secrets list'), /^c +1 /m)
-  await eventually(
-    () => machines.shell('p2p nodes'),
-    (nodes) => /^worker-1 .*alive/m.test(nodes),
-  )
+  test('the guide to a backup on a node', async (t) => {
+    const safe = temporaryDirectory(t)
+    const machines = await newMachines(t, safe, undefined, { backup: { every: '6h', to: 'node:worker-1' } })
+    const coordinator = await machines.startCoordinator()
+    const { recoveryKey } = await coordinator.event('vault-created')
+    await machines.logIn()
+    // These make the vault larger than one chunk.
+    for (const name of ['a', 'b', 'c'])
+      await machines.shell(`p2p secrets set ${name}`, randomBytes(45_000).toString('base64'))
+    const worker = await machines.addWorker('worker-1', await machines.shell('p2p token create'))
+    await eventually(
+      () => machines.shell('p2p status -o json'),
+      (status) => status.includes('"last_good"'),
+    )
+    await coordinator.stop()
+    for (const lost of ['data', 'dist']) fs.rmSync(join(machines.cwd, lost), { recursive: true })
+    await assert.rejects(
+      machines.shell(`P2P_RECOVERY_KEY=${recoveryKey} p2p storage restore --config config/coordinator.yaml`),
+      /Copy coordinator-backups from the state directory of worker-1/,
+    )
+    fs.cpSync(join(worker.stateDirectory, 'coordinator-backups'), join(safe, 'coordinator-backups'), {
+      recursive: true,
+    })
+    await machines.follow(blocksOf('From a backup on a node')[0], recoveryKey)
+    assert.match(await machines.shell('p2p secrets list'), /^c +1 /m)
+    await eventually(
+      () => machines.shell('p2p nodes'),
+      (nodes) => /^worker-1 .*alive/m.test(nodes),
+    )
+  })
 })

@@ -15,11 +15,11 @@ import { eventually, makeHome, p2p, p2pRunner } from '../support/node-process.ts
 import { pushImage, startRegistry } from '../support/registry.ts'
 
 /** It refuses to start with an upload named `poison`. */
-const APP = 'test -e uploads/poison && exit 1\ntrap exit TERM\nwhile :; do sleep 1; done\n'
+const APP = 'test -e uploads/poison && exit 1\ntrap exit TERM\nsleep 3600 & wait\n'
 /** Without a check, the app would count as healthy until a busy node has noticed its exit. */
 const HEALTH = { kind: 'script', command: 'sh', args: ['-c', '! test -e uploads/poison'], timeoutMs: 30_000 }
 
-test('data outside volumes', { skip: NO_ENGINE }, async (t) => {
+test('data outside volumes', { skip: NO_ENGINE, concurrency: true }, async (t) => {
   const engine = await startEngine()
   const home = makeHome(t)
   const cwd = home.directory
@@ -45,7 +45,8 @@ test('data outside volumes', { skip: NO_ENGINE }, async (t) => {
     program: { 'package.json': JSON.stringify({ name: 'app', scripts: { start: 'sh app.sh' } }) },
   }
 
-  for (const [name, files] of Object.entries(forms)) {
+  // The forms wait together, and share the crash of their node.
+  const started = Object.entries(forms).map(async ([name, files]) => {
     const service = `${name}-app`
     const shell = (line: string): Promise<string> => outputOf('exec', service, '--', 'sh', '-ec', line)
     const read = (): Promise<string> => shell('tail -c 4 notes; cat uploads/a/page.html uploads/default version')
@@ -92,21 +93,28 @@ test('data outside volumes', { skip: NO_ENGINE }, async (t) => {
       assert.match((await p2p(['data', 'restore', service, id, '--yes'], { cwd })).stderr, /p2p data keep/)
     })
 
-    await t.test(`the files of a ${name} outlive the crash of its node`, async () => {
-      await write('two')
-      const node = cluster.nodes['coordinator-1']
-      node?.kill('SIGKILL')
-      await node?.exited
-      await eventually(
-        async () => engine.docker('ps', '--quiet', '--filter', `name=${service}`),
-        (ids) => ids === '',
-      )
+    return { name, service, shell, read, write, deploy, idOfSetAside }
+  })
+  const apps = await Promise.all(started)
 
-      await cluster.launch('coordinator-1').ready()
+  await t.test('the files of a container and of a program outlive the crash of their node', async () => {
+    for (const { write } of apps) await write('two')
+    const node = cluster.nodes['coordinator-1']
+    node?.kill('SIGKILL')
+    await node?.exited
+    await eventually(
+      async () => engine.docker('ps', '--quiet', '--filter', 'name=container-app'),
+      (ids) => ids === '',
+    )
+
+    await cluster.launch('coordinator-1').ready()
+    for (const { service, idOfSetAside } of apps) {
       await idOfSetAside('two')
       await run('restart', service)
-    })
+    }
+  })
 
+  const continued = apps.map(async ({ name, service, shell, read, write, deploy, idOfSetAside }) => {
     await t.test(`a ${name} that does not start with its new volumes runs again without them`, async () => {
       await write('bad')
       await shell('touch uploads/poison')
@@ -142,7 +150,8 @@ test('data outside volumes', { skip: NO_ENGINE }, async (t) => {
       await run('data', 'keep', service, '--from', await idOfSetAside('one'))
       assert.equal(await read(), 'one\none\nshipped\nv2')
     })
-  }
+  })
+  await Promise.all(continued)
 
   await t.test('the dashboard moves the data of a running instance with one button', async () => {
     const shell = (line: string) => p2p(['exec', 'container-app', '--', 'sh', '-ec', line], { cwd })
@@ -170,7 +179,8 @@ test('data outside volumes', { skip: NO_ENGINE }, async (t) => {
   await t.test('a service on two nodes continues on the one that has the files', async () => {
     await (await cluster.addWorker('worker-1', {})).event('joined')
     const app = { path: '.', build: true, grant: ['net'], command: 'sh app.sh', health: { kind: 'none' }, count: 2 }
-    writeFileSync(join(cwd, 'program', 'p2p.yaml'), stringify({ name: 'pair', services: { app } }))
+    const services = { app: { ...app, 'healthy-for': '0s' } }
+    writeFileSync(join(cwd, 'program', 'p2p.yaml'), stringify({ name: 'pair', services }))
     await run('deploy', 'program', '--yes')
 
     await run('exec', 'pair-app', '--node', 'worker-1', '--', 'touch', 'uploads/photo')

@@ -2,7 +2,7 @@
 import { BROWSER_FLAGS, chromiumPath } from '../support/browser.ts'
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { chromium } from 'playwright-core'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
 import { isLeftOut } from '../support/left-out.ts'
@@ -28,7 +28,7 @@ require('node:http').createServer(({ url }, response) => {
 
 const missing = ['nginx, mosquitto, gunicorn, postgres', 'redis-server', 'chromium'].find(isLeftOut)
 
-test("a database's activity explains its site", { skip: missing && `needs ${missing}` }, async (t) => {
+async function startShop(t: TestContext) {
   const { cwd, cluster, run, visit } = await startVisitedNode(t)
   await writeFolder(join(cwd, 'shop'), { 'p2p.yaml': PROJECT, 'app/server.js': SERVER })
   await run('deploy', 'shop')
@@ -47,6 +47,34 @@ test("a database's activity explains its site", { skip: missing && `needs ${miss
       () => run(...words).catch(String),
       (said) => pattern.test(said),
     )
+  return { cwd, cluster, run, visit, until }
+}
+
+test("a database's activity explains its site", {
+  skip: missing && `needs ${missing}`,
+  concurrency: true,
+}, async (t) => {
+  // A full pool would hide the locks, so it has a cluster of its own.
+  const fullPool = t.test(
+    'the service that holds every connection is named, and restarting it frees them',
+    async (own) => {
+      const { run, visit, until } = await startShop(own)
+      await eventually(
+        () => visit(HOST, '/leak').then(() => visit(HOST, '/orders')),
+        (status) => status === 500,
+      )
+      const answer = await eventually(
+        () => visit(HOST, '/leak').then(() => run('why', 'shop-web')),
+        (said) => said.includes('shop-web holds 12'),
+      )
+      assert.match(answer, /p2p restart shop-web/)
+
+      await run('restart', 'shop-web')
+      await until(/^(?!.*run out)/s, 'status')
+    },
+  )
+
+  const { cwd, cluster, run, visit, until } = await startShop(t)
   const asAgent = async () => {
     const added = await p2pRunner({ cwd })(...'users add coder --program agent --project shop -o json'.split(' '))
     const { env } = JSON.parse(await p2pRunner({ cwd })('mcp', '--print', 'config')).mcpServers.p2p
@@ -126,24 +154,11 @@ test("a database's activity explains its site", { skip: missing && `needs ${miss
     await browser.close()
   })
 
-  await t.test('the service that holds every connection is named, and restarting it frees them', async () => {
-    await eventually(
-      () => visit(HOST, '/leak').then(() => visit(HOST, '/orders')),
-      (status) => status === 500,
-    )
-    const answer = await eventually(
-      () => visit(HOST, '/leak').then(() => run('why', 'shop-web')),
-      (said) => said.includes('shop-web holds 12'),
-    )
-    assert.match(answer, /p2p restart shop-web/)
-
-    await run('restart', 'shop-web')
-    await until(/^(?!.*run out)/s, 'status')
-  })
-
   await t.test('another engine and a bare process ID get a clear answer', async () => {
     assert.match(await run('db', 'status', 'shop-cache'), /Failures tolerated.*only for PostgreSQL/s)
     await assert.rejects(run('db', 'kill', 'shop-cache', '1-000000'), /only for PostgreSQL/)
     await assert.rejects(run('db', 'kill', 'shop-db', '4711'), /is not a session's ID/)
   })
+
+  await fullPool
 })

@@ -30,6 +30,9 @@ import { eventually } from '../support/node-process.ts'
 const WAIT = 'trap exit TERM; sleep 1000 & wait'
 const WEB = { ports: { http: 0 }, web: { port: 'http' } }
 const NOBODY = 65_534
+const ON_ONE_ENGINE = {
+  skip: (process.env['P2P_TEST_ENGINE'] ?? 'docker') !== 'docker' && 'the engine plays no part in it',
+}
 const shell = (line: string) => ({ command: 'sh', args: ['-c', line] })
 
 /** Starts a server in a network namespace that stands for another machine. @returns its address */
@@ -270,7 +273,7 @@ describe('containers', { skip: NO_ENGINE }, () => {
     assert.equal((await node.exec('hostname -s', { spec: named, isRelease: true })).stdout, 'broker-release\n')
   })
 
-  test('stops before its successor starts if it can write to a granted folder', async (t) => {
+  test('stops before its successor starts if it can write to a granted folder', ON_ONE_ENGINE, async (t) => {
     const node = await start(t)
     const folder = temporaryDirectory(t)
     const line = 'trap "echo stop >>/db/log; exit" TERM; echo start >>/db/log; httpd; sleep 1000 & wait'
@@ -342,7 +345,7 @@ describe('containers', { skip: NO_ENGINE }, () => {
     assert.equal(await found({ permissions: {} }, search + anywhere), 'found:\n')
   })
 
-  test('mounts nothing outside its grants through a link that it has created or deployed', async (t) => {
+  test('mounts nothing outside its grants through a link that it has created or deployed', ON_ONE_ENGINE, async (t) => {
     const node = await start(t)
     const uploads = temporaryDirectory(t)
     const prices = temporaryDirectory(t)
@@ -392,15 +395,17 @@ describe('containers', { skip: NO_ENGINE }, () => {
     else assert.equal(await run('ls /v', { subpath: 'a' }), 'b\n')
   })
 
-  test('has room for 100 networks, and removes those that are unused', async (t) => {
+  test('has room for many networks, and removes those that are unused', async (t) => {
     const node = await start(t)
     const inProject = (name: string) => node.specOf(image, { container: { network: { name } } })
     const own = () => engine.docker('network', 'ls', '--quiet', '--filter', `label=p2p.installation=node${nodes}`)
-    for (let i = 0; i < 100; i++)
+    // Every Docker gets its subnets from the same code, so the old one only has to exceed the 31 of its built-in pools.
+    const count = engine.kind === 'docker-20' ? 34 : 100
+    for (let i = 0; i < count; i++)
       await node.engine.networks.join(`c${i}`, i % 2 ? inProject(`p${i}`) : node.specOf(image, {}, { name: `s${i}` }))
-    assert.equal(own().split('\n').length, 100)
-    assert.equal((await node.exec('ip route | grep default', { spec: inProject('p99') })).code, 0)
-    for (let i = 1; i < 100; i++) node.engine.networks.leave(`c${i}`)
+    assert.equal(own().split('\n').length, count)
+    assert.equal((await node.exec('ip route | grep default', { spec: inProject(`p${count - 1}`) })).code, 0)
+    for (let i = 1; i < count; i++) node.engine.networks.leave(`c${i}`)
     await node.engine.keepOnly(() => new Set())
     assert.match(own(), /^\w+$/)
   })

@@ -40,7 +40,7 @@ function projectFile(name: string, web: object = {}): string {
   })
 }
 
-test('pushes to a real Gitea are deployed', { skip }, async (t) => {
+test('pushes to a real Gitea are deployed', { skip, concurrency: true }, async (t) => {
   const engine = await startEngine('docker')
   const forge = await startGitea(t)
   const home = makeHome(t)
@@ -109,85 +109,8 @@ test('pushes to a real Gitea are deployed', { skip }, async (t) => {
     assert.deepEqual(await repositories(), [])
   })
 
-  await t.test('over SSH: a deploy key, a subfolder, a submodule and LFS', async () => {
-    await create('theme')
-    await push('theme', 'theme', { 'style.css': 'body {}' })
-    await create('blog')
-    await git('blog', 'lfs', 'install', '--local')
-    await git('blog', 'lfs', 'track', '*.bin')
-    await git('blog', 'submodule', 'add', '../theme.git', 'apps/blog/site/theme')
-    const files = { 'p2p.yaml': projectFile('blog'), 'site/index.html': 'blog', 'site/large.bin': 'from LFS' }
-    await writeFolder(join(cwd, 'blog/apps/blog'), files)
-    const id = await push('blog', 'first post', {})
-    const flags = ['--path', 'apps/blog', '--token', '--forge-url', forge.url]
-    const { repository } = await connect(blogUrl, 'blog', flags, forge.token)
-    assert.match(repository.error ?? '', /Permission denied .* Add the deploy key/)
-    assert.match(repository.host_keys.join(), /^ssh-\S+ SHA256:/)
-    for (const name of ['blog', 'theme'])
-      await forge.api(`repos/team/${name}/keys`, { title: 'p2p', key: repository.deploy_key, read_only: true })
-    await run('repos', 'deploy', 'blog')
-    await shows('blog.example', 'body {}', '/theme/style.css')
-    await shows('blog.example', 'from LFS', '/large.bin')
-    await statuses('blog', id, 'success')
-    assert.doesNotMatch(await run('history', 'blog'), /modified/)
-    await run('repos', 'remove', 'blog')
-    assert.equal(await page('blog.example'), 'blog')
-  })
-
-  // The laptop knows the repository by another name than the cluster does.
-  await git('shop', 'remote', 'set-url', 'origin', 'git@alias.example:team/shop.git')
-  await run('deploy', 'shop')
-  await git('shop', 'remote', 'set-url', 'origin', shopUrl)
-  const { repository, webhook_secret: secret, notes } = await connect(shopUrl, 'shop', ['--token'], forge.token)
-  const config = { url: repository.webhook_url, content_type: 'json', secret }
-  await forge.api('repos/team/shop/hooks', { type: 'gitea', active: true, events: ['push', 'delete'], config })
-  const notify = async (headers: Record<string, string>, body = '{}'): Promise<number | undefined> => {
-    const options = {
-      method: 'POST',
-      ca: api.caCertificate,
-      agent: false,
-      headers: { 'content-type': 'application/json', ...headers },
-    }
-    const [response] = await once(
-      request(repository.webhook_url, options)
-        .on('error', () => {})
-        .end(body),
-      'response',
-    )
-    return (response as IncomingMessage).resume().statusCode
-  }
-
-  await t.test('over HTTPS: a push goes live, and the forge and the history show it', async () => {
-    assert.doesNotMatch(notes.join('\n'), /warning/)
-    assert.equal((await ended(first)).state, 'succeeded')
-    await shows('shop.example', 'one')
-    const id = await push('shop', 'Raise the price', { 'site/index.html': 'two' })
-    await shows('shop.example', 'two')
-    const shown = await statuses('shop', id, 'success')
-    assert.deepEqual(shown.map(({ status }) => status).sort(), ['pending', 'success'])
-    assert.match(await run('history', 'shop'), new RegExp(`${id.slice(0, 7)}.*Raise the price`))
-    assert.match(await run('repos'), /shop .* connected .* succeeded/)
-    assert.match(await run('audit'), /POST \/api\/repos/)
-    await eventually(
-      async () => text(await ask(api, { method: 'GET', path: '/metrics' })),
-      (metrics) => /webhook.*204/.test(metrics),
-    )
-  })
-
-  await t.test('a branch deploys an environment, and a failed release names its cause', async () => {
-    const good = await push('shop', 'staging', { 'site/index.html': 'staged', 'site/release': '' }, 'next')
-    await connect(shopUrl, 'shop', ['--token', '--branch', 'next', '--environment', 'staging'], forge.token)
-    assert.equal((await ended(good)).message, undefined)
-    await shows('staging.example', 'staged')
-    const bad = await push('shop', 'bad release', { 'site/release': 'exit 3' }, 'next')
-    assert.equal((await p2p(['repos', 'log', 'shop-staging', '--follow'], { cwd })).code, 1)
-    assert.match((await ended(bad)).message ?? '', /release.* 3/)
-    assert.equal(await page('shop.example'), 'two')
-    await git('shop', 'reset', '--hard', 'HEAD~2')
-    await run('repos', 'remove', 'shop-staging')
-  })
-
-  await t.test('a Compose project gets a build, hosts, variables, a preview and an environment', async () => {
+  // It shares nothing with the other projects, and waits for each rollout's usual watch.
+  const compose = t.test('a Compose project gets a build, hosts, variables, a preview and an environment', async () => {
     mkdirSync(join(cwd, 'registry'))
     const base = `${await startRegistry(t, join(cwd, 'registry'))}/base`
     const { config, layers } = await busyboxImage()
@@ -273,6 +196,84 @@ test('pushes to a real Gitea are deployed', { skip }, async (t) => {
       assert.match(await run('previews', 'remove', 'store', 'try-sale', '--if-exists'), result)
   })
 
+  await t.test('over SSH: a deploy key, a subfolder, a submodule and LFS', async () => {
+    await create('theme')
+    await push('theme', 'theme', { 'style.css': 'body {}' })
+    await create('blog')
+    await git('blog', 'lfs', 'install', '--local')
+    await git('blog', 'lfs', 'track', '*.bin')
+    await git('blog', 'submodule', 'add', '../theme.git', 'apps/blog/site/theme')
+    const files = { 'p2p.yaml': projectFile('blog'), 'site/index.html': 'blog', 'site/large.bin': 'from LFS' }
+    await writeFolder(join(cwd, 'blog/apps/blog'), files)
+    const id = await push('blog', 'first post', {})
+    const flags = ['--path', 'apps/blog', '--token', '--forge-url', forge.url]
+    const { repository } = await connect(blogUrl, 'blog', flags, forge.token)
+    assert.match(repository.error ?? '', /Permission denied .* Add the deploy key/)
+    assert.match(repository.host_keys.join(), /^ssh-\S+ SHA256:/)
+    for (const name of ['blog', 'theme'])
+      await forge.api(`repos/team/${name}/keys`, { title: 'p2p', key: repository.deploy_key, read_only: true })
+    await run('repos', 'deploy', 'blog')
+    await shows('blog.example', 'body {}', '/theme/style.css')
+    await shows('blog.example', 'from LFS', '/large.bin')
+    await statuses('blog', id, 'success')
+    assert.doesNotMatch(await run('history', 'blog'), /modified/)
+    await run('repos', 'remove', 'blog')
+    assert.equal(await page('blog.example'), 'blog')
+  })
+
+  // The laptop knows the repository by another name than the cluster does.
+  await git('shop', 'remote', 'set-url', 'origin', 'git@alias.example:team/shop.git')
+  await run('deploy', 'shop')
+  await git('shop', 'remote', 'set-url', 'origin', shopUrl)
+  const { repository, webhook_secret: secret, notes } = await connect(shopUrl, 'shop', ['--token'], forge.token)
+  const config = { url: repository.webhook_url, content_type: 'json', secret }
+  await forge.api('repos/team/shop/hooks', { type: 'gitea', active: true, events: ['push', 'delete'], config })
+  const notify = async (headers: Record<string, string>, body = '{}'): Promise<number | undefined> => {
+    const options = {
+      method: 'POST',
+      ca: api.caCertificate,
+      agent: false,
+      headers: { 'content-type': 'application/json', ...headers },
+    }
+    const [response] = await once(
+      request(repository.webhook_url, options)
+        .on('error', () => {})
+        .end(body),
+      'response',
+    )
+    return (response as IncomingMessage).resume().statusCode
+  }
+
+  await t.test('over HTTPS: a push goes live, and the forge and the history show it', async () => {
+    assert.doesNotMatch(notes.join('\n'), /warning/)
+    assert.equal((await ended(first)).state, 'succeeded')
+    await shows('shop.example', 'one')
+    const id = await push('shop', 'Raise the price', { 'site/index.html': 'two' })
+    await shows('shop.example', 'two')
+    const shown = await statuses('shop', id, 'success')
+    assert.deepEqual(shown.map(({ status }) => status).sort(), ['pending', 'success'])
+    assert.match(await run('history', 'shop'), new RegExp(`${id.slice(0, 7)}.*Raise the price`))
+    assert.match(await run('repos'), /shop .* connected .* succeeded/)
+    assert.match(await run('audit'), /POST \/api\/repos/)
+    await eventually(
+      async () => text(await ask(api, { method: 'GET', path: '/metrics' })),
+      (metrics) => /webhook.*204/.test(metrics),
+    )
+  })
+
+  await t.test('a branch deploys an environment, and a failed release names its cause', async () => {
+    const good = await push('shop', 'staging', { 'site/index.html': 'staged', 'site/release': '' }, 'next')
+    await connect(shopUrl, 'shop', ['--token', '--branch', 'next', '--environment', 'staging'], forge.token)
+    assert.equal((await ended(good)).message, undefined)
+    await shows('staging.example', 'staged')
+    const bad = await push('shop', 'bad release', { 'site/release': 'exit 3' }, 'next')
+    assert.equal((await p2p(['repos', 'log', 'shop-staging', '--follow'], { cwd })).code, 1)
+    assert.match((await ended(bad)).message ?? '', /release.* 3/)
+    assert.equal(await page('shop.example'), 'two')
+    await git('shop', 'reset', '--hard', 'HEAD~2')
+    await run('repos', 'remove', 'shop-staging')
+  })
+
   await t.test('a forged or oversized webhook is refused', async () => {
     assert.equal(await notify({ 'x-gitea-signature': '0'.repeat(64) }), 401)
     assert.equal(await notify({ 'x-gitlab-token': secret }, ' '.repeat(5 * 2 ** 20 + 1)), 413)
@@ -333,6 +334,7 @@ test('pushes to a real Gitea are deployed', { skip }, async (t) => {
     assert.equal(await page('shop.example'), 'two')
   })
 
+  await compose
   await t.test('a rollback stays, and both it and a removal say what the next push does', async () => {
     await push('shop', 'third', { 'site/index.html': 'three' })
     await run('repos', 'log', 'shop', '--follow')

@@ -71,3 +71,8 @@ export const TUNNEL_WINDOW_BYTES = 192 * 1024
 export const TUNNEL_WINDOW_BYTES_MAX = 8 * 1024 * 1024
 /** Flow-control window of a whole connection. It limits only the data in flight, and not the data that waits for readers. */
 export const CONNECTION_WINDOW_BYTES = 2 * TUNNEL_WINDOW_BYTES_MAX
+/**
+ * The memory limit of a connection. Since 24.22.3 and 26.13.1, Node.js counts unread data towards it, and then stops reading for all tunnels.
+ * It must therefore leave room for a full window of each, so that only flow control holds back a stalled reader.
+ */
+export const CONNECTION_MEMORY_MB = 256 + Math.ceil((TUNNELS_MAX * TUNNEL_WINDOW_BYTES) / 1e6)

@@ -7,6 +7,7 @@ import type { Clock } from '../../base/time.ts'
 import { keepReading } from '../../transport/index.ts'
 import { SessionWatch } from './session-watch.ts'
 import {
+  CONNECTION_MEMORY_MB,
   CONNECTION_WINDOW_BYTES,
   TUNNEL_WINDOW_BYTES,
   TUNNELS_MAX,
@@ -19,8 +20,6 @@ import { TunnelWindows } from './tunnel-windows.ts'
 const PINGS_MAX = 120
 /** The side that opens tunnels pings at least every other second, so the side that accepts them pings only after this many seconds of silence. */
 const SERVER_IDLE_CHECKS = 5
-/** Memory limit in megabytes for all tunnels of a connection. */
-const SESSION_MEMORY_MB = 256
 /**
  * Limit on HTTP/2 stream resets. Every cancelled download resets its tunnel, so a low limit would cause the connection to be closed in normal
  * use.
@@ -70,7 +69,7 @@ export function connectTunnels(socket: Duplex): ClientHttp2Session {
   const session = connect('https://node', {
     createConnection: () => keepReading(socket),
     maxOutstandingPings: PINGS_MAX,
-    maxSessionMemory: SESSION_MEMORY_MB,
+    maxSessionMemory: CONNECTION_MEMORY_MB,
     peerMaxConcurrentStreams: TUNNELS_MAX,
     settings: { initialWindowSize: TUNNEL_WINDOW_BYTES, enablePush: false },
   })
@@ -83,7 +82,7 @@ export function connectTunnels(socket: Duplex): ClientHttp2Session {
 /** Starts the HTTP/2 session of the side that accepts tunnels. */
 export function serveTunnels(socket: Duplex, clock: Clock, isPeerDead?: () => boolean): ServerHttp2Session {
   const session = performServerHandshake(socket, {
-    maxSessionMemory: SESSION_MEMORY_MB,
+    maxSessionMemory: CONNECTION_MEMORY_MB,
     settings: { maxConcurrentStreams: TUNNELS_MAX, initialWindowSize: TUNNEL_WINDOW_BYTES },
     maxOutstandingPings: PINGS_MAX,
     streamResetBurst: RESETS_MAX,

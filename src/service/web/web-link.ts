@@ -13,7 +13,8 @@ const STREAMS_MAX = 10_000
 const WINDOW_BYTES = 256 * 1024
 /** Maximum bytes in flight across all connections. */
 const LINK_WINDOW_BYTES = 4 * 1024 * 1024
-const SESSION_MEMORY_MB = 256
+/** Node.js counts unread data towards this, and then stops reading for all connections, so it leaves room for a full window of each. */
+const SESSION_MEMORY_MB = 256 + Math.ceil((STREAMS_MAX * WINDOW_BYTES) / 1e6)
 /**
  * Maximum number of HTTP/2 stream resets. All connections share one link, so the limit is high enough that aborted downloads cannot cause the
  * link to close.

@@ -4,6 +4,7 @@ import { connect, createServer, type ServerHttp2Stream } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import {
+  CONNECTION_MEMORY_MB,
   CONNECTION_WINDOW_BYTES,
   TUNNEL_WINDOW_BYTES,
   TUNNEL_WINDOW_BYTES_MAX,
@@ -20,6 +21,7 @@ async function startLink(t: TestContext, pathMs: number) {
   const server = createServer({ maxSessionMemory: 1_000 })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const session = connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, {
+    maxSessionMemory: CONNECTION_MEMORY_MB,
     settings: { initialWindowSize: TUNNEL_WINDOW_BYTES },
   })
   t.after(() => {

@@ -57,6 +57,9 @@ export function nodejsArchive(version: string): string {
   return join(PARTS_DIRECTORY, 'nodejs-archives', `node-linux-${process.arch}-${version}.tgz`)
 }
 
+/** The binary of {@link FLAWED_NODEJS}. The first releases cannot start a TypeScript service on a later one. */
+export const EARLIER_NODE = join(PARTS_DIRECTORY, 'nodejs-archives/package/bin/node')
+
 /** A dynamically linked Node.js, like the one in most distributions. */
 export const LINKED_NODE = join(condaFolder('nodejs'), 'bin/node')
 
@@ -527,8 +530,8 @@ export const PARTS: readonly Part[] = [
   {
     name: 'nodejs archives',
     tier: 'listed',
-    usedBy: 'moving nodes to another Node.js',
-    isThere: () => [FLAWED_NODEJS, PINNED_NODE.version].map(nodejsArchive).every(existsSync),
+    usedBy: 'moving nodes to another Node.js, and running the first releases',
+    isThere: () => [EARLIER_NODE, nodejsArchive(PINNED_NODE.version)].every(existsSync),
     debianPackages: [],
     build: fetchNodejsArchives,
   },
@@ -806,6 +809,7 @@ function fetchNodejsArchives(): void {
   mkdirSync(cwd, { recursive: true })
   const packages = [FLAWED_NODEJS, PINNED_NODE.version].map((version) => `node-linux-${process.arch}@${version}`)
   spawnSync('npm', ['pack', '--loglevel=error', ...packages], { cwd, stdio: ['ignore', 'ignore', 'inherit'] })
+  spawnSync('tar', ['-xzf', nodejsArchive(FLAWED_NODEJS), 'package/bin/node'], { cwd, stdio: 'inherit' })
 }
 
 function fetchS3Clients(): void {

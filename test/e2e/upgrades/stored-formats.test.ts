@@ -34,6 +34,7 @@ interface Format extends Release {
 }
 
 const ETCD = 'etcd, etcdctl'
+const NODEJS = 'nodejs archives'
 const POSTGRES = 'nginx, mosquitto, gunicorn, postgres'
 const RESTIC = 'restic 0.14'
 
@@ -69,7 +70,7 @@ before(() => installReleases(FORMATS.map(releaseOf).reverse()))
 
 for (const [index, format] of FORMATS.entries()) {
   const { version, data, parts = [] } = format
-  const missing = parts.find(isLeftOut)
+  const missing = [NODEJS, ...parts].find(isLeftOut)
 
   test(`format ${index + 1}, which release ${version} has stored, opens intact and accepts changes`, {
     skip: missing !== undefined && `needs ${missing}`,

@@ -1,7 +1,7 @@
 /* A cluster that an earlier release runs first, and that the current release then opens on the same directories. */
 import assert from 'node:assert/strict'
 import { delimiter } from 'node:path'
-import { RESTIC } from '../../../../scripts/parts.ts'
+import { EARLIER_NODE, RESTIC } from '../../../../scripts/parts.ts'
 import { writeFolder } from '../../../unit/bundles/archive/support.ts'
 import { startCluster } from '../cluster.ts'
 import { seenAlive } from '../deployments.ts'
@@ -52,7 +52,7 @@ export async function startStoredCluster(t: Cleanup, options: { command: string;
     coordinatorId: 'c1',
     workers,
     config: { rate_limit_enabled: false, ...(await peerPort()) },
-    start: { command, env: NODE_ENV },
+    start: { command, node: EARLIER_NODE, env: NODE_ENV },
   })
   const api = { url, ...(await signIn(url, operatorFile)) }
   await seenAlive(api, ...Object.keys(nodes))

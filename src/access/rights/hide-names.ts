@@ -2,7 +2,7 @@ import { isOrdinaryWord } from './ordinary-words.ts'
 
 /** The fields in which the cluster explains something. An explanation may name any service, such as the one that holds a port. */
 const EXPLANATIONS: ReadonlySet<string> = new Set(
-  'attention brief detail details headline message note notes plan_problem problem problems reason reasons remedy summary text title warning warnings withdrawal'.split(
+  'advice attention brief detail details evidence headline message next_step note notes plan_problem problem problems reason reasons remedy summary symptom text title warning warnings withdrawal'.split(
     ' ',
   ),
 )

@@ -178,7 +178,7 @@ function scopedProblems(source: ProblemSource, rights: Rights): ProblemSource {
         const main = members.find(({ id }) => id === group.id)
         return {
           ...(main?.title === group.title
-            ? { ...group, detail: main.detail, remedy: main.remedy }
+            ? { ...group, detail: main.detail, remedy: main.remedy, parts: main.parts }
             : { ...worst, headline: worst.title, note: worst.brief ?? worst.title, is_restarting: false, nodes: [] }),
           impact: worst.impact,
           ids: members.map(({ id }) => id),

@@ -1,3 +1,4 @@
+import type { ProblemParts } from '../contract/problem.ts'
 import type { Alert, NoticeType } from './alert.ts'
 import { alertFacts } from './alert-wire.ts'
 
@@ -20,6 +21,8 @@ export interface AlertMessage {
     title: string
     detail: string
     remedy?: string | undefined
+    /** Absent in messages that an older release has queued. */
+    parts?: ProblemParts | undefined
     node_id?: string | undefined
     service?: string | undefined
     host?: string | undefined

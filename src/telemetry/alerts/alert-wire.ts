@@ -1,5 +1,6 @@
 import { isoTime } from '../../base/time.ts'
 import type { AlertWire, SilenceWire } from '../contract/alert-schemas.ts'
+import { partsOf } from '../contract/problem-parts.ts'
 import type { Alert } from './alert.ts'
 import { isFlapping } from './alert-machine.ts'
 import { type ActiveSilence, type Silence, silencesOf } from './silence.ts'
@@ -22,6 +23,7 @@ export function alertFacts(alert: Omit<Alert, 'state' | 'seenMs' | 'firedMs'>) {
     title,
     detail,
     ...(remedy !== undefined && { remedy }),
+    parts: partsOf(alert),
     ...(nodeId !== undefined && { node_id: nodeId }),
     ...(service !== undefined && { service }),
     ...(host !== undefined && { host }),

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { Effect, ProblemCause } from '../contract/problem.ts'
+import type { Effect, ProblemCause, ProblemParts } from '../contract/problem.ts'
 import type { EventSeverity } from '../contract/timeline.ts'
 
 /** The part of a problem that is stored with its alert. */
@@ -18,6 +18,8 @@ export interface Condition {
   /** The host that clients cannot reach. */
   host?: string | undefined
   remedy?: string | undefined
+  /** Absent in alerts stored by older releases. */
+  parts?: ProblemParts | undefined
   effects?: readonly Effect[] | undefined
   /** When the problem began, if known. The delay before the alert fires is measured from this time, not from when the problem was detected. */
   sinceMs?: number

@@ -335,6 +335,6 @@ function raisesAlert({ severity, cause, subject, caused_by: explanation }: Probl
 }
 
 function conditionOf(problem: Problem): Condition {
-  const { id, cause, severity, title, brief, detail, node_id: nodeId, service, host, remedy, since } = problem
-  return { id, cause, severity, title, brief, detail, nodeId, service, host, remedy, sinceMs: Date.parse(since) }
+  const { id, cause, severity, title, brief, detail, node_id: nodeId, service, host, remedy, parts, since } = problem
+  return { id, cause, severity, title, brief, detail, nodeId, service, host, remedy, parts, sinceMs: Date.parse(since) }
 }

@@ -2,6 +2,7 @@ import { isOnline, type Member } from '../../base/cluster/member.ts'
 import { isBuiltInService } from '../../base/services/service-name.ts'
 import { parseUse } from '../../base/services/uses.ts'
 import type { Effect, Problem } from '../contract/problem.ts'
+import { textsOf } from '../problems/finding-text.ts'
 import { sentence } from '../problems/wording.ts'
 import type { DeployedService } from '../timeline/deployment-events.ts'
 
@@ -170,7 +171,7 @@ function describe(
   own: Problem,
   { consequences, down, affected }: Omit<Loss, 'isStuck'>,
   isDead: boolean,
-): Pick<Merged, 'detail' | 'remedy' | 'effects'> {
+): Pick<Merged, 'detail' | 'remedy' | 'parts' | 'effects'> {
   const listed = (all: string[], separator: string): string =>
     [...all.slice(0, LISTED_MAX), ...(all.length > LISTED_MAX ? [`and ${all.length - LISTED_MAX} more`] : [])].join(
       separator,
@@ -185,16 +186,16 @@ function describe(
   const remedy =
     'Only an admin can bring the machine back or replace it. For the state of your services, run: p2p status'
   const services = [...new Set([...affected, ...related.flatMap((effect) => effect.services)])]
-  return {
-    effects: [{ services, detail: own.detail }, ...related, { services, remedy }],
-    detail: `${own.detail} ${outcome}${titles.length > 0 ? ` Related: ${sentence(listed(titles, '; '))}` : ''}`,
-    remedy:
-      restores[0] === undefined
-        ? (
-            consequences.find(
-              ({ cause, severity }) => (cause === 'database-copies' || cause === 'bucket') && severity === 'error',
-            ) ?? own
-          ).remedy
-        : `${restores[0]}${others}${isDead ? ` With an empty machine, p2p setup --replace ${own.node_id} restores all of it.` : ''}`,
-  }
+
+  const lostCopies = consequences.find(
+    ({ cause, severity }) => (cause === 'database-copies' || cause === 'bucket') && severity === 'error',
+  )
+  const replacement = isDead ? ` With an empty machine, p2p setup --replace ${own.node_id} restores all of it.` : ''
+  const texts = textsOf({
+    cause: own.cause,
+    detail: own.detail,
+    evidence: titles.length > 0 ? [outcome, `Related: ${listed(titles, '; ')}`] : [outcome],
+    remedy: restores[0] === undefined ? (lostCopies ?? own).remedy : `${restores[0]}${others}${replacement}`,
+  })
+  return { ...texts, effects: [{ services, detail: own.detail }, ...related, { services, remedy }] }
 }

@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { isWebhookUrl, WEBHOOK_URL_RULE } from '../../base/net/webhook-url.ts'
 import { TARGET_FORMATS, TARGET_SEVERITIES } from './alert-targets.ts'
 import type { Audience } from './audience.ts'
-import { PROBLEM_CAUSE } from './problem.ts'
+import { PROBLEM_CAUSE, PROBLEM_PARTS } from './problem.ts'
 import { EVENT_SEVERITIES } from './timeline.ts'
 
 const NAME = z.string().min(1).max(63)
@@ -28,6 +28,7 @@ const ALERT = z
     ),
     detail: z.string(),
     remedy: z.string().optional(),
+    parts: PROBLEM_PARTS.optional(),
     node_id: z.string().optional(),
     service: z.string().optional(),
     host: z.string().optional(),

@@ -1,4 +1,5 @@
 import type { Effect, Problem } from './problem.ts'
+import { partsOf, stepsOf } from './problem-parts.ts'
 
 const DETAILS_MAX = 6
 
@@ -31,16 +32,18 @@ export function effectsOn(audience: Audience, effects: readonly Effect[]): Effec
  * Returns a problem or an alert as an audience reads it, or undefined if it does not affect them. A problem of a machine, a gateway or a DNS
  * zone is worded by its effects on their services. The caller must still hide foreign names.
  */
-export function seenBy<One extends Subject & Pick<Problem, 'title' | 'detail'> & { remedy?: string | undefined }>(
-  audience: Audience,
-  problem: One,
-  effects: readonly Effect[] = [],
-): One | undefined {
+export function seenBy<
+  One extends Subject & Pick<Problem, 'title' | 'detail' | 'parts'> & { remedy?: string | undefined },
+>(audience: Audience, problem: One, effects: readonly Effect[] = []): One | undefined {
   if (isOwn(audience, problem)) return problem
   const own = effectsOn(audience, effects)
   if (own.length === 0) return undefined
   const details = [...new Set(own.flatMap(({ detail }) => detail ?? []))].slice(0, DETAILS_MAX)
   const { title = problem.title } = own.find((effect) => effect.title !== undefined) ?? {}
   const { remedy = problem.remedy } = own.find((effect) => effect.remedy !== undefined) ?? {}
-  return { ...problem, title, detail: details.join(' ') || problem.detail, remedy }
+  const detail = details.join(' ') || problem.detail
+
+  // The problem's own cause and evidence may describe another project.
+  const { next_step: _step, advice: _advice, ...facts } = partsOf(details.length > 0 ? { detail } : problem)
+  return { ...problem, title, detail, remedy, parts: { ...facts, ...stepsOf(remedy ?? '') } }
 }

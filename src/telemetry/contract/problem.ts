@@ -73,6 +73,20 @@ export type ProblemCause = z.infer<typeof PROBLEM_CAUSE>
 /** Worst first. */
 export const IMPACTS = ['site-down', 'service-down', 'site-degraded', 'indirect'] as const
 
+export const PROBLEM_PARTS = z
+  .object({
+    symptom: describe(z.string().optional(), 'What is wrong, if there is more to say than the title does'),
+    reason: describe(z.string().optional(), 'The cause, in words'),
+    evidence: describe(z.array(z.string()), 'What was measured or logged, one fact in each item'),
+    next_step: describe(z.string(), 'The one thing to do first'),
+    advice: describe(z.string().optional(), 'The rest of the remedy'),
+  })
+  .register(SCHEMA_DOCS, {
+    id: 'ProblemParts',
+    description: 'The text of `detail` and `remedy`, in parts. Absent before release 3.20.0',
+  })
+export type ProblemParts = z.infer<typeof PROBLEM_PARTS>
+
 /** Something that is wrong in the cluster now. Alerts, `p2p status`, `p2p why` and the dashboard all present this type. */
 export const PROBLEM = z
   .object({
@@ -92,6 +106,7 @@ export const PROBLEM = z
     host: describe(z.string().optional(), 'The host that clients cannot reach'),
     is_of_preview: describe(z.boolean().optional(), 'Such a problem raises no alert, and leaves the cluster healthy'),
     remedy: z.string(),
+    parts: PROBLEM_PARTS.optional(),
     since: z.iso.datetime(),
     caused_by: describe(z.string().optional(), 'ID of the problem that explains this one'),
   })
@@ -123,9 +138,15 @@ export interface Effect {
 }
 
 /** A problem as its detector reports it. The cluster's list adds the subject, and any start time or remedy that is missing. */
-export interface Finding extends Omit<Problem, 'subject' | 'impact' | 'remedy' | 'since' | 'caused_by'> {
+export interface Finding extends Omit<Problem, 'subject' | 'impact' | 'remedy' | 'parts' | 'since' | 'caused_by'> {
   impact?: Problem['impact']
-  /** Replaces the cause's usual remedy. */
+  /** What is wrong, in one sentence. If the title says it all, this repeats `reason`. */
+  detail: string
+  /** The cause, in one sentence. */
+  reason?: string | undefined
+  /** What was measured or logged, one fact in each item. Nothing is ruled out unless it was measured. */
+  evidence?: readonly string[] | undefined
+  /** Replaces the cause's usual remedy. The text up to its first `p2p` command is the next step, so the best step goes first. */
   remedy?: string | undefined
   sinceMs?: number | undefined
   /** IDs of the problems that would explain this one. */

@@ -7,7 +7,7 @@ import {
   type ProblemGroup,
   type ProblemList,
 } from '../contract/problem.ts'
-import { remedyOf } from './causes.ts'
+import { textsOf } from './finding-text.ts'
 
 /** A transient problem is informational until it has lasted this long. */
 const TRANSIENT_MS = 10_000
@@ -31,6 +31,8 @@ export class ProblemTracker {
         isTransient: _isTransient,
         nodes: _nodes,
         effects: _effects,
+        reason: _reason,
+        evidence: _evidence,
         causedBy,
         ...facts
       } = finding
@@ -40,7 +42,7 @@ export class ProblemTracker {
         ...facts,
         subject: subjectOf(finding),
         severity: severityOf(finding),
-        remedy: remedyOf(finding),
+        ...textsOf(finding),
         since: isoTime(sinceOf(finding.id)),
         ...(explanation !== undefined && { caused_by: explanation }),
       }

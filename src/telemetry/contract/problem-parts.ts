@@ -1,0 +1,43 @@
+import type { ProblemParts } from './problem.ts'
+
+/* The terminal, the notifications and the dashboard all show a problem as these parts. */
+
+/** The end of the first sentence that has a command. */
+const FIRST_COMMAND = /\bp2p [a-z].*?\.(?= [A-Z])/s
+
+interface Described {
+  detail: string
+  remedy?: string | undefined
+  /** Absent if an older release has reported or stored the problem. */
+  parts?: ProblemParts | undefined
+}
+
+export interface LabelledPart {
+  label: 'Cause' | 'Evidence' | 'Next step' | 'Also'
+  lines: string[]
+}
+
+export function partsOf({ detail, remedy = '', parts }: Described): ProblemParts {
+  return parts ?? { symptom: detail, evidence: [], ...stepsOf(remedy) }
+}
+
+/** Splits a remedy after its first command. */
+export function stepsOf(remedy: string): Pick<ProblemParts, 'next_step' | 'advice'> {
+  const match = FIRST_COMMAND.exec(remedy)
+  if (!match) return { next_step: remedy }
+
+  // A full stop would be copied with the command.
+  const end = match.index + match[0].length
+  return { next_step: remedy.slice(0, end - 1), advice: remedy.slice(end + 1) }
+}
+
+/** Returns the parts that follow the symptom, in the order in which they are shown. Empty parts are left out. */
+export function labelledParts({ reason, evidence, next_step: step, advice }: ProblemParts): LabelledPart[] {
+  const all: LabelledPart[] = [
+    { label: 'Cause', lines: reason ? [reason] : [] },
+    { label: 'Evidence', lines: evidence },
+    { label: 'Next step', lines: step ? [step] : [] },
+    { label: 'Also', lines: advice ? [advice] : [] },
+  ]
+  return all.filter(({ lines }) => lines.length > 0)
+}

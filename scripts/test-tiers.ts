@@ -44,7 +44,6 @@ const FEW_SEEDS: Record<string, number> = {
   'test/cluster/deploy/singletons.test.ts': 2,
   'test/unit/deploy/coordinator/projects.test.ts': 3,
   'test/unit/deploy/plan/simulation.test.ts': 100,
-  'test/unit/telemetry/problems/route-verdict.test.ts': 150,
   'test/unit/telemetry/problems/generated-trials.test.ts': 20,
 }
 

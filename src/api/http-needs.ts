@@ -37,6 +37,7 @@ import type { Repairs, Restores } from '../backups/contract/restore-operations.t
 import type { Proposals } from '../pushes/contract/proposal.ts'
 import type { Previews } from '../pushes/contract/previews.ts'
 import type { ProjectDeletions } from '../deploy/contract/project-deletion.ts'
+import type { TrialOutlooks } from '../deploy/contract/trial.ts'
 import type { Projects } from '../deploy/contract/project.ts'
 import type { Orchestrator } from '../deploy/contract/orchestrator.ts'
 import type { ClusterRecovery } from '../deploy/contract/recovery.ts'
@@ -151,6 +152,7 @@ export interface HttpApiNeeds {
   auditReader?: AuditReader
   deployments?: Orchestrator
   projects?: Projects
+  trials?: TrialOutlooks
   deletions?: ProjectDeletions
   previews?: Previews
   proposals?: Proposals

@@ -45,6 +45,7 @@ import type * as databases from '../databases/contract/database-schemas.ts'
 import type * as previews from '../pushes/contract/preview-schemas.ts'
 import type * as limits from '../deploy/contract/limit-schemas.ts'
 import type * as deletion from '../deploy/contract/project-deletion.ts'
+import type * as trials from '../deploy/contract/trial.ts'
 import type * as projects from '../deploy/contract/project-schemas.ts'
 import type * as stored from '../pushes/contract/stored-file.ts'
 import type { PROPOSALS } from '../pushes/contract/proposal.ts'
@@ -261,6 +262,7 @@ export interface RouteSchemas {
     response: typeof deletion.DELETION_PLAN
   }
   'GET /api/projects/{project}/revisions': { response: typeof projects.REVISIONS }
+  'GET /api/projects/{project}/revisions/{revision}/trial': { response: typeof trials.TRIAL }
   'GET /api/projects/{project}/revisions/{revision}/builds': { response: typeof builds.REVISION_BUILDS }
   'GET /api/projects/{project}/rollback': {
     query: typeof deployIn.ROLLBACK_PROJECT_QUERY

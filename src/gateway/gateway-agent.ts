@@ -117,7 +117,7 @@ class GatewayAgent implements Component {
           params: z.strictObject({ host: z.string() }),
           handler: ({ host }, { caller }) => {
             requireLeader(caller, 'gateway/get_failing_routes', 'front_door', needs.membership)
-            return { routes: needs.process.routes.failing(host), streaks: needs.process.routes.streaks(host) }
+            return { routes: needs.process.routes.failing(host), misses: needs.process.routes.misses(host) }
           },
         }),
         get_clients: method({

@@ -2,17 +2,16 @@ import { type Clock, DAY_MS, HOUR_MS, MINUTE_MS } from '../base/time.ts'
 import {
   FAILING_ROUTES_MAX,
   type HostRoutes,
-  type MissStreak,
+  type MissSeries,
   OTHER_ROUTES,
   type RouteCounts,
   type RouteMisses,
-  shiftStreak,
   type RouteSlot,
 } from './contract/route-traffic.ts'
 import type { HostWaits } from './contract/route-waits.ts'
 import type { SlowRoute } from './contract/slow-routes.ts'
 import { HostSlowdowns } from './slowdowns/host-slowdowns.ts'
-import { MissStreaks } from './miss-streaks.ts'
+import { isWorthKeeping, missSeries, type TimedTable } from './miss-series.ts'
 import { ROUTES_MAX, RouteTable } from './route-table.ts'
 import { guessProject } from '../base/services/project-index.ts'
 
@@ -36,7 +35,6 @@ export class RouteHistory {
   readonly #fine: Tier = { stepMs: 5 * MINUTE_MS, keptMs: 70 * MINUTE_MS, routesMax: 2_000, slots: new Map() }
   readonly #coarse: Tier = { stepMs: HOUR_MS, keptMs: DAY_MS, routesMax: 2_000, slots: new Map() }
   readonly #tiers = [this.#latest, this.#fine, this.#coarse]
-  readonly #streaks = new Map<string, MissStreaks>()
   readonly #slowdowns = new Map<string, HostSlowdowns>()
   /** Since when the gateway has served each host. */
   #hosts = new Map<string, number>()
@@ -53,7 +51,6 @@ export class RouteHistory {
       if (!hosts.has(host) || services.get(host) !== this.#services.get(host)) this.#slowdowns.delete(host)
 
     this.#services = services
-    for (const host of this.#streaks.keys()) if (!hosts.has(host)) this.#streaks.delete(host)
     for (const host of this.#hosts.keys().filter((each) => !hosts.has(each)))
       for (const slot of this.#tiers.flatMap(({ slots }) => [...slots.values()])) slot.delete(host)
     this.#hosts = new Map(hosts.values().map((host) => [host, this.#hosts.get(host) ?? this.#clock.nowMs()]))
@@ -64,8 +61,8 @@ export class RouteHistory {
     misses: readonly [host: string, misses: RouteMisses[]][] = [],
   ): void {
     const nowMs = this.#clock.nowMs()
-    for (const [host, ofHost] of misses) this.#addMisses(host, ofHost, nowMs)
-    for (const [host, routes] of report) this.#streaks.get(host)?.addSuccesses(routes, nowMs)
+    const routesOf = new Map(report)
+    const kept = misses.map(([host, ofHost]) => [host, this.#missesToKeep(host, ofHost, routesOf.get(host))] as const)
 
     for (const { stepMs, keptMs, routesMax, slots } of this.#tiers) {
       const beganMs = nowMs - (nowMs % stepMs)
@@ -76,11 +73,15 @@ export class RouteHistory {
       const slot = slots.get(beganMs) ?? new Map<string, RouteTable>()
       slots.set(beganMs, slot)
       const isLatest = slots === this.#latest.slots
-      for (const [host, routes] of report.filter(([each]) => this.#hosts.has(each))) {
+      const tableOf = (host: string): RouteTable | undefined => {
+        if (!this.#hosts.has(host)) return undefined
         const table = slot.get(host) ?? new RouteTable({ keepsClients: isLatest, keepsPercentiles: !isLatest })
         slot.set(host, table)
-        table.add(routes)
+        return table
       }
+      for (const [host, routes] of report) tableOf(host)?.add(routes)
+      for (const [host, ofHost] of kept) tableOf(host)?.addMisses(ofHost)
+
       const isFull = slot.values().reduce((sum, { size }) => sum + size, 0) > routesMax
       const projects = Map.groupBy(slot, ([host]) => guessProject(this.#services.get(host) ?? ''))
       for (const tables of projects.values()) {
@@ -109,19 +110,7 @@ export class RouteHistory {
 
   /** Returns the counts over time of the routes that have failed most in the last hour. Times are relative to now, as clocks may differ. */
   failing(host: string): [route: string, slots: RouteSlot[]][] {
-    const nowMs = this.#clock.nowMs()
-    const tables: { fromMs: number; toMs: number; table: RouteTable }[] = []
-    let untilMs = Infinity
-    for (const [index, { stepMs, keptMs, slots }] of this.#tiers.entries()) {
-      // Each tier takes over where a slot of the next one ends, so that no request is counted twice.
-      const nextStepMs = this.#tiers[index + 1]?.stepMs ?? stepMs
-      const sinceMs = Math.ceil((nowMs - keptMs) / nextStepMs) * nextStepMs
-      for (const [atMs, slot] of slots) {
-        const table = atMs >= sinceMs && atMs < untilMs && slot.get(host)
-        if (table) tables.push({ fromMs: atMs - nowMs, toMs: atMs + stepMs - nowMs, table })
-      }
-      untilMs = sinceMs
-    }
+    const tables = this.#tablesOf(host)
     const weights = new Map<string, number>()
     for (const { fromMs, table } of tables.filter(({ toMs }) => toMs > -HOUR_MS))
       for (const [route, { failures }] of table.entries())
@@ -140,10 +129,9 @@ export class RouteHistory {
       .map(([route]) => [route, slotsOf(route)])
   }
 
-  /** Returns the host's streaks of misses. Times are relative to now. */
-  streaks(host: string): MissStreak[] {
-    const streaks = this.#streaks.get(host)?.list() ?? []
-    return streaks.map((streak) => shiftStreak(streak, -this.#clock.nowMs()))
+  /** Returns the counts over time of the host's misses. Times are relative to now. */
+  misses(host: string): MissSeries[] {
+    return missSeries(this.#tablesOf(host))
   }
 
   /** The range is extended to the beginning of a slot. */
@@ -157,13 +145,29 @@ export class RouteHistory {
     return { routes: sum.entries(), spanMs: nowMs - Math.max(fromMs, this.#hosts.get(host) ?? nowMs) }
   }
 
-  #addMisses(host: string, misses: readonly RouteMisses[], nowMs: number): void {
-    const watchedSinceMs = this.#hosts.get(host)
-    if (watchedSinceMs === undefined) return
+  #tablesOf(host: string): TimedTable[] {
+    const nowMs = this.#clock.nowMs()
+    const tables: TimedTable[] = []
+    let untilMs = Infinity
+    for (const [index, { stepMs, keptMs, slots }] of this.#tiers.entries()) {
+      // Each tier takes over where a slot of the next one ends, so that no request is counted twice.
+      const nextStepMs = this.#tiers[index + 1]?.stepMs ?? stepMs
+      const sinceMs = Math.ceil((nowMs - keptMs) / nextStepMs) * nextStepMs
+      for (const [atMs, slot] of slots) {
+        const table = atMs >= sinceMs && atMs < untilMs && slot.get(host)
+        if (table) tables.push({ fromMs: atMs - nowMs, toMs: atMs + stepMs - nowMs, table })
+      }
+      untilMs = sinceMs
+    }
+    return tables
+  }
 
-    const streaks = this.#streaks.get(host) ?? new MissStreaks(watchedSinceMs)
-    this.#streaks.set(host, streaks)
+  /** @param routes the host's counts in the same report */
+  #missesToKeep(host: string, misses: readonly RouteMisses[], routes: RouteCounts = []): RouteMisses[] {
     const earlier = [...this.#coarse.slots.values()].flatMap((slot) => slot.get(host) ?? [])
-    streaks.add(misses, earlier, nowMs)
+    const current = new Map(routes)
+    return misses
+      .filter((each) => isWorthKeeping(each, earlier))
+      .map((each) => ({ successes: current.get(each.route)?.successes ?? 0, ...each }))
   }
 }

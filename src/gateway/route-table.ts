@@ -1,5 +1,12 @@
 import { addHistogram } from '../base/duration-histogram.ts'
-import { noRouteTraffic, OTHER_ROUTES, type RouteCounts, type RouteTraffic } from './contract/route-traffic.ts'
+import {
+  missKey,
+  type RouteMisses,
+  noRouteTraffic,
+  OTHER_ROUTES,
+  type RouteCounts,
+  type RouteTraffic,
+} from './contract/route-traffic.ts'
 import { addFailedClient } from './failed-clients.ts'
 
 export const ROUTES_MAX = 100
@@ -7,11 +14,16 @@ export const ROUTES_MAX = 100
 const SIBLINGS_MIN = 20
 /** A route with this share of its siblings' requests, failures or time keeps its own row. */
 const SHARE_MIN = 0.1
+/** A table has this many kinds of misses more than routes, up to a limit, so that the limits on routes bound both. */
+const MISSES_MAX = { extra: 5, all: 40 }
 
 /** Adds up the routes of one host. Every request stays counted, in its own route or a wider one. */
 export class RouteTable {
   /** The successes of all routes together. */
   successes = 0
+  /** By {@link missKey}. */
+  readonly misses = new Map<string, Required<Pick<RouteMisses, 'successes'>> & RouteMisses>()
+  hasDroppedMisses = false
   readonly #routes = new Map<string, RouteTraffic>()
   readonly #keepsClients: boolean
   readonly #keepsPercentiles: boolean
@@ -37,6 +49,23 @@ export class RouteTable {
     for (const [route, traffic] of counts) {
       this.#add(route, traffic)
       this.successes += traffic.successes ?? 0
+    }
+  }
+
+  addMisses(report: readonly RouteMisses[]): void {
+    for (const { count, successes = 0, failedClients = [], ...kind } of report) {
+      const key = missKey(kind)
+      const isFull = this.misses.size >= Math.min(MISSES_MAX.all, this.size + MISSES_MAX.extra)
+      if (isFull && !this.misses.has(key)) {
+        this.hasDroppedMisses = true
+        continue
+      }
+
+      const sum = this.misses.get(key) ?? { ...kind, count: 0, successes: 0 }
+      this.misses.set(key, sum)
+      sum.count += count
+      sum.successes += successes
+      if (this.#keepsClients) for (const [client, times] of failedClients) addFailedClient(sum, client, times)
     }
   }
 

@@ -228,6 +228,7 @@ export const ACCESS = {
   'POST /api/projects/{project}/deletion': { ...OWNERS, scope: 'project', job: 'delete a project' },
   'GET /api/projects/{project}/revisions': { ...VIEWERS, scope: 'project', tokens: ['agent'] },
   'GET /api/projects/{project}/revisions/{revision}/builds': { ...VIEWERS, scope: 'project', tokens: ['agent'] },
+  'GET /api/projects/{project}/revisions/{revision}/trial': { ...VIEWERS, scope: 'project', tokens: ['agent'] },
   'GET /api/projects/{project}/rollback': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] }, // shows the values of variables
   'POST /api/projects/{project}/rollback': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] },
   'GET /api/projects/{project}/migrate': { ...OPERATORS, scope: 'project' },

@@ -13,7 +13,7 @@ import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import { planServiceHosts } from '../../gateway/hosts/index.ts'
 import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
-import { type DeployRequest, visibleDeployment } from '../../deploy/contract/deployment.ts'
+import { type Deployment, type DeployRequest, visibleDeployment } from '../../deploy/contract/deployment.ts'
 import {
   DEPLOY_PLAN,
   DEPLOY_REQUEST,
@@ -25,6 +25,7 @@ import {
 import { ROLLBACK_PREVIEW } from '../../deploy/contract/rollback.ts'
 import type { App } from '../server/fastify-app.ts'
 import { toCamelCase, toSnakeCase } from '../../base/json/field-names.ts'
+import type { FailedTrial } from '../../deploy/contract/trial.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { rolloutEvents } from './rollout-stream.ts'
 import { watchDeployments, WATCHED } from './watch-deployments.ts'
@@ -124,6 +125,12 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
     },
   })
 
+  /** A project runs one change at a time, so a generation belongs to the revision during which it was created. */
+  function failedTrialOf({ project, atMs }: Pick<Deployment, 'project' | 'atMs'>): FailedTrial | undefined {
+    const revisions = project === undefined ? [] : (needs.projects?.revisions(project) ?? [])
+    return revisions.find((each) => each.atMs <= atMs && atMs <= (each.endedAtMs ?? Infinity))?.failedTrial
+  }
+
   app.route({
     method: 'GET',
     url: '/api/deployments/:service/history',
@@ -138,6 +145,7 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
       const showsValues = rights.may('GET /api/deployments/{service}/env', service)
       const history = (await apiFor(service).history(service)).map(({ deployment, ...entry }) => ({
         ...entry,
+        failedTrial: failedTrialOf(deployment),
         deployment: { ...visibleDeployment(deployment), ...(showsValues && deployment.env && { env: deployment.env }) },
       }))
       return { history: toSnakeCase(history) }

@@ -16,6 +16,7 @@ import {
   PROJECTS,
   REVISIONS,
 } from '../../deploy/contract/project-schemas.ts'
+import { TRIAL } from '../../deploy/contract/trial.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
@@ -41,6 +42,7 @@ const CONTROLS = [
 export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
   const projects = coordinatorPart(needs.projects, needs.membership, 'manage projects')
   const operations = coordinatorPart(needs.operations, needs.membership, 'manage projects')
+  const trials = coordinatorPart(needs.trials, needs.membership, 'manage projects')
   const { known, requestOf, rollbackOf, shownPlan, deploy } = projectRequests(needs)
 
   app.route({
@@ -193,6 +195,29 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
     handler: async ({ params: { project, revision }, rights }) => ({
       builds: toSnakeCase(projects().builds(known(project, rights).name, revision)),
     }),
+  })
+
+  app.route({
+    method: 'GET',
+    url: '/api/projects/:project/revisions/:revision/trial',
+    schema: {
+      operationId: 'getTrial',
+      summary: "Get what a revision's trial has found so far",
+      tags,
+      params: PARAMS.extend({ revision: NUMBER_TEXT }),
+      response: responses({ 200: TRIAL }),
+    },
+    handler: async ({ params: { project, revision }, rights }) => {
+      const { name } = known(project, rights)
+      const outlook = await trials().outlook(name, revision)
+      const found = projects()
+        .revisions(name)
+        .find(({ number }) => number === revision)
+      if (found) return toSnakeCase({ revision, failedTrial: found.failedTrial, ...outlook })
+
+      const message = `${name} has no revision ${revision}. List its revisions with: p2p history ${name}`
+      throw new DeployError('P2P_DEPLOY_NO_EARLIER', message, { project })
+    },
   })
 
   app.route({

@@ -95,7 +95,11 @@ export async function deployProject(
   const started = await session.call('PUT /api/projects/{project}', { params, body, timeoutMs: PREPARATION_MS_MAX })
   let exitCode = 0
   if (started.operation)
-    exitCode = await reportOperation(cli, session, started.operation, flags, { isBrief, omitsPages: true })
+    exitCode = await reportOperation(cli, session, started.operation, flags, {
+      isBrief,
+      omitsPages: true,
+      followsTrial: !project.preview,
+    })
   else if (!prepared.hasOperations) {
     if (started.deploy?.state === 'running') exitCode = await followDeploy(cli, session, started, flags)
     if (exitCode !== INTERRUPTED) exitCode = (await applyBackups(cli, session, prepared.members)) || exitCode

@@ -9,6 +9,7 @@ import { BUCKET, BUCKET_STATUS } from '../../buckets/contract/bucket-schemas.ts'
 import { GRANTED } from '../../service/contract/permissions.ts'
 import { DATABASE, REPLICATION_STATUS } from '../../databases/contract/database-schemas.ts'
 import { COMPARISON } from './comparison.ts'
+import { FAILED_TRIAL } from './trial.ts'
 import { SOURCE_CHARACTERS_MAX } from './source.ts'
 import { CHECK_PATHS, PAGE_REPORT } from './page-schemas.ts'
 
@@ -548,5 +549,6 @@ export const HISTORY_ENTRY = z
     state: z.enum(ROLLOUT_STATES),
     reason: z.string().optional(),
     ended_at_ms: MOMENT_MS.optional(),
+    failed_trial: describe(FAILED_TRIAL.optional(), 'Set if the revision that deployed it has failed its trial'),
   })
   .register(SCHEMA_DOCS, { id: 'DeploymentHistoryEntry' })

@@ -13,7 +13,10 @@ export const FAILED_TRIAL = z
   .object({
     at_ms: z.number(),
     service: z.string(),
-    host: describe(z.string().optional(), 'Set if a route failed. Otherwise, the service crashed'),
+    host: describe(z.string().optional(), 'Set if a route failed'),
+    route: describe(z.string().optional(), 'That route, such as `POST /checkout`. Absent before 3.20'),
+    method: describe(z.string().optional(), 'Set if the calls or tasks of a method failed'),
+    is_logged: describe(z.literal(true).optional(), "Set if errors have replaced a worker's other log lines"),
     title: describe(z.string(), 'What failed. It quotes nothing that the app has logged'),
     detail: z.string(),
     not_undone: describe(z.string().optional(), 'Why the cluster has not undone it despite `undo: auto`'),
@@ -23,6 +26,26 @@ export const FAILED_TRIAL = z
   .register(SCHEMA_DOCS, { id: 'FailedTrial' })
 
 export type FailedTrial = Internal<typeof FAILED_TRIAL>
+
+export const TRIAL = z
+  .object({
+    revision: z.int(),
+    failed_trial: FAILED_TRIAL.optional(),
+    suspicion: describe(
+      z.string().optional(),
+      'What has been failing since its rollout began, unless the trial has failed',
+    ),
+    is_undecided: describe(
+      z.boolean(),
+      'Whether a deploy should wait for more evidence. It is false after two minutes',
+    ),
+  })
+  .register(SCHEMA_DOCS, { id: 'Trial' })
+
+/** What the leader has seen of a revision that has not failed its trial. */
+export interface TrialOutlooks {
+  outlook(project: string, revision: number): Promise<Pick<Internal<typeof TRIAL>, 'suspicion' | 'isUndecided'>>
+}
 
 /** The part of a failed trial that is stored. The rest follows from later revisions. */
 export interface TrialFailure extends Omit<FailedTrial, 'undoneBy' | 'remedy'> {

@@ -47,30 +47,34 @@ export function noRouteTraffic(): RouteTraffic {
 /** The status of a request whose client disconnected before the response, as in nginx. */
 export const CLIENT_LEFT = 499
 
-/** A miss is a request that got a 4xx status, or whose client gave up waiting. Unlike a failure, it fails no trial. */
-export interface RouteMisses extends Pick<RouteTraffic, 'failedClients'> {
+/** How long a page's scripts have to send their first request. */
+export const FOLLOW_UP_MS = 10_000
+/** Stands for all page views of a host. */
+export const ALL_PAGES = '(all pages)'
+
+/**
+ * A miss is a request that got a 4xx status, one whose client gave up waiting, or a page view that no request followed.
+ * Unlike a failure, it fails no trial.
+ */
+export interface MissKind {
   route: string
   status: number
-  count: number
   /** Set for a 404 that one of the site's own pages has asked for. A script's route has its file name. */
   resource?: 'script' | 'fetch' | undefined
+  isUnfollowed?: true | undefined
 }
 
-/** A period in which nearly all requests to a route were misses. Its clients are counted once for each report. */
-export interface MissStreak extends RouteMisses {
-  successes: number
-  sinceMs: number
-  lastMs: number
-  /** Since when the gateway has counted the host's requests. */
-  watchedSinceMs: number
+export interface RouteMisses extends MissKind, Pick<RouteTraffic, 'failedClients'> {
+  count: number
+  /** The route's successes, or the views that were followed, in the same time. */
+  successes?: number
 }
 
-/** Converts the times of a streak to another clock. */
-export function shiftStreak(streak: MissStreak, byMs: number): MissStreak {
-  const { sinceMs, lastMs, watchedSinceMs } = streak
-  return { ...streak, sinceMs: sinceMs + byMs, lastMs: lastMs + byMs, watchedSinceMs: watchedSinceMs + byMs }
+/** One kind of misses over time. A slot's failures are the misses, and its other requests have succeeded. */
+export interface MissSeries extends MissKind {
+  slots: RouteSlot[]
 }
 
-export function missKey({ route, status, resource }: Omit<RouteMisses, 'count'>): string {
+export function missKey({ route, status, resource }: MissKind): string {
   return `${status} ${route} ${resource ?? ''}`
 }

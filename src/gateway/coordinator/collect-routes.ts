@@ -2,15 +2,13 @@ import { z } from 'zod'
 import { isDurationHistogram } from '../../base/duration-histogram.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { GatewayAdmin } from '../contract/gateway-admin.ts'
-import { addFailedClient } from '../failed-clients.ts'
 import { ROUTES_MAX, RouteTable } from '../route-table.ts'
 import {
   FAILED_CLIENTS_MAX,
   FAILING_ROUTES_MAX,
   missKey,
-  type MissStreak,
+  type MissSeries,
   type RouteSlot,
-  shiftStreak,
 } from '../contract/route-traffic.ts'
 
 const COUNT = z.number().min(0)
@@ -32,21 +30,18 @@ const SLOT = z.object({
     .max(FAILED_CLIENTS_MAX)
     .optional(),
 })
+const SLOTS = z.array(SLOT).max(200)
 const FAILING = z.object({
-  routes: z.array(z.tuple([z.string().max(255), z.array(SLOT).max(200)])).max(FAILING_ROUTES_MAX),
+  routes: z.array(z.tuple([z.string().max(255), SLOTS])).max(FAILING_ROUTES_MAX),
 })
-const STREAK = z.object({
+const MISS_SERIES = z.object({
   route: z.string().max(300),
   status: z.int(),
   resource: z.enum(['script', 'fetch']).optional(),
-  count: COUNT,
-  successes: COUNT,
-  failedClients: SLOT.shape.failedClients,
-  sinceMs: z.number(),
-  lastMs: z.number(),
-  watchedSinceMs: z.number(),
+  isUnfollowed: z.literal(true).optional(),
+  slots: SLOTS,
 })
-const STREAKS = z.object({ streaks: z.array(STREAK).max(FAILING_ROUTES_MAX) })
+const MISSES = z.object({ misses: z.array(MISS_SERIES).max(FAILING_ROUTES_MAX) })
 
 /** Adds up what each gateway has counted for a host. */
 export async function collectRoutes(
@@ -76,39 +71,33 @@ export async function collectFailingRoutes(
   const collect = async (nodeId: NodeId): Promise<void> => {
     const counted = FAILING.parse(await ask(nodeId))
     const nowMs = wallMs()
-    for (const [route, slots] of counted.routes) {
-      const timed = slots.map((slot) => ({ ...slot, fromMs: nowMs + slot.fromMs, toMs: nowMs + slot.toMs }))
-      routes.set(
-        route,
-        [...(routes.get(route) ?? []), ...timed].sort((a, b) => a.toMs - b.toMs),
-      )
-    }
+    for (const [route, slots] of counted.routes) routes.set(route, withSlots(routes.get(route), slots, nowMs))
   }
   await Promise.allSettled(gateways.map(collect))
   return routes
 }
 
-/** Adds up a host's streaks of misses, in wall time. A gateway that is silent or older than 3.16 is left out. */
-export async function collectMissStreaks(
+/** Returns the slots of a host's misses in wall time, oldest first. A gateway that is silent or older than 3.20 is left out. */
+export async function collectMisses(
   gateways: readonly NodeId[],
   ask: (nodeId: NodeId) => Promise<unknown>,
   wallMs: () => number,
-): Promise<MissStreak[]> {
-  const all: MissStreak[] = []
+): Promise<MissSeries[]> {
+  const all = new Map<string, MissSeries>()
   const collect = async (nodeId: NodeId): Promise<void> => {
-    const { streaks } = STREAKS.parse(await ask(nodeId))
-    all.push(...streaks.map((streak) => shiftStreak(streak, wallMs())))
+    const { misses } = MISSES.parse(await ask(nodeId))
+    const nowMs = wallMs()
+    for (const series of misses) {
+      const key = missKey(series)
+      all.set(key, { ...series, slots: withSlots(all.get(key)?.slots, series.slots, nowMs) })
+    }
   }
   await Promise.allSettled(gateways.map(collect))
-  return [...Map.groupBy(all, missKey).values()].map((streaks) => streaks.reduce(addStreak))
+  return [...all.values()]
 }
 
-function addStreak(sum: MissStreak, streak: MissStreak): MissStreak {
-  sum.count += streak.count
-  sum.successes += streak.successes
-  sum.sinceMs = Math.min(sum.sinceMs, streak.sinceMs)
-  sum.lastMs = Math.max(sum.lastMs, streak.lastMs)
-  sum.watchedSinceMs = Math.min(sum.watchedSinceMs, streak.watchedSinceMs)
-  for (const [client, times] of streak.failedClients ?? []) addFailedClient(sum, client, times)
-  return sum
+/** @param added with times that are relative to `nowMs` */
+function withSlots(known: readonly RouteSlot[] | undefined, added: readonly RouteSlot[], nowMs: number): RouteSlot[] {
+  const timed = added.map((slot) => ({ ...slot, fromMs: nowMs + slot.fromMs, toMs: nowMs + slot.toMs }))
+  return [...(known ?? []), ...timed].sort((a, b) => a.toMs - b.toMs)
 }

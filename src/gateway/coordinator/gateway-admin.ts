@@ -28,7 +28,7 @@ import { formatHost, isAddress } from '../host-name.ts'
 import { HostTable } from '../host-table.ts'
 import { isBehindProxy, originAt } from '../https-port.ts'
 import { validityOf } from './certificate-validity.ts'
-import { collectFailingRoutes, collectMissStreaks, collectRoutes } from './collect-routes.ts'
+import { collectFailingRoutes, collectMisses, collectRoutes } from './collect-routes.ts'
 import { planOfGateway } from './gateway-plan.ts'
 import { CustomCertificates } from './custom-certificates.ts'
 import { DOMAIN_GRANTS, StoredDomainGrants } from './domain-grants.ts'
@@ -83,7 +83,7 @@ export function createGatewayAdmin(
     onHostsChange(listener: () => void): void
     limitUses(): LimitUse[]
     failingRoutes(host: string): ReturnType<typeof collectFailingRoutes>
-    missStreaks(host: string): ReturnType<typeof collectMissStreaks>
+    misses(host: string): ReturnType<typeof collectMisses>
     dominantClient(host: string): ReturnType<typeof findDominantClient>
     deleteIssuedCertificates(name: string): Promise<void>
   } {
@@ -343,9 +343,9 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     return collectFailingRoutes(...this.#askGateways('gateway/get_failing_routes', { host }), wallMs)
   }
 
-  missStreaks(host: string): ReturnType<typeof collectMissStreaks> {
+  misses(host: string): ReturnType<typeof collectMisses> {
     const wallMs = (): number => this.#needs.clock.wallMs()
-    return collectMissStreaks(...this.#askGateways('gateway/get_failing_routes', { host }), wallMs)
+    return collectMisses(...this.#askGateways('gateway/get_failing_routes', { host }), wallMs)
   }
 
   dominantClient(host: string): ReturnType<typeof findDominantClient> {

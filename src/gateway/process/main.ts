@@ -89,7 +89,7 @@ export function runGateway(
       hosts: [...traffic.take()],
       waits: traffic.waitTimes.take(needs.clock.nowMs()),
       routes: traffic.routes.take(),
-      misses: traffic.misses.take(),
+      misses: traffic.takeMisses(),
       clients: traffic.clients.take(),
     })
   }

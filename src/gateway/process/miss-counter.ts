@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http'
-import { missKey, type RouteMisses } from '../contract/route-traffic.ts'
+import { type MissKind, missKey, type RouteMisses } from '../contract/route-traffic.ts'
 import { addFailedClient, clientNetwork } from '../failed-clients.ts'
 import type { GatewayRequest } from './host-headers.ts'
 import { pathPattern } from './route-counter.ts'
@@ -47,7 +47,7 @@ export class MissCounter {
   }
 }
 
-function describeMiss(request: GatewayRequest, status: number): Omit<RouteMisses, 'count'> | undefined {
+function describeMiss(request: GatewayRequest, status: number): MissKind | undefined {
   const { method = 'GET', url = '/', headers } = request
   const pattern = pathPattern(url)
   const route = `${method.slice(0, 16)} ${pattern}`

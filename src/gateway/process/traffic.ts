@@ -5,11 +5,12 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Host } from '../contract/gateway-admin.ts'
 import { RESPONSE_BOUNDS_MS, type GatewayTraffic, type CurrentTraffic, noTraffic } from '../contract/host-traffic.ts'
-import { CLIENT_LEFT } from '../contract/route-traffic.ts'
+import { CLIENT_LEFT, type RouteMisses } from '../contract/route-traffic.ts'
 import { addFailedClient, clientNetwork } from '../failed-clients.ts'
 import { formatHost } from '../host-name.ts'
 import type { ClientRefusal } from './client-check.ts'
 import { ClientCounter } from './client-counter.ts'
+import { FollowUpCounter } from './follow-up-counter.ts'
 import type { GatewayRequest } from './host-headers.ts'
 import { MissCounter } from './miss-counter.ts'
 import { closeEmitter, isGone, type Response } from './response-page.ts'
@@ -32,7 +33,7 @@ const PAGE_GIVE_UP_MS_MIN = 5_000
 interface TrackedRequest {
   host: string
   route: string
-  /** Whether the host is deliberately serving a maintenance page. */
+  /** Whether the host is deliberately serving a maintenance page, or the app has paused the route. */
   isPaused: boolean
   isBucket: boolean
   service: string | undefined
@@ -59,8 +60,9 @@ type ResponseTarget = Response | Duplex
 export class Traffic {
   readonly waitTimes = new WaitCounter()
   readonly routes = new RouteCounter()
-  readonly misses = new MissCounter()
   readonly clients = new ClientCounter()
+  readonly #misses = new MissCounter()
+  readonly #followUps = new FollowUpCounter()
   readonly #clock: Clock
   readonly #log: RequestLog
   readonly #requests = new WeakMap<ResponseTarget, TrackedRequest>()
@@ -81,6 +83,7 @@ export class Traffic {
     closeEmitter(response).on('close', () => {
       const hasResponse = visit.answeredMs !== undefined && visit.cut === undefined
       const status = hasResponse ? response.statusCode : CLIENT_LEFT
+      visit.isPaused ||= isPausedByApp(visit, status, response)
       this.waitTimes.ended(visit, status, visit.answeredMs ?? this.#clock.nowMs())
       this.#end(visit, request, { status, receivedBytes: visit.body?.bytes ?? 0 })
     })
@@ -156,6 +159,11 @@ export class Traffic {
     return taken
   }
 
+  /** Returns and resets the misses of each host. */
+  takeMisses(): [host: string, misses: RouteMisses[]][] {
+    return [...this.#misses.take(), ...this.#followUps.take(this.#clock.nowMs())]
+  }
+
   #begin(host: Host, request: GatewayRequest, response: ResponseTarget, client: string): TrackedRequest {
     const visit = {
       host: formatHost(host),
@@ -169,6 +177,7 @@ export class Traffic {
     }
     this.#requests.set(response, visit)
     this.#of(visit.host).open++
+    this.#followUps.began(visit, request)
     return visit
   }
 
@@ -198,7 +207,8 @@ export class Traffic {
     route.requests++
     if (hasFailed) route.failures++
     if (status < 400 && !hasFailed) route.successes = (route.successes ?? 0) + 1
-    else if (isMiss(visit, status, durationMs)) this.misses.add(host, request, status, client)
+    else if (isMiss(visit, status, durationMs)) this.#misses.add(host, request, status, client)
+    if (nodeId !== undefined && !visit.isBucket) this.#followUps.ended(visit, request, status, this.#clock.nowMs())
     // One client can overload an app, so timeouts and the gateway's refusals are attributed to nobody.
     const network = isError && (failure === undefined || status <= ABORTED) && clientNetwork(client)
     if (network) addFailedClient(route, network, 1)
@@ -266,6 +276,11 @@ function isLostVisitor({ answeredMs, silence }: TrackedRequest, request: Gateway
   )
 }
 
+/** The gateway's own 503 has that header too, but it comes with a failure, or from no node. */
+function isPausedByApp({ nodeId, failure }: TrackedRequest, status: number, response: Response): boolean {
+  return status === 503 && nodeId !== undefined && failure === undefined && response.hasHeader('retry-after')
+}
+
 /** A bucket responds with 501 to the parts of S3 that it lacks, such as ACLs. */
 function isExpected({ isPaused, isBucket }: TrackedRequest, status: number): boolean {
   return isPaused || (isBucket && status === 501)
@@ -275,7 +290,7 @@ function isMiss({ answeredMs, nodeId, isBucket }: TrackedRequest, status: number
   // The gateway's own refusals say nothing about the app, and neither do expired links and deleted objects.
   if (nodeId === undefined || isBucket) return false
   if (status === CLIENT_LEFT) return answeredMs === undefined && durationMs >= GIVE_UP_MS_MIN
-  return status >= 400 && status < 500 && status !== 401 && status !== 429
+  return status >= 400 && status < 500 && status !== 429
 }
 
 function add(counts: number[], index: number): void {

@@ -104,6 +104,9 @@ export async function buildControlPlane(
     log: log.child('Trials'),
     sites: gateways.sites,
     trials: deployments.admin.projects.trials,
+    logs: coordinator.logs,
+    methodCalls: (service) => coordinator.metrics.methodCalls(service),
+    errorIntervals: () => timeline.admin.problems.errorIntervals,
     crashesOf: (service) => timeline.admin.problems.crashesOf(service),
     undo: (project, revision) => undoAutomatically(undoNeeds, project, revision),
   })
@@ -190,6 +193,7 @@ export async function buildControlPlane(
       ...deployments.admin,
       ...(development && { secrets: observedSecrets(deployments.admin.secrets, development) }),
       machineInstaller,
+      trials,
       repositories: pushes.repositories,
       templates,
       updates,

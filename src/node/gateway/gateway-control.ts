@@ -107,7 +107,7 @@ export async function createGatewayControl(
     cpuUse: (service) => coordinator.metrics.cpuUse(service),
     activity: databases.activity,
     failingRoutes: (host) => admin.failingRoutes(host),
-    missStreaks: (host) => admin.missStreaks(host),
+    misses: (host) => admin.misses(host),
   })
   return {
     admin,

@@ -193,6 +193,8 @@ const CALLS_REPORT = {
   ),
 }
 
+export const REPORTED_METHODS_MAX = 64
+
 /** A node's report on one service. */
 const SERVICE_REPORT = z.object({
   status: text(32),
@@ -218,6 +220,14 @@ const SERVICE_REPORT = z.object({
     'Time until an exited instance is restarted',
   ),
   ...CALLS_REPORT,
+  methods: describe(
+    z
+      .array(z.object({ name: text(128), calls: z.int().min(1), errors: z.int().min(0) }))
+      .max(REPORTED_METHODS_MAX)
+      .optional()
+      .catch(undefined),
+    'The same calls and errors by method, for the methods that were called. Absent before 3.20',
+  ),
 })
 export type ServiceReport = z.infer<typeof SERVICE_REPORT>
 

@@ -26,9 +26,9 @@ export function emptySums(): CallSums {
  * Compact form of a service report that uses a tenth as much memory as the original. `durations` is a flat list of pairs, each consisting of
  * an upper bound (possibly Infinity) and a count.
  */
-export type CompactService = Omit<ServiceReport, 'durations'> & { durations: readonly number[] }
+export type CompactService = Omit<ServiceReport, 'durations' | 'methods'> & { durations: readonly number[] }
 
-export function compactService(report: ServiceReport): CompactService {
+export function compactService({ methods: _methods, ...report }: ServiceReport): CompactService {
   return { ...report, ...compactCalls(report) }
 }
 

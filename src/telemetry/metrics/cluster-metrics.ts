@@ -1,6 +1,7 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Membership } from '../../base/cluster/member.ts'
 import { isoTime } from '../../base/time.ts'
+import type { RouteSlot } from '../../gateway/contract/route-traffic.ts'
 import type { SlowRoute } from '../../gateway/contract/slow-routes.ts'
 import type { CpuUse } from '../problems/slow-causes.ts'
 import type { DashboardSource, MachineReading } from '../contract/dashboard-source.ts'
@@ -20,6 +21,7 @@ import type { Finding } from '../contract/problem.ts'
 import { ReportedProblems, type ReportedProblemsNeeds } from '../problems/reported-problems.ts'
 import { type KnownNode, NODES_MAX, NodeReports } from './node-reports.ts'
 import { type ServiceSums, sumServices } from './service-sums.ts'
+import { SlotHistory } from './slot-history.ts'
 import { nextFullDisk } from './disk-forecast.ts'
 import { addCalls, callStats, emptySums } from './call-stats.ts'
 import { CALLS, callValuesOf } from './call-values.ts'
@@ -45,6 +47,8 @@ export interface ClusterMetrics extends DashboardSource {
   visits(): Map<string, boolean>
   /** Returns the slow routes of each host. A route appears once for each gateway that finds it slow. */
   slowRoutes(): ReadonlyMap<string, readonly SlowRoute[]>
+  /** Returns the calls and failures of each of a service's methods over the last hour. Tasks count as calls. */
+  methodCalls(service: string): ReadonlyMap<string, readonly RouteSlot[]>
   /** Returns a service's latest CPU use on each node that has measured it. */
   cpuUse(service: string): CpuUse[]
   /** Returns the pending update of Docker in a node's last report. */
@@ -86,6 +90,7 @@ class ReportedMetrics implements ClusterMetrics {
   readonly usageHistories = new HistoryTable(USAGE, SERVICE_HISTORIES_MAX, () => this.#projectOf)
   readonly #needs: ClusterMetricsNeeds
   readonly #projectOf = (service: string): string => (this.#needs.projects?.() ?? ProjectIndex.EMPTY).of(service)
+  readonly #methods = new SlotHistory()
   readonly #hosts: ClusterHosts
   readonly #nodes: NodeReports
   readonly #problems: ReportedProblems
@@ -117,6 +122,9 @@ class ReportedMetrics implements ClusterMetrics {
     this.#nodes.set(nodeId, report)
     this.#hosts.report(nodeId, report.gateway, report.seconds)
     this.#problems.countCalls(report.services)
+    for (const [service, { methods = [] }] of Object.entries(report.services))
+      for (const { name, calls, errors } of methods)
+        this.#methods.add(service, name, nowMs, { requests: calls, failures: Math.min(calls, errors) })
     if (++this.#reports % SWEEP_EVERY_REPORTS === 0) this.#sweep()
     if (nodeId === this.#self) {
       this.#hosts.sample()
@@ -276,6 +284,10 @@ class ReportedMetrics implements ClusterMetrics {
 
   slowRoutes(): ReadonlyMap<string, readonly SlowRoute[]> {
     return this.#hosts.slowRoutes()
+  }
+
+  methodCalls(service: string): ReadonlyMap<string, readonly RouteSlot[]> {
+    return this.#methods.of(service)
   }
 
   cpuUse(service: string): CpuUse[] {

@@ -13,6 +13,7 @@ import { bucketProblems, repeatsBucketProblem } from './bucket-problems.ts'
 import { copyProblems } from './copy-problems.ts'
 import { type Crash, CRASHES_KEPT_MS, CrashLoops } from './crash-loops.ts'
 import type { DatabaseWatch } from './database-watch.ts'
+import { ErrorIntervals } from './error-intervals.ts'
 import { ErrorSpikes } from './error-spikes.ts'
 import { isExpectedAtFirst, type OperationList } from './first-deploy.ts'
 import { serviceAdvisories } from './image-advisories.ts'
@@ -65,6 +66,7 @@ const MACHINE_CAUSES: ReadonlySet<ProblemCause> = new Set([
 
 /** The one list of what is wrong in the cluster. It is computed from the current state on every call, so that all readers agree. */
 export class ClusterProblems implements ProblemSource {
+  readonly errorIntervals = new ErrorIntervals()
   readonly #needs: ClusterProblemsNeeds
   readonly #sources: ClusterProblemsNeeds['findings'][]
   readonly #tracker = new ProblemTracker()
@@ -119,6 +121,7 @@ export class ClusterProblems implements ProblemSource {
     const { nodeId, timeMs, level } = line
     // A node that was offline may deliver log lines that are days old. Those lines must not count as a current spike in errors.
     if (this.#needs.clock.wallMs() - timeMs >= LATE_MS) return
+    this.errorIntervals.add(line)
     const exit = serviceExitOf(line)
     if (exit?.hasEnded && exit.cause === 'hung') this.#hangs.add(exit.service, { nodeId, timeMs, reason: exit.reason })
     if (exit?.hasEnded) this.#crashLoops.add(exit.service, timeMs, exit)

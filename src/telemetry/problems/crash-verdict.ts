@@ -56,13 +56,15 @@ export function judgeCrashes(all: readonly Crash[], circumstances: CrashCircumst
     const withOutages = unexplained.filter(({ timeMs }) => timeMs > change.endedAtMs)
     if (!hasSameUptimes(crashes) && suggestsOutage(withOutages)) continue
 
-    // Crashes of another kind, as while it waited for its database, do not make these old.
-    const before = unexplained.filter(({ timeMs, cause }) => timeMs <= change.endedAtMs && cause === first.cause).length
-    if (!isNewAndRepeated(crashes, before, changes.slice(index))) continue
+    // Crashes of another kind, as while it waited for its database, do not make these old. Nor do those of its own rollout.
+    const earlier = unexplained.filter(({ timeMs, cause }) => timeMs <= change.endedAtMs && cause === first.cause)
+    const ofRollout = earlier.every(({ timeMs }) => timeMs > Math.max(change.startedAtMs, outageMs)) ? earlier : []
+    const repeated = [...ofRollout, ...crashes]
+    if (!isNewAndRepeated(repeated, earlier.length - ofRollout.length, changes.slice(index))) continue
 
     const previous = changes[index - 1]
     const isUntested = previous && change.startedAtMs - previous.startedAtMs < (first.ranMs ?? 0)
-    return { change, crashes, alternative: isUntested ? previous : undefined }
+    return { change, crashes: repeated, alternative: isUntested ? previous : undefined }
   }
   return undefined
 }
@@ -116,7 +118,7 @@ function isNewAndRepeated(crashes: readonly Crash[], before: number, changes: re
 
 /** Counts the crashes of the worst instance of each version, so that one incident does not count once per instance. */
 function repeatCount(crashes: readonly Crash[], changes: readonly RecentChange[]): number {
-  const byVersion = Map.groupBy(crashes, ({ timeMs }) => changes.findLast(({ endedAtMs }) => endedAtMs < timeMs))
+  const byVersion = Map.groupBy(crashes, ({ timeMs }) => changes.findLast(({ startedAtMs }) => startedAtMs < timeMs))
   let count = 0
   for (const some of byVersion.values()) {
     const byInstance = Map.groupBy(some, ({ instance }) => instance)

@@ -28,6 +28,8 @@ interface Observations {
   /** Oldest first. They are remembered, because scaling replaces the rollout in a service's status. */
   rollouts: RecentChange[]
   outageMs: number
+  /** When this leader first saw a healthy instance. */
+  runningSinceMs?: number
 }
 
 export interface RecentChangesNeeds {
@@ -56,10 +58,11 @@ export class RecentChanges {
     for (const service of this.#seen.keys()) if (!statuses.has(service)) this.#seen.delete(service)
 
     for (const [service, status] of statuses) {
-      const seen = this.#seen.get(service) ?? { rollouts: [], outageMs: 0 }
+      const seen: Observations = this.#seen.get(service) ?? { rollouts: [], outageMs: 0 }
       this.#seen.set(service, seen)
       if (status.job) continue
 
+      if (status.healthy > 0) seen.runningSinceMs ??= this.#needs.clock.wallMs()
       const rollout = finishedRollout(status)
       if (rollout && rollout.endedAtMs !== seen.rollouts.at(-1)?.endedAtMs)
         seen.rollouts = [...seen.rollouts, rollout].slice(-CHANGES_MAX)
@@ -70,6 +73,12 @@ export class RecentChanges {
   /** Returns the time until which an outage of one of these services explains failures. */
   outageMs(services: readonly string[]): number {
     return Math.max(0, ...services.map((service) => this.#seen.get(service)?.outageMs ?? 0))
+  }
+
+  /** Returns the time since which this leader has seen a service run without an outage. */
+  runningSinceMs(service: string): number {
+    const { runningSinceMs = Infinity, outageMs = 0 } = this.#seen.get(service) ?? {}
+    return Math.max(runningSinceMs, outageMs)
   }
 
   /** Returns the changes that some services of one project have had in the last hour, oldest first. */
@@ -106,7 +115,7 @@ export function isWithin(timeMs: number, { startedAtMs, endedAtMs }: Period): bo
 }
 
 /** A revision's own times include its builds and other services, so the times of its rollouts are preferred. */
-function changeOf(revision: TrialRevision, rollouts: readonly Period[]): RecentChange {
+export function changeOf(revision: TrialRevision, rollouts: readonly Period[]): RecentChange {
   const own = rollouts.filter(({ endedAtMs }) => isWithin(endedAtMs, revision))
   const periods = own.length > 0 ? own : [revision]
   return {

@@ -5,24 +5,27 @@ import { adviceFor, pageFailure } from '../../base/services/pages.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { DeploymentStatus } from '../../deploy/contract/deployment.ts'
 import type { Projects } from '../../deploy/contract/project.ts'
-import { TRIAL_MS } from '../../deploy/contract/trial.ts'
-import type { MissStreak, RouteSlot } from '../../gateway/contract/route-traffic.ts'
+import { TRIAL_MS, type TrialFailure, type TrialRevision } from '../../deploy/contract/trial.ts'
+import type { MissSeries, RouteSlot } from '../../gateway/contract/route-traffic.ts'
 import type { SlowRoute } from '../../gateway/contract/slow-routes.ts'
 import type { LogReader } from '../contract/log-line.ts'
 import type { Finding } from '../contract/problem.ts'
+import { shareOf } from './comparison.ts'
 import type { HostFacts } from './host-problems.ts'
-import { missProblem } from './miss-problem.ts'
+import { findMisses, type Miss, missProblem } from './miss-problem.ts'
 import { findNewError } from './new-error.ts'
-import { type RecentChange, neededBy, RecentChanges } from './recent-changes.ts'
-import { affectsSeveralClients, blameRoute, type RouteBlame } from './route-blame.ts'
-import { hasRecovered } from './route-verdict.ts'
+import { neededBy, RecentChanges } from './recent-changes.ts'
+import { countsText, type TrialEvidence } from './regression.ts'
+import { judgeRoute, type RouteVerdict } from './route-verdict.ts'
 import { SlowHosts, type SlowHostsNeeds, type SlowSite, type SlowVerdict } from './slow-hosts.ts'
-import { alternativeText, sentence } from './wording.ts'
+import { alternativeText, sentence, TOO_WEAK } from './wording.ts'
 
 const POLL_MS = 3_000
 /** Hosts whose routes are examined in one round. The others get their turn in the next. */
 const HOSTS_PER_ROUND = 10
 const ROUTES_NAMED_MAX = 3
+/** From this share of failures on, a regression is an error even if the evidence is weak. */
+const SERIOUS_SHARE = 0.2
 const WAITS_FADE_MS = 20_000
 
 export interface SiteWatchNeeds extends SlowHostsNeeds {
@@ -33,7 +36,7 @@ export interface SiteWatchNeeds extends SlowHostsNeeds {
   /** Whether any request to the host has failed in the last few minutes. */
   hasFailures(host: string): boolean
   failingRoutes(host: string): Promise<ReadonlyMap<string, readonly RouteSlot[]>>
-  missStreaks(host: string): Promise<readonly MissStreak[]>
+  misses(host: string): Promise<readonly MissSeries[]>
   slowRoutes(): ReadonlyMap<string, readonly SlowRoute[]>
   deployments: { list(services?: readonly string[]): readonly DeploymentStatus[] }
   projects: Pick<Projects, 'get' | 'trials'>
@@ -41,24 +44,15 @@ export interface SiteWatchNeeds extends SlowHostsNeeds {
 
 type Statuses = ReadonlyMap<string, DeploymentStatus>
 
-/** A route that has been failing since a change. Its texts omit the app's errors, which may hold visitors' data. */
-export interface Regression {
-  change: RecentChange
-  sinceMs: number
+interface FailingRoute {
   host: string
-  service: string
-  /** The host's service, and those that it needs. */
-  behind: readonly string[]
-  title: string
-  detail: string
-  /** Whether it fails for several clients. */
-  isWidespread: boolean
+  route: string
+  slots: readonly RouteSlot[]
 }
 
 interface FailingHost {
-  changedMs: number | undefined
-  verdicts: ReadonlyMap<string, RouteBlame>
-  regressions: Regression[]
+  verdicts: ReadonlyMap<string, RouteVerdict>
+  regressions: TrialEvidence[]
   finding: Finding
 }
 
@@ -70,7 +64,9 @@ export class SiteWatch implements Component {
   onRound: ((statuses: Statuses) => Promise<void>) | undefined
   readonly #needs: SiteWatchNeeds
   readonly #failing = new Map<string, FailingHost>()
-  readonly #missProblems = new Map<string, Finding>()
+  readonly #missProblems = new Map<string, { misses: Miss[]; finding: Finding }>()
+  /** The failed trials whose route has worked again. Its later failures are not theirs. */
+  readonly #recovered = new WeakSet<TrialFailure>()
   readonly #slow: SlowHosts
   #turn = 0
   #missTurn = 0
@@ -110,7 +106,7 @@ export class SiteWatch implements Component {
       const found = [
         status && pageProblem(host, status, this.#needs.projects),
         failing?.finding,
-        this.#missProblems.get(host),
+        this.#missProblems.get(host)?.finding,
       ]
       const failure = found.find((each) => each?.severity === 'error') ?? found.find(Boolean)
       const slow = this.#slow.verdictOf(host)
@@ -129,17 +125,22 @@ export class SiteWatch implements Component {
     return pageFailure(failed?.pages)
   }
 
-  regressions(): Regression[] {
+  regressions(): TrialEvidence[] {
     return [...this.#failing.values()].flatMap(({ regressions }) => regressions)
   }
 
-  /** Returns the counts of all failing routes of these services, or undefined if they have no host. */
-  async failedRequestsTo(services: readonly string[]): Promise<RouteSlot[] | undefined> {
-    const hosts = this.#needs.hosts().filter(({ service = '' }) => services.includes(service))
-    if (hosts.length === 0) return undefined
+  hostsOf(services: readonly string[]): string[] {
+    return this.#needs.hosts().flatMap(({ host, service = '' }) => (services.includes(service) ? host : []))
+  }
 
-    const routes = await Promise.all(hosts.map(({ host }) => this.#needs.failingRoutes(host)))
-    return routes.flatMap((ofHost) => [...ofHost.values()].flat())
+  /** Returns the counts of all failing routes of these services. */
+  async failingRoutesOf(services: readonly string[]): Promise<FailingRoute[]> {
+    const routesOf = async (host: string): Promise<FailingRoute[]> => {
+      const routes = await this.#needs.failingRoutes(host)
+      return [...routes].map(([route, slots]) => ({ host, route, slots }))
+    }
+    const routes = await Promise.all(this.hostsOf(services).map(routesOf))
+    return routes.flat()
   }
 
   async #poll(): Promise<void> {
@@ -205,11 +206,13 @@ export class SiteWatch implements Component {
       if (!due.some((each) => each.host === host)) this.#missProblems.delete(host)
 
     const examine = async ({ host, status }: (typeof due)[number]): Promise<void> => {
-      const streaks = await this.#needs.missStreaks(host)
+      const series = await this.#needs.misses(host)
       const { behind, own } = servicesBehind(status, statuses)
       const changes = this.changes.of(status.deployment.project, own)
-      const found = missProblem(host, streaks, { nowMs, changes, outageMs: this.changes.outageMs(behind) })
-      if (found) this.#missProblems.set(host, { ...about(host, status), ...found })
+      const circumstances = { nowMs, changes, outageMs: this.changes.outageMs(behind) }
+      const misses = findMisses(series, circumstances, this.#missProblems.get(host)?.misses ?? [])
+      const found = missProblem(host, misses)
+      if (found) this.#missProblems.set(host, { misses, finding: { ...about(host, status), ...found } })
       else this.#missProblems.delete(host)
     }
     this.#missTurn = this.#missTurn + HOSTS_PER_ROUND < due.length ? this.#missTurn + HOSTS_PER_ROUND : 0
@@ -221,40 +224,53 @@ export class SiteWatch implements Component {
     const routes = await this.#needs.failingRoutes(host)
     const { behind, own } = servicesBehind(status, statuses)
     const changes = this.changes.knowsOutages ? this.changes.of(project, own) : []
-    const earlier = this.#failing.get(host)
-    const changedMs = changes.at(-1)?.endedAtMs ?? earlier?.changedMs
-    const known = earlier?.changedMs === changedMs ? earlier : undefined
-
     const circumstances = { nowMs: this.#needs.clock.wallMs(), changes, outageMs: this.changes.outageMs(behind) }
-    const verdicts = [...routes].flatMap(([route, slots]): [string, RouteBlame][] => {
-      const verdict = blameRoute(route, slots, circumstances)
-      // Older counts are too coarse to show again that the failures began with the deploy.
-      const last = known?.verdicts.get(route)
-      if (verdict?.kind !== 'regressed' && last?.kind === 'regressed')
-        return hasRecovered(slots.filter(({ toMs }) => toMs > last.sinceMs)) ? [] : [[route, last]]
-      return verdict && verdict.kind !== 'suspected' ? [[route, verdict]] : []
+    const revisions = project === undefined ? [] : this.#needs.projects.trials.revisions(project)
+
+    const verdicts = [...routes].flatMap(([route, slots]): [string, RouteVerdict][] => {
+      const failed = failedTrialOf(revisions, host, route)
+      const suspected = this.#failing.get(host)?.verdicts.get(route)?.blame?.regression.change.revision
+      const blamed = failed?.failure && !this.#recovered.has(failed.failure) ? failed : undefined
+      const verdict = judgeRoute(route, slots, {
+        ...circumstances,
+        siblings: [...routes.values()],
+        blamed: revisions.find(({ number }) => number === suspected?.number) ?? blamed,
+      })
+
+      if (failed?.failure && !verdict && slots.at(-1)?.failures === 0) this.#recovered.add(failed.failure)
+      return verdict ? [[route, verdict]] : []
     })
-    verdicts.sort(
-      ([, a], [, b]) => Number(b.kind === 'regressed') - Number(a.kind === 'regressed') || b.failures - a.failures,
-    )
+    verdicts.sort(([, a], [, b]) => rankOf(b) - rankOf(a) || b.failures - a.failures)
     if (!verdicts[0]) return undefined
 
-    const regressions = verdicts.flatMap(([route, verdict]): Regression[] => {
-      const { change, sinceMs } = verdict
-      if (!change) return []
-      const isWidespread = affectsSeveralClients(routes.get(route) ?? [], verdict)
-      return [{ ...routeTexts(host, route, verdict), change, sinceMs, host, service, behind, isWidespread }]
+    const regressions = verdicts.flatMap(([route, verdict]): TrialEvidence[] => {
+      if (!verdict.blame) return []
+      const { regression, strength } = verdict.blame
+      const { title, detail } = routeTexts(host, route, verdict)
+      const paragraph = [detail, ...alternativeText(regression.alternative)].map(sentence).join(' ')
+      const { change, sinceMs } = regression
+      return [{ host, route, service, behind, title, detail: paragraph, change, sinceMs, strength }]
     })
 
-    const [route, { change, sinceMs }] = verdicts[0]
-    const range = { sinceMs: sinceMs - POLL_MS, untilMs: change?.startedAtMs ?? sinceMs - POLL_MS }
+    const [route, { blame, sinceMs }] = verdicts[0]
+    const range = { sinceMs: sinceMs - POLL_MS, untilMs: blame?.regression.change.startedAtMs ?? sinceMs - POLL_MS }
     const apps = own.filter((name) => !statuses.get(name)?.deployment.database)
     const error = await findNewError(this.#needs.logs, apps, { ...range, path: route.replace(/^\S+ /, '') })
-    // The remedy of a remembered verdict may be out of date.
-    const blamed = changes.find(({ label }) => label === change?.label) ?? change
-    const finding = routeProblem(host, status, verdicts, error, blamed)
-    return { changedMs, verdicts: new Map(verdicts), regressions, finding }
+    return { verdicts: new Map(verdicts), regressions, finding: routeProblem(host, status, verdicts, error) }
   }
+}
+
+function failedTrialOf(revisions: readonly TrialRevision[], host: string, route: string): TrialRevision | undefined {
+  // Before 3.20, only the title named the route.
+  return revisions.find(
+    ({ failure }) => failure?.host === host && (failure.route === route || failure.title.startsWith(`${route} is `)),
+  )
+}
+
+/** A route that fails a trial comes first, and then one that may have got worse with a change. */
+function rankOf({ blame }: RouteVerdict): number {
+  if (!blame) return 0
+  return blame.strength !== 'weak' || blame.regression.change.revision?.failure ? 2 : 1
 }
 
 function servicesBehind(status: DeploymentStatus, statuses: Statuses): { behind: string[]; own: string[] } {
@@ -327,16 +343,12 @@ function silentWriteAdvice(route: string, { container, deployment }: DeploymentS
   return `One possible cause is that the app's folder is read-only, and ${service} has no volume. If this route saves files there, add "volumes: [data:FOLDER]" to p2p.yaml. Otherwise, read the log: p2p logs ${service}`
 }
 
-function routeTexts(host: string, route: string, verdict: RouteBlame): Pick<Finding, 'title' | 'detail'> {
-  const { requests, failures, shareBefore = 0, change, alternative } = verdict
-  const percent = (share: number): string => `${Math.round(100 * share)} %`
-  const rate = `${route} fails ${percent(failures / requests)} of the time`
-  const counts = `${failures} of ${requests} requests`
-
-  const text = change
-    ? `Since ${change.label}, ${rate} (${counts}; was ${percent(shareBefore)})`
-    : `${rate} (${counts})`
-  const detail = [text, ...alternativeText(alternative)].map(sentence).join(' ')
+function routeTexts(host: string, route: string, verdict: RouteVerdict): Pick<Finding, 'title' | 'detail'> {
+  const { requests, failures, blame } = verdict
+  const rate = `${route} fails ${Math.round(100 * shareOf(verdict))} % of the time`
+  const detail = blame
+    ? `Since ${blame.regression.change.label}, ${rate} (${countsText(blame.regression, 'requests')}).`
+    : `${rate} (${failures} of ${requests} requests).`
   return { title: `${route} is failing on ${host}`, detail }
 }
 
@@ -344,29 +356,30 @@ function routeTexts(host: string, route: string, verdict: RouteBlame): Pick<Find
 function routeProblem(
   host: string,
   status: DeploymentStatus,
-  verdicts: readonly [string, RouteBlame][],
+  verdicts: readonly [string, RouteVerdict][],
   error: string | undefined,
-  blame: RecentChange | undefined,
 ): Finding {
-  const [route, worst] = verdicts[0] as [string, RouteBlame]
-  const texts = routeTexts(host, route, worst)
+  const [route, worst] = verdicts[0] as [string, RouteVerdict]
+  const { change, alternative } = worst.blame?.regression ?? {}
+  const isWeak = rankOf(worst) === 1
   const others = verdicts.slice(1, ROUTES_NAMED_MAX).map(([other]) => other)
   const isDown = verdicts.some(([each, verdict]) => each === 'GET /' && verdict.failures >= verdict.requests / 2)
   const advice = error === undefined ? silentWriteAdvice(route, status) : adviceFor(error, status.pages?.hints ?? [])
-  const detail = [
-    texts.detail,
-    others.length > 0 ? `Also failing: ${others.join(', ')}` : [],
+  const evidence = [
     error === undefined ? 'The app logged no error' : `The app logged: ${error}`,
+    others.length > 0 ? `Also failing: ${others.join(', ')}` : [],
+    alternativeText(alternative),
+    isWeak && change?.revision ? TOO_WEAK : [],
   ]
   return {
     ...about(host, status),
-    id: `${blame ? 'regression' : 'route'}/${host}`,
-    cause: blame ? 'route-regressed' : 'route-failing',
-    severity: blame || isDown ? 'error' : 'warning',
+    ...routeTexts(host, route, worst),
+    id: `${change ? 'regression' : 'route'}/${host}`,
+    cause: change ? 'route-regressed' : 'route-failing',
+    severity: isDown || (change && (!isWeak || shareOf(worst) >= SERIOUS_SHARE)) ? 'error' : 'warning',
     impact: isDown ? 'site-down' : 'site-degraded',
-    title: texts.title,
-    detail: detail.flat().map(sentence).join(' '),
-    remedy: [advice, blame?.remedy].filter(Boolean).join('. ') || undefined,
+    evidence: evidence.flat(),
+    remedy: [advice, change?.remedy].filter(Boolean).join('. ') || undefined,
     sinceMs: worst.sinceMs,
   }
 }

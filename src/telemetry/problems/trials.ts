@@ -1,42 +1,56 @@
 import { codeOf, messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { cutText } from '../../base/text/cut-text.ts'
-import type { Clock } from '../../base/time.ts'
+import { type Clock, MINUTE_MS } from '../../base/time.ts'
 import type { DeploymentStatus } from '../../deploy/contract/deployment.ts'
-import { type ProjectTrials, TRIAL_MS, type TrialFailure, type TrialRevision } from '../../deploy/contract/trial.ts'
+import {
+  type ProjectTrials,
+  TRIAL_MS,
+  type TrialFailure,
+  type TrialOutlooks,
+  type TrialRevision,
+} from '../../deploy/contract/trial.ts'
 import type { Finding } from '../contract/problem.ts'
 import type { Crash } from './crash-loops.ts'
+import type { ErrorIntervals } from './error-intervals.ts'
 import { judgeCrashes, mayBeProvoked } from './crash-verdict.ts'
 import { neededBy } from './recent-changes.ts'
-import type { Regression, SiteWatch } from './site-watch.ts'
+import type { TrialEvidence } from './regression.ts'
+import { ServiceWatch, type ServiceWatchNeeds, type WatchedProject } from './service-watch.ts'
+import type { SiteWatch } from './site-watch.ts'
+import { crashesSince, failuresSince } from './suspicion.ts'
 import { alternativeText, sentence } from './wording.ts'
 
 const TEXT_CHARACTERS_MAX = 1_000
 /** Longer than the interval at which a locked database is read. */
 const EXCUSE_MS = 10_000
+/** A deploy waits this long for a suspicion to be decided, and a little for the counts that may explain a logged error. */
+const DEPLOY_WAITS_MS = { verdict: 2 * MINUTE_MS, counts: 4_000 }
 const ONE_CLIENT = 'one client may have caused the failures'
 
-export interface TrialsNeeds {
+export interface TrialsNeeds extends Pick<ServiceWatchNeeds, 'logs' | 'methodCalls'> {
   clock: Pick<Clock, 'wallMs'>
   log: Logger
-  sites: Pick<SiteWatch, 'changes' | 'regressions' | 'failedRequestsTo'>
+  sites: Pick<SiteWatch, 'changes' | 'regressions' | 'hostsOf' | 'failingRoutesOf'>
+  errorIntervals(): Pick<ErrorIntervals, 'slotsOf' | 'hasNewError'>
   trials: ProjectTrials
   crashesOf(service: string): readonly Crash[]
   /** Starts the revision that undoes another. @throws {DeployError} P2P_DEPLOY_BUSY, or why it cannot */
   undo(project: string, revision: number): Promise<void>
 }
 
-interface Evidence extends Pick<TrialFailure, 'service' | 'host' | 'title' | 'detail'> {
+interface Evidence extends Omit<TrialEvidence, 'change' | 'sinceMs' | 'behind' | 'strength'> {
   revision: TrialRevision
   mayBeOneClient: boolean
 }
 
 /**
- * Marks the revisions that new crashes or failing routes are blamed on, and undoes them if their project wants that.
+ * Marks the revisions that new crashes or failures are blamed on, and undoes them if their project wants that.
  * Every decision is stored with the revision, so that the next leader continues. See docs/adr/0075-trials.md.
  */
-export class Trials {
+export class Trials implements TrialOutlooks {
   readonly #needs: TrialsNeeds
+  readonly #services: ServiceWatch
   #statuses: ReadonlyMap<string, DeploymentStatus> = new Map()
   /** The services of each project. */
   #projects = new Map<string, DeploymentStatus[]>()
@@ -45,6 +59,7 @@ export class Trials {
 
   constructor(needs: TrialsNeeds) {
     this.#needs = needs
+    this.#services = new ServiceWatch({ ...needs, changes: needs.sites.changes })
   }
 
   /** Keeps the present failures of some services from being blamed on a revision. */
@@ -59,24 +74,43 @@ export class Trials {
     this.#projects = Map.groupBy(statuses.values(), ({ deployment }) => deployment.project ?? '')
     this.#projects.delete('')
     for (const service of this.#excusedUntilMs.keys()) if (!statuses.has(service)) this.#excusedUntilMs.delete(service)
+    this.#services.retainOnly(statuses)
     if (!sites.changes.knowsOutages) return
 
-    for (const regression of sites.regressions()) await this.#record(this.#routeEvidence(regression))
+    for (const regression of sites.regressions()) await this.#record(this.#evidenceOf(regression))
 
     for (const [project, services] of this.#projects) {
       // Crashes at the end of a trial are judged a little after it.
       const hasTrial = trials.revisions(project).some(({ endedAtMs }) => clock.wallMs() - endedAtMs < 2 * TRIAL_MS)
       if (hasTrial) for (const status of services) await this.#record(await this.#crashEvidence(project, status))
 
+      if (hasTrial || trials.revisions(project).some(({ failure }) => failure)) await this.#examineServices(project)
+      else for (const { deployment } of services) this.#services.forget(deployment.service)
+
       for (const revision of trials.revisions(project)) await this.#undoIfDue(revision)
     }
   }
 
-  /** Lists the failed trials that still matter. The site watch reports a route for as long as it fails. */
+  /** Lists the failed trials that still matter. The watches report a route, a method or a log for as long as it fails. */
   findings(): Finding[] {
-    return [...this.#projects.keys()].flatMap((project) =>
+    const ofRevisions = [...this.#projects.keys()].flatMap((project) =>
       this.#needs.trials.revisions(project).flatMap((revision) => this.#findingOf(revision) ?? []),
     )
+    return [...ofRevisions, ...this.#services.findings()]
+  }
+
+  async outlook(project: string, number: number): ReturnType<TrialOutlooks['outlook']> {
+    const { trials, sites, clock, errorIntervals } = this.#needs
+    const revision = trials.revisions(project).find((each) => each.number === number)
+    if (!revision?.hasSucceeded || revision.failure || revision.isWithdrawn) return { isUndecided: false }
+
+    const passedMs = clock.wallMs() - revision.endedAtMs
+    const suspicion = passedMs < TRIAL_MS ? await this.#suspicionOf(revision) : undefined
+    if (suspicion !== undefined) return { suspicion, isUndecided: passedMs < DEPLOY_WAITS_MS.verdict }
+
+    const hasLogged = (service: string): boolean =>
+      errorIntervals().hasNewError(service, revision.startedAtMs) && sites.hostsOf([service]).length > 0
+    return { isUndecided: passedMs < DEPLOY_WAITS_MS.counts && revision.services.some(hasLogged) }
   }
 
   /** Returns the step that undoes the change which most likely makes a service crash, if it has had one lately. */
@@ -94,15 +128,58 @@ export class Trials {
     return `Read the latest logs: p2p logs ${service}. The last change was ${latest.label}. ${latest.remedy}`
   }
 
-  #routeEvidence({ change, sinceMs, behind, isWidespread, ...facts }: Regression): Evidence | undefined {
+  async #suspicionOf(revision: TrialRevision): Promise<string | undefined> {
+    const { sites, clock, crashesOf, methodCalls } = this.#needs
+    const nowMs = clock.wallMs()
+    const services = (this.#projects.get(revision.project) ?? []).map(({ deployment }) => deployment.service)
+    const change = sites.changes
+      .of(revision.project, services)
+      .find((each) => each.revision?.number === revision.number)
+    if (!change || sites.changes.outageMs(services) >= change.startedAtMs) return undefined
+
+    for (const service of revision.services) {
+      const crashes = crashesSince(crashesOf(service), change, nowMs)
+      const reason = crashes.at(-1)?.reason ?? 'unknown'
+      if (crashes.length > 0) return `${service} has crashed ${crashes.length} times. Last reason: ${reason}`
+    }
+
+    for (const { host, route, slots } of await sites.failingRoutesOf(services)) {
+      const counts = failuresSince(slots, change, { nowMs, unit: 'requests' })
+      if (counts !== undefined) return `${route} is failing on ${host} (${counts})`
+    }
+
+    for (const service of services) {
+      for (const [method, slots] of methodCalls(service)) {
+        const counts = failuresSince(slots, change, { nowMs, unit: 'calls and tasks' })
+        if (counts !== undefined) return `${service}/${method} is failing (${counts})`
+      }
+    }
+    return undefined
+  }
+
+  async #examineServices(name: string): Promise<void> {
+    const services = this.#projects.get(name) ?? []
+    const hostsOf = (service: string): string[] => this.#needs.sites.hostsOf([service])
+    const project: WatchedProject = { name, services, hostsOf, isReachable: () => this.#isReachable(name) }
+    for (const status of services) {
+      const found = await this.#services.examine(project, status)
+      await this.#record(found && this.#evidenceOf(found))
+    }
+  }
+
+  #evidenceOf({ change, sinceMs, behind, strength, ...facts }: TrialEvidence): Evidence | undefined {
     const { revision } = change
-    if (!revision || sinceMs > revision.endedAtMs + TRIAL_MS) return undefined
+    if (!revision || strength === 'weak') return undefined
     if (behind.some((service) => sinceMs < (this.#excusedUntilMs.get(service) ?? 0))) return undefined
 
     // A client that crashes a service makes everyone's requests fail.
     const crashes = behind.flatMap((service) => this.#needs.crashesOf(service))
     const hasCrashed = crashes.some(({ timeMs }) => timeMs > change.endedAtMs)
-    return { ...facts, revision, mayBeOneClient: hasCrashed || !isWidespread }
+    return {
+      ...facts,
+      revision,
+      mayBeOneClient: strength !== 'confirmed' || (hasCrashed && this.#isReachable(revision.project)),
+    }
   }
 
   async #crashEvidence(project: string, status: DeploymentStatus): Promise<Evidence | undefined> {
@@ -124,8 +201,8 @@ export class Trials {
     if (!verdict || !revision || revision.failure) return undefined
 
     const { crashes, alternative } = verdict
-    const failedRequests = await sites.failedRequestsTo(this.#entrancesOf(project))
-    const isReachable = failedRequests !== undefined || deployments.some(({ ports = [] }) => ports.length > 0)
+    const routes = await sites.failingRoutesOf(this.#entrancesOf(project))
+    const failedRequests = routes.flatMap(({ slots }) => slots)
     const { reason = 'unknown', isFinal } = crashes.at(-1) as Crash
     const times = crashes.length === 1 ? 'once' : `${crashes.length} times`
     const detail = [`Since ${revision.label}, it has crashed ${times}`, `Last reason: ${reason}`]
@@ -134,8 +211,13 @@ export class Trials {
       service,
       title: `${service} ${isFinal ? 'has crashed and stays down' : 'keeps crashing'}`,
       detail: [...detail, ...alternativeText(alternative)].map(sentence).join(' '),
-      mayBeOneClient: isReachable && mayBeProvoked(crashes, failedRequests ?? []),
+      mayBeOneClient: this.#isReachable(project) && mayBeProvoked(crashes, failedRequests),
     }
+  }
+
+  #isReachable(project: string): boolean {
+    const hasPort = this.#projects.get(project)?.some(({ deployment: { ports = [] } }) => ports.length > 0)
+    return hasPort === true || this.#needs.sites.hostsOf(this.#entrancesOf(project)).length > 0
   }
 
   /** Returns the services whose visitors can affect a project: its own, and those that use them. */
@@ -207,7 +289,8 @@ export class Trials {
         detail: `${title}. ${detail}`,
       }
 
-    if (revision.isWithdrawn || failure.host !== undefined || !this.#isStillCrashing(project, service)) return undefined
+    const hasCrashed = failure.host === undefined && failure.method === undefined && !failure.isLogged
+    if (revision.isWithdrawn || !hasCrashed || !this.#isStillCrashing(project, service)) return undefined
     return {
       ...about,
       id: `trial/${service}`,

@@ -6,6 +6,8 @@ export function sentence(text: string): string {
 
 export { spanInWords as spanText } from '../../base/text/relative-time.ts'
 
+export const TOO_WEAK = 'The evidence is too weak to fail its trial, or to undo it automatically'
+
 /** Returns the sentence that names a second suspect, if there is one. */
 export function alternativeText(change: { label: string } | undefined): string[] {
   return change ? [`The cause may also be ${change.label}, which ran too briefly to tell`] : []

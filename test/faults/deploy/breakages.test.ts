@@ -75,6 +75,9 @@ scenario('breakages', 'a broken version reaches no visitor, and shows its own er
         const found = attention.find(({ title }) => title === `GET /cart is failing on ${host}`)
         return found ? [found['title'], found['detail'], found['remedy']].join('\n') : ''
       }
+      // It depends on the timing whether the deploy has seen the route fail.
+      const expected = /Not working: Revision \d+ .*GET \/cart is failing/.test(deployed.output) ? 1 : 0
+      assert.equal(deployed.code, expected, deployed.output)
       return { ...deployed, output: await eventually(findProblem, Boolean) }
     }
     assert.match((await deploy({})).output, /Checked: \S+ responds with [23]0\d/)
@@ -88,7 +91,7 @@ scenario('breakages', 'a broken version reaches no visitor, and shows its own er
       const [statuses] = await Promise.all([visitDuring(work, host), isRoute && visitDuring(work, host, '/cart')])
       const { code, output } = await work
       const found = faultsOf(output, subject, breakage)
-      if (code !== (isRoute ? 0 : 1)) found.push(`the deploy exited with ${code}`)
+      if (!isRoute && code !== 1) found.push(`the deploy exited with ${code}`)
       if (statuses.some((each) => each !== status)) found.push(`visitors got ${statuses.join(', ')}`)
       pairs.push(`${name} ${breakage}`)
       faults.push(...found.map((fault) => `${name} ${breakage}: ${fault}`))

@@ -177,7 +177,11 @@ async function showHistory(
       { title: 'GENERATION', value: ({ deployment }) => deployment.generation, align: 'right' },
       { title: 'VERSION', value: ({ deployment }) => versionText(deployment.version) },
       ...(entries.some(({ deployment }) => deployment.source?.commit) ? [COMMIT_COLUMN] : []),
-      { title: 'STATE', value: ({ state }) => state, style: ({ state }) => ROLLOUT_STYLES[state] },
+      {
+        title: 'STATE',
+        value: ({ state, failed_trial: failure }) => (failure ? 'failed its trial' : state),
+        style: ({ state, failed_trial: failure }) => ROLLOUT_STYLES[failure ? 'failed' : state],
+      },
       { title: 'COUNT', value: ({ deployment }) => deployment.count, align: 'right', isOptional: true },
       { title: 'WHEN', value: ({ deployment }) => relativeTime(deployment.at_ms, cli.wallMs()) },
       { title: 'BY', value: ({ deployment }) => actorName(deployment.by), widthMin: TEXT_WIDTH_MIN },

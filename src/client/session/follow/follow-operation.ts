@@ -4,6 +4,7 @@ import { type OutputFormat, show } from '../../terminal/show.ts'
 import { plain, styler } from '../../terminal/style.ts'
 import type { Session } from '../connect.ts'
 import { INTERRUPTED } from './follow-rollout.ts'
+import { followTrial, trialFailureText } from './follow-trial.ts'
 import { stepsView } from '../../../deploy/contract/text/progress-lines.ts'
 import { followJobRun } from './report-job-run.ts'
 import { watchUntil } from './watch-until.ts'
@@ -31,6 +32,8 @@ export interface FollowOperationOptions {
   isBrief?: boolean
   /** Set if the caller prints the results of the page checks. */
   omitsPages?: boolean
+  /** Fails the command if the revision has already begun to fail its trial. */
+  followsTrial?: boolean
 }
 
 /** Shows the steps of an operation until it ends. Interrupting does not cancel it. @returns undefined if the user interrupted */
@@ -92,8 +95,16 @@ export async function reportOperation(
 ): Promise<number> {
   const ended = flags.detach ? started : await followOperation(cli, session, started, options)
   if (!ended) return INTERRUPTED
-  for (const { rollout } of ended.steps) if (rollout) await show(cli, flags.output, rollout, () => '')
-  const { state, message, kind, subject, steps } = ended
+  const { state, message, kind, subject, steps, revision } = ended
+
+  const isOnTrial = options.followsTrial && !flags.detach && state === 'succeeded' && revision !== undefined
+  const trial = isOnTrial
+    ? await followTrial(cli, session, { project: subject, revision: String(revision) })
+    : undefined
+  const trialFailure = trialFailureText(trial, subject)
+  const ofTrial = trialFailure === undefined ? {} : { failed_trial: trial?.failed_trial, suspicion: trial?.suspicion }
+
+  for (const { rollout } of steps) if (rollout) await show(cli, flags.output, { ...rollout, ...ofTrial }, () => '')
   if (flags.detach) {
     cli.stderr.write(
       `The ${kind === 'variables' || kind === 'keep' ? 'change' : kind} of ${plain(subject)} has begun. ${progressHint(started, options.watch)}\n`,
@@ -103,7 +114,8 @@ export async function reportOperation(
   const jobCode = kind === 'deploy' ? await reportFailedJobs(cli, session, steps, flags) : 0
   const style = styler(cli.stderr, cli.environment)
   const rollouts = steps.flatMap(({ rollout }) => (rollout?.state === 'succeeded' ? rollout : []))
-  const isDone = state === 'succeeded' && !rollouts.some(({ pages }) => pageFailure(pages))
+  const isDone =
+    state === 'succeeded' && trialFailure === undefined && !rollouts.some(({ pages }) => pageFailure(pages))
   const title = isDone ? `${style('green', 'Done:')} ` : ''
   if (message !== undefined) cli.stderr.write(`${title}${plain(message)}\n`)
   cli.stderr.write(
@@ -113,7 +125,11 @@ export async function reportOperation(
     ),
   )
   if (!options.omitsPages) cli.stderr.write(pageLines(rollouts, style))
-  return state === 'succeeded' ? 0 : jobCode || 1
+  if (trialFailure === undefined) return state === 'succeeded' ? 0 : jobCode || 1
+
+  if (options.omitsPages) cli.stderr.write(pageLines(rollouts, style))
+  cli.stderr.write(`${style('red', 'Not working:')} ${plain(trialFailure)}\n`)
+  return 1
 }
 
 function progressHint({ id }: ApiOperation, watch: FollowOperationOptions['watch']): string {

@@ -48,6 +48,8 @@ function judge(page: Page, visit: Visit, evidence: PageEvidence): Judgement {
   const { fault, status = 0, leavesTo } = visit
   const wording = wordingOf(visit, evidence)
   if (fault === 'error') return judgeError(page, visit, wording)
+  if (visit.response.isPaused)
+    return { verdict: 'warning', text: `${wording.outcome} and Retry-After, so it counts as paused` }
   if (status >= 400) return judgeRejection(page, status, wording, evidence)
   if (leavesTo === undefined) return judgeContent(visit, wording, evidence)
 

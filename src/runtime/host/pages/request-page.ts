@@ -43,6 +43,8 @@ export interface PageResponse {
   body?: string
   /** Set if the response has ended, and gives a browser nothing to show or do. */
   isEmpty?: boolean
+  /** Set for a 503 with `Retry-After`, by which an app says that it was paused on purpose. */
+  isPaused?: boolean
 }
 
 export interface WebInstance {
@@ -95,6 +97,7 @@ export async function requestPage(
       location: headers.location && ownPath(headers.location, String(instance.webPortOf(port))),
       cookies: headers['set-cookie'],
       forbidsSniffing: /^nosniff/i.test(String(headers['x-content-type-options'])),
+      isPaused: status === 503 && headers['retry-after'] !== undefined,
       isEmpty: isComplete && body.trim() === '' && headers['refresh'] === undefined,
     }
   } catch (error) {

@@ -93,7 +93,8 @@ class PageVisit {
     return { ...visit, ...assets, isRateLimited: this.#isRateLimited }
   }
 
-  #faultOf({ response: { status, isEmpty }, next, isLoop }: Arrival): Visit['fault'] {
+  #faultOf({ response: { status, isEmpty, isPaused }, next, isLoop }: Arrival): Visit['fault'] {
+    if (isPaused) return undefined
     if (!isWorking(status)) return 'error'
     if (isLoop) return 'loop'
     if (next && this.#isLocal(next)) return 'local'
@@ -162,7 +163,8 @@ class PageVisit {
     if (!arrival || (arrival.next && !arrival.isLoop)) return undefined
 
     // These answers concern the check, not visitors: it asks quickly, and it has not signed in.
-    const { status } = arrival.response
+    const { status, isPaused } = arrival.response
+    if (isPaused) return undefined
     if (status === 429 || (this.#page.hasLogin && (status === 401 || status === 403))) return undefined
 
     const problem = arrival.isLoop ? 'redirects in a loop' : assetProblem(asset, arrival.response)

@@ -8,7 +8,7 @@ import type {
   ServiceDirectory,
   ServiceMetricsSource,
 } from '../../../service/index.ts'
-import type { ServiceReport } from '../../contract/dashboard-schemas.ts'
+import { REPORTED_METHODS_MAX, type ServiceReport } from '../../contract/dashboard-schemas.ts'
 
 export interface ServiceMeterNeeds {
   services: ServiceDirectory & Pick<ServiceMetricsSource, 'methodMetrics'>
@@ -35,7 +35,10 @@ export class ServiceMeter {
     const reported = this.#needs.services.list().slice(0, SERVICES_MAX)
     const reports = reported.map((service): [string, ServiceReport] => {
       const calls = callsSince(this.#before.get(service.name), totals.get(service.name))
-      return [service.name, { ...instancesOf(service, states.get(service.name)), ...calls }]
+      const state = states.get(service.name)
+      // Built-in services have no revisions to compare.
+      const methods = state && methodsSince(this.#before.get(service.name), totals.get(service.name))
+      return [service.name, { ...instancesOf(service, state), ...calls, ...(methods?.length && { methods }) }]
     })
     this.#before = totals
     return Object.fromEntries(reports)
@@ -49,15 +52,17 @@ interface Totals {
   counts: number[]
   bounds: number[]
   fineDurations: DurationHistogram
+  methods: Map<string, { calls: number; errors: number }>
 }
 
 function totalsOf(methods: readonly MethodMetrics[]): Map<string, Totals> {
   const totals = new Map<string, Totals>()
-  for (const { service, calls, errors, durations, fineDurations = [] } of methods) {
+  for (const { service, method, calls, errors, durations, fineDurations = [] } of methods) {
     const known = totals.get(service)
     if (known) {
       known.calls += calls
       known.errors += errors
+      known.methods.set(method, { calls, errors })
       addHistogram(known.fineDurations, fineDurations)
       durations.forEach(({ count }, index) => {
         known.counts[index] = (known.counts[index] ?? 0) + count
@@ -69,6 +74,7 @@ function totalsOf(methods: readonly MethodMetrics[]): Map<string, Totals> {
         counts: durations.map(({ count }) => count),
         bounds: durations.map(({ upToMs }) => upToMs),
         fineDurations: [...fineDurations],
+        methods: new Map([[method, { calls, errors }]]),
       })
     }
   }
@@ -91,6 +97,17 @@ function callsSince(
     return [Number.isFinite(bound) ? bound : null, Math.max(0, count)]
   })
   return { calls, errors, durations, fine_durations: histogramSince(known?.fineDurations, now.fineDurations) }
+}
+
+/** Like {@link callsSince}, for each method that was called. Those with the most errors come first. */
+function methodsSince(before: Totals | undefined, now: Totals | undefined): NonNullable<ServiceReport['methods']> {
+  const called = [...(now?.methods ?? [])].flatMap(([name, total]) => {
+    const earlier = before?.methods.get(name)
+    const known = earlier && earlier.calls <= total.calls && earlier.errors <= total.errors ? earlier : undefined
+    const calls = total.calls - (known?.calls ?? 0)
+    return calls > 0 ? { name, calls, errors: Math.min(calls, total.errors - (known?.errors ?? 0)) } : []
+  })
+  return called.sort((a, b) => b.errors - a.errors).slice(0, REPORTED_METHODS_MAX)
 }
 
 function instancesOf(service: ServiceDescription, state: ServiceState | undefined) {

@@ -57,6 +57,7 @@ function startCoordinator(): Promise<StubNode> {
     dashboard: new StubDashboard(),
     deployments: new StubDeployments(),
     projects: stubProjects,
+    trials: { outlook: async () => ({ isUndecided: false }) },
     deletions: stubDeletions,
     databases: stubDatabases,
     bucketFormOf: () => ({ form: 'container', manifest: {} }),
@@ -454,6 +455,7 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'POST /api/projects/{project}/deletion': () => ({ path: '/api/projects/shop/deletion', init: jsonBody({}) }),
   'GET /api/projects/{project}/revisions': () => ({ path: '/api/projects/shop/revisions' }),
   'GET /api/projects/{project}/revisions/{revision}/builds': () => ({ path: '/api/projects/shop/revisions/1/builds' }),
+  'GET /api/projects/{project}/revisions/{revision}/trial': () => ({ path: '/api/projects/shop/revisions/1/trial' }),
   'GET /api/projects/{project}/rollback': () => ({ path: '/api/projects/shop/rollback' }),
   'POST /api/projects/{project}/rollback': () => ({
     path: '/api/projects/shop/rollback',

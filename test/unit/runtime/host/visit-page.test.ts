@@ -14,6 +14,16 @@ const redirect = (location: string): Answer => [302, { location }]
 const cutOff: RequestListener = (_request, response) =>
   response.writeHead(200).write('The start', () => response.destroy())
 
+test('a page or a script that answers 503 with Retry-After is paused, and not broken', async (t) => {
+  const { visit } = await startSite(t)
+  const before = await visit({ '/': page('a.js'), '/a.js': SCRIPT })
+  const paused: Answer = [503, { 'retry-after': '3600' }]
+
+  assert.equal(isWorse(await visit({ '/': paused }), before, true), false)
+  assert.equal(isWorse(await visit({ '/': page('a.js'), '/a.js': paused }), before, true), false)
+  assert.equal(isWorse(await visit({ '/': [503] }), before, true), true)
+})
+
 test('each breakage of a first view is found and named, but only if it is new', async (t) => {
   const { visit } = await startSite(t)
   const before = await visit({ '/': page('a.js'), '/a.js': SCRIPT })

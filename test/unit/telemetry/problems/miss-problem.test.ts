@@ -2,11 +2,10 @@ import assert from 'node:assert/strict'
 import { IncomingMessage, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
 import { test } from 'node:test'
-import type { Host } from '../../../../src/gateway/contract/gateway-admin.ts'
-import { collectMissStreaks } from '../../../../src/gateway/coordinator/collect-routes.ts'
-import { TrialWorld } from './trial-world.ts'
+import { collectMisses } from '../../../../src/gateway/coordinator/collect-routes.ts'
+import { paragraphOf } from '../../../../src/telemetry/problems/finding-text.ts'
+import { SHOP, TrialWorld } from './trial-world.ts'
 
-const SHOP = { name: 'shop.example', path: '/', service: 'web' } as Host
 const OWN_PAGE = { host: 'shop.example', referer: 'http://shop.example/' }
 
 interface Visit {
@@ -53,7 +52,7 @@ async function deployBetween(before: Visits, after: Visits): Promise<TrialWorld>
 function problemOf({ sites }: TrialWorld): string {
   return sites
     .findings()
-    .map(({ severity, cause, detail, remedy }) => `${severity} ${cause}: ${detail} ${remedy}`)
+    .map((each) => `${each.severity} ${each.cause}: ${paragraphOf(each)} ${each.remedy}`)
     .join()
 }
 
@@ -74,6 +73,7 @@ test('a route that now returns 4xx is a warning that ends with the trial', async
   for (const visit of [
     { url: '/about', status: 404 },
     { method: 'POST', url: '/checkout', status: 422 },
+    { url: '/account', status: 401 },
   ]) {
     const world = await deployBetween({ ...visit, status: 200 }, visit)
     assert.match(
@@ -100,16 +100,18 @@ test('a script or a fetch that is newly missing is a warning until the next chan
 
 const PAGE = { url: '/page' }
 const MISSING = { url: '/a-B3x.js', status: 404, headers: OWN_PAGE }
+const OFTEN_INVALID: Visits = (turn) => ({ ...PAGE, status: turn % 4 ? 422 : 200 })
+const SOME_SIGNED_IN: Visits = (turn) => ({ ...PAGE, status: turn % 2 ? 401 : 200 })
 const HARMLESS: Record<string, [before: Visits, after: Visits]> = {
   'a long poll': [
     { ...PAGE, waitS: 5 },
     { ...PAGE, status: 499, waitS: 5 },
   ],
   'leaving at once': [PAGE, { ...PAGE, status: 499 }],
-  'a login': [PAGE, { ...PAGE, status: 401 }],
+  'a login that was always needed': [SOME_SIGNED_IN, SOME_SIGNED_IN],
   'a rate limit': [PAGE, { ...PAGE, status: 429 }],
   'one client': [PAGE, { ...PAGE, status: 404, client: 1 }],
-  'a form that is often invalid': [PAGE, (turn) => ({ ...PAGE, status: turn % 4 ? 422 : 200 })],
+  'a form that is often invalid': [OFTEN_INVALID, OFTEN_INVALID],
   'a scanner': [{ url: '/app.js' }, (turn) => ({ url: turn % 2 ? '/.env' : '/config.js', status: 404 })],
   'an old tab of each client': [PAGE, (client) => ({ ...MISSING, client })],
   'a script that was always missing': [MISSING, MISSING],
@@ -118,10 +120,47 @@ const HARMLESS: Record<string, [before: Visits, after: Visits]> = {
 for (const [name, [before, after]] of Object.entries(HARMLESS))
   test(`${name} raises no problem`, async () => assert.equal(problemOf(await deployBetween(before, after)), ''))
 
-test('the leader adds up the streaks of its gateways, and leaves out an older gateway', async () => {
-  const streak = { route: 'GET /', status: 404, count: 4, successes: 0, sinceMs: -9, lastMs: -1, watchedSinceMs: -99 }
+/** Deploys between two minutes of page views. @param after what a page requests in the new version */
+async function viewPages(after: Visit[], clients = 5): Promise<string> {
+  const world = await TrialWorld.open()
+  const view = (requests: Visit[]): Promise<void> =>
+    world.run(80, (passedS) => {
+      const client = `203.0.113.${passedS % clients}`
+      world.visit('/', 200, client, { headers: { accept: 'text/html' } })
+      for (const { url, headers = OWN_PAGE } of [{ url: '/app.js' }, ...requests])
+        world.visit(url, 200, client, { headers })
+    })
+
+  await view([{ url: '/api/products' }])
+  await world.change()
+  await view(after)
+  assert.deepEqual(world.blamed, [])
+  return problemOf(world)
+}
+
+test('a page whose scripts no longer request anything is a warning', async () => {
+  const blank = /^warning.*revision 2, browsers load GET \/, but no longer.*console.*before, 0 of.*rollback/
+  assert.match(await viewPages([]), blank)
+  assert.match(await viewPages([{ url: '/manifest.json', headers: { 'sec-fetch-dest': 'manifest' } }]), blank)
+})
+
+test("a page whose API has moved, and one client's views, raise no problem", async () => {
+  assert.equal(await viewPages([{ url: '/v2/items' }]), '')
+  assert.equal(await viewPages([{ url: '/items', headers: { ...OWN_PAGE, host: 'api.shop.example' } }]), '')
+  assert.equal(await viewPages([], 1), '')
+})
+
+test('the leader merges the misses of its gateways, and leaves out an older gateway', async () => {
+  const series = (toMs: number) => ({
+    route: 'GET /',
+    status: 404,
+    slots: [{ fromMs: -9, toMs, requests: 4, failures: 4 }],
+  })
   const ask = async (id: string) =>
-    id === 'old' ? { routes: [] } : { streaks: [{ ...streak, failedClients: [[id, 1]] }] }
-  const [sum] = await collectMissStreaks(['a', 'b', 'old'], ask, () => 100)
-  assert.deepEqual([sum?.count, sum?.sinceMs, sum?.failedClients?.length], [8, 91, 2])
+    id === 'old' ? { routes: [], streaks: [] } : { misses: [series(id === 'a' ? -1 : -2)] }
+  const merged = await collectMisses(['a', 'b', 'old'], ask, () => 100)
+  assert.deepEqual(
+    merged.map(({ slots }) => slots.map(({ toMs }) => toMs)),
+    [[98, 99]],
+  )
 })

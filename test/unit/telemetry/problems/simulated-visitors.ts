@@ -1,14 +1,11 @@
 /* Sends requests through a gateway's real counters in virtual time. Only the sockets and the app are simulated. */
-import { EventEmitter } from 'node:events'
 import type { ServerResponse } from 'node:http'
 import { setImmediate } from 'node:timers/promises'
-import type { Host } from '../../../../src/gateway/contract/gateway-admin.ts'
 import type { GatewayRequest } from '../../../../src/gateway/process/host-headers.ts'
 import type { Finding } from '../../../../src/telemetry/contract/problem.ts'
 import { SimulatedRandom } from '../../../../src/testing/simulated-random.ts'
-import { TrialWorld } from './trial-world.ts'
+import { SHOP, SimulatedResponse, TrialWorld } from './trial-world.ts'
 
-const SHOP = { name: 'shop.example', path: '/', service: 'web' } as Host
 const REPORT_MS = 2_000
 
 export interface Visit {
@@ -22,13 +19,6 @@ export interface Visit {
   /** The client leaves if it has no response by then. */
   timeoutMs?: number
   status?: number
-}
-
-class SimulatedResponse extends EventEmitter {
-  statusCode = 200
-  write(): void {}
-  end(): void {}
-  flushHeaders(): void {}
 }
 
 export class SimulatedVisitors {

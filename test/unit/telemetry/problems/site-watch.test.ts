@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
+import { judgeRoute } from '../../../../src/telemetry/problems/route-verdict.ts'
 import { SiteWatch, type SiteWatchNeeds } from '../../../../src/telemetry/problems/site-watch.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 
@@ -28,6 +29,23 @@ async function remedyOf(route: string, more: { status?: object; deployment?: obj
   assert.equal(finding?.cause, 'route-failing')
   return finding.remedy
 }
+
+test('a failing route is reported without a deploy, until it works again or its errors are old', () => {
+  const slot = (atS: number, requests: number, failures: number) => ({
+    fromMs: atS * 1_000,
+    toMs: (atS + 5) * 1_000,
+    requests,
+    failures,
+  })
+  const slots = [slot(0, 500, 0), slot(100, 4, 4), slot(110, 4, 4)]
+  const at = (atS: number, outageMs = 0) => ({ nowMs: atS * 1_000, changes: [], outageMs })
+
+  assert.deepEqual(judgeRoute('GET /a', slots, at(120)), { sinceMs: 100_000, requests: 8, failures: 8 })
+  assert.equal(judgeRoute('GET /a', [...slots, slot(115, 2, 0)], at(120)), undefined)
+  assert.equal(judgeRoute('GET /a', slots, at(500)), undefined)
+  assert.equal(judgeRoute('GET /a', slots, at(120, 115_000)), undefined, 'an outage explains them')
+  assert.equal(judgeRoute('GET /.env', slots.slice(1), at(120)), undefined, 'it has never worked')
+})
 
 test('a write that fails without a logged error names the read-only folder, if the service can save files nowhere', async () => {
   assert.match((await remedyOf('POST /documents')) ?? '', /possible cause.*read-only.*paste has no volume.*"volumes: /)

@@ -1,18 +1,24 @@
 /* One project with a site, a worker and a database, as its leader sees it. Only the nodes and the deploys are simulated. */
 import assert from 'node:assert/strict'
+import { EventEmitter } from 'node:events'
+import type { ServerResponse } from 'node:http'
 import { setImmediate } from 'node:timers/promises'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
 import type { ControlStore } from '../../../../src/base/store/control-store.ts'
 import type { FailedTrial } from '../../../../src/deploy/contract/trial.ts'
 import { ProjectStore, type Revision } from '../../../../src/deploy/coordinator/projects/project-store.ts'
 import { projectTrials, trialStatus } from '../../../../src/deploy/coordinator/trials/revision-trials.ts'
-import { collectFailingRoutes, collectMissStreaks } from '../../../../src/gateway/coordinator/collect-routes.ts'
+import type { Host } from '../../../../src/gateway/contract/gateway-admin.ts'
+import { collectFailingRoutes, collectMisses } from '../../../../src/gateway/coordinator/collect-routes.ts'
 import { addFailedClient, clientNetwork } from '../../../../src/gateway/failed-clients.ts'
+import type { GatewayRequest } from '../../../../src/gateway/process/host-headers.ts'
 import { RequestLog } from '../../../../src/gateway/process/request-log.ts'
 import { routeOf } from '../../../../src/gateway/process/route-counter.ts'
 import { Traffic } from '../../../../src/gateway/process/traffic.ts'
 import { RouteHistory } from '../../../../src/gateway/route-history.ts'
-import type { LogLine } from '../../../../src/telemetry/contract/log-line.ts'
+import type { LogFilter, LogLine } from '../../../../src/telemetry/contract/log-line.ts'
+import type { Finding } from '../../../../src/telemetry/contract/problem.ts'
+import { SlotHistory } from '../../../../src/telemetry/metrics/slot-history.ts'
 import { ClusterProblems, type ClusterProblemsNeeds } from '../../../../src/telemetry/problems/cluster-problems.ts'
 import { SiteWatch, type SiteWatchNeeds } from '../../../../src/telemetry/problems/site-watch.ts'
 import type { SlowEvidence } from '../../../../src/telemetry/problems/slow-causes.ts'
@@ -20,8 +26,21 @@ import { Trials } from '../../../../src/telemetry/problems/trials.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 
 const HOST = 'shop.example'
+export const SHOP = { name: HOST, path: '/', service: 'web' } as Host
 const ROLLOUT_MS = 4_000
 const STORE = { transact: async () => {}, get: async () => undefined } as unknown as ControlStore
+
+export class SimulatedResponse extends EventEmitter {
+  statusCode = 200
+  headers: readonly string[] = []
+  write(): void {}
+  end(): void {}
+  flushHeaders(): void {}
+
+  hasHeader(name: string): boolean {
+    return this.headers.includes(name)
+  }
+}
 
 export class TrialWorld {
   readonly clock = new ManualClock()
@@ -30,6 +49,7 @@ export class TrialWorld {
   readonly undone: number[] = []
   undoError: Error | undefined
   isDatabaseDown = false
+  hasHost = true
   /** What the leader finds out when it asks why the site is slow. */
   evidence: SlowEvidence = { databases: [], client: undefined, cpu: [] }
   sites!: SiteWatch
@@ -38,6 +58,9 @@ export class TrialWorld {
   readonly #records = new ProjectStore(STORE)
   readonly #routes = new RouteHistory(this.clock)
   readonly #log: LogLine[] = []
+  readonly #calls = new SlotHistory()
+  /** What the worker has printed. */
+  readonly #output: Pick<LogLine, 'level' | 'timeMs'>[] = []
   #failedMs = -Infinity
 
   /** Starts with a first revision that has run for an hour. */
@@ -58,6 +81,10 @@ export class TrialWorld {
     return this.history.flatMap(({ number, trialFailure }) => (trialFailure ? number : []))
   }
 
+  get findings(): Finding[] {
+    return [...this.sites.findings(), ...this.trials.findings()]
+  }
+
   failureOf(number: number): FailedTrial {
     const revision = this.history.find((each) => each.number === number) as Revision
     return trialStatus('shop', revision, this.history, 0).failedTrial ?? assert.fail(`${number} has not failed`)
@@ -72,20 +99,23 @@ export class TrialWorld {
       warning: (message: string, fields: object) => assert.fail(`${message}: ${JSON.stringify(fields)}`),
     }
     const trials = projectTrials(this.#records)
-    const logs = { query: async () => ({ lines: this.#log }) }
-    this.#problems = new ClusterProblems({ clock, logs, store: STORE } as unknown as ClusterProblemsNeeds)
+    const logs = {
+      query: async (filter: LogFilter) => ({ lines: this.#log, total: this.#countOutput(filter), latest: 0 }),
+    }
+    const deployments = { list: () => ['web', 'worker', 'db'].map((service) => this.#statusOf(service)) }
+    this.#problems = new ClusterProblems({ clock, logs, deployments, store: STORE } as unknown as ClusterProblemsNeeds)
     await this.#problems.load()
 
     const askGateway = async () => ({ routes: this.#routes.failing(HOST) })
-    const askForStreaks = async () => ({ streaks: this.#routes.streaks(HOST) })
+    const askForMisses = async () => ({ misses: this.#routes.misses(HOST) })
     this.sites = new SiteWatch({
       clock,
       log,
       logs,
-      hosts: () => [{ host: HOST, service: 'web' }],
+      hosts: () => (this.hasHost ? [{ host: HOST, service: 'web' }] : []),
       hasFailures: () => clock.nowMs() - this.#failedMs < 70_000,
       failingRoutes: () => collectFailingRoutes(['g'], askGateway, () => clock.wallMs()),
-      missStreaks: () => collectMissStreaks(['g'], askForStreaks, () => clock.wallMs()),
+      misses: () => collectMisses(['g'], askForMisses, () => clock.wallMs()),
       slowRoutes: () => new Map(this.#routes.slow()),
       dominantClient: async () => this.evidence.client,
       cpuUse: (service: string) => this.evidence.cpu.filter((use) => use.service === service),
@@ -93,7 +123,7 @@ export class TrialWorld {
         supports: (service: string) => this.evidence.databases.some((each) => each.service === service),
         read: async () => this.evidence.databases[0]?.activity ?? new Promise(() => {}),
       },
-      deployments: { list: () => ['web', 'worker', 'db'].map((service) => this.#statusOf(service)) },
+      deployments,
       projects: { trials, get: () => undefined },
     } as unknown as SiteWatchNeeds)
     this.trials = new Trials({
@@ -101,6 +131,9 @@ export class TrialWorld {
       trials,
       log: silentLogger,
       sites: this.sites,
+      logs,
+      methodCalls: (service) => this.#calls.of(service),
+      errorIntervals: () => this.#problems.errorIntervals,
       crashesOf: (service) => this.#problems.crashesOf(service),
       undo: async (_project, number) => {
         if (this.undoError) throw this.undoError
@@ -136,12 +169,43 @@ export class TrialWorld {
   request(path: string, status: number, address: string): void {
     const route = this.traffic.routes.of(HOST, routeOf('GET', path), status)
     route.requests++
+    if (status < 400) route.successes = (route.successes ?? 0) + 1
     if (status < 500) return
 
     route.failures++
     this.#failedMs = this.clock.nowMs()
     const client = clientNetwork(address)
     if (client) addFailedClient(route, client, 1)
+  }
+
+  /** Like {@link request}, but slower, because it passes through all of the gateway's counters. */
+  visit(url: string, status: number, address: string, { headers = {}, responseHeaders = [] as string[] } = {}): void {
+    const request = { method: 'GET', url, headers: { host: HOST, ...headers } } as GatewayRequest
+    const response = Object.assign(new SimulatedResponse(), { statusCode: status, headers: responseHeaders })
+    this.traffic.began(SHOP, request, response as unknown as ServerResponse, address)
+    this.traffic.forwarded(response as unknown as ServerResponse, 'w1', [])
+    response.end()
+    response.emit('close')
+    if (status >= 500) this.#failedMs = this.clock.nowMs()
+  }
+
+  /** Reports a call or a task of one of the worker's methods. */
+  call(method: string, hasFailed: boolean): void {
+    this.#calls.add('worker', method, this.clock.wallMs(), { requests: 1, failures: Number(hasFailed) })
+  }
+
+  /** Lets the worker print a line. */
+  print(level: LogLine['level'], message: string): void {
+    const line = {
+      logger: 'Service.worker',
+      nodeId: 'w1',
+      level,
+      message,
+      timeMs: this.clock.wallMs(),
+      fieldsJson: '{}',
+    }
+    this.#output.push(line)
+    if (level !== 'INFO') this.#problems.count(line as LogLine)
   }
 
   crash(service: string, ranMs: number, fields: object = {}): void {
@@ -165,8 +229,14 @@ export class TrialWorld {
       this.clock.advance(stepS * 1_000)
       await setImmediate()
       act?.(passedS)
-      this.#routes.add(this.traffic.routes.take(), this.traffic.misses.take())
+      this.reportRoutes()
     }
+  }
+
+  reportRoutes(): void {
+    const routes = this.traffic.routes.take()
+    const misses = this.traffic.takeMisses()
+    if (routes.length + misses.length > 0) this.#routes.add(routes, misses)
   }
 
   /** Passes on everything that the gateway process has counted, as it does every 2 s. */
@@ -174,7 +244,13 @@ export class TrialWorld {
     const { traffic, clock } = this
     if (traffic.take().get(HOST)?.failures) this.#failedMs = clock.nowMs()
     this.#routes.addWaits(traffic.waitTimes.take(clock.nowMs()))
-    this.#routes.add(traffic.routes.take(), traffic.misses.take())
+    this.reportRoutes()
+  }
+
+  #countOutput({ service, level, sinceMs = 0, untilMs = Infinity }: LogFilter): number {
+    const lines =
+      service === 'worker' ? this.#output.filter(({ timeMs }) => timeMs >= sinceMs && timeMs <= untilMs) : []
+    return lines.filter((line) => level === undefined || line.level !== 'INFO').length
   }
 
   #statusOf(service: string): object {

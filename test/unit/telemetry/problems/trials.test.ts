@@ -4,6 +4,8 @@ import { DeployError } from '../../../../src/base/errors.ts'
 import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
 import type { Revision } from '../../../../src/deploy/coordinator/projects/project-store.ts'
 import { hasFailedCode } from '../../../../src/deploy/coordinator/projects/revisions.ts'
+import type { Finding } from '../../../../src/telemetry/contract/problem.ts'
+import { paragraphOf } from '../../../../src/telemetry/problems/finding-text.ts'
 import { TrialWorld } from './trial-world.ts'
 
 const VISITORS = ['192.0.2.1', '192.0.2.2', '192.0.2.3']
@@ -155,15 +157,23 @@ test('no revision is blamed for an outage, for exits that are not crashes, or fo
 test('one client undoes nothing, with any of its addresses, until others confirm the failure', async () => {
   const world = await afterChange()
   const addresses = ['192.0.2.9', '::ffff:192.0.2.9', '2001:db8:1:1::1', '2001:DB8:1:ffff::2', 'forged', 'other']
-  await world.run(120, (passedS) => {
-    for (const address of addresses) world.request('/checkout', 500, address)
-    world.request('/checkout', passedS % 15 === 0 ? 500 : 200, `198.51.100.${passedS}`)
-  })
+  await checkOut(world, 60, 500, addresses)
   assert.match(world.failureOf(2).remedy, /one client/)
   assert.deepEqual(world.undone, [])
 
   await checkOut(world, 60, 500)
   assert.deepEqual(world.undone, [2])
+})
+
+test('a client that keeps failing while the others succeed is only reported', async () => {
+  const world = await afterChange()
+  await world.run(120, () => {
+    for (const visitor of VISITORS) world.request('/checkout', 200, visitor)
+    for (let retry = 0; retry < 5; retry++) world.request('/checkout', 500, '192.0.2.9')
+  })
+
+  assert.match(paragraphOf(world.findings[0] as Finding), /^Since revision 2, GET \/checkout fails 62 %.*too weak/)
+  assert.deepEqual(world.blamed, [])
 })
 
 test('a client that provokes crashes undoes nothing, even if everyone gets errors', async () => {
@@ -188,10 +198,11 @@ test('a client that provokes crashes undoes nothing, even if everyone gets error
   }
 })
 
-test('a route that steadily fails a third of its requests is blamed, but not two separate bursts', async () => {
+test('a route that steadily fails for one visitor in eight is blamed, but not two separate bursts', async () => {
   const steady = await afterChange(MANUAL)
-  await steady.run(90, () => {
-    for (const [index, client] of VISITORS.entries()) steady.request('/checkout', index === 0 ? 500 : 200, client)
+  await steady.run(90, (passedS) => {
+    for (const visitor of [3 * passedS, 3 * passedS + 1, 3 * passedS + 2])
+      steady.request('/checkout', visitor % 8 === 0 ? 500 : 200, `198.51.100.${visitor % 256}`)
   })
   assert.deepEqual(steady.blamed, [2])
 
@@ -200,6 +211,158 @@ test('a route that steadily fails a third of its requests is blamed, but not two
   await checkOut(bursts, 60, 200)
   await checkOut(bursts, 20, 500)
   assert.deepEqual(bursts.blamed, [])
+})
+
+test("a provider's outage that begins 10 s into a trial is reported without blame", async () => {
+  const world = await afterChange()
+  await checkOut(world, 10, 200)
+  await checkOut(world, 300, 500)
+
+  assert.deepEqual(
+    world.findings.map(({ id }) => id),
+    ['route/shop.example'],
+  )
+  assert.deepEqual(world.blamed, [])
+})
+
+test('a route that answers 503 with Retry-After has not failed, unlike one without it', async () => {
+  for (const responseHeaders of [['retry-after'], []]) {
+    const world = await afterChange(MANUAL)
+    await world.run(90, () => {
+      for (const visitor of VISITORS) world.visit('/checkout', 503, visitor, { responseHeaders })
+    })
+    assert.deepEqual([world.blamed, world.findings.length], responseHeaders.length > 0 ? [[], 0] : [[2], 1])
+  }
+})
+
+test('the problem of a failed trial lasts for as long as its route fails, whatever changes', async () => {
+  const world = await afterChange(MANUAL)
+  await checkOut(world, 60, 500)
+  const keepsFailing = (seconds: number): Promise<void> =>
+    world.run(seconds, (passedS) => {
+      for (const visitor of VISITORS) world.request('/checkout', 500, visitor)
+      if (passedS < 6) return
+      assert.deepEqual(
+        world.findings.map(({ id, severity }) => [id, severity]),
+        [['regression/shop.example', 'error']],
+      )
+    })
+
+  await world.change({ ...VARIABLE, ...MANUAL, basedOn: 2 })
+  await keepsFailing(900)
+  await world.change({ ...VARIABLE, ...MANUAL, basedOn: 2, undoes: 3 })
+  await world.electLeader()
+  await keepsFailing(3_600)
+  assert.match(world.findings[0]?.remedy ?? '', /p2p rollback shop$/)
+
+  await world.change(MANUAL)
+  await keepsFailing(120)
+  await world.change(MANUAL)
+  await checkOut(world, 15, 200)
+  assert.deepEqual([world.blamed, world.findings], [[2], []])
+})
+
+test('a problem with weak evidence lasts as long too, but a later outage is not blamed on a failed trial', async () => {
+  const weak = await afterChange(MANUAL)
+  await weak.run(1_500, (passedS) => {
+    for (const visitor of VISITORS) weak.request('/checkout', visitor === VISITORS[passedS % 8] ? 500 : 200, visitor)
+  })
+  assert.deepEqual([weak.blamed, weak.findings[0]?.id], [[], 'regression/shop.example'])
+
+  const recovered = await afterChange(MANUAL)
+  await checkOut(recovered, 60, 500)
+  await checkOut(recovered, 30, 200)
+  await recovered.run(3_600, undefined, 60)
+  await checkOut(recovered, 120, 500)
+  assert.deepEqual([recovered.blamed, recovered.findings[0]?.id], [[2], 'route/shop.example'])
+})
+
+/** Lets a worker do one job a second for a minute, and then the same in a new revision. */
+async function afterJobs(job: (world: TrialWorld, isNew: boolean, count: number) => void, hasHost = false) {
+  const world = await TrialWorld.open()
+  world.hasHost = hasHost
+  await world.run(120, (passedS) => job(world, false, passedS))
+  await world.change()
+  await world.run(110, (passedS) => job(world, world.undone.length === 0, passedS))
+  return world
+}
+
+test('a method that fails is undone, and one that partly fails unless a stranger may be the cause', async () => {
+  for (const [everyNth, hasHost, undone] of [
+    [1, false, [2]],
+    [1, true, [2]],
+    [4, false, [2]],
+    [4, true, []],
+  ] as const) {
+    const world = await afterJobs(
+      (each, isNew, count) => each.call('reserve', isNew && count % everyNth === 0),
+      hasHost,
+    )
+    assert.deepEqual(world.undone, undone)
+    assert.match(
+      paragraphOf(world.findings[0] as Finding),
+      /Since revision 2, reserve fails \d+ % .*before, 0 of 1\d\d/,
+    )
+    assert.equal(world.findings.length, 1)
+  }
+})
+
+test('a worker that logs errors instead of its work is undone, but one that logs both is only reported', async () => {
+  const failing = await afterJobs((world, isNew) =>
+    isNew ? world.print('WARNING', 'TypeError: order.user is undefined') : world.print('INFO', 'sent'),
+  )
+  assert.deepEqual([failing.undone, failing.failureOf(2).title], [[2], 'worker keeps logging errors'])
+
+  for (const [level, expected] of [
+    ['ERROR', ['warning']],
+    ['WARNING', []],
+  ] as const) {
+    const noisy = await afterJobs((world, isNew) => {
+      world.print('INFO', 'sent')
+      if (isNew) world.print(level, 'this option is deprecated')
+    })
+    assert.deepEqual([noisy.blamed, noisy.findings.map(({ severity }) => severity)], [[], expected])
+  }
+})
+
+test('a deploy waits for the verdict on failures that it has seen, but not on those that are over or old', async () => {
+  const broken = await afterChange(MANUAL)
+  assert.deepEqual(await broken.trials.outlook('shop', 2), { isUndecided: false })
+  await checkOut(broken, 3, 500)
+  assert.match(JSON.stringify(await broken.trials.outlook('shop', 2)), /GET \/checkout is failing.*"isUndecided":true/)
+  await checkOut(broken, 10, 200)
+  assert.deepEqual(await broken.trials.outlook('shop', 2), { isUndecided: false })
+
+  await checkOut(broken, 120, 500)
+  await broken.change(MANUAL)
+  await checkOut(broken, 3, 500)
+  assert.deepEqual(await broken.trials.outlook('shop', 3), { isUndecided: false })
+})
+
+test('failures are suspected at the end of a rollout, in whichever second of a slot they began', async () => {
+  for (let offsetS = 0; offsetS < 5; offsetS++) {
+    const world = await TrialWorld.open()
+    const clients = [...VISITORS, ...VISITORS]
+    await checkOut(world, 15 + offsetS, 200, clients)
+    const atMs = world.clock.wallMs()
+    await checkOut(world, 2, 200, clients)
+    await checkOut(world, 4, 500, clients)
+    await world.change({ atMs })
+    assert.match((await world.trials.outlook('shop', 2)).suspicion ?? '', /checkout is failing/, `after ${offsetS} s`)
+  }
+})
+
+test('the crashes during a rollout count towards its trial', async () => {
+  const world = await TrialWorld.open()
+  await world.run(60)
+  const atMs = world.clock.wallMs()
+  await world.run(30, () => world.crash('web', 9_000), 10)
+  await world.change({ ...MANUAL, atMs })
+  assert.match((await world.trials.outlook('shop', 2)).suspicion ?? '', /^web has crashed 3 times/)
+
+  await world.run(10, () => world.crash('web', 9_000), 10)
+  await world.run(25)
+  assert.match(world.failureOf(2).detail, /crashed 4 times/)
 })
 
 test('a worker that crashes during a brief outage and then runs is not blamed', async () => {

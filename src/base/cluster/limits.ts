@@ -128,3 +128,6 @@ export const MEASURED_SERVICES_MAX = CLUSTER_LIMITS.services.max + 48
 export function olderLimit(limit: Limit): Limit {
   return { ...limit, max: limit.olderMax ?? limit.max, remedy: `p2p upgrade raises this limit. ${limit.remedy}` }
 }
+
+/** The methods of one service whose calls a trial compares. */
+export const MEASURED_METHODS_MAX = 64

@@ -7,6 +7,7 @@ import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
 import { z } from 'zod'
 import { cutText } from '../../base/text/cut-text.ts'
+import { MEASURED_METHODS_MAX } from '../../base/cluster/limits.ts'
 import { isNodeId } from '../../base/cluster/identity.ts'
 import { INSTALLATION_PARTS } from '../../base/system/stale-part.ts'
 import { MACHINE_METRICS } from './machine-metrics.ts'
@@ -193,8 +194,6 @@ const CALLS_REPORT = {
   ),
 }
 
-export const REPORTED_METHODS_MAX = 64
-
 /** A node's report on one service. */
 const SERVICE_REPORT = z.object({
   status: text(32),
@@ -223,7 +222,7 @@ const SERVICE_REPORT = z.object({
   methods: describe(
     z
       .array(z.object({ name: text(128), calls: z.int().min(1), errors: z.int().min(0) }))
-      .max(REPORTED_METHODS_MAX)
+      .max(MEASURED_METHODS_MAX)
       .optional()
       .catch(undefined),
     'The same calls and errors by method, for the methods that were called. Absent before 3.20',

@@ -1,3 +1,4 @@
+import { MEASURED_METHODS_MAX } from '../../base/cluster/limits.ts'
 import { MINUTE_MS } from '../../base/time.ts'
 import type { RouteSlot } from '../../gateway/contract/route-traffic.ts'
 import type { RequestCounts } from './recent-requests.ts'
@@ -5,7 +6,7 @@ import type { RequestCounts } from './recent-requests.ts'
 const FINE = { stepMs: 5_000, keptMs: 12 * MINUTE_MS }
 const COARSE = { stepMs: 5 * MINUTE_MS, keptMs: 70 * MINUTE_MS }
 /** A series has up to 160 slots, and takes up to 15 kB. */
-const SERIES_MAX = { service: 64, all: 2_000 }
+const SERIES_MAX = { service: MEASURED_METHODS_MAX, all: 2_000 }
 
 /** Counts over the last hour, in a few named series for each service. They show whether failures began with a change. */
 export class SlotHistory {

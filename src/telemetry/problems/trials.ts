@@ -1,7 +1,7 @@
 import { codeOf, messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { cutText } from '../../base/text/cut-text.ts'
-import { type Clock, MINUTE_MS } from '../../base/time.ts'
+import type { Clock } from '../../base/time.ts'
 import type { DeploymentStatus } from '../../deploy/contract/deployment.ts'
 import {
   type ProjectTrials,
@@ -12,29 +12,24 @@ import {
 } from '../../deploy/contract/trial.ts'
 import type { Finding } from '../contract/problem.ts'
 import type { Crash } from './crash-loops.ts'
-import type { ErrorIntervals } from './error-intervals.ts'
 import { judgeCrashes, mayBeProvoked } from './crash-verdict.ts'
 import { neededBy } from './recent-changes.ts'
 import type { TrialEvidence } from './regression.ts'
-import { ServiceWatch, type ServiceWatchNeeds, type WatchedProject } from './service-watch.ts'
+import { ServiceRegressions, type ServiceRegressionsNeeds, type WatchedProject } from './service-regressions.ts'
 import type { SiteWatch } from './site-watch.ts'
-import { crashesSince, failuresSince } from './suspicion.ts'
+import { type OutlookNeeds, outlookOf } from './suspicion.ts'
 import { alternativeText, sentence } from './wording.ts'
 
 const TEXT_CHARACTERS_MAX = 1_000
 /** Longer than the interval at which a locked database is read. */
 const EXCUSE_MS = 10_000
-/** A deploy waits this long for a suspicion to be decided, and a little for the counts that may explain a logged error. */
-const DEPLOY_WAITS_MS = { verdict: 2 * MINUTE_MS, counts: 4_000 }
 const ONE_CLIENT = 'one client may have caused the failures'
 
-export interface TrialsNeeds extends Pick<ServiceWatchNeeds, 'logs' | 'methodCalls'> {
+export interface TrialsNeeds extends OutlookNeeds, Pick<ServiceRegressionsNeeds, 'logs'> {
   clock: Pick<Clock, 'wallMs'>
   log: Logger
   sites: Pick<SiteWatch, 'changes' | 'regressions' | 'hostsOf' | 'failingRoutesOf'>
-  errorIntervals(): Pick<ErrorIntervals, 'slotsOf' | 'hasNewError'>
   trials: ProjectTrials
-  crashesOf(service: string): readonly Crash[]
   /** Starts the revision that undoes another. @throws {DeployError} P2P_DEPLOY_BUSY, or why it cannot */
   undo(project: string, revision: number): Promise<void>
 }
@@ -50,7 +45,7 @@ interface Evidence extends Omit<TrialEvidence, 'change' | 'sinceMs' | 'behind' |
  */
 export class Trials implements TrialOutlooks {
   readonly #needs: TrialsNeeds
-  readonly #services: ServiceWatch
+  readonly #services: ServiceRegressions
   #statuses: ReadonlyMap<string, DeploymentStatus> = new Map()
   /** The services of each project. */
   #projects = new Map<string, DeploymentStatus[]>()
@@ -59,7 +54,7 @@ export class Trials implements TrialOutlooks {
 
   constructor(needs: TrialsNeeds) {
     this.#needs = needs
-    this.#services = new ServiceWatch({ ...needs, changes: needs.sites.changes })
+    this.#services = new ServiceRegressions({ ...needs, changes: needs.sites.changes })
   }
 
   /** Keeps the present failures of some services from being blamed on a revision. */
@@ -100,17 +95,15 @@ export class Trials implements TrialOutlooks {
   }
 
   async outlook(project: string, number: number): ReturnType<TrialOutlooks['outlook']> {
-    const { trials, sites, clock, errorIntervals } = this.#needs
-    const revision = trials.revisions(project).find((each) => each.number === number)
+    const revision = this.#needs.trials.revisions(project).find((each) => each.number === number)
     if (!revision?.hasSucceeded || revision.failure || revision.isWithdrawn) return { isUndecided: false }
 
-    const passedMs = clock.wallMs() - revision.endedAtMs
-    const suspicion = passedMs < TRIAL_MS ? await this.#suspicionOf(revision) : undefined
-    if (suspicion !== undefined) return { suspicion, isUndecided: passedMs < DEPLOY_WAITS_MS.verdict }
-
-    const hasLogged = (service: string): boolean =>
-      errorIntervals().hasNewError(service, revision.startedAtMs) && sites.hostsOf([service]).length > 0
-    return { isUndecided: passedMs < DEPLOY_WAITS_MS.counts && revision.services.some(hasLogged) }
+    const running = (this.#projects.get(project) ?? []).filter(({ deployment }) => !deployment.isStopped)
+    return outlookOf(
+      this.#needs,
+      revision,
+      running.map(({ deployment }) => deployment.service),
+    )
   }
 
   /** Returns the step that undoes the change which most likely makes a service crash, if it has had one lately. */
@@ -126,35 +119,6 @@ export class Trials implements TrialOutlooks {
     const [latest] = own
     if (!latest || own.length === 1 || clock.wallMs() - latest.endedAtMs > TRIAL_MS) return undefined
     return `Read the latest logs: p2p logs ${service}. The last change was ${latest.label}. ${latest.remedy}`
-  }
-
-  async #suspicionOf(revision: TrialRevision): Promise<string | undefined> {
-    const { sites, clock, crashesOf, methodCalls } = this.#needs
-    const nowMs = clock.wallMs()
-    const services = (this.#projects.get(revision.project) ?? []).map(({ deployment }) => deployment.service)
-    const change = sites.changes
-      .of(revision.project, services)
-      .find((each) => each.revision?.number === revision.number)
-    if (!change || sites.changes.outageMs(services) >= change.startedAtMs) return undefined
-
-    for (const service of revision.services) {
-      const crashes = crashesSince(crashesOf(service), change, nowMs)
-      const reason = crashes.at(-1)?.reason ?? 'unknown'
-      if (crashes.length > 0) return `${service} has crashed ${crashes.length} times. Last reason: ${reason}`
-    }
-
-    for (const { host, route, slots } of await sites.failingRoutesOf(services)) {
-      const counts = failuresSince(slots, change, { nowMs, unit: 'requests' })
-      if (counts !== undefined) return `${route} is failing on ${host} (${counts})`
-    }
-
-    for (const service of services) {
-      for (const [method, slots] of methodCalls(service)) {
-        const counts = failuresSince(slots, change, { nowMs, unit: 'calls and tasks' })
-        if (counts !== undefined) return `${service}/${method} is failing (${counts})`
-      }
-    }
-    return undefined
   }
 
   async #examineServices(name: string): Promise<void> {

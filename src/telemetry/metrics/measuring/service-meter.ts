@@ -1,4 +1,5 @@
 import { addHistogram, type DurationHistogram, histogramSince } from '../../../base/duration-histogram.ts'
+import { MEASURED_METHODS_MAX } from '../../../base/cluster/limits.ts'
 import { cutText } from '../../../base/text/cut-text.ts'
 import { causeOfOutput } from '../../../base/services/failure-cause.ts'
 import type { ServiceHost, ServiceState } from '../../../runtime/index.ts'
@@ -8,7 +9,7 @@ import type {
   ServiceDirectory,
   ServiceMetricsSource,
 } from '../../../service/index.ts'
-import { REPORTED_METHODS_MAX, type ServiceReport } from '../../contract/dashboard-schemas.ts'
+import type { ServiceReport } from '../../contract/dashboard-schemas.ts'
 
 export interface ServiceMeterNeeds {
   services: ServiceDirectory & Pick<ServiceMetricsSource, 'methodMetrics'>
@@ -107,7 +108,7 @@ function methodsSince(before: Totals | undefined, now: Totals | undefined): NonN
     const calls = total.calls - (known?.calls ?? 0)
     return calls > 0 ? { name, calls, errors: Math.min(calls, total.errors - (known?.errors ?? 0)) } : []
   })
-  return called.sort((a, b) => b.errors - a.errors).slice(0, REPORTED_METHODS_MAX)
+  return called.sort((a, b) => b.errors - a.errors).slice(0, MEASURED_METHODS_MAX)
 }
 
 function instancesOf(service: ServiceDescription, state: ServiceState | undefined) {

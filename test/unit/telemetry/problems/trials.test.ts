@@ -313,6 +313,10 @@ test('a worker that logs errors instead of its work is undone, but one that logs
   )
   assert.deepEqual([failing.undone, failing.failureOf(2).title], [[2], 'worker keeps logging errors'])
 
+  await failing.run(1_800, undefined, 30)
+  await failing.run(60, () => failing.print('ERROR', 'the provider is down'))
+  assert.deepEqual(failing.findings, [])
+
   for (const [level, expected] of [
     ['ERROR', ['warning']],
     ['WARNING', []],

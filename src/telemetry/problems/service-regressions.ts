@@ -1,6 +1,6 @@
 import { type Clock, MINUTE_MS } from '../../base/time.ts'
 import type { DeploymentStatus } from '../../deploy/contract/deployment.ts'
-import { type ProjectTrials, TRIAL_MS, type TrialRevision } from '../../deploy/contract/trial.ts'
+import { type ProjectTrials, TRIAL_MS, type TrialFailure, type TrialRevision } from '../../deploy/contract/trial.ts'
 import type { RouteSlot } from '../../gateway/contract/route-traffic.ts'
 import { LOG_TOTAL_MAX, type LogReader } from '../contract/log-line.ts'
 import type { Finding } from '../contract/problem.ts'
@@ -32,7 +32,7 @@ const OUTPUT_BEFORE_MS = 2 * MINUTE_MS
 /** Each look at a service's log takes several queries. */
 const LOG_QUERY_EVERY_MS = 10_000
 
-export interface ServiceWatchNeeds {
+export interface ServiceRegressionsNeeds {
   clock: Pick<Clock, 'wallMs'>
   changes: Pick<RecentChanges, 'of' | 'outageMs' | 'runningSinceMs'>
   trials: Pick<ProjectTrials, 'revisions'>
@@ -56,11 +56,13 @@ interface Suspect extends Pick<TrialEvidence, 'method' | 'title' | 'strength'> {
 }
 
 /** Compares the failures of each method and the logged errors of each service with those before the latest changes. */
-export class ServiceWatch {
-  readonly #needs: ServiceWatchNeeds
+export class ServiceRegressions {
+  readonly #needs: ServiceRegressionsNeeds
   readonly #found = new Map<string, { finding: Finding; atMs: number }>()
+  /** The failed trials whose failures have ended. Later ones are not theirs. */
+  readonly #recovered = new WeakSet<TrialFailure>()
 
-  constructor(needs: ServiceWatchNeeds) {
+  constructor(needs: ServiceRegressionsNeeds) {
     this.#needs = needs
   }
 
@@ -116,8 +118,7 @@ export class ServiceWatch {
       const found = lasted(findRegression(slots, circumstances))
       const isMany = found && (isTotal(found) || found.failures >= PARTIAL_FAILURES_MIN)
       const fresh = isMany && !isPartOfOutage(slots, found, methods.values()) ? found : undefined
-      const failed = this.#failedTrial(project.name, service, method)
-      const regression = fresh ?? lastingRegression(slots, failed, circumstances.nowMs)
+      const regression = fresh ?? this.#lastingFailure(project.name, service, method, slots)
       if (!regression) return []
 
       const rate = `${method} fails ${Math.round(100 * shareOf(regression))} % of the time`
@@ -142,8 +143,7 @@ export class ServiceWatch {
     const slots = errorIntervals().slotsOf(service, changes.runningSinceMs(service), nowMs)
     const fresh = lasted(findRegression(slots, { ...all, changes: changes.of(project.name, [service]) }))
     const isReported = fresh && fresh.failures >= ERROR_INTERVALS_MIN && nowMs < fresh.change.endedAtMs + TRIAL_MS
-    const failed = this.#failedTrial(project.name, service, undefined)
-    const regression = isReported ? fresh : lastingRegression(slots, failed, nowMs)
+    const regression = isReported ? fresh : this.#lastingFailure(project.name, service, undefined, slots)
     if (!regression) return undefined
 
     // A change may merely log more. A site's responses show that, and so does a worker that keeps writing its other lines.
@@ -177,8 +177,19 @@ export class ServiceWatch {
     return Math.max(all, serious) < LOG_TOTAL_MAX ? all - serious : undefined
   }
 
-  #failedTrial(project: string, service: string, method: string | undefined): TrialRevision | undefined {
-    return this.#needs.trials.revisions(project).find((revision) => hasFailedBy(revision, service, method))
+  #lastingFailure(
+    project: string,
+    service: string,
+    method: string | undefined,
+    slots: readonly RouteSlot[],
+  ): Regression | undefined {
+    const { trials, clock } = this.#needs
+    const revision = trials.revisions(project).find((each) => hasFailedBy(each, service, method))
+    if (!revision?.failure || this.#recovered.has(revision.failure)) return undefined
+
+    const lasting = lastingRegression(slots, revision, clock.wallMs())
+    if (!lasting) this.#recovered.add(revision.failure)
+    return lasting
   }
 
   async #findingOf(project: WatchedProject, service: string, suspect: Suspect): Promise<Finding> {

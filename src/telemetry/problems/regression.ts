@@ -23,6 +23,8 @@ const TOTAL_SHARE = 0.8
 export const PARTIAL_FAILURES_MIN = 16
 /** While others still succeed, a scanner or a few visitors with trouble of their own look like a regression. */
 export const SUSPECT_CLIENTS_MAX = 5
+/** It takes this many successes to know their usual rate. */
+const KNOWN_SUCCESSES_MIN = 20
 const CLUSTER_SIZE_MAX = 8
 
 export interface Circumstances {
@@ -116,9 +118,13 @@ export function lastingRegression(
  * retrying adds failures, but takes no success away.
  */
 export function hasStoppedSucceeding(regression: Comparison): boolean {
-  const { before, sinceMs, lastMs } = regression
-  const expected = (successesOf(before) * (lastMs - sinceMs)) / before.spanMs
-  return isTotal(regression) && isStop(expected, successesOf(regression))
+  return isTotal(regression) && isStop(expectedSuccessesOf(regression), successesOf(regression))
+}
+
+/** Returns how many successes there would have been at the earlier rate, or 0 if that is unknown. */
+export function expectedSuccessesOf({ before, sinceMs, lastMs }: Comparison): number {
+  const successes = successesOf(before)
+  return successes < KNOWN_SUCCESSES_MIN ? 0 : (successes * (lastMs - sinceMs)) / before.spanMs
 }
 
 export function isTotal(counts: RequestCounts): boolean {

@@ -5,6 +5,7 @@ import { isRecovery, type RequestCounts, totalOf } from '../metrics/recent-reque
 import { shareOf } from './comparison.ts'
 import {
   type Circumstances,
+  expectedSuccessesOf,
   findRegression,
   hasStoppedSucceeding,
   isPartOfOutage,
@@ -31,6 +32,8 @@ const LASTED_MS_MIN = 10_000
 /** By then, a suspected route is reported with or without blame. */
 const SUSPECTED_MS_MAX = 60_000
 const RECENT_MS = 5 * MINUTE_MS
+/** One client fails a trial only if it seems to be all of a route's usual traffic, as a proxy or a monitor is. */
+const ONLY_CLIENT = { shareMin: 0.95, trafficFactorMax: 2.5 }
 
 export interface RouteCircumstances extends Circumstances {
   /** The counts of all failing routes of the host. */
@@ -77,7 +80,11 @@ function strengthOf(slots: readonly RouteSlot[], regression: Regression): Streng
   if (isStrong && oddsAmongOthers(slots, regression, SUSPECT_CLIENTS_MAX) >= ODDS.strong) return 'confirmed'
 
   const affectsOthers = oddsAmongOthers(slots, regression, 1) >= ODDS.weak
-  if (isStrong && hasStoppedSucceeding(regression)) return affectsOthers ? 'confirmed' : 'unconfirmed'
+  const hasStopped = isStrong && hasStoppedSucceeding(regression)
+  if (hasStopped && affectsOthers) return 'confirmed'
+
+  const isUsualTraffic = regression.requests <= ONLY_CLIENT.trafficFactorMax * expectedSuccessesOf(regression)
+  if (hasStopped && isUsualTraffic && shareOf(regression) >= ONLY_CLIENT.shareMin) return 'unconfirmed'
 
   const isMany = isTotal(regression) || (isStrong && regression.failures >= PARTIAL_FAILURES_MIN)
   return affectsOthers || isMany ? 'weak' : undefined

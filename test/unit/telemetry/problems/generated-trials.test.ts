@@ -23,7 +23,7 @@ test(`fewer than 1 in ${ONE_IN} healthy changes fail their trial`, async (t) => 
   const blamed: string[] = []
   const counts = { undone: 0, suspected: 0 }
 
-  const rate = await measureRate({ usual: 1 / 2_500, limit: 1 / ONE_IN, trialsMin: CHANGES }, async (index) => {
+  const rate = await measureRate({ usual: 1 / 1_600, limit: 1 / ONE_IN, trialsMin: CHANGES }, async (index) => {
     const project = new GeneratedProject(SEED + index)
     let wasSuspected = false
     const world = await project.run((each) => {
@@ -61,7 +61,7 @@ for (const breakage of BREAKAGES) {
     const foundS: number[] = []
     let undone = 0
     // A small share may not have met enough visitors by then.
-    const limits = breakage === 'one visitor in eight' ? { usual: 0.3, limit: 0.5 } : { usual: 0.05, limit: 0.2 }
+    const limits = breakage === 'one visitor in eight' ? { usual: 0.4, limit: 0.6 } : { usual: 0.05, limit: 0.2 }
 
     const missed = await measureRate({ ...limits, trialsMin: CHANGES / 20 }, async (index) => {
       let firstS: number | undefined

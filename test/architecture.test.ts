@@ -79,6 +79,7 @@ const BORDERS = new Set([
   'gateway/process/index.ts',
   'service/child/index.ts',
   'tasks/thread/index.ts',
+  'tasks/postgres/index.ts',
   'service/sdk/index.ts',
   'storage/etcd/index.ts',
   'api/types.ts',

@@ -43,6 +43,7 @@ import type * as builds from '../builds/contract/build.ts'
 import type { DATABASE_ACTIVITY, ENDED_SESSION } from '../databases/contract/activity.ts'
 import type * as databases from '../databases/contract/database-schemas.ts'
 import type * as previews from '../pushes/contract/preview-schemas.ts'
+import type * as reach from '../deploy/contract/project-access.ts'
 import type * as limits from '../deploy/contract/limit-schemas.ts'
 import type * as deletion from '../deploy/contract/project-deletion.ts'
 import type * as projects from '../deploy/contract/project-schemas.ts'
@@ -243,6 +244,8 @@ export interface RouteSchemas {
   'GET /api/projects/{project}/limits': { response: typeof limits.LIMITS_STATUS }
   'POST /api/projects/{project}/limits': { body: typeof limits.LIMITS_CHANGE; response: typeof limits.LIMITS_STATUS }
   'GET /api/projects/{project}/definitions': { response: typeof projects.PROJECT_DEFINITIONS }
+  'GET /api/projects/{project}/access': { response: typeof reach.ACCESS_STATUS }
+  'POST /api/projects/{project}/access': { body: typeof reach.ACCESS_CHANGE; response: typeof reach.ACCESS_STATUS }
   'POST /api/projects/{project}/plan': { body: typeof projects.PROJECT_REQUEST; response: typeof projects.PROJECT_PLAN }
   'PUT /api/projects/{project}': { body: typeof projects.PROJECT_REQUEST; response: typeof projects.PROJECT }
   'DELETE /api/projects/{project}': object

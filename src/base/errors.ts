@@ -89,6 +89,11 @@ export const ERROR_CODES = {
   /** Other users can read the key file. @fix Run `chmod 600` on the file. If it may have been read, run `p2p storage rekey` with a new key file. */
   P2P_STORAGE_PLOT_PERMISSIONS: { rpc: -32067, http: 403, retryable: false, exit: 77 },
   /**
+   * The database that holds a project's tasks did not confirm a task or an event in time. It may have stored it nevertheless.
+   * @fix Try again, and see `p2p why` for that database.
+   */
+  P2P_STORAGE_UNAVAILABLE: { rpc: -32053, http: 503, retryable: true, exit: 75 },
+  /**
    * The coordinator was restored from a backup, and its state has not been confirmed.
    * @fix Run `p2p recovery` as the coordinator's operating system user to
    * [confirm the state](docs/reference/coordinator-backups.md#confirm-the-state).

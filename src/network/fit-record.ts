@@ -93,13 +93,13 @@ function take(
   return drafts
 }
 
-/** The service without its methods and description. */
-function shellOf({ idempotent, ...service }: ServiceRecord): ServiceRecord {
+/** The service without its methods and description. Private methods stay out, and their callers try them. */
+function shellOf({ idempotent, privateMethods, ...service }: ServiceRecord): ServiceRecord {
   return {
     ...service,
     description: '',
     methods: [],
-    ...(service.methods.length > 0 && { hasMoreMethods: true }),
+    ...((service.methods.length > 0 || privateMethods) && { hasMoreMethods: true }),
     ...(idempotent && { idempotent: [] }),
   }
 }
@@ -126,7 +126,7 @@ function advertisedOf({ service, shell, methods }: Draft): ServiceRecord {
   return {
     ...rest,
     methods: service.methods.filter((method) => methods.has(method)),
-    ...(methods.size < service.methods.length && { hasMoreMethods: true }),
+    ...((methods.size < service.methods.length || service.privateMethods) && { hasMoreMethods: true }),
     ...(idempotent.length > 0 && { idempotent }),
   }
 }

@@ -14,6 +14,7 @@ import {
 } from '../base/cluster/member.ts'
 import { tryParseJson } from '../base/json/parse-json.ts'
 import { PAUSED_MAX } from '../base/services/planned-stop.ts'
+import { SCOPE } from '../base/services/scope-schema.ts'
 import { PATHS_MAX } from '../base/cluster/peer-paths.ts'
 import { canonicalJson } from '../base/json/canonical-json.ts'
 import { LIMITS } from './swim/limits.ts'
@@ -58,9 +59,12 @@ const nodeRecord = z.object({
         isAwaited: z.literal(true).optional(),
         ports: z.record(z.string().max(63), z.array(z.int().min(1).max(65_535)).max(SERVICE_PORTS_MAX)).optional(),
         methods: z.array(z.string().max(128)).max(512),
+        privateMethods: z.array(z.string().max(128)).max(512).optional(),
         hasMoreMethods: z.literal(true).optional(),
         idempotent: z.array(z.string().max(128)).max(512).optional(),
         events: z.array(z.string().max(136)).max(64).optional(),
+        scope: SCOPE.optional(),
+        projectId: z.string().max(32).optional(),
       }),
     )
     .max(SERVICES_MAX),

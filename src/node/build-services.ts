@@ -97,6 +97,7 @@ export async function buildServices(
       writes: access.writes,
       shim,
       projects: projects.known,
+      queueEvent: (event, methods): Promise<void> => tasks.queueEvent(event, methods),
       settingsOf:
         development &&
         ((spec) => developmentSettings(spec, development, (name) => control.plane?.deployments.secretValue(name))),
@@ -134,7 +135,18 @@ export async function buildServices(
   routesOf = deployments.routesOf
   siteOf = deployments.siteOf
   const gatewayParts = createGatewayParts(access, { services, tunnels, log, shim }, config)
-  const tasks = createTasks({ log, store: vault.store, calls: services }, { identity, stateDirectory })
+  const tasks = createTasks(
+    {
+      log,
+      store: vault.store,
+      membership: gossip,
+      services,
+      specOf: deployments.specOf,
+      connectToPort: uses.connectToPort,
+      announce: (): Promise<void> => metrics.reportNow(),
+    },
+    { identity, stateDirectory },
+  )
   const { engine } = access
   const metrics = createMetrics(
     {
@@ -144,7 +156,7 @@ export async function buildServices(
       services,
       certificate: () => trust.credentials.certificate(),
       traffic: gatewayParts.traffic,
-      tasks: () => tasks.stats(),
+      tasks: () => tasks.report(),
       cluster: () => control.coordinator?.metrics,
       staleParts: options.staleParts,
       imageBytes: engine && (() => imageBytesOf(engine)),

@@ -27,7 +27,7 @@ import type {
   ServiceMetricsSnapshot,
   ServiceMetricsSource,
 } from '../service/definition/descriptor.ts'
-import { type EventCounts, EventHub } from '../service/events/event-hub.ts'
+import { type EventCounts, EventHub, type EventHubNeeds } from '../service/events/event-hub.ts'
 import { InlineEvents } from '../service/events/inline-events.ts'
 import type { OutsideOptions, WebClients } from './drivers/driver-needs.ts'
 import { ExpectedServices } from '../service/calls/routing/expected-services.ts'
@@ -38,6 +38,9 @@ import { formatMethodName, PeerRpc, type ReceivedCall, type Reply, type ServedCa
 import { MethodDispatcher } from '../service/calls/dispatch/method-dispatcher.ts'
 import type { ResultCache } from '../service/calls/dispatch/result-cache.ts'
 import { type DiallableMembership, Router } from '../service/calls/routing/router.ts'
+import { ScopedCaller } from '../service/calls/scopes/scoped-caller.ts'
+import { ServiceScopes } from '../service/calls/scopes/service-scopes.ts'
+import { type EventMethod, publicScope } from '../base/services/scope.ts'
 import { handleRpcBody } from '../service/calls/rpc-endpoint.ts'
 import type { ServiceDefinition } from '../service/sdk/define-service.ts'
 import { type ServiceSource, sourceOfDefinition } from '../service/definition/loaded-service.ts'
@@ -84,6 +87,8 @@ export interface ServiceManagerNeeds {
   projects?: KnownProjects
   /** Provides extra settings for service folders. If undefined, a service folder gets its settings only from its manifest. */
   settingsOf?: FolderSettings | undefined
+  /** If absent, no event is stored as a task by its publisher. */
+  queueEvent?: EventHubNeeds['queueEvent']
 }
 
 export interface ServiceManagerOptions {
@@ -110,6 +115,9 @@ export interface ServiceManagerOptions {
 export interface ServiceManager extends ServiceDirectory, Caller, RpcEndpoint, ServiceMetricsSource {
   /** Starts and stops services other than the built-in ones. */
   readonly host: ServiceHost
+  readonly scopes: ServiceScopes
+  /** Returns the methods with `on` that a service's running instances have. */
+  eventMethodsOf(service: string): EventMethod[]
   /**
    * Adds a built-in service. Must be called before `start`.
    * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a name is invalid
@@ -166,6 +174,7 @@ export function createServiceManager(
 
 class NodeServiceManager implements ServiceManager, Component {
   readonly name = 'service'
+  readonly scopes = new ServiceScopes()
   readonly #needs: ServiceManagerNeeds
   readonly #options: ServiceManagerOptions
   readonly #dispatch: MethodDispatcher
@@ -191,8 +200,9 @@ class NodeServiceManager implements ServiceManager, Component {
     const { clock, random, log, files, cache, peers, membership, stopped, visitors } = needs
     this.#needs = needs
     this.#options = options
-    const { audit, spans } = needs
-    this.#dispatch = new MethodDispatcher({ clock, random, log, cache, audit, spans }, options.identity.nodeId)
+    const { audit, spans, queueEvent } = needs
+    const { scopes } = this
+    this.#dispatch = new MethodDispatcher({ clock, random, log, cache, audit, spans, scopes }, options.identity.nodeId)
     this.#remote = new PeerRpc({
       clock,
       log,
@@ -201,7 +211,8 @@ class NodeServiceManager implements ServiceManager, Component {
         this.#events.serve(method, params, origin, reply) ?? this.#startLocal(method, params, origin, reply),
     })
     const eventNeeds = { clock, random, log, membership, peers, remote: this.#remote, onChange: () => this.#changed() }
-    this.#events = new EventHub(eventNeeds, options.identity.nodeId)
+    this.#events = new EventHub({ ...eventNeeds, scopes, queueEvent }, options.identity.nodeId)
+    scopes.onPlan(() => this.#changed())
     this.#expected = new ExpectedServices(clock, () => this.#changed())
     const routerNeeds = { membership, peers, local: this.#dispatch, remote: this.#remote, expected: this.#expected }
     this.#router = new Router({ clock, random, spans, directory: this, ...routerNeeds }, options.identity)
@@ -213,7 +224,7 @@ class NodeServiceManager implements ServiceManager, Component {
         files,
         identity: options.identity,
         dispatch: this.#dispatch,
-        caller: this.#router,
+        caller: new ScopedCaller({ clock, router: this.#router, scopes }),
         events: this.#events,
         stopped,
         expected: this.#expected,
@@ -298,6 +309,10 @@ class NodeServiceManager implements ServiceManager, Component {
     return this.#callsByNode
   }
 
+  eventMethodsOf(service: string): EventMethod[] {
+    return this.#events.eventMethodsOf(service)
+  }
+
   eventCounts(): EventCounts {
     return this.#events.counts()
   }
@@ -325,7 +340,7 @@ class NodeServiceManager implements ServiceManager, Component {
   records(): ServiceRecord[] {
     const known = this.#ordered().map((service) => this.#recordOf(service))
     const expected = this.#expected.names().filter((name) => !this.#isKnown(name))
-    return [...known, ...expected.map(expectedRecord)]
+    return [...known, ...expected.map((name) => ({ ...expectedRecord(name), ...this.#projectIdOf(name) }))]
       .filter(({ name }) => !this.#host.isHidden(name))
       .sort((a, b) => (a.name < b.name ? -1 : 1))
   }
@@ -393,7 +408,11 @@ class NodeServiceManager implements ServiceManager, Component {
    * need for routing.
    */
   #recordOf(service: ServiceLifecycle | InstancePool): ServiceRecord {
-    const idempotent = service.describe().methods.filter(({ isPublic, isIdempotent }) => isPublic && isIdempotent)
+    const { methods, isBuiltin } = service.describe()
+    const advertised = methods.filter(({ isPublic }) => isPublic || !isBuiltin)
+    const idempotent = advertised.filter(({ isIdempotent }) => isIdempotent)
+    const privateMethods = advertised.flatMap(({ name, isPublic }) => (isPublic ? [] : name))
+    const scope = this.scopes.of(service.name)
     const isExpected = !(service instanceof InstancePool && service.isStopped)
     const events = this.#events.patternsOf(service.name, isExpected)
     const record = service.record()
@@ -401,8 +420,16 @@ class NodeServiceManager implements ServiceManager, Component {
       ...record,
       ...(record.methods.length === 0 && this.#expected.has(service.name) && WAITS_HERE),
       ...(idempotent.length > 0 && { idempotent: idempotent.map(({ name }) => name) }),
+      ...(privateMethods.length > 0 && { privateMethods }),
       ...(events.length > 0 && { events }),
+      ...(events.length > 0 && scope && { scope: publicScope(scope) }),
+      ...this.#projectIdOf(service.name),
     }
+  }
+
+  #projectIdOf(service: string): Pick<ServiceRecord, 'projectId'> {
+    const id = this.scopes.of(service)?.id
+    return id === undefined ? {} : { projectId: id }
   }
 
   #isKnown(name: string): boolean {

@@ -47,7 +47,7 @@ export interface ServiceSpec {
   uses?: Uses
   /** The services that this service stops before, in addition to those in `uses`. Defaults to those in the manifest. */
   dependsOn?: readonly { service: string }[]
-  /** If set, the service may call only these services, and can neither publish nor receive events. */
+  /** Set for a service of a preview: the preview's services. */
   callsOnly?: readonly string[]
   /** The volumes of the service's project, by the names that the service uses. */
   volumes?: Readonly<Record<string, Volume>>

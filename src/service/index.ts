@@ -2,6 +2,8 @@ export type { Call, CallTarget } from '../rpc/index.ts'
 export type { CallSpan, SpanListener } from './calls/call-span.ts'
 export { currentTraceId } from './calls/invocation.ts'
 export { neverRan } from './calls/routing/resilience.ts'
+export { isSibling, requireAllowed, serviceOf, ServiceScopes } from './calls/scopes/service-scopes.ts'
+export type { PublishedEvent } from './events/subscribers.ts'
 export type { ResultCache } from './calls/dispatch/result-cache.ts'
 export type {
   Caller,

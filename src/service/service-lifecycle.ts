@@ -20,7 +20,7 @@ import { parameterNames } from './definition/schema-check.ts'
 import type { ConfigSchema } from './sdk/define-config.ts'
 import type { MethodOptions } from './sdk/method.ts'
 import type { Schema } from './sdk/schema.ts'
-import type { ServiceEvents } from './sdk/service-events.ts'
+import type { LifecycleEvents } from './events/lifecycle-events.ts'
 import { createServiceMetrics, type ServiceMetrics } from './sdk/service-metrics.ts'
 import type { ServiceProxy } from './sdk/service-proxy.ts'
 import type { ServiceRuntime, SettingsChange } from './sdk/service-runtime.ts'
@@ -41,7 +41,7 @@ export interface InstanceNeeds {
   dispatch: Pick<MethodDispatcher, 'add' | 'remove' | 'drain'>
   createProxy(serviceName: string, runtime: () => ServiceRuntime): ServiceProxy
   /** The returned object is closed when the service stops receiving calls. */
-  createEvents(serviceName: string): ServiceEvents & { close(): void }
+  createEvents(serviceName: string): LifecycleEvents
   onChange(): void
   /** Absent if no HTTP requests are routed to services. */
   openWeb?: OpenWeb
@@ -71,7 +71,7 @@ export class ServiceLifecycle {
   readonly #metrics: ServiceMetrics
   readonly #results: ResultsEpoch
   readonly #stopping = new AbortController()
-  readonly #events: ServiceEvents & { close(): void }
+  readonly #events: LifecycleEvents
   readonly #runtime: ServiceRuntime
   #settings: Settings
   #configSchema: ConfigSchema | undefined
@@ -293,15 +293,14 @@ export class ServiceLifecycle {
     this.#transitionTo('running')
   }
 
-  /** Subscribes to the topics in each method's `on` option. Each event is queued as a task and retried until the method succeeds. */
+  /** Subscribes to the topics in each method's `on` option. Each event is queued as a task, unless its publisher has done that. */
   #subscribe(methods: readonly LoadedMethod[]): void {
     const { proxy } = this.#runtime
     for (const { name, options } of methods) {
-      for (const topic of [options.on ?? []].flat()) {
-        this.#events.subscribe<object | null>(topic, async (data) => {
-          await proxy[this.name].later[name](data ?? {})
-        })
+      const queue = async (data: object | null): Promise<void> => {
+        await proxy[this.name].later[name](data ?? {})
       }
+      for (const topic of [options.on ?? []].flat()) this.#events.subscribe(topic, queue, { method: name })
     }
   }
 

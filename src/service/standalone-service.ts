@@ -12,7 +12,7 @@ import { MethodDispatcher } from './calls/dispatch/method-dispatcher.ts'
 import { unknownMethod } from './definition/missing-method.ts'
 import { type CallRequest, type CallTarget, isStream, PeerRpc, RawJson, readResult, textOf } from '../rpc/index.ts'
 import type { ServiceDefinition } from './sdk/define-service.ts'
-import type { ServiceEvents } from './sdk/service-events.ts'
+import type { LifecycleEvents } from './events/lifecycle-events.ts'
 import type { ServiceProxy } from './sdk/service-proxy.ts'
 import { type RunClass, sourceOf, type ServiceSource } from './definition/loaded-service.ts'
 import { ServiceLifecycle } from './service-lifecycle.ts'
@@ -152,7 +152,7 @@ export class StandaloneService {
    * @throws {RpcError} P2P_RPC_INVALID_PARAMS
    */
   deliverEvent(service: string, topic: string, data: unknown, traceId: string): void {
-    this.#hub.publish(service, topic, data, { traceId, hops: 0 })
+    void this.#hub.publish(service, topic, data, { traceId, hops: 0 })
   }
 
   /**
@@ -236,12 +236,13 @@ export class StandaloneService {
     return value === undefined ? undefined : readResult(method, new RawJson(textOf(method, value)))
   }
 
-  #ownEvents(name: string): ServiceEvents & { close(): void } {
+  #ownEvents(name: string): LifecycleEvents {
     const own = new InlineEvents(this.#hub, this.#needs.random, name)
     return {
       publish: (topic, data) => {
-        own.publish(topic, data)
+        const confirmed = own.publish(topic, data)
         this.#needs.onPublished?.(topic, data === undefined ? null : JSON.parse(JSON.stringify(data)))
+        return confirmed
       },
       subscribe: (...subscription) => own.subscribe(...subscription),
       close: () => own.close(),

@@ -1,4 +1,5 @@
-export { createTaskQueue, type TaskQueue } from './task-queue.ts'
+export { ClusterTasks, type LostTasks } from './cluster-tasks.ts'
 export type { TaskList } from './contract/task-list.ts'
+export { NodeTasks, type TaskReport } from './node-tasks.ts'
+export { TaskDisk } from './task-disk.ts'
 export { taskMethods } from './task-methods.ts'
-export type { QueueStats } from './task.ts'

@@ -1,23 +1,22 @@
 import { createCipheriv, createDecipheriv } from 'node:crypto'
 import type { Random } from '../base/random.ts'
-import type { TaskRequest } from './task.ts'
 
 const CIPHER = 'aes-256-gcm'
 const NONCE_BYTES = 12
 const TAG_BYTES = 16
 
 /** Encrypts a task, because its parameters may contain secrets and the database is a plain file. Layout: nonce, tag, encrypted JSON. */
-export function sealTask(request: TaskRequest, key: Uint8Array, random: Random): Uint8Array {
+export function sealTask(json: string, key: Uint8Array, random: Random): Uint8Array {
   const nonce = random.bytes(NONCE_BYTES)
   const cipher = createCipheriv(CIPHER, key, nonce)
-  const text = Buffer.concat([cipher.update(JSON.stringify(request), 'utf8'), cipher.final()])
+  const text = Buffer.concat([cipher.update(json, 'utf8'), cipher.final()])
   return Buffer.concat([nonce, cipher.getAuthTag(), text])
 }
 
 /** @throws {Error} if the data was modified or encrypted with another key */
-export function unsealTask(sealed: Uint8Array, key: Uint8Array): TaskRequest {
+export function unsealTask(sealed: Uint8Array, key: Uint8Array): string {
   const decipher = createDecipheriv(CIPHER, key, sealed.subarray(0, NONCE_BYTES))
   decipher.setAuthTag(sealed.subarray(NONCE_BYTES, NONCE_BYTES + TAG_BYTES))
   const text = Buffer.concat([decipher.update(sealed.subarray(NONCE_BYTES + TAG_BYTES)), decipher.final()])
-  return JSON.parse(text.toString('utf8')) as TaskRequest
+  return text.toString('utf8')
 }

@@ -1,39 +1,44 @@
 import { join } from 'node:path'
-import { StorageError } from '../base/errors.ts'
 import type { Files } from '../base/files.ts'
-import type { NewTask, TaskCalls } from './thread/task-messages.ts'
+import type { Random } from '../base/random.ts'
+import { sealTask, unsealTask } from './sealed-task.ts'
+import { originOf, type TaskFacts, type TaskFilter, type TaskRequest, type TaskSelection } from './task.ts'
+import type {
+  DueQuery,
+  DueTasks,
+  ListedTasks,
+  StoredTask,
+  StoreStats,
+  TaskPage,
+  TaskRow,
+  TaskStore,
+  TaskUpdate,
+} from './task-store.ts'
+import type { SealedTask, TaskCalls } from './thread/task-messages.ts'
 
 const BYTES_MAX = 1024 ** 3
-const BATCH_SIZE_MAX = 256
-/** Maximum bytes of tasks buffered in memory while the disk is slow. */
-const UNWRITTEN_BYTES_MAX = 128 * 1024 ** 2
 
 /** A database that runs in its own thread. */
-export interface TaskStore {
+export interface TaskThread {
   ask<Type extends keyof TaskCalls>(type: Type, request: TaskCalls[Type]['request']): Promise<TaskCalls[Type]['answer']>
   end(): Promise<void>
 }
 
 export interface TaskDiskNeeds {
   files: Pick<Files, 'facts' | 'makeDirectory'>
-  openStore: () => TaskStore
+  random: Random
+  openThread: () => TaskThread
+  /** Returns the 32-byte key that encrypts tasks. It must be stable across restarts. */
+  key: () => Promise<Uint8Array>
 }
 
-interface PendingAdd {
-  task: NewTask
-  resolve: (id: number) => void
-  reject: (error: unknown) => void
-}
-
-/** The task table. Opened lazily, because most nodes never queue a task. */
-export class TaskDisk {
+/** Keeps tasks on this node's disk, encrypted. The table is opened lazily, because most nodes never queue a task. */
+export class TaskDisk implements TaskStore {
   readonly #needs: TaskDiskNeeds
   readonly #directory: string
   readonly #path: string
-  #store: Promise<TaskStore> | undefined
-  #adding: PendingAdd[] = []
-  #isAdding = false
-  #unwrittenBytes = 0
+  #thread: Promise<TaskThread> | undefined
+  #labelled: Promise<void> | undefined
 
   constructor(needs: TaskDiskNeeds, directory: string) {
     this.#needs = needs
@@ -42,73 +47,113 @@ export class TaskDisk {
   }
 
   async exists(): Promise<boolean> {
-    return this.#store !== undefined || (await this.#needs.files.facts(this.#path)) !== undefined
+    return this.#thread !== undefined || (await this.#needs.files.facts(this.#path)) !== undefined
   }
 
-  /** @throws {StorageError} */
-  async ask<Type extends keyof TaskCalls>(
-    type: Type,
-    request: TaskCalls[Type]['request'],
-  ): Promise<TaskCalls[Type]['answer']> {
-    this.#store ??= this.#open()
-    return (await this.#store).ask(type, request)
+  async add(rows: readonly TaskRow[]): Promise<number[]> {
+    const key = await this.#needs.key()
+    const tasks = rows.map(({ text, ...row }) => ({ ...row, sealed: sealTask(text, key, this.#needs.random) }))
+    const { firstId } = await this.#ask('add', { tasks })
+    return rows.map((_, index) => firstId + index)
   }
 
-  /**
-   * Stores a task. Tasks that arrive during a write are batched into the next write.
-   * @returns the task's ID
-   * @throws {StorageError}
-   */
-  async add(task: NewTask): Promise<number> {
-    if (this.#unwrittenBytes >= UNWRITTEN_BYTES_MAX) {
-      throw new StorageError(
-        'P2P_STORAGE_OVERLOADED',
-        'Tasks are arriving faster than the disk can store them. Try again later',
-      )
-    }
-    this.#unwrittenBytes += task.sealed.length
-    try {
-      return await new Promise((resolve, reject) => {
-        this.#adding.push({ task, resolve, reject })
-        if (!this.#isAdding) void this.#addWaiting()
-      })
-    } finally {
-      this.#unwrittenBytes -= task.sealed.length
-    }
+  async claim(query: DueQuery): Promise<DueTasks> {
+    const due = await this.#ask('due', query)
+    return { ...due, tasks: await this.#unsealed(due.tasks) }
+  }
+
+  /** A claim changes nothing on disk. */
+  async release(): Promise<void> {}
+
+  async fail(update: TaskUpdate): Promise<void> {
+    await this.#ask('failed', update)
+  }
+
+  async remove(tasks: readonly Pick<TaskFacts, 'id'>[]): Promise<void> {
+    await this.#ask('ended', { ids: tasks.map(({ id }) => id) })
+  }
+
+  async retry(filter: TaskFilter, nowMs: number): Promise<number> {
+    return (await this.#ask('retry', { filter, nowMs })).changed
+  }
+
+  async drop(filter: TaskFilter): Promise<number> {
+    return (await this.#ask('drop', { filter })).changed
+  }
+
+  list(filter: TaskFilter, page: TaskPage): Promise<ListedTasks> {
+    return this.#ask('list', { filter, ...page })
+  }
+
+  async read(selection: TaskSelection, afterId: number): Promise<StoredTask[]> {
+    await this.#requireLabels()
+    return this.#unsealed(await this.#ask('read', { selection, afterId }))
+  }
+
+  async stats(nowMs: number, limit: number): Promise<StoreStats> {
+    // On a full disk, the tasks are counted without their origins.
+    await this.#requireLabels().catch(() => {})
+    return this.#ask('stats', { nowMs, limit })
   }
 
   async close(): Promise<void> {
-    const store = await this.#store?.catch(() => undefined)
-    await store?.end()
+    const thread = await this.#thread?.catch(() => undefined)
+    await thread?.end()
   }
 
-  async #open(): Promise<TaskStore> {
-    const { files, openStore } = this.#needs
-    let store: TaskStore | undefined
+  async #ask<Type extends keyof TaskCalls>(
+    type: Type,
+    request: TaskCalls[Type]['request'],
+  ): Promise<TaskCalls[Type]['answer']> {
+    this.#thread ??= this.#open()
+    return (await this.#thread).ask(type, request)
+  }
+
+  async #open(): Promise<TaskThread> {
+    const { files, openThread } = this.#needs
+    let thread: TaskThread | undefined
     try {
       await files.makeDirectory(this.#directory)
-      store = openStore()
-      await store.ask('open', { path: this.#path, bytesMax: BYTES_MAX })
-      return store
+      thread = openThread()
+      await thread.ask('open', { path: this.#path, bytesMax: BYTES_MAX })
+      return thread
     } catch (error) {
-      this.#store = undefined
-      await store?.end()
+      this.#thread = undefined
+      await thread?.end()
       throw error
     }
   }
 
-  /** Never rejects. */
-  async #addWaiting(): Promise<void> {
-    this.#isAdding = true
-    while (this.#adding.length > 0) {
-      const batch = this.#adding.splice(0, BATCH_SIZE_MAX)
-      try {
-        const { firstId } = await this.ask('add', { tasks: batch.map(({ task }) => task) })
-        for (const [index, { resolve }] of batch.entries()) resolve(firstId + index)
-      } catch (error) {
-        for (const { reject } of batch) reject(error)
-      }
-    }
-    this.#isAdding = false
+  async #unsealed(tasks: readonly SealedTask[]): Promise<StoredTask[]> {
+    if (tasks.length === 0) return []
+
+    const key = await this.#needs.key()
+    return tasks.map(({ sealed, ...facts }) => ({ ...facts, text: () => unsealTask(sealed, key) }))
+  }
+
+  #requireLabels(): Promise<void> {
+    this.#labelled ??= this.#label().catch((error: unknown) => {
+      this.#labelled = undefined
+      throw error
+    })
+    return this.#labelled
+  }
+
+  /** A release before 3.20 has stored the origin of a task only in its encrypted part. */
+  async #label(): Promise<void> {
+    let labels: { id: number; origin: string }[] = []
+    do {
+      const unlabelled = await this.#unsealed(await this.#ask('label', { labels }))
+      labels = unlabelled.map((task) => ({ id: task.id, origin: readOrigin(task) }))
+    } while (labels.length > 0)
+  }
+}
+
+function readOrigin(task: StoredTask): string {
+  try {
+    return originOf(JSON.parse(task.text()) as TaskRequest)
+  } catch {
+    // Its next attempt reports the damage.
+    return ''
   }
 }

@@ -1,18 +1,17 @@
 import { backoffMs, type BackoffLimits } from '../base/async/backoff.ts'
-import type { Component } from '../base/component.ts'
+import { SerialQueue } from '../base/async/serial-queue.ts'
 import { cutReason } from '../base/text/cut-text.ts'
 import { codeOf, type ErrorCode, messageOf } from '../base/errors.ts'
 import type { NodeIdentity } from '../base/cluster/identity.ts'
 import type { Logger } from '../base/logging/log.ts'
 import type { Random } from '../base/random.ts'
 import type { Clock, Timer } from '../base/time.ts'
-import { isStream } from '../rpc/index.ts'
+import { type CallRequest, isStream } from '../rpc/index.ts'
 import { type Caller, neverRan } from '../service/index.ts'
 import { UnavailableMethods } from './unavailable-methods.ts'
-import { unsealTask, sealTask } from './sealed-task.ts'
-import type { QueueStats, TaskFacts, TaskFilter, TaskRequest } from './task.ts'
-import { TaskDisk, type TaskDiskNeeds } from './task-disk.ts'
-import type { DueTask, TaskCalls, TaskPage } from './thread/task-messages.ts'
+import type { NewTask, TaskFacts, TaskFilter, TaskRequest, TaskSelection } from './task.ts'
+import type { ListedTasks, StoredTask, StoreStats, TaskPage, TaskStore } from './task-store.ts'
+import { TaskWriter } from './task-writer.ts'
 
 /** A task is dead-lettered after this many failed attempts. With the backoff below, the attempts take up to 90 minutes in total. */
 export const ATTEMPTS_MAX = 15
@@ -24,11 +23,8 @@ const WAIT_MS_MAX = 7 * 24 * 60 * 60 * 1_000
  * yet.
  */
 const START_GRACE_MS = 10 * 60_000
-/** Backoff after a failed disk write. */
-const DISK_RETRY: BackoffLimits = { minMs: 5_000, maxMs: 600_000 }
-const RUNNING_MAX = 32
-/** Maximum number of concurrent tasks per method, so that a slow method does not block the others. */
-const RUNNING_OF_METHOD_MAX = 8
+/** Backoff after the store has failed. */
+const STORE_RETRY: BackoffLimits = { minMs: 5_000, maxMs: 600_000 }
 /** Deadline for one attempt. This is only an upper bound; the method's own `timeoutMs` normally expires first. */
 const CALL_MS_MAX = 60 * 60 * 1_000
 /** Maximum number of tasks per response. */
@@ -51,70 +47,73 @@ const NON_RETRYABLE: ReadonlySet<ErrorCode | undefined> = new Set<ErrorCode>([
   'P2P_TRANSPORT_TOO_LARGE',
 ])
 
-export interface TaskQueueNeeds extends TaskDiskNeeds {
+export interface TaskQueueNeeds {
   clock: Clock
   random: Random
   log: Logger
   calls: Caller
-  /** Returns the 32-byte key that encrypts tasks. It must be stable across restarts. */
-  key: () => Promise<Uint8Array>
+  store: TaskStore
+  /** Checks a task before each attempt. @returns how to route its call @throws {RpcError} P2P_RPC_ACCESS_DENIED */
+  admit: (request: TaskRequest) => Pick<CallRequest, 'isToSibling' | 'isSpread'>
 }
 
-export interface TaskQueue {
-  /** Resolves with the task's ID once it is on disk. @throws {StorageError} such as P2P_STORAGE_FULL if the task was not queued */
-  add(request: TaskRequest, delayMs?: number): Promise<number>
-  list(filter?: TaskFilter, page?: TaskPage): Promise<TaskCalls['list']['answer']>
-  /** Retries the matching tasks immediately. @returns the number of tasks */
-  retry(filter: TaskFilter): Promise<number>
-  /** Deletes the matching tasks. @returns the number of tasks */
-  drop(filter: TaskFilter): Promise<number>
-  /** Returns the latest counts, and refreshes them in the background. Undefined until the first count is done. */
-  stats(): readonly QueueStats[] | undefined
+export interface TaskQueueOptions {
+  identity: NodeIdentity
+  /** The node or the database that has the tasks. Their IDs begin with it. */
+  name: string
+  runningMax: number
+  /** Keeps a slow method from blocking the others. */
+  runningOfMethodMax: number
+}
+
+/** A task that is about to leave its store. */
+export interface HeldTask extends TaskFacts {
+  /** Undefined if it is damaged. */
+  request: TaskRequest | undefined
+  isRunning: boolean
 }
 
 /**
- * Creates a queue that stores calls on this node's disk until they succeed. Delivery is at least once: a call is repeated after a failure, or
- * if the node exited before recording the outcome.
+ * Runs the calls in one store until they succeed. Delivery is at least once: a call is repeated after a failure, or if the node exited before
+ * recording the outcome.
  */
-export function createTaskQueue(
-  needs: TaskQueueNeeds,
-  options: { identity: NodeIdentity; directory: string },
-): TaskQueue & Component {
-  return new StoredTasks(needs, options)
-}
-
-class StoredTasks implements TaskQueue, Component {
-  readonly name = 'tasks'
+export class TaskQueue {
   readonly #needs: TaskQueueNeeds
-  readonly #identity: NodeIdentity
-  readonly #disk: TaskDisk
+  readonly #options: TaskQueueOptions
+  readonly #store: TaskStore
+  readonly #writer: TaskWriter
   readonly #stopping = new AbortController()
-  /** Maps task IDs to methods. Covers the tasks that are running, and the tasks whose outcome is not on disk yet. */
+  /** Maps task IDs to methods. Covers the tasks that are running, and the tasks whose outcome is not stored yet. */
   readonly #running = new Map<number, string>()
-  /** Tasks that succeeded but have not been deleted from disk yet. */
-  readonly #completed = new Set<number>()
+  /** Tasks that succeeded but have not been deleted yet. */
+  readonly #completed = new Map<number, StoredTask>()
+  /** Tasks that have not run, or whose failure was not recorded, and that the store has yet to get back. */
+  readonly #returned = new Map<number, StoredTask>()
   readonly #unavailable: UnavailableMethods
   readonly #attempts = new Set<Promise<void>>()
+  /** Keeps a task from starting while it is handed to another store. */
+  readonly #turns = new SerialQueue()
   #isPolling = false
   #isDue = false
-  /** Number of consecutive disk failures. */
-  #diskFailures = 0
+  /** Number of consecutive failures of the store. */
+  #storeFailures = 0
   #timer: Timer | undefined
   #startedMs = 0
-  #stats: readonly QueueStats[] | undefined
+  #stats: StoreStats | undefined
   #nextStatsMs = 0
   #counting: Promise<void> | undefined
 
-  constructor(needs: TaskQueueNeeds, { identity, directory }: { identity: NodeIdentity; directory: string }) {
+  constructor(needs: TaskQueueNeeds, options: TaskQueueOptions) {
     this.#needs = needs
+    this.#options = options
+    this.#store = needs.store
+    this.#writer = new TaskWriter(needs.store)
     this.#unavailable = new UnavailableMethods(needs)
-    this.#identity = identity
-    this.#disk = new TaskDisk(needs, directory)
   }
 
   async start(): Promise<void> {
     this.#startedMs = this.#needs.clock.nowMs()
-    if (await this.#disk.exists()) this.#poll()
+    if (await this.#store.exists()) this.#poll()
   }
 
   async stop(): Promise<void> {
@@ -122,63 +121,102 @@ class StoredTasks implements TaskQueue, Component {
     this.#timer?.cancel()
     await Promise.all(this.#attempts)
     await this.#counting
-    // If a completed task cannot be deleted now, it will run again after the node restarts.
-    if (this.#completed.size > 0) await this.#deleteCompleted().catch(() => {})
-    await this.#disk.close()
+    // If a completed task cannot be deleted now, it will run again.
+    await this.#turns.run(() => this.#removeCompleted()).catch(() => {})
+    await this.#store.close()
   }
 
-  async add(request: TaskRequest, delayMs = 0): Promise<number> {
-    const { clock, random, key } = this.#needs
-    const sealed = sealTask(request, await key(), random)
-    const addedMs = clock.wallMs()
-    const task = { method: request.method, addedMs, dueMs: addedMs + delayMs, sealed }
-    const id = await this.#disk.add(task)
+  /** Resolves with the IDs once the tasks are durable. @throws {StorageError} such as P2P_STORAGE_FULL if none was queued */
+  async add(tasks: readonly NewTask[]): Promise<number[]> {
+    const ids = await this.#writer.add(tasks)
     this.#poll()
-    return id
+    return ids
   }
 
-  async list(filter: TaskFilter = {}, page: TaskPage = { limit: LISTED_MAX }): Promise<TaskCalls['list']['answer']> {
-    if (!(await this.#disk.exists())) return { tasks: [], waiting: 0, aside: 0 }
-    const { tasks, ...counts } = await this.#disk.ask('list', { filter, ...page })
+  async list(filter: TaskFilter = {}, page: TaskPage = { limit: LISTED_MAX }): Promise<ListedTasks> {
+    if (!(await this.#store.exists())) return { tasks: [], waiting: 0, aside: 0 }
+    const { tasks, ...counts } = await this.#store.list(filter, page)
     const withReason = (task: TaskFacts): TaskFacts =>
       task.state === 'waiting' ? { ...task, reason: this.#unavailable.reasonOf(task.method) ?? task.reason } : task
     return { ...counts, tasks: tasks.filter(({ id }) => !this.#completed.has(id)).map(withReason) }
   }
 
+  /** Retries the matching tasks immediately. @returns the number of tasks */
   async retry(filter: TaskFilter): Promise<number> {
-    const { changed } = await this.#disk.ask('retry', { filter, nowMs: this.#needs.clock.wallMs() })
+    const changed = await this.#store.retry(filter, this.#needs.clock.wallMs())
     this.#unavailable.clear()
     this.#nextStatsMs = 0
     this.#poll()
     return changed
   }
 
+  /** Deletes the matching tasks. @returns the number of tasks */
   async drop(filter: TaskFilter): Promise<number> {
-    const { changed } = await this.#disk.ask('drop', { filter })
+    const changed = await this.#store.drop(filter)
     this.#nextStatsMs = 0
     return changed
   }
 
-  stats(): readonly QueueStats[] | undefined {
-    if (this.#needs.clock.nowMs() >= this.#nextStatsMs && !this.#stopping.signal.aborted) {
-      this.#counting ??= this.#count().finally(() => {
-        this.#counting = undefined
-      })
+  /**
+   * Offers the selected tasks in batches, and deletes those that are taken. If the node exits in between, both sides have them.
+   * @param take returns the tasks that it has stored elsewhere, or wants deleted
+   * @returns their number
+   */
+  async handOver(
+    selection: TaskSelection,
+    take: (tasks: HeldTask[]) => Promise<HeldTask[]>,
+    signal: AbortSignal,
+  ): Promise<number> {
+    if (!(await this.#store.exists())) return 0
+
+    let count = 0
+    const offerAfter = async (afterId: number): Promise<number | undefined> => {
+      const stored = await this.#store.read(selection, afterId)
+      if (stored.length === 0) return undefined
+
+      const taken = await take(stored.map((task) => heldTask(task, this.#running.has(task.id))))
+      if (taken.length > 0) await this.#store.remove(taken)
+      count += taken.length
+      this.#nextStatsMs = 0
+      return stored.at(-1)?.id
     }
+
+    for (let lastId: number | undefined = 0; lastId !== undefined; ) {
+      signal.throwIfAborted()
+      this.#stopping.signal.throwIfAborted()
+      const afterId: number = lastId
+      lastId = await this.#turns.run(() => offerAfter(afterId))
+    }
+    return count
+  }
+
+  /** Returns the latest counts, and refreshes them in the background. Undefined until the first count is done. */
+  stats(): StoreStats | undefined {
+    void this.recount()
     return this.#stats
+  }
+
+  /** Refreshes {@link stats}, unless the queue is long and was counted recently. Never rejects. */
+  async recount(): Promise<void> {
+    if (this.#needs.clock.nowMs() < this.#nextStatsMs || this.#stopping.signal.aborted) return
+    this.#counting ??= this.#count().finally(() => {
+      this.#counting = undefined
+    })
+    await this.#counting
   }
 
   /** Never rejects. After a failure the previous counts are retained. */
   async #count(): Promise<void> {
     const { clock, log } = this.#needs
     try {
-      const request = { nowMs: clock.wallMs(), limit: QUEUES_MAX }
-      this.#stats = (await this.#disk.exists()) ? await this.#disk.ask('stats', request) : []
-      const total = this.#stats.reduce((sum, { waiting, deadLettered }) => sum + waiting + deadLettered, 0)
+      const exists = await this.#store.exists()
+      this.#stats = exists ? await this.#store.stats(clock.wallMs(), QUEUES_MAX) : { queues: [], origins: [] }
+      const total = this.#stats.queues.reduce((sum, { waiting, deadLettered }) => sum + waiting + deadLettered, 0)
       this.#nextStatsMs = clock.nowMs() + total * STATS_MS_PER_TASK
     } catch (error) {
+      if (this.#stopping.signal.aborted) return
       log.warning('Failed to count tasks; task alerts may be out of date', { reason: messageOf(error) })
-      this.#nextStatsMs = clock.nowMs() + DISK_RETRY.maxMs
+      this.#nextStatsMs = clock.nowMs() + STORE_RETRY.maxMs
     }
   }
 
@@ -190,34 +228,40 @@ class StoredTasks implements TaskQueue, Component {
 
   /** Never rejects. */
   async #startAllDue(): Promise<void> {
+    const { signal } = this.#stopping
     this.#isPolling = true
     try {
-      while (this.#isDue && !this.#stopping.signal.aborted) {
+      while (this.#isDue && !signal.aborted) {
         this.#isDue = false
-        await this.#startDue()
-        this.#diskFailures = 0
+        await this.#turns.run(() => this.#startDue())
+        this.#storeFailures = 0
       }
     } catch (error) {
-      this.#needs.log.error('Failed to read or write task queue; will retry', { reason: messageOf(error) })
-      this.#pollIn(backoffMs(DISK_RETRY, ++this.#diskFailures))
+      if (!signal.aborted) {
+        this.#needs.log.error('Failed to read or write task queue; will retry', { reason: messageOf(error) })
+        this.#pollIn(backoffMs(STORE_RETRY, ++this.#storeFailures))
+      }
     }
     this.#isPolling = false
   }
 
   async #startDue(): Promise<void> {
-    if (this.#completed.size > 0) await this.#deleteCompleted()
-    const limit = RUNNING_MAX - this.#running.size
-    if (limit <= 0) return
+    await this.#removeCompleted()
+    await this.#releaseReturned()
+    const limit = this.#options.runningMax - this.#running.size
+    if (limit <= 0 || this.#stopping.signal.aborted) return
+
     const nowMs = this.#needs.clock.wallMs()
-    const { tasks, nextMs, methods } = await this.#disk.ask('due', {
+    const { tasks, nextMs, methods } = await this.#store.claim({
       nowMs,
       limit,
-      limitPerMethod: RUNNING_OF_METHOD_MAX,
+      limitPerMethod: this.#options.runningOfMethodMax,
       running: new Map(this.#running),
       paused: this.#unavailable.paused(),
     })
     this.#unavailable.keepOnly(methods)
     if (this.#stopping.signal.aborted) return
+
     for (const task of tasks) {
       this.#running.set(task.id, task.method)
       const attempt = this.#attempt(task).finally(() => this.#attempts.delete(attempt))
@@ -231,34 +275,45 @@ class StoredTasks implements TaskQueue, Component {
     this.#timer = this.#needs.clock.after(Math.min(delayMs, TIMER_MS_MAX), () => this.#poll())
   }
 
-  async #deleteCompleted(): Promise<void> {
-    const ids = [...this.#completed]
-    await this.#disk.ask('ended', { ids })
-    for (const id of ids) {
+  async #removeCompleted(): Promise<void> {
+    const tasks = [...this.#completed.values()]
+    if (tasks.length === 0) return
+
+    await this.#store.remove(tasks)
+    for (const { id } of tasks) {
       this.#completed.delete(id)
       this.#running.delete(id)
     }
   }
 
+  async #releaseReturned(): Promise<void> {
+    for (const [id, task] of this.#returned) {
+      await this.#store.release(task)
+      this.#returned.delete(id)
+      this.#running.delete(id)
+    }
+  }
+
   /** Never rejects. */
-  async #attempt(task: DueTask): Promise<void> {
+  async #attempt(task: StoredTask): Promise<void> {
     try {
-      await this.#call(unsealTask(task.sealed, await this.#needs.key()))
+      await this.#call(requestOf(task))
       this.#unavailable.markAvailable(task.method)
-      // The task stays in `#running` until it is deleted from disk, so that it does not run again.
-      this.#completed.add(task.id)
+      // The task stays in `#running` until it is deleted, so that it does not run again.
+      this.#completed.set(task.id, task)
     } catch (error) {
-      // A task that is interrupted by shutdown runs again after the node restarts.
+      // A task that is interrupted by shutdown runs again when its store is next opened.
       if (this.#stopping.signal.aborted) return
       await this.#failed(task, error)
-      this.#running.delete(task.id)
     }
     this.#poll()
   }
 
-  async #call({ method, params, service, subject, traceId, hops }: TaskRequest): Promise<void> {
-    const { nodeId, role } = this.#identity
+  async #call(request: TaskRequest): Promise<void> {
+    const { method, params, service, subject, traceId, hops } = request
+    const { nodeId, role } = this.#options.identity
     const result = await this.#needs.calls.call(method, params, {
+      ...this.#needs.admit(request),
       caller: { kind: 'node', nodeId, role, service },
       subject,
       traceId,
@@ -271,27 +326,53 @@ class StoredTasks implements TaskQueue, Component {
   }
 
   /** Never rejects. */
-  async #failed(task: DueTask, error: unknown): Promise<void> {
+  async #failed(task: StoredTask, error: unknown): Promise<void> {
     const { clock, log, random } = this.#needs
+    const { id, method } = task
     const reason = cutReason(messageOf(error))
     const hasExpired =
       neverRan(error) && clock.wallMs() - task.dueMs > WAIT_MS_MAX && clock.nowMs() - this.#startedMs > START_GRACE_MS
     if (neverRan(error) && !hasExpired) {
-      this.#unavailable.failed(task.method, reason, () => this.#poll())
+      this.#pause(task, reason)
       return
     }
+
     const attempts = task.attempts + 1
     const isDeadLettered = attempts >= ATTEMPTS_MAX || hasExpired || NON_RETRYABLE.has(codeOf(error))
     const pauseMs = backoffMs(RETRY, attempts, random.float())
     const state = isDeadLettered ? 'aside' : 'waiting'
-    const fields = { task: `${this.#identity.nodeId}:${task.id}`, method: task.method, attempts, reason }
+    const fields = { task: `${this.#options.name}:${id}`, method, attempts, reason }
     if (isDeadLettered) log.error('Task dead-lettered; see p2p tasks', fields)
     else log.warning('Task failed; will retry', { ...fields, pauseMs: Math.round(pauseMs) })
+
     try {
-      await this.#disk.ask('failed', { id: task.id, state, attempts, dueMs: clock.wallMs() + pauseMs, reason })
+      // In its turn, so that a claim which is under way cannot take the task while it still counts as running.
+      await this.#turns.run(async () => {
+        await this.#store.fail({ id, method, state, attempts, dueMs: clock.wallMs() + pauseMs, reason })
+        this.#running.delete(id)
+      })
     } catch (unwritten) {
       log.error('Failed to record task failure', { ...fields, error: unwritten })
-      this.#unavailable.failed(task.method, reason, () => this.#poll())
+      this.#pause(task, reason)
     }
+  }
+
+  #pause(task: StoredTask, reason: string): void {
+    this.#unavailable.failed(task.method, reason, () => this.#poll())
+    this.#returned.set(task.id, task)
+  }
+}
+
+/** The store's own record of the method counts, because a user can edit a database. @throws {Error} if the task is damaged */
+function requestOf(task: StoredTask): TaskRequest {
+  return { ...(JSON.parse(task.text()) as TaskRequest), method: task.method }
+}
+
+function heldTask(task: StoredTask, isRunning: boolean): HeldTask {
+  const { text: _text, ...facts } = task
+  try {
+    return { ...facts, isRunning, request: requestOf(task) }
+  } catch {
+    return { ...facts, isRunning, request: undefined }
   }
 }

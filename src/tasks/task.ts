@@ -7,13 +7,32 @@ export interface TaskRequest {
   method: string
   /** The parameters, as a JSON value. */
   params: unknown
-  /** The service that queued the task. */
+  /** The service that makes the call: the one that queued the task or, for an event, the subscriber itself. */
   service: string
+  /** Set if the publisher of an event has queued the task. */
+  publisher?: string | undefined
+  /** Whether `service` and the method belong to one project. The node that runs the task may know neither. */
+  isToSibling?: boolean | undefined
+  /** The `ProjectScope.id` of the task's origin, and that of the method, as far as they were known. */
+  projectId?: string | undefined
+  targetId?: string | undefined
   subject?: Subject | undefined
   /** Trace ID shared by all attempts. */
   traceId: string
   /** Length of the chain of calls and events that caused this task. */
   hops: number
+}
+
+/** Returns the service whose project a task belongs to. */
+export function originOf({ publisher, service }: TaskRequest): string {
+  return publisher ?? service
+}
+
+/** A task on its way into a store. Only one that moves from another store has a history. */
+export interface NewTask
+  extends Pick<TaskFacts, 'addedMs' | 'dueMs'>,
+    Partial<Pick<TaskFacts, 'state' | 'attempts' | 'reason'>> {
+  request: TaskRequest
 }
 
 /** A task as shown to users. Omits the parameters, which may contain secrets. */
@@ -39,7 +58,19 @@ export interface TaskFilter {
   method?: string | undefined
 }
 
-/** Statistics on a node's tasks for one target service. */
+/** Selects the tasks that one of `origins` has queued, or that are for one of `targets`. If both are absent, it selects all. */
+export interface TaskSelection {
+  origins?: readonly string[] | undefined
+  targets?: readonly string[] | undefined
+}
+
+/** The number of a store's tasks that one service has queued. */
+export interface OriginCount {
+  service: string
+  count: number
+}
+
+/** Statistics on a store's tasks for one target service. */
 export interface QueueStats {
   service: string
   waiting: number

@@ -38,7 +38,13 @@ export function TasksPage() {
   })
   if (!data) return <PageLoading />
   const known = data.flatMap((list) => ('unknown' in list ? [] : list))
-  const unknown = data.flatMap((list) => ('unknown' in list ? list : []))
+  const unknown = data.flatMap((list) => {
+    if ('unknown' in list) return { place: `on ${list.node}`, reason: list.unknown }
+    return (
+      list.databases?.flatMap((each) => (each.unknown ? { place: `in ${each.service}`, reason: each.unknown } : [])) ??
+      []
+    )
+  })
   const dead = known.reduce((sum, { aside }) => sum + aside, 0)
   const total = known.reduce((sum, { waiting }) => sum + waiting, dead)
   const rows = known
@@ -56,9 +62,9 @@ export function TasksPage() {
           dead > 0 && { actions: <TaskButtons what={formatCount(dead, 'dead-lettered task')} nodes={holders} /> })}
       />
       <div className="page">
-        {unknown.map(({ node, unknown: reason }) => (
-          <p key={node} className="warn" role="status">
-            The tasks on {node} are unknown and not counted: {escapeInvisible(reason)}
+        {unknown.map(({ place, reason }) => (
+          <p key={place} className="warn" role="status">
+            The tasks {place} are unknown and not counted: {escapeInvisible(reason)}
           </p>
         ))}
         <DataTable
@@ -66,7 +72,7 @@ export function TasksPage() {
           rows={rows}
           keyOf={({ task }) => task}
           columns={[...columnsAt(now), ...(isOperator ? [ACTIONS] : [])]}
-          empty={<Empty title={unknown.length > 0 ? 'No tasks on the other nodes' : 'No tasks are waiting'} />}
+          empty={<Empty title={unknown.length > 0 ? 'No tasks elsewhere' : 'No tasks are waiting'} />}
         />
         {rows.length < total && (
           <p className="muted">
@@ -142,7 +148,7 @@ const ACTIONS: Column<Task> = {
 /** Retries or drops one task, or all dead-lettered tasks of the nodes. */
 function TaskButtons({ what, nodes, task }: { what: string; nodes: readonly string[]; task?: Task }) {
   const queries = useQueryClient()
-  const params = task ? { number: Number(task.task.slice(task.node.length + 1)) } : {}
+  const params = task ? { number: Number(task.task.split(':').at(-1)), database: task.database } : {}
   const change = (method: string) => async (): Promise<void> => {
     const responses = await Promise.all(nodes.map((node) => callMethod<{ changed: number }>(node, method, params)))
     void queries.invalidateQueries({ queryKey: ['tasks'] })

@@ -15,7 +15,7 @@ export class UserStore {
   readonly #needs: { store: Pick<ControlStore, 'range'>; sessions: Pick<Sessions, 'end' | 'endWithExpired'> }
   readonly #users = new Map<string, StoredUser>()
   readonly #changes = new SerialQueue()
-  readonly #serviceAccountListeners = new Listeners()
+  readonly #listeners = new Listeners<[changed: StoredUser]>()
 
   /** @param needs.sessions used to revoke sessions in the same commit as a change to their user */
   constructor(needs: { store: Pick<ControlStore, 'range'>; sessions: Pick<Sessions, 'end' | 'endWithExpired'> }) {
@@ -65,7 +65,12 @@ export class UserStore {
 
   /** Calls the listener when {@link serviceAccounts} changes. @returns a function that unsubscribes */
   onServiceAccountsChange(listener: () => void): () => void {
-    return this.#serviceAccountListeners.add(listener)
+    return this.#listeners.add(({ program }) => program && listener())
+  }
+
+  /** Calls the listener when a user is stored or removed. @returns a function that unsubscribes */
+  onChange(listener: () => void): () => void {
+    return this.#listeners.add(listener)
   }
 
   /** @throws {RpcError} P2P_AUTH_USER_UNKNOWN */
@@ -87,7 +92,7 @@ export class UserStore {
   async put<T>(user: StoredUser, commit: (operation: StoreWrite) => Promise<T>): Promise<T> {
     const result = await commit({ type: 'put', key: PREFIX + user.name, value: jsonValue(recordOf(user)) })
     this.#users.set(user.name, user)
-    this.#notifyIfServiceAccount(user)
+    this.#listeners.emit(user)
     return result
   }
 
@@ -96,11 +101,7 @@ export class UserStore {
     await this.#needs.sessions.endWithExpired(name, sessions, [{ type: 'delete', key: PREFIX + name }])
     const user = this.#users.get(name)
     this.#users.delete(name)
-    this.#notifyIfServiceAccount(user)
-  }
-
-  #notifyIfServiceAccount(changed: StoredUser | undefined): void {
-    if (changed?.program) this.#serviceAccountListeners.emit()
+    if (user) this.#listeners.emit(user)
   }
 }
 

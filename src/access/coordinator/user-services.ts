@@ -12,7 +12,7 @@ import { UserStore } from '../accounts/user-store.ts'
 
 /** The components that manage users and service accounts. Coordinator only. */
 export interface UserServices {
-  users: Pick<UserStore, 'serviceAccounts' | 'onServiceAccountsChange'>
+  users: Pick<UserStore, 'all' | 'onChange' | 'serviceAccounts' | 'onServiceAccountsChange'>
   admin: UserAdmin
   invitations: Invitations
   signIns: SignIns

@@ -219,6 +219,8 @@ export const ACCESS = {
   'POST /api/projects/{project}/variables': { ...OPERATORS, scope: 'project' },
   'GET /api/projects/{project}/limits': { ...VIEWERS, scope: 'project' },
   'POST /api/projects/{project}/limits': ADMINS,
+  'GET /api/projects/{project}/access': { ...VIEWERS, scope: 'project' },
+  'POST /api/projects/{project}/access': ADMINS,
   'GET /api/projects/{project}/loss': { ...VIEWERS, scope: 'project' },
   'GET /api/projects/{project}/definitions': { ...OPERATORS, scope: 'project' }, // may contain variables
   'POST /api/projects/{project}/plan': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },

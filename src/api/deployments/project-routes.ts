@@ -2,6 +2,7 @@ import { z } from 'zod'
 import { assert } from '../../base/assert.ts'
 import { DeployError } from '../../base/errors.ts'
 import { toCamelCase, toSnakeCase } from '../../base/json/field-names.ts'
+import { ACCESS_CHANGE, ACCESS_STATUS } from '../../deploy/contract/project-access.ts'
 import { principalLabel } from '../../base/cluster/identity.ts'
 import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
@@ -112,6 +113,42 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
         .map(([name, limit]) => `${name} ${limit ?? 'none'}`)
         .join(', ')
       return toSnakeCase(await projects().limits.change(params.project, toCamelCase(body), principalLabel(caller)))
+    },
+  })
+
+  app.route({
+    method: 'GET',
+    url: '/api/projects/:project/access',
+    schema: {
+      operationId: 'getProjectAccess',
+      summary: "Get what a project's code may reach, and its recent calls to other projects",
+      tags,
+      params: PARAMS,
+      response: responses({ 200: ACCESS_STATUS }),
+    },
+    handler: async ({ params: { project }, rights }) =>
+      toSnakeCase(projects().access.status(known(project, rights).name)),
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/projects/:project/access',
+    schema: {
+      operationId: 'changeProjectAccess',
+      summary: "Let a project's code reach other projects or services, or withdraw that",
+      description: 'It takes effect within seconds, and restarts nothing.',
+      tags,
+      params: PARAMS,
+      body: ACCESS_CHANGE,
+      response: responses({ 200: ACCESS_STATUS }),
+    },
+    handler: async (incoming) => {
+      const { params, body, caller, rights } = incoming
+      const { name } = known(params.project, rights)
+      incoming.actNote = Object.entries(body)
+        .map(([action, names]) => `${action} ${names.join(', ')}`)
+        .join('; ')
+      return toSnakeCase(await projects().access.change(name, body, principalLabel(caller)))
     },
   })
 

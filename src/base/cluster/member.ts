@@ -1,3 +1,4 @@
+import type { Scope } from '../services/scope.ts'
 import type { NodeId, NodeRole } from './identity.ts'
 import type { PeerPath } from './peer-paths.ts'
 
@@ -13,6 +14,8 @@ export interface ServiceRecord {
   ports?: Record<string, number[]>
   /** Names of the callable methods, without the service's name. */
   methods: string[]
+  /** The methods that are not public. On other nodes, only the service itself and its project may call them. */
+  privateMethods?: string[]
   /** Set if `methods` was truncated to fit into the node record. Callers must then ask the node whether an unlisted method exists. */
   hasMoreMethods?: true
   /** The `methods` that are safe to run twice. Calls to them are retried after a failure in transit. */
@@ -22,6 +25,10 @@ export interface ServiceRecord {
    * each event; otherwise only one instance does.
    */
   events?: string[]
+  /** Set for a service of a project that has `events`. */
+  scope?: Scope
+  /** Set for a TypeScript service of a project. See `ProjectScope.id`. */
+  projectId?: string
 }
 
 /** Maximum number of named ports per service, and of instances per port, in a node's gossip record. */
@@ -67,6 +74,7 @@ export const NODE_FEATURES = {
   proxyProtocol: 'the PROXY protocol',
   rateLimits: 'rate limits and denied addresses',
   release: 'release commands',
+  scopes: 'confining a project, keys as names of services, and the key "tasks"',
   servedVolumes: 'serving files from a volume',
   singleton: 'singletons',
   stagedRestore: 'preparing a restore while the service runs',

@@ -221,6 +221,8 @@ export async function prepareProject(
       services,
       is_complete: project.isComplete,
       undo: project.undo,
+      environment: project.environment,
+      tasks: project.tasks,
       prune,
       force,
       reason,
@@ -271,7 +273,7 @@ async function requestPlan(
   return { ...plan, services: plan.services.map(located) }
 }
 
-/** Deletes `lacks_commits` and `undo` from the body if the coordinator predates them, so that the deploy omits them too. */
+/** Deletes the fields from the body that the coordinator predates and can do without, so that the deploy omits them too. */
 async function sendForPlan(session: Session, project: string, body: ApiProjectRequest): Promise<ApiProjectPlan> {
   try {
     const request = { params: { project }, body, timeoutMs: PREPARATION_MS_MAX }
@@ -281,10 +283,15 @@ async function sendForPlan(session: Session, project: string, body: ApiProjectRe
     const problem = codeOf(error) === 'P2P_HTTP_BODY_INVALID' ? messageOf(error) : ''
     if (/Unrecognized key.*"generated_secrets"/.test(problem)) throw outdatedCoordinator('generated secrets')
     if (/Unrecognized key.*"(rate_limit|deny)"/.test(problem)) throw outdatedCoordinator('"rate-limit" and "deny"')
-    const unknown = (['lacks_commits', 'undo'] as const).filter((key) => body[key] && problem.includes(`"${key}"`))
-    if (unknown.length === 0) throw error
+    if (/Unrecognized key.*"tasks"/.test(problem)) throw outdatedCoordinator('"tasks"')
+
+    const isNamed = (key: string): boolean => problem.includes(`"${key}"`)
+    const unknown = (['lacks_commits', 'undo', 'environment'] as const).filter((key) => body[key] && isNamed(key))
+    const lacksScopes = body.services.some((each) => (each.key && isNamed('key')) || (each.calls && isNamed('calls')))
+    if (unknown.length === 0 && !lacksScopes) throw error
 
     for (const key of unknown) delete body[key]
+    if (lacksScopes) body.services = body.services.map(({ key: _key, calls: _calls, ...each }) => each)
     return sendForPlan(session, project, body)
   }
 }

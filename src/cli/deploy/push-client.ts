@@ -63,6 +63,8 @@ async function packCheckout(input: PushClientInput): Promise<SentPushResult> {
         services: body.services,
         is_complete: body.is_complete,
         undo: body.undo,
+        environment: body.environment,
+        tasks: body.tasks,
         file: body.file,
         source: body.source,
       },

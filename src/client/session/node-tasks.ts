@@ -81,9 +81,18 @@ export function countsText({ waiting, aside }: Pick<TaskList, 'waiting' | 'aside
   return `${parts.join(' and ') || 'no'} ${waiting + aside === 1 ? 'task' : 'tasks'}`
 }
 
-/** Describes a node's tasks in a sentence without a full stop. @returns undefined if the node is known to have none */
+/** Counts the tasks on a node's own disk. Those in a database stay with the database. */
+export function diskCounts({ waiting, aside, databases = [] }: TaskList): Pick<TaskList, 'waiting' | 'aside'> {
+  const inDatabases = (state: 'waiting' | 'aside'): number =>
+    databases.reduce((sum, each) => sum + (each[state] ?? 0), 0)
+  return { waiting: waiting - inDatabases('waiting'), aside: aside - inDatabases('aside') }
+}
+
+/** Describes the tasks on a node's disk in a sentence without a full stop. @returns undefined if the node is known to have none */
 export function heldTasksText(held: NodeTasks): string | undefined {
   const node = plain(held.node)
   if ('unknown' in held) return `Could not check ${node} for tasks (${plain(held.unknown)})`
-  return held.waiting + held.aside === 0 ? undefined : `${node} holds ${countsText(held)}`
+
+  const counts = diskCounts(held)
+  return counts.waiting + counts.aside === 0 ? undefined : `${node} holds ${countsText(counts)}`
 }

@@ -7,7 +7,7 @@ import type { Logger } from '../../base/logging/log.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { type Timer, untilAborted } from '../../base/time.ts'
 import type { ReplicaRoutes } from '../../base/services/uses.ts'
-import type { HostCommand, ServiceHost, ServiceSpec, WriteWatch } from '../../runtime/index.ts'
+import type { HostCommand, ServiceHost, ServiceManager, ServiceSpec, WriteWatch } from '../../runtime/index.ts'
 import type { ServiceDefinition } from '../../service/index.ts'
 import type { ServiceData } from '../../data/index.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
@@ -33,6 +33,7 @@ import { DataUsers } from './data-users.ts'
 import { type AgentArtifacts, loadSecrets, specOf, type SpecNeeds } from './deployment-spec.ts'
 import { NodeUnusedData } from './node-unused-data.ts'
 import { NodeLeases } from './node-leases.ts'
+import { applyScopes, messagingReport } from './plan-scopes.ts'
 import { Prefetcher } from './prefetcher.ts'
 import { RecentCallers } from './recent-callers.ts'
 import { ReleaseRunner } from './release-runner.ts'
@@ -50,6 +51,8 @@ export interface DeployAgentNeeds extends Omit<AgentClientNeeds, 'identity'> {
   /** This node's own vault. */
   store: ControlStore
   host: ServiceHost
+  /** Absent if the node's services make no calls. */
+  messaging?: Pick<ServiceManager, 'scopes' | 'eventMethodsOf'>
   artifacts: AgentArtifacts
   verifier: NodeVerifier
   data: ServiceData
@@ -79,6 +82,8 @@ export interface DeployAgent extends Component, Pick<AgentReplicas, 'routesOf' |
   plan(): NodePlan | undefined
   /** Whether the current plan names the artifact, and the certificate that signed the plan is still valid. */
   vouchesFor(digest: ArtifactDigest): boolean
+  /** Returns a service as the current plan has it. @throws {DeployError} P2P_DEPLOY_BUSY if the plan lacks it */
+  specOf(service: string, signal: AbortSignal): Promise<ServiceSpec>
   report(): PlanReport
   rejected(): RejectedPlans
 }
@@ -247,6 +252,8 @@ class VaultDeployAgent implements DeployAgent {
       membership.onChange(() => this.#membersChanged()),
     )
     if (this.#needs.writes) this.#unsubscribe.push(this.#needs.writes.onChange(() => this.#reports.request()))
+    const unfollow = this.#needs.messaging?.scopes.onProductionCall(() => this.#reports.request())
+    if (unfollow) this.#unsubscribe.push(unfollow)
     this.#callerTimer = clock.every(CALLERS_MS, () => this.#checkCallers(), { coalesce: true })
     this.#leases.start(this.#plan.value?.leases ?? [])
     this.#membersChanged()
@@ -278,7 +285,12 @@ class VaultDeployAgent implements DeployAgent {
     return this.#plan.vouchesFor(digest)
   }
 
+  async specOf(service: string, signal: AbortSignal): Promise<ServiceSpec> {
+    return (await this.#planned(service, signal)).spec
+  }
+
   report(): PlanReport {
+    const { messaging } = this.#needs
     const unusedData = this.#copies.unused()
     const written = reportedData(this.#needs.writes?.list() ?? [])
     return {
@@ -297,6 +309,7 @@ class VaultDeployAgent implements DeployAgent {
           ...(release && { release }),
           ...(replica && { replica }),
           ...(bucket && { bucket }),
+          ...(messaging && messagingReport(messaging, reconciler.service)),
         }
       }),
     }
@@ -377,6 +390,7 @@ class VaultDeployAgent implements DeployAgent {
     this.#replicas.applyPlan()
     this.#buckets.applyPlan()
     if (!this.#isRunning) return
+    if (this.#needs.messaging) applyScopes(this.#needs.messaging, this.#needs.host, this.#plan.value)
     const desired = new Map(this.#plan.value?.assignments.map((assignment) => [assignment.service, assignment]))
     const { held = [] } = this.#plan.value ?? {}
     this.#pauses.add(held)

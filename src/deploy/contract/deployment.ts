@@ -47,7 +47,7 @@ export interface Deployment extends Omit<Internal<typeof schemas.DEPLOYMENT>, 'e
   hasUnnamedVolumes?: true
   /** Set for a service of a project whose manifest uses its data directory. */
   usesDataDirectory?: true
-  /** Set for a service of a preview: the only services that it may call. It has no events. */
+  /** Set for a service of a preview: the preview's services. A node before 3.20 has no scopes, and lets it call only these. */
   callsOnly?: readonly string[]
   /** Set for a service that was first built by 3.17 or later. A program can then write to its folder. */
   hasProductionDefaults?: true
@@ -88,6 +88,8 @@ export interface DeployRequest extends Internal<typeof schemas.DEPLOY_REQUEST> {
   preview?: { project: string; services: readonly string[]; limits?: Deployment['previewLimits'] }
   /** Set for a push, whose version may be older: the messages of the refusals that a user has approved. */
   approved?: readonly string[]
+  /** The recent calls to it that end with the same change of its project. */
+  endingCalls?: readonly { caller: string; method: string }[] | undefined
   /** Takes the place of the variables that its project has stored. */
   projectVariables?: VariableSet
   /** Runs the release command even if nothing has changed. */

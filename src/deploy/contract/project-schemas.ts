@@ -39,6 +39,14 @@ const PROJECT_HOST = WANTED_HOST.extend({
 const WANTED_SERVICE = z.strictObject({
   service: SERVICE_NAME,
   request: DEPLOY_REQUEST.omit({ project: true, force: true, empty_volumes: true, reason: true, source: true }),
+  key: describe(
+    z.string().min(1).max(63).optional(),
+    'The name by which its siblings call it, unless it is named PROJECT-KEY',
+  ),
+  calls: describe(
+    z.array(z.string().max(127)).max(512).optional(),
+    'The siblings that its source calls, as `service/method`, or as `service` where the method is unknown. Rollouts are ordered by it',
+  ),
   build: describe(BUILD.optional(), 'Set if the bundle is source, which a node builds before anything changes'),
   secret_values: describe(
     z
@@ -93,6 +101,11 @@ export const PROJECT_REQUEST = z.strictObject({
     'The running commits that are not in the history of the new one. The plan says that they are taken back',
   ),
   undo: describe(UNDO_MODE.optional(), 'With `auto`, the cluster undoes a change that fails its trial'),
+  environment: describe(
+    z.strictObject({ name: z.string().min(1).max(63), of: PROJECT_NAME.optional() }).optional(),
+    'Set for an environment, such as `staging` of `shop`. Events stay within environments of one name',
+  ),
+  tasks: describe(SERVICE_NAME.optional(), "The PostgreSQL service that holds the project's tasks"),
   force: DEPLOY_REQUEST.shape.force,
   empty_volumes: DEPLOY_REQUEST.shape.empty_volumes,
   reason: DEPLOY_REQUEST.shape.reason,
@@ -221,6 +234,7 @@ export const PROJECT = z
       'The services whose data was replaced with some on which their release command has not run',
     ),
     undo: PROJECT_REQUEST.shape.undo,
+    tasks: PROJECT_REQUEST.shape.tasks,
     failed_trials: describe(z.array(z.int()).optional(), 'The revisions in its history that have failed their trial'),
     operation: describe(OPERATION.optional(), 'The operation in progress, or the one that this request has started'),
     deploy: describe(PROJECT_DEPLOY.optional(), 'The latest deploy that changed something'),

@@ -8,6 +8,7 @@ import type { OperationStatus } from './operation.ts'
 import type * as schemas from './project-schemas.ts'
 import type { RevisionBuild } from '../../builds/contract/build.ts'
 import type { DeployRights } from './rights.ts'
+import type { ProjectAccess } from './project-access.ts'
 import type { ProjectLimits } from './project-limits.ts'
 import type { ProjectVariables, StoredVariable } from './project-variables.ts'
 import type { ProjectTrials } from './trial.ts'
@@ -90,6 +91,7 @@ export interface RollbackChoice extends Pick<ProjectRequest, 'project' | 'rights
 export interface Projects {
   readonly variables: ProjectVariables
   readonly limits: ProjectLimits
+  readonly access: ProjectAccess
   readonly trials: ProjectTrials
   list(): ProjectStatus[]
   /** Returns undefined if there is no such project. */

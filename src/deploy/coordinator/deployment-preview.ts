@@ -19,7 +19,7 @@ import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 import type { PlanSizeLimit } from './plan-size-limit.ts'
 import type { PreparationInput } from './preparation.ts'
 import { type PreparedDeployment, prepareDeployment } from './prepare-deployment.ts'
-import { lostPrivateCalls } from './private-calls.ts'
+import { lostPrivateCalls, type RecordedCall } from './private-calls.ts'
 import { loginVersion } from './projects/generated-secrets.ts'
 import type { Reconciler } from './reconciler.ts'
 import type { ReleaseLog } from './release-log.ts'
@@ -47,6 +47,7 @@ export interface DeploymentPreviewNeeds {
   members?: ProjectMembers | undefined
   isUnlistedAccount?: ((name: string) => boolean) | undefined
   releaseLog: ReleaseLog
+  isConfined?: PreparationInput['isConfined']
   variablesOf: (project: string | undefined) => VariableSet | undefined
 }
 
@@ -115,6 +116,7 @@ export class DeploymentPreview {
         return secrets.version(name, login ?? ownValue(request.rollback?.secretVersions ?? {}, name))
       },
       isReserved,
+      isConfined: this.#needs.isConfined,
       clusterUseOf: secrets.clusterUseOf,
       homeWarnings: homeWarnings(reconciler.reports(), [request.service]),
       by,
@@ -123,7 +125,11 @@ export class DeploymentPreview {
     const checked = this.#withSizeCheck(request.isProjectStep ? prepared : this.#withLimitCheck(prepared), assumed)
     const start = checked.refusals.length === 0 && !request.preview && this.#emptyReturn(prepared)
     const preview = start ? withEmptyStart(checked, start, request) : checked
-    const lost = lostPrivateCalls(preview, callers.calls(), this.#needs.membership.members())
+    const lost = lostPrivateCalls(
+      preview,
+      this.#callsAcrossProjects(prepared.deployment),
+      this.#needs.membership.members(),
+    )
     const data = this.#dataAdvice(request.service, preview)
     // A refused request may name secrets that are not the caller's.
     const urls = preview.refusals.length > 0 ? [] : this.#brokenUrls(prepared.deployment)
@@ -134,6 +140,17 @@ export class DeploymentPreview {
       ...prepared,
       preview: { ...preview, ...notes, warnings: [...preview.warnings, ...lost, ...data, ...urls] },
     }
+  }
+
+  #callsAcrossProjects(next: Deployment): RecordedCall[] {
+    const { state, callers } = this.#needs
+    const projectOf = (service: string): string | undefined => {
+      const plan = state.plan(service)
+      return service === next.service ? next.project : plan && deploymentOf(plan).project
+    }
+    return callers
+      .calls()
+      .filter(({ caller, service }) => projectOf(caller) === undefined || projectOf(caller) !== projectOf(service))
   }
 
   #isPlaced(service: string, assumed: AssumedState | undefined): boolean {

@@ -1,5 +1,6 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Membership } from '../../base/cluster/member.ts'
+import type { ProjectScope } from '../../base/services/scope.ts'
 import { parseUse, type UsePermit } from '../../base/services/uses.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Assignment, NodePlan, PlanReport } from '../model.ts'
@@ -19,6 +20,8 @@ export interface NodePlansNeeds {
   upcomingBundles(): ReadonlyMap<NodeId, readonly ArtifactDigest[]>
   /** Is called once for all nodes. */
   sites(): ReturnType<typeof planSites>
+  /** Is called once for all nodes. The result computes `NodePlan.scopes`. */
+  scopes?: () => (nodeId: NodeId, assignments: readonly Assignment[]) => ProjectScope[]
 }
 
 /** Derives the content of each node's plan from the plans of the services. */
@@ -76,6 +79,7 @@ export class NodePlans {
     const all = this.#permits(assigned)
     const bundles = this.#upcomingBundles(spares)
     const sitesOf = this.#needs.sites()
+    const scopesOf = this.#needs.scopes?.()
     return [...assigned].map(([nodeId, planned]) => {
       const isDraining = state.drained().has(nodeId)
       const permits = all.filter(({ from, to }) => from.includes(nodeId) || to.includes(nodeId))
@@ -86,6 +90,7 @@ export class NodePlans {
       const canLease = this.#reportOf(nodeId)?.leases !== undefined
       const assignments = canLease ? planned : planned.filter(({ deployment }) => !deployment.isSingleton)
       const sites = sitesOf(assignments)
+      const scopes = scopesOf?.(nodeId, assignments) ?? []
       return {
         cluster: this.#cluster,
         nodeId,
@@ -93,6 +98,7 @@ export class NodePlans {
         ...(permits.length > 0 && { permits }),
         ...(upcoming && { upcoming }),
         ...(sites.length > 0 && { sites }),
+        ...(scopes.length > 0 && { scopes }),
         ...(held && { held }),
         isDraining,
         ...(leases && { leases }),

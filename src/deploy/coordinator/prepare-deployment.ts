@@ -92,6 +92,7 @@ function runChecks(input: PreparationInput, change: RequestedChange): Findings {
     services,
     methods: { before: contracts.before?.methods, after: contracts.after?.methods },
     callersOf: (method) => runningCallers(input, method),
+    endingCalls: request.endingCalls,
     force: request.force ?? false,
   })
 

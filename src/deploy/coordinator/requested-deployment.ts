@@ -1,5 +1,6 @@
 import type { Manifest } from '../../service/index.ts'
-import { type ArtifactFacts, fixedPorts, withoutUnusedPrivileges } from '../../bundles/index.ts'
+import { runsProgram } from '../../base/services/service-name.ts'
+import { fixedPorts, withoutUnusedPrivileges } from '../../bundles/index.ts'
 import type { Deployment, DeployRequest } from '../contract/deployment.ts'
 import { deploymentOf, jobProgress, type ServicePlan } from '../plan/index.ts'
 import { isFromSecret } from './check-variables.ts'
@@ -49,7 +50,7 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
     atMs,
   })
   const complete = withDerivedSettings(deployment, input, base)
-  return withProductionDefaults(withRequiredFeatures(complete, artifact), base, manifest)
+  return withProductionDefaults(withRequiredFeatures(complete, input), base, manifest)
 }
 
 /**
@@ -123,9 +124,14 @@ function withDerivedSettings(
 }
 
 /** Records the features that a node's release must support to run the deployment. */
-function withRequiredFeatures(deployment: Deployment, artifact: ArtifactFacts | undefined): Deployment {
+function withRequiredFeatures(deployment: Deployment, { artifact, isConfined }: PreparationInput): Deployment {
   const isBuiltProgram = !artifact?.image && (artifact?.isSource ?? artifact?.output) !== undefined
   const requires = requiredFeatures(deployment, artifact?.manifest, isBuiltProgram)
+
+  // An earlier release confines only previews.
+  const { project, callsOnly } = deployment
+  const makesCalls = artifact !== undefined && artifact.kind !== 'program' && !runsProgram(artifact.kind)
+  if (makesCalls && !callsOnly && project !== undefined && isConfined?.(project)) requires.push('scopes')
   return requires.length > 0 ? { ...deployment, requires } : deployment
 }
 

@@ -45,6 +45,8 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     proxyProtocol: false,
     rateLimits: false,
     release: deployment.release !== undefined,
+    // This depends on the project.
+    scopes: false,
     servedVolumes: manifest.serve !== undefined,
     singleton: deployment.isSingleton === true,
     // The leader checks this for each restore.

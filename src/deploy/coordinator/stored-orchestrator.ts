@@ -93,6 +93,10 @@ export class StoredOrchestrator
     return this.#planner.prepare(request, assumed)
   }
 
+  contractsFor(request: DeployRequest): ReturnType<DeploymentPreview['contractsFor']> {
+    return this.#preview.contractsFor(request)
+  }
+
   /** @throws {DeployError} the refusal that {@link deploy} would throw now */
   async check(request: DeployRequest): Promise<PreparedDeployment> {
     const prepared = await this.plan(request)

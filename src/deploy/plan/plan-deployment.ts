@@ -1,7 +1,18 @@
 import type { MethodDescriptor } from '../../service/index.ts'
-import { type Deployment, type DeployPlan, isForceable, type UpdateStrategy } from '../contract/deployment.ts'
+import {
+  type Deployment,
+  type DeployPlan,
+  type DeployRequest,
+  isForceable,
+  type UpdateStrategy,
+} from '../contract/deployment.ts'
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
-import { type Incompatibilities, incompatibilities } from './compatibility/incompatibilities.ts'
+import {
+  type Incompatibilities,
+  incompatibilities,
+  type MethodChange,
+  NO_LONGER_PUBLIC,
+} from './compatibility/incompatibilities.ts'
 import { scheduleProblem } from '../../base/text/cron.ts'
 import { startOrder, neededBy } from './dependencies.ts'
 import { diffDeployments } from './diff-deployments.ts'
@@ -32,6 +43,8 @@ export interface PlanDeploymentInput {
   methods: { before: readonly MethodDescriptor[] | undefined; after: readonly MethodDescriptor[] | undefined }
   /** Returns a method's recent external callers, as service names, `program:<name>` or `person:<name>`. */
   callersOf(method: string): readonly string[]
+  /** The calls that end with the same change, and so cannot break. */
+  endingCalls?: DeployRequest['endingCalls']
   /** If true, refusals that can be overridden become warnings. */
   force: boolean
 }
@@ -63,7 +76,7 @@ export function planDeployment(input: PlanDeploymentInput): DeployPlan {
   const { moves, problems, isNowhere } = unchangedPlacement(input, plan) ?? placementOf(input)
   const all = [
     ...versionRefusals(before, next),
-    ...compatibilityRefusals(found),
+    ...compatibilityRefusals(found.breaking.map((change) => withAffectedCallers(change, input))),
     ...(isNowhere ? [{ code: 'NO_PLACE' as const, message: problems.join(' ') }] : []),
     ...dependencyRefusals(input),
     ...ruleRefusals(next),
@@ -155,7 +168,23 @@ function versionRefusals(before: Deployment | undefined, next: Deployment): Refu
   return [{ code: 'VERSION_BACKWARDS', message }]
 }
 
-function compatibilityRefusals({ breaking }: Incompatibilities): Refusal[] {
+function withAffectedCallers(
+  change: MethodChange,
+  { next, plans, endingCalls = [] }: PlanDeploymentInput,
+): MethodChange {
+  const isEnding = (caller: string): boolean =>
+    endingCalls.some((call) => call.caller === caller && call.method === change.method)
+  const isSibling = (caller: string): boolean =>
+    next.project !== undefined &&
+    plans.some((plan) => plan.service === caller && deploymentOf(plan).project === next.project)
+
+  const callers = change.callers.filter(
+    (caller) => !isEnding(caller) && !(change.what === NO_LONGER_PUBLIC && isSibling(caller)),
+  )
+  return { ...change, callers }
+}
+
+function compatibilityRefusals(breaking: readonly MethodChange[]): Refusal[] {
   return breaking
     .filter(({ callers }) => !callers.every(isUser))
     .map(({ method, what, callers }) => ({

@@ -13,7 +13,7 @@ const NODE_LOSS = z
     loses_control: describe(z.boolean(), 'Whether the cluster would have no leader'),
     data_at_risk: z.array(
       z.object({
-        name: describe(z.string(), 'A data directory'),
+        name: describe(z.string(), 'A data directory, or `PROJECT/tasks` for the tasks on the disk of the node'),
         since: describe(
           z.string().optional(),
           'The time of its backup on another machine. Absent if all of it would be lost',

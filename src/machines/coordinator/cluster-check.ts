@@ -18,6 +18,7 @@ import { replicationStatus } from '../../databases/coordinator/replication-statu
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
+import type { HeldTasks } from '../../tasks/contract/task-holdings.ts'
 import { describeLoss, type LossFacts } from './describe-loss.ts'
 import { projectLoss } from './project-loss.ts'
 
@@ -32,6 +33,9 @@ export interface ClusterCheckNeeds {
   backups: () => Pick<ClusterBackups, 'backedUpData'> & { defaults: Pick<DefaultBackups, 'settings'> }
   router: () => Pick<HostRouter, 'list' | 'gateways' | 'zones'> | undefined
   neededForControl: () => readonly NodeId[]
+  heldTasks?: () => readonly HeldTasks[]
+  /** Says where the tasks that a project queues would wait. Undefined if it can queue none. */
+  taskPlaceOf?: (project: string) => 'database' | 'disk' | undefined
 }
 
 /** Predicts the loss of each node from the leader's current state. */
@@ -73,7 +77,7 @@ export class ClusterCheck implements NodeCheck {
 
     const { facts, predictor } = this.#present()
     const losses = await this.#inSlices(facts.nodes, ({ nodeId }) => predictor.predict(nodeId))
-    return projectLoss(project, losses, facts)
+    return projectLoss(project, losses, facts, this.#needs.taskPlaceOf?.(project) === 'disk')
   }
 
   #isInformed(): boolean {
@@ -94,6 +98,7 @@ export class ClusterCheck implements NodeCheck {
         (nodeId) => reportOf(plan.service, nodeId),
         (nodeId) => reports.has(nodeId),
       )
+    const previews = new Set([...deployments.values()].filter(isPreview).map(({ project }) => project))
     const facts = {
       ...input,
       copies: new Map(
@@ -105,6 +110,7 @@ export class ClusterCheck implements NodeCheck {
         .backedUpData()
         .filter(({ hasData, services: [user = ''] }) => hasData && !isPreview(deployments.get(user) ?? {})),
       defaultDestination: backups.defaults.settings?.to,
+      tasks: (this.#needs.heldTasks?.() ?? []).filter(({ project }) => !previews.has(project)),
     }
     const predictor = new LossPredictor({
       ...input,

@@ -16,10 +16,10 @@ import { isPreview } from '../../deploy/plan/plan-node.ts'
 import type { DownCause, LossInput, PredictedLoss } from '../plan/predict-loss.ts'
 import { DATABASE_COPIES } from '../../base/services/databases.ts'
 import { serverOf } from '../../databases/engines/engines.ts'
+import { type TaskFacts, taskRisks } from './task-risks.ts'
 
-export interface LossFacts extends Pick<LossInput, 'plans' | 'nodes' | 'routed'> {
+export interface LossFacts extends Pick<LossInput, 'plans' | 'nodes' | 'routed'>, TaskFacts {
   wallMs: number
-  deployments: ReadonlyMap<string, Deployment>
   /** The directories that hold data, apart from those of previews. */
   data: readonly BackedUpData[]
   defaultDestination: string | undefined
@@ -53,6 +53,7 @@ export function describeLoss(loss: PredictedLoss, facts: LossFacts): NodeLoss {
   const production = (names: string[]): Deployment[] =>
     names.flatMap((name) => facts.deployments.get(name) ?? []).filter((each) => !isPreview(each))
   const data = dataRisks(nodeId, facts)
+  const tasks = taskRisks(nodeId, facts)
   const copies = isOffline ? [] : copyProblems(loss, facts)
   const fixes = isOffline
     ? [`Start ${nodeId} again. If it is lost, follow the advice of: p2p why ${services[0] ?? nodeId}`]
@@ -61,6 +62,7 @@ export function describeLoss(loss: PredictedLoss, facts: LossFacts): NodeLoss {
         ...(losesControl ? [controlFix(facts)] : []),
         ...byCause.flatMap(([cause, names]) => production(names).flatMap((each) => fixFor(cause, each, nodeId, facts))),
         ...copies.map(({ remedy }) => remedy),
+        ...tasks.fixes,
         ...production(paused).flatMap((each) => pauseFix(each, facts)),
       ]
   return {
@@ -70,7 +72,7 @@ export function describeLoss(loss: PredictedLoss, facts: LossFacts): NodeLoss {
     affected: affected.toSorted(),
     pauses: paused.toSorted(),
     loses_control: losesControl,
-    data_at_risk: data.risks,
+    data_at_risk: [...data.risks, ...tasks.risks],
     causes: [
       ...(losesControl
         ? ['The cluster would have no leader, so deploys, rescheduling, jobs and backups would stop']

@@ -5,15 +5,25 @@ import { DATABASE_COPIES } from '../../base/services/databases.ts'
 import type { NodeLoss, ProjectLoss } from '../contract/node-check.ts'
 import type { PredictedLoss } from '../plan/predict-loss.ts'
 import { describeLoss, type LossFacts } from './describe-loss.ts'
+import { taskFix } from './task-risks.ts'
 
-/** Sums up in one line the loss that would harm a project most, and its first fix. It names no other project's services. */
-export function projectLoss(project: string, losses: readonly PredictedLoss[], all: LossFacts): ProjectLoss {
+/**
+ * Sums up in one line the loss that would harm a project most, and its first fix. It names no other project's services.
+ * @param queuesOnDisk whether its services can queue tasks, and those would stay on one machine
+ */
+export function projectLoss(
+  project: string,
+  losses: readonly PredictedLoss[],
+  all: LossFacts,
+  queuesOnDisk = false,
+): ProjectLoss {
   const isOwn = (service: string): boolean => all.deployments.get(service)?.project === project
   const data = all.data.filter(({ services }) => services.some(isOwn))
   const pending = data.filter(awaitsFirstBackup)
   const facts: LossFacts = {
     ...all,
     data: data.filter((each) => !pending.includes(each)),
+    tasks: all.tasks?.filter((each) => each.project === project) ?? [],
     copies: new Map([...(all.copies ?? [])].filter(([service]) => isOwn(service))),
   }
   const rows = losses.map((loss) => describeLoss(ownPart(loss, isOwn), facts))
@@ -22,13 +32,21 @@ export function projectLoss(project: string, losses: readonly PredictedLoss[], a
   const [worst] = harmful.sort((a, b) => Number(b.is_offline) - Number(a.is_offline) || harmOf(b) - harmOf(a))
   if (!worst) {
     const pause = rows.some(({ pauses }) => pauses.length > 0) ? ', after a short pause' : ''
-    return { survives: true, text: `${project} survives the loss of any one machine${pause}` }
+    const caveat = queuesOnDisk
+      ? `. It has no tasks now, but one that it queues is lost with its machine. ${taskFix(project, facts)}`
+      : ''
+    return { survives: true, text: `${project} survives the loss of any one machine${pause}${caveat}` }
   }
 
   const others = harmful.slice(1).map(({ node_id: nodeId }) => nodeId)
   const unfinished =
     pending.length > 0 && `The first backup of ${nodeList(pending.map(({ name }) => name))} is not complete yet`
-  const sentences = [costText(worst, others), unfinished, fixOf(worst, facts)]
+  const sentences = [
+    costText(worst, others),
+    unfinished,
+    fixOf(worst, facts),
+    Boolean(facts.tasks?.length) && taskFix(project, facts),
+  ]
   return { survives: false, text: sentences.filter(Boolean).join('. ') }
 }
 

@@ -36,7 +36,13 @@ import type { ControlPlaneNeeds } from './coordinator-parts.ts'
 import type { ContainerTrial } from '../../base/services/container-trial.ts'
 import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
 import { isNearlyFull, type LimitUse } from '../../base/cluster/limit-use.ts'
-import { DiskWatch, Trials } from '../../telemetry/coordinator/index.ts'
+import {
+  DiskWatch,
+  inheritedAccessProblem,
+  productionCallProblem,
+  strandedTaskProblems,
+  Trials,
+} from '../../telemetry/coordinator/index.ts'
 
 /** The timeout is short because the worker responds as soon as it has scheduled the renewal. */
 const RENEW_TIMEOUT_MS = 10_000
@@ -160,6 +166,9 @@ export async function buildControlPlane(
         ...deployments.admin.databases.collations.findings(),
         ...deployments.admin.projects.limits.excesses().map(limitProblem),
         ...limitUses().filter(isNearlyFull).map(nearlyFullProblem),
+        ...strandedTaskProblems(deployments.tasks, clock.wallMs()),
+        ...deployments.scopes.productionCalls().map(productionCallProblem),
+        ...deployments.scopes.inheritedProjects().map(inheritedAccessProblem),
         ...unlistedServiceProblems(gossip.members()),
         ...(backups?.findings() ?? []),
         ...(term.group?.problems() ?? []),

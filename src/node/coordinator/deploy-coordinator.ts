@@ -101,6 +101,12 @@ import { bucketDeployments, deployedBuckets } from '../../buckets/coordinator/bu
 import type { LimitUse } from '../../base/cluster/limit-use.ts'
 import { serviceLimitUses } from '../../deploy/coordinator/limits/service-limits.ts'
 import { PlanSizeLimit } from '../../deploy/coordinator/plan-size-limit.ts'
+import type { ProductionCalls } from '../../deploy/contract/project-access.ts'
+import { Confinement, type Deployers } from '../../deploy/coordinator/scopes/confinement.ts'
+import { ProjectScopes } from '../../deploy/coordinator/scopes/project-scopes.ts'
+import { noteEventMethods, productionCalls } from '../../deploy/coordinator/scopes/reported-messaging.ts'
+import { type TaskCounts, withWaitingTasks } from '../../deploy/coordinator/scopes/waiting-tasks.ts'
+import type { HeldTasks } from '../../tasks/contract/task-holdings.ts'
 import { LastResult } from '../../base/last-result.ts'
 
 export interface DeployCoordinatorNeeds extends Pick<ClusterUpgradesNeeds, 'prepareRestart'> {
@@ -123,6 +129,9 @@ export interface DeployCoordinatorNeeds extends Pick<ClusterUpgradesNeeds, 'prep
   /** Lists the secrets that the configuration file names. */
   configuredUseOf?: ClusterUseOf
   members?: ProjectMembers
+  deployers?: Deployers
+  /** Absent if the nodes have no tasks. */
+  tasks?: TaskCounts & { held(): HeldTasks[] }
   /** Whether a service account has this name, although gossip does not list it. */
   isUnlistedAccount?: (name: string) => boolean
 }
@@ -148,6 +157,13 @@ export interface DeployCoordinator extends Component {
   startOperations(router: HostRouter): void
   readonly upgrades: ClusterUpgrades
   readonly nodeCheck: NodeCheck
+  readonly scopes: Pick<ProjectScopes, 'withTasks'> & {
+    /** Also knows the services that a project no longer has. */
+    projectOf(service: string): string | undefined
+    productionCalls(): ProductionCalls[]
+    /** Returns the projects with TypeScript services that reach everything only because they did before 3.20. */
+    inheritedProjects(): string[]
+  }
   readonly bucketFormOf: BucketFormOf
   readonly deployedBuckets: () => DeployedBucket[]
   readonly secrets: Secrets
@@ -213,6 +229,24 @@ export function createDeployCoordinator(
   const operationStore = new OperationStore(store)
   let hosts: HostRouter | undefined
   const hostLayout = new LastResult<HostLayout>()
+  const isPreview = (project: string): boolean => previewStore.previews.get(project) !== undefined
+  const confinement = new Confinement({
+    ...needs,
+    log,
+    state,
+    records,
+    callers,
+    isPreview,
+    onChange: (): void => reconciler.requestPass(),
+  })
+  const runningOperations = (): ReturnType<OperationStore['running']> => operationStore.running()
+  const scopes = new ProjectScopes({ state, records, artifacts, membership, confinement, runningOperations })
+  const messagingNeeds = {
+    state,
+    records,
+    scopes,
+    reports: (): ReturnType<Reconciler['reports']> => reconciler.reports(),
+  }
   const reconciler = new Reconciler(
     {
       clock,
@@ -232,6 +266,7 @@ export function createDeployCoordinator(
         remedy: (...question): string | undefined => serviceBackups.advice.remedy(...question),
       },
       databaseEvidence: (service): ReturnType<RolloutWatch['evidenceOf']> => rolloutWatch.evidenceOf(service),
+      scopes: () => scopes.forPlans(),
       upcomingBundles: () => operationStore.upcomingBundles(),
       statelessSites: () => statelessSites({ routed: hosts?.list() ?? [], artifacts }),
       sites: (): ReturnType<typeof planSites> =>
@@ -275,9 +310,12 @@ export function createDeployCoordinator(
     artifacts,
     backups: (): ClusterBackups => serviceBackups,
     router: () => hosts,
+    heldTasks: () => needs.tasks?.held() ?? [],
+    taskPlaceOf: (project) => scopes.taskPlaceOf(project),
     neededForControl: needs.neededForControl ?? (() => [identity.nodeId]),
   })
-  const reviewPlan: ClusterCheck['withNote'] = (previews, plans) => nodeCheck.withNote(previews, plans)
+  const reviewPlan: ClusterCheck['withNote'] = async (previews, plans) =>
+    withWaitingTasks(needs.tasks, await nodeCheck.withNote(previews, plans))
   const originalOf = (project: string): string | undefined => previewStore.previews.get(project)?.project
   const variableNeeds = { records, secrets: secretStore, originalOf }
   const limitStore = new LimitStore(store)
@@ -287,6 +325,7 @@ export function createDeployCoordinator(
   const orchestrator = new StoredOrchestrator({
     members,
     isUnlistedAccount: needs.isUnlistedAccount,
+    isConfined: (project) => confinement.of(project).isConfined === true,
     releaseLog: records.releaseLog,
     limitChecks,
     variablesOf: (project) => (project === undefined ? undefined : variableSetOf(variableNeeds, project)),
@@ -342,7 +381,6 @@ export function createDeployCoordinator(
     projectBackups({ ...shared, backups: serviceBackups }),
     reusedNames({ ...deletionNeeds, hasLimits: (project) => limits.has(project) }),
   ]
-  const isPreview = (project: string): boolean => previewStore.previews.get(project) !== undefined
   const databaseNeeds = { ...moverNeeds, membership, identity, artifacts, orchestrator, secrets: secretStore }
   const upgrades = new ClusterUpgrades(
     {
@@ -385,6 +423,12 @@ export function createDeployCoordinator(
     ...shared,
     partialChanges,
     limits,
+    callers,
+    scopes,
+    confinement,
+    access: confinement,
+    tasks: needs.tasks,
+    planNodes: () => reconciler.planNodes(),
     limitChecks,
     features,
     reviewPlan,
@@ -446,6 +490,12 @@ export function createDeployCoordinator(
     runner,
     upgrades,
     nodeCheck,
+    scopes: {
+      withTasks: (project) => scopes.withTasks(project),
+      projectOf: (service) => scopes.projectOf(service),
+      productionCalls: () => productionCalls(messagingNeeds),
+      inheritedProjects: () => confinement.inheritedProjects().filter((project) => scopes.hasCallers(project)),
+    },
     startOperations(provided) {
       hosts = provided
       hosts.onChange(() => reconciler.requestPass())
@@ -493,6 +543,7 @@ export function createDeployCoordinator(
             })
             await secretStore.load()
             await records.load()
+            await confinement.load()
             await previewStore.load()
             await proposals.load()
             await deleted.load()
@@ -504,6 +555,7 @@ export function createDeployCoordinator(
           async takeReport(report, startedAtMs) {
             await reconciler.takeReport(report, startedAtMs)
             await callers.note(report)
+            if (await noteEventMethods(messagingNeeds, report)) reconciler.requestPass()
           },
           secretsFor: (nodeId, requested) => secretsForNode({ reconciler, secrets: secretStore }, nodeId, requested),
         },
@@ -533,6 +585,7 @@ export function createDeployCoordinator(
     retainedBundles: async () => (await retained.all()).kept,
     async start() {
       rolloutWatch.start()
+      confinement.start()
       reconciler.start()
       serviceBackups.start()
       await rememberRemovedSecrets(variableNeeds).catch((error: unknown) =>
@@ -546,6 +599,7 @@ export function createDeployCoordinator(
       removal?.cancel()
       deletions.stop()
       rolloutWatch.stop()
+      confinement.stop()
       await Promise.all([previews.stop(), limits.stop(), runner.stop(), serviceBackups.stop()])
       await reconciler.stop()
     },

@@ -19,7 +19,13 @@ import {
   imageFailure,
   layersOf,
 } from '../../bundles/index.ts'
-import { createArtifactExchange, createDeployAgent, deploymentsIn, type NodeVerifier } from '../../deploy/index.ts'
+import {
+  createArtifactExchange,
+  createDeployAgent,
+  type DeployAgent,
+  deploymentsIn,
+  type NodeVerifier,
+} from '../../deploy/index.ts'
 import { createUpgradeAgent } from '../../upgrades/agent/upgrade-agent.ts'
 import { EngineBuilds } from '../../builds/agent/engine/engine-builds.ts'
 import { NodeBuilds } from '../../builds/agent/node-builds.ts'
@@ -40,6 +46,7 @@ import {
   engineFiles,
   installationFileOf,
   type ServiceHost,
+  type ServiceManager,
   recordSharedHomes,
   servicesStateOf,
   type WriteWatch,
@@ -70,7 +77,7 @@ export interface DeploymentsNeeds {
   useAddress: (service: string, target: string) => Promise<string | undefined>
   projects: NodeProjects
   /** This node's service runtime, which runs the deployed services and makes calls to other nodes. */
-  services: ServiceDirectory & Caller & { readonly host: ServiceHost }
+  services: ServiceDirectory & Caller & Pick<ServiceManager, 'host' | 'scopes' | 'eventMethodsOf'>
 }
 
 export interface DeploymentsOptions {
@@ -94,6 +101,7 @@ export interface DeploymentComponents {
   handOver: () => Promise<void>
   /** Returns a service's hosts in this node's plan. */
   siteOf: (service: string) => CheckedSite | undefined
+  specOf: DeployAgent['specOf']
   /** Call this when the node is ready. */
   ready: () => void
   /** The bundles on this node's disk. */
@@ -223,6 +231,7 @@ export async function createDeployments(
       removeBuildCaches: (project) => builds.removeCaches(project),
       store: vault.store,
       host: services.host,
+      messaging: services,
       artifacts: {
         has: (digest) => artifacts.has(digest),
         // Loading a large image takes minutes, which must count as part of the download and not towards the rollout's deadline.
@@ -306,6 +315,7 @@ export async function createDeployments(
       const { check, generation } = assignments?.find((each) => each.service === service)?.deployment ?? {}
       return site && { ...site, check, generation }
     },
+    specOf: (service, signal) => agent.specOf(service, signal),
     ready: () => upgradeAgent.ready(),
     store,
     describe,

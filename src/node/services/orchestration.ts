@@ -12,6 +12,8 @@ import { createDeployCoordinator, type DeployCoordinator } from '../coordinator/
 import type { ArtifactRepository } from '../../bundles/index.ts'
 import { systemClock as clock, systemRandom as random } from '../../platform/index.ts'
 import type { ServiceDefinition } from '../../service/index.ts'
+import { projectDeployers } from '../../access/accounts/project-deployers.ts'
+import { ClusterTasks } from '../../tasks/index.ts'
 import type { ControlPlaneNeeds } from '../control/coordinator-parts.ts'
 import type { NodeOptions } from '../options.ts'
 
@@ -21,6 +23,8 @@ export interface Orchestration {
   definitions: ServiceDefinition[]
   /** Start these after services and gossip. */
   components: Component[]
+  tasks: ClusterTasks
+  scopes: DeployCoordinator['scopes']
   secretValue: (name: string) => string | undefined
   zoneSecrets: DeployCoordinator['zoneSecrets']
   isPreviewService: DeployCoordinator['isPreviewService']
@@ -56,7 +60,12 @@ export interface Orchestration {
 
 /** Creates the leader's deployment components. */
 export function createOrchestration(
-  { node, coordinator: { artifacts: repository }, authority: { recovery, people }, term }: ControlPlaneNeeds,
+  {
+    node,
+    coordinator: { artifacts: repository, metrics },
+    authority: { ca, recovery, people },
+    term,
+  }: ControlPlaneNeeds,
   { config, log }: NodeOptions,
 ): Orchestration {
   const { identity, signer, verifier, services } = node
@@ -65,6 +74,22 @@ export function createOrchestration(
     const release = coordinator.upgrades.artifactInUse()
     return release === undefined ? digests : new Set([...digests, release])
   }
+  const tasks: ClusterTasks = new ClusterTasks(
+    {
+      clock,
+      random,
+      log: log.child('Tasks'),
+      store: term.store,
+      calls: services,
+      membership: node.gossip,
+      holdingsOf: (nodeId) => metrics.taskHoldingsOf(nodeId),
+      drained: () => coordinator.orchestrator.drains(),
+      isRevoked: (nodeId) => ca.holder(nodeId)?.revoked_at_ms !== undefined,
+      projectOf: (service) => coordinator.scopes.projectOf(service),
+      scopeWithTasks: (project) => coordinator.scopes.withTasks(project),
+    },
+    identity,
+  )
   const coordinator = createDeployCoordinator(
     {
       clock,
@@ -90,6 +115,8 @@ export function createOrchestration(
       neededForControl: term.group?.neededForControl,
       prepareRestart: async (nodeId) => term.group?.prepareRestart(nodeId),
       members: () => people.admin.projectsByMember(),
+      deployers: projectDeployers(people.users, Object.values(config.oidc?.roles ?? {})),
+      tasks,
       isUnlistedAccount: (name) => people.users.serviceAccounts('unlisted').some((account) => account.name === name),
       isReserved: isReservedName,
       configuredUseOf(name) {
@@ -103,7 +130,9 @@ export function createOrchestration(
   )
   return {
     definitions: [coordinator.upgrades.service, ...coordinator.services],
-    components: [coordinator, coordinator.upgrades],
+    components: [coordinator, coordinator.upgrades, tasks],
+    tasks,
+    scopes: coordinator.scopes,
     secretValue: (name) => coordinator.secretValue(name),
     zoneSecrets: coordinator.zoneSecrets,
     isPreviewService: coordinator.isPreviewService,

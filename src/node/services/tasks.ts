@@ -1,46 +1,77 @@
 import { join } from 'node:path'
-import type { Component } from '../../base/component.ts'
-import { type ControlStore, put } from '../../base/store/control-store.ts'
 import type { NodeIdentity } from '../../base/cluster/identity.ts'
+import type { Membership } from '../../base/cluster/member.ts'
 import type { Logger } from '../../base/logging/log.ts'
+import { DATABASE_SECRETS } from '../../base/services/databases.ts'
+import { type ControlStore, put } from '../../base/store/control-store.ts'
+import type { PortConnector } from '../../gateway/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
-import type { Caller } from '../../service/index.ts'
-import { createTaskQueue, type TaskQueue } from '../../tasks/index.ts'
+import { logStoreThreadUrl } from '../../platform/release-files.ts'
+import type { ServiceManager } from '../../runtime/index.ts'
+import { NodeTasks, TaskDisk } from '../../tasks/index.ts'
 import type { TaskCalls } from '../../tasks/thread/index.ts'
 import { storeThreads } from '../../telemetry/index.ts'
-import { logStoreThreadUrl } from '../../platform/release-files.ts'
+import type { DeploymentComponents } from './deployments.ts'
 
 const KEY = 'tasks/key'
 const KEY_BYTES = 32
 
-/** Creates the task queue. Tasks are encrypted with a key stored in the vault. */
+export interface TasksNeeds {
+  log: Logger
+  store: ControlStore
+  membership: Membership
+  services: ServiceManager
+  specOf: DeploymentComponents['specOf']
+  connectToPort: PortConnector
+  announce: () => Promise<void>
+}
+
+/** Creates the node's tasks. Those on its disk are encrypted with a key stored in the vault. */
 export function createTasks(
-  { log, store, calls }: { log: Logger; store: ControlStore; calls: Caller },
+  { log, store, membership, services, specOf, connectToPort, announce }: TasksNeeds,
   { identity, stateDirectory }: { identity: NodeIdentity; stateDirectory: string },
-): TaskQueue & Component {
+): NodeTasks {
+  const directory = join(stateDirectory, 'tasks')
+  const openThread = () => storeThreads(logStoreThreadUrl())<TaskCalls>('tasks', directory)
+  const disk = new TaskDisk({ files, random, openThread, key: keyIn(store) }, directory)
+
+  async function openDatabase(service: string, project: string, signal: AbortSignal) {
+    const instances = services.host.stateOf(service)?.instances ?? []
+    if (!instances.some(({ state }) => state === 'running')) throw new Error(`it is not running on ${identity.nodeId}`)
+
+    const { manifest, secrets } = await specOf(service, signal)
+    const server = {
+      service,
+      user: secrets[DATABASE_SECRETS.user] ?? '',
+      password: secrets[DATABASE_SECRETS.password] ?? '',
+      connect: () => connectToPort(`${service}:${manifest.managedDatabase?.port}`, [identity.nodeId]),
+    }
+    // Only a node with such a database loads pg-boss.
+    const { openPostgresStore } = await import('../../tasks/postgres/index.ts')
+    return openPostgresStore({ log, server }, project, signal)
+  }
+
+  const { scopes } = services
+  return new NodeTasks(
+    { clock, random, log, membership, calls: services, scopes, disk, openDatabase, announce },
+    identity,
+  )
+}
+
+/** Returns a function that reads the key once, and creates it if there is none. */
+function keyIn(store: ControlStore): () => Promise<Uint8Array> {
   let known: Promise<Uint8Array> | undefined
-  const key = async (): Promise<Uint8Array> => {
+  const read = async (): Promise<Uint8Array> => {
     const stored = await store.get(KEY)
     if (stored) return stored.value
+
     const created = random.bytes(KEY_BYTES)
     await put(store, KEY, created)
     return created
   }
-  const directory = join(stateDirectory, 'tasks')
-  return createTaskQueue(
-    {
-      clock,
-      random,
-      log,
-      files,
-      calls,
-      openStore: () => storeThreads(logStoreThreadUrl())<TaskCalls>('tasks', directory),
-      key: () =>
-        (known ??= key().catch((error: unknown) => {
-          known = undefined
-          throw error
-        })),
-    },
-    { identity, directory },
-  )
+  return () =>
+    (known ??= read().catch((error: unknown) => {
+      known = undefined
+      throw error
+    }))
 }

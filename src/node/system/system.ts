@@ -7,7 +7,7 @@ import type { Clock } from '../../base/time.ts'
 import { defineService, method, type ServiceDefinition, type ServiceDirectory } from '../../service/index.ts'
 import { gossipStatsMethod, type GossipStatsNeeds } from './gossip-stats.ts'
 import { type PingNeeds, pingMethod } from './ping.ts'
-import { type TaskQueue, taskMethods } from '../../tasks/index.ts'
+import { type NodeTasks, taskMethods } from '../../tasks/index.ts'
 import { RECALLED_MAX, SEALED_LENGTH_MAX } from '../../pki/index.ts'
 import type { MachineFacts } from './machine-facts.ts'
 import type { ServiceAccountRecord } from '../../base/cluster/member.ts'
@@ -19,7 +19,7 @@ export interface SystemServiceNeeds {
   host: MachineFacts
   services: ServiceDirectory
   /** This node's task queue. */
-  tasks: TaskQueue
+  tasks: NodeTasks
   /** Returns the configuration without secrets. */
   shownConfig: () => Record<string, unknown>
   /** Starts renewing the node's certificate. */

@@ -17,7 +17,7 @@ import {
 import type { GatewayTraffic } from '../../gateway/contract/host-traffic.ts'
 import { type ServiceManager, type SandboxFailure, systemTools } from '../../runtime/index.ts'
 import type { ServiceDefinition } from '../../service/index.ts'
-import type { TaskQueue } from '../../tasks/index.ts'
+import type { NodeTasks } from '../../tasks/index.ts'
 import type { MachineReading } from '../../telemetry/contract/dashboard-source.ts'
 import {
   type ClusterMetrics,
@@ -35,7 +35,7 @@ export interface MetricsNeeds {
   certificate: () => { notBeforeMs: number; notAfterMs: number }
   /** Returns statistics on external requests, or undefined while the node is not a gateway. */
   traffic: () => GatewayTraffic | undefined
-  tasks: TaskQueue['stats']
+  tasks: NodeTasks['report']
   /** Returns the metrics of all nodes while this node is a coordinator. */
   cluster: () => ClusterMetrics | undefined
   staleParts: (() => Promise<StalePart[]>) | undefined
@@ -51,6 +51,7 @@ export interface Metrics {
   components: Component[]
   /** Returns the latest metrics of this machine or, on a coordinator, of all machines. */
   machines: () => readonly MachineReading[]
+  reportNow: () => Promise<void>
 }
 
 export function createMetrics(
@@ -102,6 +103,7 @@ export function createMetrics(
   return {
     definitions: [reporter.service],
     components: [sampler, reporter],
+    reportNow: () => reporter.reportNow(),
     // Prefer this machine's live metrics, which are newer than its last report.
     machines: () => [...own(), ...(cluster()?.machines() ?? []).filter((known) => known.nodeId !== nodeId)],
   }

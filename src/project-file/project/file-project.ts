@@ -43,6 +43,7 @@ import { type ProjectFlags, refuseServiceFlags } from './project-flags.ts'
 import type { ProjectFileService, Project } from './project.ts'
 import { reservedFiles } from './reserved-files.ts'
 import { resolveServices } from './resolve-keys.ts'
+import { siblingCalls } from './sibling-calls.ts'
 import { MANIFEST_KEYS, type ResolvedKeys, type ServiceKeys } from './service-keys.ts'
 import { buildRequest, buildSettings, requireBuilds } from './build-key.ts'
 import { COMMIT_PLACEHOLDER, withCommit } from './commit-placeholder.ts'
@@ -102,7 +103,7 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
     hostnames,
     programs: new Set<string>(),
   }
-  const problems = [...nameProblems(context), ...cycleProblems(file)]
+  const problems = [...nameProblems(context), ...cycleProblems(file), ...taskProblems(file, resolved)]
   const members: ProjectFileService[] = []
   for (const [key, { keys, database, problems: unexpanded }] of resolved) {
     const found = [...unexpanded, ...(database ? databaseProblems(keys, database) : []), ...keyProblems(context, keys)]
@@ -145,6 +146,10 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
     folder,
     isComplete: true,
     undo: file.undo,
+    ...(provided.environment !== undefined && {
+      environment: { name: provided.environment, ...(original !== file.name && { of: original }) },
+    }),
+    tasks: file.tasks === undefined ? undefined : names.get(file.tasks),
     members: async () => members,
   }
 }
@@ -176,6 +181,20 @@ function nameProblems({ file, names }: FileContext): string[] {
       ? []
       : problemAt(file, key, undefined, `its name ${name} is longer than 63 characters; shorten it`)
   })
+}
+
+function taskProblems(file: ResolvedFile, resolved: ReturnType<typeof resolveServices>): string[] {
+  const servers = [...resolved].flatMap(([key, { database }]) => (database?.kind === 'postgres' ? key : []))
+  if (file.tasks === undefined || servers.includes(file.tasks)) return []
+
+  const fix =
+    servers.length > 0
+      ? `use ${servers.join(' or ')}`
+      : 'add one, such as "db: { database: postgres:17, copies: auto }"'
+  const removal = file.removed.includes(file.tasks) ? ', or set "tasks: null" in the environment that removes it' : ''
+  return [
+    `${file.placeOf(['tasks'])}: tasks: ${file.tasks} is not a service with a PostgreSQL "database"; ${fix}${removal}`,
+  ]
 }
 
 function neededKeys({ after, uses = {}, dependsOn = [] }: ResolvedKeys): string[] {
@@ -544,6 +563,8 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
       }
       return {
         service: name,
+        ...(name !== `${file.name}-${key}` && { key }),
+        ...(folder !== undefined && !exec && !container && names.size > 1 && { calls: siblingCalls(folder, names) }),
         request,
         build:
           bundle.build &&

@@ -21,6 +21,9 @@ export interface Project {
   /** Whether the file says everything. A Compose file does not: the project keeps the hosts, grants and labels that it has. */
   isComplete: boolean
   undo?: ApiProjectRequest['undo']
+  environment?: ApiProjectRequest['environment']
+  /** The name in the cluster of the database that holds its tasks. */
+  tasks?: string | undefined
   /** @param hasOldCoordinator whether the coordinator predates projects, which only a Compose file can cope with */
   members(session: Session, hasOldCoordinator?: boolean): Promise<ProjectFileService[]>
 }

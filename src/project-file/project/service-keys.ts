@@ -248,6 +248,8 @@ export const PROJECT_FILE = z.strictObject({
   env: FLAG_KEYS.env.optional(),
   /** [Backup settings](docs/reference/project-file.md#backups) for every service, except `dump` and `load`. */
   backup: PROJECT_BACKUP.optional(),
+  /** The key of a PostgreSQL service that [holds the project's tasks](docs/reference/sdk.md#tasks), so that they survive the loss of a machine. */
+  tasks: TEXT.optional(),
   /** With `auto`, the cluster undoes a change that [fails its trial](docs/reference/trials.md). With `manual`, the default, it only reports it. */
   undo: UNDO_MODE.optional(),
 })

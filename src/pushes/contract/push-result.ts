@@ -23,7 +23,15 @@ const PACKED = z.strictObject({
   file: FILE_REPORT,
   review: REVIEW,
   // The leader chooses the project, the preview and the rights. A commit cannot ask for `force`.
-  request: PROJECT_REQUEST.pick({ services: true, is_complete: true, undo: true, file: true, source: true }),
+  request: PROJECT_REQUEST.pick({
+    services: true,
+    is_complete: true,
+    undo: true,
+    environment: true,
+    tasks: true,
+    file: true,
+    source: true,
+  }),
   warnings: z.array(z.string()).max(RESULT_WARNINGS_MAX),
   places: z.array(SERVICE_PLACES).max(PROJECT_SERVICES_MAX),
 })

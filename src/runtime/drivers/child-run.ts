@@ -314,11 +314,6 @@ export class ChildRun implements InstanceRun {
     if (this.#runSpec.isOnlyDescribed) {
       throw new RpcError('P2P_RPC_ACCESS_DENIED', `A service cannot call ${method} before it is deployed`, { method })
     }
-    const { callsOnly } = this.#runSpec.spec
-    if (callsOnly && !callsOnly.some((service) => method.startsWith(`${service}/`))) {
-      const message = `A preview can only call its own services, and has no events or tasks, so it cannot call ${method}`
-      throw new RpcError('P2P_RPC_ACCESS_DENIED', message, { method })
-    }
     const { clock, events: hub } = this.#needs
     const link = this.#link as RpcConnection
     const subjects = this.#subjects

@@ -1,5 +1,5 @@
 import type { EventHub } from '../../service/events/event-hub.ts'
-import type { OwnCaller } from '../../service/calls/routing/router.ts'
+import type { OwnCaller } from '../../service/calls/scopes/scoped-caller.ts'
 import type { Files } from '../../base/files.ts'
 import type { NodeIdentity } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'

@@ -100,7 +100,7 @@ function placeholderRuntime(name: string): ServiceRuntime {
     name,
     logger: silentLogger,
     proxy: {},
-    events: { publish: () => {}, subscribe: () => () => {} },
+    events: { publish: async () => {}, subscribe: () => () => {} },
     metrics: createServiceMetrics(() => 0),
     config: {},
     secrets: {},

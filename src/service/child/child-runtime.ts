@@ -123,9 +123,9 @@ export class ChildRuntime {
   }
 
   async #load(request: LoadRequest): Promise<void> {
-    const { clock } = this.#needs
+    const { clock, random } = this.#needs
     this.#request = request
-    this.#dispatch = new MethodDispatcher({ clock, random: this.#needs.random, log: this.#log }, request.nodeId)
+    this.#dispatch = new MethodDispatcher({ clock, random, log: this.#log, isAccessChecked: true }, request.nodeId)
     const { translated } = request
     Object.assign(process.env, request.env)
     // Source maps are also needed for a bundled main.js, which contains its own source map.

@@ -10,13 +10,14 @@ import {
   type RpcConnection,
   type ServedCall,
 } from '../../rpc/index.ts'
-import type { ServiceEvent, ServiceEvents, SubscribeOptions } from '../sdk/service-events.ts'
+import type { ServiceEvent } from '../sdk/service-events.ts'
 import { checkedHandler, type EventHandler } from './event-handler.ts'
 import { EVENT_METHOD, PUBLISH_METHOD, SUBSCRIBE_METHOD, UNSUBSCRIBE_METHOD } from './event-methods.ts'
 import { EventQueue } from './event-queue.ts'
 import { causeOf, handleFor } from './event-scope.ts'
 import { eventText } from './event-text.ts'
 import { checkPattern, checkTopic } from './event-topic.ts'
+import type { LifecycleEvents, MethodSubscribeOptions } from './lifecycle-events.ts'
 
 const TIMEOUT_MS = 30_000
 
@@ -29,7 +30,7 @@ interface HandledEvent {
 }
 
 /** The event API of a service in its own process. The node does the actual publishing and delivery. */
-export class ChildEvents implements ServiceEvents {
+export class ChildEvents implements LifecycleEvents {
   readonly #needs: { link: RpcConnection; clock: Clock; random: Random; log: Logger }
   readonly #queues = new Map<number, EventQueue<HandledEvent>>()
   #lastNumber = 0
@@ -38,31 +39,31 @@ export class ChildEvents implements ServiceEvents {
     this.#needs = needs
   }
 
-  publish(topic: string, data?: unknown): void {
+  publish(topic: string, data?: unknown): Promise<void> {
     checkTopic(topic)
     // Validate here, so that the error's stack trace points to the publisher.
     const text = `{"topic":${JSON.stringify(topic)},"data":${eventText(topic, data)}}`
-    this.#send(PUBLISH_METHOD, new RawJson(text), causeOf(this.#needs.random))
+    return this.#send(PUBLISH_METHOD, new RawJson(text), causeOf(this.#needs.random))
   }
 
   subscribe<Data>(
     pattern: string,
     handler: (data: Data, event: ServiceEvent) => void | Promise<void>,
-    { delivery = 'balanced', data }: SubscribeOptions<Data> = {},
+    { delivery = 'balanced', data, method }: MethodSubscribeOptions<Data> = {},
   ): () => void {
     checkPattern(pattern)
     const number = ++this.#lastNumber
     const handle = checkedHandler(handler, data)
     const take = (handled: HandledEvent): Promise<boolean> => this.#handle(handled, handle)
     this.#queues.set(number, new EventQueue(1, take, ({ event }) => event.from.nodeId))
-    this.#send(SUBSCRIBE_METHOD, { number, pattern, delivery }, causeOf(this.#needs.random))
+    void this.#send(SUBSCRIBE_METHOD, { number, pattern, delivery, method }, causeOf(this.#needs.random))
     return () => {
       const queue = this.#queues.get(number)
       if (!queue) return
       void queue.pause()
       for (const { answer } of queue.takeOut()) answer(true)
       this.#queues.delete(number)
-      this.#send(UNSUBSCRIBE_METHOD, { number }, causeOf(this.#needs.random))
+      void this.#send(UNSUBSCRIBE_METHOD, { number }, causeOf(this.#needs.random))
     }
   }
 
@@ -86,7 +87,7 @@ export class ChildEvents implements ServiceEvents {
   /** Called when the service stops. Returns unhandled events to the node. */
   close(): void {
     for (const [number, queue] of this.#queues) {
-      this.#send(UNSUBSCRIBE_METHOD, { number, isLeaving: true }, causeOf(this.#needs.random))
+      void this.#send(UNSUBSCRIBE_METHOD, { number, isLeaving: true }, causeOf(this.#needs.random))
       void queue.pause()
       for (const { answer } of queue.takeOut()) answer(false)
     }
@@ -104,11 +105,14 @@ export class ChildEvents implements ServiceEvents {
     return true
   }
 
-  #send(method: string, params: object, context: { traceId: string; hops: number }): void {
+  /** A failure is logged, so the result need not be awaited. */
+  #send(method: string, params: object, context: { traceId: string; hops: number }): Promise<void> {
     const deadlineMs = this.#needs.clock.nowMs() + TIMEOUT_MS
-    this.#needs.link.call({ method, params, deadlineMs, context }).catch((error: unknown) => {
+    const confirmed = this.#needs.link.call({ method, params, deadlineMs, context }).then(() => {})
+    confirmed.catch((error: unknown) => {
       if (codeOf(error) === 'P2P_TRANSPORT_CHANNEL_CLOSED') return
       this.#needs.log.warning('Failed to send event request to node', { method, reason: messageOf(error) })
     })
+    return confirmed
   }
 }

@@ -1,4 +1,6 @@
 import { isOnline } from '../../base/cluster/member.ts'
+import { type EventMethod, mayHear, type ProjectScope, publicScope, type Scope } from '../../base/services/scope.ts'
+import { SCOPE } from '../../base/services/scope-schema.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
@@ -10,6 +12,7 @@ import { acceptsCalls, instanceRank } from '../calls/routing/instance-rank.ts'
 import { type PeerRpc, RawJson, readParams, type ReceivedCall, type Reply, type ServedCall } from '../../rpc/index.ts'
 import { HOPS_MAX } from '../calls/dispatch/method-dispatcher.ts'
 import type { DiallableMembership } from '../calls/routing/router.ts'
+import { partyIn, serviceOf, type ServiceScopes } from '../calls/scopes/service-scopes.ts'
 import { EVENT_METHOD } from './event-methods.ts'
 import type { InheritedEventScope } from './event-scope.ts'
 import { eventText } from './event-text.ts'
@@ -30,9 +33,24 @@ export interface EventHubNeeds {
   membership: Pick<DiallableMembership, 'members' | 'targetOf'>
   peers: Peers
   remote: PeerRpc
+  /** Absent if no service belongs to a project. */
+  scopes?: Pick<ServiceScopes, 'of'> | undefined
+  /** Stores an event as one task for each of these methods. Resolves when they are durable. */
+  queueEvent?: ((event: PublishedEvent, methods: readonly string[]) => Promise<void>) | undefined
   /** Called when the subscriptions change, because they are part of this node's gossip record. */
   onChange(): void
 }
+
+/** An event, with what decides who gets it. */
+interface Publication {
+  event: PublishedEvent
+  /** That of the publisher. */
+  scope: Scope | undefined
+  /** The methods that have it as a task already, so that their subscriptions must not queue it again. */
+  queued: readonly unknown[]
+}
+
+const CONFIRMED = Promise.resolve()
 
 /** Event counts since the node started. */
 export interface EventCounts {
@@ -70,6 +88,11 @@ export class EventHub {
     return this.#subscribers.patternsOf(service, isExpected)
   }
 
+  /** @see Subscribers.eventMethodsOf */
+  eventMethodsOf(service: string): EventMethod[] {
+    return this.#subscribers.eventMethodsOf(service)
+  }
+
   /** @throws {RpcError} P2P_RPC_INVALID_PARAMS if the pattern is invalid; P2P_RPC_OVERLOADED if there are too many subscriptions */
   subscribe(subscription: ServiceSubscription): SubscriptionEnd {
     return this.#subscribers.subscribe(subscription)
@@ -83,9 +106,10 @@ export class EventHub {
 
   /**
    * @param data JSON, or a {@link RawJson}
+   * @returns a promise that resolves when the event's tasks are stored. A failure is logged, so it need not be awaited
    * @throws {RpcError} P2P_RPC_INVALID_PARAMS if the topic is invalid or the data is too large or not JSON; P2P_RPC_TOO_MANY_HOPS
    */
-  publish(service: string, topic: string, data: unknown, cause: InheritedEventScope): void {
+  publish(service: string, topic: string, data: unknown, cause: InheritedEventScope): Promise<void> {
     checkTopic(topic)
     if (cause.hops > HOPS_MAX) {
       const message = `Cannot publish ${topic}: more than ${HOPS_MAX} chained events and calls. Check for services that trigger each other's events in a loop`
@@ -95,12 +119,40 @@ export class EventHub {
     this.#published++
     const from = { nodeId: this.#nodeId, service }
     const event: PublishedEvent = { topic, from, ...cause, data: new RawJson(text) }
+
+    const scope = this.#needs.scopes?.of(service)
+    const invoked = scope?.eventMethods?.filter(({ pattern }) => matchesTopic(pattern, topic)) ?? []
+    const allowed = invoked.filter(({ publishers }) => publishers?.includes(service) ?? true)
+    const queued = [...new Set(allowed.map(({ method }) => method))]
+    const publication: Publication = { event, scope, queued }
+
     const balanced = new Set(this.#subscribers.balanced(topic, false))
-    const elsewhere = this.#elsewhere(topic, balanced)
+    const elsewhere = this.#elsewhere(event, scope, balanced)
     const served = new Set([...elsewhere.values()].flat())
-    for (const service of this.#subscribers.balanced(topic, true)) if (!served.has(service)) balanced.add(service)
-    this.#delivered += this.#subscribers.deliver(event, balanced)
-    for (const [nodeId, services] of elsewhere) this.#send(nodeId, event, services)
+    for (const away of this.#subscribers.balanced(topic, true)) if (!served.has(away)) balanced.add(away)
+    this.#deliver(publication, balanced)
+    for (const [nodeId, services] of elsewhere) this.#send(nodeId, publication, services)
+
+    return queued.length === 0 ? CONFIRMED : this.#queue(event, queued)
+  }
+
+  #queue(event: PublishedEvent, methods: readonly string[]): Promise<void> {
+    const stored = this.#needs.queueEvent?.(event, methods) ?? CONFIRMED
+    stored.catch((error: unknown) => {
+      const fields = { topic: event.topic, methods, traceId: event.traceId, reason: messageOf(error) }
+      this.#needs.log.child(`Service.${event.from.service}`).error('Failed to store event for its methods', fields)
+    })
+    return stored
+  }
+
+  /** The rule is checked here as well as at the publisher, whose node may have an older plan or release. */
+  #deliver({ event, scope, queued }: Publication, balanced: ReadonlySet<unknown>): void {
+    this.#delivered += this.#subscribers.deliver(event, balanced, ({ service, method }) => {
+      if (method !== undefined && queued.includes(`${service}/${method}`)) return false
+
+      const own = this.#needs.scopes?.of(service)
+      return mayHear(partyIn(own, event.from.service, scope), { service, scope: own })
+    })
   }
 
   /**
@@ -121,32 +173,41 @@ export class EventHub {
   }
 
   #take(nodeId: NodeId, params: unknown, cause: InheritedEventScope): void {
-    const { topic, service, balanced, data } = readParams(EVENT_METHOD, params) as Record<string, unknown>
+    const received = readParams(EVENT_METHOD, params) as Record<string, unknown>
+    const { topic, service, scope, balanced, queued = [], data } = received
     if (
       typeof topic !== 'string' ||
       typeof service !== 'string' ||
       !isServiceName(service) ||
-      !Array.isArray(balanced)
+      !Array.isArray(balanced) ||
+      !Array.isArray(queued) ||
+      (scope !== undefined && !SCOPE.safeParse(scope).success)
     ) {
       throw new RpcError('P2P_RPC_INVALID_REQUEST', `${EVENT_METHOD}: malformed event from ${nodeId}`)
     }
     checkTopic(topic)
     const text = JSON.stringify(data) ?? 'null'
     const event: PublishedEvent = { topic, from: { nodeId, service }, ...cause, data: new RawJson(text) }
-    this.#delivered += this.#subscribers.deliver(event, new Set(balanced as unknown[]))
+    this.#deliver({ event, scope: scope as Scope | undefined, queued }, new Set(balanced as unknown[]))
   }
 
   /**
    * Returns the other nodes that must receive the event. With balanced delivery, one node is chosen per service, so each node is mapped to the
    * services that it was chosen for.
    */
-  #elsewhere(topic: string, served: ReadonlySet<string>): Map<NodeId, string[]> {
+  #elsewhere(
+    { topic, from }: PublishedEvent,
+    scope: ProjectScope | undefined,
+    served: ReadonlySet<string>,
+  ): Map<NodeId, string[]> {
+    const publisher = { service: from.service, scope }
     const chosen = new Map<NodeId, string[]>()
     const choices = new Map<string, { quality: number; nodes: NodeId[] }>()
     for (const member of this.#needs.membership.members()) {
       const { nodeId, services } = member.record
       if (nodeId === this.#nodeId || !isOnline(member)) continue
-      for (const { name, health, events = [] } of services) {
+      for (const { name, health, events, scope: stated } of services) {
+        if (!events || !mayHear(publisher, partyIn(scope, name, stated))) continue
         const isForAll = events.some((form) => form.startsWith(ALL) && matchesTopic(form.slice(ALL.length), topic))
         if (isForAll && !chosen.has(nodeId)) chosen.set(nodeId, [])
         if (served.has(name) || !events.some((form) => matchesTopic(form, topic))) continue
@@ -164,16 +225,23 @@ export class EventHub {
     return chosen
   }
 
-  #send(nodeId: NodeId, event: PublishedEvent, balanced: string[]): void {
+  #send(nodeId: NodeId, publication: Publication, balanced: string[]): void {
+    const { event, queued } = publication
+    // An event is not lost to a service that has it as a task.
+    const isKept = (service: string): boolean => queued.some((method) => serviceOf(String(method)) === service)
+    const countAsLost = (reason: string): void => {
+      if (balanced.length === 0 || !balanced.every(isKept)) this.#lost.add(nodeId, reason, 1)
+    }
+
     const inFlight = this.#inFlight.get(nodeId) ?? 0
     if (inFlight >= EVENTS_IN_FLIGHT_MAX) {
-      this.#lost.add(nodeId, 'too many events in flight to the node', 1)
+      countAsLost('too many events in flight to the node')
       return
     }
     this.#inFlight.set(nodeId, inFlight + 1)
-    this.#sendNow(nodeId, event, balanced)
+    this.#sendNow(nodeId, publication, balanced)
       .catch((error: unknown) => {
-        this.#lost.add(nodeId, 'node unreachable', 1)
+        countAsLost('node unreachable')
         const fields = { topic: event.topic, node: nodeId, reason: messageOf(error) }
         this.#needs.log.debug('Failed to deliver event to node', fields)
       })
@@ -184,12 +252,18 @@ export class EventHub {
       })
   }
 
-  async #sendNow(nodeId: NodeId, event: PublishedEvent, balanced: string[]): Promise<void> {
+  async #sendNow(nodeId: NodeId, { event, scope, queued }: Publication, balanced: string[]): Promise<void> {
     const { clock, peers, membership, remote } = this.#needs
     const deadlineMs = clock.nowMs() + TIMEOUT_MS
     const channel = peers.get(nodeId) ?? (await peers.open(membership.targetOf(nodeId) ?? { nodeId, addresses: [] }))
     const { topic, from, data, traceId, subject, hops } = event
-    const head = JSON.stringify({ topic, service: from.service, balanced })
+    const head = JSON.stringify({
+      topic,
+      service: from.service,
+      scope: scope && publicScope(scope),
+      balanced,
+      queued: queued.length > 0 ? queued : undefined,
+    })
     const params = new RawJson(`${head.slice(0, -1)},"data":${data.text}}`)
     await remote.call(channel, {
       method: EVENT_METHOD,

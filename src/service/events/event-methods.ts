@@ -1,8 +1,8 @@
 /*
- * RPC methods for events. A service process calls `$/subscribe` {number, pattern, delivery}, `$/unsubscribe` {number} and `$/publish` {topic,
+ * RPC methods for events. A service process calls `$/subscribe` {number, pattern, delivery, method}, `$/unsubscribe` {number} and `$/publish` {topic,
  * data} on its node. The node delivers events with `$/event` {number, topic, from, data}, and the process responds once it has handled the
  * event, or with `false` to return it. An exiting process sets `isLeaving` in `$/unsubscribe`, so that queued events go to the next instance.
- * Between nodes, events are sent with `$/event` {topic, service, balanced, data}.
+ * Between nodes, events are sent with `$/event` {topic, service, scope, balanced, queued, data}.
  */
 
 export const EVENT_METHOD = '$/event'

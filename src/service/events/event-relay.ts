@@ -2,6 +2,7 @@ import { codeOf, RpcError } from '../../base/errors.ts'
 import type { Clock } from '../../base/time.ts'
 import {
   type CallHeader,
+  isMethodName,
   RawJson,
   readParams,
   type Reply,
@@ -50,8 +51,9 @@ export class EventRelay {
   serve(method: string, params: RawJson | undefined, context: CallHeader, reply: Reply): ServedCall | undefined {
     if (method !== SUBSCRIBE_METHOD && method !== UNSUBSCRIBE_METHOD && method !== PUBLISH_METHOD) return undefined
     const provided = readParams(method, params ?? {}) as Record<string, unknown>
-    if (method === PUBLISH_METHOD) this.#publish(provided, context)
-    else if (method === SUBSCRIBE_METHOD) this.#subscribe(provided)
+    if (method === PUBLISH_METHOD) return this.#publish(provided, context, reply)
+
+    if (method === SUBSCRIBE_METHOD) this.#subscribe(provided)
     else if (provided.isLeaving) void this.#subscriptions.get(provided.number as number)?.leave()
     else this.#end(provided.number as number)
     reply.resolve(null)
@@ -63,11 +65,16 @@ export class EventRelay {
     await Promise.all([...this.#subscriptions.values()].map((subscription) => subscription.leave()))
   }
 
-  #publish({ topic, data }: Record<string, unknown>, { traceId, subject, hops = 0 }: CallHeader): void {
-    this.#hub.publish(this.#service, text(topic), data ?? null, { traceId, subject, hops })
+  #publish({ topic, data }: Record<string, unknown>, context: CallHeader, reply: Reply): ServedCall {
+    const { traceId, subject, hops = 0 } = context
+    this.#hub.publish(this.#service, text(topic), data ?? null, { traceId, subject, hops }).then(
+      () => reply.resolve(null),
+      (error: unknown) => reply.reject(error),
+    )
+    return { cancel: () => {} }
   }
 
-  #subscribe({ number, pattern, delivery }: Record<string, unknown>): void {
+  #subscribe({ number, pattern, delivery, method }: Record<string, unknown>): void {
     if (typeof number !== 'number' || this.#subscriptions.has(number)) {
       throw new RpcError('P2P_RPC_INVALID_PARAMS', `${SUBSCRIBE_METHOD} requires a unique subscription number`)
     }
@@ -77,6 +84,7 @@ export class EventRelay {
       instance: this,
       pattern: text(pattern),
       delivery: delivery === 'all' ? 'all' : 'balanced',
+      method: typeof method === 'string' && isMethodName(method) ? method : undefined,
       atOnce: AT_ONCE,
       take: async ({ data, traceId, subject, hops, ...event }) => {
         const head = JSON.stringify({ number, ...event })

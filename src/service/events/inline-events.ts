@@ -1,14 +1,15 @@
 import type { Random } from '../../base/random.ts'
 import type { SecretMask } from '../../base/secrets/secret-mask.ts'
 import { readResult } from '../../rpc/index.ts'
-import type { ServiceEvent, ServiceEvents, SubscribeOptions } from '../sdk/service-events.ts'
+import type { ServiceEvent } from '../sdk/service-events.ts'
 import { checkedHandler } from './event-handler.ts'
 import type { EventHub } from './event-hub.ts'
 import { causeOf, handleFor } from './event-scope.ts'
+import type { LifecycleEvents, MethodSubscribeOptions } from './lifecycle-events.ts'
 import type { SubscriptionEnd } from './subscribers.ts'
 
 /** The event API of a service that runs in the node's process. */
-export class InlineEvents implements ServiceEvents {
+export class InlineEvents implements LifecycleEvents {
   readonly #hub: EventHub
   readonly #random: Random
   readonly #service: string
@@ -23,14 +24,14 @@ export class InlineEvents implements ServiceEvents {
     this.#mask = mask
   }
 
-  publish(topic: string, data?: unknown): void {
-    this.#hub.publish(this.#service, topic, data, causeOf(this.#random))
+  publish(topic: string, data?: unknown): Promise<void> {
+    return this.#hub.publish(this.#service, topic, data, causeOf(this.#random))
   }
 
   subscribe<Data>(
     pattern: string,
     handler: (data: Data, event: ServiceEvent) => void | Promise<void>,
-    { delivery = 'balanced', data: schema }: SubscribeOptions<Data> = {},
+    { delivery = 'balanced', data: schema, method }: MethodSubscribeOptions<Data> = {},
   ): () => void {
     const handle = checkedHandler(handler, schema)
     const subscription = this.#hub.subscribe({
@@ -38,6 +39,7 @@ export class InlineEvents implements ServiceEvents {
       instance: this,
       pattern,
       delivery,
+      method,
       atOnce: 1,
       take: async ({ data, hops, ...event }) => {
         const value = readResult(event.topic, data)

@@ -1,5 +1,6 @@
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
+import type { EventMethod } from '../../base/services/scope.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { RawJson } from '../../rpc/index.ts'
 import type { ServiceEvent, SubscribeOptions } from '../sdk/service-events.ts'
@@ -27,6 +28,8 @@ export interface ServiceSubscription {
   readonly instance: object
   readonly pattern: string
   readonly delivery: NonNullable<SubscribeOptions['delivery']>
+  /** Set if the subscription queues this method of the service, because of its option `on`. */
+  readonly method?: string | undefined
   /** Maximum number of events handled concurrently. Events are delivered in order. */
   readonly atOnce: number
   /**
@@ -93,6 +96,17 @@ export class Subscribers {
     return [...forms].slice(0, PATTERNS_MAX).sort()
   }
 
+  /** Returns the methods with `on` that a service's running instances have. */
+  eventMethodsOf(service: string): EventMethod[] {
+    const found = new Map<string, EventMethod>()
+    for (const { subscription, absence } of this.#all) {
+      const { pattern, method } = subscription
+      if (subscription.service === service && method !== undefined && !absence)
+        found.set(`${method} ${pattern}`, { pattern, method: `${service}/${method}` })
+    }
+    return [...found.values()]
+  }
+
   /** @throws {RpcError} P2P_RPC_INVALID_PARAMS if the pattern is invalid; P2P_RPC_OVERLOADED if there are too many subscriptions */
   subscribe(subscription: ServiceSubscription): SubscriptionEnd {
     const { service, pattern } = subscription
@@ -127,15 +141,20 @@ export class Subscribers {
 
   /**
    * @param balanced services whose matching handlers should each receive the event in one local instance
+   * @param admits whether a subscription may have the event
    * @returns the number of subscribers that receive it
    */
-  deliver(event: PublishedEvent, balanced: ReadonlySet<unknown>): number {
+  deliver(
+    event: PublishedEvent,
+    balanced: ReadonlySet<unknown>,
+    admits: (subscription: ServiceSubscription) => boolean,
+  ): number {
     const waiting = { event, number: this.#events++ }
     const turns = new Map<string, Subscriber[]>()
     let delivered = 0
     for (const subscriber of this.#all) {
       const { service, pattern, delivery } = subscriber.subscription
-      if (!matchesTopic(pattern, event.topic)) continue
+      if (!matchesTopic(pattern, event.topic) || !admits(subscriber.subscription)) continue
       if (delivery === 'all') delivered += this.#push(subscriber, waiting)
       else if (balanced.has(service))
         turns.set(subscriber.handler, [...(turns.get(subscriber.handler) ?? []), subscriber])

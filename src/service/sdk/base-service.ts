@@ -130,7 +130,7 @@ function standaloneRuntime(name: string, proxy: ServiceProxy | undefined): Servi
 }
 
 /** Without a node, published events are discarded and subscriptions never fire. */
-const unconnectedEvents: ServiceEvents = { publish: () => {}, subscribe: () => () => {} }
+const unconnectedEvents: ServiceEvents = { publish: async () => {}, subscribe: () => () => {} }
 
 const unconnectedProxy = new Proxy({} as ServiceProxy, {
   get(_target, service) {

@@ -21,17 +21,19 @@ export interface SubscribeOptions<Data = unknown> {
 }
 
 /**
- * Publishes and subscribes to events across the cluster. Delivery is at most once: an event is lost if its subscriber exits, is unreachable or
- * falls too far behind. If you cannot afford to lose a message, call a method instead.
+ * Publishes and subscribes to events within the service's environment. A subscription gets each event at most once: it is lost if the subscriber
+ * exits, is unreachable or falls too far behind. If you cannot afford that, use a method with `on`, and `tasks` in p2p.yaml.
  */
 export interface ServiceEvents {
   /**
    * Publishes an event without waiting for its delivery.
    * @param topic dot-separated words of letters, digits, `_` and `-`; at most 128 characters
    * @param data any JSON value of at most 1 MiB
+   * @returns a promise that confirms the publication. With `tasks` in p2p.yaml, every method with `on` then has the event as a task. If you do
+   * not await it, a failure is only logged
    * @throws {RpcError} P2P_RPC_INVALID_PARAMS if the topic or the data is invalid
    */
-  publish(topic: string, data?: unknown): void
+  publish(topic: string, data?: unknown): Promise<void>
   /**
    * Calls `handler` for each matching event, one at a time. Errors thrown by the handler are logged.
    * @param pattern a topic, a topic prefix such as `orders.*`, or `*` for all topics

@@ -27,12 +27,12 @@ export interface LaterOptions extends Pick<CallOptions, 'subject'> {
 }
 
 /**
- * Calls services on this node or on other nodes.
+ * Calls services on this node or on other nodes. A service's name is first a key in the caller's p2p.yaml, and otherwise a name in the cluster.
  *
  * - `proxy.svc.method(params)` runs on this node if the service runs here, otherwise on the least busy healthy node.
  * - `proxy.svc.local.method(params)` runs on this node, `.remote` on any other, and `.coordinator` or `.worker` on a node with that role.
  * - `proxy.svc['worker-1'].method(params)` runs on the named node.
- * - `proxy.svc.later.method(params)` queues a task that is retried until it succeeds. Resolves to `{ task }` once the task is on disk.
+ * - `proxy.svc.later.method(params)` queues a task that is retried until it succeeds. Resolves to `{ task }` once the task is stored.
  *
  * The last name is always the method, so `proxy.svc.coordinator(params)` calls a method named `coordinator`.
  *

@@ -1,8 +1,9 @@
 import { DatabaseSync } from 'node:sqlite'
 import { DATABASE_BUSY_MS, prepareDatabase, useSchema } from '../../base/services/prepare-database.ts'
 import type { TaskState } from '../contract/task-list.ts'
-import type { QueueStats, TaskFacts, TaskFilter } from '../task.ts'
-import type { DueTask, TaskCalls } from './task-messages.ts'
+import type { OriginCount, QueueStats, TaskFacts, TaskFilter } from '../task.ts'
+import { READ_MAX } from '../task-store.ts'
+import type { SealedTask, TaskCalls } from './task-messages.ts'
 
 const SCHEMA_VERSION = 1
 const SCHEMA = `
@@ -15,11 +16,19 @@ PRAGMA user_version = ${SCHEMA_VERSION};
 `
 /** This index is not part of the versioned schema, so that earlier releases can still open the file. */
 const METHOD_INDEX = 'CREATE INDEX IF NOT EXISTS tasks_method ON tasks (state, method, due, id, attempts)'
+/** Neither is this column. An earlier release leaves it empty. */
+const ORIGIN_COLUMN = 'ALTER TABLE tasks ADD COLUMN origin TEXT'
+const ORIGIN_INDEX = 'CREATE INDEX IF NOT EXISTS tasks_origin ON tasks (origin)'
+const WHOLE_TASK = 'id, state, method, attempts, added AS addedMs, due AS dueMs, reason, sealed'
+const SERVICE_OF_METHOD = "substr(method, 1, instr(method || '/', '/') - 1)"
 const PAGE_BYTES = 4_096
+/** A read ends once its tasks have this size. */
+const READ_BYTES = 1024 ** 2
 
 /** The SQLite table of a node's tasks. */
 export class TaskTable {
   readonly #db: DatabaseSync
+  #hasOrigins = false
 
   /** @throws any SQLite error */
   constructor({ path, bytesMax }: TaskCalls['open']['request']) {
@@ -40,16 +49,54 @@ export class TaskTable {
   }
 
   add({ tasks }: TaskCalls['add']['request']): TaskCalls['add']['answer'] {
+    this.#requireOrigins()
+    const insert = this.#db.prepare(
+      'INSERT INTO tasks (state, method, origin, attempts, added, due, reason, sealed) VALUES (?, ?, ?, ?, ?, ?, ?, ?)',
+    )
+    const [first] = this.#inTransaction(() =>
+      tasks.map(({ state, method, origin, attempts, addedMs, dueMs, reason, sealed }) =>
+        insert.run(state, method, origin, attempts, Math.round(addedMs), Math.round(dueMs), reason, sealed),
+      ),
+    )
+    return { firstId: Number(first?.lastInsertRowid ?? 0) }
+  }
+
+  read({ selection: { origins, targets }, afterId }: TaskCalls['read']['request']): TaskCalls['read']['answer'] {
+    this.#requireOrigins()
+    const selected = this.#db.prepare(`
+      SELECT ${WHOLE_TASK} FROM tasks WHERE id > ? AND (
+        ? OR +origin IN (SELECT value FROM json_each(?)) OR ${SERVICE_OF_METHOD} IN (SELECT value FROM json_each(?))
+      ) ORDER BY id LIMIT ${READ_MAX}`)
+    const isAll = Number(!origins && !targets)
+    return firstBytes(selected.iterate(afterId, isAll, JSON.stringify(origins ?? []), JSON.stringify(targets ?? [])))
+  }
+
+  label({ labels }: TaskCalls['label']['request']): TaskCalls['label']['answer'] {
+    this.#requireOrigins()
+    const update = this.#db.prepare('UPDATE tasks SET origin = ? WHERE id = ?')
+    if (labels.length > 0) this.#inTransaction(() => labels.map(({ id, origin }) => update.run(origin, id)))
+
+    return firstBytes(
+      this.#db.prepare(`SELECT ${WHOLE_TASK} FROM tasks WHERE origin IS NULL LIMIT ${READ_MAX}`).iterate(),
+    )
+  }
+
+  /** This is not done on opening, because stored tasks must still run when the disk is full. */
+  #requireOrigins(): void {
+    if (this.#hasOrigins) return
+
+    const column = this.#db.prepare("SELECT 1 FROM pragma_table_info('tasks') WHERE name = 'origin'").get()
+    if (!column) this.#db.exec(ORIGIN_COLUMN)
+    this.#db.exec(ORIGIN_INDEX)
+    this.#hasOrigins = true
+  }
+
+  #inTransaction<Result>(work: () => Result): Result {
     this.#db.exec('BEGIN IMMEDIATE')
     try {
-      const insert = this.#db.prepare(
-        "INSERT INTO tasks (state, method, attempts, added, due, reason, sealed) VALUES ('waiting', ?, 0, ?, ?, '', ?)",
-      )
-      const ids = tasks.map(({ method, addedMs, dueMs, sealed }) =>
-        Number(insert.run(method, Math.round(addedMs), Math.round(dueMs), sealed).lastInsertRowid),
-      )
+      const result = work()
       this.#db.exec('COMMIT')
-      return { firstId: ids[0] ?? 0 }
+      return result
     } catch (error) {
       // SQLite rolls back automatically after some errors.
       if (this.#db.isTransaction) this.#db.exec('ROLLBACK')
@@ -71,11 +118,11 @@ export class TaskTable {
         return first.filter(({ id }) => !running.has(id)).slice(0, Math.max(0, free))
       })
       .sort((a, b) => a.due - b.due || a.id - b.id)
-    const read = this.#db.prepare('SELECT id, method, attempts, due AS dueMs, sealed FROM tasks WHERE id = ?')
+    const read = this.#db.prepare(`SELECT ${WHOLE_TASK} FROM tasks WHERE id = ?`)
     const tasks = candidates
       .filter(({ due }) => due <= Math.round(nowMs))
       .slice(0, limit)
-      .map(({ id }) => read.get(id) as unknown as DueTask)
+      .map(({ id }) => read.get(id) as unknown as SealedTask)
     return { tasks, nextMs: candidates.find(({ due }) => due > Math.round(nowMs))?.due, methods }
   }
 
@@ -150,9 +197,9 @@ export class TaskTable {
   }
 
   stats({ nowMs, limit }: TaskCalls['stats']['request']): TaskCalls['stats']['answer'] {
-    return this.#db
+    const queues = this.#db
       .prepare(`
-        SELECT substr(method, 1, instr(method || '/', '/') - 1) AS service,
+        SELECT ${SERVICE_OF_METHOD} AS service,
           sum(iif(state = 'waiting', count, 0)) AS waiting, sum(iif(state = 'aside', count, 0)) AS deadLettered,
           sum(iif(state = 'waiting', late, 0)) AS backlog, max(0, max(iif(state = 'waiting', :now - first, 0))) AS overdueMs
         FROM (
@@ -160,11 +207,27 @@ export class TaskTable {
           FROM tasks GROUP BY state, method
         ) GROUP BY service ORDER BY deadLettered DESC, backlog DESC, service LIMIT :limit`)
       .all({ now: Math.round(nowMs), limit }) as unknown as QueueStats[]
+
+    const byOrigin = this.#hasOrigins
+      ? "SELECT coalesce(origin, '') AS service, count(*) AS count FROM tasks GROUP BY origin ORDER BY count DESC LIMIT ?"
+      : "SELECT '' AS service, count(*) AS count FROM tasks HAVING count > 0 LIMIT ?"
+    return { queues, origins: this.#db.prepare(byOrigin).all(limit) as unknown as OriginCount[] }
   }
 
   close(): void {
     this.#db.close()
   }
+}
+
+function firstBytes(rows: Iterable<unknown>): SealedTask[] {
+  const tasks: SealedTask[] = []
+  let bytes = 0
+  for (const task of rows as Iterable<SealedTask>) {
+    tasks.push(task)
+    bytes += task.sealed.length
+    if (bytes >= READ_BYTES) break
+  }
+  return tasks
 }
 
 function marks(values: readonly unknown[]): string {

@@ -1,6 +1,6 @@
 import type { ProblemCause } from './problem.ts'
 
-/** Whether a problem says that software has a published security flaw. */
+/** Whether a problem is a matter of security that leaves the cluster healthy, such as a published flaw. */
 export function isAdvisory({ cause }: { cause: ProblemCause }): boolean {
-  return cause === 'image-advisory' || cause === 'nodejs-advisory'
+  return cause === 'image-advisory' || cause === 'nodejs-advisory' || cause === 'inherited-access'
 }

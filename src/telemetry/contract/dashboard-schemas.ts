@@ -1,4 +1,5 @@
 import { isDurationHistogram } from '../../base/duration-histogram.ts'
+import { TASK_HOLDINGS } from '../../tasks/contract/task-holdings.ts'
 import { HOSTS_MAX } from '../../gateway/contract/gateway-admin.ts'
 import { SLOW_ROUTE, SLOW_ROUTES_MAX } from '../../gateway/contract/slow-routes.ts'
 import { FAILURE_CAUSES } from '../../base/services/failure-cause.ts'
@@ -245,6 +246,7 @@ function isHost(text: string): boolean {
 /** Statistics about the tasks that a node has stored for one destination service. */
 const QUEUE_REPORT = z.object({
   service: text(128),
+  database: describe(text(128).optional(), 'The database that holds them, unless they are on the disk of the node'),
   waiting: z.int().min(0),
   dead_lettered: z.int().min(0),
   backlog: describe(z.int().min(0), 'Number of waiting tasks that are due to run or have already failed at least once'),
@@ -272,6 +274,7 @@ export const NODE_REPORT = z.object({
     z.array(QUEUE_REPORT).max(512).optional().catch(undefined),
     'Absent until the node has counted its tasks',
   ),
+  task_holdings: describe(TASK_HOLDINGS.optional().catch(undefined), 'Sent with `tasks`, since release 3.20.0'),
   no_sandbox: describe(
     z
       .object({ is_installed: z.boolean(), reason: text(500), remedy: text(500), programs: z.int().min(0) })

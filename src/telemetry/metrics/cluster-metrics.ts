@@ -49,6 +49,8 @@ export interface ClusterMetrics extends DashboardSource {
   cpuUse(service: string): CpuUse[]
   /** Returns the pending update of Docker in a node's last report. */
   dockerUpdateOf(nodeId: NodeId): MetricsReport['docker_update']
+  /** Returns the tasks in a node's last report. */
+  taskHoldingsOf(nodeId: NodeId): MetricsReport['task_holdings']
   /** Records a node's report. @returns false if the report was discarded because the maximum number of nodes has been reached */
   report(nodeId: NodeId, report: MetricsReport): boolean
   /** Deletes the history of one node, or of all nodes and services, including persisted history. @returns the number of nodes cleared */
@@ -107,6 +109,10 @@ class ReportedMetrics implements ClusterMetrics {
 
   get hostHistories(): HistoryTable<ServicePoint> {
     return this.#hosts.histories
+  }
+
+  taskHoldingsOf(nodeId: NodeId): MetricsReport['task_holdings'] {
+    return this.#nodes.get(nodeId)?.report.task_holdings
   }
 
   report(nodeId: NodeId, report: MetricsReport): boolean {

@@ -142,6 +142,13 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
     'tasks',
     'Keep {node} running, or start it again. To see your choices, run: p2p drain {node}',
   ],
+  'tasks-on-lost-node': [
+    'tasks',
+    'Start {node} again, and they run. If it is lost, so are they: queue that work again, and run p2p nodes remove {node}. With "tasks: db" in p2p.yaml, tasks survive a machine',
+  ],
+  'tasks-unavailable': ['tasks', 'Check the database: p2p why {service}'],
+  'calls-production': ['deploy', 'Call siblings by their keys in p2p.yaml, and deploy again'],
+  'inherited-access': ['deploy', 'Narrow or confirm it with p2p projects allow'],
   backup: ['data', 'Until this is fixed, back up manually: p2p storage backup FILE --config FILE'],
   'service-backup': ['data', 'Fix the cause, then run: p2p backups run {service}'],
   'no-service-backup': ['data', 'Schedule backups: p2p backups set {service} --to DESTINATION'],

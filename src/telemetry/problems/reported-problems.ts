@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { Membership } from '../../base/cluster/member.ts'
+import { isOnline, type Membership } from '../../base/cluster/member.ts'
 import type { Clock } from '../../base/time.ts'
 import type { PendingNode } from '../../pki/contract/enrolment.ts'
 import type { HistoryPoint } from '../contract/machine-metrics.ts'
@@ -96,7 +96,11 @@ export class ReportedProblems {
       ...serverProblems(serverCertificates?.() ?? [], nowMs),
       ...pathProblems(members),
       ...nodejsAdvisories(members),
-      ...this.#tasks.find(new Map(nodes.map(({ nodeId, report }) => [nodeId, report.tasks])), drained?.() ?? new Set()),
+      ...this.#tasks.find(
+        new Map(nodes.map(({ nodeId, report }) => [nodeId, report.tasks])),
+        drained?.() ?? new Set(),
+        (nodeId) => isOnline(membership.get(nodeId)),
+      ),
     ]
   }
 

@@ -15,7 +15,7 @@ test('makes a second stop call wait for the first', async () => {
       log: silentLogger,
       dispatch: { add: () => {}, remove: () => {}, drain: () => draining.promise },
       createProxy: () => ({}),
-      createEvents: () => ({ publish: () => {}, subscribe: () => () => {}, close: () => {} }),
+      createEvents: () => ({ publish: async () => {}, subscribe: () => () => {}, close: () => {} }),
       onChange: () => {},
     },
     'shop',

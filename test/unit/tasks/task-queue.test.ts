@@ -8,15 +8,17 @@ import { silentLogger } from '../../../src/base/logging/log.ts'
 import { systemFiles, systemRandom } from '../../../src/platform/index.ts'
 import type { CallRequest } from '../../../src/rpc/index.ts'
 import { defineService } from '../../../src/service/index.ts'
-import { createTaskQueue, type TaskList, taskMethods } from '../../../src/tasks/index.ts'
+import { type NodeTasks, TaskDisk, type TaskList, taskMethods } from '../../../src/tasks/index.ts'
 import { sealTask } from '../../../src/tasks/sealed-task.ts'
-import type { TaskStore } from '../../../src/tasks/task-disk.ts'
-import { ATTEMPTS_MAX } from '../../../src/tasks/task-queue.ts'
+import type { TaskRequest } from '../../../src/tasks/task.ts'
+import type { TaskThread } from '../../../src/tasks/task-disk.ts'
+import { ATTEMPTS_MAX, TaskQueue } from '../../../src/tasks/task-queue.ts'
 import { createHandlers } from '../../../src/telemetry/logs/thread/handlers.ts'
 import { SimulatedClock } from '../../../src/testing/simulated-clock.ts'
 import { call, startNode } from '../service/support/node.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
+const KEY = new Uint8Array(32).fill(7)
 const ORDER = {
   method: 'mail/send',
   params: { to: 'ada', password: 'hunter2' },
@@ -38,7 +40,7 @@ function queueOf(t: TestContext, answer: (call: Made) => unknown) {
   const calls: Made[] = []
   /** Request types that the disk rejects. */
   const refused = new Set<string>()
-  const openStore = (): TaskStore => {
+  const openThread = (): TaskThread => {
     const handlers = createHandlers('tasks')
     return {
       async ask(type, request) {
@@ -49,14 +51,13 @@ function queueOf(t: TestContext, answer: (call: Made) => unknown) {
     }
   }
   const create = () =>
-    createTaskQueue(
+    new TaskQueue(
       {
         clock,
         random: systemRandom,
         log: silentLogger,
-        files: systemFiles,
-        openStore,
-        key: async () => new Uint8Array(32).fill(7),
+        store: new TaskDisk({ files: systemFiles, random: systemRandom, openThread, key: async () => KEY }, directory),
+        admit: () => ({}),
         calls: {
           async call(method, params, request) {
             calls.push({ method, params, request })
@@ -64,16 +65,25 @@ function queueOf(t: TestContext, answer: (call: Made) => unknown) {
           },
         },
       },
-      { identity: { cluster: 'test', role: 'worker', nodeId: 'n1' }, directory },
+      {
+        identity: { cluster: 'test', role: 'worker', nodeId: 'n1' },
+        name: 'n1',
+        runningMax: 32,
+        runningOfMethodMax: 8,
+      },
     )
   const start = async () => {
     const queue = create()
-    await queue.start(new AbortController().signal)
+    await queue.start()
     // Opening an existing file takes real time, which the simulated clock must not overtake.
     await queue.list()
     return queue
   }
-  return { clock, calls, refused, start, file: join(directory, 'tasks.db') }
+  const add = async (queue: TaskQueue, request: TaskRequest, delayMs = 0) => {
+    const [id] = await queue.add([{ request, addedMs: clock.wallMs(), dueMs: clock.wallMs() + delayMs }])
+    return id
+  }
+  return { clock, calls, refused, start, add, file: join(directory, 'tasks.db') }
 }
 
 /** Waits until all work that depends only on the disk has finished. */
@@ -87,7 +97,7 @@ test('runs a task as its service and subject, retrying with backoff until it suc
     if (failures-- > 0) throw new RpcError('P2P_RPC_SERVICE_FAILED', 'the mail server is away')
   })
   const queue = await node.start()
-  const id = await queue.add({ ...ORDER, subject: { user: 'ada' } })
+  const id = await node.add(queue, { ...ORDER, subject: { user: 'ada' } })
   const times: number[] = []
   for (let made = 0; made < 4; ) {
     await settled()
@@ -111,7 +121,7 @@ test('runs a task as its service and subject, retrying with backoff until it suc
 test('runs stored tasks after the node is killed and restarted, and encrypts their parameters on disk', async (t) => {
   const node = queueOf(t, () => new Promise(() => {}))
   const killed = await node.start()
-  await killed.add(ORDER)
+  await node.add(killed, ORDER)
   await settled()
   assert.equal(node.calls.length, 1)
   assert.doesNotMatch(
@@ -130,8 +140,8 @@ test('dead-letters a task that keeps failing or cannot succeed, and lets a user 
     throw new RpcError(method === 'mail/send' ? 'P2P_RPC_SERVICE_FAILED' : 'P2P_RPC_INVALID_PARAMS', `no ${method}`)
   })
   const queue = await node.start()
-  await queue.add(ORDER)
-  await queue.add({ ...ORDER, method: 'mail/typo' })
+  await node.add(queue, ORDER)
+  await node.add(queue, { ...ORDER, method: 'mail/typo' })
   await settled()
   const aside = async () => (await queue.list()).tasks.filter(({ state }) => state === 'aside')
   assert.deepEqual(
@@ -162,7 +172,7 @@ test('holds tasks while their service is not running, without using attempts, an
     if (!isThere) throw new RpcError('P2P_RPC_NO_INSTANCE', 'nobody runs mail')
   })
   const queue = await node.start()
-  for (let i = 0; i < 20; i++) await queue.add(ORDER)
+  for (let i = 0; i < 20; i++) await node.add(queue, ORDER)
   for (let i = 0; i < 60; i++) {
     await node.clock.run(60_000)
     await settled()
@@ -181,10 +191,10 @@ test('rejects new tasks and does not rerun completed tasks when the disk is full
   const node = queueOf(t, () => null)
   const queue = await node.start()
   node.refused.add('add')
-  await assert.rejects(queue.add(ORDER), { code: 'P2P_STORAGE_FULL' })
+  await assert.rejects(node.add(queue, ORDER), { code: 'P2P_STORAGE_FULL' })
   node.refused.clear()
   node.refused.add('ended')
-  await queue.add(ORDER)
+  await node.add(queue, ORDER)
   for (let i = 0; i < 5; i++) {
     await node.clock.run(60_000)
     await settled()
@@ -193,7 +203,7 @@ test('rejects new tasks and does not rerun completed tasks when the disk is full
   node.refused.clear()
   await node.clock.run(600_000)
   await settled()
-  await queue.add(ORDER, 5_000)
+  await node.add(queue, ORDER, 5_000)
   await settled()
   assert.deepEqual([node.calls.length, (await queue.list()).waiting], [1, 1])
   await node.clock.run(5_000)
@@ -211,7 +221,7 @@ function absent(): never {
 test('the 7-day limit counts from the due time, and starts again after a retry', async (t) => {
   const node = queueOf(t, absent)
   let queue = await node.start()
-  await queue.add(ORDER, 30 * DAY_MS)
+  await node.add(queue, ORDER, 30 * DAY_MS)
   /** Skips time with the node off, then runs it. @returns the task's state */
   const after = async (offMs: number, minutes = 12) => {
     await queue.stop()
@@ -237,7 +247,7 @@ test('a task scheduled weeks ahead is retried after a failure like any other', a
     if (node.calls.length === 1) throw new RpcError('P2P_RPC_SERVICE_FAILED', 'the mail server is away')
   })
   const queue = await node.start()
-  await queue.add(ORDER, 8 * DAY_MS)
+  await node.add(queue, ORDER, 8 * DAY_MS)
   for (let day = 0; day < 10; day++) {
     await settled()
     await node.clock.run(DAY_MS)
@@ -251,8 +261,8 @@ test('a long queue for a slow method does not block other methods', async (t) =>
   const slow = Promise.withResolvers<void>()
   const node = queueOf(t, ({ method }) => (method === 'mail/send' ? slow.promise : null))
   const queue = await node.start()
-  for (let i = 0; i < 40; i++) await queue.add(ORDER, 1_000)
-  await queue.add({ ...ORDER, method: 'sms/send' }, 1_000)
+  for (let i = 0; i < 40; i++) await node.add(queue, ORDER, 1_000)
+  await node.add(queue, { ...ORDER, method: 'sms/send' }, 1_000)
   await settled()
   await node.clock.run(1_000)
   await settled()
@@ -275,7 +285,7 @@ test('a file without the method index opens intact, and keeps its schema version
     CREATE INDEX tasks_due ON tasks (state, due);
     PRAGMA user_version = 1;`)
   const insert = db.prepare("INSERT INTO tasks VALUES (?, ?, 'mail/send', 3, 5, 6, 'no route', ?)")
-  const sealed = sealTask(ORDER, new Uint8Array(32).fill(7), systemRandom)
+  const sealed = sealTask(JSON.stringify(ORDER), KEY, systemRandom)
   insert.run(1, 'waiting', sealed)
   insert.run(2, 'aside', sealed)
   const queue = await node.start()
@@ -298,23 +308,27 @@ test('tasks are counted by service, filtered, and listed page by page', async (t
   })
   const queue = await node.start()
   for (const method of ['mail/typo', 'mail/send', 'mailer/send', 'mail/typo', 'mail/send']) {
-    await queue.add({ ...ORDER, method })
+    await node.add(queue, { ...ORDER, method })
   }
-  await queue.add(ORDER, DAY_MS)
+  await node.add(queue, ORDER, DAY_MS)
   await settled()
   await node.clock.run(60_000)
   assert.equal(queue.stats(), undefined, 'unknown until counted')
   while (queue.stats() === undefined) await settled()
   assert.deepEqual(
-    queue.stats()?.map((queue) => ({ ...queue })),
+    queue.stats()?.queues.map((queue) => ({ ...queue })),
     [
       { service: 'mail', waiting: 3, deadLettered: 2, backlog: 2, overdueMs: 60_000 },
       { service: 'mailer', waiting: 1, deadLettered: 0, backlog: 1, overdueMs: 60_000 },
     ],
   )
 
+  const tasks = {
+    queues: () => [{ database: undefined, open: () => queue }],
+    change: async (action, filter) => ({ changed: await queue[action](filter), unknown: [] }),
+  } as Pick<NodeTasks, 'queues' | 'change'> as NodeTasks
   const host = await startNode({
-    services: [defineService({ name: 'queue', version: '1.0.0', description: 'x', methods: taskMethods(queue, 'n1') })],
+    services: [defineService({ name: 'queue', version: '1.0.0', description: 'x', methods: taskMethods(tasks, 'n1') })],
   })
   t.after(() => host.manager.stop())
   const pages = async (params: object): Promise<string[]> => {

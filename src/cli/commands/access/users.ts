@@ -20,6 +20,7 @@ import { reportUnreachableGateways } from '../../../client/session/host-coverage
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { userPassword } from '../../../client/session/sign-in/new-password.ts'
 import { rootFingerprint } from '../../../client/session/sign-in/sign-in-by-name.ts'
+import { warnOfConfinement } from './confinement-warning.ts'
 
 type ProviderUser = NonNullable<ApiUsers['signed_in_by_provider']>[number]
 
@@ -163,6 +164,9 @@ async function addUser(cli: CliContext, name: string, flags: FlagsOf<typeof addU
       '--project requires --role, --program deploy, --program previews or --program agent',
     )
   const session = await connect(cli, flags)
+  if (projects && (program === undefined ? role !== 'viewer' : program === 'deploy'))
+    await warnOfConfinement(cli, session, projects)
+
   const body =
     program === undefined
       ? { name, role, ...membershipOf(flags), ...(await passwordOf(cli, name, flags)) }
@@ -212,6 +216,8 @@ async function setUserRole(
   flags: FlagsOf<typeof setUserRoleCommand>,
 ): Promise<void> {
   const session = await connect(cli, flags)
+  if (flags.project && role !== 'viewer') await warnOfConfinement(cli, session, flags.project)
+
   // The node validates the role.
   const user = await session.call('PUT /api/users/{name}/role', {
     params: { name },

@@ -42,7 +42,7 @@ async function exportFile(cli: CliContext, names: string[], flags: FlagsOf<typeo
   const params = { project }
   const { definitions = [] } =
     owner === undefined ? {} : await session.call('GET /api/projects/{project}/definitions', { params })
-  const { undo } = owner === undefined ? {} : await session.call('GET /api/projects/{project}', { params })
+  const { undo, tasks } = owner === undefined ? {} : await session.call('GET /api/projects/{project}', { params })
   const { hosts } = await session.call('GET /api/hosts')
   const directories = await backupDirectories(session)
   const backupOf = (service: string) => {
@@ -94,7 +94,12 @@ async function exportFile(cli: CliContext, names: string[], flags: FlagsOf<typeo
       ...backupOf(service),
     }
   }
-  cli.output.write(stringify({ name: project, undo, services }, { lineWidth: 0, aliasDuplicateObjects: false }))
+  cli.output.write(
+    stringify(
+      { name: project, undo, tasks: tasks && keys.get(tasks), services },
+      { lineWidth: 0, aliasDuplicateObjects: false },
+    ),
+  )
 }
 
 async function deploymentsNamed(session: Session, names: readonly string[]): Promise<ApiDeployment[]> {

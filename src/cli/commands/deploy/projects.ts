@@ -9,6 +9,7 @@ import { STATUS_STYLES } from '../../../client/terminal/status-style.ts'
 import { TEXT_WIDTH_MIN } from '../../../client/terminal/table.ts'
 import { allServices, combinedStatus } from '../../../client/session/all-services.ts'
 import { connect } from '../../../client/session/connect.ts'
+import { allow, allowCommand } from './project-access.ts'
 import { deleteCommand, deleteProject } from './project-delete.ts'
 import { limit, limitCommand } from './project-limits.ts'
 
@@ -17,6 +18,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
   deleteCommand(command).action(wrap(deleteProject))
   projectsCommand(command).action(wrap(projects))
   limitCommand(command).action(wrap(limit))
+  allowCommand(command).action(wrap(allow))
 }
 
 const projectsCommand = (command: Command) => withOutput(withConnection(command))

@@ -7,12 +7,12 @@ import { plain } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { INTERRUPTED } from '../../../client/session/follow/follow-rollout.ts'
 import { followOperation } from '../../../client/session/follow/follow-operation.ts'
-import { heldTasksText, type NodeTasks, readTasks } from '../../../client/session/node-tasks.ts'
+import { diskCounts, heldTasksText, type NodeTasks, readTasks } from '../../../client/session/node-tasks.ts'
 import { warnOfSwitchovers } from '../../../client/session/switchover-warnings.ts'
 
 const TASK_POLL_MS = 1_000
 /** The command stops waiting for tasks after this many polls without progress. */
-const IDLE_POLLS_MAX = 5
+const IDLE_POLLS_MAX = 12
 
 export function register(command: Command, wrap: ActionWrapper): void {
   drainCommand(command).action(wrap(drain))
@@ -29,8 +29,7 @@ const drainCommand = (command: Command) =>
     )
 
 /**
- * `p2p drain NODE`: waits until all movable deployed services have left the node. Tasks are never moved, because they run with the identity of
- * the node that stores them.
+ * `p2p drain NODE`: waits until all movable deployed services have left the node, and the leader has had its tasks moved.
  * @returns 1 if a service or task remains, or if the node's tasks could not be listed; 130 if interrupted
  */
 async function drain(cli: CliContext, node: string, flags: FlagsOf<typeof drainCommand>): Promise<number> {
@@ -77,7 +76,7 @@ async function drain(cli: CliContext, node: string, flags: FlagsOf<typeof drainC
   return result.state === 'failed' || held !== undefined ? 1 : 0
 }
 
-/** Waits while the node processes its task queue. @returns the remaining tasks */
+/** Waits while the node's tasks run or move. @returns the remaining tasks */
 async function waitForTasks(
   cli: CliContext,
   session: Session,
@@ -86,11 +85,16 @@ async function waitForTasks(
   let minCount = Number.POSITIVE_INFINITY
   for (let idlePolls = 0; ; ) {
     const tasks = await readTasks(session, node, { limit: 1 })
-    if ('unknown' in tasks || tasks.waiting === 0) return tasks
-    if (minCount === Number.POSITIVE_INFINITY) cli.stderr.write(`Waiting for tasks: ${tasks.waiting} queued\n`)
-    idlePolls = tasks.waiting < minCount ? 0 : idlePolls + 1
+    if ('unknown' in tasks) return tasks
+
+    const { waiting, aside } = diskCounts(tasks)
+    const count = waiting + aside
+    if (count === 0) return tasks
+    if (minCount === Number.POSITIVE_INFINITY) cli.stderr.write(`Waiting for tasks: ${count} queued\n`)
+
+    idlePolls = count < minCount ? 0 : idlePolls + 1
     if (idlePolls >= IDLE_POLLS_MAX) return tasks
-    minCount = Math.min(minCount, tasks.waiting)
+    minCount = Math.min(minCount, count)
     await cli.pause(TASK_POLL_MS, signal)
   }
 }
@@ -98,16 +102,16 @@ async function waitForTasks(
 function taskAdvice(tasks: NodeTasks): string {
   const node = plain(tasks.node)
   if ('unknown' in tasks) {
-    return `Tasks run only on the node that stores them. Start ${node} and drain it again. If the node is permanently gone, run: p2p nodes remove ${node}`
+    return `Tasks move only while their node runs. Start ${node} and drain it again. If the node is permanently gone, run: p2p nodes remove ${node}`
   }
-  const states = [...(tasks.waiting > 0 ? [' --state waiting'] : []), ...(tasks.aside > 0 ? [''] : [])]
+  const { waiting, aside } = diskCounts(tasks)
+  const states = [...(waiting > 0 ? [' --state waiting'] : []), ...(aside > 0 ? [''] : [])]
   const commands = (verb: string): string =>
     states.map((state) => `p2p tasks ${verb} --all --node ${node}${state}`).join('; ')
-  return `Tasks run only on the node that stores them, so keep the node running and drain it again when the tasks are done.
+  return `A task moves once it is not running, if this node and another one run release 3.20 or later. Keep the node running, and drain it again.
   List them:     p2p tasks --node ${node}
   Run them now:  ${commands('retry')}
-  Delete them:   ${commands('drop')}
-Tasks for a non-public method need their service on ${node}. Run "p2p undrain ${node}" to let the service run there again`
+  Delete them:   ${commands('drop')}`
 }
 
 /** Describes how the drain affects incoming traffic. Undefined if the node is not a gateway. */

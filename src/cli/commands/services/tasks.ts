@@ -27,7 +27,7 @@ const LIMIT_MAX = 100_000
 
 const withFilters = optionSet((command) =>
   command
-    .option('--node <id>', 'only tasks stored on this node')
+    .option('--node <id>', "only tasks on this node's disk, or in a database whose primary it has")
     .addOption(
       new Option('--state <state>', 'only tasks in this state; "aside" is the JSON name of "dead-lettered"').choices([
         'waiting',
@@ -66,7 +66,7 @@ const listTasksCommand = (command: Command) =>
 /** `p2p tasks` */
 async function listTasks(cli: CliContext, flags: FlagsOf<typeof listTasksCommand>): Promise<void> {
   const { cursor, limit = LIMIT_DEFAULT } = flags
-  if (cursor !== undefined && (flags.node === undefined || !/^(aside|waiting):\d{1,15}$/.test(cursor))) {
+  if (cursor !== undefined && (flags.node === undefined || !/^(aside|waiting):\d{1,15}(:[\w-]+)?$/.test(cursor))) {
     throw new CliError(
       'P2P_CLI_USAGE',
       'Invalid --cursor: use the --node and --cursor values printed after the previous page',
@@ -81,8 +81,9 @@ async function listTasks(cli: CliContext, flags: FlagsOf<typeof listTasksCommand
       return unknown === undefined ? readTasks(session, node, query) : { node, unknown }
     }),
   )
+  for (const list of lists) for (const line of 'unknown' in list ? [] : unknownDatabases(list)) cli.stderr.write(line)
   if (flags.count) return showCounts(cli, flags.output, lists, filter)
-  const isKnown = lists.every((list) => !('unknown' in list) && !list.isPartial)
+  const isKnown = lists.every((list) => !('unknown' in list) && !list.isPartial && unknownDatabases(list).length === 0)
   const isFiltered = (filter.state ?? filter.method ?? cursor) !== undefined
   const empty = `No ${isFiltered ? 'matching ' : ''}tasks${isKnown ? '' : ' found, but the list is incomplete'}`
   await showTasks(
@@ -114,6 +115,12 @@ function showTasks(cli: CliContext, format: OutputFormat, tasks: TaskList['tasks
       { title: 'REASON', value: ({ reason }) => reason || undefined },
     ],
     empty,
+  )
+}
+
+function unknownDatabases({ databases = [] }: TaskList): string[] {
+  return databases.flatMap(({ service, unknown }) =>
+    unknown === undefined ? [] : `Tasks in ${plain(service)}: unknown (${plain(unknown)})\n`,
   )
 }
 
@@ -213,9 +220,12 @@ async function change(
       'Specify either a task ID from "p2p tasks", or --all for all dead-lettered tasks',
     )
   }
-  const [, node, number] = /^(.+):(\d+)$/.exec(task ?? '') ?? []
-  if (task !== undefined && node === undefined) {
-    throw new CliError('P2P_CLI_USAGE', `Invalid task ID "${task}": expected NODE:NUMBER, such as worker-1:17`)
+  const [, store, number] = /^(.+):(\d+)$/.exec(task ?? '') ?? []
+  if (task !== undefined && store === undefined) {
+    throw new CliError(
+      'P2P_CLI_USAGE',
+      `Invalid task ID "${task}": expected NODE:NUMBER or DATABASE:NUMBER, such as worker-1:17`,
+    )
   }
   const filter = filterOf(flags)
   if (task !== undefined && (filter.state ?? filter.method ?? flags.node) !== undefined) {
@@ -225,20 +235,43 @@ async function change(
     )
   }
   const session = await connect(cli, flags)
-  const ask = async (target: string, params: object): Promise<number> =>
-    ((await callMethod(session, { method, params, node: target })) as { changed: number }).changed
-  const changed =
-    node === undefined
-      ? await changeAll(cli, await selectNodes(session, flags.node), (target) =>
-          // Omit the state filter if it has the default value (dead-lettered). Nodes on older releases do not support filters and would reject
-          // the call.
-          ask(target, { ...filter, state: filter.state === 'aside' ? undefined : filter.state }),
-        )
-      : await ask(node, { number: Number(number) })
+  const ask = async (node: string, params: object): Promise<number> => {
+    const result = (await callMethod(session, { method, params, node })) as { changed: number; unknown?: string[] }
+    const texts = (result.unknown ?? []).map(
+      (service) => `Tasks in ${plain(service)}: unknown, not included. See: p2p why ${plain(service)}`,
+    )
+    if (task !== undefined && texts.length > 0) throw new CliError('P2P_CLI_UNREACHABLE', texts.join('\n'))
+    for (const text of texts) cli.stderr.write(`${text}\n`)
+    return result.changed
+  }
+
+  const holder = store === undefined ? undefined : await holderOf(session, store)
+  const changed = holder
+    ? await ask(holder.node, { number: Number(number), database: holder.database })
+    : await changeAll(cli, await selectNodes(session, flags.node), (target) =>
+        // Omit the state filter if it has the default value (dead-lettered). Nodes on older releases do not support filters and would reject
+        // the call.
+        ask(target, { ...filter, state: filter.state === 'aside' ? undefined : filter.state }),
+      )
   if (changed === 0 && task !== undefined) {
     throw new CliError('P2P_CLI_USAGE', `Task ${task} not found. It may have completed or been dropped`)
   }
   cli.stderr.write(`${plural(changed, 'task')} ${done}\n`)
+}
+
+/** Finds the node that has a task. @param store the part of its ID before the colon */
+async function holderOf(session: Session, store: string): Promise<{ node: string; database?: string }> {
+  const nodes = await selectNodes(session, undefined)
+  if (nodes.some(({ node_id: id }) => id === store)) return { node: store }
+
+  const online = nodes.filter(({ status }) => absenceOf(status) === undefined)
+  const lists = await Promise.all(online.map(({ node_id: id }) => readTasks(session, id, { limit: 1 })))
+  const found = lists.find((list) => !('unknown' in list) && list.databases?.some(({ service }) => service === store))
+  if (found) return { node: found.node, database: store }
+  throw new CliError(
+    'P2P_CLI_USAGE',
+    `${store} is neither a node nor a database whose tasks an online node runs. List the tasks with "p2p tasks"`,
+  )
 }
 
 /** Applies a change on every node, and reports the nodes on which the change fails. @returns the number of tasks changed */

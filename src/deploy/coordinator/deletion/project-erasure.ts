@@ -3,6 +3,7 @@ import { isOnline } from '../../../base/cluster/member.ts'
 import { DeployError, messageOf } from '../../../base/errors.ts'
 import { DATA_CHANGE_MS_MAX } from '../../../data/contract/unused-data.ts'
 import { contextOfNode } from '../../../service/index.ts'
+import type { TaskErasure } from '../../../tasks/contract/task-transfer.ts'
 import type { HostRouter } from '../../contract/host-steps.ts'
 import type { Projects } from '../../contract/project.ts'
 import { outdatedText, type PlanNode } from '../../plan/index.ts'
@@ -10,8 +11,9 @@ import { directoriesIn } from '../../plan/move-group.ts'
 import type { SecretStore } from '../../secrets/secret-store.ts'
 import type { OperationRunner } from '../operations/operation-runner.ts'
 import type { ProjectStore } from '../projects/project-store.ts'
+import { withdrawGrants } from '../scopes/stored-scope.ts'
 import type { ServiceMoverNeeds } from '../service-mover.ts'
-import { ownDirectories, ownSecrets } from './project-property.ts'
+import { ownDirectories, ownSecrets, ownServices } from './project-property.ts'
 
 export interface ProjectErasureNeeds extends ServiceMoverNeeds {
   identity: NodeIdentity
@@ -28,6 +30,7 @@ export class ProjectErasure {
   readonly #project: string
   readonly #by: string
   readonly #erasedOn = new Set<NodeId>()
+  #hasDeletedRecord = false
 
   constructor(needs: ProjectErasureNeeds, { project, by }: { project: string; by: string }) {
     this.#needs = needs
@@ -52,7 +55,9 @@ export class ProjectErasure {
       const { exclusive } = ownSecrets(this.#needs, this.#project, prefixes)
       for (const name of exclusive) await secrets.delete(name, this.#by, { isWithData: true })
     })
+    await withdrawGrants(records, [this.#project, ...ownServices(this.#needs, this.#project)])
     await records.delete(this.#project)
+    this.#hasDeletedRecord = true
   }
 
   /** @returns the reason for each node on which that has not happened yet */
@@ -96,11 +101,21 @@ export class ProjectErasure {
       // A node of an earlier release never runs previews.
       if (outdatedText(node, { requires: ['previews'] }) === undefined)
         await calls.call('deploy_agent/erase_project', params, context, nodeId)
+      if (outdatedText(node, { requires: ['scopes'] }) === undefined) await this.#eraseTasksOn(nodeId, signal)
     } catch (error) {
       return [`${nodeId}: ${messageOf(error)}`]
     }
     this.#erasedOn.add(nodeId)
     return []
+  }
+
+  /** A new preview may have taken the name, and keeps its own tasks. */
+  async #eraseTasksOn(nodeId: NodeId, signal: AbortSignal): Promise<void> {
+    const { calls, identity, records } = this.#needs
+    const services = ownServices(this.#needs, this.#project)
+    const successorId = this.#hasDeletedRecord ? records.get(this.#project).scope?.id : undefined
+    const context = contextOfNode(this.#needs, identity, 'system', DATA_CHANGE_MS_MAX, signal)
+    await calls.call('system/erase_tasks', { services, successorId } satisfies TaskErasure, context, nodeId)
   }
 }
 

@@ -145,7 +145,7 @@ function repeatsLatest({ records }: ChangeNeeds, project: string, revision: Revi
 /** Claims the services, hosts and secrets that a file names for its project. */
 async function storeFile(
   needs: ChangeNeeds,
-  { request, hosts, by }: AcceptedChange,
+  { request, planned, hosts, by }: AcceptedChange,
   { file, source, definitions }: Revision,
   isIdle: boolean,
 ): Promise<void> {
@@ -158,6 +158,7 @@ async function storeFile(
   const values = [...services.flatMap(({ secretValues = [] }) => secretValues), ...generated]
 
   await needs.records.update(project, (record) => ({
+    ...planned.recordOf(record),
     definitions,
     knownServices: ownersOf(needs, request),
     secrets: [...new Set([...record.secrets, ...values.map(({ name }) => name)])],

@@ -2,15 +2,18 @@ import { parseUse } from '../../../base/services/uses.ts'
 import type { ComparisonRow } from '../../contract/comparison.ts'
 import type { Deployment, DeployPlan } from '../../contract/deployment.ts'
 import { keepsFile, type ProjectPlan, type ProjectRequest, type RequestedService } from '../../contract/project.ts'
+import type { CallOrder } from '../../plan/call-order.ts'
 import { deploymentOf, isKeptStopped, type ServicePlan } from '../../plan/index.ts'
 import type { PlannedStep } from '../operations/operation.ts'
 import { assumedPlan } from '../prepare-deployment.ts'
 import { restoredAccess } from '../rollback.ts'
+import { type PlannedScope, planScope } from '../scopes/plan-scope.ts'
 import { variableSetOf } from '../variables/stored-variables.ts'
 import { withEmptyStart } from '../volume-checks.ts'
 import { compareStates, settingRow } from './compare-states.ts'
 import { missingSecrets } from './generated-secrets.ts'
 import { NO_CHANGE, planService, predecessorsOf, type ProjectPlanning } from './plan-service.ts'
+import { callOrderRemarks, planCallOrder } from './planned-calls.ts'
 import type { ProjectPart } from './project-features.ts'
 import type { ProjectNeeds } from './project-needs.ts'
 import { projectRefusals, pruneRefusals } from './project-refusals.ts'
@@ -24,7 +27,7 @@ import { needsRollout, rolloutStep } from './rollout-steps.ts'
 import { compareUndoModes } from '../trials/undo-mode.ts'
 import { withUpdateRows } from './update-request.ts'
 
-export interface PlannedProject {
+export interface PlannedProject extends Pick<PlannedScope, 'recordOf'> {
   plan: ProjectPlan
   current: ProjectState
   /** It still has the current hosts. The gateway plans their changes, because it knows who may route what. */
@@ -68,15 +71,22 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
   const ownPlans = plans.filter(({ service }) => deploymentIn(next, service))
   const parts = planning.planners.map((planner) => planner.finish(ownPlans))
   const jobs = planJobHandover(planning, listed.deployments)
+  const scoped = await planScope(needs, request, { deployments: next.deployments, pruned: isDenied ? [] : pruned })
 
   const plan: ProjectPlan = {
     project,
     services: previews,
     unlisted: keepsFile(request) ? [] : unlisted,
-    warnings: [...parts.flatMap((part) => part.warnings ?? []), ...(confinement?.warnings ?? []), ...jobs.warnings],
+    warnings: [
+      ...parts.flatMap((part) => part.warnings ?? []),
+      ...(confinement?.warnings ?? []),
+      ...jobs.warnings,
+      ...scoped.warnings,
+    ],
     refusals: [
       ...(confinement?.refusals ?? []),
       ...limited.refusals,
+      ...scoped.refusals,
       ...projectRefusals(needs, request),
       ...pruneRefusals(request, unlisted, listed.plans),
     ],
@@ -84,10 +94,10 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
   }
   for (const part of parts) Object.assign(plan, part.plan)
   if (request.rollback) plan.restored = restoredByRollback(needs, current, next)
-  plan.comparison = comparisonOf(planning, plan, current, next)
+  plan.comparison = [...comparisonOf(planning, plan, current, next), ...scoped.rows]
 
   const rollouts = withShrinkingFirst(withJobHandover(listed.rollouts, jobs.starting, jobs.leaving), limited)
-  return { plan, current, next, rollouts, parts, replacedData, plans }
+  return { plan, current, next, rollouts, parts, replacedData, plans, recordOf: scoped.recordOf }
 }
 
 function beginPlanning(needs: ProjectNeeds, request: ProjectRequest): ProjectPlanning {
@@ -120,9 +130,9 @@ async function planListedServices(planning: ProjectPlanning): Promise<ListedServ
     rollouts: [],
   }
 
-  const ordered = inOrder(request.services, (wanted) => requestedNeeds(needs, wanted))
   const isReversed = changesClientsFirst(planning)
-  for (const wanted of isReversed ? ordered.toReversed() : ordered) {
+  const { ordered, calls } = await orderServices(planning, isReversed)
+  for (const wanted of ordered) {
     const { service } = wanted
     const denials = serviceDenials(wanted, rights)
     if (denials.length > 0) {
@@ -133,10 +143,12 @@ async function planListedServices(planning: ProjectPlanning): Promise<ListedServ
     const replaces = predecessorsOf(planning, wanted)
     if (request.prune) listed.plans = listed.plans.filter((plan) => !replaces.includes(plan.service))
     const planned = await planService(planning, wanted, listed.plans, replaces)
-    listed.previews.push(planned.preview)
+    listed.previews.push(withRemarks(planned.preview, callOrderRemarks(calls, service)))
     listed.deployments.push(planned.deployment)
 
-    const step = rolloutStep(planning, planned, { earlier: listed.rollouts, plans: listed.plans, replaces, isReversed })
+    const follows = calls.precedences.flatMap(({ first, second }) => (second === service ? first : []))
+    const position = { earlier: listed.rollouts, plans: listed.plans, replaces, isReversed, follows }
+    const step = rolloutStep(planning, planned, position)
     if (step) listed.rollouts.push(step)
     if (!needsRollout(planned.preview)) continue
 
@@ -145,6 +157,33 @@ async function planListedServices(planning: ProjectPlanning): Promise<ListedServ
     listed.next = withService(listed.next, planned.deployment, planned.release)
   }
   return listed
+}
+
+/** Orders the services by what they use, and then by their calls to each other. */
+async function orderServices(
+  { needs, request }: ProjectPlanning,
+  isReversed: boolean,
+): Promise<{ ordered: RequestedService[]; calls: CallOrder }> {
+  const needed = new Map(request.services.map((wanted) => [wanted.service, requestedNeeds(needs, wanted)]))
+  const clientsOf = (service: string): string[] =>
+    [...needed].flatMap(([client, used]) => (used.includes(service) ? client : []))
+  const calls = await planCallOrder(needs, request, (service) =>
+    isReversed ? clientsOf(service) : (needed.get(service) ?? []),
+  )
+
+  const ordered = inOrder(request.services, ({ service }) => [
+    ...(needed.get(service) ?? []),
+    ...calls.precedences.flatMap(({ first, second }) => {
+      const [later, earlier] = isReversed ? [first, second] : [second, first]
+      return later === service ? earlier : []
+    }),
+  ])
+  return { ordered: isReversed ? ordered.toReversed() : ordered, calls }
+}
+
+function withRemarks(preview: DeployPlan, { notes, warnings }: Record<'notes' | 'warnings', string[]>): DeployPlan {
+  if (notes.length + warnings.length === 0 || !needsRollout(preview)) return preview
+  return { ...preview, notes: [...(preview.notes ?? []), ...notes], warnings: [...preview.warnings, ...warnings] }
 }
 
 /** Returns the current state, including the services that have no project yet and that this change takes over. */

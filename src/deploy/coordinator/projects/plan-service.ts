@@ -9,6 +9,7 @@ import type { PreparedDeployment } from '../prepare-deployment.ts'
 import { inheritedBy, namesIn, overrideWarnings } from '../variables/inheritance.ts'
 import { onceOnly } from '../volume-checks.ts'
 import { generationRefusals, missingSecrets } from './generated-secrets.ts'
+import { endingCalls } from './planned-calls.ts'
 import type { ProjectNeeds } from './project-needs.ts'
 import type { ProjectPlanner, ServicePart } from './project-features.ts'
 import { memberRefusals } from './project-refusals.ts'
@@ -109,6 +110,8 @@ function serviceRequest(planning: ProjectPlanning, wanted: RequestedService): De
   if (request.variables ?? namesIn(variables).length > 0) own.projectVariables = variables
   if (keepsFile(request) && current) own.staysStopped = deploymentOf(current).isStopped
   if (request.kind === 'file') own.code = runningCode(planning, own)
+  const ending = keepsFile(request) ? undefined : endingCalls(needs, request, wanted)
+  if (ending) own.endingCalls = ending
   return own
 }
 

@@ -9,7 +9,7 @@ export function projectTarget(project: string): OperationTarget {
 /** Listing the projects would otherwise search all plans once for each. */
 const byProject = new WeakMap<readonly ServicePlan[], Map<string | undefined, ServicePlan[]>>()
 
-function unorderedPlansOf(project: string | undefined, plans: readonly ServicePlan[]): readonly ServicePlan[] {
+export function unorderedPlansOf(project: string | undefined, plans: readonly ServicePlan[]): readonly ServicePlan[] {
   const groups = byProject.get(plans) ?? Map.groupBy(plans, (plan) => deploymentOf(plan).project)
   byProject.set(plans, groups)
   return groups.get(project) ?? []

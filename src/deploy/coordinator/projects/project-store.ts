@@ -6,6 +6,7 @@ import type { StoredVariable } from '../../contract/project-variables.ts'
 import type { ProjectDeploy, ProjectStatus, RevisionStatus, ServiceDefinitions } from '../../contract/project.ts'
 import type { Build, RevisionBuild } from '../../../builds/contract/build.ts'
 import { type ReleaseEvent, releaseEventOf } from '../../plan/data-history.ts'
+import type { StoredAccess, StoredEventMethods, StoredScope } from '../scopes/stored-scope.ts'
 import { ReleaseLog } from '../release-log.ts'
 import type { TrialFailure } from '../../contract/trial.ts'
 import type { StoredAnswers } from '../../../builds/contract/probe.ts'
@@ -46,6 +47,10 @@ export interface ProjectRecord extends Pick<ProjectStatus, 'name' | 'hosts' | 'f
   previewVariables?: readonly StoredVariable[]
   /** The secrets of removed variables, with their versions then. They stay stored for an undo, but no push gets them. */
   removedSecrets?: Readonly<Record<string, number>>
+  scope?: StoredScope
+  access?: StoredAccess
+  /** By service. */
+  eventMethods?: Readonly<Record<string, StoredEventMethods>>
   deploy?: StoredDeploy | undefined
 }
 

@@ -15,6 +15,8 @@ interface Position {
   replaces: readonly string[]
   /** Whether clients change before the services that they use. */
   isReversed: boolean
+  /** The services that must have changed completely, because of the calls between them and this one. */
+  follows: readonly string[]
 }
 
 /** Adopting a service changes its owner without a new generation. */
@@ -28,7 +30,7 @@ export function needsRollout({ changes, nodes }: DeployPlan): boolean {
 export function rolloutStep(
   { needs, request }: ProjectPlanning,
   planned: PlannedService,
-  { earlier, plans, replaces, isReversed }: Position,
+  { earlier, plans, replaces, isReversed, follows }: Position,
 ): DeployStep | undefined {
   const { deployment, preview } = planned
   const { service } = deployment
@@ -43,12 +45,21 @@ export function rolloutStep(
   step.request = planned.request
   if (current) step.from = current.generation
 
-  const awaited = indexesOf(earlier, isReversed ? clientsOf(service, needs.state.plans()) : neededBy(deployment))
-  if (isReversed) step.after = awaited
-  else {
-    step.needs = [...new Set(awaited.flatMap((index) => [index, ...(earlier[index]?.needs ?? [])]))]
-    step.watchedWith = neededBy(deployment).filter((name) =>
-      plans.some((plan) => plan.service === name && isWatchedWith(deploymentOf(plan), deployment)),
+  const used = indexesOf(earlier, isReversed ? clientsOf(service, needs.state.plans()) : neededBy(deployment))
+  const followed = indexesOf(earlier, follows)
+  const awaited = [...new Set([...used, ...followed])]
+  const withTheirNeeds = (indexes: number[]): number[] => [
+    ...new Set(indexes.flatMap((index) => [index, ...(earlier[index]?.needs ?? [])])),
+  ]
+  if (isReversed) {
+    step.after = used
+    if (followed.length > 0) step.needs = withTheirNeeds(followed)
+  } else {
+    step.needs = withTheirNeeds(awaited)
+    step.watchedWith = neededBy(deployment).filter(
+      (name) =>
+        !follows.includes(name) &&
+        plans.some((plan) => plan.service === name && isWatchedWith(deploymentOf(plan), deployment)),
     )
   }
 

@@ -40,6 +40,7 @@ import { releaseRequest } from './release-request.ts'
 import { buildOfBundle, kindOf, isRefusedAddition } from './revisions.ts'
 import { rollbackRequest } from './rollback-request.ts'
 import type { RevisionBuild } from '../../../builds/contract/build.ts'
+import type { ProjectAccess } from '../../contract/project-access.ts'
 import type { ProjectLimits } from '../../contract/project-limits.ts'
 import type { ProjectVariables } from '../../contract/project-variables.ts'
 import { changeVariables } from '../variables/change-variables.ts'
@@ -57,6 +58,7 @@ export interface StoredProjectsNeeds extends ChangeNeeds, Pick<StoredOrchestrato
   partialChanges: PartialChanges
   limits: ProjectLimits
   visits: Pick<SiteVisits, 'recheck'>
+  access: ProjectAccess
   /** Has the last word on a deploy, before it changes anything. */
   admit: (request: ProjectRequest, by: string) => Promise<void>
   /** Returns the commands that return a project's databases to a time. */
@@ -70,6 +72,7 @@ export class StoredProjects implements Projects {
   readonly #deploys = new SerialQueue()
 
   readonly limits: ProjectLimits
+  readonly access: ProjectAccess
   readonly trials: ProjectTrials
   readonly variables: ProjectVariables = {
     list: (project) => listVariables(this.#needs, project),
@@ -80,6 +83,7 @@ export class StoredProjects implements Projects {
   constructor(needs: StoredProjectsNeeds) {
     this.#needs = needs
     this.limits = needs.limits
+    this.access = needs.access
     this.trials = projectTrials(needs.records)
   }
 
@@ -357,7 +361,7 @@ export class StoredProjects implements Projects {
 
   #statusOf(project: string): ProjectStatus {
     const { records, state, operations } = this.#needs
-    const { hosts, file, source } = records.get(project)
+    const { hosts, file, source, scope } = records.get(project)
     const plans = plansOf(project, state.plans())
     const mounted = plans.flatMap((plan) => Object.values(deploymentOf(plan).volumes ?? {}))
     const revision = revisionOf(this.#needs, project)
@@ -387,6 +391,7 @@ export class StoredProjects implements Projects {
       services: plans.map(({ service }) => service),
       volumes: [...new Set(mounted.map(({ name }) => name))].sort(),
       source: revision ? revision.source : source,
+      ...(scope?.tasks !== undefined && { tasks: scope.tasks }),
       ...(missing.length > 0 && { missingReleases: missing.map(({ service }) => service) }),
       operation: running && operations.get(running.id),
       deploy: deploy && {

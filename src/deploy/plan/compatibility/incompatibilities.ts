@@ -2,6 +2,10 @@ import { USER_ROLES } from '../../../base/cluster/identity.ts'
 import type { JsonSchema, MethodDescriptor } from '../../../service/index.ts'
 import { schemaFindings } from './schema-comparison.ts'
 
+export const METHOD_REMOVED = 'the method was removed'
+export const NO_LONGER_PUBLIC =
+  'the method is no longer public: only its own project and services on the same node may call it'
+
 export interface MethodChange {
   method: string
   /** Human-readable description of the change. */
@@ -50,14 +54,9 @@ function methodFindings(
   old: MethodDescriptor,
   now: MethodDescriptor | undefined,
 ): { what: string; isCertain: boolean }[] {
-  if (!now) return [{ what: 'the method was removed', isCertain: true }]
+  if (!now) return [{ what: METHOD_REMOVED, isCertain: true }]
   const findings: { what: string; isCertain: boolean }[] = []
-  if (old.isPublic && !now.isPublic) {
-    findings.push({
-      what: 'the method is no longer public: only services on the same node may call it',
-      isCertain: true,
-    })
-  }
+  if (old.isPublic && !now.isPublic) findings.push({ what: NO_LONGER_PUBLIC, isCertain: true })
   if (USER_ROLES.indexOf(now.requiredRole) > USER_ROLES.indexOf(old.requiredRole)) {
     findings.push({
       what: `users now need the ${now.requiredRole} role instead of ${old.requiredRole}`,

@@ -160,12 +160,12 @@ function warningsOf({ services, unlisted, warnings, comparison = [] }: ProjectPl
 }
 
 /** Identifies what a commit asks of its project: bundles, settings and hosts, wherever in the repository they come from. */
-export function requestDigest({ services, isComplete, undo }: ProjectRequest, commit: string): string {
+export function requestDigest({ services, isComplete, undo, tasks }: ProjectRequest, commit: string): string {
   // The client copies these settings of a Compose service from what runs.
   const copied = isComplete ? {} : { granted: undefined, placement: undefined, deadlineMs: undefined }
   const asked = services.map((each) => ({ ...each, request: { ...each.request, ...copied } }))
   // Otherwise `{git:commit}` would make every commit a change.
-  return hash('sha256', JSON.stringify(asked).replaceAll(commit, '') + (undo ?? ''))
+  return hash('sha256', JSON.stringify(asked).replaceAll(commit, '') + (undo ?? '') + (tasks ?? ''))
 }
 
 export function bounded(texts: readonly string[]): string[] | undefined {

@@ -1,30 +1,33 @@
 import { RpcError } from '../../../base/errors.ts'
 import { type NodeId, type Principal, principalLabel } from '../../../base/cluster/identity.ts'
+import type { ProjectScope } from '../../../base/services/scope.ts'
 import { isBuiltInService, isReservedName } from '../../../base/services/service-name.ts'
 import type { ReceivedCall } from '../../../rpc/index.ts'
 import type { MethodDescriptor } from '../../definition/descriptor.ts'
+import { isSibling, resolveService } from '../scopes/service-scopes.ts'
 import type { LocalMethod } from './local-method.ts'
 
 const RANK = { viewer: 0, operator: 1, admin: 2 } as const
 
 /**
  * Checks whether `caller` may call the method on the node `self`.
+ * @param scope that of the method's service
  * @returns the error, or undefined if the call is allowed
  */
-export function refusalOf(method: MethodDescriptor, caller: Principal, self: NodeId): RpcError | undefined {
+export function refusalOf(
+  method: MethodDescriptor,
+  caller: Principal,
+  self: NodeId,
+  scope?: ProjectScope,
+): RpcError | undefined {
   switch (caller.kind) {
     case 'anonymous':
       return unauthenticated(method)
     case 'node':
-      if (!method.isPublic && caller.nodeId !== self)
-        return deniedError(caller, method, `only services on node ${self} may call it`)
-      // A service may always call itself. Events that trigger its methods rely on this.
-      if (!method.callers || caller.service === method.service) return undefined
-      if (caller.service !== undefined && method.callers.includes(caller.service)) return undefined
-      return deniedError(caller, method, onlyServices(method.callers))
+      return serviceRefusalOf(method, caller, self, scope)
     case 'person':
       if (method.callers) return deniedError(caller, method, onlyServices(method.callers))
-      if (!method.isPublic) return deniedError(caller, method, `only services on node ${self} may call it`)
+      if (!method.isPublic) return deniedError(caller, method, notPublic(self, scope))
       if (RANK[caller.role] >= RANK[method.requiredRole]) return undefined
       return deniedError(
         caller,
@@ -32,6 +35,29 @@ export function refusalOf(method: MethodDescriptor, caller: Principal, self: Nod
         `it requires the ${method.requiredRole} role, but the caller has the ${caller.role} role`,
       )
   }
+}
+
+function serviceRefusalOf(
+  method: MethodDescriptor,
+  caller: Extract<Principal, { kind: 'node' }>,
+  self: NodeId,
+  scope: ProjectScope | undefined,
+): RpcError | undefined {
+  const { service } = caller
+  if (!method.isPublic && caller.nodeId !== self) {
+    // Every node has the built-in services, and their names must not open another node's private methods.
+    const isOfProject = service !== undefined && !isReservedName(service) && isSibling(scope, method.service, service)
+    if (!isOfProject) return deniedError(caller, method, notPublic(self, scope))
+  }
+
+  // A service may always call itself. Events that trigger its methods rely on this.
+  if (!method.callers || service === method.service) return undefined
+  if (method.callers.some((name) => resolveService(scope, name) === service)) return undefined
+  return deniedError(caller, method, onlyServices(method.callers))
+}
+
+function notPublic(self: NodeId, scope: ProjectScope | undefined): string {
+  return `only services ${scope ? `of ${scope.project} or ` : ''}on node ${self} may call it`
 }
 
 /** The privileged built-in methods that a worker may call. Each handler also checks which part of the worker is calling. */

@@ -26,6 +26,7 @@ import { isPrivileged, PrivilegedCalls } from './privileged-calls.ts'
 import { PARAMS_BYTES_MAX, peerOf, PeerShares } from './peer-shares.ts'
 import { RESULT_SCOPE, type ResultCache, resultKey } from './result-cache.ts'
 import { checkedParams, namedParams, parsedParams, parsedResult } from '../../definition/schema-check.ts'
+import type { ServiceScopes } from '../scopes/service-scopes.ts'
 import type { Schema } from '../../sdk/schema.ts'
 import { type SpanListener, spanError } from '../call-span.ts'
 
@@ -46,6 +47,10 @@ export interface MethodDispatcherNeeds {
   audit?: AuditTrail | undefined
   /** Receives a span for each call. Absent in a service's process, because the node reports the spans. */
   spans?: SpanListener | undefined
+  /** Absent if no service belongs to a project. */
+  scopes?: Pick<ServiceScopes, 'of'> | undefined
+  /** Set in a service's process. Its node has already checked the caller, and only the node knows the service's project. */
+  isAccessChecked?: true
 }
 
 /**
@@ -122,7 +127,7 @@ export class MethodDispatcher {
     if (peer !== undefined) invocation.share = this.#shares.of(peer)
     const guard = this.#guards.size > 0 ? this.#guards.get(method) : undefined
     const refusal =
-      refusalOf(method.descriptor, origin.caller, this.#nodeId) ??
+      this.#accessError(method, origin) ??
       builtInRefusalOf(method, origin) ??
       this.#admissionError(invocation) ??
       guard?.refusalOf(origin.caller, origin.relayedBy) ??
@@ -166,6 +171,11 @@ export class MethodDispatcher {
   stop(): void {
     this.#timer.stop()
     for (const invocation of this.#open.list()) this.cancel(invocation, stoppingError(invocation.method.name))
+  }
+
+  #accessError({ descriptor }: LocalMethod, { caller }: ReceivedCall): RpcError | undefined {
+    const { scopes, isAccessChecked } = this.#needs
+    return isAccessChecked ? undefined : refusalOf(descriptor, caller, this.#nodeId, scopes?.of(descriptor.service))
   }
 
   #begin(invocation: Invocation, params: unknown, guard: MethodGuard | undefined): void {

@@ -1,13 +1,12 @@
 import { backoffMs } from '../../../base/async/backoff.ts'
 import { RpcError } from '../../../base/errors.ts'
-import type { NodeId, NodeIdentity, Principal } from '../../../base/cluster/identity.ts'
+import type { NodeId, NodeIdentity } from '../../../base/cluster/identity.ts'
 import type { Membership } from '../../../base/cluster/member.ts'
 import type { PeerChannel, Peers } from '../../../base/cluster/peer.ts'
-import type { Random } from '../../../base/random.ts'
+import { type Random, randomInt } from '../../../base/random.ts'
 import { type Clock, delay } from '../../../base/time.ts'
 import type { Gossip } from '../../../network/index.ts'
 import {
-  callFromChild,
   type CallRequest,
   type CallTarget,
   Cancellation,
@@ -17,7 +16,6 @@ import {
   type PeerRpc,
   readResult,
   type ReceivedCall,
-  type ReceivedHeader,
   type Reply,
   type ServedCall,
 } from '../../../rpc/index.ts'
@@ -38,6 +36,7 @@ import {
 import { ExpectedServices } from './expected-services.ts'
 import { type Candidate, type Route, Routes } from './routes.ts'
 import type { UnreadCaller } from '../rpc-endpoint.ts'
+import { serviceOf } from '../scopes/service-scopes.ts'
 import { watchedReply } from './watched-reply.ts'
 
 export interface RouterNeeds {
@@ -76,6 +75,8 @@ interface RoutedCall {
   tried: Map<NodeId, number> | undefined
 }
 
+type StartedCall = Pick<RoutedCall, 'method' | 'params' | 'request' | 'target' | 'isUnread'>
+
 /** A node that did not run a call, and whether that node's gossip record advertises the method. */
 interface RefusingNode {
   nodeId: NodeId
@@ -83,14 +84,8 @@ interface RefusingNode {
   isAdvertised: boolean
 }
 
-/** Runs calls that come from the processes of local services. */
-export interface OwnCaller {
-  /** @param caller the service's identity as determined by the node; the caller in the header is ignored */
-  startOwn(method: string, params: unknown, context: ReceivedHeader, caller: Principal, reply: Reply): ServedCall
-}
-
 /** Routes each call to an instance that can run it, and retries when that is safe. */
-export class Router implements Caller, UnreadCaller, OwnCaller {
+export class Router implements Caller, UnreadCaller {
   readonly #needs: RouterNeeds
   readonly #self: NodeIdentity
   readonly #routes: Routes
@@ -156,10 +151,9 @@ export class Router implements Caller, UnreadCaller, OwnCaller {
     return cancellation
   }
 
-  startOwn(method: string, params: unknown, context: ReceivedHeader, caller: Principal, reply: Reply): ServedCall {
-    const cancellation = new Cancellation()
-    this.#run(routed(method, params, callFromChild(context, caller, cancellation), context.target, true, reply))
-    return cancellation
+  /** Like `call`, but passes the outcome to `reply`. Never throws. */
+  start({ method, params, request, target, isUnread }: StartedCall, reply: Reply): void {
+    this.#run(routed(method, params, request, target, isUnread, reply))
   }
 
   /** Never throws. */
@@ -167,12 +161,20 @@ export class Router implements Caller, UnreadCaller, OwnCaller {
     const { method, params, request, target } = call
     const { local } = this.#needs
     const here = !call.avoidsHere && this.#mayRunHere(target) ? local.find(method) : undefined
-    const isBetterElsewhere = here?.isAwaited?.() && !call.tried && this.#routes.ifAny(call) !== undefined
+    const isBetterElsewhere = here && !call.tried && this.#isBetterElsewhere(call, here)
     if (here && !isBetterElsewhere)
       this.#follow(local.start(here, params, request, this.#replyFromHere(call, here)), request)
     else if (!here && this.#isExpectedHere(call) && !this.#routes.hasOther(call)) {
       this.#needs.expected.wait(serviceOf(method), request, call.reply, () => this.#run(call))
     } else this.#callElsewhere(call)
+  }
+
+  #isBetterElsewhere(call: RoutedCall, here: LocalMethod): boolean {
+    if (here.isAwaited?.()) return this.#routes.ifAny(call) !== undefined
+    if (!call.request.isSpread) return false
+
+    const others = this.#routes.ifAny(call)?.candidates.length ?? 0
+    return randomInt(this.#needs.random, others + 1) > 0
   }
 
   #isExpectedHere({ method, target, avoidsHere }: RoutedCall): boolean {
@@ -232,7 +234,7 @@ export class Router implements Caller, UnreadCaller, OwnCaller {
     let candidate: Candidate
     try {
       outgoing = this.#outgoing(call, spanId)
-      route = this.#routes.of(call.method, call.target)
+      route = this.#routes.of(call)
       candidate = this.#routes.choose(route, call)
     } catch (error) {
       if (hasLeft(error) && (this.#routes.wasThere(call) || this.#needs.local.wasHere(call.method)))
@@ -436,8 +438,4 @@ function settle(reply: Reply, method: string, value: unknown, isUnread: boolean)
     return
   }
   reply.resolve(result)
-}
-
-function serviceOf(method: string): string {
-  return method.slice(0, Math.max(0, method.indexOf('/')))
 }

@@ -1,12 +1,18 @@
 import { didYouMean } from '../../../base/text/did-you-mean.ts'
 import { NetworkError, type P2PError, RpcError } from '../../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../../base/cluster/identity.ts'
-import { isOnline, type Member, type Membership, type NodeRecord } from '../../../base/cluster/member.ts'
+import {
+  isOnline,
+  type Member,
+  type Membership,
+  type NodeRecord,
+  type ServiceRecord,
+} from '../../../base/cluster/member.ts'
 import type { Peers } from '../../../base/cluster/peer.ts'
 import { type Random, randomInt } from '../../../base/random.ts'
 import type { Clock, Timer } from '../../../base/time.ts'
 import type { ServiceDescription, ServiceDirectory } from '../../definition/descriptor.ts'
-import { type CallTarget, parseMethodName, type PeerRpc } from '../../../rpc/index.ts'
+import { type CallRequest, type CallTarget, parseMethodName, type PeerRpc } from '../../../rpc/index.ts'
 import { CircuitBreaker } from './circuit-breaker.ts'
 import { isCallable, instanceRank } from './instance-rank.ts'
 import { malformedMethod, unknownMethod } from '../../definition/missing-method.ts'
@@ -46,6 +52,7 @@ export interface Route {
 interface Attempted {
   readonly method: string
   readonly target: CallTarget
+  readonly request: Pick<CallRequest, 'isToSibling'>
   /** Nodes on which the call has failed, each with the version of the gossip record that led there. */
   readonly tried: ReadonlyMap<NodeId, number> | undefined
 }
@@ -56,6 +63,8 @@ export class Routes {
   readonly #self: NodeIdentity
   /** Cached routes by target and method. Cleared when the membership changes. */
   readonly #known = new Map<CallTarget, Map<string, Route>>()
+  /** The same for calls within a project, which also reach methods that are not public. */
+  readonly #knownToSiblings = new Map<CallTarget, Map<string, Route>>()
   /**
    * Circuit breakers by node and method, so that one slow method does not block calls to other methods. A node's breakers are removed when it
    * dies or leaves.
@@ -77,23 +86,23 @@ export class Routes {
       // If a service moves off a healthy node, it soon appears on another node. If the node dies, its services are rescheduled much later.
       if (member.status === 'alive') this.#noteLost()
       this.#known.clear()
+      this.#knownToSiblings.clear()
       if (member.status === 'dead' || member.status === 'left') this.#breakers.delete(member.record.nodeId)
     })
   }
 
   /** @throws {P2PError} if no instance can run the method */
-  of(method: string, target: CallTarget): Route {
-    const known = this.#known.get(target)?.get(method)
+  of({ method, target, request: { isToSibling = false } }: Attempted): Route {
+    const cache = isToSibling ? this.#knownToSiblings : this.#known
+    const known = cache.get(target)?.get(method)
     if (known) return known
     const parts = parseMethodName(method)
     if (!parts) throw malformedMethod(method)
     if (target === 'local' || target === this.#self.nodeId) throw this.notHere(method)
     const isChoice = target === undefined || target === 'remote' || target === 'coordinator' || target === 'worker'
-    const advertised = isChoice
-      ? this.#bestInstances(parts.service, parts.method, target)
-      : [this.#named(target, method)]
+    const advertised = isChoice ? this.#bestInstances(parts, target, isToSibling) : [this.#named(target, method)]
     const members = advertised.length > 0 ? advertised : this.#mayHave(parts.service, target)
-    if (members.length === 0) throw this.#noRouteError(method, parts.service, target)
+    if (members.length === 0) throw this.#noRouteError(method, parts.service, target, isToSibling)
     const route: Route = {
       candidates: members.map(({ record }) => this.#candidate(record, parts)),
       isIdempotent: members.every(({ record }) => isIdempotent(record, parts.service, parts.method)),
@@ -103,14 +112,14 @@ export class Routes {
     }
     // Callers can pass any string as a node name. To bound the cache, store a route only if the method exists and the caller did not name a
     // node.
-    if (isChoice && advertised.length > 0) this.#remember(target, method, route)
+    if (isChoice && advertised.length > 0) remember(cache, target, method, route)
     return route
   }
 
   /** @returns undefined when no instance can run the method */
-  ifAny({ method, target }: Attempted): Route | undefined {
+  ifAny(call: Attempted): Route | undefined {
     try {
-      return this.of(method, target)
+      return this.of(call)
     } catch {
       return undefined
     }
@@ -119,7 +128,7 @@ export class Routes {
   #noteLost(): void {
     const nowMs = this.#needs.clock.nowMs()
     for (const [service, atMs] of this.#recent) if (nowMs - atMs >= RECORD_MS_MAX) this.#recent.delete(service)
-    for (const routes of this.#known.values()) {
+    for (const routes of [...this.#known.values(), ...this.#knownToSiblings.values()]) {
       for (const method of routes.keys()) this.#recent.set(parseMethodName(method)?.service ?? '', nowMs)
     }
   }
@@ -179,12 +188,6 @@ export class Routes {
     return Math.max(0, Math.min(RESTART_MS_MAX, leftMs))
   }
 
-  #remember(target: CallTarget, method: string, route: Route): void {
-    const routes = this.#known.get(target)
-    if (routes) routes.set(method, route)
-    else this.#known.set(target, new Map([[method, route]]))
-  }
-
   #candidate(
     { nodeId, recordVersion, services }: NodeRecord,
     { service, method }: { service: string; method: string },
@@ -192,7 +195,7 @@ export class Routes {
     const advertised = services.find(({ name }) => name === service)
     // Callers can pass any name. To bound memory, store no breaker for an unknown service, and share one breaker among unadvertised methods.
     if (!advertised) return { nodeId, recordVersion, breaker: new CircuitBreaker() }
-    const key = advertised.methods.includes(method) ? `${service}/${method}` : service
+    const key = methodsOf(advertised, true).includes(method) ? `${service}/${method}` : service
     let breakers = this.#breakers.get(nodeId)
     if (!breakers) this.#breakers.set(nodeId, (breakers = new Map<string, CircuitBreaker>()))
     let breaker = breakers.get(key)
@@ -232,10 +235,15 @@ export class Routes {
     return remote.inFlight(second.nodeId) < remote.inFlight(first.nodeId) ? second : first
   }
 
-  #bestInstances(service: string, method: string, target: CallTarget): Member[] {
+  #bestInstances(
+    { service, method }: { service: string; method: string },
+    target: CallTarget,
+    isToSibling: boolean,
+  ): Member[] {
+    const hasMethod = (advertised: ServiceRecord): boolean =>
+      advertised.name === service && methodsOf(advertised, isToSibling).includes(method)
     const capable = this.#instances(service).filter(
-      ({ record }) =>
-        isIn(record, target) && record.services.some((s) => s.name === service && s.methods.includes(method)),
+      ({ record }) => isIn(record, target) && record.services.some(hasMethod),
     )
     return bestOf(capable, service)
   }
@@ -315,15 +323,17 @@ export class Routes {
     return noInstance(message, method)
   }
 
-  #noRouteError(method: string, service: string, target: CallTarget): P2PError {
+  #noRouteError(method: string, service: string, target: CallTarget, isToSibling: boolean): P2PError {
     const members = this.#needs.membership.members()
     const local = this.#needs.directory.get(service)
     const isUpSomewhere = this.#instances(service).length > 0 || local?.status === 'running'
     const isKnown =
       local !== undefined || members.some(({ record }) => record.services.some(({ name }) => name === service))
     if (target === undefined && (isUpSomewhere || !isKnown)) {
-      const names = [...this.#localNames(), ...members.flatMap(({ record }) => methodNames(record))]
-      return unknownMethod(method, [...new Set(names)], 'any node in the cluster', local === undefined)
+      const all = [...this.#localNames(), ...members.flatMap(({ record }) => methodNames(record, isToSibling))]
+      // A confined caller must not learn the methods of its neighbours.
+      const names = isToSibling ? all.filter((name) => name.startsWith(`${service}/`)) : all
+      return unknownMethod(method, [...new Set(names)], 'any node in the cluster', !local && !isToSibling)
     }
     const absent = target === undefined && !local ? this.#absentMembers(service) : []
     if (absent.length > 0) {
@@ -385,8 +395,19 @@ function isIn(record: NodeRecord, target: CallTarget): boolean {
   return target === undefined || target === 'remote' || record.role === target
 }
 
-function methodNames({ services }: NodeRecord): string[] {
-  return services.flatMap(({ name, methods }) => methods.map((method) => `${name}/${method}`))
+/** Returns the methods that a caller on another node can reach. */
+function methodsOf({ methods, privateMethods }: ServiceRecord, isToSibling: boolean): readonly string[] {
+  return isToSibling && privateMethods ? [...methods, ...privateMethods] : methods
+}
+
+function methodNames({ services }: NodeRecord, isToSibling: boolean): string[] {
+  return services.flatMap((service) => methodsOf(service, isToSibling).map((method) => `${service.name}/${method}`))
+}
+
+function remember(cache: Map<CallTarget, Map<string, Route>>, target: CallTarget, method: string, route: Route): void {
+  const routes = cache.get(target)
+  if (routes) routes.set(method, route)
+  else cache.set(target, new Map([[method, route]]))
 }
 
 function stateOf({ name, status, failure }: ServiceDescription, nodeId: NodeId): string {

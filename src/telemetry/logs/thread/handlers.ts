@@ -99,6 +99,8 @@ function taskHandlers(): Handlers<TaskCalls> {
     retry: (request) => table.retry(request),
     drop: (request) => table.drop(request),
     list: (request) => table.list(request),
+    read: (request) => table.read(request),
+    label: (request) => table.label(request),
     stats: (request) => table.stats(request),
     close: () => {
       table.close()

@@ -11,7 +11,7 @@ import type { StalePart } from '../../../base/system/stale-part.ts'
 import type { GatewayTraffic } from '../../../gateway/contract/host-traffic.ts'
 import type { SandboxFailure } from '../../../runtime/index.ts'
 import { type Caller, defineService, method, type ServiceDefinition } from '../../../service/index.ts'
-import type { QueueStats } from '../../../tasks/index.ts'
+import type { TaskReport } from '../../../tasks/index.ts'
 import type { MetricsReport } from '../../contract/dashboard-schemas.ts'
 import { HISTORY_POINT, HISTORY_POINTS_MAX, HISTORY_RANGES, MACHINE_METRICS } from '../../contract/machine-metrics.ts'
 import { DISK_USE } from '../../contract/disk-use.ts'
@@ -32,7 +32,7 @@ export interface MetricsReporterNeeds extends ServiceMeterNeeds, DiskMeterNeeds 
   /** Returns statistics about external requests, or undefined while the node is not a gateway. */
   traffic?: () => GatewayTraffic | undefined
   /** Returns the node's task queues, or undefined until the node has counted its tasks. */
-  tasks?: (() => readonly QueueStats[] | undefined) | undefined
+  tasks?: (() => TaskReport | undefined) | undefined
   /** Returns why the node has no sandbox, once that is known. */
   sandboxFailure?: () => SandboxFailure | undefined
   /** Returns the parts of the node's installation that do not match the others. */
@@ -65,6 +65,8 @@ const METHOD = 'metrics_dashboard/report_metrics'
 export interface MetricsReporter {
   /** The reporter's built-in service. It must be registered before the node starts its services. */
   readonly service: ServiceDefinition
+  /** Sends a report with the current state, unless reporting is stopped. Never rejects. */
+  reportNow(): Promise<void>
 }
 
 export function createMetricsReporter(
@@ -118,6 +120,12 @@ class PeriodicReporter implements MetricsReporter, Component {
     await this.#reporting
   }
 
+  async reportNow(): Promise<void> {
+    // A report that is under way has the earlier state.
+    await this.#reporting
+    if (this.#isRunning) await this.#report()
+  }
+
   #arm(delayMs: number): void {
     this.#timer?.cancel()
     if (!this.#isRunning || this.#stop.signal.aborted) return
@@ -129,13 +137,13 @@ class PeriodicReporter implements MetricsReporter, Component {
 
   /** Runs one report at a time. Never rejects. */
   #report(): Promise<void> {
-    this.#reporting ??= this.#reportNow().finally(() => {
+    this.#reporting ??= this.#takeAndSend().finally(() => {
       this.#reporting = undefined
     })
     return this.#reporting
   }
 
-  async #reportNow(): Promise<void> {
+  async #takeAndSend(): Promise<void> {
     const { own } = this.#needs
     const { nodeId } = this.#options
     const report = this.#take()
@@ -155,7 +163,8 @@ class PeriodicReporter implements MetricsReporter, Component {
     const calls = new Map(callsByNode())
     const { notBeforeMs, notAfterMs } = certificate()
     const gateway = this.#hosts.take()
-    const tasks = this.#needs.tasks?.()?.map(({ deadLettered, overdueMs, ...counts }) => ({
+    const { queues, holdings } = this.#needs.tasks?.() ?? {}
+    const tasks = queues?.map(({ deadLettered, overdueMs, ...counts }) => ({
       ...counts,
       dead_lettered: deadLettered,
       overdue_ms: overdueMs,
@@ -172,7 +181,7 @@ class PeriodicReporter implements MetricsReporter, Component {
       called_by: increases(this.#callsBefore, calls),
       certificate: { not_before: notBeforeMs, not_after: notAfterMs },
       ...(gateway && { gateway }),
-      ...(tasks && { tasks }),
+      ...(tasks && { tasks, task_holdings: holdings }),
       ...(failure && { no_sandbox: this.#withPrograms(failure) }),
       ...(stale.length > 0 && { stale_parts: stale }),
       ...(this.#needs.needsReboot?.() && { needs_reboot: true }),

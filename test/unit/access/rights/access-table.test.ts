@@ -437,6 +437,11 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   }),
   'GET /api/projects/{project}/limits': () => ({ path: '/api/projects/shop/limits' }),
   'POST /api/projects/{project}/limits': () => ({ path: '/api/projects/shop/limits', init: jsonBody({ cpus: 1 }) }),
+  'GET /api/projects/{project}/access': () => ({ path: '/api/projects/shop/access' }),
+  'POST /api/projects/{project}/access': () => ({
+    path: '/api/projects/shop/access',
+    init: jsonBody({ allow: ['*'] }),
+  }),
   'GET /api/projects/{project}/migrate': () => ({ path: '/api/projects/shop/migrate' }),
   'POST /api/projects/{project}/migrate': () => ({
     path: '/api/projects/shop/migrate',

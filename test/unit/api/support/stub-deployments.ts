@@ -439,7 +439,10 @@ const LIMITS = {
   notes: [],
 }
 
+const ACCESS = { project: 'shop', isConfined: false, isInherited: false, grants: [], outsideCalls: [] }
+
 export const stubProjects: Projects = {
+  access: { status: () => ACCESS, change: async () => ACCESS },
   limits: { has: () => true, status: async () => LIMITS, change: async () => LIMITS, excesses: () => [] },
   variables: { list: () => ({ variables: [], forPreviews: [] }), change: async () => ({ changed: [], warnings: [] }) },
   list: () => [PROJECT],

@@ -7,7 +7,7 @@ import { createSystemService, type SystemServiceNeeds } from '../../../../src/no
 import { createMachineFacts } from '../../../../src/platform/index.ts'
 import type { ServiceDirectory } from '../../../../src/service/index.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
-import type { TaskQueue } from '../../../../src/tasks/index.ts'
+import type { NodeTasks } from '../../../../src/tasks/index.ts'
 import { ADMIN, call, startNode, type TestNode, VIEWER } from '../../service/support/node.ts'
 
 const host: MachineFacts = {
@@ -93,7 +93,7 @@ async function withSystem(use: (node: TestNode) => Promise<void>, facts = host):
       peers,
       shownConfig: () => ({ port: 8001, password: '[redacted]' }),
       renewCertificate: () => renewals.push(clock.nowMs()),
-      tasks: {} as TaskQueue,
+      tasks: {} as NodeTasks,
     },
     { nodeId: 'n1', role: 'worker', softwareVersion: '3.0.0', statePath: '/state' },
   )

@@ -1,0 +1,38 @@
+import { GRANT_ALL } from '../../../base/services/scope.ts'
+import { confirm } from '../../../client/confirm.ts'
+import type { CliContext } from '../../../client/context.ts'
+import type { Session } from '../../../client/session/connect.ts'
+import { plain } from '../../../client/terminal/style.ts'
+
+const CALLS_SHOWN_MAX = 10
+
+/** Before projects get their first member or deploy token, names the calls that this will stop. A terminal is asked. */
+export async function warnOfConfinement(cli: CliContext, session: Session, projects: readonly string[]): Promise<void> {
+  const warnings = await Promise.all(projects.map((project) => warningFor(session, project)))
+  const text = warnings.join('')
+  if (text === '') return
+
+  cli.stderr.write(text)
+  if (cli.input.isTTY) await confirm(cli, 'Continue?', 'a pipe')
+}
+
+async function warningFor(session: Session, project: string): Promise<string> {
+  // The project may not exist yet, and a coordinator before 3.20 confines nothing.
+  const status = await session
+    .call('GET /api/projects/{project}/access', { params: { project } })
+    .catch(() => undefined)
+  if (!status || status.is_confined || status.is_inherited || status.grants.includes(GRANT_ALL)) return ''
+
+  const stopping = status.outside_calls.filter((call) => !call.is_granted)
+  if (stopping.length === 0) return ''
+
+  const services = new Set(stopping.map(({ method }) => method.replace(/\/.*/s, '')))
+  const more = stopping.length - CALLS_SHOWN_MAX
+  const lines = [
+    `warning: The code of ${project} will reach only its own services, in calls and events. These calls will stop:`,
+    ...stopping.slice(0, CALLS_SHOWN_MAX).map(({ caller, method }) => `  ${caller} → ${method}`),
+    ...(more > 0 ? [`  and ${more} more`] : []),
+    `To keep them, run: p2p projects allow ${project} ${[...services].join(' ')}`,
+  ]
+  return lines.map((line) => `${plain(line)}\n`).join('')
+}

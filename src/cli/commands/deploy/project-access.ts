@@ -1,0 +1,89 @@
+import { type Command, Option } from '@commander-js/extra-typings'
+import type { SnakeCased } from '../../../base/json/field-names.ts'
+import { CliError } from '../../../base/errors.ts'
+import { GRANT_ALL } from '../../../base/services/scope.ts'
+import type { CliContext } from '../../../client/context.ts'
+import { type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { connect } from '../../../client/session/connect.ts'
+import { show } from '../../../client/terminal/show.ts'
+import { plain } from '../../../client/terminal/style.ts'
+import type { AccessStatus } from '../../../deploy/contract/project-access.ts'
+
+export const allowCommand = (command: Command) =>
+  withOutput(
+    withConnection(
+      command
+        .command('allow <project> [names...]')
+        .description("Show what a project's code may reach, or let it reach other projects or services"),
+    ),
+  )
+    .option('--remove', 'withdraw the grants for these names')
+    .addOption(new Option('--all', 'let it reach everything').conflicts(['remove', 'none']))
+    .addOption(new Option('--none', 'withdraw all its grants').conflicts('remove'))
+    .addHelpText(
+      'after',
+      `
+A project with a member, an owner or a deploy token reaches only its own services. Only an admin can allow more.
+
+Examples:
+  p2p projects allow blog
+  p2p projects allow blog shop rates     calls, tasks and events, with the project shop and the service rates
+  p2p projects allow blog rates --remove
+`,
+    )
+
+/** `p2p projects allow PROJECT [NAMES]` */
+export async function allow(
+  cli: CliContext,
+  project: string,
+  names: string[],
+  flags: FlagsOf<typeof allowCommand>,
+): Promise<void> {
+  const isForAll = flags.all ?? flags.none
+  if (isForAll && names.length > 0)
+    throw new CliError('P2P_CLI_USAGE', '--all and --none take no names. Remove the names or the flag')
+  if (flags.remove && names.length === 0)
+    throw new CliError('P2P_CLI_USAGE', '--remove needs a name. To withdraw all grants, use --none')
+
+  const session = await connect(cli, flags)
+  const params = { project }
+  const named = isForAll ? [GRANT_ALL] : names
+  const body = (flags.remove ?? flags.none) ? { remove: named } : { allow: named }
+  const status = await (named.length > 0
+    ? session.call('POST /api/projects/{project}/access', { params, body })
+    : session.call('GET /api/projects/{project}/access', { params }))
+  await show(cli, flags.output, status, () => statusText(status))
+}
+
+function statusText(status: SnakeCased<AccessStatus>): string {
+  const { project, is_confined: isConfined, is_inherited: isInherited, outside_calls: calls } = status
+  const callLines = calls.map(({ caller, method, is_granted: isGranted }) => {
+    const note = isConfined && !isGranted ? ' (now refused)' : ''
+    return `  ${caller} → ${method}${note}`
+  })
+  const lines = [
+    reachText(status),
+    ...(calls.length > 0 ? ['Its calls to other services in the last seven days:', ...callLines] : []),
+    ...(isInherited
+      ? [
+          `To narrow that, name what it needs: p2p projects allow ${project} NAME, or use --none. To confirm it, use --all`,
+        ]
+      : []),
+  ]
+  return lines.map((line) => `${plain(line)}\n`).join('')
+}
+
+function reachText({
+  project,
+  is_confined: isConfined,
+  is_inherited: isInherited,
+  grants,
+}: SnakeCased<AccessStatus>): string {
+  if (isConfined)
+    return `The code of ${project} reaches only its own services${grants.length > 0 ? `, and ${grants.join(', ')}` : ''}`
+  if (isInherited) return `The code of ${project} reaches everything, as it did before release 3.20`
+  if (grants.includes(GRANT_ALL)) return `The code of ${project} reaches everything, because an admin has allowed that`
+
+  const granted = grants.length > 0 ? `. Its grants: ${grants.join(', ')}` : ''
+  return `The code of ${project} reaches everything, because it has no member, owner or deploy token${granted}`
+}

@@ -1,0 +1,31 @@
+import type { ProjectScope } from '../../base/services/scope.ts'
+import type { ServiceHost, ServiceManager } from '../../runtime/index.ts'
+import type { AssignmentReport, NodePlan } from '../model.ts'
+
+type Messaging = Pick<ServiceManager, 'scopes' | 'eventMethodsOf'>
+
+/** Gives the node's services the scopes in its plan. Call it before any of them starts. */
+export function applyScopes({ scopes }: Messaging, host: ServiceHost, plan: NodePlan | undefined): void {
+  const planned = plan?.scopes ?? []
+  const deployments = plan?.assignments.map(({ deployment }) => deployment) ?? []
+
+  // A leader before 3.20 sends no scopes, and its previews must stay confined.
+  const previews = deployments.flatMap(({ project, callsOnly: services }): ProjectScope | [] => {
+    if (project === undefined || !services || planned.some((scope) => scope.project === project)) return []
+    return { project, id: '', isPreview: true, isConfined: true, services, keys: {} }
+  })
+
+  scopes.apply([...planned, ...previews], deployments, (service) => host.stateOf(service) !== undefined)
+}
+
+export function messagingReport(
+  messaging: Messaging,
+  service: string,
+): Pick<AssignmentReport, 'eventMethods' | 'productionCalls'> {
+  const eventMethods = messaging.eventMethodsOf(service)
+  const productionCalls = messaging.scopes.productionCallsOf(service)
+  return {
+    ...(eventMethods.length > 0 && { eventMethods }),
+    ...(productionCalls.length > 0 && { productionCalls }),
+  }
+}

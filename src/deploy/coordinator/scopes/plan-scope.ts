@@ -1,0 +1,199 @@
+import { toHex } from '../../../base/binary/bytes.ts'
+import { isOnline } from '../../../base/cluster/member.ts'
+import { nodeList } from '../../../base/cluster/peer-paths.ts'
+import type { Random } from '../../../base/random.ts'
+import { plural } from '../../../base/text/plural.ts'
+import type { ComparisonRow } from '../../contract/comparison.ts'
+import type { Deployment, DeployPlan } from '../../contract/deployment.ts'
+import { keepsFile, type ProjectRequest } from '../../contract/project.ts'
+import { outdatedText, type PlanNode } from '../../plan/index.ts'
+import type { ProjectRecord, ProjectStore } from '../projects/project-store.ts'
+import type { Confinement } from './confinement.ts'
+import { type ProjectScopes, usualKeyOf } from './project-scopes.ts'
+import type { StoredScope } from './stored-scope.ts'
+import { type TaskCounts, waitingTasksWarning } from './waiting-tasks.ts'
+
+const ID_BYTES = 6
+/** An environment with such a name is production, and exchanges events with it. */
+const PRODUCTION_NAMES = ['production', 'prod']
+
+export interface ScopePlanningNeeds {
+  random: Random
+  records: ProjectStore
+  scopes: ProjectScopes
+  confinement: Pick<Confinement, 'hasDeployers' | 'of'>
+  tasks?: TaskCounts | undefined
+  planNodes(): PlanNode[]
+}
+
+/** The services of a project after a change, and those that it removes. */
+export interface ScopeChange {
+  deployments: readonly Deployment[]
+  pruned: readonly string[]
+}
+
+export interface PlannedScope {
+  /** What the project's record gets when the change begins. */
+  recordOf: (current: ProjectRecord) => Partial<ProjectRecord>
+  rows: ComparisonRow[]
+  warnings: string[]
+  refusals: DeployPlan['refusals'][number][]
+}
+
+/** Works out what a change means for a project's names, events and tasks. Has no side effects. */
+export async function planScope(
+  needs: ScopePlanningNeeds,
+  request: ProjectRequest,
+  change: ScopeChange,
+): Promise<PlannedScope> {
+  const { records, scopes, confinement } = needs
+  const { project } = request
+  const planned: PlannedScope = { recordOf: () => ({}), rows: [], warnings: [], refusals: [] }
+  if (keepsFile(request)) return planned
+
+  const { scope: before } = records.get(project)
+  const callable = change.deployments.flatMap((each) => (scopes.makesCalls(each) ? each.service : []))
+  const scope = request.rollback ? before : nextScope(needs, request, change)
+  planned.recordOf = ({ access }) => ({
+    ...(scope && { scope }),
+    ...(confinement.hasDeployers(project) && { access: { ...access, hasHadDeployers: true } }),
+  })
+
+  if (scope && !request.rollback) {
+    planned.rows.push(...taskRows(before, scope))
+    planned.refusals.push(...taskRefusals(needs, scope, change))
+    planned.warnings.push(
+      ...keyWarnings(needs, request, scope, callable),
+      ...otherWarnings(needs, request, scope, callable),
+    )
+  }
+
+  planned.refusals.push(...(await prunedDatabaseRefusals(needs, project, change.pruned)))
+  for (const service of change.pruned) planned.warnings.push(...(await waitingTasksWarning(needs.tasks, service)))
+  return planned
+}
+
+function nextScope(needs: ScopePlanningNeeds, request: ProjectRequest, { deployments }: ScopeChange): StoredScope {
+  const { project, services, tasks } = request
+  const { scope: before, knownServices } = needs.records.get(project)
+  const isKept = (service: string): boolean => deployments.some((each) => each.service === service)
+
+  // The instances that are about to be replaced may still use an earlier key.
+  const keys = new Map(Object.entries(before?.keys ?? {}).filter(([, service]) => isKept(service)))
+  for (const { service, key } of services) {
+    if (key === undefined) keys.delete(usualKeyOf(project, service) ?? '')
+    else keys.set(key, service)
+  }
+
+  const calls = services.flatMap(({ service, calls: called }) => (called ? [[service, called] as const] : []))
+  const former = [...(before?.formerTasks ?? []), ...(before?.tasks === undefined ? [] : [before.tasks])]
+  const formerTasks = former.filter((service) => service !== tasks && isKept(service))
+  const yieldedKeys = needs.scopes.yieldedKeysOf(project)
+  return {
+    id: knownServices.length === 0 ? toHex(needs.random.bytes(ID_BYTES)) : before?.id,
+    ...environmentOf(request),
+    keys: Object.fromEntries(keys),
+    ...(yieldedKeys.length > 0 && { yieldedKeys }),
+    ...(calls.length > 0 && { calls: Object.fromEntries(calls) }),
+    ...(tasks !== undefined && { tasks }),
+    ...(formerTasks.length > 0 && { formerTasks }),
+  }
+}
+
+function environmentOf({
+  project,
+  environment,
+  source,
+}: ProjectRequest): Pick<StoredScope, 'production' | 'environment'> {
+  // A client before 3.20 says only whose environment it deploys.
+  const production = environment ? environment.of : (source?.environmentOf ?? undefined)
+  const name = environment?.name ?? (production && (usualKeyOf(production, project) ?? project))
+  return { production, environment: name === undefined || PRODUCTION_NAMES.includes(name) ? undefined : name }
+}
+
+function taskRows(before: StoredScope | undefined, { tasks }: StoredScope): ComparisonRow[] {
+  if (before?.tasks === tasks) return []
+
+  const placeOf = (database: string | undefined): string => (database ? `in ${database}` : "on each node's disk")
+  const row = { kind: 'setting', subject: 'Tasks', current: placeOf(before?.tasks), after: placeOf(tasks) } as const
+  return [tasks === undefined ? { ...row, takesBack: 'Tasks are lost with the machine that holds them' } : row]
+}
+
+function taskRefusals(needs: ScopePlanningNeeds, { tasks }: StoredScope, change: ScopeChange): DeployPlan['refusals'] {
+  if (tasks === undefined) return []
+
+  const { database } = change.deployments.find(({ service }) => service === tasks) ?? {}
+  const outdated = outdatedNodes(needs)
+  const problems = [
+    database?.kind !== 'postgres' &&
+      `"tasks" names ${tasks}, which is not a service of the project with "database: postgres"`,
+    outdated.length > 0 && `"tasks" needs a later release on ${nodeList(outdated)}: run p2p upgrade`,
+  ]
+  return problems.flatMap((message) => (message ? { code: 'P2P_DEPLOY_REFUSED', message } : []))
+}
+
+/** Its data would stay, but nothing would run the tasks in it. */
+async function prunedDatabaseRefusals(
+  { scopes, tasks }: ScopePlanningNeeds,
+  project: string,
+  pruned: readonly string[],
+): Promise<DeployPlan['refusals']> {
+  const refusals = []
+  for (const { service, nodeId } of scopes.taskDatabasesOf(project)) {
+    if (!tasks || !pruned.includes(service)) continue
+
+    const count = nodeId === undefined ? undefined : await tasks.countIn(nodeId, service)
+    if (count === 0) continue
+
+    const held = count === undefined ? 'may hold tasks, and does not respond' : `holds ${plural(count, 'task')}`
+    const fix = `First deploy it without "tasks" naming it, so that they move. To remove it anyway, run: p2p remove ${service}`
+    refusals.push({ code: 'P2P_DEPLOY_REFUSED', message: `${service} ${held}. ${fix}` })
+  }
+  return refusals
+}
+
+/** Names each key that is also the name of another service. A confined project is not told of its neighbours. */
+function keyWarnings(
+  { scopes, confinement }: ScopePlanningNeeds,
+  { project, services, preview }: ProjectRequest,
+  { production, yieldedKeys = [] }: StoredScope,
+  callable: readonly string[],
+): string[] {
+  const { isConfined, grants = [] } = confinement.of(project)
+  return services.flatMap(({ service, key = usualKeyOf(project, service) }) => {
+    if (preview || key === undefined || key === service || !callable.includes(service)) return []
+    if (yieldedKeys.includes(key))
+      return `In ${project}, proxy.${key} reaches the cluster's service ${key}, as it did before release 3.20. To reach ${service}, use that name, or give it another key`
+
+    const isShadowing = (!isConfined || grants.includes(key)) && scopes.isClusterName(key, { project, production })
+    return isShadowing
+      ? `The key ${key} hides the cluster's service ${key}: in ${project}, proxy.${key} reaches ${service}. If you mean the other one, choose another key`
+      : []
+  })
+}
+
+function otherWarnings(
+  needs: ScopePlanningNeeds,
+  { project, preview }: ProjectRequest,
+  { environment, tasks }: StoredScope,
+  callable: readonly string[],
+): string[] {
+  const { scope: before, knownServices } = needs.records.get(project)
+  if (callable.length === 0)
+    return tasks === undefined ? [] : ['"tasks" has no effect until the project has a TypeScript service']
+
+  const isSeparated =
+    !preview && environment !== undefined && knownServices.length > 0 && before?.environment === undefined
+  const outdated = callable.length > 1 || environment !== undefined ? outdatedNodes(needs) : []
+  const warnings = [
+    isSeparated && `From now on, ${project} exchanges events only with environments named ${environment}`,
+    outdated.length > 0 &&
+      `On ${nodeList(outdated)}, services cannot call each other by their keys, and events cross environments: run p2p upgrade`,
+  ]
+  return warnings.filter((warning) => warning !== false)
+}
+
+function outdatedNodes({ planNodes }: ScopePlanningNeeds): string[] {
+  const outdated = planNodes().filter((node) => isOnline(node) && outdatedText(node, { requires: ['scopes'] }))
+  return outdated.map(({ nodeId }) => nodeId)
+}

@@ -1,0 +1,259 @@
+import type { NodeId } from '../../../base/cluster/identity.ts'
+import type { Membership } from '../../../base/cluster/member.ts'
+import { ownValue } from '../../../base/json/own-value.ts'
+import {
+  type EventMethod,
+  mayHear,
+  type ProjectScope,
+  type Scope,
+  type TaskDatabase,
+} from '../../../base/services/scope.ts'
+import { isBuiltInService, runsProgram } from '../../../base/services/service-name.ts'
+import { isWholeSite } from '../../../service/index.ts'
+import type { Deployment } from '../../contract/deployment.ts'
+import type { Assignment } from '../../model.ts'
+import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
+import { isPreview } from '../../plan/plan-node.ts'
+import type { DesiredState } from '../desired-state.ts'
+import { hasEnded, stepsOf, type StoredOperation } from '../operations/operation.ts'
+import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
+import { unorderedPlansOf } from '../projects/project-services.ts'
+import type { ProjectStore } from '../projects/project-store.ts'
+import type { Confinement } from './confinement.ts'
+
+export interface ProjectScopesNeeds {
+  state: DesiredState
+  records: ProjectStore
+  artifacts: Pick<OrchestratorArtifacts, 'get'>
+  membership: Pick<Membership, 'members'>
+  confinement: Pick<Confinement, 'of'>
+  runningOperations(): readonly StoredOperation[]
+}
+
+/** A service with methods that events invoke. */
+interface Subscriber {
+  service: string
+  scope: Scope
+  methods: readonly EventMethod[]
+}
+
+/** Derives the scopes of projects from the cluster's state. */
+export class ProjectScopes {
+  readonly #needs: ProjectScopesNeeds
+
+  constructor(needs: ProjectScopesNeeds) {
+    this.#needs = needs
+  }
+
+  /** Returns a function that computes `NodePlan.scopes`. A node learns only of its own projects, so that few plans change with one. */
+  forPlans(): (nodeId: NodeId, assignments: readonly Assignment[]) => ProjectScope[] {
+    const withTasks = this.#needs.records.all().filter(({ scope }) => scope?.tasks ?? scope?.formerTasks)
+    const holders = withTasks.flatMap(({ name }) => this.taskDatabasesOf(name).map(({ nodeId }) => ({ nodeId, name })))
+    const subscribers = withTasks.length > 0 ? this.#subscribers() : []
+
+    const known = new Map<string, ProjectScope>()
+    const scopeOf = (project: string): ProjectScope => {
+      const scope = known.get(project) ?? this.#scopeOf(project, subscribers)
+      known.set(project, scope)
+      return scope
+    }
+
+    return (nodeId, assignments) => {
+      const running = assignments.flatMap(({ deployment }) =>
+        deployment.project !== undefined && this.makesCalls(deployment) ? deployment.project : [],
+      )
+      const held = holders.flatMap((holder) => (holder.nodeId === nodeId ? holder.name : []))
+      return [...new Set([...running, ...held])].sort().map(scopeOf)
+    }
+  }
+
+  /** Returns a project's scope without the methods that its events invoke, if it has or has had a database for its tasks. */
+  withTasks(project: string): ProjectScope | undefined {
+    return this.taskDatabasesOf(project).length > 0 ? this.#scopeOf(project, []) : undefined
+  }
+
+  /** Whether a deployment is a TypeScript service. One whose bundle this coordinator lacks may be. */
+  makesCalls({ artifact }: Pick<Deployment, 'artifact'>): boolean {
+    const kind = this.#needs.artifacts.get(artifact)?.kind
+    return kind === undefined || kind === 'program' || !runsProgram(kind)
+  }
+
+  /** Whether a project has a TypeScript service with code of its own. A static site has none. */
+  hasCallers(project: string): boolean {
+    const isSite = ({ artifact }: Deployment): boolean =>
+      isWholeSite(this.#needs.artifacts.get(artifact)?.manifest ?? {})
+    return this.#deploymentsOf(project).some((deployment) => this.makesCalls(deployment) && !isSite(deployment))
+  }
+
+  /** Says where the tasks that a project queues would wait. Undefined if it can queue none. */
+  taskPlaceOf(project: string): 'database' | 'disk' | undefined {
+    if (this.taskDatabasesOf(project).some(({ isFormer }) => !isFormer)) return 'database'
+    return this.hasCallers(project) ? 'disk' : undefined
+  }
+
+  /** Also knows the services that a project no longer has. */
+  projectOf(service: string): string | undefined {
+    const { state } = this.#needs
+    const plan = state.plan(service)
+    return plan ? deploymentOf(plan).project : state.formerProjectOf(service)
+  }
+
+  /** Returns what the rule needs to know about a project. */
+  ruleScopeOf(project: string): Scope {
+    const { records, confinement } = this.#needs
+    if (this.#deploymentsOf(project).some(isPreview)) return { project, isPreview: true, isConfined: true }
+
+    const { scope, source } = records.get(project)
+    const production = scope ? scope.production : (source?.environmentOf ?? undefined)
+    const environment = scope?.environment
+    return {
+      project,
+      ...(production && { production }),
+      ...(environment && { environment }),
+      ...confinement.of(project),
+    }
+  }
+
+  /** A database gets tasks once it has run, so that a deploy which adds it, or fails to, holds none up. */
+  taskDatabasesOf(project: string): TaskDatabase[] {
+    const { state, records } = this.#needs
+    const { tasks, formerTasks = [] } = records.get(project).scope ?? {}
+    const usable = (service: string | undefined): TaskDatabase[] => {
+      const plan = state.plan(service ?? '')
+      if (!plan || !hasRun(plan)) return []
+
+      const { project: owner, database } = deploymentOf(plan)
+      return owner === project && database?.kind === 'postgres'
+        ? [{ service: plan.service, nodeId: primaryOf(plan) }]
+        : []
+    }
+
+    const former = formerTasks.flatMap(usable).map((each): TaskDatabase => ({ ...each, isFormer: true }))
+    return [...usable(tasks), ...former]
+  }
+
+  /** Whether a service outside a project and its environments has that name. */
+  isClusterName(name: string, { project, production = project }: Pick<Scope, 'project' | 'production'>): boolean {
+    const { state, membership } = this.#needs
+    const plan = state.plan(name)
+    if (!plan)
+      return (
+        isBuiltInService(name) ||
+        membership.members().some(({ record }) => record.services.some((each) => each.name === name))
+      )
+
+    const deployment = deploymentOf(plan)
+    const owner = deployment.project
+    const isRelated = owner !== undefined && (this.ruleScopeOf(owner).production ?? owner) === production
+    return !isRelated && this.makesCalls(deployment)
+  }
+
+  /** Returns the keys that reached a service of the cluster before 3.20, and still do. */
+  yieldedKeysOf(project: string): string[] {
+    const rule = this.ruleScopeOf(project)
+    const { scope } = this.#needs.records.get(project)
+    if (rule.isPreview) return []
+
+    const earlierKeys = () => this.#deploymentsOf(project).flatMap(({ service }) => usualKeyOf(project, service) ?? [])
+    return (scope ? (scope.yieldedKeys ?? []) : earlierKeys()).filter((key) => this.isClusterName(key, rule))
+  }
+
+  #scopeOf(project: string, subscribers: readonly Subscriber[]): ProjectScope {
+    const { state, records } = this.#needs
+    const { scope: stored, knownServices } = records.get(project)
+    const rule = this.ruleScopeOf(project)
+    const deployments = this.#deploymentsOf(project)
+    const changing = this.#changingServices(project)
+
+    const isRemoved = (service: string): boolean =>
+      !state.plan(service) && (state.lastGeneration(service) === 0 || state.formerProjectOf(service) === project)
+    const services = [...deployments.map(({ service }) => service), ...knownServices.filter(isRemoved)].sort()
+    const callable = [
+      ...deployments.flatMap((deployment) => (this.makesCalls(deployment) ? deployment.service : [])),
+      ...changing.filter(isRemoved),
+    ].sort()
+
+    const neighbours = this.#neighboursOf(rule)
+    const taskDatabases = this.taskDatabasesOf(project)
+    const eventMethods = taskDatabases.length > 0 ? invokedMethods(rule, callable, subscribers) : []
+    return {
+      ...rule,
+      id: stored?.id ?? '',
+      services,
+      keys: this.#keysOf(project, callable),
+      ...(neighbours.length > 0 && { neighbours: Object.fromEntries(neighbours) }),
+      ...(callable.length > 1 && changing.length > 0 && { changing }),
+      ...(taskDatabases.length > 0 && { taskDatabases }),
+      ...(eventMethods.length > 0 && { eventMethods }),
+    }
+  }
+
+  #keysOf(project: string, services: readonly string[]): Record<string, string> {
+    const keys = new Map<string, string>()
+    for (const service of services) {
+      const key = usualKeyOf(project, service)
+      if (key !== undefined) keys.set(key, service)
+    }
+
+    const { keys: named = {} } = this.#needs.records.get(project).scope ?? {}
+    for (const [key, service] of Object.entries(named)) if (services.includes(service)) keys.set(key, service)
+    for (const key of this.yieldedKeysOf(project)) keys.delete(key)
+    return Object.fromEntries(keys)
+  }
+
+  /** Lists the services of a project's production and of the projects that it is granted, each with its project. */
+  #neighboursOf({ production, grants = [] }: Scope): [service: string, project: string][] {
+    const projects = new Set([...(production === undefined ? [] : [production]), ...grants])
+    return [...projects].flatMap((project) =>
+      this.#deploymentsOf(project).map(({ service }): [string, string] => [service, project]),
+    )
+  }
+
+  #changingServices(project: string): string[] {
+    const operations = this.#needs
+      .runningOperations()
+      .filter(({ scope, subject }) => scope === 'project' && subject === project)
+    const pending = operations.flatMap((operation) => stepsOf(operation, 'deploy')).filter((step) => !hasEnded(step))
+    return pending.map(({ service }) => service)
+  }
+
+  #subscribers(): Subscriber[] {
+    return this.#needs.records.all().flatMap(({ name: project, eventMethods }) => {
+      if (!eventMethods) return []
+
+      const scope = this.ruleScopeOf(project)
+      return this.#deploymentsOf(project).flatMap(({ service }) => {
+        const { methods = [] } = ownValue(eventMethods, service) ?? {}
+        return methods.length > 0 ? { service, scope, methods } : []
+      })
+    })
+  }
+
+  #deploymentsOf(project: string): Deployment[] {
+    return unorderedPlansOf(project, this.#needs.state.plans()).map((plan) => deploymentOf(plan))
+  }
+}
+
+/** Returns KEY for a service named PROJECT-KEY. */
+export function usualKeyOf(project: string, service: string): string | undefined {
+  return service.startsWith(`${project}-`) ? service.slice(project.length + 1) : undefined
+}
+
+function hasRun({ data, rollout }: ServicePlan): boolean {
+  return data !== undefined && (rollout.from !== undefined || rollout.state === 'succeeded')
+}
+
+/** A database that is stopped stays with the node of its data, which then says that its tasks are unavailable. */
+function primaryOf({ replication, nodes, data }: ServicePlan): NodeId | undefined {
+  return replication?.primary.nodeId ?? nodes[0]?.nodeId ?? data?.[0]?.nodeId
+}
+
+function invokedMethods(scope: Scope, services: readonly string[], subscribers: readonly Subscriber[]): EventMethod[] {
+  return subscribers.flatMap((subscriber) => {
+    const publishers = services.filter((service) => mayHear({ service, scope }, subscriber))
+    if (publishers.length === 0) return []
+    return publishers.length === services.length
+      ? subscriber.methods
+      : subscriber.methods.map((each) => ({ ...each, publishers }))
+  })
+}

@@ -1,0 +1,42 @@
+import type { EventMethod } from '../../../base/services/scope.ts'
+import type { ProjectStore } from '../projects/project-store.ts'
+
+/** What a project's latest file says about its scope. A rollback keeps it, and a project that only an earlier release has deployed has none. */
+export interface StoredScope {
+  /** See `ProjectScope.id`. */
+  id?: string | undefined
+  production?: string | undefined
+  environment?: string | undefined
+  /** The keys of the services that are not named PROJECT-KEY. */
+  keys: Readonly<Record<string, string>>
+  /** Keys that keep standing for the cluster's service of that name, as they did before 3.20. */
+  yieldedKeys?: readonly string[] | undefined
+  /** What the source of each service calls. See `WANTED_SERVICE.calls`. */
+  calls?: Readonly<Record<string, readonly string[]>> | undefined
+  /** The database that holds its tasks. */
+  tasks?: string | undefined
+  /** Those that held them before. A restore can bring their tasks back. */
+  formerTasks?: readonly string[] | undefined
+}
+
+export interface StoredAccess {
+  /** Set once it has had a member or a deploy token. It stays, because their code does. */
+  hasHadDeployers?: true | undefined
+  /** Absent until an admin has decided. */
+  grants?: readonly string[] | undefined
+}
+
+/** The methods with `on` that a service's instances have reported. They still count while no instance runs. */
+export interface StoredEventMethods {
+  processGeneration: number
+  methods: readonly EventMethod[]
+}
+
+/** Whoever takes one of these names next must not be open to the projects that could reach its predecessor. */
+export async function withdrawGrants(records: ProjectStore, names: readonly string[]): Promise<void> {
+  const holders = records.all().filter(({ access }) => access?.grants?.some((name) => names.includes(name)))
+  for (const { name: project } of holders)
+    await records.update(project, ({ access }) => ({
+      access: { ...access, grants: access?.grants?.filter((name) => !names.includes(name)) },
+    }))
+}

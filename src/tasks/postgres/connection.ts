@@ -1,0 +1,97 @@
+import type { Duplex } from 'node:stream'
+import { Client, DatabaseError } from 'pg'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
+import { messageOf, StorageError } from '../../base/errors.ts'
+
+const CONNECT_MS_MAX = 10_000
+/** The server's defaults are meant for the app, and may limit statements or lower their durability. */
+const OPTIONS = [
+  'statement_timeout=0',
+  'lock_timeout=0',
+  'idle_in_transaction_session_timeout=0',
+  'default_transaction_isolation=read\\ committed',
+  'jit=off',
+]
+const DISK_FULL = '53100'
+const READ_ONLY = '25006'
+
+/** How a node reaches a PostgreSQL server that it runs. */
+export interface ServerAccess {
+  service: string
+  user: string
+  password: string
+  connect(): Promise<Duplex>
+}
+
+/** One connection, which runs one statement at a time. It never reconnects, because the server may come back with other data. */
+export class Connection {
+  /** Resolves with the reason. */
+  readonly closed: Promise<string>
+  readonly #service: string
+  readonly #client: Client
+  readonly #socket: Duplex
+  readonly #statements = new SerialQueue()
+
+  private constructor(service: string, client: Client, socket: Duplex) {
+    this.#service = service
+    this.#client = client
+    this.#socket = socket
+    this.closed = new Promise((resolve) => {
+      client.on('error', (error) => resolve(messageOf(error)))
+      socket.once('close', () => resolve('the connection was closed'))
+    })
+  }
+
+  /** @throws {DatabaseError} if the server refuses, or any other error if it cannot be reached */
+  static async open({ service, user, password, connect }: ServerAccess, database: string): Promise<Connection> {
+    const socket = await connect()
+    // The library expects to connect the socket itself.
+    const stream = Object.assign(socket, { connect: () => queueMicrotask(() => socket.emit('connect')) })
+    socket.allowHalfOpen = false
+
+    const client = new Client({
+      stream: () => stream,
+      host: service,
+      user,
+      password,
+      database,
+      ssl: false,
+      application_name: 'p2p-tasks',
+      options: OPTIONS.map((option) => `-c ${option}`).join(' '),
+      connectionTimeoutMillis: CONNECT_MS_MAX,
+    })
+    const connection = new Connection(service, client, socket)
+    try {
+      await client.connect()
+    } catch (error) {
+      connection.close()
+      throw error
+    }
+    return connection
+  }
+
+  /** This is also pg-boss's interface to a database. @throws {StorageError} with the server's error as its cause */
+  executeSql<Row>(text: string, values?: unknown[]): Promise<{ rows: Row[] }> {
+    return this.#statements.run(async () => {
+      try {
+        return (await this.#client.query(text, values)) as unknown as { rows: Row[] }
+      } catch (error) {
+        throw this.#failure(error)
+      }
+    })
+  }
+
+  close(): void {
+    this.#socket.destroy()
+  }
+
+  #failure(error: unknown): StorageError {
+    const isRefused = error instanceof DatabaseError && error.severity === 'ERROR' && error.code !== READ_ONLY
+    if (!isRefused) this.close()
+
+    const isFull = error instanceof DatabaseError && error.code === DISK_FULL
+    const code = isFull ? 'P2P_STORAGE_FULL' : isRefused ? 'P2P_STORAGE_FAILED' : 'P2P_STORAGE_UNAVAILABLE'
+    const message = `The database ${this.#service}, which holds the tasks, has failed: ${messageOf(error)}`
+    return new StorageError(code, message, { service: this.#service }, { cause: error })
+  }
+}

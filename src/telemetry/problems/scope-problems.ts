@@ -1,0 +1,29 @@
+import type { ProductionCalls } from '../../deploy/contract/project-access.ts'
+import type { Finding } from '../contract/problem.ts'
+
+export function productionCallProblem({ service, project, production, methods }: ProductionCalls): Finding {
+  const [first = ''] = methods
+  return {
+    id: `calls-production/${service}`,
+    cause: 'calls-production',
+    severity: 'warning',
+    title: `${service} calls production: ${first}`,
+    brief: `calls production: ${first}`,
+    detail: `${project} is an environment of ${production}, so its calls there can read or change real data.`,
+    evidence: methods.map((method) => `It has called ${method}`),
+    remedy: `Call siblings by their keys in p2p.yaml, and deploy ${project} again. If the calls are intended, run: p2p projects allow ${project} ${production}`,
+    service,
+  }
+}
+
+/** It is informational, so that an upgrade leaves the cluster healthy. */
+export function inheritedAccessProblem(project: string): Finding {
+  return {
+    id: `inherited-access/${project}`,
+    cause: 'inherited-access',
+    severity: 'info',
+    title: `The code of ${project} can reach every project, although some who deploy it cannot`,
+    detail: 'It has kept the calls, events and logs that it had before release 3.20.',
+    remedy: `To see its calls, and to narrow or confirm that, run: p2p projects allow ${project}`,
+  }
+}

@@ -8,7 +8,7 @@ import type { TaskQueueNeeds } from './task-queue.ts'
 type Routing = ReturnType<TaskQueueNeeds['admit']>
 
 export interface TaskAdmissionNeeds {
-  membership: Pick<Membership, 'members' | 'onChange'>
+  membership: Pick<Membership, 'self' | 'members' | 'onChange'>
   scopes: Pick<ServiceScopes, 'of' | 'admit'>
 }
 
@@ -53,7 +53,10 @@ export class TaskAdmission {
 
     const scope = this.#needs.scopes.of(service)
     if (scope) requireAllowed(scope, service, method)
-    return { isToSibling: request.isToSibling ?? isSibling(scope, service, serviceOf(method)) }
+
+    const isToSibling = request.isToSibling ?? isSibling(scope, service, serviceOf(method))
+    if (!isToSibling) this.#requireReachable(method)
+    return { isToSibling }
   }
 
   /** Checks a task from a project's database. The project can write to that, so a task gets only the project's own rights. */
@@ -65,7 +68,23 @@ export class TaskAdmission {
     if (scope.services.includes(service)) requireAllowed(scope, service, method)
     else if (service !== target || !scope.eventMethods?.some((each) => each.method === method))
       throw denial(method, `${service} does not belong to ${scope.project}, and the method does not get its events`)
-    return { isToSibling: isSibling(scope, service, target), isSpread: true }
+
+    const isToSibling = isSibling(scope, service, target)
+    if (!isToSibling) this.#requireReachable(method)
+    return { isToSibling, isSpread: true }
+  }
+
+  /** Such a task fails and is retried on its own. If it waited for its method instead, it would hold up the tasks that may call that. */
+  #requireReachable(method: string): void {
+    const { membership } = this.#needs
+    const target = serviceOf(method)
+    if (membership.self().record.services.some(({ name }) => name === target)) return
+
+    const name = method.slice(target.length + 1)
+    const online = membership.members().filter(isOnline)
+    const instances = online.flatMap(({ record }) => record.services.filter((each) => each.name === target))
+    if (instances.length > 0 && instances.every(({ privateMethods }) => privateMethods?.includes(name)))
+      throw new Error(`${method} is not public, and its service runs on other nodes. Give the method "public: true"`)
   }
 
   /** Deleting a project erases its tasks, but a node that was offline may still have some. */

@@ -162,6 +162,8 @@ function keyWarnings(
   const { isConfined, grants = [] } = confinement.of(project)
   return services.flatMap(({ service, key = usualKeyOf(project, service) }) => {
     if (preview || key === undefined || key === service || !callable.includes(service)) return []
+    if (callable.includes(key))
+      return `In ${project}, proxy.${key} reaches the service of that name. To reach ${service}, use that name, or give it another key`
     if (yieldedKeys.includes(key))
       return `In ${project}, proxy.${key} reaches the cluster's service ${key}, as it did before release 3.20. To reach ${service}, use that name, or give it another key`
 

@@ -198,6 +198,9 @@ export class ProjectScopes {
     const { keys: named = {} } = this.#needs.records.get(project).scope ?? {}
     for (const [key, service] of Object.entries(named)) if (services.includes(service)) keys.set(key, service)
     for (const key of this.yieldedKeysOf(project)) keys.delete(key)
+
+    // The full name of one of its own services always means that service.
+    for (const service of services) if (keys.get(service) !== service) keys.delete(service)
     return Object.fromEntries(keys)
   }
 

@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
+import { Listeners } from '../../../../src/base/async/listeners.ts'
 import type { NodeId, NodeIdentity, Principal } from '../../../../src/base/cluster/identity.ts'
 import { RpcError } from '../../../../src/base/errors.ts'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
@@ -80,6 +81,8 @@ export class Cluster {
   readonly hosts = new Map<string, RoutedHost>()
   /** The secrets that the coordinator's configuration names, with their uses. */
   readonly configuredSecrets = new Map<string, string>()
+  #withDeployers: ReadonlySet<string> = new Set()
+  readonly #deployerListeners = new Listeners()
   /** Unreachable nodes. */
   readonly cut = new Set<NodeId>()
   readonly #silent = new Set<NodeId>()
@@ -130,6 +133,10 @@ export class Cluster {
         artifacts: this.#artifacts(),
         isReserved: (name) => name === 'system',
         configuredUseOf: (name) => this.configuredSecrets.get(name),
+        deployers: {
+          projects: () => this.#withDeployers,
+          onChange: (listener) => this.#deployerListeners.add(listener),
+        },
       },
       { identity, softwareVersion: '3.0.0', versionsKept: VERSIONS_KEPT },
     )
@@ -138,6 +145,12 @@ export class Cluster {
     this.coordinator.startOperations({ ...this.#router(), zones: this.zones })
     this.members.set('c1', 'coordinator', { startedAtMs: ++this.#coordinatorStarts })
     await this.settled()
+  }
+
+  /** Sets the projects that have a member. */
+  setDeployers(projects: Iterable<string>): void {
+    this.#withDeployers = new Set(projects)
+    this.#deployerListeners.emit()
   }
 
   async killCoordinator(): Promise<void> {

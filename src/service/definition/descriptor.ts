@@ -17,7 +17,7 @@ export interface MethodDescriptor {
   service: string
   name: string
   description: string
-  /** Whether users and other nodes may call the method. If false, only services on the same node may call it. */
+  /** Whether users and all services may call the method. If false, only services of the same project or on the same node may. */
   isPublic: boolean
   /** If set, only these services may call the method. Users may not call it. */
   callers?: readonly string[]

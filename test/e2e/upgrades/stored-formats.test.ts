@@ -9,6 +9,7 @@ import {
   builtApp,
   database,
   databaseCopies,
+  memberCalls,
   projectMember,
   revisions,
   storedFileAndVariables,
@@ -60,7 +61,7 @@ const FORMATS: Format[] = [
     parts: [ETCD, POSTGRES],
   },
   { version: '3.14.2', commit: 'd4d86facb1ecd7800b39c2267d7ff9ab40f3e957', data: [storedFileAndVariables] },
-  { version: '3.19.2', commit: 'a686bb1c7af5881def39802b00c34d144d436e2e', data: [trials] },
+  { version: '3.19.2', commit: 'a686bb1c7af5881def39802b00c34d144d436e2e', data: [memberCalls, trials] },
 ]
 
 const releaseOf = ({ version, commit }: Format): Release => ({ version, commit, isProgramOnly: true })

@@ -133,6 +133,37 @@ export const projectMember: StoredData = async (cluster) => {
   }
 }
 
+/** A project with a member, whose code calls a service of the cluster by a name that is also one of its keys. */
+export const memberCalls: StoredData = async (cluster) => {
+  const { write, run, until } = cluster
+  const source = (name: string, handler: string): string => `import { defineService, method } from 'p2p-core/service'
+export default defineService({ name: '${name}', version: '1.0.0', description: 'x', methods: { get: method({ description: 'x', public: true, handler: ${handler} }) } })`
+  await write({
+    'rates/main.ts': source('rates', "() => 'of the cluster'"),
+    'bank/rates/main.ts': source('rates', "() => 'of the project'"),
+    'bank/teller/main.ts': source(
+      'teller',
+      '(_, { service }) => service.proxy.rates.get().catch((error) => error.code)',
+    ),
+  })
+  const project = { name: 'bank', services: { rates: { path: 'rates' }, teller: { path: 'teller' } } }
+  await run('deploy', 'rates', ...QUICKLY)
+  await deploy(cluster, project)
+  await addUser(cluster, 'cy', '--role', 'operator', '--project', 'bank')
+
+  return async () => {
+    await until(/of the cluster/, 'call', 'bank-teller/get')
+    await until(/The code of bank can reach every project/, 'status')
+
+    await write({ 'bank/teller/note.txt': 'changed' })
+    await deploy(cluster, project)
+    assert.match(await run('call', 'bank-teller/get'), /of the cluster/)
+
+    await run('projects', 'allow', 'bank', '--none')
+    await until(/P2P_RPC_ACCESS_DENIED/, 'call', 'bank-teller/get')
+  }
+}
+
 /** A DNS provider's script that keeps its records in a file beside it, and insists on its credential. */
 const PROVIDER = `#!${process.execPath}
 const fs = require('fs')

@@ -1,6 +1,5 @@
 import { cutText } from '../../base/text/cut-text.ts'
 import { plural } from '../../base/text/plural.ts'
-import { killCommand, sessionText } from '../../databases/contract/activity-text.ts'
 import type { ActivitySession, DatabaseActivity } from '../../databases/contract/activity.ts'
 import type { DominantClient } from '../../gateway/contract/client-traffic.ts'
 import type { SlowRoute } from '../../gateway/contract/slow-routes.ts'
@@ -12,16 +11,20 @@ import { waitText } from './wording.ts'
 /* Decides what a slow route waits for. Something that is merely busy is no cause: it must be able to explain the wait. */
 
 /** A browser opens six connections, and a lone visitor does not raise the rate of a host. */
-const FLOOD = { concurrencyMin: 10, rateFactorMin: 2 }
+export const FLOOD = { concurrencyMin: 10, rateFactorMin: 2 }
 /** A query explains a slowdown if it accounts for this share of the slow requests, and of their time. */
 const QUERY_SHARE_MIN = 0.3
 /** If a query keeps this many sessions busy, the rest of the wait may be the queue for the app's connections. */
 const BUSY_SESSIONS = { one: 0.8, several: 3 }
-const QUERY_CHARACTERS_MAX = 200
+export const QUERY_CHARACTERS_MAX = 200
+/** A query in a loop runs at least this often for each slow request. */
+const REPEATS_MIN = 10
+/** The database does not measure round trips. Repeats can explain a wait if this much time for each of them would fill it. */
+const ROUND_TRIP_MS_MAX = 25
 /** Use within this range of a ceiling is held back by it. Higher use shows that the ceiling does not apply. */
 const CEILING_SHARE = { min: 0.85, max: 1.15 }
-const MACHINE_PERCENT_MIN = 90
-/** A service that uses less of a core is waiting for something else, however busy its machine is. */
+export const MACHINE_PERCENT_MIN = 90
+/** A service that uses less of a core may be waiting for something else, however busy its machine is. */
 const WORKING_PERCENT_MIN = 10
 
 /** What one instance of a service uses on a node, as a percentage of one core. */
@@ -50,7 +53,7 @@ export interface SlowSubject {
 }
 
 export interface SlowCause {
-  kind: 'database' | 'client' | 'query' | 'cpu' | 'machine'
+  kind: 'database' | 'client' | 'query' | 'repeats' | 'cpu' | 'machine'
   text: string
   remedy: string
 }
@@ -61,46 +64,12 @@ export function findSlowCause(subject: SlowSubject, { databases, client, cpu }: 
     client && floodingClient(subject, client),
     ...databases.map(({ service, activity }) => activity && blockedDatabase(service, activity, subject.route)),
     ...databases.map(({ service, activity }) => activity && costlyQuery(service, activity, subject)),
+    ...databases.map(({ service, activity }) => activity && queryInLoop(service, activity, subject.route)),
     ...cpu.map((use) => cpuLimit(subject, use)),
     ...cpu.map((use) => busyCore(subject, use)),
     ...cpu.map(saturatedMachine),
   ]
   return causes.find((cause) => cause !== undefined)
-}
-
-/** Returns the sentences that say what was ruled out, and what could not be. */
-export function describeChecks(subject: SlowSubject, { databases, client, cpu }: SlowEvidence): string[] {
-  const { service } = subject
-  const sentences: string[] = []
-  const ruledOut: string[] = []
-  const unchecked: string[] = []
-
-  for (const { service: database, activity } of databases) {
-    const [running] = activity ? longRunning(activity, subject) : []
-    if (!activity) unchecked.push(`${database}, which did not respond`)
-    else if (running) {
-      ruledOut.push(`locks and connections in ${database}`)
-      sentences.push(suspectText(database, running))
-    } else if (activity.recentSpanMs !== undefined)
-      ruledOut.push(`locks, connections and costly queries in ${database}`)
-    else {
-      ruledOut.push(`locks and connections in ${database}`)
-      unchecked.push(`the queries of ${database}`)
-    }
-  }
-
-  const percents = cpu.filter((use) => use.service === service).map(({ percent }) => percent)
-  if (percents.length === 0) unchecked.push(`the CPU use of ${service}`)
-  else
-    ruledOut.push(
-      `a CPU limit or a saturated machine (${service} uses ${Math.round(Math.max(...percents))} % of a core)`,
-    )
-
-  if (ruledOut.length > 0) sentences.push(`Ruled out: ${ruledOut.join('; ')}`)
-  if (unchecked.length > 0) sentences.push(`Not checked: ${unchecked.join('; ')}`)
-  if (client && client.concurrency >= FLOOD.concurrencyMin)
-    sentences.push(`Most requests come from ${client.client}, but traffic is not much higher than usual`)
-  return sentences
 }
 
 /** The database's own problem names the sessions to end, and is shown first. */
@@ -157,18 +126,40 @@ function finishedQueryText(database: string, activity: DatabaseActivity, route: 
   return `The costliest query in ${database} ran ${cost}: ${cutText(query, QUERY_CHARACTERS_MAX)}`
 }
 
+function queryInLoop(database: string, activity: DatabaseActivity, route: SlowRoute): SlowCause | undefined {
+  const repeated = repeatedQuery(database, activity, route)
+  if (!repeated || repeated.perRequest * ROUND_TRIP_MS_MAX < route.wait_ms) return undefined
+
+  const remedy = `If the route runs this query in a loop (N+1), fetch the rows with one query. To see all queries: p2p db status ${database}`
+  return { kind: 'repeats', text: repeated.text, remedy }
+}
+
+/** Finds a query that runs many times for each slow request. Each call is fast, so its cost does not give it away. */
+export function repeatedQuery(
+  database: string,
+  { queries = [], recentSpanMs: spanMs }: DatabaseActivity,
+  route: SlowRoute,
+): { text: string; perRequest: number } | undefined {
+  const [frequent] = queries.toSorted((a, b) => (b.recentCalls ?? 0) - (a.recentCalls ?? 0))
+  if (!frequent || spanMs === undefined) return undefined
+
+  // Every request of the host may run it once, such as to read its session.
+  const { query, recentCalls = 0 } = frequent
+  const usualCalls = (route.usual_host_requests_per_s * spanMs) / 1_000
+  const slowRequests = Math.max(1, (route.slow_requests * spanMs) / route.lasted_ms)
+  const perRequest = (recentCalls - usualCalls) / slowRequests
+  if (perRequest < REPEATS_MIN || recentCalls < 2 * usualCalls) return undefined
+
+  const count = `${recentCalls} times in ${waitText(spanMs)}, about ${Math.round(perRequest)} times for each slow request`
+  return { text: `One query in ${database} ran ${count}: ${cutText(query, QUERY_CHARACTERS_MAX)}`, perRequest }
+}
+
 /** PostgreSQL's statistics lack the statements that have not finished. */
-function longRunning({ sessions }: DatabaseActivity, { service, route }: SlowSubject): ActivitySession[] {
+export function longRunning({ sessions }: DatabaseActivity, { service, route }: SlowSubject): ActivitySession[] {
   return sessions
     .filter((session) => session.kind === 'client backend' && (session.service ?? service) === service)
     .filter(({ state, blockedBy }) => state === 'active' && blockedBy.length === 0)
     .filter(({ stateMs }) => stateMs >= QUERY_SHARE_MIN * route.wait_ms)
-}
-
-/** One long query stalls an app that has one worker, but it may also be a report that holds up nobody. */
-function suspectText(database: string, session: ActivitySession): string {
-  const query = cutText(session.query ?? 'unknown statement', QUERY_CHARACTERS_MAX)
-  return `A long query may occupy a worker: ${sessionText(session)} (${query}). To end it: ${killCommand(database, [session.id])}`
 }
 
 function runningQueryText(database: string, activity: DatabaseActivity, subject: SlowSubject): string | undefined {

@@ -1,7 +1,9 @@
 import { slowestFirst, SLOW_ROUTES_MAX, type SlowRoute } from '../../gateway/contract/slow-routes.ts'
 import type { Finding } from '../contract/problem.ts'
+import { remedyOf } from './causes.ts'
 import type { RecentChange } from './recent-changes.ts'
-import { describeChecks, type SlowCause, type SlowEvidence, type SlowSubject } from './slow-causes.ts'
+import type { SlowCause, SlowEvidence, SlowSubject } from './slow-causes.ts'
+import { describeChecks } from './slow-checks.ts'
 import { sentence, waitText } from './wording.ts'
 
 /** Most visitors give up by then. */
@@ -19,16 +21,18 @@ interface Diagnosis {
 
 export function slowProblem(subject: SlowSubject, { routes, evidence, cause, change }: Diagnosis): Finding {
   const { host, service, route } = subject
-  const sentences = [symptomOf(route)]
+  const checks = cause ? [] : describeChecks(subject, evidence)
+  const onset = change && `It began with ${change.label}`
   const others = routes.slice(1, SLOW_ROUTES_MAX).map((other) => other.route)
-  if (others.length > 0) sentences.push(`Also slow: ${others.join(', ')}`)
-  if (change) sentences.push(`It began with ${change.label}`)
 
-  if (cause) sentences.push(cause.text)
-  else if (change) sentences.push(...describeChecks(subject, evidence))
-  else sentences.push('The cause is unknown', ...describeChecks(subject, evidence))
+  const facts = checks.map(({ text }) => text)
+  if (cause && onset) facts.push(onset)
+  if (others.length > 0) facts.push(`Also slow: ${others.join(', ')}`)
 
   const remedies = [cause?.remedy, change?.remedy].filter((remedy) => remedy !== undefined)
+  if (remedies.length === 0)
+    remedies.push(...checks.flatMap(({ remedy }) => remedy ?? []), remedyOf({ cause: 'slow', host, service }))
+
   return {
     id: `slow/${host}`,
     cause: 'slow',
@@ -38,8 +42,10 @@ export function slowProblem(subject: SlowSubject, { routes, evidence, cause, cha
     service,
     title: `${route.route} is slow on ${host}`,
     brief: 'is slow',
-    detail: sentences.map(sentence).join(' '),
-    remedy: remedies.join('. ') || undefined,
+    detail: sentence(symptomOf(route)),
+    reason: cause?.text ?? onset ?? 'The cause is unknown',
+    evidence: facts,
+    remedy: remedies.join('. '),
   }
 }
 

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { HOUR_MS, MINUTE_MS } from '../../../../src/base/time.ts'
 import type { DatabaseActivity } from '../../../../src/databases/contract/activity.ts'
 import type { Finding } from '../../../../src/telemetry/contract/problem.ts'
+import { paragraphOf } from '../../../../src/telemetry/problems/finding-text.ts'
 import type { CpuUse, SlowEvidence } from '../../../../src/telemetry/problems/slow-causes.ts'
 import { SEED } from '../../../support/seed.ts'
 import { SimulatedVisitors, type Visit } from './simulated-visitors.ts'
@@ -40,11 +41,15 @@ async function begin(incident: Incident): Promise<{ visitors: SimulatedVisitors;
   return { visitors, end: () => (slowFrom = Infinity) }
 }
 
+function textOf({ problem }: SimulatedVisitors): string {
+  return problem ? paragraphOf(problem) : ''
+}
+
 /** Returns the detail and the remedy of the first problem, or an empty string. */
 async function explain(incident: Incident): Promise<string> {
   const { visitors } = await begin(incident)
   await visitors.run(FOUND_WITHIN_MS, () => visitors.problem)
-  return visitors.problem ? `${visitors.problem.detail} ${visitors.problem.remedy ?? ''}`.trim() : ''
+  return visitors.problem ? `${textOf(visitors)} ${visitors.problem.remedy ?? ''}`.trim() : ''
 }
 
 function database(fields: object = {}): Pick<SlowEvidence, 'databases'> {
@@ -100,7 +105,7 @@ test('a site is slow if all its clients are stuck, and send nothing more', async
 
   waitMs = Infinity
   await visitors.run(FOUND_WITHIN_MS, () => visitors.problem)
-  assert.match(visitors.problem?.detail ?? '', /waiting for \d\d s .* 4 still waiting/)
+  assert.match(textOf(visitors), /waiting for \d\d s .* 4 still waiting/)
 })
 
 test('a cold first request does not hide a later slowdown', async () => {
@@ -123,14 +128,35 @@ test('a hiccup, a route without a past and a long poll that falls silent are no 
 test('a single query that is still running is not ruled out', async () => {
   const session = { id: '47-9f3a1c', kind: 'client backend', state: 'active', stateMs: 78_000, blockedBy: [] }
   const text = await explain({ evidence: database({ sessions: [{ ...session, query: 'TABLE orders' }] }) })
-  assert.match(text, /\(TABLE orders\). To end it: p2p db kill db 47-9f3a1c. Ruled out: locks and connections in db/)
+  assert.match(text, /\(TABLE orders\)\. db has no lock waits.* end it: p2p db kill db 47-9f3a1c\. /)
 })
 
-test('an unknown cause lists what was ruled out, and what could not be checked', async () => {
+test('a saturated machine is not ruled out because the app gets little of it', async () => {
+  const text = await explain({ evidence: cpu(1, { machine: BUSY_MACHINE }) })
   assert.match(
-    await explain({ evidence: { ...database(), ...cpu(2) } }),
-    /^GET \/ keeps visitors waiting for 12 s instead of the usual 20 ms .* The cause is unknown. Ruled out: locks, connections and costly queries in db; a CPU limit/,
+    text,
+    /web uses 1 % of a core\. w1 is at 100 % CPU, which may delay web\. See what keeps w1 busy: p2p top/,
   )
+})
+
+test('a fast query that runs many times for each request is named', async () => {
+  const slow = (): Partial<Visit> => ({ waitMs: 1_500 })
+  const text = await explain({ slow, evidence: query(3_000, 0.05) })
+  assert.match(text, /requests.*\)\. One query in db ran 3000 times in 10 s, about \d{3} times .*: SELECT .*N\+1/)
+
+  const tooFew = await explain({ evidence: query(500, 1) })
+  assert.match(tooFew, /The cause is unknown\. One query in db ran 500 times/)
+
+  const oncePerRequest = await explain({ slow, evidence: query(10, 0.05) })
+  assert.doesNotMatch(oncePerRequest, /One query/)
+})
+
+test('an unknown cause lists what was measured, and what could not be checked', async () => {
+  assert.match(
+    await explain({ evidence: { ...query(2, 5), ...cpu(2) } }),
+    /^GET \/ keeps visitors waiting for 12 s instead of the usual 20 ms .* The cause is unknown\. No finished query in db took more than 10 ms in total during 10 s\. db has no lock waits, and uses 5 of 97 connections\. web uses 2 % of a core\. w1 is at 30 % CPU\./,
+  )
+  assert.match(await explain({ evidence: database({ queries: undefined }) }), /Not checked: the queries of db/)
   assert.match(
     await explain({ evidence: { databases: [{ service: 'db', activity: undefined }] } }),
     /The cause is unknown. Not checked: db, which did not respond; the CPU use of web/,
@@ -193,7 +219,7 @@ test('a query that was costly before the slowdown is blamed only if it still is'
     Object.assign(visitors.world.evidence, reading(calls))
     await visitors.run(2_000)
   }
-  assert.match(visitors.problem?.detail ?? '', /costliest query in db ran \d+ times in \d+ s, for 11 s each/)
+  assert.match(textOf(visitors), /costliest query in db ran \d+ times in \d+ s, for 11 s each/)
 })
 
 test('the queries of a crawler are not blamed once it is gone', async () => {
@@ -208,11 +234,11 @@ test('the queries of a crawler are not blamed once it is gone', async () => {
   const cost = { id: '1', query: 'TABLE orders', calls: 30, totalMs: 330_000, recentCalls: 30, recentMs: 330_000 }
   const { visitors } = await begin({ evidence: { ...database({ recentSpanMs: 36_000, queries: [cost] }), client } })
   await visitors.run(FOUND_WITHIN_MS, () => visitors.problem)
-  assert.match(visitors.problem?.detail ?? '', /One client/)
+  assert.match(textOf(visitors), /One client/)
 
   visitors.world.evidence.client = undefined
   await visitors.run(FOUND_WITHIN_MS)
-  assert.match(visitors.problem?.detail ?? '', /The cause is unknown/)
+  assert.match(textOf(visitors), /The cause is unknown/)
 })
 
 test('a worker that waits to become the leader does not hide a costly query', async () => {
@@ -225,12 +251,12 @@ test('a query is not blamed for the time that it has waited for a lock', async (
   const cost = { id: '1', query: 'TABLE orders', calls: 100, totalMs: 100 }
   const { visitors } = await begin({ evidence: database({ locks: [{ waitingMs: 50_000 }], queries: [cost] }) })
   await visitors.run(FOUND_WITHIN_MS)
-  assert.match(visitors.problem?.detail ?? '', /wait for a lock/)
+  assert.match(textOf(visitors), /wait for a lock/)
 
   const released = { ...cost, calls: 106, totalMs: 400_100, recentCalls: 6, recentMs: 400_000 }
   Object.assign(visitors.world.evidence, database({ recentSpanMs: MINUTE_MS, queries: [released] }))
-  await visitors.run(MINUTE_MS, () => !visitors.problem?.detail.includes('wait for a lock'))
-  assert.match(visitors.problem?.detail ?? '', /The cause is unknown/)
+  await visitors.run(MINUTE_MS, () => !textOf(visitors).includes('wait for a lock'))
+  assert.match(textOf(visitors), /The cause is unknown/)
 })
 
 test('a slowdown explains the timeouts of a route without a past, if the slow route times out too', async () => {

@@ -10,6 +10,10 @@ const SEARCHED_CHARACTERS_MAX = 65_536
 const LOCATION_LINES_MAX = 12
 /** Only this many errors of one output are joined with their following lines. */
 const JOINED_MAX = 50
+const MINIFIED_CHARACTERS_MIN = 1_000
+
+/** The source location that Node.js prints first when it crashes. */
+export const NODE_PLACE = /^(?:node:|file:\/\/|\/|[A-Za-z]:\\)\S.*:\d+$/
 
 /** What BuildKit, Turborepo, pnpm, npm and a logger's timestamp put before a line. */
 const PREFIX =
@@ -159,6 +163,7 @@ export function plainLines(entries: readonly string[]): string[] {
     left -= entry.length
   }
   return lines
+    .filter((line, index) => !isMinifiedSource(line, lines[index - 1] ?? ''))
     .map((line) =>
       line
         .slice(0, 2 * CHARACTERS_MAX)
@@ -170,6 +175,11 @@ export function plainLines(entries: readonly string[]): string[] {
         .trim(),
     )
     .filter(Boolean)
+}
+
+/** Whether Node.js has quoted a line of minified code in a crash. It may then print no caret below it. */
+export function isMinifiedSource(line: string, previous: string): boolean {
+  return line.length >= MINIFIED_CHARACTERS_MIN && NODE_PLACE.test(previous)
 }
 
 /** Of a JSON log record, only its error counts. */

@@ -1,4 +1,4 @@
-import { plainLines } from '../../../base/services/error-lines.ts'
+import { isMinifiedSource, NODE_PLACE, plainLines } from '../../../base/services/error-lines.ts'
 import { mayContinue, PYDANTIC_HEADING, pythonCauseIndex, wholeMessage } from '../../../base/services/error-message.ts'
 import { continuesGoPanic, startsGoPanic, withPanicFirst } from './go-trace.ts'
 import { continuesJavaMessage, isJavaTrace, JAVA_LINES_MAX, withFewerFrames } from './java-trace.ts'
@@ -24,8 +24,6 @@ const FRAME =
   /^\s+(?:at |File ".*", line \d+|from \S+:\d+|\.\.\. \d+ (?:more|common frames))|^\t\S+\.go:\d+|^Caused by: |^\s*Suppressed: /
 const PYTHON = /^(?:Traceback \(most recent call last\):|\s*[+|] Exception Group Traceback)/
 const RUST = /^thread '.*' (?:\(\d+\) )?panicked at /
-/** The source location that Node.js prints first when it crashes. */
-const NODE_PLACE = /^(?:node:|file:\/\/|\/|[A-Za-z]:\\)\S.*:\d+$/
 const CARET = /^\s*\^+\s*$/
 /** Matches unindented lines that can appear inside or after a stack trace. */
 const TRACE_PART =
@@ -74,7 +72,7 @@ function isFull(lines: readonly string[]): boolean {
  * @returns undefined if the lines are not a trace; `headline` is the line to use as the log message
  */
 export function parseTrace(printed: readonly string[]): { headline: string; error: TracedError } | undefined {
-  const lines = withPanicFirst(printed)
+  const lines = withPanicFirst(withoutMinifiedSource(printed))
   const [first = ''] = lines
   const isTrace = lines.some((line) => FRAME.test(line) || PYTHON.test(line) || CARET.test(line))
   if (!isTrace && !startsGoPanic(first) && !RUST.test(first)) return undefined
@@ -93,6 +91,17 @@ export function parseTrace(printed: readonly string[]): { headline: string; erro
   const isUnparsed = error.name === 'SyntaxError' && NODE_PLACE.test(first) && !first.startsWith('node:')
   const place = isUnparsed ? ` (${plainLines([first])[0]})` : ''
   return { headline: isOwnHeadline ? errorLine + place : first, error }
+}
+
+/** Replaces a minified source line with the caret that would follow it. */
+function withoutMinifiedSource(lines: readonly string[]): readonly string[] {
+  const [place = '', source = '', ...rest] = lines
+  if (!isMinifiedSource(source, place)) return lines
+
+  // Node.js exits without waiting for a full pipe, so a very long line may be the last that it prints.
+  const lost = `Error: uncaught in minified code at ${plainLines([place])[0]}; Node.js exited before it had printed the message`
+  const message = rest.filter((line) => !CARET.test(line))
+  return [place, '^', ...(message.length > 0 ? message : [lost])]
 }
 
 /** Returns the innermost cause of the error at a position. */

@@ -1,8 +1,13 @@
 import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
+import { errorLines } from '../../../../../src/base/services/error-lines.ts'
 import { type OutputLine, readLines } from '../../../../../src/runtime/processes/output/output-lines.ts'
 import { ManualClock } from '../../../../support/manual-clock.ts'
+import { temporaryDirectory } from '../../../../support/temporary-directory.ts'
 import { turn } from '../../../service/support/node.ts'
 
 async function recordsOf(text: string): Promise<OutputLine[]> {
@@ -178,4 +183,28 @@ test('splits an endless trace into records without losing lines', async () => {
   const records = await recordsOf(`Error: deep\n${frames.join('\n')}\n`)
   const text = JSON.stringify(records)
   assert.ok(records.length > 1 && frames.every((frame) => text.includes(frame.trim())))
+})
+
+test('a crash in minified code is quoted by its message, wherever in the line it happens', async (t) => {
+  const path = join(temporaryDirectory(t), 'server.mjs')
+  const padding = (count: number): string => 'void "Error: not this one";'.repeat(count)
+
+  for (const [before, after] of [
+    [2, 200],
+    [200, 2],
+  ] as const) {
+    writeFileSync(path, `${padding(before)}Promise.resolve({}).then((order) => order.user.id);${padding(after)}`)
+    const { stderr } = spawnSync(process.execPath, [path], { encoding: 'utf8' })
+    const message = "TypeError: Cannot read properties of undefined (reading 'id')"
+
+    const records = await recordsOf(stderr)
+    assert.equal(records[0]?.message, message)
+    assert.doesNotMatch(JSON.stringify(records), /not this one/)
+    assert.equal(errorLines(stderr.split('\n'))[0], message)
+  }
+})
+
+test('a crash says so if the minified line has displaced its message', async () => {
+  const [record] = await recordsOf(`/app/server.js:1\n${'var a=1;'.repeat(8_000)}`)
+  assert.match(record?.message ?? '', /uncaught in minified code at \/app\/server\.js:1; Node\.js exited before/)
 })

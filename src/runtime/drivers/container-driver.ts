@@ -12,7 +12,7 @@ import { restrictsUserNamespaces } from '../processes/apparmor.ts'
 import { finishFirstStart, prepareFirstStart } from '../containers/first-start.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 import { appAdvice } from '../processes/app-advice.ts'
-import { causeOf, exitText, isOutOfMemory, type ProcessExit, withSignal } from '../processes/exit-text.ts'
+import { causeOf, programExitText, isOutOfMemory, type ProcessExit, withSignal } from '../processes/exit-text.ts'
 import { familyOf, memoryOf, statOf } from '../processes/linux-processes.ts'
 import { listenersInside } from '../processes/listening-ports.ts'
 import { readLines } from '../processes/output/output-lines.ts'
@@ -143,8 +143,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     const fix = this.#isCompose
       ? 'set "init: true", or raise stop_grace_period'
       : 'set "init": true in "container", or raise stopTimeoutMs'
-    if (this.#request === 'end' && this.#isSignalled && !this.#isOver)
-      this.log.write('WARNING', `${NO_HANDLER}, ${fix}`, {})
+    if (this.#request === 'end' && this.#isSignalled && !this.#isOver) this.log.note(`${NO_HANDLER}, ${fix}`)
     if (this.#request !== 'kill') this.#stop('kill')
   }
 
@@ -205,7 +204,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     const isRequired = (await Promise.all(others.map((run) => run.#isListening()))).includes(true)
     const untilMs = isRequired ? Number.POSITIVE_INFINITY : clock.nowMs() + PORT_WAIT_MS
     while (!this.#isOver && !(await this.#isListening())) {
-      if (clock.nowMs() >= untilMs) return this.log.write('WARNING', 'Container listens on none of its ports', {})
+      if (clock.nowMs() >= untilMs) return this.log.note('Container listens on none of its ports')
       await delay(clock, POLL_MS)
     }
   }
@@ -472,7 +471,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     const mayLackMemory = code === SIGKILL_CODE && !OOMKilled && memoryMb !== undefined && this.#request === undefined
     const limitName = this.#runSpec.spec.memoryLimitName ?? (this.#isCompose ? 'mem_limit in MiB' : 'limits.memoryMb')
     const hint = mayLackMemory ? `, probably for exceeding ${limitName} (${memoryMb})` : ''
-    const reason = exitText(exit, tail, memoryMb, limitName) + hint
+    const reason = programExitText(exit, tail, memoryMb, limitName) + hint
     const advice = appAdvice(reason, this.#runSpec.spec)
     return {
       cause: causeOf(exit),

@@ -2,7 +2,7 @@ import { messageOf, RpcError } from '../../base/errors.ts'
 import type { ServiceMetricsSnapshot } from '../../service/definition/descriptor.ts'
 import { chosenPorts } from './chosen-ports.ts'
 import { type DriverNeeds, type DriverOptions, serviceLogOf } from './driver-needs.ts'
-import { causeOf, exitText, isOutOfMemory, type ProcessExit } from '../processes/exit-text.ts'
+import { causeOf, programExitText, isOutOfMemory, type ProcessExit } from '../processes/exit-text.ts'
 import { ELSEWHERE_ADVICE, lockAdvice } from '../processes/folder-advice.ts'
 import { appAdvice } from '../processes/app-advice.ts'
 import { findCommand } from '../processes/system-tools.ts'
@@ -109,7 +109,7 @@ class ExecRun implements InstanceRun {
     if (this.#isSignalled) {
       const { spec, stopTimeoutMs } = this.#runSpec
       const message = `Program was killed, because it did not exit within ${stopTimeoutMs / 1_000} s of ${spec.manifest.stopSignal ?? 'SIGTERM'}. Handle the signal in the program, or raise stopTimeoutMs`
-      serviceLogOf(this.#needs, spec.name).write('WARNING', message, {})
+      serviceLogOf(this.#needs, spec.name).note(message)
     }
     this.#isSignalled = false
     this.#isStopRequested = true
@@ -162,10 +162,8 @@ class ExecRun implements InstanceRun {
     await this.#watchWrites(this.#setting)
     const request = { ...this.#setting.program(), log, mask, lease: spec.lease }
     if (this.#isStopRequested) return undefined
-    if (this.#setting.ownFile !== undefined)
-      log.write('WARNING', `${OWN_FILE}. ${ELSEWHERE_ADVICE}: ${this.#setting.ownFile}`, {})
-    if (this.#setting.overlayProblem !== undefined)
-      log.write('WARNING', NO_OVERLAY, { reason: this.#setting.overlayProblem })
+    if (this.#setting.ownFile !== undefined) log.note(`${OWN_FILE}. ${ELSEWHERE_ADVICE}: ${this.#setting.ownFile}`)
+    if (this.#setting.overlayProblem !== undefined) log.note(NO_OVERLAY, { reason: this.#setting.overlayProblem })
     kept?.note({ ports: this.ports, files: this.#setting.filesDirectory })
     const stop = { signal: spec.manifest.stopSignal ?? 'SIGTERM', timeoutMs: stopTimeoutMs }
     const child = await (kept ? KeptProgram.spawn(needs, request, kept, stop) : spawnProcess(needs, request))
@@ -221,7 +219,7 @@ class ExecRun implements InstanceRun {
     const { spec } = this.#runSpec
     const { limits } = spec.manifest
     const { tail } = serviceLog
-    const reason = exitText(exit, tail, limits?.memoryMb, spec.memoryLimitName)
+    const reason = programExitText(exit, tail, limits?.memoryMb, spec.memoryLimitName)
     const [, missing] = /: ([\w.-]+): (?:command )?not found/.exec(reason) ?? []
     const mayBeHidden = missing === undefined || findCommand(missing, '/') !== undefined
     const hint = isSandboxed && mayBeHidden && NOT_FOUND_CODES.has(exit.code ?? 0) ? HIDDEN : ''

@@ -171,6 +171,11 @@ export class InstanceSupervisor {
     return (this.#isCutOff && this.#machine.state === 'running') || this.#machine.isSoonBack
   }
 
+  /** @see InstanceMachine.isRenewing */
+  get isRenewing(): boolean {
+    return this.#machine.isRenewing
+  }
+
   /** Whether the instance is a set-up container that has done its work. */
   get isComplete(): boolean {
     return this.#isComplete
@@ -622,6 +627,7 @@ export class InstanceSupervisor {
     this.#sampling?.cancel()
     if (this.#kept?.record.isReported && state !== 'starting') return
     if (this.#machine.isKnownLoop) log.debug('Service is still in a crash loop', { instance: this.id, state, reason })
+    else if (this.isRenewing) log.info('Service exited with code 0 and is restarting', { instance: this.id })
     else if (state === 'backoff') log.warning('Service exited and is restarting', { ...end('restarting') })
     else if (state === 'failed') log.error('Service failed and will not be restarted', { ...end('given-up') })
     else if (state === 'stopping' && reason !== undefined) log.warning('Terminating service', { ...end('stopping') })

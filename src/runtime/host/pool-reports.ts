@@ -96,7 +96,7 @@ export function stateOf(pool: PoolSnapshot): ServiceState {
 
 function statusOf(pool: PoolSnapshot): ServiceStatus {
   if (pool.refusal !== undefined) return 'error'
-  const states = new Set(pool.instances.map((instance) => instance.facts().state))
+  const states = new Set(pool.instances.map((instance) => (instance.isRenewing ? 'starting' : instance.facts().state)))
   if (states.has('running')) return 'running'
   if (pool.isStopped) return states.has('stopping') ? 'stopping' : 'stopped'
   if (states.has('failed') || states.has('backoff')) return 'error'

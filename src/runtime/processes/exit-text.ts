@@ -61,6 +61,17 @@ export function exitText(
   return reason === undefined ? how : `${how}: ${reason}`
 }
 
+/** Like {@link exitText}, for a program whose heap is not sized by the node. A higher memory limit may not enlarge that heap. */
+export function programExitText(
+  ...[exit, tail, memoryMb, limitName = 'limits.memoryMb']: Parameters<typeof exitText>
+): string {
+  if (exit.ranOutOfMemory || exit.isMemoryShortage || !isOutOfMemory(exit, tail))
+    return exitText(exit, tail, memoryMb, limitName)
+
+  const ceiling = memoryMb === undefined ? '' : `, which is separate from ${limitName} (${memoryMb})`
+  return `out of memory: Node.js reached its own heap limit${ceiling}`
+}
+
 /** Completes an {@link exitText} that quotes nothing. @param lastText the program's last line, however old */
 export function withLastOutput(reason: string, lastText: string | undefined): string {
   if (!/^(?:exited with code \d+|killed by SIG\w+)(?:$| \()/.test(reason)) return reason

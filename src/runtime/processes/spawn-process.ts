@@ -395,7 +395,7 @@ async function limitingGroup(
   { instance, limits, takeLink, log }: Pick<SpawnRequest, 'instance' | 'limits' | 'takeLink' | 'log'>,
 ): Promise<ControlGroup | undefined> {
   const { memoryMb, cpus } = limits
-  const warn = (text: string): void => log.write('WARNING', text, {})
+  const warn = (text: string): void => log.note(text)
   try {
     if (groups) return await groups.create(instance, limits)
   } catch (error) {

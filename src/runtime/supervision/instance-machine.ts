@@ -49,6 +49,7 @@ export class InstanceMachine {
   #reason: string | undefined
   #restarts = 0
   #isKnownLoop = false
+  #wasExitPlanned = false
   #wakeAtMs: number | undefined
   /** Time at which the instance became ready; undefined until then. */
   #readyMs: number | undefined
@@ -73,6 +74,11 @@ export class InstanceMachine {
   /** Whether the instance is in a crash loop that has already been reported. */
   get isKnownLoop(): boolean {
     return this.#isKnownLoop
+  }
+
+  /** Whether the instance waits for its restart after a planned exit, which is not a failure. */
+  get isRenewing(): boolean {
+    return this.#state === 'backoff' && this.#wasExitPlanned
   }
 
   /** Whether the instance is restarting and should accept calls again shortly. False after several consecutive exits. */
@@ -152,7 +158,12 @@ export class InstanceMachine {
     this.#fault = undefined
     const ranMs = this.#readyMs === undefined ? 0 : nowMs - this.#readyMs
     const verdict = this.#counter.onExit(nowMs, { cause, ranMs, reason: this.#reason }, end.jitter)
+    this.#wasExitPlanned = verdict.kind === 'renew'
     switch (verdict.kind) {
+      case 'renew':
+        this.#isKnownLoop = false
+        this.#transitionTo('backoff', nowMs + verdict.delayMs)
+        break
       case 'again':
         this.#isKnownLoop = verdict.loop?.isKnown ?? false
         this.#reason = verdict.loop?.reason ?? this.#reason

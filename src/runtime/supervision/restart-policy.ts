@@ -1,4 +1,5 @@
 import { backoffMs } from '../../base/async/backoff.ts'
+import { isPlannedExit } from '../../base/services/planned-exit.ts'
 
 /** Determines when an instance is restarted after it exits. */
 export interface RestartRule {
@@ -23,6 +24,8 @@ export type ExitCause = 'done' | 'fault' | 'killed' | 'fatal'
 export type Verdict =
   /** Restart after `delayMs`. In a crash loop, `loop` holds the message for users, and `isKnown` is set if the loop was already reported. */
   | { kind: 'again'; delayMs: number; loop?: { reason: string; isKnown: boolean } }
+  /** The instance has exited on purpose after some work. It is restarted promptly, and has not failed. */
+  | { kind: 'renew'; delayMs: number }
   /** The instance has finished its work. */
   | { kind: 'done' }
   | { kind: 'give-up'; reason: string }
@@ -57,15 +60,20 @@ export class RestartPolicy {
     if (cause === 'fatal') return { kind: 'give-up', reason }
     if (cause === 'done' && policy !== 'always') return { kind: 'done' }
     if (policy === 'never') return { kind: 'give-up', reason }
+    if (cause === 'done' && isPlannedExit(ranMs)) {
+      this.reset()
+      return { kind: 'renew', delayMs: this.#rule.backoffMsMin }
+    }
+
     if (ranMs >= healthyMs) this.reset()
     this.#consecutiveExits++
     if (cause === 'killed') return { kind: 'again', delayMs: Math.min(this.#delayMs(jitter), KILLED_BACKOFF_MS_MAX) }
     const delayMs = this.#delayMs(jitter)
-    if (endsMax === undefined) return this.#restartIndefinitely(delayMs, reason)
+    if (endsMax === undefined) return this.#restartIndefinitely(delayMs, loopText(end))
     this.#crashTimesMs = [...this.#crashTimesMs.filter((atMs) => atMs > nowMs - windowMs), nowMs]
     if (this.#crashTimesMs.length < endsMax) return { kind: 'again', delayMs }
     const crashes = `Exited ${endsMax} times within ${Math.round(windowMs / 1_000)} s`
-    return { kind: 'give-up', reason: `${crashLoopText(reason)} ${crashes}; no further automatic restarts.` }
+    return { kind: 'give-up', reason: `${loopText(end)} ${crashes}; no further automatic restarts.` }
   }
 
   /** Whether the instance keeps exiting soon after it starts. If so, calls should not wait for the next restart. */
@@ -80,11 +88,11 @@ export class RestartPolicy {
     this.#consecutiveExits = 0
   }
 
-  #restartIndefinitely(delayMs: number, reason: string): Verdict {
+  #restartIndefinitely(delayMs: number, loop: string): Verdict {
     this.#consecutiveCrashes++
     if (this.#consecutiveCrashes < CRASH_LOOP_EXITS) return { kind: 'again', delayMs }
     const restarts = `Restarted ${this.#consecutiveCrashes - 1} times; next attempt in ${Math.ceil(delayMs / 1_000)} s.`
-    const message = `${crashLoopText(reason)} ${restarts}`
+    const message = `${loop} ${restarts}`
     return { kind: 'again', delayMs, loop: { reason: message, isKnown: this.#consecutiveCrashes > CRASH_LOOP_EXITS } }
   }
 
@@ -95,7 +103,7 @@ export class RestartPolicy {
 }
 
 /** Returns the first sentence of a crash-loop message. The program's own error comes before its exit code. */
-function crashLoopText(reason: string): string {
-  const cause = reason.replace(/^exited with code (\d+): (.+)$/s, '$2 (exit code $1)')
-  return `Crash loop: ${cause.replace(/\.$/, '')}.`
+function loopText({ cause, reason }: { cause: ExitCause; reason: string }): string {
+  const text = reason.replace(/^exited with code (\d+): (.+)$/s, '$2 (exit code $1)')
+  return `${cause === 'done' ? 'Restart' : 'Crash'} loop: ${text.replace(/\.$/, '')}.`
 }

@@ -2,6 +2,7 @@ import { mkdir, rm } from 'node:fs/promises'
 import { join, relative } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { Listeners } from '../../base/async/listeners.ts'
+import { NODE_NOTE } from '../../base/services/node-note.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { toHex } from '../../base/binary/bytes.ts'
 import type { Component } from '../../base/component.ts'
@@ -329,7 +330,7 @@ export class WriteWatch implements Component {
 
     const paths = items.map(({ path }) => path).join(', ')
     if (paths !== '') log.warning(`Set aside for a week: ${paths}. See: p2p data ${service}`)
-    if (omissions.length > 0) log.warning(`Could not set aside: ${omissions.join(', ')}`)
+    if (omissions.length > 0) log.warning(`Could not set aside: ${omissions.join(', ')}`, NODE_NOTE)
   }
 
   async #prune(): Promise<void> {
@@ -368,7 +369,7 @@ export class WriteWatch implements Component {
   }
 
   #warn(data: WrittenData, message: string, error: unknown): void {
-    if (!this.#stopping.signal.aborted) this.#logOf(data).warning(message, { reason: messageOf(error) })
+    if (!this.#stopping.signal.aborted) this.#logOf(data).warning(message, { reason: messageOf(error), ...NODE_NOTE })
   }
 
   #logOf({ service }: WrittenData): Logger {

@@ -1,5 +1,6 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { LogEntry, LogLevel } from '../../base/logging/log.ts'
+import { NODE_NOTE } from '../../base/services/node-note.ts'
 
 /** A log line from any node, as stored by a coordinator. All strings are length-limited and safe to display. */
 export interface LogLine {
@@ -26,6 +27,13 @@ export interface LogLine {
 
 export function serviceOfLogger(logger: string): string | undefined {
   return /^Service\.([^.]+)/.exec(logger)?.[1]
+}
+
+const NODE_NOTE_JSON = JSON.stringify(NODE_NOTE).slice(1, -1)
+
+/** Whether a service has written the line itself. Its log also holds its node's warnings about it. */
+export function isAppLine({ logger, fieldsJson }: Pick<LogLine, 'logger' | 'fieldsJson'>): boolean {
+  return logger.startsWith('Service.') && !fieldsJson.includes(NODE_NOTE_JSON)
 }
 
 /** Returns the service that wrote a line, or whose request a gateway has logged in it. */

@@ -165,12 +165,32 @@ export function categoryOf(cause: ProblemCause): WhyCategory {
   return CAUSES[cause][0]
 }
 
-export function remedyOf(problem: Pick<Finding, 'cause' | 'remedy' | 'service' | 'node_id' | 'host'>): string {
+type Described = Pick<Finding, 'cause' | 'reason'>
+
+/** Exits for which their cause's usual remedy is wrong. Only the program's exit code and output tell them apart. */
+const EXIT_REMEDIES: readonly [cause: ProblemCause, reason: RegExp, remedy: string][] = [
+  [
+    'exit',
+    /^(?!.*(?:code [1-9]|killed by)).*exited with code 0\b/,
+    'Find out why it has nothing more to do: p2p logs {service}. If it is meant to finish, set "once" or "cron" in p2p.yaml.',
+  ],
+  [
+    'out-of-memory',
+    /heap limit|heap out of memory/,
+    'See whether its memory keeps growing, which suggests a leak: p2p top. If it needs more, add --max-old-space-size=MEGABYTES to its variable NODE_OPTIONS.',
+  ],
+]
+
+export function remedyOfExit({ cause, reason = '' }: Described): string | undefined {
+  return EXIT_REMEDIES.find(([code, pattern]) => code === cause && pattern.test(reason))?.[2]
+}
+
+export function remedyOf(problem: Described & Pick<Finding, 'remedy' | 'service' | 'node_id' | 'host'>): string {
   const { cause, remedy, service, node_id: node, host } = problem
   // A remedy that starts with a command is not capitalised.
   if (remedy !== undefined) return remedy.replace(/^(?!p2p )./, (first) => first.toUpperCase())
   const names: Record<string, string | undefined> = { '{service}': service, '{node}': node, '{host}': host }
-  return CAUSES[cause][1]
+  return (remedyOfExit(problem) ?? CAUSES[cause][1])
     .split('. ')
     .filter((part) => (part.match(/\{\w+\}/g) ?? []).every((key) => names[key] !== undefined))
     .join('. ')

@@ -10,6 +10,7 @@ import { serviceExitOf } from '../timeline/log-events.ts'
 import { AbsentNodes } from './absent-nodes.ts'
 import { backupProblems, withRestoreRemedy } from './backup-problems.ts'
 import { bucketProblems, repeatsBucketProblem } from './bucket-problems.ts'
+import { remedyOfExit } from './causes.ts'
 import { copyProblems } from './copy-problems.ts'
 import { type Crash, CRASHES_KEPT_MS, CrashLoops } from './crash-loops.ts'
 import type { DatabaseWatch } from './database-watch.ts'
@@ -173,7 +174,13 @@ export class ClusterProblems implements ProblemSource {
         const { id, cause, service, node_id: nodeId } = finding
         const outage = id === `service/${service}` && engines.get(nodeId ?? '')
         if (outage && deployed.get(service ?? '')?.deployment.requires?.includes('containers'))
-          return { ...finding, cause: 'engine-down', detail: outage.reason, causedBy: [`engine/${nodeId}`] }
+          return {
+            ...finding,
+            cause: 'engine-down',
+            detail: outage.reason,
+            reason: outage.reason,
+            causedBy: [`engine/${nodeId}`],
+          }
         if (cause === 'no-instance') return withRecentLosses(finding, dead, nowMs)
         if (cause !== 'unknown' || service === undefined || nodeId !== undefined) return finding
         return withExplanation(finding, deployed.get(service), nodesThatRan(service, dead))
@@ -219,7 +226,7 @@ export class ClusterProblems implements ProblemSource {
 
   #withChangeRemedy(finding: Finding): Finding {
     const { cause, service, remedy } = finding
-    if (cause !== 'exit' || service === undefined || remedy !== undefined) return finding
+    if (cause !== 'exit' || service === undefined || remedy !== undefined || remedyOfExit(finding)) return finding
     return { ...finding, remedy: this.#needs.changeRemedy?.(service) }
   }
 }

@@ -23,7 +23,7 @@ export interface Crash extends NonNullable<ServiceExit['crash']>, Pick<ServiceEx
 
 interface Exits {
   times: number[]
-  last: Pick<ServiceExit, 'cause' | 'reason' | 'crash'>
+  last: Pick<ServiceExit, 'cause' | 'reason' | 'crash' | 'isClean'>
   /** When the service last exited or was last seen failing. */
   downMs: number
   /** The longest time that the service stayed up between two exits. */
@@ -79,14 +79,17 @@ export class CrashLoops {
       const uptimeMs = nowMs - known.downMs
       const hasRecovered = uptimeMs >= RECOVERY_MS && uptimeMs > 2 * known.uptimeMsMax
       if (known.times.length < EXITS_MIN || hasRecovered) continue
+
+      const brief = known.last.isClean ? 'keeps exiting right after it starts' : 'is in a crash loop'
       found.push({
         id: `service/${service}/ends`,
         cause: known.last.cause,
         causedBy: [`service/${service}`],
         severity: 'error',
-        title: `Service ${service} is in a crash loop`,
-        brief: 'is in a crash loop',
-        detail: `It exited at least ${EXITS_MIN} times in 10 minutes. Last reason: ${known.last.reason ?? 'unknown'}.`,
+        title: `Service ${service} ${brief}`,
+        brief,
+        detail: `It exited at least ${EXITS_MIN} times in 10 minutes.`,
+        reason: `Last reason: ${known.last.reason ?? 'unknown'}`,
         service,
       })
     }

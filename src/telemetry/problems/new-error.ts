@@ -1,5 +1,5 @@
 import { errorLines } from '../../base/services/error-lines.ts'
-import type { LogLine, LogReader } from '../contract/log-line.ts'
+import { isAppLine, type LogLine, type LogReader } from '../contract/log-line.ts'
 
 const LINES_MAX = 60
 
@@ -16,7 +16,7 @@ export async function findNewError(
   for (const level of ['WARNING', undefined] as const) {
     const errorsIn = async (range: { sinceMs: number } | { untilMs: number }): Promise<string[]> => {
       const { lines } = await logs.query({ service: services.join(), level, ...range }, { limit: LINES_MAX })
-      return lines.flatMap((line) => (line.logger.startsWith('Service.') ? (errorLines(textOf(line))[0] ?? []) : []))
+      return lines.flatMap((line) => (isAppLine(line) ? (errorLines(textOf(line))[0] ?? []) : []))
     }
     const known = new Set((await errorsIn({ untilMs })).map(essenceOf))
     const weightOf = ([essence, same]: [string, string[]]): number =>

@@ -39,6 +39,7 @@ function instanceProblems({ name, wanted, running, healthy, starting, failing }:
         title: `Service ${name} is failing on ${nodeId}${failing.length > 1 ? ` and ${failing.length - 1} more` : ''}`,
         brief: 'is failing',
         detail: reason ?? 'It reported a failure without a reason.',
+        reason,
         node_id: nodeId,
         nodes: failing.map((one) => one.nodeId),
       },
@@ -120,6 +121,7 @@ export function deploymentProblems(status: DeployedService, nowMs: number): Find
       ...notStarted,
       cause: 'deploy',
       detail: rollout.reason ?? `Version ${version} failed.`,
+      reason: rollout.reason,
       remedy: `Deploy a fixed version, or retry this version: p2p start ${service}`,
       sinceMs: rollout.endedAtMs,
     })
@@ -158,6 +160,7 @@ export function deploymentProblems(status: DeployedService, nowMs: number): Find
       title: `Job ${service} failed in its last run`,
       brief: 'failed in its last run',
       detail: lastRun.exit ?? 'It reported a failure without a reason.',
+      reason: lastRun.exit,
       nodes: [lastRun.nodeId],
       sinceMs: lastRun.atMs,
     })

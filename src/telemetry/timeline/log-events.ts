@@ -1,6 +1,7 @@
 import type { LogLine } from '../contract/log-line.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { type FailureCause, knownCause } from '../../base/services/failure-cause.ts'
+import { isPlannedExit } from '../../base/services/planned-exit.ts'
 import { EVENT_CAUSES, type NewTimelineEvent } from '../contract/timeline.ts'
 import type { ServiceExitFields } from '../../runtime/index.ts'
 import type { EventRecorder } from './event-store.ts'
@@ -29,6 +30,8 @@ export interface ServiceExit {
   cause: FailureCause
   /** The reason that the node reported. */
   reason: string | undefined
+  /** Whether it exited with code 0. */
+  isClean?: boolean
   /** Set if the program itself has failed. */
   crash?: {
     /** Unique in the cluster. */
@@ -48,6 +51,10 @@ export function serviceExitOf(line: LogLine): ServiceExit | undefined {
   const outcome = fields.event === 'service-ended' ? fields.outcome : SERVICE_EXIT_MESSAGES.get(line.message)
   const event = OUTCOMES.get(outcome)
   if (!event || typeof instance !== 'string') return undefined
+
+  // Nodes before 3.20 also report planned exits.
+  const isClean = isCrash !== true && String(reason).includes('exited with code 0')
+  if (isClean && outcome === 'restarting' && typeof ranMs === 'number' && isPlannedExit(ranMs)) return undefined
   return {
     service: instance.split('#')[0] as string,
     hasEnded: outcome !== 'stopping' && outcome !== 'memory-shortage',
@@ -55,6 +62,7 @@ export function serviceExitOf(line: LogLine): ServiceExit | undefined {
     event,
     cause: knownCause(cause) ?? causeOfOldReason(String(reason)) ?? 'exit',
     reason: typeof reason === 'string' ? reason : undefined,
+    ...(isClean && { isClean }),
     ...(isCrash === true && {
       crash: {
         instance: `${line.nodeId}/${instance}`,

@@ -2,6 +2,7 @@ import type { LogLevel, Logger } from '../../../base/logging/log.ts'
 import type { Clock } from '../../../base/time.ts'
 import type { LogShare } from './log-budget.ts'
 import { errorLines } from '../../../base/services/error-lines.ts'
+import { NODE_NOTE } from '../../../base/services/node-note.ts'
 import type { LogHint } from '../../../base/services/pages.ts'
 
 /** Minimum interval between warnings about dropped lines. */
@@ -115,6 +116,12 @@ export class ServiceLog {
     if (retained === this.#warnings) this.advise(this.lastText)
   }
 
+  /** Logs the node's own warning about the instance. It is never quoted as the instance's output. */
+  note(message: string, fields: Record<string, unknown> = {}): void {
+    if (this.#share.take(lengthOf(message, fields), false)) this.#log.warning(message, { ...fields, ...NODE_NOTE })
+    else this.#count()
+  }
+
   /** Adds the hints for an error. Warnings and errors get them automatically. */
   advise(line: string): void {
     for (const advice of this.#advice) {
@@ -122,7 +129,7 @@ export class ServiceLog {
       const text = advice(line)
       if (text === undefined || this.hints.some((hint) => hint.advice === text)) continue
       this.hints.push({ line, advice: text })
-      this.#log.warning(text)
+      this.#log.warning(text, NODE_NOTE)
       this.onHint?.()
     }
   }

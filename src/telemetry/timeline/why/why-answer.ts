@@ -74,7 +74,7 @@ export function answerOf(
     ...(cause &&
       (state !== 'well' || cause.remedy !== undefined) && {
         remedy:
-          remedyOf({ ...subject, cause: cause.likely ?? cause.code, remedy: cause.remedy }) ||
+          remedyOf({ ...subject, cause: cause.likely ?? cause.code, reason: cause.text, remedy: cause.remedy }) ||
           remedyOf({ ...subject, cause: 'log-errors' }),
       }),
   }

@@ -1,8 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { LogLevel } from '../../../../src/base/logging/log.ts'
-import { causeOf, exitText, withLastOutput, withSignal } from '../../../../src/runtime/processes/exit-text.ts'
+import {
+  causeOf,
+  exitText,
+  programExitText,
+  withLastOutput,
+  withSignal,
+} from '../../../../src/runtime/processes/exit-text.ts'
 import type { LastLine } from '../../../../src/runtime/processes/output/service-log.ts'
+import { remedyOf } from '../../../../src/telemetry/problems/causes.ts'
 
 test('distinguishes an external kill from a crash', () => {
   assert.equal(causeOf({ code: 0, signal: null }), 'done')
@@ -30,6 +37,17 @@ test('adds a reason only for a crash, and reports out of memory', () => {
   assert.equal(exitText({ code: null, signal: 'SIGKILL' }, odd, undefined), 'killed by SIGKILL')
   const tail = lines('WARNING', 'FATAL ERROR: Allocation failed - JavaScript heap out of memory', '1: 0xb7', '----')
   assert.equal(exitText({ code: null, signal: 'SIGABRT' }, tail, 64), 'out of memory: limits.memoryMb is 64')
+})
+
+test("tells Node.js's own heap limit from the program's memory limit", () => {
+  const tail = lines('WARNING', 'FATAL ERROR: Reached heap limit Allocation failed - JavaScript heap out of memory')
+  const reason = programExitText({ code: null, signal: 'SIGABRT' }, tail, undefined)
+  assert.equal(reason, 'out of memory: Node.js reached its own heap limit')
+  assert.match(remedyOf({ cause: 'out-of-memory', reason }), /^(?!.*limits\.memoryMb).*--max-old-space-size/)
+
+  const killed = programExitText({ code: null, signal: 'SIGKILL', ranOutOfMemory: true }, [], 64)
+  assert.equal(killed, 'out of memory: limits.memoryMb is 64')
+  assert.match(remedyOf({ cause: 'out-of-memory', reason: killed }), /^Raise limits\.memoryMb/)
 })
 
 test('uses the error as the reason, not the output that follows it', () => {

@@ -94,6 +94,13 @@ describe('the policy', () => {
     assert.equal(counter.onExit(0, done, 0).kind, 'give-up')
   })
 
+  test('always: restarts promptly and indefinitely after a successful exit that follows some work', () => {
+    const counter = new RestartPolicy(RULE)
+    for (let end = 0; end < 50; end++)
+      assert.deepEqual(counter.onExit(end, { ...done, ranMs: 3_000 }, 0), { kind: 'renew', delayMs: 100 })
+    assert.equal(counter.isFlapping, false)
+  })
+
   test('on-failure: restarts after a crash but not after a successful exit', () => {
     const counter = new RestartPolicy({ ...RULE, policy: 'on-failure' })
     assert.deepEqual(counter.onExit(0, done, 0), { kind: 'done' })

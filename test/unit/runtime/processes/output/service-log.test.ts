@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import type { Logger } from '../../../../../src/base/logging/log.ts'
 import { fairLevel, LogBudget, type LogShare } from '../../../../../src/runtime/processes/output/log-budget.ts'
 import { ServiceLog } from '../../../../../src/runtime/processes/output/service-log.ts'
+import { isAppLine } from '../../../../../src/telemetry/contract/log-line.ts'
 import { ManualClock } from '../../../../support/manual-clock.ts'
 
 function recorder(): { log: Logger; lines: { message: string; fields: unknown }[] } {
@@ -149,4 +150,16 @@ test('includes an attached error in the exit reason once', () => {
     own.tail.map(({ hasTrace }) => hasTrace),
     [false, false, false, true],
   )
+})
+
+test("marks the node's own warnings, and never quotes them as the program's output", () => {
+  const clock = new ManualClock()
+  const { log, lines } = recorder()
+  const own = new ServiceLog(clock, log, new LogBudget(clock).of('shop'))
+  own.note('Program was killed')
+  assert.deepEqual([own.tail, own.lastText, own.recentError()], [[], undefined, undefined])
+
+  own.write('WARNING', 'Job was killed', {})
+  const areOfApp = lines.map(({ fields }) => isAppLine({ logger: 'Service.shop', fieldsJson: JSON.stringify(fields) }))
+  assert.deepEqual(areOfApp, [false, true])
 })

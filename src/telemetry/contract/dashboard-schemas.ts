@@ -2,7 +2,7 @@ import { isDurationHistogram } from '../../base/duration-histogram.ts'
 import { HOSTS_MAX } from '../../gateway/contract/gateway-admin.ts'
 import { SLOW_ROUTE, SLOW_ROUTES_MAX } from '../../gateway/contract/slow-routes.ts'
 import { FAILURE_CAUSES } from '../../base/services/failure-cause.ts'
-import { PROBLEM_CAUSE } from './problem.ts'
+import { PROBLEM_CAUSE, PROBLEM_PARTS } from './problem.ts'
 import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
 import { z } from 'zod'
@@ -148,6 +148,7 @@ export const HOST_STATS = z.object({
         cause: PROBLEM_CAUSE.optional(),
         text: z.string(),
         remedy: z.string(),
+        parts: PROBLEM_PARTS.optional(),
       })
       .optional(),
     'The problem that affects the host',

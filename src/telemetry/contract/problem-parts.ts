@@ -1,4 +1,5 @@
-import type { ProblemParts } from './problem.ts'
+import type { Problem, ProblemParts } from './problem.ts'
+import type { WhyAnswer } from './why-schemas.ts'
 
 /* The terminal, the notifications and the dashboard all show a problem as these parts. */
 
@@ -13,7 +14,7 @@ interface Described {
 }
 
 export interface LabelledPart {
-  label: 'Cause' | 'Evidence' | 'Next step' | 'Also'
+  label: 'Cause' | 'Evidence' | 'What to do' | 'Also'
   lines: string[]
 }
 
@@ -31,13 +32,35 @@ export function stepsOf(remedy: string): Pick<ProblemParts, 'next_step' | 'advic
   return { next_step: remedy.slice(0, end - 1), advice: remedy.slice(end + 1) }
 }
 
+/** Returns the parts as plain text for a notification, one on each line. */
+export function partLines(parts: ProblemParts): string[] {
+  const labelled = labelledParts(parts).flatMap(({ label, lines }) => lines.map((line) => `${label}: ${line}`))
+  return parts.symptom ? [parts.symptom, ...labelled] : labelled
+}
+
 /** Returns the parts that follow the symptom, in the order in which they are shown. Empty parts are left out. */
 export function labelledParts({ reason, evidence, next_step: step, advice }: ProblemParts): LabelledPart[] {
   const all: LabelledPart[] = [
     { label: 'Cause', lines: reason ? [reason] : [] },
     { label: 'Evidence', lines: evidence },
-    { label: 'Next step', lines: step ? [step] : [] },
+    { label: 'What to do', lines: step ? [step] : [] },
     { label: 'Also', lines: advice ? [advice] : [] },
   ]
   return all.filter(({ lines }) => lines.length > 0)
+}
+
+export function partsOfAnswer({ parts, cause, remedy = '' }: WhyAnswer): ProblemParts {
+  return parts ?? { ...(cause && { reason: cause.text }), evidence: [], ...stepsOf(remedy) }
+}
+
+/** Returns the problems that neither the answers' causes nor another problem explain. */
+export function otherProblems(answers: readonly WhyAnswer[]): Problem[] {
+  // An older release does not say which problem it has explained.
+  const explained = ({ parts, problem_id: id, cause }: WhyAnswer, problem: Problem): boolean =>
+    parts ? problem.id === id : problem.cause === cause?.code
+
+  const all = new Map(answers.flatMap(({ problems = [] }) => problems).map((problem) => [problem.id, problem]))
+  return [...all.values()].filter(
+    (problem) => problem.caused_by === undefined && !answers.some((answer) => explained(answer, problem)),
+  )
 }

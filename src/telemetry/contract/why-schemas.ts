@@ -1,6 +1,6 @@
 import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { z } from 'zod'
-import { PROBLEM, PROBLEM_CAUSE, type ProblemSource } from './problem.ts'
+import { PROBLEM, PROBLEM_CAUSE, PROBLEM_PARTS, type ProblemSource } from './problem.ts'
 import { TIMELINE_EVENT } from './timeline-schemas.ts'
 import type { ClusterFigures } from './dashboard-source.ts'
 import type { Timeline } from './timeline.ts'
@@ -56,6 +56,8 @@ export const WHY_ANSWER = z
         .optional(),
       'The most likely cause; absent if there is no current or recent problem',
     ),
+    parts: describe(PROBLEM_PARTS.optional(), 'The cause and the remedy, in parts'),
+    problem_id: describe(z.string().optional(), 'The one of `problems` that `cause` explains'),
     problems: describe(z.array(PROBLEM).optional(), 'Its current problems, worst first. Absent in release 3.0.0'),
     before: describe(z.array(TIMELINE_EVENT), 'Events leading up to the cause, newest first'),
     logs: describe(

@@ -1,9 +1,10 @@
 import { type ControlStore, getJson, jsonValue, type StoreWrite } from '../../base/store/control-store.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline, type Member, type Membership } from '../../base/cluster/member.ts'
-import type { Clock } from '../../base/time.ts'
+import { parseUse } from '../../base/services/uses.ts'
+import { type Clock, DAY_MS } from '../../base/time.ts'
 import type { ServiceBackups } from '../../backups/contract/service-backups.ts'
-import type { LogLine, LogReader } from '../contract/log-line.ts'
+import { isAppLine, type LogLine, type LogReader, serviceOfLogger } from '../contract/log-line.ts'
 import type { Finding, ProblemCause, ProblemList, ProblemSource } from '../contract/problem.ts'
 import type { DeployedService } from '../timeline/deployment-events.ts'
 import { serviceExitOf } from '../timeline/log-events.ts'
@@ -17,9 +18,11 @@ import type { DatabaseWatch } from './database-watch.ts'
 import { ErrorSpikes } from './error-spikes.ts'
 import { isExpectedAtFirst, type OperationList } from './first-deploy.ts'
 import { serviceAdvisories } from './image-advisories.ts'
+import { isErrorLine } from './logged-errors.ts'
 import { MemoryShortages } from './memory-shortages.ts'
 import { ProblemTracker } from './problem-list.ts'
 import { RecentHangs } from './recent-hangs.ts'
+import { ServiceErrors } from './service-errors.ts'
 import { deploymentProblems, withExplanation, withLeaseRemedy } from './service-problems.ts'
 import { outsideDataProblems } from './outside-data-problems.ts'
 
@@ -48,6 +51,7 @@ const NODES = 'alerts/nodes'
 /** Log lines that are already this old when they arrive are not counted. */
 const LATE_MS = 300_000
 const EARLIER_EXITS_MAX = 500
+const EARLIER_ERRORS_MAX = 500
 /** For this long, a dead node explains why a site that ran there has no instance. */
 const REPLACEMENT_MS = 300_000
 
@@ -64,12 +68,15 @@ const MACHINE_CAUSES: ReadonlySet<ProblemCause> = new Set([
   'clock',
 ])
 
+const FAILING_CAUSES: ReadonlySet<ProblemCause> = new Set(['exit', 'dependency', 'calls-failing', 'trial-failed'])
+
 /** The one list of what is wrong in the cluster. It is computed from the current state on every call, so that all readers agree. */
 export class ClusterProblems implements ProblemSource {
   readonly #needs: ClusterProblemsNeeds
   readonly #sources: ClusterProblemsNeeds['findings'][]
   readonly #tracker = new ProblemTracker()
   readonly #errors = new ErrorSpikes()
+  readonly #serviceErrors = new ServiceErrors()
   readonly #crashLoops = new CrashLoops()
   readonly #hangs = new RecentHangs()
   readonly #shortages = new MemoryShortages()
@@ -97,6 +104,10 @@ export class ClusterProblems implements ProblemSource {
       const exit = serviceExitOf(line)
       if (exit?.hasEnded) this.#crashLoops.addCrash(exit.service, line.timeMs, exit)
     }
+
+    const errors = { level: 'ERROR', logger: 'Service.', sinceMs: clock.wallMs() - DAY_MS } as const
+    const earlier = await logs?.query(errors, { limit: EARLIER_ERRORS_MAX }).catch(() => undefined)
+    for (const line of earlier?.lines.toSorted((a, b) => a.timeMs - b.timeMs) ?? []) this.#countError(line)
   }
 
   crashesOf(service: string): readonly Crash[] {
@@ -117,18 +128,24 @@ export class ClusterProblems implements ProblemSource {
 
   /** Counts a cluster log line of level `WARNING` or above. */
   count(line: LogLine): void {
-    const { nodeId, timeMs, level } = line
+    const { nodeId, timeMs } = line
     // A node that was offline may deliver log lines that are days old. Those lines must not count as a current spike in errors.
     if (this.#needs.clock.wallMs() - timeMs >= LATE_MS) return
     const exit = serviceExitOf(line)
     if (exit?.hasEnded && exit.cause === 'hung') this.#hangs.add(exit.service, { nodeId, timeMs, reason: exit.reason })
     if (exit?.hasEnded) this.#crashLoops.add(exit.service, timeMs, exit)
     else if (exit?.isMemoryShortage) this.#shortages.add(nodeId, exit.service, timeMs)
-    else if (
-      (level === 'ERROR' || level === 'CRITICAL') &&
-      !this.#isOfPreview(exit?.service ?? /^Service\.([^.]+)/.exec(line.logger)?.[1])
-    )
-      this.#errors.add(nodeId, timeMs)
+    else if (!this.#isOfPreview(exit?.service)) this.#countError(line)
+  }
+
+  /** A service's errors count for that service, and all others for their node. */
+  #countError(line: LogLine): void {
+    if (!isErrorLine(line)) return
+
+    const service = serviceOfLogger(line.logger)
+    if (service === undefined) {
+      if (line.level !== 'WARNING') this.#errors.add(line.nodeId, line.timeMs)
+    } else if (isAppLine(line) && !this.#isOfPreview(service)) this.#serviceErrors.add(service, line)
   }
 
   /** Only the services of previews have `callsOnly`. */
@@ -211,7 +228,11 @@ export class ClusterProblems implements ProblemSource {
     const ofNodes = [...this.#absent.findings(nowMs), ...this.#shortages.findings(nowMs)]
     const withHangs = this.#hangs.explain(reported, nowMs)
     const found = [...withHangs, ...ofDeployments, ...ofBackups, ...crashLoops, ...ofNodes, ...spikes]
-    const all = (this.#needs.databases?.explain(found, deployed) ?? found).map(({ servedBy, ...finding }): Finding => {
+    const explained = this.#needs.databases?.explain(found, deployed) ?? found
+    const ofLogs = this.#serviceErrors
+      .findings(nowMs, { deployed, isWorker: (service) => !listensOnPort(service, members) })
+      .map((errors) => withLikelyCauses(errors, explained, deployed))
+    const all = [...explained, ...ofLogs].map(({ servedBy, ...finding }): Finding => {
       const status = deployed.get(finding.service ?? servedBy ?? '')
       return (status ? status.deployment.callsOnly : this.#ofPreviews.has(finding.id))
         ? { ...finding, is_of_preview: true }
@@ -237,6 +258,26 @@ function withRecentLosses(outage: Finding, dead: readonly Member[], nowMs: numbe
   const recent = dead.filter(({ sinceMs }) => nowMs - sinceMs < REPLACEMENT_MS)
   const losses = nodesThatRan(service, recent).map((nodeId) => `node/${nodeId}`)
   return { ...outage, causedBy: [...causedBy, ...losses] }
+}
+
+/** A service that is failing in another way logs errors about that, as does one whose database is failing. */
+function withLikelyCauses(
+  errors: Finding,
+  others: readonly Finding[],
+  deployed: ReadonlyMap<string, DeployedService>,
+): Finding {
+  const { uses = {}, dependsOn = [] } = deployed.get(errors.service ?? '')?.deployment ?? {}
+  const needed = [...dependsOn, ...Object.values(uses).map(parseUse)].map(({ service }) => service)
+
+  const explains = ({ service = '', cause, impact = 'indirect' }: Finding): boolean => {
+    if (service !== errors.service) return needed.includes(service) && impact === 'service-down'
+    return cause !== 'slow' && (impact !== 'indirect' || FAILING_CAUSES.has(cause))
+  }
+  return { ...errors, causedBy: others.filter(explains).map(({ id }) => id) }
+}
+
+function listensOnPort(service: string, members: readonly Member[]): boolean {
+  return members.some(({ record }) => record.services.some(({ name, ports }) => name === service && ports))
 }
 
 function nodesThatRan(service: string, members: readonly Member[]): NodeId[] {

@@ -5,7 +5,7 @@ import type { GatewayTraffic } from '../../gateway/contract/host-traffic.ts'
 import type { HostStats } from '../contract/dashboard-schemas.ts'
 import type { Finding, ProblemCause } from '../contract/problem.ts'
 import { RECENT_MINUTES } from '../metrics/recent-requests.ts'
-import { remedyOf } from './causes.ts'
+import { textsOf } from './finding-text.ts'
 import { certificateExpiry, isRenewalOverdue } from './node-problems.ts'
 import { sentence } from './wording.ts'
 
@@ -90,10 +90,11 @@ export function hostState(
     gateways.map(crashProblem).find((crash) => crash !== undefined) ??
     certificateProblem(host, nowMs)
   if (!found) return { state: 'well' }
-  const { cause, impact, detail: text } = found
+  const { cause, impact } = found
+  const { detail: text, remedy, parts } = textsOf(found)
   return {
     state: impact === 'site-down' || own?.impact === 'site-down' ? 'down' : 'degraded',
-    trouble: { what: TROUBLES[cause] ?? 'instance', cause, text, remedy: remedyOf(found) },
+    trouble: { what: TROUBLES[cause] ?? 'instance', cause, text, remedy, parts },
   }
 }
 

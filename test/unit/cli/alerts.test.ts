@@ -22,7 +22,7 @@ test('marks a firing alert whose problem has cleared, and omits its remedy', asy
     body: { alerts: [alert('a'), { ...alert('b'), is_cleared: true }], silences: [], targets: [] },
   }
   const { output } = await user.run('alerts')
-  assert.match(output, /^✗ Node a .*\n +node\/a, started [^,]*\n.*\n +Remove a\n· Node b .*\n.*, cleared;/)
+  assert.match(output, /^✗ Node a .*\n +node\/a, started [^,]*\n.*\n +What to do +Remove a\n· Node b .*\n.*, cleared;/)
   assert.doesNotMatch(output, /Remove b/)
 })
 

@@ -115,6 +115,27 @@ test('why tries a service, then a node, and prints all sections in order', async
   )
 })
 
+test('why explains every problem in its parts, but not their consequences', async (t) => {
+  const [user, node] = await nodeWith(t, [])
+  const parts = { symptom: 'It is slow.', reason: 'A lock.', evidence: ['One.', 'Two.'], next_step: 'End it' }
+  const common = { since: ANSWER.cause?.since, detail: 'It has none.', remedy: 'Run: p2p backups run w1. Then wait.' }
+  const problems = [
+    { ...common, id: 'slow/w1', title: 'Slow', parts },
+    { ...common, id: 'backup/w1', title: 'No backup' },
+    { ...common, id: 'logs/w1', title: 'Errors', caused_by: 'slow/w1' },
+  ]
+  node.answers['GET /api/why/service/w1'] = { body: { ...ANSWER, parts, problem_id: 'slow/w1', problems } }
+
+  const { output } = await user.run('why', 'w1')
+  assert.deepEqual(output.split('\n\n').slice(1, -2), [
+    'Problem (now)\n  It is slow.',
+    'Cause\n  A lock.',
+    'Evidence\n  One.\n  Two.',
+    'What to do\n  End it',
+    'Another problem: No backup (now)\n  Problem     It has none.\n  What to do  Run: p2p backups run w1\n  Also        Then wait.',
+  ])
+})
+
 test('why prints a repeated log line once', async (t) => {
   const [user, node] = await nodeWith(t, [])
   node.answers['GET /api/why/service/w1'] = { body: { ...ANSWER, logs: [...ANSWER.logs, ...ANSWER.logs] } }

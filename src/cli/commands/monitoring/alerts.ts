@@ -11,6 +11,7 @@ import { askSecret } from '../../../client/prompt.ts'
 import { readSecretFrom } from '../../../client/read-secret.ts'
 import { addAlertTarget, parseTargetUrl } from '../../../client/session/add-alert-target.ts'
 import { connect } from '../../../client/session/connect.ts'
+import { problemLines } from '../../output/problem-text.ts'
 import { parseTime } from '../../../client/session/parse-time.ts'
 
 const SEVERITY_STYLES = { error: 'red', warning: 'yellow', info: 'dim' } as const
@@ -270,7 +271,6 @@ function alertText(alert: ApiAlert, nowMs: number, style: ReturnType<typeof styl
     severity,
     title,
     detail,
-    remedy,
     since,
     resolved_at: resolved,
     acknowledged,
@@ -292,8 +292,8 @@ function alertText(alert: ApiAlert, nowMs: number, style: ReturnType<typeof styl
   ]
   const mark = isOver ? style('dim', '·') : style(SEVERITY_STYLES[severity], severity === 'error' ? '✗' : '!')
   const head = isOver ? style('dim', plain(title)) : style(SEVERITY_STYLES[severity], plain(title))
-  const what = remedy === undefined || isOver ? '' : `    ${plain(remedy)}\n`
-  return `${mark} ${head}\n    ${style('dim', `${plain(id)}, ${notes.map(plain).join(', ')}`)}\n    ${plain(detail)}\n${what}`
+  const lines = isOver ? [plain(detail)] : problemLines(alert)
+  return `${mark} ${head}\n    ${style('dim', `${plain(id)}, ${notes.map(plain).join(', ')}`)}\n${lines.map((line) => `    ${line}\n`).join('')}`
 }
 
 function silenceText({ alert_id: alert, rule, node_id: node, service }: ApiSilence): string {

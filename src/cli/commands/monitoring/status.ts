@@ -14,6 +14,7 @@ import { type Application, readApplications } from '../../../client/session/appl
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { plural } from '../../../base/text/plural.ts'
 import { isAdvisory } from '../../../telemetry/contract/advisories.ts'
+import { problemRows } from '../../output/problem-text.ts'
 import { causesFirst } from '../../output/causes-first.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
@@ -138,15 +139,20 @@ function statusText({ status, attention }: ApiNodeStatus): string {
 
 const PROBLEMS_SHOWN = 5
 
-/** Lists the cluster's problems, each with the command that explains it. */
+/** Lists the cluster's problems, each with its parts and the command that says more. */
 function attentionLines({ attention = [] }: ApiNodeStatus): [string, string][] {
   const shown = causesFirst(attention).slice(0, PROBLEMS_SHOWN)
-  const lines = shown.map(({ id, cause, title, host, service, node_id: nodeId }) => {
+  const rows = shown.flatMap((problem): [string, string][] => {
+    const { id, cause, title, host, service, node_id: nodeId } = problem
     const subject = cause === 'repository' ? id.split('/')[1] : (host ?? service ?? nodeId)
-    return plain(subject === undefined ? title : `${title}: p2p why ${subject}`)
+    const head = plain(subject === undefined ? title : `${title}: p2p why ${subject}`)
+
+    // The step for a consequence would compete with the one for its cause.
+    const parts = problem.caused_by === undefined ? problemRows(problem) : []
+    return [['Attention', head], ...parts.map(([label, text]): [string, string] => [`  ${label}`, text])]
   })
-  const more = attention.length - lines.length
-  return [...lines, ...(more > 0 ? [`and ${more} more: p2p alerts`] : [])].map((line) => ['Attention', line])
+  const more = attention.length - shown.length
+  return more > 0 ? [...rows, ['Attention', `and ${more} more: p2p alerts`]] : rows
 }
 
 /** Names every affected service or node, and prints each advisory once. */

@@ -6,6 +6,8 @@ import type { CliContext } from '../../../client/context.ts'
 import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { eventText } from '../../output/event-text.ts'
+import { problemLines } from '../../output/problem-text.ts'
+import { otherProblems, partsOfAnswer } from '../../../telemetry/contract/problem-parts.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { show } from '../../../client/terminal/show.ts'
 import { plain, styler } from '../../../client/terminal/style.ts'
@@ -136,17 +138,41 @@ function causeText(cli: CliContext, answers: readonly WhyAnswer[]): string {
   const style = styler(cli.output, cli.environment)
   const [first, ...others] = answers as [WhyAnswer, ...WhyAnswer[]]
   const summaries = others.map(({ state, summary }) => `${style(STATE_STYLES[state], plain(summary))}\n`)
-  return summaries.join('') + answerText(cli, { ...first, logs: answers.flatMap(({ logs }) => logs) })
+  return summaries.join('') + answerText(cli, { ...first, logs: answers.flatMap(({ logs }) => logs) }, answers)
 }
 
-function answerText(cli: CliContext, { state, summary, cause, before, logs, remedy }: WhyAnswer): string {
+/** Shows each part of the main problem under its heading. The first heading says when it began. */
+function diagnosisText(cli: CliContext, answer: WhyAnswer): string {
   const style = styler(cli.output, cli.environment)
-  const parts = [`${style(STATE_STYLES[state], plain(summary))}\n`]
-  if (cause) {
-    const when = cause.since === undefined ? '' : ` (${relativeTime(Date.parse(cause.since), cli.wallMs())})`
-    parts.push(`\n${style('bold', state === 'well' ? 'Last problem' : 'Cause')}${when}\n  ${plain(cause.text)}\n`)
+  const since = answer.cause?.since
+  const when = since === undefined ? '' : ` (${relativeTime(Date.parse(since), cli.wallMs())})`
+  const { symptom, reason, evidence, next_step: step, advice } = partsOfAnswer(answer)
+
+  const sections = Object.entries({
+    Problem: [symptom],
+    [answer.state === 'well' ? 'Last problem' : 'Cause']: [reason],
+    Evidence: evidence,
+    'What to do': [step, advice],
+  })
+  return sections
+    .map(([heading, lines]) => ({ heading, text: lines.map((line) => (line ? `  ${plain(line)}\n` : '')).join('') }))
+    .filter(({ text }) => text !== '')
+    .map(({ heading, text }, index) => `\n${style('bold', heading)}${index === 0 ? when : ''}\n${text}`)
+    .join('')
+}
+
+/** @param sharing all answers that have this one's cause */
+function answerText(cli: CliContext, answer: WhyAnswer, sharing: readonly WhyAnswer[] = [answer]): string {
+  const { state, summary, cause, before, logs } = answer
+  const style = styler(cli.output, cli.environment)
+  const parts = [`${style(STATE_STYLES[state], plain(summary))}\n`, diagnosisText(cli, answer)]
+
+  for (const problem of otherProblems(sharing)) {
+    const when = relativeTime(Date.parse(problem.since), cli.wallMs())
+    const lines = problemLines(problem).map((line) => `  ${line}\n`)
+    parts.push(`\n${style('bold', `Another problem: ${plain(problem.title)}`)} (${when})\n${lines.join('')}`)
   }
-  if (remedy !== undefined) parts.push(`\n${style('bold', 'What to do')}\n  ${plain(remedy)}\n`)
+
   if (before.length > 0) {
     const title = cause ? 'Preceding events' : 'Recent events'
     parts.push(

@@ -1,5 +1,6 @@
 import { spanText } from '../../problems/wording.ts'
 import type { AlertMessage } from '../alert-message.ts'
+import { partLines, partsOf } from '../../contract/problem-parts.ts'
 import { type AlertSender, PartialRejection, PermanentRejection } from './alert-sender.ts'
 
 export interface EmailOptions {
@@ -90,7 +91,7 @@ function subjectOf({ text, cluster }: AlertMessage): string {
 }
 
 function textOf({ type, time, cluster, url, alert }: AlertMessage): string {
-  const { title, detail, remedy, node_id: node, service, since, id } = alert
+  const { title, detail, node_id: node, service, since, id } = alert
   const isOver = type === 'resolved'
   const lasted = spanText(Date.parse(time) - Date.parse(since))
   const facts = [
@@ -103,9 +104,10 @@ function textOf({ type, time, cluster, url, alert }: AlertMessage): string {
     ['Details', url],
   ]
   const known = facts.filter(([, value]) => value !== undefined)
-  const head = isOver ? `Resolved: ${title}\n\nOriginal problem: ${detail}\n` : `${title}\n\n${detail}\n`
-  const what = remedy === undefined || isOver ? '' : `\nWhat to do: ${remedy}\n`
-  return `${head}${what}\n${known.map(([name, value]) => `${name}: ${value}\n`).join('')}`
+  const paragraphs = isOver
+    ? [`Resolved: ${title}`, `Original problem: ${detail}`]
+    : [title, ...partLines(partsOf(alert))]
+  return `${paragraphs.join('\n\n')}\n\n${known.map(([name, value]) => `${name}: ${value}\n`).join('')}`
 }
 
 /** Formats a time as `2026-01-02 03:04 UTC`. */

@@ -1,5 +1,6 @@
 import { cutText } from '../../../base/text/cut-text.ts'
 import type { TargetFormat } from '../../contract/alert-targets.ts'
+import { partLines, partsOf } from '../../contract/problem-parts.ts'
 import type { AlertMessage } from '../alert-message.ts'
 
 interface WebhookContent {
@@ -22,14 +23,14 @@ export const WEBHOOK_FORMATS: Readonly<Record<TargetFormat, (message: AlertMessa
   webhook: (message) => ({ body: message }),
   // https://docs.slack.dev/messaging/formatting-message-text
   slack(message) {
-    const { title, lines } = partsOf(message)
+    const { title, lines } = contentOf(message)
     const text = [title, ...lines, message.url ?? []].flat().join('\n')
     const escaped = text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;')
     return { body: { text: escaped, mrkdwn: false, unfurl_links: false, unfurl_media: false } }
   },
   // https://docs.discord.com/developers/resources/webhook#execute-webhook
   discord(message) {
-    const { title, lines, tone } = partsOf(message)
+    const { title, lines, tone } = contentOf(message)
     const escaped = (text: string): string => text.replace(/[\\*_~`|<>[\]#:@-]/g, '\\$&')
     const description = [...lines.map(escaped), message.url ?? []].flat().join('\n')
     return {
@@ -44,7 +45,7 @@ export const WEBHOOK_FORMATS: Readonly<Record<TargetFormat, (message: AlertMessa
   },
   // https://docs.ntfy.sh/publish/. Unlike a header, a parameter can hold any character.
   ntfy(message) {
-    const { title, lines, tone } = partsOf(message)
+    const { title, lines, tone } = contentOf(message)
     const query = { title, priority: NTFY_PRIORITIES[tone], ...(message.url !== undefined && { click: message.url }) }
     return { body: lines.join('\n') || title, query }
   },
@@ -61,9 +62,14 @@ export function formatOf(url: string): TargetFormat {
   return hostname === 'ntfy.sh' ? 'ntfy' : 'webhook'
 }
 
-function partsOf({ type, text, alert: { severity, detail, remedy = '' } }: AlertMessage) {
+function contentOf({ type, text, alert }: AlertMessage) {
+  const { severity } = alert
   const tone = type === 'resolved' || type === 'test' ? 'fine' : severity === 'error' ? 'error' : 'warning'
   const title = cutText(text.replace(/\s+/g, ' '), CHARACTERS_MAX.title)
+
+  const { next_step: step, advice, ...facts } = partsOf(alert)
+  const detail = partLines({ ...facts, next_step: '' }).join('\n')
+  const remedy = partLines({ evidence: [], next_step: step, advice }).join('\n')
   const lines = [cutText(detail, CHARACTERS_MAX.detail), cutText(remedy, CHARACTERS_MAX.remedy)]
   return {
     tone,

@@ -1,9 +1,11 @@
-import type { Problem, ProblemCause } from '../../contract/problem.ts'
+import type { Problem, ProblemCause, ProblemParts } from '../../contract/problem.ts'
+import { partsOf, stepsOf } from '../../contract/problem-parts.ts'
 import type { LogLine } from '../../contract/log-line.ts'
 import type { TimelineEvent } from '../../contract/timeline.ts'
 import { timelineEventWire } from '../../contract/timeline-schemas.ts'
 import { type WhyAnswer } from '../../contract/why-schemas.ts'
 import { categoryOf, remedyOf } from '../../problems/causes.ts'
+import { errorTextOf } from '../../problems/logged-errors.ts'
 import { sentence } from '../../problems/wording.ts'
 import type { WhyContext } from './why-facts.ts'
 
@@ -32,6 +34,8 @@ export interface Diagnosis {
   cause?: WhyCause | undefined
   /** The subject's current problems. */
   problems?: readonly Problem[]
+  /** The problem for which the cause was sought. */
+  main?: Problem | undefined
   /** An event to show even if it is long before the cause. */
   background?: TimelineEvent | undefined
 }
@@ -50,9 +54,14 @@ export function titlesOf(problems: readonly Problem[]): string[] {
 export function answerOf(
   kind: WhyAnswer['kind'],
   { name, events, lines }: WhyContext & { name: string },
-  { state, sentences, cause, problems = [], background }: Diagnosis,
+  { state, sentences, cause, problems = [], main, background }: Diagnosis,
 ): WhyAnswer {
   const subject = { [kind === 'node' ? 'node_id' : kind]: name }
+  // A resolved problem needs no remedy.
+  const remedy = cause && (state !== 'well' || cause.remedy !== undefined) ? remedyOfCause(subject, cause) : undefined
+  const alike = problems.filter((problem) => problem.cause === cause?.code)
+  const explained = alike.find(({ detail }) => cause?.text.includes(detail)) ?? main ?? alike[0]
+
   return {
     kind,
     name,
@@ -70,14 +79,23 @@ export function answerOf(
     problems: problems.filter(({ severity }) => severity !== 'info'),
     before: eventsBefore(events, cause, background).map(timelineEventWire),
     logs: lines.slice(0, LINES_MAX).toReversed().map(lineWire),
-    // A resolved problem needs no remedy.
-    ...(cause &&
-      (state !== 'well' || cause.remedy !== undefined) && {
-        remedy:
-          remedyOf({ ...subject, cause: cause.likely ?? cause.code, reason: cause.text, remedy: cause.remedy }) ||
-          remedyOf({ ...subject, cause: 'log-errors' }),
-      }),
+    ...(remedy !== undefined && { remedy }),
+    ...(cause && { parts: partsOfCause(cause, explained, remedy) }),
+    ...(explained && { problem_id: explained.id }),
   }
+}
+
+function remedyOfCause(subject: object, { code, likely = code, text, remedy }: WhyCause): string {
+  return remedyOf({ ...subject, cause: likely, reason: text, remedy }) || remedyOf({ ...subject, cause: 'log-errors' })
+}
+
+/** Uses the problem's parts if the cause quotes it, and it has more than one. */
+function partsOfCause({ text }: WhyCause, problem: Problem | undefined, remedy = ''): ProblemParts {
+  const { symptom, reason, evidence = [] } = problem && text.includes(problem.detail) ? partsOf(problem) : {}
+  if (symptom === undefined || (reason === undefined && evidence.length === 0))
+    return { reason: sentence(text), evidence: [], ...stepsOf(remedy) }
+
+  return { symptom, ...(reason !== undefined && { reason }), evidence, ...stepsOf(remedy) }
 }
 
 /** Selects the events leading up to the cause, always including the `background` event. If there is no cause, selects the latest events. */
@@ -97,13 +115,15 @@ function eventsBefore(
 }
 
 function lineWire({ timeMs, nodeId, level, logger, message, fieldsJson }: LogLine): WhyAnswer['logs'][number] {
-  const { reason, error } = JSON.parse(fieldsJson) as { reason?: unknown; error?: { message?: unknown } | null }
-  const why = reason ?? error?.message
+  const { reason } = JSON.parse(fieldsJson) as { reason?: unknown }
   return {
     timestamp: new Date(timeMs).toISOString(),
     node_id: nodeId,
     level,
     logger_name: logger,
-    message: typeof why === 'string' && !message.endsWith(why) ? `${message}: ${why}` : message,
+    message:
+      typeof reason === 'string' && !message.endsWith(reason)
+        ? `${message}: ${reason}`
+        : errorTextOf({ message, fieldsJson }),
   }
 }

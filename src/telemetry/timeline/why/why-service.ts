@@ -1,9 +1,11 @@
 import { causeOfOutput, WORKER_TIMEOUT, WORKER_TIMEOUT_ADVICE } from '../../../base/services/failure-cause.ts'
 import { strayInstanceText } from '../../../base/services/stray-instance.ts'
+import type { LogLine } from '../../contract/log-line.ts'
 import type { Problem } from '../../contract/problem.ts'
 import type { TimelineEvent } from '../../contract/timeline.ts'
 import type { WhyAnswer } from '../../contract/why-schemas.ts'
 import { isDatabaseStrain, remedyOf } from '../../problems/causes.ts'
+import { errorTextOf, haveStopped, isErrorLine } from '../../problems/logged-errors.ts'
 import { causeOfOldReason } from '../../problems/older-releases.ts'
 import { mainProblem } from '../../problems/problem-list.ts'
 import { spanText } from '../../problems/wording.ts'
@@ -99,7 +101,7 @@ function whyUnhealthy(facts: ServiceWhyFacts, main: Problem | undefined): WhyAns
   const hasDirectProblem = problems.some(({ impact }) => impact !== 'indirect')
   const isDown = healthy === 0 && (desiredInstances(facts) > 0 || hasDirectProblem)
   const state = isDown ? 'down' : 'degraded'
-  return answerOf('service', facts, { state, sentences, cause, problems, background: trigger?.event })
+  return answerOf('service', facts, { state, sentences, cause, problems, main, background: trigger?.event })
 }
 
 /** Describes a healthy service, with the errors that it is logging, or else its last problem. */
@@ -109,7 +111,12 @@ function whyHealthy(facts: ServiceWhyFacts): WhyAnswer {
   const past = findPastCause(facts)
 
   const sentences = describeState(facts)
-  if (logged) sentences.push('However, it is logging errors')
+  const hasStopped = logged !== undefined && haveStopped(errorTimes(facts), nowMs)
+  if (hasStopped)
+    sentences.push(
+      `It logged errors until ${spanText(nowMs - (errorTimes(facts).at(-1) ?? nowMs))} ago, and none since`,
+    )
+  else if (logged) sentences.push('However, it is logging errors')
   else if (past) sentences.push(`Its last problem was ${spanText(nowMs - (past.sinceMs ?? nowMs))} ago`)
   else if (describeStrays(facts).length === 0) sentences.push('No problems in the last 24 hours')
 
@@ -215,6 +222,11 @@ function explain(problem: Problem, facts: ServiceWhyFacts): WhyCause {
   const evidence = isAboutErrors ? recentErrors(facts) : isVague ? causeFromHistory(facts) : undefined
   if (evidence) return { ...evidence, code, likely: evidence.code, ...(code !== 'unknown' && { remedy }) }
   const cause = causeOfProblem(problem)
+  if (code === 'log-errors') {
+    const logged = recentErrors(facts)
+    const knowsMore = logged && (logged.code !== code || logged.remedy === WORKER_TIMEOUT_ADVICE)
+    return knowsMore ? logged : { ...cause, text: detail }
+  }
   if (SITE_CAUSES.has(code) || code === 'trial-failed' || isDatabaseStrain(code)) return { ...cause, text: detail }
   if (id !== `service/${facts.name}`) return cause
   if (nodeId === undefined) return { ...cause, text: detail }
@@ -317,32 +329,39 @@ function beginningOf(events: readonly TimelineEvent[], name: string, sinceMs: nu
  * Finds errors that the service logs while its instances are healthy. If the node's disk is full, the full disk is reported as the cause
  * instead.
  */
-function recentErrors({ name, lines, events, nowMs, problems, deployment }: ServiceWhyFacts): WhyCause | undefined {
-  // A database logs errors about every connection that a switchover closes.
-  const { kind, atMs = 0 } = deployment?.replication?.lastChange ?? {}
-  // Errors before a failed deploy ended may come from the refused version, which no longer runs.
-  const failedMs = events.find(({ type, service }) => type === 'deploy-failed' && service === name)?.timeMs ?? 0
-  const sinceMs = Math.max(nowMs - SAME_INCIDENT_MS, failedMs, kind === 'switchover' ? atMs + AFTER_SWITCHOVER_MS : 0)
-  const errors = lines.filter(
-    ({ level, logger, timeMs }) =>
-      (level === 'ERROR' || level === 'CRITICAL') && logger !== 'Services' && timeMs > sinceMs,
-  )
+function recentErrors(facts: ServiceWhyFacts): WhyCause | undefined {
+  const { name, problems } = facts
+  const errors = errorLinesOf(facts)
   const [last] = errors
   const timeout = last && workerTimeout(errors, last.timeMs)
   if (timeout) return timeout
   if (!last || errors.length < ERRORS) return undefined
   const disk = problems.find(({ id, severity }) => id === `disk/${last.nodeId}` && severity === 'error')
-  const { error } = JSON.parse(last.fieldsJson) as { error?: { message?: string } | string | null }
-  const detail = typeof error === 'string' ? error : error?.message
-  const text = detail === undefined || last.message.includes(detail) ? last.message : `${last.message}: ${detail}`
+  const text = errorTextOf(last)
   if (disk) return { ...causeOfProblem(disk), text: disk.title }
   const code = causeOfOutput(text) ?? 'log-errors'
   return {
     code,
     text: `${last.nodeId} logged: ${text}`,
     sinceMs: last.timeMs,
-    remedy: remedyOf({ cause: code, service: name }),
+    remedy: remedyOf({ cause: code, reason: text, service: name }),
   }
+}
+
+function errorTimes(facts: ServiceWhyFacts): number[] {
+  return errorLinesOf(facts)
+    .map(({ timeMs }) => timeMs)
+    .sort((a, b) => a - b)
+}
+
+/** Returns the errors of the last few minutes that say something about the running version, newest first. */
+function errorLinesOf({ name, lines, events, nowMs, deployment }: ServiceWhyFacts): LogLine[] {
+  // A database logs errors about every connection that a switchover closes.
+  const { kind, atMs = 0 } = deployment?.replication?.lastChange ?? {}
+  // Errors before a failed deploy ended may come from the refused version, which no longer runs.
+  const failedMs = events.find(({ type, service }) => type === 'deploy-failed' && service === name)?.timeMs ?? 0
+  const sinceMs = Math.max(nowMs - SAME_INCIDENT_MS, failedMs, kind === 'switchover' ? atMs + AFTER_SWITCHOVER_MS : 0)
+  return lines.filter((line) => isErrorLine(line) && line.logger !== 'Services' && line.timeMs > sinceMs)
 }
 
 /** After it has killed a worker for a timeout, gunicorn logs a traceback and "Perhaps out of memory?", which mislead. */

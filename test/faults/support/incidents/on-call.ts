@@ -95,11 +95,11 @@ export class OnCall {
     const { node, shop } = this.#needs
     const incident = this.#pending.get(name) as Incident
     const answer = await node.run('why', host ?? service)
-    const [, explanation = '', remedy = ''] = /^(.*)\nWhat to do\n([^\n]*)/s.exec(answer) ?? []
+    const [, explanation = '', remedy = ''] = /^(.*)\nWhat to do\n(.*?)(?:\n\n|$)/s.exec(answer) ?? []
     // The problem may have changed meanwhile.
     if (!incident.diagnosis.test(explanation)) return this.#note(`p2p why differs: ${explanation || answer}`)
 
-    await incident.repair?.(this.#remedyOf(remedy), shop)
+    await incident.repair?.(this.#remedyOf(remedy.trim().replace(/\n +/g, '. ')), shop)
     this.#note(`Repaired: ${name}`)
     this.#pending.delete(name)
     this.#stepMs = performance.now()

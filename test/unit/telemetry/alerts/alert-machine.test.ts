@@ -237,7 +237,7 @@ describe('a service in a crash loop', () => {
     ends.add('hello', 2 * MINUTE, { cause: 'exit', reason: 'it ran out of memory' })
     const [condition] = ends.findings(3 * MINUTE, () => false)
     assert.deepEqual([condition?.id, condition?.severity], ['service/hello/ends', 'error'])
-    assert.match(condition?.detail ?? '', /Last reason: it ran out of memory/)
+    assert.match(condition?.reason ?? '', /Last reason: it ran out of memory/)
     assert.deepEqual(
       ends.findings(13 * MINUTE, () => false),
       [],

@@ -15,7 +15,10 @@ function alerts(kind: 'changing' | 'unprotected' | 'no-primary', primary: string
     data: { nodeIds: [primary] },
     replication: { failuresTolerated: 0, copies: [], problem: { kind, text: '', remedy: 'p2p db failover' } },
   }
-  const found = [{ id: 'node/a', node_id: 'a', severity: 'error' }, ...copyProblems(database)]
+  const found = [
+    { id: 'node/a', cause: 'node-down', node_id: 'a', severity: 'error', detail: '' },
+    ...copyProblems(database),
+  ]
   const problems = found.map((finding) => ({ ...finding, since: new Date(0).toISOString() }) as Problem)
   const members = [{ status: 'dead', sinceMs: 0, record: { nodeId: 'a', services: [{ name: 'db' }] } } as Member]
   return new LostMachines().merge(problems, { nowMs: 0, members, deployed: () => [database], firing: new Set() })

@@ -345,7 +345,7 @@ describe('a chat service', () => {
     assert.equal(discord.embeds[0].description.split('\n')[0], String.raw`\<!here\> & \[ä\](b) \@all`)
     assert.deepEqual(discord.allowed_mentions, { parse: [] })
     const { body, query } = await deliver(t, 'ntfy', text)
-    assert.equal(body, `${text}\nFIX ${text}`)
+    assert.equal(body, `${text}\nWhat to do: FIX ${text}`)
     assert.deepEqual(Object.fromEntries(query), { auth: 'key', title: `ALERT: ${text} (error)`, priority: '4' })
   })
 

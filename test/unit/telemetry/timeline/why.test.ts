@@ -466,6 +466,13 @@ describe('why a service', () => {
     assert.equal(whyService(service({ lines: lines.map((each) => ({ ...each, timeMs: 0 })) })).cause, undefined)
   })
 
+  test('tells a service that has recovered from one that is still logging errors', () => {
+    const summaryOf = (lastMinutesAgo: number): string =>
+      whyService(service({ lines: [0, 0.1, 0.2].map((ago) => line(lastMinutesAgo + ago, 'Job failed')) })).summary
+    assert.match(summaryOf(0.1), /However, it is logging errors\.$/)
+    assert.match(summaryOf(4), /It logged errors until 4 min\w* ago, and none since\.$/)
+  })
+
   test('names the service that stopped just before a dependency became unreachable', () => {
     const detail = 'it ended with exit code 1: Error: connect ECONNREFUSED 10.0.0.2:5432'
     const ended = (ago: number): TimelineEvent =>

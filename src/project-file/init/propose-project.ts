@@ -20,6 +20,7 @@ import { applyHerokuFile, hasHerokuFile } from './from-heroku.ts'
 import { addFromRender } from './from-render.ts'
 import { connectFrontends } from './frontends/connect-frontends.ts'
 import { nameOmittedParts } from './omitted-parts.ts'
+import { nameOmittedScripts } from './omitted-scripts.ts'
 import { type Draft, isSet, Proposal } from './proposal.ts'
 import { openQuestions } from './propose-questions.ts'
 import { setupOf } from './review-file.ts'
@@ -158,6 +159,7 @@ async function propose(proposal: Proposal): Promise<void> {
     else checks.add(`nothing was taken from ${file}. Add any settings that the app needs`)
   }
   await nameOmittedParts(proposal)
+  nameOmittedScripts(proposal)
 }
 
 function nameOldAddresses(proposal: Proposal, draft: Draft): void {

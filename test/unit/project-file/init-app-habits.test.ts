@@ -113,3 +113,22 @@ test("a proposal knows the installed servers from the nodes' records, and guesse
   assert.deepEqual(abilitiesOf([record, { labels: {} }])?.databases, ['garage:2', 'postgres:15', 'postgres:15.4'])
   assert.equal(abilitiesOf([{ labels: {} }])?.databases, undefined)
 })
+
+test('the scripts that get no service are named', async (t) => {
+  const scripts = {
+    start: 'node server.js',
+    build: 'npm run assets',
+    assets: 'node assets.js',
+    test: 'node --test',
+    worker: 'node worker.js',
+    mailer: 'node mailer.js',
+  }
+  const files = { 'package.json': JSON.stringify({ scripts }), 'server.js': '', 'worker.js': '', 'mailer.js': '' }
+  const said = async (more: Files): Promise<string> => {
+    const folder = await folderWith(t, { ...files, ...more })
+    return JSON.stringify(await proposeProject(folder, { name: 'shop', domain: 'test.example', nodes: NODES }))
+  }
+
+  assert.match(await said({}), /scripts of package\.json have no service: worker, mailer\./)
+  assert.match(await said({ Procfile: 'web: npm start\nworker: npm run worker' }), /have no service: mailer\./)
+})

@@ -2,7 +2,7 @@ import { createReadStream } from 'node:fs'
 import { CliError, codeOf, messageOf } from '../base/errors.ts'
 import { encodingFault } from '../base/text/text-encoding.ts'
 import type { CliContext } from './context.ts'
-import { typedValue } from '../base/text/variables.ts'
+import { withoutFinalNewline } from '../base/text/variables.ts'
 
 const SECRET_BYTES_MAX = 64 * 1_024
 
@@ -11,7 +11,12 @@ const SECRET_BYTES_MAX = 64 * 1_024
  * @param flag the flag that supplied `descriptor`, for error messages
  * @throws {CliError} P2P_CLI_USAGE if it is unreadable, not text or too long
  */
-export async function readSecretFrom(
+export async function readSecretFrom(...source: Parameters<typeof readExactSecret>): Promise<string> {
+  return withoutFinalNewline(await readExactSecret(...source))
+}
+
+/** Like {@link readSecretFrom}, but keeps the trailing newline. */
+export async function readExactSecret(
   cli: CliContext,
   descriptor: number | undefined,
   flag: '--value-fd' | '--password-fd',
@@ -32,7 +37,7 @@ export async function readSecretFrom(
     chunks.push(bytes)
     const fault = encodingFault(bytes)
     if (fault !== undefined) throw new Error(fault)
-    return typedValue(new TextDecoder().decode(bytes))
+    return new TextDecoder().decode(bytes)
   } catch (error) {
     if (codeOf(error)) throw error
     const where = descriptor === undefined ? 'stdin' : `${flag} ${descriptor}`

@@ -32,7 +32,12 @@ export function looksLikeSecret(name: string, value: string): boolean {
   return (SECRET_NAME.test(name) && !isPublicName(name)) || SECRET_VALUE.test(value)
 }
 
-/** Drops the line break that ends a value which was typed, pasted or piped. */
+/** Drops the line break that ends a value which was typed or pasted, unless it has several lines. OpenSSH rejects a key without it. */
 export function typedValue(text: string): string {
+  const line = withoutFinalNewline(text)
+  return line.trim().includes('\n') ? text : line
+}
+
+export function withoutFinalNewline(text: string): string {
   return text.replace(/\r?\n$/, '')
 }

@@ -1264,6 +1264,12 @@ suite('p2p secrets', () => {
       [{ value: 'hunter2' }, { value: '-----BEGIN KEY-----\nabc\n-----END KEY-----' }],
     )
     assert.doesNotMatch(typed.stderr + typed.output + piped.stderr + piped.output, /hunter2|BEGIN KEY/)
+    assert.match(piped.stderr, /final newline is dropped.*--keep-newline/)
+
+    await user.run('secrets', 'set', 'shop/db', '--keep-newline')
+    assert.deepEqual(asked(node, 'PUT /api/secrets/shop%2Fdb').at(-1)?.body, {
+      value: '-----BEGIN KEY-----\nabc\n-----END KEY-----\n',
+    })
   })
 
   test('set warns about a value that is too short to be masked', async (t) => {

@@ -132,7 +132,7 @@ test('why explains every problem in its parts, but not their consequences', asyn
     'Cause\n  A lock.',
     'Evidence\n  One.\n  Two.',
     'What to do\n  End it',
-    'Another problem: No backup (now)\n  Problem     It has none.\n  What to do  Run: p2p backups run w1\n  Also        Then wait.',
+    'Another problem: No backup (now)\n  Problem     It has none.\n  What to do  Run: p2p backups run w1\n  More        Then wait.',
   ])
 })
 

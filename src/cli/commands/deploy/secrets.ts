@@ -9,7 +9,8 @@ import { relativeTime } from '../../../base/text/relative-time.ts'
 import { showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { askSecret } from '../../../client/prompt.ts'
-import { readSecretFrom } from '../../../client/read-secret.ts'
+import { withoutFinalNewline } from '../../../base/text/variables.ts'
+import { readExactSecret } from '../../../client/read-secret.ts'
 import { connect } from '../../../client/session/connect.ts'
 import { registerImport } from './secrets-import.ts'
 
@@ -59,18 +60,18 @@ async function listSecrets(cli: CliContext, flags: FlagsOf<typeof listSecretsCom
 }
 
 const setSecretCommand = (command: Command) =>
-  withConnection(
-    command.command('set <name>').description('Create or update a secret from a prompt or stdin'),
-  ).addOption(
-    new Option('--value-fd <descriptor>', 'read the value from this open file descriptor').argParser(
-      wholeNumber(0, 1_023),
-    ),
-  )
+  withConnection(command.command('set <name>').description('Create or update a secret from a prompt or stdin'))
+    .addOption(
+      new Option('--value-fd <descriptor>', 'read the value from this open file descriptor').argParser(
+        wholeNumber(0, 1_023),
+      ),
+    )
+    .option('--keep-newline', 'keep the final newline of piped input, which an SSH key needs')
 
 /** `p2p secrets set NAME`: the value comes from a prompt, the standard input or a file descriptor, never from an argument. */
 async function setSecret(cli: CliContext, name: string, flags: FlagsOf<typeof setSecretCommand>): Promise<void> {
   const session = await connect(cli, flags)
-  const value = await secretValueOf(cli, flags.valueFd)
+  const value = await secretValueOf(cli, flags.valueFd, flags.keepNewline)
   const secret = await session.call('PUT /api/secrets/{name}', { params: { name }, body: { value } })
   if (!isMaskable(value)) {
     cli.stderr.write(
@@ -100,11 +101,23 @@ async function deleteSecret(cli: CliContext, name: string, flags: FlagsOf<typeof
   cli.stderr.write(`Deleted: ${plain(name)}\n`)
 }
 
-export async function secretValueOf(cli: CliContext, descriptor: number | undefined): Promise<string> {
-  const value =
-    descriptor === undefined && cli.input.isTTY
-      ? await askSecret(cli, 'Secret value')
-      : await readSecretFrom(cli, descriptor, '--value-fd')
+export async function secretValueOf(
+  cli: CliContext,
+  descriptor: number | undefined,
+  keepsNewline = false,
+): Promise<string> {
+  const isTyped = descriptor === undefined && cli.input.isTTY
+  if (isTyped && keepsNewline)
+    throw new CliError('P2P_CLI_USAGE', '--keep-newline applies only to piped input. Append: < FILE')
+
+  const exact = isTyped ? await askSecret(cli, 'Secret value') : await readExactSecret(cli, descriptor, '--value-fd')
+  const value = withoutFinalNewline(exact)
   if (value === '') throw new CliError('P2P_CLI_USAGE', 'The value is empty; nothing was changed')
+  if (keepsNewline) return exact
+
+  if (value !== exact && value.includes('\n'))
+    cli.stderr.write(
+      'Note: the final newline is dropped. If the value needs it, use: p2p secrets set NAME --keep-newline\n',
+    )
   return value
 }

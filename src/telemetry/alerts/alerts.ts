@@ -246,7 +246,7 @@ class ClusterAlerts implements AlertsApi, Component {
     const firing = new Set(this.#machine.alerts.flatMap(({ id, state }) => (state === 'firing' ? id : [])))
     const problems = this.#lost
       .merge(all, { nowMs, members, firing, deployed: () => this.#problems.deployed() })
-      .filter(raisesAlert)
+      .filter((problem) => raisesAlert(problem) && (firing.has(problem.id) || !repeatsItsCause(problem)))
     const alive = members.filter(({ status }) => status === 'alive')
     const disproved = new Set(alive.map(({ record }) => `node/${record.nodeId}`))
     const { isChanged, notices, effectChanges } = this.#machine.step(
@@ -332,6 +332,11 @@ class ClusterAlerts implements AlertsApi, Component {
 function raisesAlert({ severity, cause, subject, caused_by: explanation }: Problem): boolean {
   if (severity === 'info' || cause === 'node-suspect') return false
   return subject.kind !== 'host' || cause === 'requests-failing' || explanation === undefined
+}
+
+/** The alert about a failing service or route already quotes the error. */
+function repeatsItsCause({ cause, service, caused_by: explanation }: Problem): boolean {
+  return cause === 'log-errors' && service !== undefined && explanation !== undefined
 }
 
 function conditionOf(problem: Problem): Condition {

@@ -14,7 +14,7 @@ interface Described {
 }
 
 export interface LabelledPart {
-  label: 'Cause' | 'Evidence' | 'What to do' | 'Also'
+  label: 'Cause' | 'Evidence' | 'What to do' | 'More'
   lines: string[]
 }
 
@@ -44,7 +44,7 @@ export function labelledParts({ reason, evidence, next_step: step, advice }: Pro
     { label: 'Cause', lines: reason ? [reason] : [] },
     { label: 'Evidence', lines: evidence },
     { label: 'What to do', lines: step ? [step] : [] },
-    { label: 'Also', lines: advice ? [advice] : [] },
+    { label: 'More', lines: advice ? [advice] : [] },
   ]
   return all.filter(({ lines }) => lines.length > 0)
 }

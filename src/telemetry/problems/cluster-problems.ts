@@ -68,7 +68,16 @@ const MACHINE_CAUSES: ReadonlySet<ProblemCause> = new Set([
   'clock',
 ])
 
-const FAILING_CAUSES: ReadonlySet<ProblemCause> = new Set(['exit', 'dependency', 'calls-failing', 'trial-failed'])
+const FAILING_CAUSES: ReadonlySet<ProblemCause> = new Set([
+  'exit',
+  'out-of-memory',
+  'limit',
+  'health-check',
+  'hung',
+  'dependency',
+  'calls-failing',
+  'trial-failed',
+])
 
 /** The one list of what is wrong in the cluster. It is computed from the current state on every call, so that all readers agree. */
 export class ClusterProblems implements ProblemSource {
@@ -107,7 +116,9 @@ export class ClusterProblems implements ProblemSource {
 
     const errors = { level: 'ERROR', logger: 'Service.', sinceMs: clock.wallMs() - DAY_MS } as const
     const earlier = await logs?.query(errors, { limit: EARLIER_ERRORS_MAX }).catch(() => undefined)
-    for (const line of earlier?.lines.toSorted((a, b) => a.timeMs - b.timeMs) ?? []) this.#countError(line)
+    for (const line of earlier?.lines.toSorted((a, b) => a.timeMs - b.timeMs) ?? [])
+      if (isAppLine(line)) this.#countError(line)
+    this.#serviceErrors.forgetBaseline(clock.wallMs())
   }
 
   crashesOf(service: string): readonly Crash[] {

@@ -53,6 +53,13 @@ export class ServiceErrors {
     if (line.timeMs >= known.last.timeMs) known.last = line
   }
 
+  /** Errors from before this leader's term may be those of a failure that goes on, and must not make it look usual. */
+  forgetBaseline(nowMs: number): void {
+    const firstMinute = Math.floor(nowMs / MINUTE_MS) - NOW_MINUTES + 1
+    for (const { minutes } of this.#services.values())
+      for (const minute of minutes.keys()) if (minute < firstMinute) minutes.delete(minute)
+  }
+
   findings(nowMs: number, { deployed, isWorker }: ErrorSubjects): Finding[] {
     return [...this.#services].flatMap(([service, known]) => {
       const status = deployed.get(service)

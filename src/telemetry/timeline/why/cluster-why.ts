@@ -172,7 +172,9 @@ async function hostAnswer(
   const problems = problemsOf({ all })
   const [dns] = all.flatMap((problem) => {
     const effect = effects?.get(problem.id)?.find(({ hostname }) => hostname === name.split('/')[0])
-    return effect ? { ...problem, title: effect.title ?? problem.title, detail: effect.detail ?? problem.detail } : []
+    return effect
+      ? { ...problem, title: effect.title ?? problem.title, detail: effect.detail ?? problem.detail, parts: undefined }
+      : []
   })
   return whyHost({ nowMs: clock.wallMs(), name, figures, findings, service, dns, events: [], problems, lines })
 }

@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MINUTE_MS } from '../../../../src/base/time.ts'
-import type { LogLine } from '../../../../src/telemetry/contract/log-line.ts'
+import type { LogLine, LogReader } from '../../../../src/telemetry/contract/log-line.ts'
 import type { Finding } from '../../../../src/telemetry/contract/problem.ts'
-import type { DeployedService } from '../../../../src/telemetry/timeline/deployment-events.ts'
 import { clusterProblems, deployed, member } from './support.ts'
 
 const PINO = { message: 'job failed', fieldsJson: '{"pid":2,"err":{"type":"TypeError","message":"no user"}}' }
@@ -50,6 +49,19 @@ test('a worker that keeps logging errors is a problem of that service, until the
   assert.deepEqual(listed(), [])
 })
 
+test('a new leader still reports a worker that has been failing for an hour', async () => {
+  const lines: object[] = []
+  const logs = { query: async () => ({ lines }) } as unknown as LogReader
+  const { clock, problems } = clusterProblems([], [deployed('shop')], [], logs)
+  for (let count = 0; count < 360; count++) {
+    clock.advance(10_000)
+    lines.push({ nodeId: 'w1', timeMs: clock.wallMs(), level: 'ERROR', logger: 'Service.shop', ...PINO })
+  }
+
+  await problems.load()
+  assert.equal(problems.list().all[0]?.id, 'logs/service/shop')
+})
+
 test('the steady errors of a server become usual, because its requests are watched', () => {
   const { run } = world({ hasPort: true })
   assert.equal(run(2 * MINUTE_MS, 5_000).length, 1)
@@ -75,7 +87,7 @@ test('the errors of a failing route are its consequence', () => {
 })
 
 test('a scheduled job that logs an error and exits with 0 is a problem, until a run logs none', () => {
-  const runs: NonNullable<NonNullable<DeployedService['job']>['runs']> = []
+  const runs: { atMs: number; nodeId: string; state: 'running' | 'succeeded' }[] = []
   const { clock, log, listed } = world({ status: deployed('shop', { job: { nextRunMs: 1, runs } }) })
   const titles = (): string[] => listed().map(({ title }) => title)
   const begin = (): { state: string } => {

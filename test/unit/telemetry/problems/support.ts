@@ -1,4 +1,5 @@
 import type { Member } from '../../../../src/base/cluster/member.ts'
+import type { LogReader } from '../../../../src/telemetry/contract/log-line.ts'
 import type { Finding, ProblemList } from '../../../../src/telemetry/contract/problem.ts'
 import { ClusterProblems } from '../../../../src/telemetry/coordinator/index.ts'
 import type { DeployedService } from '../../../../src/telemetry/timeline/deployment-events.ts'
@@ -14,13 +15,19 @@ export function deployed(service: string, more: Partial<DeployedService> = {}): 
   return { deployment, rollout: undefined, ...more }
 }
 
-export function clusterProblems(findings: Finding[], services: DeployedService[] = [], members: Member[] = []) {
+export function clusterProblems(
+  findings: Finding[],
+  services: DeployedService[] = [],
+  members: Member[] = [],
+  logs?: Pick<LogReader, 'query'>,
+) {
   const clock = new ManualClock()
   const problems = new ClusterProblems({
     clock,
     store: new MemoryStore(),
     membership: { members: () => members },
     deployments: { list: () => services, drains: () => new Map() },
+    ...(logs && { logs }),
     isRevoked: () => false,
     findings: () => findings,
   })

@@ -86,11 +86,13 @@ export class RouteTable {
 
 function addTo(
   sum: RouteTraffic,
-  { requests, failures, successes = 0, durationMsTotal, durations }: RouteTraffic,
+  { requests, failures, successes = 0, clientErrors, durationMsTotal, durations }: RouteTraffic,
 ): RouteTraffic {
   sum.requests += requests
   sum.failures += failures
   sum.successes = (sum.successes ?? 0) + successes
+  sum.clientErrors =
+    sum.clientErrors === undefined || clientErrors === undefined ? undefined : sum.clientErrors + clientErrors
   sum.durationMsTotal += durationMsTotal
   sum.durations.forEach((count, at) => (sum.durations[at] = count + (durations[at] ?? 0)))
   return sum

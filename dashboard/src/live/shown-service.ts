@@ -155,7 +155,8 @@ function jobState(
   }
   if (last?.state === 'failed')
     return { tone: trouble?.tone ?? 'warn', word: `last run failed, ${shortTime(last.at_ms, nowMs)}` }
-  if (next !== undefined) return { tone: last ? 'ok' : 'off', word: `next run ${shortTime(next, nowMs)}` }
+  if (next !== undefined)
+    return { tone: trouble?.tone ?? (last ? 'ok' : 'off'), word: `next run ${shortTime(next, nowMs)}` }
   return last
     ? { tone: 'ok', word: `succeeded, ${shortTime(last.at_ms, nowMs)}` }
     : { tone: 'off', word: 'has not run yet' }

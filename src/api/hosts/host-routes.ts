@@ -102,11 +102,12 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       const host = formatHost(parseHost(params.host))
       if (!admin.hosts().some((each) => formatHost(each) === host)) throw unknown(`Host ${host} not found`, host, [])
       const { routes, spanMs, missing } = await admin.routes(host, ROUTE_RANGES_MS[query.range])
-      const rows = routes.map(([route, { requests, failures, durations, fineDurations }]) => ({
+      const rows = routes.map(([route, { requests, failures, clientErrors, durations, fineDurations }]) => ({
         route,
         requests,
         requests_per_s: requests / Math.max(1, spanMs / 1_000),
         errors: failures,
+        ...(clientErrors !== undefined && { client_errors: clientErrors }),
         p95_ms: quantileMs(
           new Map(RESPONSE_BOUNDS_MS.map((bound, at) => [bound, durations[at] ?? 0])),
           0.95,

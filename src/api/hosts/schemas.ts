@@ -171,6 +171,10 @@ export const HOST_ROUTES = z.object({
       requests: z.number(),
       requests_per_s: z.number(),
       errors: z.number(),
+      client_errors: z
+        .number()
+        .optional()
+        .register(SCHEMA_DOCS, { description: 'Responses with a 4xx status. Absent if a gateway is older than 3.20' }),
       p95_ms: z
         .number()
         .nullable()

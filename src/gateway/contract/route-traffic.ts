@@ -7,6 +7,8 @@ export interface RouteTraffic {
   failures: number
   /** Complete responses with a status below 400. Absent before 3.16. */
   successes?: number
+  /** Responses with a 4xx status that are not failures. Absent before 3.20, and in any sum that includes such counts. */
+  clientErrors?: number | undefined
   durationMsTotal: number
   /** Histogram of the time to first byte. The buckets are defined by {@link RESPONSE_BOUNDS_MS}. */
   durations: number[]
@@ -41,7 +43,14 @@ export interface RouteSlot extends Pick<RouteTraffic, 'requests' | 'failures' | 
 export const FAILING_ROUTES_MAX = 10
 
 export function noRouteTraffic(): RouteTraffic {
-  return { requests: 0, failures: 0, successes: 0, durationMsTotal: 0, durations: RESPONSE_BOUNDS_MS.map(() => 0) }
+  return {
+    requests: 0,
+    failures: 0,
+    successes: 0,
+    clientErrors: 0,
+    durationMsTotal: 0,
+    durations: RESPONSE_BOUNDS_MS.map(() => 0),
+  }
 }
 
 /** The status of a request whose client disconnected before the response, as in nginx. */

@@ -17,6 +17,7 @@ const COUNT = z.number().min(0)
 const TRAFFIC = z.object({
   requests: COUNT.min(1),
   failures: COUNT,
+  clientErrors: COUNT.optional(),
   durationMsTotal: COUNT,
   durations: z.array(COUNT),
   fineDurations: z.array(COUNT).refine(isDurationHistogram).optional(),

@@ -197,6 +197,7 @@ export class Traffic {
     const route = this.routes.of(host, visit.route, status, service)
     route.requests++
     if (hasFailed) route.failures++
+    else if (status >= 400 && status < 500) route.clientErrors = (route.clientErrors ?? 0) + 1
     if (status < 400 && !hasFailed) route.successes = (route.successes ?? 0) + 1
     else if (isMiss(visit, status, durationMs)) this.misses.add(host, request, status, client)
     // One client can overload an app, so timeouts and the gateway's refusals are attributed to nobody.

@@ -1014,8 +1014,8 @@ function answersOf(options: StubOptions): Record<string, unknown> {
 
 const HOST_ROUTES = {
   routes: [
-    { route: 'GET /events/:id', requests: 43_200, requests_per_s: 12, errors: 0, p95_ms: 42 },
-    { route: 'POST /cart/pay', requests: 720, requests_per_s: 0.2, errors: 9, p95_ms: 870 },
+    { route: 'GET /events/:id', requests: 43_200, requests_per_s: 12, errors: 0, client_errors: 12, p95_ms: 42 },
+    { route: 'POST /cart/pay', requests: 720, requests_per_s: 0.2, errors: 9, client_errors: 0, p95_ms: 870 },
   ],
   span_ms: 3_600_000,
   missing_gateways: [],

@@ -5,7 +5,8 @@ import { useAlerts } from '../../live/use-alerts.ts'
 import { useLive } from '../../live/use-live.ts'
 import { AlertButtons, alertNotes } from './alert-buttons.tsx'
 import { Empty } from '../empty.tsx'
-import { reasonSentence } from './reason.ts'
+import { partsOf } from '../../../../src/telemetry/contract/problem-parts.ts'
+import { ProblemParts } from './problem-parts.tsx'
 import { Section } from '../section.tsx'
 import { Silences } from './silences.tsx'
 import { Targets } from './targets.tsx'
@@ -36,7 +37,7 @@ function Firing({ alert }: { alert: ApiAlert }) {
   const isHandled = alert.acknowledged !== undefined || alert.silenced_until !== undefined
   return (
     <div className="line-row">
-      <div className="wrap">
+      <div className="wrap alert-text">
         <Mark tone={isHandled ? 'off' : toneOf(alert.severity)} />{' '}
         <b>
           <AlertTitle alert={alert} />
@@ -45,7 +46,7 @@ function Firing({ alert }: { alert: ApiAlert }) {
           <For since={alert.since} />
           {notes.length > 0 && `, ${escapeInvisible(notes.join(', '))}`}
         </span>
-        <p className="muted">{escapeInvisible(reasonSentence(alert.detail))}</p>
+        <ProblemParts parts={partsOf(alert)} />
       </div>
       <span className="form-row">
         <AlertButtons alert={alert} />

@@ -19,7 +19,9 @@ import { For, useNow } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { WhyButton } from './why.tsx'
 import { useMayOperate } from '../../live/use-rights.ts'
-import { Advice } from './advice.tsx'
+import type { ProblemParts as Parts } from '../../../../src/telemetry/contract/problem.ts'
+import { partsOf } from '../../../../src/telemetry/contract/problem-parts.ts'
+import { ProblemParts } from './problem-parts.tsx'
 import { KeepDataButton } from '../services/keep-data-button.tsx'
 
 /** If a problem starts within this time after a deployment, the deployment is the likely cause. */
@@ -137,8 +139,8 @@ function useFixes({ service, cause, since, remedy }: Problem, status: ApiDeploym
   const rollsBackOwner = isOperator && owner !== undefined && advisesRollback(remedy, owner.name)
   const suggestsRollback = rollsBackOwner || deploy !== undefined
 
-  // The instances of a site that is slow or returns errors are healthy, so nothing suggests that a restart helps.
-  const isOfRequests = cause === 'route-failing' || cause === 'page-failing' || cause === 'slow'
+  // The instances of a service that is slow, or returns or logs errors, are healthy, so nothing suggests that a restart helps.
+  const isOfRequests = ['route-failing', 'page-failing', 'slow', 'log-errors'].includes(cause)
   const suggestsRestart = !suggestsRollback && !isOfRequests && !knowsChange
 
   const hasSuggestion = isOperator && mayRestartHelp && (suggestsRestart || suggestsRollback)
@@ -166,16 +168,19 @@ function isOutage({ subject, impact }: Problem): boolean {
 /** Says what caused the problem, what else it affects, and how to fix it. */
 function Explanation(props: { trouble: Problem; deploy: RecentDeploy | undefined; nowMs: number }): ReactNode {
   const { trouble, deploy, nowMs } = props
-  const { name, service, since, alert, remedy } = trouble
+  const { name, service, since, alert } = trouble
   const affected = [...trouble.hosts, ...trouble.services].filter((one) => one !== name && one !== service)
   const notes = alert ? alertNotes(alert, nowMs) : []
 
+  const parts = withNodes(partsOf(trouble), trouble)
+  const evidence = [...parts.evidence]
+  if (affected.length > 0) evidence.push(`Affected: ${listText(affected, ', ')}`)
+  if (deploy && since !== undefined) evidence.push(afterDeployText(deploy, since))
+
   return (
     <>
-      {escapeInvisible(reasonOf(trouble))}
-      {affected.length > 0 && ` Affected: ${listText(affected, ', ')}.`}
-      {deploy && since !== undefined && ` ${afterDeployText(deploy, since)}`} <Advice text={remedy} />
-      {notes.length > 0 && <span className="muted"> · {reasonSentence(notes.join(', '))}</span>}
+      <ProblemParts parts={{ ...parts, evidence }} />
+      {notes.length > 0 && <p className="muted small">{reasonSentence(notes.join(', '))}</p>}
     </>
   )
 }
@@ -289,13 +294,14 @@ function listText(items: readonly string[], separator: string): string {
   return [...items.slice(0, OTHERS_MAX).map(escapeInvisible), ...more].join(separator)
 }
 
-/** Returns the problem's details, with the nodes of the affected instances. */
-function reasonOf({ detail, nodes, node, cause }: Problem): string {
-  const reason = reasonSentence(detail)
+/** Adds the nodes of the affected instances to the first part. */
+function withNodes(parts: Parts, { nodes, node, cause }: Problem): Parts {
   // The headline of a node's problem or a data problem already names the node.
-  if (node !== undefined || nodes.length === 0 || cause === 'data' || cause === 'data-split') return reason
+  if (node !== undefined || nodes.length === 0 || cause === 'data' || cause === 'data-split') return parts
+
+  const first = parts.symptom === undefined ? 'reason' : 'symptom'
   const where = nodes.length > 3 ? formatCount(nodes.length, 'node') : nodes.join(' and ')
-  return `${reason.replace(/\.$/, '')}, on ${where}.`
+  return { ...parts, [first]: `${parts[first]?.replace(/\.$/, '')}, on ${where}.` }
 }
 
 /** Returns the deployment made shortly before the problem started, provided that the deployment changed the version. */

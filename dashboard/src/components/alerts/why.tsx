@@ -3,11 +3,11 @@ import type { WhyAnswer } from '../../../../src/api/types.ts'
 import { StyledButton } from '../confirm-button.tsx'
 import { Dialog } from '../dialog.tsx'
 import { timeOfDay } from '../format.ts'
-import { reasonSentence } from './reason.ts'
 import { TimelineRows } from './timeline.tsx'
 import { For } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
-import { Advice } from './advice.tsx'
+import { otherProblems, partsOf, partsOfAnswer } from '../../../../src/telemetry/contract/problem-parts.ts'
+import { ProblemParts } from './problem-parts.tsx'
 
 /** Opens the full explanation: the cause, the preceding events, and recent warnings and errors. */
 export function WhyButton({ why }: { why: WhyAnswer | undefined }) {
@@ -23,28 +23,29 @@ export function WhyButton({ why }: { why: WhyAnswer | undefined }) {
 }
 
 function Explanation({ why }: { why: WhyAnswer }) {
-  const { summary, cause, before, logs, state, remedy = '' } = why
+  const { summary, cause, before, logs, state } = why
   return (
     <div className="form">
       <p className="wrap">{escapeInvisible(summary)}</p>
       {cause && (
         <div>
           <h3>
-            {state === 'well' ? 'Last problem' : 'Reason'}{' '}
+            {state === 'well' ? 'Last problem' : 'Problem'}{' '}
             {cause.since !== undefined && (
               <span className="muted small">
                 <For since={cause.since} />
               </span>
             )}
           </h3>
-          <p className="wrap">{escapeInvisible(reasonSentence(cause.text))}</p>
-          {remedy !== '' && (
-            <p className="wrap">
-              <Advice text={remedy} />
-            </p>
-          )}
+          <ProblemParts parts={partsOfAnswer(why)} />
         </div>
       )}
+      {otherProblems([why]).map((problem) => (
+        <div key={problem.id}>
+          <h3>{escapeInvisible(problem.title)}</h3>
+          <ProblemParts parts={partsOf(problem)} />
+        </div>
+      ))}
       {before.length > 0 && (
         <div>
           <h3>{cause ? 'Preceding events' : 'Recent events'}</h3>

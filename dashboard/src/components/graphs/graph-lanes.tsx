@@ -17,7 +17,7 @@ type Point = { timestamp: string }
 /** Definition of a metrics graph. Each line plots one field of the data points. */
 export interface GraphOf<P extends Point> {
   title: string
-  lines: readonly { name: string; field: keyof P }[]
+  lines: readonly { name: string; field: keyof P; isFailure?: boolean }[]
   format: (value: number | null) => string
   /** Upper bound of the scale. By default, the scale is fitted to the values. */
   max?: number
@@ -123,9 +123,9 @@ export function GraphLanes<A extends Point, B extends Point>(props: {
       )}
       {lanes.map(({ graph: { lines, end, isCounter, ...graph }, points }, index) => {
         const times = points.map(({ timestamp }) => toUnixMs(timestamp) / 1000)
-        const series = lines.map(({ name, field }) => {
+        const series = lines.map(({ name, field, isFailure }) => {
           const values = points.map((point) => (point[field] as unknown as number | null | undefined) ?? null)
-          return { name, values: isCounter ? counterIncrease(values) : values }
+          return { name, isFailure, values: isCounter ? counterIncrease(values) : values }
         })
         const max = Math.max(...(series[0]?.values.map((value) => value ?? 0) ?? []))
         return (

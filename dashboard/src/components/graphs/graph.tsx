@@ -9,6 +9,8 @@ import { type Axis, Lane } from './lanes.tsx'
 export interface Series {
   name: string
   values: (number | null)[]
+  /** Drawn in red, and only where it is above zero. */
+  isFailure?: boolean | undefined
 }
 
 /** Returns the points that have a gap on both sides. They are drawn as dots, because a line through a single point would be invisible. */
@@ -17,6 +19,11 @@ function lonePoints({ data }: UPlot, seriesIndex: number): number[] {
   return [...values.keys()].filter(
     (at) => values[at] !== null && (values[at - 1] ?? null) === null && (values[at + 1] ?? null) === null,
   )
+}
+
+/** Leaves out the zeros, except those at which a period of failures begins and ends. */
+function withoutQuietPeriods(values: Series['values']): Series['values'] {
+  return values.map((value, at) => (value || values[at - 1] || values[at + 1] ? value : null))
 }
 
 /** Returns a round upper bound for the values. @param base 1,024 for bytes, whose units are powers of 1,024 */
@@ -60,13 +67,15 @@ export function Graph(props: {
   const scales = useRef({ axis, top })
   scales.current = { axis, top }
   const names = series.map(({ name }) => name).join('|')
+  const failureIndex = series.findIndex(({ isFailure }) => isFailure)
 
   useEffect(() => {
     const element = box.current
     if (!element) return
     const style = getComputedStyle(document.documentElement)
     const strong = style.getPropertyValue(tone ? `--${tone}` : '--graph').trim()
-    const strokes = [strong, `${style.getPropertyValue('--graph').trim()}80`]
+    const bad = style.getPropertyValue('--bad').trim()
+    const strokes = [strong, failureIndex === 1 ? bad : `${style.getPropertyValue('--graph').trim()}80`]
     const created = new UPlot(
       {
         width: element.clientWidth,
@@ -93,6 +102,7 @@ export function Graph(props: {
               filter: lonePoints,
             },
             ...(index === 0 && { fill: `${strong}1f` }),
+            ...(index === failureIndex && { width: 2.5, fill: `${bad}66` }),
           })),
         ],
         hooks: { setCursor: [({ cursor }) => setAt(cursor.idx ?? null)] },
@@ -114,11 +124,14 @@ export function Graph(props: {
       created.destroy()
       plot.current = undefined
     }
-  }, [scheme, names, tone])
+  }, [scheme, names, tone, failureIndex])
 
   useEffect(() => {
     // Skip drawing while the tab is hidden. The graph is redrawn once the tab is visible again.
-    if (!document.hidden) plot.current?.setData([times, ...series.map(({ values }) => values)])
+    if (document.hidden) return
+
+    const lines = series.map(({ values, isFailure }) => (isFailure ? withoutQuietPeriods(values) : values))
+    plot.current?.setData([times, ...lines])
   })
 
   const last = times.length - 1

@@ -1,4 +1,5 @@
 import { keepPreviousData, useQuery } from '@tanstack/react-query'
+import type { ReactNode } from 'react'
 import type { ApiResult } from '../../../../src/api/types.ts'
 import { call } from '../../api/http.ts'
 import { pollEvery } from '../../api/polling.ts'
@@ -16,13 +17,13 @@ const ROWS = 8
 
 const COLUMNS: Column<Route>[] = [
   { title: 'Route', kind: 'fits', cell: ({ route }) => escapeInvisible(route) },
-  { title: 'Rate', kind: 'num', cell: ({ requests_per_s: rate }) => rateText(rate) },
+  { title: 'Rate', kind: 'num wide', cell: ({ requests_per_s: rate }) => rateText(rate) },
   {
     title: 'Errors',
     kind: 'num',
-    cell: ({ errors, requests }) =>
-      errors === 0 ? '0' : <span className="bad">{`${errors} (${percent((100 * errors) / requests)})`}</span>,
+    cell: ({ errors, requests }) => countCell(errors, requests, 'bad'),
   },
+  { title: '4xx', kind: 'num', cell: ({ client_errors: count, requests }) => countCell(count, requests, 'warn') },
   { title: 'p95', kind: 'num', cell: (route) => milliseconds(route.p95_ms) },
 ]
 
@@ -62,10 +63,20 @@ export function HostRoutes({ host }: { host: string }) {
       )}
       <div className="split split-even">
         {table('Slowest routes', 'No requests', (route) => route.p95_ms ?? 0)}
-        {table('Most failing routes', 'No failed requests', ({ errors }) => errors)}
+        {table('Most failing routes', 'No failed requests', failureRank)}
       </div>
     </>
   )
+}
+
+function countCell(count: number | undefined, requests: number, tone: 'bad' | 'warn'): ReactNode {
+  if (count === undefined) return '–'
+  return count === 0 ? '0' : <span className={tone}>{`${count} (${percent((100 * count) / requests)})`}</span>
+}
+
+/** Routes that only have 4xx responses come after all that have errors, because scanners cause many. */
+function failureRank({ errors, client_errors: count = 0 }: Route): number {
+  return errors + count / (count + 1)
 }
 
 function rateText(perSecond: number): string {

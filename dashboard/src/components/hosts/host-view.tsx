@@ -22,6 +22,8 @@ import { Ago } from '../time.tsx'
 import { actorName, escapeInvisible } from '../visible-text.ts'
 import { WhyButton } from '../alerts/why.tsx'
 import { useMayOperate } from '../../live/use-rights.ts'
+import { partsOf } from '../../../../src/telemetry/contract/problem-parts.ts'
+import { ProblemParts } from '../alerts/problem-parts.tsx'
 import { Advice } from '../alerts/advice.tsx'
 import { appliedClientRules } from '../../../../src/gateway/contract/host-lines.ts'
 
@@ -44,9 +46,7 @@ export function HostView({ host }: { host: ApiHost }) {
             trouble.what === 'instance' ? (
               escapeInvisible(trouble.text)
             ) : (
-              <>
-                {escapeInvisible(trouble.text)} <Advice text={trouble.remedy} />
-              </>
+              <ProblemParts parts={partsOf({ ...trouble, detail: trouble.text })} />
             ),
         })}
         actions={
@@ -94,7 +94,7 @@ export function HostGraphs({ host: { host, service = '' } }: { host: ApiHost }) 
         title: 'Requests/s',
         lines: [
           { name: 'all', field: 'calls_per_s' },
-          { name: 'failed', field: 'errors_per_s' },
+          { name: 'failed', field: 'errors_per_s', isFailure: true },
         ],
         format: formatAmount,
       },

@@ -5,6 +5,7 @@ import type { ApiLogLine } from '../../../../src/api/types.ts'
 import { keyOf } from '../../live/log-buffer.ts'
 import { timeOfDay } from '../format.ts'
 import { escapeInvisible } from '../visible-text.ts'
+import { fieldsText, messageText } from './fields-text.ts'
 
 const ROW_PX = 20
 /** On these screens, lines wrap, so each row has to be measured. */
@@ -192,7 +193,7 @@ const LogRow = memo(function LogRow(props: {
 }) {
   const { line, onSelect } = props
   const time = timeOfDay(line.timestamp)
-  const message = line.message.slice(0, ROW_CHARACTERS_MAX)
+  const message = messageText(line).slice(0, ROW_CHARACTERS_MAX)
   return (
     <div
       ref={props.measure}
@@ -224,22 +225,3 @@ const LogRow = memo(function LogRow(props: {
     </div>
   )
 })
-
-/** Formats the fields on one line: `node_id=worker-1 took_ms=4`. */
-function fieldsText({ message, fields }: ApiLogLine, charactersMax: number): string {
-  let text = ''
-  for (const [name, value] of Object.entries(fields ?? {})) {
-    if (text.length >= charactersMax) break
-    const stack = stackOf(message, value)
-    text += stack ? ` ${stack}` : ` ${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`
-  }
-  return text.slice(0, Math.max(0, charactersMax))
-}
-
-/** If the value is an error whose text is already in the log message, returns the error's stack. Otherwise returns undefined. */
-function stackOf(message: string, value: unknown): string | undefined {
-  if (typeof value !== 'object' || value === null) return undefined
-  const { message: text, stack } = value as { message?: unknown; stack?: unknown }
-  if (typeof text !== 'string' || !message.includes(text) || !Array.isArray(stack)) return undefined
-  return stack.join(' ')
-}

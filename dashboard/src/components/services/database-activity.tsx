@@ -70,7 +70,12 @@ function Sessions({ service, activity: { sessions, locks, connections } }: PartP
     if (blockedBy.length > 0) return 'warn'
     return state === 'idle' ? 'off' : 'ok'
   }
-  const toggle = sessions.length > SESSIONS_SHOWN_MAX && (
+
+  // A pool's idle connections would push the queries off the screen. One that holds a lock still matters.
+  const notable = sessions
+    .filter(({ id, state }) => state !== 'idle' || locks.some(({ holder }) => holder?.id === id))
+    .slice(0, SESSIONS_SHOWN_MAX)
+  const toggle = sessions.length > notable.length && (
     <StyledButton appearance="link" onClick={() => setShowsAll(!showsAll)}>
       {showsAll ? 'Show fewer' : `Show all ${sessions.length}`}
     </StyledButton>
@@ -92,7 +97,7 @@ function Sessions({ service, activity: { sessions, locks, connections } }: PartP
       <DataTable
         label={title}
         className="activity"
-        rows={showsAll ? sessions : sessions.slice(0, SESSIONS_SHOWN_MAX)}
+        rows={showsAll ? sessions : notable}
         keyOf={({ id }) => id}
         empty={null}
         columns={[

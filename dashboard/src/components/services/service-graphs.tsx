@@ -35,7 +35,7 @@ export function ServiceGraphs({ name, shown }: { name: string; shown: ShownServi
         title: 'Calls/s',
         lines: [
           { name: 'all', field: 'calls_per_s' },
-          { name: 'failed', field: 'errors_per_s' },
+          { name: 'failed', field: 'errors_per_s', isFailure: true },
         ],
         format: formatAmount,
       },

@@ -704,11 +704,8 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     const own = await startDashboardStub(t, { isTaken: false })
     const { page, complaints } = await enter(t, browser, own)
     await heading(page, /^payments is down for \d+ min/).waitFor()
-    await page
-      .getByText(
-        'Connection refused by 10.20.0.40:5432, on worker-oslo-1. The problem started 4 min after version 5.0.2',
-      )
-      .waitFor()
+    await page.getByText('Connection refused by 10.20.0.40:5432, on worker-oslo-1.').waitFor()
+    await page.getByRole('definition').getByText('The problem started 4 min after version 5.0.2').waitFor()
     await page.getByText('retrying 3 refunds').waitFor()
     assert.match(
       (await page.getByRole('link', { name: /^Logs at/ }).getAttribute('href')) ?? '',

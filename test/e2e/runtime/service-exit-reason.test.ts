@@ -164,3 +164,16 @@ test('a silent exit, a syntax error and a server that closes each show their cau
     assert.match(node.instances(name)[0]?.reason ?? '', reason)
   }
 })
+
+test('a worker that exits with code 0 after some work is restarted without a warning', async (t) => {
+  const node = await startServices(t, {
+    'mailer/main.cjs': 'setTimeout(() => process.exit(0), 3_000)',
+    'mailer/manifest.json': JSON.stringify({
+      exec: { command: process.execPath, args: ['main.cjs'] },
+      restart: { attempts: 1 },
+    }),
+  })
+  await node.until(() => (node.instances('mailer')[0]?.restarts ?? 0) >= 1)
+  const exits = node.log.filter(({ message }) => message.startsWith('Service exited'))
+  assert.deepEqual([...new Set(exits.map(({ level }) => level))], ['INFO'])
+})

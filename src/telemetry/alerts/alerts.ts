@@ -335,8 +335,8 @@ function raisesAlert({ severity, cause, subject, caused_by: explanation }: Probl
 }
 
 /** The alert about a failing service or route already quotes the error. */
-function repeatsItsCause({ cause, service, caused_by: explanation }: Problem): boolean {
-  return cause === 'log-errors' && service !== undefined && explanation !== undefined
+function repeatsItsCause({ id, caused_by: explanation }: Problem): boolean {
+  return id.startsWith('logs/service/') && explanation !== undefined
 }
 
 function conditionOf(problem: Problem): Condition {

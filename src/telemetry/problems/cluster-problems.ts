@@ -76,6 +76,7 @@ const FAILING_CAUSES: ReadonlySet<ProblemCause> = new Set([
   'hung',
   'dependency',
   'calls-failing',
+  'log-errors',
   'trial-failed',
 ])
 

@@ -50,6 +50,8 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   setup: [NAMESPACES, ETCD, 'systemd-nspawn', 'sshd, sudo', 'bubblewrap', 'restic 0.14'],
   'slow-link': [NAMESPACES, 'delay line'],
   tables: [],
+  'task-backlog': [SERVERS],
+  tasks: [...ENGINE, NAMESPACES, ETCD, SERVERS, 'bubblewrap', 'restic 0.14'],
   uses: [SERVERS],
   'write-watch': ENGINE,
 }

@@ -110,7 +110,10 @@ export class NodeTasks implements Component {
   }
 
   /** Stores tasks that a node has sent. */
-  async take(database: string | undefined, tasks: readonly NewTask[]): Promise<TakenTasks> {
+  async take(database: string | undefined, sent: readonly NewTask[]): Promise<TakenTasks> {
+    const nowMs = this.#needs.clock.wallMs()
+    const tasks = sent.map((task) => onOwnClock(task, nowMs))
+
     // A task runs in this node's name, and a built-in service has more rights on a coordinator than on the sender.
     const reserved = tasks.find(({ request }) => isReservedName(request.service))
     if (reserved) throw new RpcError('P2P_RPC_ACCESS_DENIED', `No node takes the tasks of ${reserved.request.service}`)
@@ -347,6 +350,12 @@ function idsOf(taken: TakenTasks, { nodeId, database }: TaskDestination): number
   const name = database ?? nodeId
   const message = `The task was not confirmed by ${database === undefined ? 'the node' : 'the database'} ${name}: ${taken.failure}. See: p2p why ${name}`
   throw new StorageError(taken.isFull ? 'P2P_STORAGE_FULL' : 'P2P_STORAGE_UNAVAILABLE', message, { service: database })
+}
+
+/** A task must not start late because its sender's clock is ahead. */
+function onOwnClock(task: NewTask, nowMs: number): NewTask {
+  const aheadMs = task.addedMs - nowMs
+  return aheadMs > 0 ? { ...task, addedMs: nowMs, dueMs: task.dueMs - aheadMs } : task
 }
 
 function inMessages(tasks: readonly NewTask[]): NewTask[][] {

@@ -2,6 +2,8 @@ import type { OriginCount, QueueStats, TaskFacts, TaskFilter, TaskSelection } fr
 
 /** Maximum number of tasks that {@link TaskStore.read} returns. */
 export const READ_MAX = 100
+/** It also ends once its tasks have this size. */
+export const READ_BYTES = 1024 ** 2
 
 /** A task as a store takes it. */
 export interface TaskRow extends Omit<TaskFacts, 'id'> {

@@ -50,7 +50,7 @@ export interface DataReplacementsNeeds {
   orchestrator: StoredOrchestrator
   mover: ServiceMover
   runner: OperationRunner
-  partialChanges: Pick<PartialChanges, 'compareRestore'>
+  partialChanges: Pick<PartialChanges, 'compareRestore' | 'holdsTasks'>
   backups: Pick<ClusterBackups, 'standbyAdvice'>
 }
 
@@ -78,6 +78,10 @@ export class DataReplacements {
       const others = this.#needs.state.plan(directory)?.bucketLayout ? 'other copies' : 'standbys'
       if (advice !== undefined)
         warnings.push(`Warning: this restore also replaces the data of the ${others}. ${advice}`)
+      if (this.#needs.partialChanges.holdsTasks(directory))
+        warnings.push(
+          `Warning: the tasks in ${directory} are replaced too. Those that were queued after the backup are dropped, and those that have run since may run again`,
+        )
     }
     const services = plans.map(({ service }) => service)
     if (target.scope !== 'project') return { services, warnings }

@@ -48,7 +48,7 @@ export function createTasks(
     }
     // Only a node with such a database loads pg-boss.
     const { openPostgresStore } = await import('../../tasks/postgres/index.ts')
-    return openPostgresStore({ log, server }, project, signal)
+    return openPostgresStore({ clock, log, server }, project, signal)
   }
 
   const { scopes } = services

@@ -6,6 +6,7 @@ import { messageOf, StorageError } from '../../base/errors.ts'
 const CONNECT_MS_MAX = 10_000
 /** The server's defaults are meant for the app, and may limit statements or lower their durability. */
 const OPTIONS = [
+  'synchronous_commit=on',
   'statement_timeout=0',
   'lock_timeout=0',
   'idle_in_transaction_session_timeout=0',

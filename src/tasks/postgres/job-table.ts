@@ -62,6 +62,11 @@ export function priorityOf(dueMs: number): number {
   return PRIORITY_EPOCH_S - Math.floor(dueMs / 1_000)
 }
 
+/** Returns the start of the second that a priority stands for, in Unix milliseconds. */
+export function secondOf(priority: number): number {
+  return (PRIORITY_EPOCH_S - priority) * 1_000
+}
+
 export function dataOf({ addedMs, text }: TaskRow): JobData {
   return { added: Math.round(addedMs), request: text }
 }

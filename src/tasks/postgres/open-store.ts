@@ -2,6 +2,7 @@ import { DatabaseError } from 'pg'
 import { PgBoss } from 'pg-boss'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
+import type { Clock } from '../../base/time.ts'
 import { Connection, type ServerAccess } from './connection.ts'
 import { JOBS, TASK_DATABASE } from './job-table.ts'
 import { ID_BLOCK, ID_SEQUENCE, PostgresStore } from './postgres-store.ts'
@@ -21,7 +22,7 @@ const BOSS_OPTIONS = {
 
 /** Opens the tasks of a project, and creates their database if it is missing. @throws {Error} with the reason */
 export async function openPostgresStore(
-  { log, server }: { log: Logger; server: ServerAccess },
+  { clock, log, server }: { clock: Clock; log: Logger; server: ServerAccess },
   project: string,
   signal: AbortSignal,
 ): Promise<PostgresStore> {
@@ -57,7 +58,7 @@ export async function openPostgresStore(
     await warnOfForeignTasks(log, running, others)
 
     const links = { running, adding: await open(), listing: await open() }
-    return new PostgresStore(boss, links, { project, queues: own })
+    return new PostgresStore({ clock, boss, links }, { project, queues: own })
   } catch (error) {
     closeAll()
     await boss?.stop({ graceful: false }).catch(() => {})

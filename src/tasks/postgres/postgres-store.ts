@@ -1,11 +1,13 @@
 import type { PgBoss } from 'pg-boss'
 import { StorageError } from '../../base/errors.ts'
+import type { Clock } from '../../base/time.ts'
 import { serviceOf } from '../../service/index.ts'
 import type { QueueStats, TaskFacts, TaskFilter, TaskSelection } from '../task.ts'
 import {
   type DueQuery,
   type DueTasks,
   type ListedTasks,
+  READ_BYTES,
   READ_MAX,
   type StoredTask,
   type StoreStats,
@@ -31,6 +33,7 @@ import {
   outputOf,
   priorityOf,
   queueOf,
+  secondOf,
   taskOf,
 } from './job-table.ts'
 
@@ -41,14 +44,26 @@ export const ID_BLOCK = 1_000
 const METHODS_MAX = 4_096
 /** The server's clock may be this far behind the node's, so that a task which seemed due is not. */
 const CLOCK_GAP_MS = 5
+/** A fetch that takes this long may have read the whole queue. */
+const SLOW_FETCH_MS = 100
+const ANALYSE_EVERY_MS_MIN = 10_000
 
 /** Separate connections keep a slow count, or a write that waits for a standby, from holding up the rest. */
 type Links = Record<'adding' | 'running' | 'listing', Connection>
+
+interface PostgresStoreNeeds {
+  clock: Clock
+  boss: PgBoss
+  links: Links
+}
+
+type NumberedRow = TaskRow & { id: number }
 
 /** Keeps a project's tasks in its PostgreSQL, as jobs of pg-boss. It lasts as long as its connections. */
 export class PostgresStore implements TaskStore {
   /** Resolves with the reason when a connection is lost. */
   readonly closed: Promise<string>
+  readonly #clock: Clock
   readonly #boss: PgBoss
   readonly #links: Links
   readonly #project: string
@@ -56,8 +71,13 @@ export class PostgresStore implements TaskStore {
   readonly #dueMs: Map<string, number>
   #nextId = 0
   #idsLeft = 0
+  #nextAnalysisMs = 0
 
-  constructor(boss: PgBoss, links: Links, { project, queues }: { project: string; queues: readonly string[] }) {
+  constructor(
+    { clock, boss, links }: PostgresStoreNeeds,
+    { project, queues }: { project: string; queues: readonly string[] },
+  ) {
+    this.#clock = clock
     this.#boss = boss
     this.#links = links
     this.#project = project
@@ -71,7 +91,7 @@ export class PostgresStore implements TaskStore {
 
   async add(rows: readonly TaskRow[]): Promise<number[]> {
     const { adding } = this.#links
-    const tasks: (TaskRow & { id: number })[] = []
+    const tasks: NumberedRow[] = []
     for (const row of rows) tasks.push({ ...row, id: await this.#newId() })
 
     const byQueue = Map.groupBy(tasks, ({ method }) => queueOf(this.#project, method))
@@ -79,7 +99,7 @@ export class PostgresStore implements TaskStore {
 
     const withHistory = tasks.filter(({ state, attempts }) => state === 'aside' || attempts > 0)
     const write = async (): Promise<void> => {
-      for (const [name, own] of byQueue) await this.#boss.insert(name, own.map(jobOf), { db: adding })
+      for (const [name, own] of byQueue) await this.#insert(name, own)
       for (const task of withHistory) await this.#update(adding, task)
     }
     await (byQueue.size + withHistory.length > 1 ? inTransaction(adding, write) : write())
@@ -171,8 +191,12 @@ export class PostgresStore implements TaskStore {
   async read({ targets }: TaskSelection, afterId: number): Promise<StoredTask[]> {
     const names = [...this.#dueMs.keys()].filter((name) => targets?.includes(serviceOf(methodOf(name))) ?? true)
     const ofQueue = `SELECT * FROM ${JOBS} WHERE name = queue AND id > $2 ORDER BY id LIMIT ${READ_MAX}`
+    const first = `SELECT job.* FROM unnest($1::text[]) AS queue, LATERAL (${ofQueue}) AS job ORDER BY id LIMIT ${READ_MAX}`
+    const bytesBefore =
+      "sum(octet_length(data ->> 'request')) OVER (ORDER BY id ROWS UNBOUNDED PRECEDING EXCLUDE CURRENT ROW)"
     const { rows } = await this.#links.listing.executeSql<Job>(
-      `SELECT ${JOB_COLUMNS}, data FROM unnest($1::text[]) AS queue, LATERAL (${ofQueue}) AS job ORDER BY id LIMIT ${READ_MAX}`,
+      `SELECT ${JOB_COLUMNS}, data FROM (SELECT *, ${bytesBefore} AS bytes FROM (${first}) AS job) AS job
+      WHERE coalesce(bytes, 0) < ${READ_BYTES} ORDER BY id`,
       [names, jobIdOf(afterId)],
     )
     return rows.map(taskOf)
@@ -197,14 +221,27 @@ export class PostgresStore implements TaskStore {
     await this.#boss.stop({ graceful: false }).catch(() => {})
   }
 
+  /** pg-boss skips a job whose ID is taken, which can happen only if someone has reset the sequence. */
+  async #insert(name: string, tasks: readonly NumberedRow[]): Promise<void> {
+    const ids = await this.#boss.insert(name, tasks.map(jobOf), { db: this.#links.adding, returnId: true })
+    if (ids?.length === tasks.length) return
+
+    const message = `A stored task has the number of a new one. Set the sequence ${ID_SEQUENCE} above the numbers in ${JOBS}`
+    throw new StorageError('P2P_STORAGE_FAILED', message)
+  }
+
   async #fetch(name: string, batchSize: number, nowMs: number): Promise<StoredTask[]> {
     // A task that is added meanwhile lowers this again.
     this.#dueMs.set(name, Infinity)
     try {
       const options = { batchSize, minPriority: priorityOf(nowMs), includeMetadata: true } as const
+      const startedMs = this.#clock.nowMs()
       const jobs = await this.#boss.fetch(name, options)
+      if (this.#clock.nowMs() - startedMs >= SLOW_FETCH_MS) this.#analyse()
+
       const tasks = jobs.map((job) => taskOf(job as Job))
-      this.#expect(name, jobs.length < batchSize ? Math.max(await this.#firstDueMs(name), nowMs + CLOCK_GAP_MS) : nowMs)
+      if (jobs.length === batchSize) this.#expect(name, nowMs)
+      else this.#expect(name, Math.max(await this.#firstDueMs(name, nowMs), nowMs + CLOCK_GAP_MS))
       return tasks
     } catch (error) {
       // Some tasks may have been claimed, and only a new store takes them back.
@@ -213,13 +250,29 @@ export class PostgresStore implements TaskStore {
     }
   }
 
-  async #firstDueMs(name: string): Promise<number> {
+  /** A queue can grow much faster than autovacuum updates its statistics, and the planner then takes it for empty. */
+  #analyse(): void {
+    const nowMs = this.#clock.nowMs()
+    if (nowMs < this.#nextAnalysisMs) return
+
+    this.#nextAnalysisMs = nowMs + ANALYSE_EVERY_MS_MIN
+    this.#links.listing
+      .executeSql(`ANALYZE (SKIP_LOCKED) ${JOBS} (name, state, priority, start_after, blocked)`)
+      .catch(() => {})
+  }
+
+  /** Returns a time before which no task is due. Very many may be due in the same second, so it reads them only once that has begun. */
+  async #firstDueMs(name: string, nowMs: number): Promise<number> {
     const waiting = `FROM ${JOBS} WHERE name = $1 AND ${IS_WAITING}`
-    const { rows } = await this.#links.running.executeSql<{ due: Date | null }>(
-      `SELECT min(start_after) AS due ${waiting} AND priority = (SELECT priority ${waiting} ORDER BY priority DESC LIMIT 1)`,
-      [name],
+    const earliest = `SELECT min(start_after) ${waiting} AND priority = head.priority`
+    const { rows } = await this.#links.running.executeSql<{ priority: number; due: Date | null }>(
+      `SELECT priority, CASE WHEN priority >= $2 THEN (${earliest}) END AS due
+      FROM (SELECT priority ${waiting} ORDER BY priority DESC LIMIT 1) AS head`,
+      [name, priorityOf(nowMs)],
     )
-    return rows[0]?.due?.getTime() ?? Infinity
+
+    const [head] = rows
+    return head ? (head.due?.getTime() ?? secondOf(head.priority)) : Infinity
   }
 
   #expect(name: string, dueMs: number): void {
@@ -270,7 +323,7 @@ export class PostgresStore implements TaskStore {
   }
 }
 
-function jobOf(task: TaskRow & { id: number }): Parameters<PgBoss['insert']>[1][number] {
+function jobOf(task: NumberedRow): Parameters<PgBoss['insert']>[1][number] {
   const { id, dueMs } = task
   return { id: jobIdOf(id), data: dataOf(task), startAfter: new Date(dueMs), priority: priorityOf(dueMs) }
 }

@@ -2,7 +2,7 @@ import { DatabaseSync } from 'node:sqlite'
 import { DATABASE_BUSY_MS, prepareDatabase, useSchema } from '../../base/services/prepare-database.ts'
 import type { TaskState } from '../contract/task-list.ts'
 import type { OriginCount, QueueStats, TaskFacts, TaskFilter } from '../task.ts'
-import { READ_MAX } from '../task-store.ts'
+import { READ_BYTES, READ_MAX } from '../task-store.ts'
 import type { SealedTask, TaskCalls } from './task-messages.ts'
 
 const SCHEMA_VERSION = 1
@@ -22,8 +22,6 @@ const ORIGIN_INDEX = 'CREATE INDEX IF NOT EXISTS tasks_origin ON tasks (origin)'
 const WHOLE_TASK = 'id, state, method, attempts, added AS addedMs, due AS dueMs, reason, sealed'
 const SERVICE_OF_METHOD = "substr(method, 1, instr(method || '/', '/') - 1)"
 const PAGE_BYTES = 4_096
-/** A read ends once its tasks have this size. */
-const READ_BYTES = 1024 ** 2
 
 /** The SQLite table of a node's tasks. */
 export class TaskTable {

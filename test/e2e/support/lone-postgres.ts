@@ -70,6 +70,7 @@ export async function lonePostgres(t: Cleanup, prefix: string) {
   await start()
   await sh(`psql -c 'CREATE USER app' -c 'CREATE DATABASE app OWNER app' -c 'CREATE EXTENSION pg_stat_statements'`)
   return {
+    port,
     sh,
     start,
     connect,

@@ -10,7 +10,7 @@ import type { CliContext, Input } from '../../../client/context.ts'
 import { createArchiveFile } from '../../../project-file/service/archive-file.ts'
 import { type ActionWrapper, countOption, type FlagsOf, withConnection } from '../../../client/options.ts'
 import { plain } from '../../../client/terminal/style.ts'
-import { connect } from '../../../client/session/connect.ts'
+import { connect, type Session } from '../../../client/session/connect.ts'
 import { DATABASE_ARGUMENT, findDatabase } from '../../../client/session/find-database.ts'
 import { reportOperation } from '../../../client/session/follow/follow-operation.ts'
 import { attachment, followCommand } from '../services/follow-command.ts'
@@ -126,7 +126,10 @@ async function importDump(
   if (file === '-' && cli.input.isTTY)
     throw new CliError('P2P_CLI_USAGE', `Name the dump, or pipe it in: p2p db import ${plain(name)} FILE`)
   const session = await connect(cli, flags)
-  const { service } = await findDatabase(session, name)
+  const { service, project } = await findDatabase(session, name)
+  if (await holdsTasks(session, service, project))
+    cli.stderr.write(`${plain(service)} keeps its tasks, which will run on the imported data. See: p2p tasks\n`)
+
   const params = { service }
   let replace = flags.yes === true
   if (!replace && cli.input.isTTY && !(await session.call('GET /api/databases/{service}', { params })).is_empty) {
@@ -149,7 +152,10 @@ async function exportDump(
   flags: FlagsOf<typeof exportCommand>,
 ): Promise<number> {
   const session = await connect(cli, flags)
-  const { service } = await findDatabase(session, name)
+  const { service, project } = await findDatabase(session, name)
+  if (flags.database === undefined && (await holdsTasks(session, service, project)))
+    cli.stderr.write(`An export of ${plain(service)} does not include its tasks. A backup does\n`)
+
   const request = { params: { service }, body: { database: flags.database } }
   const file = await createArchiveFile(cli, path)
   try {
@@ -169,6 +175,13 @@ async function exportDump(
   } finally {
     await file.discard()
   }
+}
+
+async function holdsTasks(session: Session, service: string, project: string | undefined): Promise<boolean> {
+  if (project === undefined) return false
+
+  const { tasks } = await session.call('GET /api/projects/{project}', { params: { project } })
+  return tasks === service
 }
 
 async function openDump(cli: CliContext, file: string): Promise<Input> {

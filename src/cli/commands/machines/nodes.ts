@@ -205,7 +205,7 @@ const TASKS_RESPONSE_MS_MAX = 3_000
 async function warnOfTasks(cli: CliContext, session: Session, id: string): Promise<void> {
   const held = heldTasksText(await readTasks(session, id, { limit: 1, timeoutMs: TASKS_RESPONSE_MS_MAX }))
   if (held !== undefined)
-    cli.stderr.write(`${held}. No other node takes over its tasks: see p2p tasks --node ${plain(id)}\n`)
+    cli.stderr.write(`${held}. To move its tasks to another node, first run: p2p drain ${plain(id)}\n`)
 }
 
 /** Says what the cluster loses with a node. A failure to find out must not prevent the removal. */
@@ -255,7 +255,7 @@ async function removeNode(cli: CliContext, id: string, flags: FlagsOf<typeof rem
   }
   await session.call('DELETE /api/nodes/{id}', { params: { id }, timeoutMs: REMOVAL_MS_MAX })
   cli.stderr.write(
-    `Removed: ${plain(id)}. Any tasks stored on it will not run. To be used again, the node must rejoin the cluster\n`,
+    `Removed: ${plain(id)}. Any tasks on its own disk will not run. To be used again, the node must rejoin the cluster\n`,
   )
   await warnOfGateway(cli, session, id)
 }

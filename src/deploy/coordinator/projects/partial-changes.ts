@@ -38,6 +38,10 @@ export class PartialChanges {
     return this.#compare(deployment.project, (state) => withService(state, deployment, release))
   }
 
+  holdsTasks(service: string): boolean {
+    return this.#needs.records.all().some(({ scope }) => scope?.tasks === service)
+  }
+
   compareHost(project: string, host: string, service: string | undefined): ComparisonRow[] {
     return this.#compare(project, (state) => withHost(state, host, service))
   }

@@ -3,10 +3,14 @@ import type { NodeIdentity, Principal } from '../base/cluster/identity.ts'
 import type { Logger } from '../base/logging/log.ts'
 import type { Peers } from '../base/cluster/peer.ts'
 import type { Random } from '../base/random.ts'
+import type { ProjectScope } from '../base/services/scope.ts'
 import type { Clock } from '../base/time.ts'
 import { createServiceProxy, KEEP_CALL } from './calls/create-proxy.ts'
 import type { Caller, ServiceDescription, ServiceMetricsSnapshot } from './definition/descriptor.ts'
 import { EventHub } from './events/event-hub.ts'
+import { causeOf, handleFor } from './events/event-scope.ts'
+import type { PublishedEvent } from './events/subscribers.ts'
+import { resolveService } from './calls/scopes/service-scopes.ts'
 import { InlineEvents } from './events/inline-events.ts'
 import { MethodDispatcher } from './calls/dispatch/method-dispatcher.ts'
 import { unknownMethod } from './definition/missing-method.ts'
@@ -45,14 +49,16 @@ export interface StandaloneServiceNeeds {
    * @returns the result, or an async iterable
    */
   answer(call: StandaloneCall): unknown
-  /** Called for every event that the service publishes. */
-  onPublished?(topic: string, data: unknown): void
+  /** Called for every event that the service publishes. The publication is confirmed when it resolves. */
+  onPublished(topic: string, data: unknown): Promise<unknown>
 }
 
 export interface StandaloneServiceOptions {
   identity: NodeIdentity
   /** Name for a service class that does not set its own. */
   nameOfClass: string
+  /** Set if it runs with siblings. Its key then replaces its own name. */
+  project?: { key: string; scope: ProjectScope } | undefined
   config: Readonly<Record<string, unknown>>
   secrets: Readonly<Record<string, string>>
   dataDirectory: string
@@ -71,6 +77,7 @@ export class StandaloneService {
   readonly #hub: EventHub
   readonly #instance: ServiceLifecycle
   #taskCount = 0
+  #started: Promise<void> | undefined
   #address: Promise<string> | undefined
 
   /** @throws {RpcError} P2P_SERVICE_LOAD_FAILED if `service` is not a service */
@@ -79,12 +86,16 @@ export class StandaloneService {
     const { nodeId, role } = options.identity
     this.#needs = needs
     this.#options = options
-    this.#source = sourceOf(service, { web: {} }, options.nameOfClass)
+    const { project } = options
+    const manifest = { web: {}, ...(project && { name: project.key, renamedFrom: '.' }) }
+    this.#source = sourceOf(service, manifest, options.nameOfClass)
     this.name = this.#source.name
-    this.#dispatch = new MethodDispatcher({ clock, random, log }, nodeId)
+    const scopes = { of: () => project && { ...project.scope, eventMethods: this.#hub.eventMethodsOf(this.name) } }
+    this.#dispatch = new MethodDispatcher({ clock, random, log, scopes }, nodeId)
     const remote = new PeerRpc({ clock, log, peers: NO_PEERS, serve: () => this.#noRouteError() })
     const membership = { members: () => [], targetOf: () => undefined }
-    this.#hub = new EventHub({ clock, random, log, membership, peers: NO_PEERS, remote, onChange: () => {} }, nodeId)
+    const eventNeeds = { clock, random, log, membership, peers: NO_PEERS, remote, scopes, onChange: () => {} }
+    this.#hub = new EventHub({ ...eventNeeds, queueEvent: (event, methods) => this.#invoke(event, methods) }, nodeId)
     this.#instance = new ServiceLifecycle(
       {
         clock,
@@ -109,8 +120,12 @@ export class StandaloneService {
     )
   }
 
-  /** @throws {RpcError} P2P_SERVICE_START_FAILED, with the service's error as its `cause` */
-  async start(): Promise<void> {
+  /** Idempotent. @throws {RpcError} P2P_SERVICE_START_FAILED, with the service's error as its `cause` */
+  start(): Promise<void> {
+    return (this.#started ??= this.#start())
+  }
+
+  async #start(): Promise<void> {
     await this.#instance.start(this.#source)
     const { failure } = this.#instance
     if (failure === undefined) return
@@ -155,6 +170,17 @@ export class StandaloneService {
     void this.#hub.publish(service, topic, data, { traceId, hops: 0 })
   }
 
+  /** Delivers an event that a sibling is publishing. Resolves when the methods with `on` have run. */
+  hear(sibling: string, topic: string, data: unknown): Promise<void> {
+    return this.#hub.publish(sibling, topic, data, causeOf(this.#needs.random))
+  }
+
+  /** Runs a sibling's call. As on a node, it waits until the service has started. */
+  async serve({ method, params, request, target }: StandaloneCall): Promise<unknown> {
+    await this.start()
+    return this.#call(`${this.name}/${method}`, params, request, target)
+  }
+
   /**
    * Replaces the settings while the service runs.
    * @throws any error from the service, which then keeps its old settings
@@ -183,12 +209,12 @@ export class StandaloneService {
     if (method === KEEP_CALL) return this.#callLater(params as QueuedCall, request)
     const sent = new RawJson(textOf(method, params ?? {}))
     const slash = method.indexOf('/')
-    const service = method.slice(0, slash)
+    const service = resolveService(this.#options.project?.scope, method.slice(0, slash))
     if (service !== this.name) {
       const call = { service, method: method.slice(slash + 1), params: readResult(method, sent), target, request }
       return this.#received(method, await this.#answered(method, call))
     }
-    const found = this.#dispatch.find(method)
+    const found = this.#dispatch.find(service + method.slice(slash))
     if (!found) {
       const known = this.describe().methods.map((descriptor) => `${this.name}/${descriptor.name}`)
       throw unknownMethod(method, known, `node ${this.#options.identity.nodeId}`)
@@ -209,6 +235,15 @@ export class StandaloneService {
       this.#needs.log.error('Task failed; a node would retry it', { method, reason: messageOf(error) })
     }
     return { task: `${this.#options.identity.nodeId}:${++this.#taskCount}` }
+  }
+
+  /** Runs the methods with `on` that a project's database would get as tasks. */
+  async #invoke(event: PublishedEvent, methods: readonly string[]): Promise<void> {
+    const { nodeId, role } = this.#options.identity
+    const { later } = this.clientOf({ kind: 'node', nodeId, role, service: this.name })
+    const params = readResult(event.topic, event.data) ?? {}
+
+    for (const method of methods) await handleFor(event, () => later[method.slice(this.name.length + 1)](params))
   }
 
   /** Gets the response from another service within the call's deadline. */
@@ -241,8 +276,8 @@ export class StandaloneService {
     return {
       publish: (topic, data) => {
         const confirmed = own.publish(topic, data)
-        this.#needs.onPublished?.(topic, data === undefined ? null : JSON.parse(JSON.stringify(data)))
-        return confirmed
+        const heard = this.#needs.onPublished(topic, data === undefined ? null : JSON.parse(JSON.stringify(data)))
+        return heard.then(() => confirmed)
       },
       subscribe: (...subscription) => own.subscribe(...subscription),
       close: () => own.close(),

@@ -10,6 +10,7 @@ export { injectRandomFaults } from './random-faults.ts'
 export { LAN_CONDITIONS, type NetworkConditions, SimulatedNetwork } from './simulated-network.ts'
 export { SimulatedRandom } from './simulated-random.ts'
 export type { ServicesOf, SimulatedPlace } from './simulated-services.ts'
+export { startTestProject, type TestProjectOptions } from './test-project.ts'
 export {
   startTestService,
   type StubMethod,

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { RpcError } from '../base/errors.ts'
 import type { Principal } from '../base/cluster/identity.ts'
 import type { LogEntry } from '../base/logging/log.ts'
+import type { ProjectScope } from '../base/services/scope.ts'
 import type { Clock } from '../base/time.ts'
 import { createLogger, systemClock } from '../platform/index.ts'
 import {
@@ -35,7 +36,7 @@ export interface TestServiceOptions {
   secrets?: Readonly<Record<string, string>>
   /** Value of `service.dataDirectory`. @default an empty temporary directory, removed when the service stops */
   dataDirectory?: string
-  /** Stubs for the other services that can be called, keyed by service name and then by method. */
+  /** Stubs for the other services that can be called, by the name that the code uses and then by method. */
   services?: Readonly<Record<string, Readonly<Record<string, StubMethod>>>>
   /** Clock for deadlines, limits and metrics, for instance a `SimulatedClock` that a test advances. @default the machine's clock */
   clock?: Clock
@@ -47,8 +48,8 @@ export interface TestServiceOptions {
 export interface TestService<Source> {
   /** Calls the service as another service on the same node: `await greeter.client.greet({ name: 'Ada' })`. */
   readonly client: ServiceClient<Source>
-  /** Returns a client for a different caller, such as a user with a role or a service on another node. */
-  readonly as: (caller: Principal) => ServiceClient<Source>
+  /** Returns a client for a different caller, such as a user with a role. A string is a service's key, as in `callers`. */
+  readonly as: (caller: Principal | string) => ServiceClient<Source>
   /** Returns the service's HTTP base URL, without a trailing slash: `await fetch(`${await url()}/greet`)`. Valid until the service stops. */
   readonly url: () => Promise<string>
   /** The calls that the service made to other services, in order. */
@@ -72,8 +73,21 @@ export interface TestService<Source> {
   readonly stop: () => Promise<void>
 }
 
+/** The test context, such as the one from `node:test`. */
+export interface TestHooks {
+  after(fn: () => Promise<void>): unknown
+}
+
+/** Connects a service under test to its siblings. */
+export interface TestProjectLink {
+  key: string
+  scope: ProjectScope
+  /** The project's services by their keys. Each adds itself. */
+  members: Map<string, StandaloneService>
+}
+
 const NODE = { cluster: 'test', nodeId: 'test-node', role: 'worker' } as const
-const NEIGHBOUR: Principal = { kind: 'node', nodeId: NODE.nodeId, role: NODE.role, service: 'test' }
+const NEIGHBOUR = { kind: 'node', nodeId: NODE.nodeId, role: NODE.role, service: 'test' } as const
 const TRACE_ID = '0123456789abcdef0123456789abcdef'
 
 /**
@@ -88,10 +102,28 @@ const TRACE_ID = '0123456789abcdef0123456789abcdef'
  * ```
  */
 export async function startTestService<Source extends TestableService>(
-  t: { after(fn: () => Promise<void>): unknown } | undefined,
+  t: TestHooks | undefined,
   source: Source,
   options: TestServiceOptions = {},
 ): Promise<TestService<Source>> {
+  const { service, tested } = createTestService(t, source, options)
+  await service.start()
+  warnOfUndescribedValues(service)
+  return tested
+}
+
+export function warnOfUndescribedValues(service: StandaloneService): void {
+  for (const warning of undescribedValues(service.describe().methods))
+    process.emitWarning(`${service.name}/${warning}`, { type: 'p2p-core' })
+}
+
+/** Prepares a service for a test, without starting it. */
+export function createTestService<Source extends TestableService>(
+  t: TestHooks | undefined,
+  source: Source,
+  options: TestServiceOptions,
+  project?: TestProjectLink,
+): { service: StandaloneService; tested: TestService<Source> } {
   const {
     config = {},
     secrets = {},
@@ -104,7 +136,7 @@ export async function startTestService<Source extends TestableService>(
   const calls: StandaloneCall[] = []
   const published: { topic: string; data: unknown }[] = []
   const lines: LogEntry[] = []
-  const service = new StandaloneService(
+  const service: StandaloneService = new StandaloneService(
     source as ServiceDefinition | RunClass,
     {
       clock,
@@ -117,23 +149,29 @@ export async function startTestService<Source extends TestableService>(
       }),
       answer(call) {
         calls.push(call)
-        return stubOf(services, call)(call.params, call)
+        const sibling = project?.members.get(call.service)
+        return sibling ? sibling.serve(call) : stubOf(services, call)(call.params, call)
       },
-      onPublished: (topic, data) => published.push({ topic, data }),
+      onPublished(topic, data) {
+        published.push({ topic, data })
+        const siblings = [...(project?.members.values() ?? [])].filter((member) => member !== service)
+        return Promise.all(siblings.map((sibling) => sibling.hear(service.name, topic, data)))
+      },
     },
-    { identity: NODE, nameOfClass: name, config, secrets, dataDirectory },
+    { identity: NODE, nameOfClass: name, project, config, secrets, dataDirectory },
   )
   const stop = async (): Promise<void> => {
     await service.stop()
     if (options.dataDirectory === undefined) await rm(dataDirectory, { recursive: true, force: true, maxRetries: 5 })
   }
   t?.after(stop)
-  await service.start()
-  for (const warning of undescribedValues(service.describe().methods)) {
-    process.emitWarning(`${service.name}/${warning}`, { type: 'p2p-core' })
+  project?.members.set(project.key, service)
+
+  const as = (caller: Principal | string) => {
+    const principal = typeof caller === 'string' ? { ...NEIGHBOUR, service: caller } : caller
+    return service.clientOf(principal) as unknown as ServiceClient<Source>
   }
-  const as = (caller: Principal) => service.clientOf(caller) as unknown as ServiceClient<Source>
-  return {
+  const tested: TestService<Source> = {
     client: as(NEIGHBOUR),
     as,
     url: async () => service.listen(),
@@ -153,6 +191,7 @@ export async function startTestService<Source extends TestableService>(
     },
     stop,
   }
+  return { service, tested }
 }
 
 /** @throws {RpcError} P2P_RPC_METHOD_NOT_FOUND if the test has no stub for the method */

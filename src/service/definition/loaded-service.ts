@@ -57,10 +57,9 @@ export function sourceOfModule(
 ): ServiceSource {
   const { Run: named, default: fallback } = exports
   const exported = isDefinition(fallback) ? fallback : (named ?? fallback)
-  const found = isDefinition(exported) ? { ...exported, name: deployedName(exported.name, manifest) } : exported
-  const source = isFetcher(found)
-    ? sourceOfDefinition(definitionOf(found, manifest, folderName))
-    : sourceOf(found, manifest, folderName)
+  const source = isFetcher(exported)
+    ? sourceOfDefinition(definitionOf(exported, manifest, folderName))
+    : sourceOf(exported, manifest, folderName)
   if (manifest.name !== undefined && manifest.name !== source.name) {
     throw loadError(
       `the service is named ${manifest.name} in manifest.json but ${source.name} in its code. Use the same name in both places`,
@@ -88,7 +87,8 @@ function withVersion(service: LoadedService, version: string): LoadedService {
  * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if the value is not a valid service
  */
 export function sourceOf(value: unknown, manifest: Manifest, nameOfClass: string): ServiceSource {
-  return isDefinition(value) ? sourceOfDefinition(value) : sourceOfClass(value, manifest, nameOfClass)
+  if (!isDefinition(value)) return sourceOfClass(value, manifest, nameOfClass)
+  return sourceOfDefinition({ ...value, name: deployedName(value.name, manifest) })
 }
 
 /** @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a name is invalid */

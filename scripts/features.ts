@@ -12,6 +12,7 @@ export const FEATURES: readonly string[] = readdirSync(resolve(import.meta.dirna
 const OTHER_FOLDERS = {
   'bin/': 'cli',
   'examples/gallery/': 'project-file',
+  'examples/shop/': 'service',
   'scripts/package/': 'cli',
   'scripts/stand-ins/': 'builds',
   'services/': 'service',

@@ -1,0 +1,37 @@
+import { defineConfig, defineService, method, z } from 'p2p-core/service'
+import { db, openDatabase } from '../database.ts'
+
+const TABLES =
+  'CREATE TABLE IF NOT EXISTS invoices (order_id text PRIMARY KEY, number text NOT NULL, cents int NOT NULL)'
+
+const config = defineConfig(z.strictObject({ prefix: z.string() }))
+
+export default defineService({
+  name: 'invoices',
+  description: 'Writes invoices',
+  config,
+  initialize: (service) => openDatabase(service, TABLES),
+  cleanup: () => db.end(),
+  methods: {
+    write: method({
+      description: 'Writes the invoice of an order',
+      on: 'orders.placed',
+      params: z.object({ order: z.string(), cents: z.int() }),
+      async handler({ order, cents }, { service }) {
+        const number = `${config.of(service).prefix}-${order}`
+
+        // An event can arrive twice.
+        await db.query('INSERT INTO invoices VALUES ($1, $2, $3) ON CONFLICT DO NOTHING', [order, number, cents])
+      },
+    }),
+    list: method({
+      description: 'Lists the invoices',
+      public: true,
+      result: z.array(z.object({ number: z.string(), cents: z.int() })),
+      async handler() {
+        const { rows } = await db.query('SELECT number, cents FROM invoices ORDER BY number')
+        return rows
+      },
+    }),
+  },
+})

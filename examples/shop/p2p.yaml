@@ -1,0 +1,11 @@
+name: shop
+tasks: db # Tasks and events are stored in this database, so they survive the loss of a machine.
+services:
+  db: { database: "postgres:17", copies: auto }
+  orders: { path: orders }
+  stock: { path: stock, env: { DATABASE_URL: "{url:db}" } }
+  invoices: { path: invoices, env: { DATABASE_URL: "{url:db}" }, config: { prefix: INV } }
+environments:
+  staging:
+    services:
+      invoices: { config: { prefix: TEST } }

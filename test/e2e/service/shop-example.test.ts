@@ -1,0 +1,72 @@
+/* Deploys examples/shop to production and staging. */
+import assert from 'node:assert/strict'
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { test } from 'node:test'
+import { startCluster } from '../support/cluster.ts'
+import { isLeftOut } from '../support/left-out.ts'
+import { eventually, makeHome, p2pRunner } from '../support/node-process.ts'
+
+const root = resolve(import.meta.dirname, '../../..')
+
+function copyShop(folder: string): void {
+  cpSync(join(root, 'examples/shop'), folder, { recursive: true })
+
+  // In place of `npm install pg`.
+  writeFileSync(join(folder, 'package.json'), JSON.stringify({ dependencies: { pg: '^8' } }))
+  mkdirSync(join(folder, 'node_modules'), { recursive: true })
+  symlinkSync(join(root, 'node_modules/pg'), join(folder, 'node_modules/pg'))
+
+  // The test machines have this version installed.
+  const file = join(folder, 'p2p.yaml')
+  writeFileSync(file, readFileSync(file, 'utf8').replace('postgres:17', 'postgres:15'))
+}
+
+test("the shop's production and staging each keep their own stock, tasks and invoices", {
+  skip: isLeftOut('nginx, mosquitto, gunicorn, postgres'),
+}, async (t) => {
+  const home = makeHome(t)
+  const cwd = join(home.directory, 'shop')
+  copyShop(cwd)
+  const run = p2pRunner({ cwd, env: { XDG_CONFIG_HOME: join(home.directory, 'xdg') } })
+  assert.match(await run('test'), /pass 2\n/)
+
+  const { operatorFile } = await startCluster(t, home, { workers: {}, config: { rate_limit_enabled: false } })
+  await run('login', '--credential-file', operatorFile)
+  await run('deploy', '--healthy-for', '1s')
+  await run('deploy', '--healthy-for', '1s', '--environment', 'staging')
+
+  const call = async (...words: string[]) => JSON.parse(await run('call', ...words))
+  const place = (project: string, order: string, item: string) =>
+    call(`${project}-orders/place`, `order=${order}`, `item=${item}`)
+  const listed = (method: string, count: number): Promise<unknown[]> =>
+    eventually(
+      () => call(method),
+      (list) => list.length >= count,
+    )
+
+  // Each environment has one chair. The repeated order changes nothing.
+  assert.deepEqual(await place('shop-staging', 'T1', 'chair'), { cents: 12_900 })
+  assert.deepEqual(await place('shop', 'A1', 'chair'), { cents: 12_900 })
+  assert.deepEqual(await place('shop', 'A1', 'chair'), { cents: 12_900 })
+  await assert.rejects(place('shop', 'A2', 'chair'), /No chair is available|SOLD_OUT/)
+  await place('shop', 'A3', 'lamp')
+  await place('shop-staging', 'T2', 'lamp')
+
+  for (const [project, prefix, chair, lamp] of [
+    ['shop', 'INV', 'A1', 'A3'],
+    ['shop-staging', 'TEST', 'T1', 'T2'],
+  ]) {
+    assert.deepEqual(await listed(`${project}-stock/shipped`, 2), [
+      { order: chair, item: 'chair' },
+      { order: lamp, item: 'lamp' },
+    ])
+    assert.deepEqual(await listed(`${project}-invoices/list`, 2), [
+      { number: `${prefix}-${chair}`, cents: 12_900 },
+      { number: `${prefix}-${lamp}`, cents: 4900 },
+    ])
+  }
+
+  const types = await run('types', 'stock', '--environment', 'staging')
+  assert.match(types, /readonly stock: OnNodes<ShopStagingStock>[^]*reserve\(/)
+})

@@ -80,7 +80,10 @@ export type ApiService = z.infer<typeof services.SERVICE>
 export type ApiServices = z.infer<typeof services.SERVICES>
 export type ApiServiceInstance = NonNullable<ApiService['runtime']>['instances'][number]
 export type ApiMethodDetails = WithSchemas<z.infer<typeof services.METHOD_DETAILS>>
-export type ApiServiceDetails = ApiService & { method_details: ApiMethodDetails[] }
+export type ApiServiceDetails = ApiService & {
+  method_details: ApiMethodDetails[]
+  private_method_details?: ApiMethodDetails[]
+}
 
 export type ApiDeployments = z.infer<typeof deployments.DEPLOYMENTS>
 export type ApiDeploymentStatus = z.infer<typeof DEPLOYMENT_STATUS>

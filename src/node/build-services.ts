@@ -106,6 +106,7 @@ export async function buildServices(
     {
       identity,
       servicesDirectory: config.servicesDirectory,
+      folderScope: development?.scope,
       sdkUrl: sdkUrl(),
       callTimeoutMs: config.readTimeoutMs,
       outside: { program: serviceProcessEntry(), stateDirectory, nodePaths: nodePaths(config) },

@@ -1,10 +1,22 @@
 import { RpcError } from '../base/errors.ts'
+import type { ProjectScope } from '../base/services/scope.ts'
 import { DAY_MS } from '../base/time.ts'
 import type { Secrets } from '../deploy/contract/secrets.ts'
 import type { ServiceSpec } from '../runtime/index.ts'
 
+/** What `p2p.yaml` says about a service under development. */
+export interface ProjectKeys extends Pick<ServiceSpec, 'name' | 'config' | 'env'> {
+  /** The names of its secrets. */
+  secrets: readonly string[]
+  granted: ServiceSpec['permissions']
+}
+
 /** Hooks that `p2p dev` adds to its node. */
 export interface Development {
+  /** Set if the services belong to a `p2p.yaml`. */
+  readonly scope: ProjectScope | undefined
+  /** Returns undefined if no `p2p.yaml` lists the service in `folder`. */
+  projectKeysOf(folder: string): ProjectKeys | undefined
   /** Returns configuration that overrides the manifest of the service in `folder`. */
   configOf(folder: string): Readonly<Record<string, unknown>>
   /** Returns the debugger port of the service in `folder`, or undefined if debugging is off. */
@@ -20,10 +32,13 @@ export interface Development {
  * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a secret is not set
  */
 export function developmentSettings(
-  spec: ServiceSpec,
+  found: ServiceSpec,
   development: Development,
   secretValue: (name: string) => string | undefined,
 ): Partial<ServiceSpec> {
+  const keys = development.projectKeysOf(found.folder)
+  const spec = keys ? withProjectKeys(found, keys) : found
+
   const { name, folder, manifest } = spec
   const needed = manifest.secrets ?? []
   development.needsSecrets(folder, needed)
@@ -37,7 +52,31 @@ export function developmentSettings(
   const config = { ...spec.config, ...development.configOf(folder) }
   const secrets = Object.fromEntries(values) as Record<string, string>
   const inspectPort = spec.kind === 'exec' ? undefined : development.inspectPortOf(folder)
-  return { config, secrets, ...(inspectPort !== undefined && debuggable(spec, inspectPort)) }
+  return { ...spec, config, secrets, ...(inspectPort !== undefined && debuggable(spec, inspectPort)) }
+}
+
+/** As in a deploy, the project names the service, whatever its folder and its code are called. */
+function withProjectKeys(spec: ServiceSpec, { name, config, env, secrets, granted }: ProjectKeys): ServiceSpec {
+  const { manifest, permissions } = spec
+  return {
+    ...spec,
+    manifest: {
+      ...manifest,
+      name,
+      renamedFrom: manifest.name ?? '.',
+      secrets: [...new Set([...(manifest.secrets ?? []), ...secrets])],
+    },
+    config: { ...spec.config, ...config },
+    env,
+    permissions: {
+      ...permissions,
+      net: permissions.net || granted.net,
+      childProcess: permissions.childProcess || granted.childProcess,
+      ...(granted.subject && { subject: true }),
+      read: [...permissions.read, ...granted.read],
+      write: [...permissions.write, ...granted.write],
+    },
+  }
 }
 
 /**

@@ -19,6 +19,7 @@ export type {
   ServiceMetricsSource,
 } from './definition/descriptor.ts'
 export type { RunClass } from './definition/loaded-service.ts'
+export { methodDetails } from './definition/method-details.ts'
 export { undescribedValues } from './definition/method-descriptor.ts'
 export {
   requestedPermissions,

@@ -8,7 +8,7 @@ const EXPLANATIONS: ReadonlySet<string> = new Set(
 )
 /** The fields that hold a user's own text. */
 const VERBATIM: ReadonlySet<string> = new Set(
-  'config definition deployment env log logs method_details source'.split(' '),
+  'config definition deployment env log logs method_details private_method_details source'.split(' '),
 )
 
 export const HIDDEN = '(hidden)'

@@ -5,7 +5,7 @@ import type { DrainState, Orchestrator } from '../../deploy/contract/orchestrato
 import type { DashboardSource } from '../../telemetry/contract/dashboard-source.ts'
 import { parseHostPort } from '../../transport/index.ts'
 import type { InstanceFacts, ServiceState } from '../../runtime/index.ts'
-import type { ServiceDescription } from '../../service/index.ts'
+import { methodDetails, type ServiceDescription } from '../../service/index.ts'
 
 /** The names that the API uses for member states (from the SWIM gossip protocol). `suspected` is kept for compatibility with P2P Core 2. */
 export const STATUS_NAMES = {
@@ -143,19 +143,5 @@ function instanceView(instance: InstanceFacts) {
 
 /** Returns the same fields as {@link serviceView}, plus everything needed to call the service's methods. */
 export function serviceDetails(service: ServiceDescription, state: ServiceState | undefined) {
-  return {
-    ...serviceView(service, state),
-    method_details: service.methods
-      .filter((method) => method.isPublic)
-      .map((method) => ({
-        name: method.name,
-        description: method.description,
-        params: method.params ?? null,
-        result: method.result ?? null,
-        ...(method.isStream === true && { stream: true, item: method.item ?? null }),
-        required_role: method.requiredRole,
-        timeout_ms: method.timeoutMs,
-        cache_ttl_ms: method.cacheTtlMs,
-      })),
-  }
+  return { ...serviceView(service, state), ...methodDetails(service) }
 }

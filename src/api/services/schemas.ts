@@ -91,6 +91,10 @@ export const METHOD_DETAILS = z.object({
 
 export const SERVICE_DETAILS = SERVICE.extend({
   method_details: z.array(METHOD_DETAILS),
+  private_method_details: z
+    .array(METHOD_DETAILS)
+    .optional()
+    .register(SCHEMA_DOCS, { description: 'Methods that only services may call' }),
 }).register(SCHEMA_DOCS, { id: 'ServiceDetails' })
 
 export const CONTROL_ACTIONS = ['start', 'stop', 'restart'] as const

@@ -2,6 +2,7 @@ import { existsSync, watch } from 'node:fs'
 import { basename, dirname, join, sep } from 'node:path'
 import { messageOf } from '../../base/errors.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
+import type { ProjectKeys } from '../../node/index.ts'
 import { MAIN_FILES, packageFolders, type ServiceHost, type ServiceState } from '../../runtime/index.ts'
 import { sourceFilesOf } from '../../service/index.ts'
 import type { DevScreen } from './dev-screen.ts'
@@ -16,6 +17,8 @@ export interface DevelopedFolder {
   folder: string
   /** Symlink to the folder in the node's services directory. */
   link: string
+  /** Set if a `p2p.yaml` lists it. */
+  keys?: ProjectKeys
 }
 
 export interface DevelopedServiceNeeds {
@@ -49,9 +52,9 @@ export class DevelopedService {
     else if (instances.length === 0) this.changed()
   }
 
-  /** The service's name as defined in its code. Until the code has been loaded, the folder name is used. */
+  /** The service's name, from `p2p.yaml` or else from its code. Until the code has been loaded, the link's name is used. */
   get name(): string {
-    return this.#state()?.name ?? nameOfFolder(this.#place.folder)
+    return this.#state()?.name ?? basename(this.#place.link)
   }
 
   get folder(): string {

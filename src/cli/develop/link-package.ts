@@ -8,6 +8,7 @@ import {
   unlinkSync,
   writeFileSync,
 } from 'node:fs'
+import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { CliError, messageOf } from '../../base/errors.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
@@ -35,6 +36,15 @@ export function linkPackage(folder: string): boolean {
   }
   if (wantsRepair(folder)) writeRepair(folder, links)
   return types !== undefined
+}
+
+/** Like {@link linkPackage}, unless the folder can already import `p2p-core`. */
+export function linkPackageIfMissing(folder: string): void {
+  try {
+    createRequire(join(folder, 'main.ts')).resolve('p2p-core/package.json')
+  } catch {
+    linkPackage(folder)
+  }
 }
 
 /**

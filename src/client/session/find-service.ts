@@ -64,7 +64,10 @@ async function describeLocalService(session: Session, name: string): Promise<Des
  */
 async function describeThrough(session: Session, name: string, owner: ApiClusterNode): Promise<DescribedService> {
   const call = { method: 'system/describe_service', params: { name }, node: owner.node_id }
-  const response = (await callMethod(session, call)) as Pick<ApiServiceDetails, 'method_details'>
+  const response = (await callMethod(session, call)) as Pick<
+    ApiServiceDetails,
+    'method_details' | 'private_method_details'
+  >
   const { version, description, status: health } = owner.services[name] ?? { version: '', description: '', status: '' }
   const methods = response.method_details.map((method) => ({ ...LIMITS_DEFAULT, ...method }))
   return {
@@ -73,6 +76,7 @@ async function describeThrough(session: Session, name: string, owner: ApiCluster
     info: { name, version, description, metadata: { builtin: false, started_at: null, failure: null } },
     methods: methods.map((method) => `${name}/${method.name}`),
     method_details: methods,
+    private_method_details: response.private_method_details,
   }
 }
 

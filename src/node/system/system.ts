@@ -4,7 +4,13 @@ import { USER_ROLES } from '../../base/cluster/identity.ts'
 import { RpcError } from '../../base/errors.ts'
 import { roundTo } from '../../base/text/rounded.ts'
 import type { Clock } from '../../base/time.ts'
-import { defineService, method, type ServiceDefinition, type ServiceDirectory } from '../../service/index.ts'
+import {
+  defineService,
+  method,
+  methodDetails,
+  type ServiceDefinition,
+  type ServiceDirectory,
+} from '../../service/index.ts'
 import { gossipStatsMethod, type GossipStatsNeeds } from './gossip-stats.ts'
 import { type PingNeeds, pingMethod } from './ping.ts'
 import { type NodeTasks, taskMethods } from '../../tasks/index.ts'
@@ -120,25 +126,24 @@ const SERVICE_LIST = z.object({
 
 const SCHEMA = z.record(z.string(), z.unknown()).nullable().describe('JSON Schema')
 
+const METHOD = z.object({
+  name: z.string(),
+  description: z.string(),
+  params: SCHEMA,
+  result: SCHEMA,
+  stream: z.boolean().optional().describe('Whether the method returns a stream'),
+  item: SCHEMA.optional().describe('JSON Schema of each item of a stream'),
+  required_role: z.enum(USER_ROLES),
+  timeout_ms: z.number(),
+  cache_ttl_ms: z.number(),
+})
+
 const SERVICE_METHODS = z.object({
   name: z.string(),
   version: z.string(),
   description: z.string(),
-  method_details: z
-    .array(
-      z.object({
-        name: z.string(),
-        description: z.string(),
-        params: SCHEMA,
-        result: SCHEMA,
-        stream: z.boolean().optional().describe('Whether the method returns a stream'),
-        item: SCHEMA.optional().describe('JSON Schema of each item of a stream'),
-        required_role: z.enum(USER_ROLES),
-        timeout_ms: z.number(),
-        cache_ttl_ms: z.number(),
-      }),
-    )
-    .describe('Methods that users may call'),
+  method_details: z.array(METHOD).describe('Methods that users may call'),
+  private_method_details: z.array(METHOD).optional().describe('Methods that only services may call'),
 })
 
 /** Creates the built-in `system` service, which reports on this machine and node, renews the node's certificate on request, and queues tasks. */
@@ -338,24 +343,7 @@ export function createSystemService(needs: SystemServiceNeeds, options: SystemSe
 function describeService(services: ServiceDirectory, name: string, nodeId: string): z.infer<typeof SERVICE_METHODS> {
   const service = services.get(name)
   if (!service) throw new RpcError('P2P_SERVICE_NOT_FOUND', `Service ${name} not found on ${nodeId}`, { service: name })
-  const { version, description, methods } = service
-  return {
-    name,
-    version,
-    description,
-    method_details: methods
-      .filter((known) => known.isPublic)
-      .map((known) => ({
-        name: known.name,
-        description: known.description,
-        params: known.params ?? null,
-        result: known.result ?? null,
-        ...(known.isStream === true && { stream: true, item: known.item ?? null }),
-        required_role: known.requiredRole,
-        timeout_ms: known.timeoutMs,
-        cache_ttl_ms: known.cacheTtlMs,
-      })),
-  }
+  return { name, version: service.version, description: service.description, ...methodDetails(service) }
 }
 
 async function diskUsage(host: MachineFacts, path: string): Promise<z.infer<typeof DISK>> {

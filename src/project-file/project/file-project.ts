@@ -38,7 +38,7 @@ import { hostnamesOf, hostnameWarnings, withHostnames } from './host-placeholder
 import { packForBuild } from './pack-for-build.ts'
 import { previewFile, previewNameFrom } from './preview.ts'
 import { resolveBackup } from './project-backups.ts'
-import { fileError, type ParsedFile, parseProjectFile } from './project-file.ts'
+import { fileError, nameInCluster, type ParsedFile, parseProjectFile } from './project-file.ts'
 import { type ProjectFlags, refuseServiceFlags } from './project-flags.ts'
 import type { ProjectFileService, Project } from './project.ts'
 import { reservedFiles } from './reserved-files.ts'
@@ -90,7 +90,7 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
   const file = { ...written, services }
   const folder = dirname(absolute)
   const entries = Object.entries(file.services)
-  const names = new Map(entries.map(([key, { name }]) => [key, name ?? `${file.name}-${key}`]))
+  const names = new Map(entries.map(([key, keys]) => [key, nameInCluster(file.name, key, keys)]))
   const reserved = reservedFiles(absolute, file.variants)
   const hostnames = hostnamesOf(written.services, unrouted)
   const context = {

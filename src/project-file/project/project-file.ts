@@ -3,7 +3,7 @@ import { didYouMean } from '../../base/text/did-you-mean.ts'
 import { CliError, messageOf } from '../../base/errors.ts'
 import { DataFile } from '../../config/index.ts'
 import { manifestIssueText } from '../../service/index.ts'
-import { PROJECT_FILE, type ProjectFile, SERVICE } from './service-keys.ts'
+import { PROJECT_FILE, type ProjectFile, SERVICE, type ServiceKeys } from './service-keys.ts'
 
 type Path = readonly string[]
 type Mapping = Record<string, unknown>
@@ -125,6 +125,10 @@ function withSharedVariables(project: ProjectFile, overrides: Overrides): Projec
     return [key, { ...service, env }] as const
   })
   return { ...project, services: Object.fromEntries(services) as ProjectFile['services'] }
+}
+
+export function nameInCluster(project: string, key: string, { name }: Pick<ServiceKeys, 'name'>): string {
+  return name ?? `${project}-${key}`
 }
 
 export function fileError(lines: readonly string[]): CliError {

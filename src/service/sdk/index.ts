@@ -15,7 +15,7 @@ export {
   type StreamDefinition,
 } from './method.ts'
 export type { InputOf, OutputOf, Schema } from './schema.ts'
-export type { ServiceClient } from './service-client.ts'
+export type { ServiceClient, ServiceTasks } from './service-client.ts'
 export { ServiceError } from './service-error.ts'
 export type { ServiceEvent, ServiceEvents, SubscribeOptions } from './service-events.ts'
 export type { ServiceMetrics } from './service-metrics.ts'

@@ -78,10 +78,10 @@ type MethodsOf<Source> =
  * @example const inventory = call.service.proxy.inventory as ServiceClient<typeof inventoryService>
  * @example const greeter = this.proxy.greeter as ServiceClient<typeof Run>; await greeter['edge-17'].greet({ name: 'Ada' })
  */
-export type ServiceClient<Source> = MethodsOf<Source> & Targets<MethodsOf<Source>> & Later<MethodsOf<Source>>
+export type ServiceClient<Source> = MethodsOf<Source> & Targets<MethodsOf<Source>> & ServiceTasks<MethodsOf<Source>>
 
 /** The same methods, queued as tasks and retried until they succeed. */
-interface Later<Methods> {
+export interface ServiceTasks<Methods> {
   readonly later: {
     readonly [Name in keyof Methods]: Methods[Name] extends (
       ...call: infer Call extends [unknown?, CallOptions?]

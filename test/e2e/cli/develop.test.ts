@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { freePort, P2P, p2p } from '../support/node-process.ts'
+import { eventually, freePort, P2P, p2p, p2pRunner } from '../support/node-process.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { writeFolder } from '../../unit/bundles/archive/support.ts'
 
 interface DevProcess {
   pid: number
@@ -158,6 +159,60 @@ export default defineService({ name: '${name}', description: '', methods: {
   write('shared/unit.ts', "export const unit: string = 'lb'")
   await dev.said(/scale reloaded/)
   assert.match((await p2p(['call', 'scale/go', '--profile', 'dev'], { cwd, env })).stdout, /lb/)
+  assert.equal(await dev.stop(), 0)
+})
+
+test('the services of a p2p.yaml run and are typed under their keys, whatever their folders and their code are called', async (t) => {
+  const cwd = temporaryDirectory(t, 'p2p-develop-')
+  const env = { XDG_CONFIG_HOME: join(cwd, 'xdg'), DATABASE_URL: 'postgres://local' }
+  const run = p2pRunner({ cwd, env })
+  const service = (methods: string): string => `import { defineService, method } from 'p2p-core/service'
+const seen: unknown[] = []
+const define = (options: object, handler: (params: any, call: any) => unknown) => method({ description: '', ...options, handler })
+export default defineService({ name: 'copied', description: '', methods: { list: define({ public: true }, () => seen), ${methods} } })`
+  await writeFolder(cwd, {
+    'p2p.yaml': `name: shop
+services:
+  db: { database: "postgres:17" }
+  orders: { path: services/checkout, env: { DATABASE_URL: "{url:db}", CACHE: "{url:db.host}", MODE: plain }, config: { vat: 19 } }
+  stock: { path: services/store }
+  gateway: { path: services/store }`,
+    'services/checkout/manifest.json': '{ "name": "copied" }',
+    'services/checkout/main.ts':
+      service(`place: define({ public: true }, async (_, { service: { proxy, events, config } }) => {
+      await proxy.stock.reserve({ by: 'key' })
+      await proxy['shop-stock'].reserve({ by: 'name' })
+      await proxy.stock.later.reserve({ by: 'task' })
+      await proxy.gateway.reserve({ by: 'reserved key' })
+      await events.publish('placed', { by: 'event' })
+      return { ...config, url: process.env.DATABASE_URL, mode: process.env.MODE }
+    })`),
+    'services/store/main.ts':
+      service(`reserve: define({ callers: ['orders'], on: 'placed' }, ({ by }) => seen.push(by)),
+      steal: define({ public: true }, (_, { service }) => service.proxy.gateway.reserve({}))`),
+  })
+  const dev = startDev(t, ['--port', String(await freePort())], env, cwd)
+  await dev.said(/Left out: db\norders gets no CACHE/)
+  await dev.said(/p2p call shop-gateway\/steal --profile dev\n/)
+  const call = async (method: string) => JSON.parse(await run('call', method, '--profile', 'dev'))
+  const seenBy = (name: string, count: number): Promise<string[]> =>
+    eventually(
+      () => call(`${name}/list`),
+      (seen) => seen.length >= count,
+    )
+
+  assert.deepEqual(await call('orders/place'), { vat: 19, url: 'postgres://local', mode: 'plain' })
+  assert.deepEqual((await seenBy('stock', 4)).sort(), ['event', 'key', 'name', 'task'])
+  assert.deepEqual((await seenBy('shop-gateway', 2)).sort(), ['event', 'reserved key'])
+  await assert.rejects(call('stock/steal'), /ACCESS_DENIED|may not call/)
+
+  const types = await p2pRunner({ cwd: join(cwd, 'services/checkout'), env })('types', 'stock', '--profile', 'dev')
+  assert.match(types, /readonly stock: OnNodes<ShopStock>\n {2}readonly "shop-stock": OnNodes<ShopStock>/)
+  assert.match(types, /reserve\(/)
+
+  appendFileSync(join(cwd, 'services/checkout/main.ts'), '\n')
+  await dev.said(/orders reloaded/)
+  await call('orders/place')
   assert.equal(await dev.stop(), 0)
 })
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { before, test, type TestContext } from 'node:test'
 import { fakeUser } from './fake-context.ts'
@@ -72,6 +72,28 @@ test('generates only the named services and suggests a match for an unknown one'
   const { code, stderr } = await user.run('types', 'libary')
   assert.equal(code, 2)
   assert.match(stderr, /did you mean library/)
+})
+
+test('types the keys of p2p.yaml with the services of the chosen environment', async (t) => {
+  const { user, node } = await cluster(t)
+  assert.match((await user.run('types', '--environment', 'staging')).stderr, /requires a p2p.yaml/)
+
+  mkdirSync(join(user.folder, 'code'))
+  writeFileSync(join(user.folder, 'code/main.ts'), "import 'p2p-core/service'")
+  const services = '{ books: { path: code, name: library }, till: { path: code } }'
+  const environments = '{ staging: { services: { books: { name: null } } } }'
+  writeFileSync(join(user.folder, 'p2p.yaml'), `{ name: shop, services: ${services}, environments: ${environments} }`)
+  node.answers['GET /services/library'] = { body: { ...details('library', [LEND]), private_method_details: [TAIL] } }
+  node.answers['GET /services/shop-staging-books'] = { body: details('shop-staging-books', [LEND]) }
+
+  const production = await user.run('types')
+  assert.match(production.output, /readonly books: OnNodes<Library>\n {2}readonly library: OnNodes<Library>/)
+  assert.match(production.output, /tail\(/)
+  assert.match(production.stderr, /no types for till: not running in shop\./)
+
+  const staging = await user.run('types', 'books', '--environment', 'staging')
+  assert.match(staging.output, /readonly books: OnNodes<ShopStagingBooks>/)
+  assert.doesNotMatch(staging.output, /library/i)
 })
 
 test('--check reports an outdated file through its exit code and writes nothing', async (t) => {

@@ -83,7 +83,7 @@ const details = (name: string, methods: Partial<DescribedService['method_details
   })),
 })
 
-test('generates a file that compiles and types calls and targets', (t) => {
+test('generates a file that compiles and types calls, targets, tasks and keys', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'p2p-types-'))
   t.after(() => rmSync(folder, { recursive: true }))
   for (const name of ['p2p-core', '@types', 'zod']) {
@@ -94,6 +94,7 @@ test('generates a file that compiles and types calls and targets', (t) => {
   const lend = z.strictObject({ id: z.int(), days: z.number().default(14) })
   const params = z.toJSONSchema(lend, { io: 'input' }) as ApiJsonSchema
   const result = z.toJSONSchema(z.object({ title: z.string() })) as ApiJsonSchema
+  const hidden = details('', [{ name: 'reserve', params, result }]).method_details
   const services = [
     details('library', [
       { name: 'lend', params, result },
@@ -102,21 +103,29 @@ test('generates a file that compiles and types calls and targets', (t) => {
     ]),
     details('li-brary', []),
     details('Li_Brary', []),
+    { ...details('shop-stock', []), key: 'stock', private_method_details: hidden },
+    { ...details('stock', [{ name: 'foreign' }]) },
+    { ...details('neighbour', []), private_method_details: hidden },
   ]
   writeFileSync(join(folder, 'services.ts'), clientTypes(services, 'a\ntest'))
   const use = (line: string): string =>
-    `import type { ClusterServices } from './services.ts'\ndeclare const s: ClusterServices\n${line}\n`
+    `import type { ClusterServices } from './services.ts'\ndeclare const s: ClusterServices\ndeclare const proxy: import('p2p-core/service').ServiceProxy\nvoid [s, proxy]\n${line}\n`
   const good = [
     "const title: string = (await s.library.lend({ id: 7 })).title; await s.library.coordinator.lend({ id: 7, days: 3 }); await s.library['edge-1']?.lend({ id: 1 })",
+    "await proxy.stock.reserve({ id: 1 }); await s['shop-stock'].reserve({ id: 1 }); await proxy.untyped.anything()",
+    'const { task } = await proxy.stock.later.reserve({ id: 1 }, { delayMs: 5 }); task.trim(); await s.library.later.anything()',
     'await s.library.anything(); for await (const line of await s.library.tail()) line.trim(); void title; export {}',
   ]
   writeFileSync(join(folder, 'good.ts'), use(good.join('\n')))
   writeFileSync(join(folder, 'bad-param.ts'), use("await s.library.lend({ id: 'seven' }); export {}"))
   writeFileSync(join(folder, 'bad-missing.ts'), use('await s.library.lend({}); export {}'))
   writeFileSync(join(folder, 'bad-method.ts'), use('await s.library.steal({}); export {}'))
+  writeFileSync(join(folder, 'bad-key.ts'), use('await proxy.stock.foreign(); export {}'))
+  writeFileSync(join(folder, 'bad-task.ts'), use('await proxy.stock.later.reserve({}); export {}'))
+  writeFileSync(join(folder, 'bad-private.ts'), use('await s.neighbour.reserve({ id: 1 }); export {}'))
   const base = { extends: join(root, 'tsconfig.json'), include: ['*.ts'], exclude: [] }
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(base))
   const { stdout } = spawnSync(join(root, 'node_modules/.bin/tsc'), ['-p', folder], { encoding: 'utf8' })
   const wrong = [...new Set([...stdout.matchAll(/([\w-]+)\.ts\(\d+,\d+\): error/g)].map((match) => match[1]))].sort()
-  assert.deepEqual(wrong, ['bad-method', 'bad-missing', 'bad-param'], stdout)
+  assert.deepEqual(wrong, ['bad-key', 'bad-method', 'bad-missing', 'bad-param', 'bad-private', 'bad-task'], stdout)
 })

@@ -1,12 +1,14 @@
 import { realpathSync } from 'node:fs'
-import { resolve } from 'node:path'
+import { basename, resolve } from 'node:path'
 import { type Command, Option } from '@commander-js/extra-typings'
 import { messageOf } from '../../../base/errors.ts'
-import type { Development, NodeEvent } from '../../../node/index.ts'
+import type { ProjectScope } from '../../../base/services/scope.ts'
+import type { Development, NodeEvent, ProjectKeys } from '../../../node/index.ts'
 import type { ServiceHost } from '../../../runtime/index.ts'
 import { requireFolder } from '../../../project-file/service/service-folder.ts'
 import { DevScreen } from '../../develop/dev-screen.ts'
-import { type DevelopedFolder, DevelopedService, nameOfFolder } from '../../develop/developed-service.ts'
+import { developedProject } from '../../develop/developed-project.ts'
+import { type DevelopedFolder, DevelopedService } from '../../develop/developed-service.ts'
 import {
   developedFolders,
   developmentConfig,
@@ -14,7 +16,7 @@ import {
   linkServices,
   nodeConfig,
 } from '../../develop/development-node.ts'
-import { linkPackage } from '../../develop/link-package.ts'
+import { linkPackage, linkPackageIfMissing } from '../../develop/link-package.ts'
 import { openBrowser } from '../../develop/open-browser.ts'
 import { PageServer } from '../../develop/page-server.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -49,7 +51,9 @@ const devCommand = (command: Command) =>
     .addHelpText(
       'after',
       `
-The directory holds one service, or several service folders that can call each other.
+The directory holds one service, several service folders, or a p2p.yaml. The TypeScript
+services of a p2p.yaml run under their keys; its databases and programs do not run.
+
 A service's pages open in your browser and reload on save. If a new version fails to
 start, the previous one keeps running. The node listens only on 127.0.0.1 and stores
 its state in .p2p in the directory. Add --profile dev to any command to use this node.
@@ -57,6 +61,7 @@ its state in .p2p in the directory. Add --profile dev to any command to use this
 Development-only settings (never included in a bundle):
   secrets        p2p secrets set smtp_password --profile dev
   configuration  config.dev.yaml next to main.ts
+  variables      your shell's, where p2p.yaml has a placeholder such as {url:db}
 
 Examples:
   p2p dev
@@ -72,14 +77,19 @@ async function dev(cli: CliContext, directory: string | undefined, flags: FlagsO
   const shown = directory ?? '.'
   requireFolder(cli, shown)
   const folder = realpathSync(resolve(cli.workingDirectory, shown))
-  const places = linkServices(folder, developedFolders(folder, shown))
+  const project = await developedProject(cli, folder)
+  const places = linkServices(folder, developedFolders(folder, shown, project))
   // A static site has no imports to resolve.
   for (const place of places) if (!isPlainFolder(place.folder)) linkPackage(place.folder)
+  if (project) linkPackageIfMissing(folder)
   const config = await nodeConfig(folder, flags.port)
   const context = await cli.loadNodeRunner()
   const interruption = cli.interruption()
   const inspectPort = flags.inspect === true ? INSPECT_PORT : flags.inspect || undefined
-  const session = new DevSession(cli, places, { inspectPort, opensBrowser: flags.open && cli.stderr.isTTY === true })
+  const opensBrowser = flags.open && cli.stderr.isTTY === true
+  const session = new DevSession(cli, places, { scope: project?.scope, inspectPort, opensBrowser })
+  for (const note of project?.notes ?? []) session.screen.say(note)
+
   try {
     return await context.runNode({
       config,
@@ -98,9 +108,17 @@ async function dev(cli: CliContext, directory: string | undefined, flags: FlagsO
   }
 }
 
+interface DevSessionOptions {
+  scope: ProjectScope | undefined
+  /** The debugger port of the first service. */
+  inspectPort: number | undefined
+  opensBrowser: boolean
+}
+
 /** State of `p2p dev` while its node runs. */
 class DevSession implements Development {
   readonly screen: DevScreen
+  readonly scope: ProjectScope | undefined
   readonly #cli: CliContext
   readonly #places: readonly DevelopedFolder[]
   readonly #inspectPort: number | undefined
@@ -115,17 +133,21 @@ class DevSession implements Development {
   #login: Login | undefined
   #welcoming: Promise<void> | undefined
 
-  /** @param options `inspectPort` is the debugger port of the first service */
   constructor(
     cli: CliContext,
     places: readonly DevelopedFolder[],
-    { inspectPort, opensBrowser }: { inspectPort: number | undefined; opensBrowser: boolean },
+    { scope, inspectPort, opensBrowser }: DevSessionOptions,
   ) {
+    this.scope = scope
     this.#cli = cli
     this.#places = places
     this.#inspectPort = inspectPort
     this.#opensBrowser = opensBrowser
     this.screen = new DevScreen(cli, (service) => this.#folderOf(service), places.length > 1)
+  }
+
+  projectKeysOf(link: string): ProjectKeys | undefined {
+    return this.#places.find((place) => place.link === link)?.keys
   }
 
   configOf(link: string): Readonly<Record<string, unknown>> {
@@ -172,7 +194,7 @@ class DevSession implements Development {
 
   #folderOf(name: string | undefined): string {
     const service = this.#services.find((each) => each.name === name)
-    const place = this.#places.find(({ folder }) => nameOfFolder(folder) === name) ?? this.#places[0]
+    const place = this.#places.find(({ link }) => basename(link) === name) ?? this.#places[0]
     return service?.folder ?? (place as DevelopedFolder).folder
   }
 

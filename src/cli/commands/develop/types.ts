@@ -1,12 +1,14 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
-import { resolve } from 'node:path'
+import { dirname, resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
 import { CliError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'
 import { connect } from '../../../client/session/connect.ts'
-import { findService } from '../../../client/session/find-service.ts'
+import { findLocalProject } from '../../../project-file/project/local-project.ts'
+import { linkPackageIfMissing } from '../../develop/link-package.ts'
 import { clientTypes } from '../../typescript/client-types.ts'
+import { typedServices } from '../../typescript/typed-services.ts'
 
 const CHANGED = 3
 
@@ -17,14 +19,19 @@ export function register(command: Command, wrap: ActionWrapper): void {
 const writeTypesCommand = (command: Command) =>
   withConnection(command.argument('[services...]'))
     .option('--file <file>', 'output file (default: stdout)')
+    .option('--environment <name>', 'describe the services of this environment of p2p.yaml')
     .option('--check', 'do not write; exit with 3 if the file is out of date')
     .addHelpText(
       'after',
       `
 By default, generates types for every running service that has public methods.
 
+In or below the folder of a p2p.yaml, the file also types proxy.KEY for the project's
+services, including their private methods. Add it to the files in your tsconfig.json.
+
 Examples:
   p2p types --file services.ts                    then: const services = this.proxy as ClusterServices
+  p2p types --file services.ts --profile dev      while p2p dev runs
   p2p types library greeter
   p2p types --file services.ts --check            detect service changes in CI
 `,
@@ -35,8 +42,18 @@ Examples:
  * @returns 3 if `--check` finds the file out of date
  */
 async function writeTypes(cli: CliContext, names: string[], flags: FlagsOf<typeof writeTypesCommand>): Promise<number> {
+  const project = findLocalProject(cli, cli.workingDirectory, flags.environment)
+  if (!project && flags.environment !== undefined)
+    throw new CliError('P2P_CLI_USAGE', "--environment requires a p2p.yaml. Run the command in the project's folder")
+
   const session = await connect(cli, flags)
-  const text = clientTypes(await chosenServices(session, names), `cluster ${session.login.cluster}`)
+  const { services, missingKeys } = await typedServices(session, names, project)
+  if (missingKeys.length > 0) {
+    const fix = 'Deploy the project, or start "p2p dev" and add --profile dev'
+    cli.stderr.write(`warning: no types for ${missingKeys.join(', ')}: not running in ${project?.name}. ${fix}\n`)
+  }
+
+  const text = clientTypes(services, `cluster ${session.login.cluster}`)
   if (flags.file === undefined) {
     if (flags.check === true) throw new CliError('P2P_CLI_USAGE', '--check requires --file')
     cli.output.write(text)
@@ -52,18 +69,8 @@ async function writeTypes(cli: CliContext, names: string[], flags: FlagsOf<typeo
     return CHANGED
   }
   writeFileSync(path, text)
+  // A file that a project's services share is outside their folders, which have their own links.
+  if (project) linkPackageIfMissing(dirname(path))
   cli.stderr.write(`Wrote ${flags.file}\n`)
   return 0
-}
-
-async function chosenServices(session: Awaited<ReturnType<typeof connect>>, names: readonly string[]) {
-  if (names.length > 0) return Promise.all(names.map((name) => findService(session, name)))
-  const { nodes } = await session.call('GET /cluster/nodes')
-  const running = nodes
-    .filter(({ status }) => status === 'alive')
-    .flatMap(({ services }) => Object.entries(services))
-    // A service without methods, such as a program in another language, has no types.
-    .filter(([, { methods }]) => methods.length > 0)
-    .map(([name]) => name)
-  return Promise.all([...new Set(running)].map((name) => findService(session, name)))
 }

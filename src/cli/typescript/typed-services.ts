@@ -1,0 +1,45 @@
+import type { Session } from '../../client/session/connect.ts'
+import { findService } from '../../client/session/find-service.ts'
+import type { LocalProject, LocalService } from '../../project-file/project/local-project.ts'
+import { DEVELOPMENT_NODE } from '../develop/development-node.ts'
+import type { TypedService } from './client-types.ts'
+
+/**
+ * Describes the services that `p2p types` is asked for.
+ * @param names keys of the project, or names in the cluster. If empty, every running service that has methods
+ * @returns also the keys of the project's SDK services that would be included if they ran
+ */
+export async function typedServices(
+  session: Session,
+  names: readonly string[],
+  project: LocalProject | undefined,
+): Promise<{ services: TypedService[]; missingKeys: string[] }> {
+  const { nodes } = await session.call('GET /cluster/nodes')
+  const advertised = nodes
+    .filter(({ status }) => status === 'alive')
+    .flatMap(({ services }) => Object.entries(services))
+  // A service without methods, such as a program in another language, has no types.
+  const running = new Set(advertised.filter(([, { methods }]) => methods.length > 0).map(([name]) => name))
+
+  const siblings = project?.services ?? []
+  const isDevelopment = nodes.every(({ node_id: id }) => id === DEVELOPMENT_NODE)
+  const runningName = ({ nameInCluster, nameInDevelopment }: LocalService): string =>
+    isDevelopment && running.has(nameInDevelopment) ? nameInDevelopment : nameInCluster
+  const resolve = (name: string): string => {
+    const sibling = siblings.find((each) => each.nameInCluster === name) ?? siblings.find(({ key }) => key === name)
+    return sibling ? runningName(sibling) : name
+  }
+
+  const describe = async (name: string): Promise<TypedService> => {
+    const service = await findService(session, name)
+    const sibling = siblings.find((each) => runningName(each) === name)
+    return sibling ? { ...service, key: sibling.key, info: { ...service.info, name: sibling.nameInCluster } } : service
+  }
+
+  const chosen = names.length > 0 ? new Set(names.map(resolve)) : running
+  const missing = siblings.filter((each) => each.sdkFolder !== undefined && !running.has(runningName(each)))
+  return {
+    services: await Promise.all([...chosen].map(describe)),
+    missingKeys: names.length > 0 ? [] : missing.map(({ key }) => key),
+  }
+}

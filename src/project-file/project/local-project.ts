@@ -1,0 +1,59 @@
+import { existsSync, readFileSync, realpathSync } from 'node:fs'
+import { dirname, join, relative, resolve } from 'node:path'
+import { isReservedName, isServiceName } from '../../base/services/service-name.ts'
+import { decodeText } from '../../base/text/text-encoding.ts'
+import { usesSdk } from '../../builds/detect/detect-service.ts'
+import type { CliContext } from '../../client/context.ts'
+import { nameInCluster, parseProjectFile } from './project-file.ts'
+import { projectFileOf } from './read-project.ts'
+import type { ServiceKeys } from './service-keys.ts'
+
+/** A `p2p.yaml` as the commands for development see it. Nothing is packed, and no cluster is asked. */
+export interface LocalProject {
+  name: string
+  /** The folder of the file, with symlinks resolved. */
+  folder: string
+  services: LocalService[]
+}
+
+export interface LocalService {
+  key: string
+  nameInCluster: string
+  /** Its key, unless that is invalid as a name, or taken. */
+  nameInDevelopment: string
+  /** Set if it is written with the SDK: its folder, with symlinks resolved. */
+  sdkFolder: string | undefined
+  keys: ServiceKeys
+}
+
+/**
+ * Reads the `p2p.yaml` in a folder, or else the nearest one above it in the same repository.
+ * @throws {CliError} P2P_CLI_USAGE with the file, line and fix of every problem
+ */
+export function findLocalProject(cli: CliContext, start: string, environment?: string): LocalProject | undefined {
+  for (let folder = start; ; folder = dirname(folder)) {
+    const file = projectFileOf(cli, folder)
+    if (file !== undefined) return readLocalProject(cli, resolve(cli.workingDirectory, file), environment)
+    if (folder === dirname(folder) || existsSync(join(folder, '.git'))) return undefined
+  }
+}
+
+function readLocalProject(cli: CliContext, path: string, environment: string | undefined): LocalProject {
+  const file = parseProjectFile(decodeText(readFileSync(path)), relative(cli.workingDirectory, path), environment)
+  const folder = realpathSync(dirname(path))
+
+  const fullNames = Object.entries(file.services).map(([key, keys]) => nameInCluster(file.name, key, keys))
+  const services = Object.entries(file.services).map(([key, keys]): LocalService => {
+    const name = nameInCluster(file.name, key, keys)
+    const nameInDevelopment = isServiceName(key) && !isReservedName(key) && !fullNames.includes(key) ? key : name
+    return { key, nameInCluster: name, nameInDevelopment, sdkFolder: sdkFolderOf(folder, keys), keys }
+  })
+  return { name: file.name, folder, services }
+}
+
+function sdkFolderOf(root: string, { path, command, exec, container }: ServiceKeys): string | undefined {
+  if (path === undefined || command !== undefined || exec || container) return undefined
+
+  const folder = resolve(root, path)
+  return usesSdk(folder) ? realpathSync(folder) : undefined
+}

@@ -39,7 +39,6 @@ async function setUp(t: TestContext, services: Record<string, string>) {
 
 test('the examples and the documented services run on a coordinator and a worker', async (t) => {
   const { cwd, call } = await setUp(t, {
-    library: snippet('docs/guides/services.md', '## With a definition'),
     my_service: snippet('docs/guides/services.md', '## With a class'),
   })
   // A worker announces its services once they have started, which is after it becomes ready.
@@ -98,10 +97,8 @@ test('the examples and the documented services run on a coordinator and a worker
     await assert.rejects(client(), { code: 2, stderr: /^Usage/ })
   })
 
-  await t.test('the services in docs/guides/services.md run as written', async () => {
+  await t.test('the class in docs/guides/services.md runs as written', async () => {
     assert.deepEqual(await call('my_service/my_method', '--param', 'param=Ada'), { result: 'Hello Ada' })
-    const unknown = await p2p(['call', 'library/lend', '--param', 'id=7'], { cwd })
-    assert.match(unknown.stderr, /No book has the id 7/)
   })
 })
 

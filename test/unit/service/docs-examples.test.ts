@@ -3,8 +3,8 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { pathToFileURL } from 'node:url'
+import { parse } from 'yaml'
 import { startTestService, type TestableService } from '../../../src/testing/index.ts'
-import type { CallOptions } from '../../../src/service/sdk/index.ts'
 import { VIEWER } from './support/node.ts'
 
 const root = resolve(import.meta.dirname, '../../..')
@@ -36,43 +36,31 @@ test('Middleware', async (t) => {
   })
 })
 
-test('Configuration with a schema', async (t) => {
-  const prices = await exampleOf(t, 'Configuration with a schema')
-  const { client } = await startTestService(t, prices, { config: { currency: 'EUR' } })
-  assert.equal(await (client as unknown as { gross(params: object): Promise<unknown> }).gross({ net: 10 }), '11.90 EUR')
-  await assert.rejects(startTestService(t, prices), { message: /config\.currency: is missing, expected string/ })
-})
-
 test('Serve HTTP from a TypeScript service', async (t) => {
-  const services = { library: { list: () => ['Momo'] } }
+  const services = { stock: { shipped: () => ['A1'] } }
   const shop = await startTestService(t, await exampleOf(t, 'Serve HTTP from a TypeScript service'), {
     services,
   })
   const get = async (path: string): Promise<Response> => fetch(`${await shop.url()}${path}`)
   assert.equal(await (await get('/hello')).text(), 'Hello 127.0.0.1')
-  assert.deepEqual(await (await get('/books')).json(), ['Momo'])
+  assert.deepEqual(await (await get('/shipped')).json(), ['A1'])
   assert.equal((await get('/')).status, 404)
 })
 
-test('Identify the end user', async (t) => {
-  const services = { stock: { reserve: () => null } }
-  const basket = await startTestService(t, await exampleOf(t, 'Identify the end user'), { services })
-  const client = basket.client as unknown as { add(params: object, options?: CallOptions): Promise<unknown> }
-  const subject = { user: 'ada', tenant: 'acme' }
-  assert.equal(await client.add({ article: 'a lamp' }, { subject }), 'a lamp is in the basket of ada')
-  assert.deepEqual(basket.calls[0]?.request.subject, subject)
-  await assert.rejects(client.add({ article: 'a lamp' }), {
-    details: { method: 'basket/add', reason: 'SIGN_IN_FIRST' },
-  })
-})
+test('the guide quotes the shop as it is', () => {
+  const page = readFileSync(join(root, 'docs/guides/services.md'), 'utf8')
+  const read = (file: string): string => readFileSync(join(root, 'examples/shop', file), 'utf8')
+  const linesOf = (text: string): string[] => text.split('\n').map((line) => line.trim())
+  assert.deepEqual(parse(/```yaml\n([^]*?)```/.exec(page)?.[1] ?? ''), parse(read('p2p.yaml')))
 
-test('Work that must not be lost', async (t) => {
-  const services = { invoices: { send: () => null } }
-  const checkout = await startTestService(t, await exampleOf(t, 'Work that must not be lost'), { services })
-  const client = checkout.client as unknown as { pay(params: object): Promise<unknown> }
-  assert.deepEqual(await client.pay({ order: 7 }), { order: 7, task: 'test-node:1' })
-  assert.deepEqual(
-    checkout.calls.map(({ service, method, params }) => ({ service, method, params })),
-    [{ service: 'invoices', method: 'send', params: { order: 7 } }],
-  )
+  const excerpts = [...page.matchAll(/```ts\n\/\/ (\S+\.ts)\n([^]*?)\n```/g)]
+  assert.equal(excerpts.length, 5)
+  for (const [, file = '', excerpt = ''] of excerpts) {
+    const source = linesOf(read(file))
+    let next = 0
+    for (const line of linesOf(excerpt)) {
+      next = source.indexOf(line, next) + 1
+      assert.ok(next > 0, `${file} lacks the line: ${line}`)
+    }
+  }
 })

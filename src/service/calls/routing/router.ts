@@ -284,6 +284,9 @@ export class Router implements Caller, UnreadCaller {
     isIdempotent: boolean,
     error: unknown,
   ): Promise<void> {
+    // A node's late records can each still list a service that has left it. However often they lead there, it counts as one instance.
+    if (failedOn && hasLeft(error) && call.tried?.has(failedOn.nodeId)) call.elsewhere--
+
     if (failedOn === undefined) call.avoidsHere = neverRan(error)
     else call.tried = (call.tried ?? new Map<NodeId, number>()).set(failedOn.nodeId, failedOn.recordVersion)
     const hasOther = this.#routes.hasOther(call)

@@ -31,8 +31,9 @@ function startCall() {
   const result = router.call('ledger/tell', {}, { caller: ADMIN, traceId: TRACE, deadlineMs: 15_000 }).catch(String)
   const respond = async (node: string, respondWith: (reply: Reply) => void): Promise<void> => {
     await turn()
-    respondWith(pending.get(node) ?? assert.fail(`${node} was not called`))
+    const reply = pending.get(node) ?? assert.fail(`${node} was not called`)
     pending.delete(node)
+    respondWith(reply)
     await turn()
   }
   return {
@@ -80,4 +81,30 @@ test('gives up a second after gossip shows that the service is gone, or if gossi
   await silent.refuse('w1')
   await silent.wait(5_000)
   assert.match(String(await silent.result), /not on w1/)
+})
+
+for (const arrival of ['before', 'after'])
+  test(`outlasts late records of the old node, which arrive ${arrival} each refusal`, async () => {
+    const { result, advertise, accept, refuse } = startCall()
+    for (let record = 0; record < 4; record++) {
+      if (arrival === 'before') advertise('w1', LEDGER)
+      await refuse('w1')
+      if (arrival === 'after') advertise('w1', LEDGER)
+    }
+    await refuse('w1')
+    advertise('w1')
+    advertise('w2', LEDGER)
+    await accept('w2')
+    assert.equal(await result, 'w2')
+  })
+
+test('gives up when three nodes have refused the call', async () => {
+  const { result, advertise, refuse } = startCall()
+  advertise('w2', LEDGER)
+  await refuse('w1')
+  advertise('w3', LEDGER)
+  await refuse('w2')
+  advertise('w4', LEDGER)
+  await refuse('w3')
+  assert.match(String(await result), /not on w3/)
 })

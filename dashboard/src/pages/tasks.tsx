@@ -14,7 +14,7 @@ import { useCluster } from '../live/use-live.ts'
 import { useMayOperate } from '../live/use-rights.ts'
 
 type Task = TaskList['tasks'][number] & { node: string }
-type NodeTasks = { node: string } & (TaskList | { unknown: string })
+type NodeTaskList = { node: string } & (TaskList | { unknown: string })
 
 const PER_NODE_MAX = 100
 const ROWS_MAX = 200
@@ -85,7 +85,7 @@ export function TasksPage() {
 }
 
 /** Never rejects. */
-async function readTasks({ node_id: node, status }: ApiLiveNode): Promise<NodeTasks> {
+async function readTasks({ node_id: node, status }: ApiLiveNode): Promise<NodeTaskList> {
   if (status === 'dead') return { node, unknown: 'the node is not responding' }
   try {
     const { result, error } = await callMethod<TaskList>(node, 'system/list_tasks', { limit: PER_NODE_MAX })

@@ -1,4 +1,4 @@
-import type { Scope } from '../services/scope.ts'
+import type { ServiceScope } from '../services/scope.ts'
 import type { NodeId, NodeRole } from './identity.ts'
 import type { PeerPath } from './peer-paths.ts'
 
@@ -26,7 +26,7 @@ export interface ServiceRecord {
    */
   events?: string[]
   /** Set for a service of a project that has `events`. */
-  scope?: Scope
+  scope?: ServiceScope
   /** Set for a TypeScript service of a project. See `ProjectScope.id`. */
   projectId?: string
 }

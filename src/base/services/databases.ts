@@ -46,6 +46,8 @@ export const DATABASE_LOGINS = ['app_1', 'app_2'] as const
 /** A primary and two standbys. With one standby, its loss would stop all writes until a leader had recorded that. */
 export const DATABASE_COPIES = 3
 
+const TASK_DATABASE_KIND: DatabaseKind = 'postgres'
+
 /** Formats a kind and version: `PostgreSQL 17`. */
 export function databaseTitle({ kind, version }: DatabaseVersion): string {
   return `${DATABASE_TITLES[kind]} ${version}`
@@ -86,4 +88,9 @@ export function newDatabaseKeys(database: string): { database: string; copies?: 
 export function newDatabaseText(database: string): string {
   const { copies } = newDatabaseKeys(database)
   return `{ database: ${JSON.stringify(database)}${copies ? `, copies: ${copies}` : ''} }`
+}
+
+/** Whether a server can keep its project's tasks. */
+export function canHoldTasks(server: { kind: string } | undefined): boolean {
+  return server?.kind === TASK_DATABASE_KIND
 }

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { GRANTS_MAX, type Scope } from './scope.ts'
+import { GRANTS_MAX, type ServiceScope } from './scope.ts'
 
 const NAME = z.string().max(128)
 
@@ -11,4 +11,4 @@ export const SCOPE = z.object({
   isPreview: z.literal(true).optional(),
   isConfined: z.literal(true).optional(),
   grants: z.array(NAME).max(GRANTS_MAX).optional(),
-}) satisfies z.ZodType<Scope>
+}) satisfies z.ZodType<ServiceScope>

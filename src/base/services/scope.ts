@@ -7,7 +7,7 @@ export const GRANT_ALL = '*'
 export const GRANTS_MAX = 32
 
 /** What the rule needs to know about a service's project. It travels with events, and in the gossip record of their subscribers. */
-export interface Scope {
+export interface ServiceScope {
   project: string
   /** Set for an environment: the project that it was made from. */
   production?: string | undefined
@@ -39,7 +39,7 @@ export interface TaskDatabase {
 }
 
 /** A project as the signed plan describes it to the nodes that run its services. */
-export interface ProjectScope extends Scope {
+export interface ProjectScope extends ServiceScope {
   /** Tells it apart from a deleted project of the same name. Empty if an earlier release has created it. */
   id: string
   /** Includes removed ones, whose tasks may still wait. */
@@ -58,7 +58,7 @@ export interface ProjectScope extends Scope {
 /** One end of a message. A service outside projects has no scope. */
 export interface Party {
   service: string
-  scope: Scope | undefined
+  scope: ServiceScope | undefined
 }
 
 /** Whether `from` may call a method of `to`, or queue a task for it. The method's own options apply as well. */
@@ -84,7 +84,14 @@ export function callsOwnProduction(from: Party, to: Party): boolean {
 }
 
 /** Leaves out what only a project's own nodes need. */
-export function publicScope({ project, production, environment, isPreview, isConfined, grants }: Scope): Scope {
+export function publicScope({
+  project,
+  production,
+  environment,
+  isPreview,
+  isConfined,
+  grants,
+}: ServiceScope): ServiceScope {
   return {
     project,
     ...(production !== undefined && { production }),
@@ -104,7 +111,7 @@ function isGranted({ scope }: Party, to: Party): boolean {
 }
 
 /** Takes the scopes of two different projects. Services outside projects count as production. */
-function isSameEnvironment(a: Scope | undefined, b: Scope | undefined): boolean {
+function isSameEnvironment(a: ServiceScope | undefined, b: ServiceScope | undefined): boolean {
   if (a?.isPreview || b?.isPreview) return false
   if (a && b && (a.production ?? a.project) === (b.production ?? b.project)) return false
   return a?.environment === b?.environment

@@ -18,7 +18,7 @@ export interface TaskQuery {
 }
 
 /** The tasks of one node, or the reason why they could not be listed. */
-export type NodeTasks = { node: string } & (
+export type NodeTaskList = { node: string } & (
   | (TaskList & {
       /** Whether the node holds more tasks than it returned. This happens on older releases, which support neither filters nor pagination. */
       isPartial?: boolean
@@ -32,7 +32,7 @@ export function absenceOf(status: ApiClusterNode['status']): string | undefined 
 }
 
 /** Reads up to `limit` tasks of a node, page by page. Never rejects. */
-export async function readTasks(session: Session, node: string, query: TaskQuery): Promise<NodeTasks> {
+export async function readTasks(session: Session, node: string, query: TaskQuery): Promise<NodeTaskList> {
   const { state, method, limit, timeoutMs = RESPONSE_MS_MAX } = query
   const ask = async (params: object): Promise<TaskList> =>
     (await callMethod(session, { method: 'system/list_tasks', params, node, timeoutMs })) as TaskList
@@ -48,7 +48,7 @@ export async function readTasks(session: Session, node: string, query: TaskQuery
   } catch (error) {
     // If a node lacks this method, its release does not support tasks, so its list is empty.
     if (codeOf(error) === 'P2P_RPC_METHOD_NOT_FOUND') return { node, waiting: 0, aside: 0, tasks: [] }
-    const unknown = (cause: unknown): NodeTasks => ({ node, unknown: messageOf(cause) })
+    const unknown = (cause: unknown): NodeTaskList => ({ node, unknown: messageOf(cause) })
     if (codeOf(error) !== 'P2P_RPC_INVALID_PARAMS' || cursor !== undefined) return unknown(error)
     // A node that returns a cursor supports filters, so it has rejected their values.
     return ask({}).then(
@@ -89,7 +89,7 @@ export function diskCounts({ waiting, aside, databases = [] }: TaskList): Pick<T
 }
 
 /** Describes the tasks on a node's disk in a sentence without a full stop. @returns undefined if the node is known to have none */
-export function heldTasksText(held: NodeTasks): string | undefined {
+export function heldTasksText(held: NodeTaskList): string | undefined {
   const node = plain(held.node)
   if ('unknown' in held) return `Could not check ${node} for tasks (${plain(held.unknown)})`
 

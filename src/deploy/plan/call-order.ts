@@ -1,5 +1,5 @@
-import { isDeepStrictEqual } from 'node:util'
 import type { JsonSchema, MethodDescriptor } from '../../service/index.ts'
+import { isSameJson } from './compatibility/accepts.ts'
 import { incompatibilities } from './compatibility/incompatibilities.ts'
 
 /*
@@ -111,7 +111,7 @@ function methodsWithMore(methods: readonly MethodDescriptor[], others: readonly 
     const other = others.find(({ name }) => name === method.name)
     if (!other) return method.name
 
-    const isSame = isDeepStrictEqual(partsOf(method), partsOf(other))
+    const isSame = isSameJson(partsOf(method), partsOf(other))
     const hasMoreCallers = other.callers && (method.callers?.some((name) => !other.callers?.includes(name)) ?? true)
     const hasMore = !isSame && !new Set(featuresOf(partsOf(method))).isSubsetOf(new Set(featuresOf(partsOf(other))))
     return hasMore || hasMoreCallers ? method.name : []

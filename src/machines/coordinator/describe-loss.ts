@@ -16,9 +16,9 @@ import { isPreview } from '../../deploy/plan/plan-node.ts'
 import type { DownCause, LossInput, PredictedLoss } from '../plan/predict-loss.ts'
 import { DATABASE_COPIES } from '../../base/services/databases.ts'
 import { serverOf } from '../../databases/engines/engines.ts'
-import { type TaskFacts, taskRisks } from './task-risks.ts'
+import { type TaskRiskFacts, taskRisks } from './task-risks.ts'
 
-export interface LossFacts extends Pick<LossInput, 'plans' | 'nodes' | 'routed'>, TaskFacts {
+export interface LossFacts extends Pick<LossInput, 'plans' | 'nodes' | 'routed'>, TaskRiskFacts {
   wallMs: number
   /** The directories that hold data, apart from those of previews. */
   data: readonly BackedUpData[]

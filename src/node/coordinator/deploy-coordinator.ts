@@ -102,7 +102,7 @@ import type { LimitUse } from '../../base/cluster/limit-use.ts'
 import { serviceLimitUses } from '../../deploy/coordinator/limits/service-limits.ts'
 import { PlanSizeLimit } from '../../deploy/coordinator/plan-size-limit.ts'
 import type { ProductionCalls } from '../../deploy/contract/project-access.ts'
-import { Confinement, type Deployers } from '../../deploy/coordinator/scopes/confinement.ts'
+import { ProjectConfinement, type Deployers } from '../../deploy/coordinator/scopes/confinement.ts'
 import { ProjectScopes } from '../../deploy/coordinator/scopes/project-scopes.ts'
 import { noteEventMethods, productionCalls } from '../../deploy/coordinator/scopes/reported-messaging.ts'
 import { type TaskCounts, withWaitingTasks } from '../../deploy/coordinator/scopes/waiting-tasks.ts'
@@ -230,7 +230,7 @@ export function createDeployCoordinator(
   let hosts: HostRouter | undefined
   const hostLayout = new LastResult<HostLayout>()
   const isPreview = (project: string): boolean => previewStore.previews.get(project) !== undefined
-  const confinement = new Confinement({
+  const confinement = new ProjectConfinement({
     ...needs,
     log,
     state,

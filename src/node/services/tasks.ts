@@ -16,7 +16,7 @@ import type { DeploymentComponents } from './deployments.ts'
 const KEY = 'tasks/key'
 const KEY_BYTES = 32
 
-export interface TasksNeeds {
+export interface TaskWiringNeeds {
   log: Logger
   store: ControlStore
   membership: Membership
@@ -28,7 +28,7 @@ export interface TasksNeeds {
 
 /** Creates the node's tasks. Those on its disk are encrypted with a key stored in the vault. */
 export function createTasks(
-  { log, store, membership, services, specOf, connectToPort, announce }: TasksNeeds,
+  { log, store, membership, services, specOf, connectToPort, announce }: TaskWiringNeeds,
   { identity, stateDirectory }: { identity: NodeIdentity; stateDirectory: string },
 ): NodeTasks {
   const directory = join(stateDirectory, 'tasks')

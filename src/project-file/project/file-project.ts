@@ -1,6 +1,7 @@
 import { createReadStream } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { buffer } from 'node:stream/consumers'
+import { canHoldTasks } from '../../base/services/databases.ts'
 import type { ApiDeployRequest } from '../../api/types.ts'
 import { CliError, DeployError, messageOf } from '../../base/errors.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
@@ -184,7 +185,7 @@ function nameProblems({ file, names }: FileContext): string[] {
 }
 
 function taskProblems(file: ResolvedFile, resolved: ReturnType<typeof resolveServices>): string[] {
-  const servers = [...resolved].flatMap(([key, { database }]) => (database?.kind === 'postgres' ? key : []))
+  const servers = [...resolved].flatMap(([key, { database }]) => (canHoldTasks(database) ? key : []))
   if (file.tasks === undefined || servers.includes(file.tasks)) return []
 
   const fix =

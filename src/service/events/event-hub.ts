@@ -1,5 +1,11 @@
 import { isOnline } from '../../base/cluster/member.ts'
-import { type EventMethod, mayHear, type ProjectScope, publicScope, type Scope } from '../../base/services/scope.ts'
+import {
+  type EventMethod,
+  mayHear,
+  type ProjectScope,
+  publicScope,
+  type ServiceScope,
+} from '../../base/services/scope.ts'
 import { SCOPE } from '../../base/services/scope-schema.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
@@ -45,7 +51,7 @@ export interface EventHubNeeds {
 interface Publication {
   event: PublishedEvent
   /** That of the publisher. */
-  scope: Scope | undefined
+  scope: ServiceScope | undefined
   /** The methods that have it as a task already, so that their subscriptions must not queue it again. */
   queued: readonly unknown[]
 }
@@ -188,7 +194,7 @@ export class EventHub {
     checkTopic(topic)
     const text = JSON.stringify(data) ?? 'null'
     const event: PublishedEvent = { topic, from: { nodeId, service }, ...cause, data: new RawJson(text) }
-    this.#deliver({ event, scope: scope as Scope | undefined, queued }, new Set(balanced as unknown[]))
+    this.#deliver({ event, scope: scope as ServiceScope | undefined, queued }, new Set(balanced as unknown[]))
   }
 
   /**

@@ -17,7 +17,7 @@ const DISK_FULL = '53100'
 const READ_ONLY = '25006'
 
 /** How a node reaches a PostgreSQL server that it runs. */
-export interface ServerAccess {
+export interface TaskServer {
   service: string
   user: string
   password: string
@@ -25,7 +25,7 @@ export interface ServerAccess {
 }
 
 /** One connection, which runs one statement at a time. It never reconnects, because the server may come back with other data. */
-export class Connection {
+export class TaskConnection {
   /** Resolves with the reason. */
   readonly closed: Promise<string>
   readonly #service: string
@@ -44,7 +44,7 @@ export class Connection {
   }
 
   /** @throws {DatabaseError} if the server refuses, or any other error if it cannot be reached */
-  static async open({ service, user, password, connect }: ServerAccess, database: string): Promise<Connection> {
+  static async open({ service, user, password, connect }: TaskServer, database: string): Promise<TaskConnection> {
     const socket = await connect()
     // The library expects to connect the socket itself.
     const stream = Object.assign(socket, { connect: () => queueMicrotask(() => socket.emit('connect')) })
@@ -61,7 +61,7 @@ export class Connection {
       options: OPTIONS.map((option) => `-c ${option}`).join(' '),
       connectionTimeoutMillis: CONNECT_MS_MAX,
     })
-    const connection = new Connection(service, client, socket)
+    const connection = new TaskConnection(service, client, socket)
     try {
       await client.connect()
     } catch (error) {

@@ -3,7 +3,7 @@ import { PgBoss } from 'pg-boss'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Clock } from '../../base/time.ts'
-import { Connection, type ServerAccess } from './connection.ts'
+import { TaskConnection, type TaskServer } from './connection.ts'
 import { JOBS, TASK_DATABASE } from './job-table.ts'
 import { ID_BLOCK, ID_SEQUENCE, PostgresStore } from './postgres-store.ts'
 
@@ -22,14 +22,14 @@ const BOSS_OPTIONS = {
 
 /** Opens the tasks of a project, and creates their database if it is missing. @throws {Error} with the reason */
 export async function openPostgresStore(
-  { clock, log, server }: { clock: Clock; log: Logger; server: ServerAccess },
+  { clock, log, server }: { clock: Clock; log: Logger; server: TaskServer },
   project: string,
   signal: AbortSignal,
 ): Promise<PostgresStore> {
-  const connections: Connection[] = []
+  const connections: TaskConnection[] = []
   const closeAll = (): void => connections.forEach((connection) => connection.close())
-  const open = async (database = TASK_DATABASE): Promise<Connection> => {
-    const connection = await Connection.open(server, database)
+  const open = async (database = TASK_DATABASE): Promise<TaskConnection> => {
+    const connection = await TaskConnection.open(server, database)
     connections.push(connection)
     signal.throwIfAborted()
     return connection
@@ -68,7 +68,7 @@ export async function openPostgresStore(
   }
 }
 
-async function createDatabase(connection: Connection, { service }: ServerAccess): Promise<void> {
+async function createDatabase(connection: TaskConnection, { service }: TaskServer): Promise<void> {
   try {
     // The app may have changed the default template, or be connected to it.
     await connection.executeSql(`CREATE DATABASE ${TASK_DATABASE} TEMPLATE template0 ENCODING 'UTF8'`)
@@ -83,7 +83,7 @@ async function createDatabase(connection: Connection, { service }: ServerAccess)
   }
 }
 
-async function warnOfForeignTasks(log: Logger, connection: Connection, queues: readonly string[]): Promise<void> {
+async function warnOfForeignTasks(log: Logger, connection: TaskConnection, queues: readonly string[]): Promise<void> {
   if (queues.length === 0) return
 
   const query = `SELECT split_part(name, '/', 1) AS project, count(*)::int AS tasks FROM ${JOBS} WHERE name = ANY($1) GROUP BY 1`

@@ -16,7 +16,7 @@ import {
   type TaskStore,
   type TaskUpdate,
 } from '../task-store.ts'
-import type { Connection } from './connection.ts'
+import type { TaskConnection } from './connection.ts'
 import {
   conditionOf,
   dataOf,
@@ -49,7 +49,7 @@ const SLOW_FETCH_MS = 100
 const ANALYSE_EVERY_MS_MIN = 10_000
 
 /** Separate connections keep a slow count, or a write that waits for a standby, from holding up the rest. */
-type Links = Record<'adding' | 'running' | 'listing', Connection>
+type Links = Record<'adding' | 'running' | 'listing', TaskConnection>
 
 interface PostgresStoreNeeds {
   clock: Clock
@@ -280,7 +280,7 @@ export class PostgresStore implements TaskStore {
   }
 
   /** pg-boss's own retries cannot dead-letter a task at once, or keep an attempt that never ran from counting. */
-  async #update(connection: Connection, update: TaskUpdate): Promise<void> {
+  async #update(connection: TaskConnection, update: TaskUpdate): Promise<void> {
     const { id, method, state, dueMs } = update
     await connection.executeSql(
       `UPDATE ${JOBS} SET state = $3, start_after = $4, priority = $5, output = $6 WHERE name = $1 AND id = $2`,
@@ -328,7 +328,7 @@ function jobOf(task: NumberedRow): Parameters<PgBoss['insert']>[1][number] {
   return { id: jobIdOf(id), data: dataOf(task), startAfter: new Date(dueMs), priority: priorityOf(dueMs) }
 }
 
-async function inTransaction(connection: Connection, work: () => Promise<void>): Promise<void> {
+async function inTransaction(connection: TaskConnection, work: () => Promise<void>): Promise<void> {
   await connection.executeSql('BEGIN')
   try {
     await work()

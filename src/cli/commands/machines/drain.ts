@@ -7,7 +7,7 @@ import { plain } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { INTERRUPTED } from '../../../client/session/follow/follow-rollout.ts'
 import { followOperation } from '../../../client/session/follow/follow-operation.ts'
-import { diskCounts, heldTasksText, type NodeTasks, readTasks } from '../../../client/session/node-tasks.ts'
+import { diskCounts, heldTasksText, type NodeTaskList, readTasks } from '../../../client/session/node-tasks.ts'
 import { warnOfSwitchovers } from '../../../client/session/switchover-warnings.ts'
 
 const TASK_POLL_MS = 1_000
@@ -58,7 +58,7 @@ async function drain(cli: CliContext, node: string, flags: FlagsOf<typeof drainC
     return 1
   }
   const interruption = cli.interruption()
-  let tasks: NodeTasks
+  let tasks: NodeTaskList
   try {
     // Count the tasks last, because a service can keep queueing tasks until it has stopped.
     tasks = await waitForTasks(cli, session, { node, signal: interruption.signal })
@@ -81,7 +81,7 @@ async function waitForTasks(
   cli: CliContext,
   session: Session,
   { node, signal }: { node: string; signal: AbortSignal },
-): Promise<NodeTasks> {
+): Promise<NodeTaskList> {
   let minCount = Number.POSITIVE_INFINITY
   for (let idlePolls = 0; ; ) {
     const tasks = await readTasks(session, node, { limit: 1 })
@@ -99,7 +99,7 @@ async function waitForTasks(
   }
 }
 
-function taskAdvice(tasks: NodeTasks): string {
+function taskAdvice(tasks: NodeTaskList): string {
   const node = plain(tasks.node)
   if ('unknown' in tasks) {
     return `Tasks move only while their node runs. Start ${node} and drain it again. If the node is permanently gone, run: p2p nodes remove ${node}`

@@ -17,7 +17,13 @@ import { type OutputFormat, showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { callMethod } from '../../../client/session/call-method.ts'
 import { connect, type ConnectionFlags, type Session } from '../../../client/session/connect.ts'
-import { absenceOf, countsText, type NodeTasks, readTasks, type TaskQuery } from '../../../client/session/node-tasks.ts'
+import {
+  absenceOf,
+  countsText,
+  type NodeTaskList,
+  readTasks,
+  type TaskQuery,
+} from '../../../client/session/node-tasks.ts'
 
 type FilterFlags = FlagsOf<typeof withFilters> & ConnectionFlags
 
@@ -76,7 +82,7 @@ async function listTasks(cli: CliContext, flags: FlagsOf<typeof listTasksCommand
   const query = { ...filter, cursor, limit: flags.count ? 1 : limit }
   const session = await connect(cli, flags)
   const lists = await Promise.all(
-    (await selectNodes(session, flags.node)).map(async ({ node_id: node, status }): Promise<NodeTasks> => {
+    (await selectNodes(session, flags.node)).map(async ({ node_id: node, status }): Promise<NodeTaskList> => {
       const unknown = absenceOf(status)
       return unknown === undefined ? readTasks(session, node, query) : { node, unknown }
     }),
@@ -125,7 +131,7 @@ function unknownDatabases({ databases = [] }: TaskList): string[] {
 }
 
 /** Returns a note on any tasks missing from a node's list, or an empty string if the list is complete. */
-function footer(list: NodeTasks, isLaterPage: boolean): string {
+function footer(list: NodeTaskList, isLaterPage: boolean): string {
   const node = plain(list.node)
   if ('unknown' in list) return `Tasks on ${node}: unknown (${plain(list.unknown)})\n`
   const shown = `Showing ${list.tasks.length} of ${countsText(list)} on ${node}`
@@ -138,7 +144,7 @@ function footer(list: NodeTasks, isLaterPage: boolean): string {
 }
 
 /** `p2p tasks --count`: one row per node. Unknown counts are null. */
-function showCounts(cli: CliContext, format: OutputFormat, lists: NodeTasks[], { method }: Filter): Promise<void> {
+function showCounts(cli: CliContext, format: OutputFormat, lists: NodeTaskList[], { method }: Filter): Promise<void> {
   const rows = lists.map((list) => {
     const unknown = (reason: string) => ({ node_id: list.node, waiting: null, aside: null, reason })
     if ('unknown' in list) return unknown(list.unknown)

@@ -1,7 +1,7 @@
 import type { Membership } from '../../../base/cluster/member.ts'
 import { DeployError, messageOf } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logging/log.ts'
-import { GRANT_ALL, GRANTS_MAX, mayCall, type Scope } from '../../../base/services/scope.ts'
+import { GRANT_ALL, GRANTS_MAX, mayCall, type ServiceScope } from '../../../base/services/scope.ts'
 import { type ControlStore, getJson, jsonValue, put } from '../../../base/store/control-store.ts'
 import { didYouMean } from '../../../base/text/did-you-mean.ts'
 import type { AccessChange, AccessStatus, ProjectAccess } from '../../contract/project-access.ts'
@@ -35,7 +35,7 @@ export interface ConfinementNeeds {
 }
 
 /** Decides which projects' code is confined, and keeps what admins have granted. */
-export class Confinement implements ProjectAccess {
+export class ProjectConfinement implements ProjectAccess {
   readonly #needs: ConfinementNeeds
   #withDeployers: ReadonlySet<string> = new Set()
   #inherited: ReadonlySet<string> = new Set()
@@ -90,7 +90,7 @@ export class Confinement implements ProjectAccess {
     return [...this.#inherited].filter((project) => this.isInherited(project))
   }
 
-  of(project: string): Pick<Scope, 'isConfined' | 'grants'> {
+  of(project: string): Pick<ServiceScope, 'isConfined' | 'grants'> {
     const { grants: all = [] } = this.#needs.records.get(project).access ?? {}
     const grants = all.filter((name) => name !== GRANT_ALL)
     const isConfined = this.hasDeployers(project) && !all.includes(GRANT_ALL) && !this.isInherited(project)
@@ -174,6 +174,15 @@ export class Confinement implements ProjectAccess {
       log.warning('Failed to record which projects have members', { reason: messageOf(error) })
     }
   }
+}
+
+/** Whoever takes one of these names next must not be open to the projects that could reach its predecessor. */
+export async function withdrawGrants(records: ProjectStore, names: readonly string[]): Promise<void> {
+  const holders = records.all().filter(({ access }) => access?.grants?.some((name) => names.includes(name)))
+  for (const { name: project } of holders)
+    await records.update(project, ({ access }) => ({
+      access: { ...access, grants: access?.grants?.filter((name) => !names.includes(name)) },
+    }))
 }
 
 function invalid(message: string): DeployError {

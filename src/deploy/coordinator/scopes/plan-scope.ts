@@ -1,3 +1,4 @@
+import { canHoldTasks } from '../../../base/services/databases.ts'
 import { toHex } from '../../../base/binary/bytes.ts'
 import { isOnline } from '../../../base/cluster/member.ts'
 import { nodeList } from '../../../base/cluster/peer-paths.ts'
@@ -8,7 +9,7 @@ import type { Deployment, DeployPlan } from '../../contract/deployment.ts'
 import { keepsFile, type ProjectRequest } from '../../contract/project.ts'
 import { outdatedText, type PlanNode } from '../../plan/index.ts'
 import type { ProjectRecord, ProjectStore } from '../projects/project-store.ts'
-import type { Confinement } from './confinement.ts'
+import type { ProjectConfinement } from './confinement.ts'
 import { type ProjectScopes, usualKeyOf } from './project-scopes.ts'
 import type { StoredScope } from './stored-scope.ts'
 import { type TaskCounts, waitingTasksWarning } from './waiting-tasks.ts'
@@ -21,7 +22,7 @@ export interface ScopePlanningNeeds {
   random: Random
   records: ProjectStore
   scopes: ProjectScopes
-  confinement: Pick<Confinement, 'hasDeployers' | 'of'>
+  confinement: Pick<ProjectConfinement, 'hasDeployers' | 'of'>
   tasks?: TaskCounts | undefined
   planNodes(): PlanNode[]
 }
@@ -125,7 +126,7 @@ function taskRefusals(needs: ScopePlanningNeeds, { tasks }: StoredScope, change:
   const { database } = change.deployments.find(({ service }) => service === tasks) ?? {}
   const outdated = outdatedNodes(needs)
   const problems = [
-    database?.kind !== 'postgres' &&
+    !canHoldTasks(database) &&
       `"tasks" names ${tasks}, which is not a service of the project with "database: postgres"`,
     outdated.length > 0 && `"tasks" needs a later release on ${nodeList(outdated)}: run p2p upgrade`,
   ]

@@ -1,3 +1,4 @@
+import { canHoldTasks } from '../../../base/services/databases.ts'
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import type { Membership } from '../../../base/cluster/member.ts'
 import { ownValue } from '../../../base/json/own-value.ts'
@@ -5,7 +6,7 @@ import {
   type EventMethod,
   mayHear,
   type ProjectScope,
-  type Scope,
+  type ServiceScope,
   type TaskDatabase,
 } from '../../../base/services/scope.ts'
 import { isBuiltInService, runsProgram } from '../../../base/services/service-name.ts'
@@ -19,21 +20,21 @@ import { hasEnded, stepsOf, type StoredOperation } from '../operations/operation
 import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
 import { unorderedPlansOf } from '../projects/project-services.ts'
 import type { ProjectStore } from '../projects/project-store.ts'
-import type { Confinement } from './confinement.ts'
+import type { ProjectConfinement } from './confinement.ts'
 
 export interface ProjectScopesNeeds {
   state: DesiredState
   records: ProjectStore
   artifacts: Pick<OrchestratorArtifacts, 'get'>
   membership: Pick<Membership, 'members'>
-  confinement: Pick<Confinement, 'of'>
+  confinement: Pick<ProjectConfinement, 'of'>
   runningOperations(): readonly StoredOperation[]
 }
 
 /** A service with methods that events invoke. */
 interface Subscriber {
   service: string
-  scope: Scope
+  scope: ServiceScope
   methods: readonly EventMethod[]
 }
 
@@ -99,7 +100,7 @@ export class ProjectScopes {
   }
 
   /** Returns what the rule needs to know about a project. */
-  ruleScopeOf(project: string): Scope {
+  ruleScopeOf(project: string): ServiceScope {
     const { records, confinement } = this.#needs
     if (this.#deploymentsOf(project).some(isPreview)) return { project, isPreview: true, isConfined: true }
 
@@ -123,9 +124,7 @@ export class ProjectScopes {
       if (!plan || !hasRun(plan)) return []
 
       const { project: owner, database } = deploymentOf(plan)
-      return owner === project && database?.kind === 'postgres'
-        ? [{ service: plan.service, nodeId: primaryOf(plan) }]
-        : []
+      return owner === project && canHoldTasks(database) ? [{ service: plan.service, nodeId: primaryOf(plan) }] : []
     }
 
     const former = formerTasks.flatMap(usable).map((each): TaskDatabase => ({ ...each, isFormer: true }))
@@ -133,7 +132,10 @@ export class ProjectScopes {
   }
 
   /** Whether a service outside a project and its environments has that name. */
-  isClusterName(name: string, { project, production = project }: Pick<Scope, 'project' | 'production'>): boolean {
+  isClusterName(
+    name: string,
+    { project, production = project }: Pick<ServiceScope, 'project' | 'production'>,
+  ): boolean {
     const { state, membership } = this.#needs
     const plan = state.plan(name)
     if (!plan)
@@ -205,7 +207,7 @@ export class ProjectScopes {
   }
 
   /** Lists the services of a project's production and of the projects that it is granted, each with its project. */
-  #neighboursOf({ production, grants = [] }: Scope): [service: string, project: string][] {
+  #neighboursOf({ production, grants = [] }: ServiceScope): [service: string, project: string][] {
     const projects = new Set([...(production === undefined ? [] : [production]), ...grants])
     return [...projects].flatMap((project) =>
       this.#deploymentsOf(project).map(({ service }): [string, string] => [service, project]),
@@ -251,7 +253,11 @@ function primaryOf({ replication, nodes, data }: ServicePlan): NodeId | undefine
   return replication?.primary.nodeId ?? nodes[0]?.nodeId ?? data?.[0]?.nodeId
 }
 
-function invokedMethods(scope: Scope, services: readonly string[], subscribers: readonly Subscriber[]): EventMethod[] {
+function invokedMethods(
+  scope: ServiceScope,
+  services: readonly string[],
+  subscribers: readonly Subscriber[],
+): EventMethod[] {
   return subscribers.flatMap((subscriber) => {
     const publishers = services.filter((service) => mayHear({ service, scope }, subscriber))
     if (publishers.length === 0) return []

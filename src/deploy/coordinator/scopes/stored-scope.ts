@@ -1,5 +1,4 @@
 import type { EventMethod } from '../../../base/services/scope.ts'
-import type { ProjectStore } from '../projects/project-store.ts'
 
 /** What a project's latest file says about its scope. A rollback keeps it, and a project that only an earlier release has deployed has none. */
 export interface StoredScope {
@@ -30,13 +29,4 @@ export interface StoredAccess {
 export interface StoredEventMethods {
   processGeneration: number
   methods: readonly EventMethod[]
-}
-
-/** Whoever takes one of these names next must not be open to the projects that could reach its predecessor. */
-export async function withdrawGrants(records: ProjectStore, names: readonly string[]): Promise<void> {
-  const holders = records.all().filter(({ access }) => access?.grants?.some((name) => names.includes(name)))
-  for (const { name: project } of holders)
-    await records.update(project, ({ access }) => ({
-      access: { ...access, grants: access?.grants?.filter((name) => !names.includes(name)) },
-    }))
 }

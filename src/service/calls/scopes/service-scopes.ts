@@ -1,7 +1,13 @@
 import { Listeners } from '../../../base/async/listeners.ts'
 import { RpcError } from '../../../base/errors.ts'
 import { ownValue } from '../../../base/json/own-value.ts'
-import { callsOwnProduction, mayCall, type Party, type ProjectScope, type Scope } from '../../../base/services/scope.ts'
+import {
+  callsOwnProduction,
+  mayCall,
+  type Party,
+  type ProjectScope,
+  type ServiceScope,
+} from '../../../base/services/scope.ts'
 import { parseMethodName } from '../../../rpc/index.ts'
 
 /** Maximum number of calls to production that are remembered for one service. */
@@ -139,7 +145,7 @@ export function serviceOf(method: string): string {
 }
 
 /** Describes a service as far as a project's plan does. @param stated what the service's own node says, unless its release is too old */
-export function partyIn(scope: ProjectScope | undefined, service: string, stated?: Scope): Party {
+export function partyIn(scope: ProjectScope | undefined, service: string, stated?: ServiceScope): Party {
   if (stated) return { service, scope: stated }
   if (scope?.services.includes(service)) return { service, scope }
 

@@ -7,6 +7,7 @@ import type { NodeId, NodeIdentity, Principal } from '../../../../src/base/clust
 import { RpcError } from '../../../../src/base/errors.ts'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { isOnline, type Member } from '../../../../src/base/cluster/member.ts'
+import type { ServiceKind } from '../../../../src/base/services/service-name.ts'
 import type { HostRouter, RoutedHost } from '../../../../src/deploy/contract/host-steps.ts'
 import { createDeployCoordinator, type DeployCoordinator } from '../../../../src/node/coordinator/deploy-coordinator.ts'
 import type { OrchestratorArtifacts } from '../../../../src/deploy/coordinator/index.ts'
@@ -45,6 +46,8 @@ export interface Uploaded {
   service: string
   version: string
   manifest: Manifest
+  /** Defaults to `process`, a TypeScript service. */
+  kind?: ServiceKind
   /** Why the methods cannot be read from the bundle's code. */
   unreadable?: string
   methods?: { name: string; isPublic: boolean; params?: object; result?: object }[]
@@ -367,6 +370,8 @@ export class Cluster {
     if (nodeId === 'c1' && method === 'erase_project') return {}
     if (nodeId === 'c1' && method === 'list_copies') return { copies: [] }
     const worker = this.workers.get(nodeId)
+    // Simulated nodes have no tasks.
+    if (method === 'erase_tasks' && (nodeId === 'c1' || worker?.agent)) return { changed: 0 }
     if (this.backupTask && (nodeId === 'c1' ? this.coordinator : worker?.agent)) {
       if (method === 'run_backup_task') return this.backupTask(nodeId, (params as { task: unknown }).task)
       if (method === 'grant_repository') return Readable.from([{ path: '/state/service-backups' }])

@@ -148,6 +148,7 @@ export class Shop {
     this.cluster.uploaded.set(digest, {
       service,
       version: '0.0.0',
+      kind: isContainer && !kind ? 'container' : 'exec',
       manifest: parseManifest({ ...written, permissions: NET }),
     })
     return digest

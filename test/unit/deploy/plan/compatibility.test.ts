@@ -315,7 +315,7 @@ test('finds removed, hidden and changed methods with their callers', () => {
     { method: 'gone', what: 'the method was removed', callers: ['web', 'cron'] },
     {
       method: 'hidden',
-      what: 'the method is no longer public: only services on the same node may call it',
+      what: 'the method is no longer public: only its own project and services on the same node may call it',
       callers: [],
     },
     { method: 'changed', what: 'params.title is now required', callers: [] },

@@ -19,9 +19,9 @@ export async function waitingTasksWarning(tasks: TaskCounts | undefined, removed
   const count = (await tasks?.countFor(removed)) ?? 0
   if (count === 0) return []
 
-  const option = removed.includes('/') ? '--method' : '--service'
+  const command = removed.includes('/') ? `p2p tasks --method ${removed}` : `p2p tasks --service ${removed}`
   return [
-    `${removed} is removed, but has ${plural(count, 'task')}, which cannot run without it. Keep it until they are done, or see: p2p tasks ${option} ${removed}`,
+    `${removed} is removed, but has ${plural(count, 'task')}, which cannot run without it. Keep it until they are done, or see: ${command}`,
   ]
 }
 

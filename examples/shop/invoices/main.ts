@@ -8,6 +8,7 @@ const config = defineConfig(z.strictObject({ prefix: z.string() }))
 
 export default defineService({
   name: 'invoices',
+  version: '1.0.0',
   description: 'Writes invoices',
   config,
   initialize: (service) => openDatabase(service, TABLES),

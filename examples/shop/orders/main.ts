@@ -3,6 +3,7 @@ import type stockService from '../stock/main.ts'
 
 export default defineService({
   name: 'orders',
+  version: '1.0.0',
   description: 'Takes orders',
   methods: {
     place: method({

@@ -22,6 +22,7 @@ const PRICE = 'SELECT cents FROM units JOIN items ON name = item WHERE order_id 
 
 export default defineService({
   name: 'stock',
+  version: '1.0.0',
   description: 'Reserves and ships items',
   initialize: (service) => openDatabase(service, TABLES),
   cleanup: () => db.end(),

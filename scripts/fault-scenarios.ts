@@ -90,6 +90,7 @@ const WHOLE = {
   'bucket-returns': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage']],
   'bucket-changes': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage', 'old garage']],
   'bucket-backups': ['bucket-backups', [...ROUND_TRIP, 'bubblewrap', 'garage']],
+  'task-ledger': ['task-ledger', POSTGRES_COPIES],
   'copies-failover': ['database-copies', POSTGRES_COPIES],
   'copies-faults15': ['database-copies', COPIES],
   'copies-faults18': ['database-copies', COPIES],

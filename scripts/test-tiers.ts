@@ -84,6 +84,7 @@ const DATA_FILES = [
   'test/faults/databases/managed-databases.test.ts',
   'test/faults/node/recovery.test.ts',
   'test/faults/storage/linearizability.test.ts',
+  'test/faults/tasks/task-ledger.test.ts',
 ]
 
 /** Unit tests and simulations that guard against losing data. They are never retried, because an occasional failure may be a race. */

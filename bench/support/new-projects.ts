@@ -63,7 +63,7 @@ export async function timeCuts(
 }
 
 /** Waits for the clones and backups that follow a repair. @returns the load average */
-async function untilQuiet(): Promise<number> {
+export async function untilQuiet(): Promise<number> {
   const load = (): number => loadavg()[0] ?? 0
   for (let waitedMs = 0; waitedMs < QUIET.waitMsMax && load() >= QUIET.load; waitedMs += RETRY_MS) await pause(RETRY_MS)
   return load()

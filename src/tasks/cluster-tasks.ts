@@ -31,6 +31,8 @@ export interface ClusterTasksNeeds {
   drained(): ReadonlyMap<NodeId, unknown>
   /** Whether a node was revoked or removed, so that it will not return. */
   isRevoked(nodeId: NodeId): boolean
+  /** Whether a user has stopped a service. */
+  isStopped(service: string): boolean
   /** Also knows the services that a project no longer has. */
   projectOf(service: string): string | undefined
   /** Returns a project's scope, if it has or has had a database for its tasks. */
@@ -98,10 +100,12 @@ export class ClusterTasks implements Component {
     })
   }
 
-  /** Returns the databases whose tasks a node has been unable to open. */
+  /** Returns the databases whose tasks a node has been unable to open, although they should run. */
   databaseProblems(): { service: string; problem: string }[] {
     const databases = this.#onlineHoldings().flatMap(([, holdings]) => holdings.databases)
-    return databases.flatMap(({ service, problem }) => (problem === undefined ? [] : { service, problem }))
+    return databases.flatMap(({ service, problem }) =>
+      problem === undefined || this.#needs.isStopped(service) ? [] : { service, problem },
+    )
   }
 
   /** Asks every online node. @param method `service/method`, or a service @returns how many tasks wait for it, dead-lettered ones included */

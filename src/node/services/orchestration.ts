@@ -85,6 +85,7 @@ export function createOrchestration(
       holdingsOf: (nodeId) => metrics.taskHoldingsOf(nodeId),
       drained: () => coordinator.orchestrator.drains(),
       isRevoked: (nodeId) => ca.holder(nodeId)?.revoked_at_ms !== undefined,
+      isStopped: (service) => coordinator.scopes.isStopped(service),
       projectOf: (service) => coordinator.scopes.projectOf(service),
       scopeWithTasks: (project) => coordinator.scopes.withTasks(project),
     },

@@ -13,6 +13,8 @@ const OPTIONS = [
   'default_transaction_isolation=read\\ committed',
   'jit=off',
 ]
+/** Each takes some of the server's memory. */
+const PREPARED_MAX = 64
 const DISK_FULL = '53100'
 const READ_ONLY = '25006'
 
@@ -32,6 +34,8 @@ export class Connection {
   readonly #client: Client
   readonly #socket: Duplex
   readonly #statements = new SerialQueue()
+  /** The names of the prepared statements, by their text. */
+  readonly #prepared = new Map<string, string>()
 
   private constructor(service: string, client: Client, socket: Duplex) {
     this.#service = service
@@ -74,8 +78,9 @@ export class Connection {
   /** This is also pg-boss's interface to a database. @throws {StorageError} with the server's error as its cause */
   executeSql<Row>(text: string, values?: unknown[]): Promise<{ rows: Row[] }> {
     return this.#statements.run(async () => {
+      const name = values && this.#nameOf(text)
       try {
-        return (await this.#client.query(text, values)) as unknown as { rows: Row[] }
+        return (await this.#client.query({ text, ...(name && { name }) }, values)) as unknown as { rows: Row[] }
       } catch (error) {
         throw this.#failure(error)
       }
@@ -84,6 +89,13 @@ export class Connection {
 
   close(): void {
     this.#socket.destroy()
+  }
+
+  /** Planning an insert takes longer than running it. The plan of any other statement depends on the length of the queue. */
+  #nameOf(text: string): string | undefined {
+    const isNew = !this.#prepared.has(text) && this.#prepared.size < PREPARED_MAX
+    if (isNew && /^\s*INSERT /.test(text)) this.#prepared.set(text, `insert${this.#prepared.size}`)
+    return this.#prepared.get(text)
   }
 
   #failure(error: unknown): StorageError {

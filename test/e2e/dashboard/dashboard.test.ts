@@ -558,6 +558,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
   await t.test('retries and drops tasks, and names the nodes whose tasks are unknown', async (t) => {
     const { page } = await enter(t, browser, stub, '/tasks')
     await page.getByText('The tasks on worker-lisbon-1 are unknown').waitFor()
+    await page.getByText('The tasks in blog-db are unknown').waitFor()
     const dialog = page.getByRole('dialog')
     for (const name of ['Retry', 'Drop all dead-lettered…']) {
       await page.getByRole('button', { name, exact: true }).click()
@@ -566,7 +567,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     }
     assert.deepEqual(
       stub.acts.splice(0).map((act) => act.replace(/.*"method":/, '')),
-      ['"system/retry_tasks","params":{"number":17}}', '"system/drop_tasks","params":{}}'],
+      ['"system/retry_tasks","params":{"number":17,"database":"shop-db"}}', '"system/drop_tasks","params":{}}'],
     )
   })
 

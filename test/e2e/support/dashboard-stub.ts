@@ -1413,9 +1413,17 @@ function isQuestion(pathname: string, body: string): boolean {
 
 function rpcResult(body: string, node: string | null): unknown {
   if (body.includes('list_tasks')) {
-    const task = { task: `${node}:17`, state: 'aside', method: 'mail/send', attempts: 20, reason: 'Mailbox full' }
+    const task = {
+      task: 'shop-db:17',
+      database: 'shop-db',
+      state: 'aside',
+      method: 'mail/send',
+      attempts: 20,
+      reason: 'Mailbox full',
+    }
     const tasks = node === 'worker-berlin-1' ? [{ ...task, added_at_ms: NOW_MS - DAY_MS, next_at_ms: 0 }] : []
-    return { waiting: 0, aside: tasks.length, tasks }
+    const databases = tasks.length > 0 ? [{ service: 'blog-db', unknown: `it is not running on ${node}` }] : []
+    return { waiting: 0, aside: tasks.length, tasks, databases }
   }
   if (/(retry|drop)_tasks/.test(body)) return { changed: 1 }
   if (body.includes('get_upgrade')) return null

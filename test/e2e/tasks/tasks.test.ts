@@ -47,7 +47,8 @@ test('a task succeeds even though its service and its node are killed', async (t
   )
   node.kill('SIGKILL')
   await node.exited
-  await startNode(t, config).ready()
+  const restarted = startNode(t, config, { env: { NODE_DEBUG: 'esm' } })
+  await restarted.ready()
   await eventually(
     () => p2p(['tasks', '--output', 'json'], { cwd }),
     ({ stdout: listed }) => listed.trim() === '[]' && attempts().length === 3,
@@ -55,6 +56,12 @@ test('a task succeeds even though its service and its node are killed', async (t
   const [first] = attempts()
   assert.match(first ?? '', /^7 \S+ [0-9a-f]{32}$/)
   assert.deepEqual(new Set(attempts()), new Set([first]), 'every attempt is the same call by the same user')
+
+  const urls = new Set(restarted.output().match(/file:\/\/[^\s'"]+\.js\b/g))
+  const loaded = [...urls].map((url) => new URL(url)).filter((url) => existsSync(url))
+  const hasLoaded = (text: string): boolean => loaded.some((url) => readFileSync(url, 'utf8').includes(text))
+  assert.ok(hasLoaded('system/take_tasks'))
+  assert.ok(!hasLoaded('pgboss'), 'a node without a database for tasks does not load pg-boss')
 })
 
 const SENDER = `import { defineService, method, z } from 'p2p-core/service'

@@ -91,6 +91,11 @@ export class ProjectScopes {
     return this.hasCallers(project) ? 'disk' : undefined
   }
 
+  isStopped(service: string): boolean {
+    const plan = this.#needs.state.plan(service)
+    return plan !== undefined && (deploymentOf(plan).isStopped || deploymentOf(plan).count === 0)
+  }
+
   /** Also knows the services that a project no longer has. */
   projectOf(service: string): string | undefined {
     const { state } = this.#needs

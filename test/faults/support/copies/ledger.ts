@@ -161,19 +161,8 @@ export class Ledger {
   }
 
   /** @returns the body, or the error */
-  request(nodeId: string, method: string, path: string, timeoutMs = 60_000): Promise<string> {
-    const options = {
-      method,
-      headers: { host: this.#host },
-      agent: false,
-      signal: AbortSignal.timeout(timeoutMs),
-    }
-    return new Promise<string>((resolve, reject) => {
-      const url = `http://${this.#machines.hostOf(nodeId).controlAddress}${path}`
-      request(url, options, (response) => resolve(text(response)))
-        .on('error', reject)
-        .end()
-    }).catch(String)
+  request(nodeId: string, method: string, path: string, timeoutMs?: number): Promise<string> {
+    return requestSite(this.#machines, nodeId, { host: this.#host, method, path, timeoutMs })
   }
 
   async append(nodeId: string, timeoutMs?: number, isSlow = false): Promise<Append> {
@@ -254,4 +243,23 @@ export class Ledger {
       )
     }
   }
+}
+
+interface SiteRequest {
+  host: string
+  method: string
+  path: string
+  timeoutMs?: number | undefined
+}
+
+/** Sends a request to a machine's gateway. @returns the body, or the error */
+export function requestSite(machines: Machines, nodeId: string, site: SiteRequest): Promise<string> {
+  const { host, method, path, timeoutMs = 60_000 } = site
+  const options = { method, headers: { host }, agent: false, signal: AbortSignal.timeout(timeoutMs) }
+  return new Promise<string>((resolve, reject) => {
+    const url = `http://${machines.hostOf(nodeId).controlAddress}${path}`
+    request(url, options, (response) => resolve(text(response)))
+      .on('error', reject)
+      .end()
+  }).catch(String)
 }

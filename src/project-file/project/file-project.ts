@@ -1,6 +1,7 @@
 import { createReadStream } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { buffer } from 'node:stream/consumers'
+import { canHoldTasks } from '../../base/services/databases.ts'
 import type { ApiDeployRequest } from '../../api/types.ts'
 import { CliError, DeployError, messageOf } from '../../base/errors.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
@@ -38,7 +39,7 @@ import { hostnamesOf, hostnameWarnings, withHostnames } from './host-placeholder
 import { packForBuild } from './pack-for-build.ts'
 import { previewFile, previewNameFrom } from './preview.ts'
 import { resolveBackup } from './project-backups.ts'
-import { fileError, type ParsedFile, parseProjectFile } from './project-file.ts'
+import { fileError, nameInCluster, type ParsedFile, parseProjectFile } from './project-file.ts'
 import { type ProjectFlags, refuseServiceFlags } from './project-flags.ts'
 import type { ProjectFileService, Project } from './project.ts'
 import { reservedFiles } from './reserved-files.ts'
@@ -90,7 +91,7 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
   const file = { ...written, services }
   const folder = dirname(absolute)
   const entries = Object.entries(file.services)
-  const names = new Map(entries.map(([key, { name }]) => [key, name ?? `${file.name}-${key}`]))
+  const names = new Map(entries.map(([key, keys]) => [key, nameInCluster(file.name, key, keys)]))
   const reserved = reservedFiles(absolute, file.variants)
   const hostnames = hostnamesOf(written.services, unrouted)
   const context = {
@@ -184,7 +185,7 @@ function nameProblems({ file, names }: FileContext): string[] {
 }
 
 function taskProblems(file: ResolvedFile, resolved: ReturnType<typeof resolveServices>): string[] {
-  const servers = [...resolved].flatMap(([key, { database }]) => (database?.kind === 'postgres' ? key : []))
+  const servers = [...resolved].flatMap(([key, { database }]) => (canHoldTasks(database) ? key : []))
   if (file.tasks === undefined || servers.includes(file.tasks)) return []
 
   const fix =

@@ -1,7 +1,13 @@
 import { Listeners } from '../../../base/async/listeners.ts'
 import { RpcError } from '../../../base/errors.ts'
 import { ownValue } from '../../../base/json/own-value.ts'
-import { callsOwnProduction, mayCall, type Party, type ProjectScope, type Scope } from '../../../base/services/scope.ts'
+import {
+  callsOwnProduction,
+  mayCall,
+  type Party,
+  type ProjectScope,
+  type ServiceScope,
+} from '../../../base/services/scope.ts'
 import { parseMethodName } from '../../../rpc/index.ts'
 
 /** Maximum number of calls to production that are remembered for one service. */
@@ -27,8 +33,17 @@ interface Entry {
 export class ServiceScopes {
   readonly #planListeners = new Listeners()
   readonly #callListeners = new Listeners()
+  readonly #unplanned: ReadonlyMap<string, Entry>
   #projects: ReadonlyMap<string, ProjectScope> = new Map()
-  #entries = new Map<string, Entry>()
+  #entries: Map<string, Entry>
+
+  /** @param scope a project that is in no plan, because `p2p dev` runs it from folders */
+  constructor(scope?: ProjectScope) {
+    this.#unplanned = new Map(
+      scope?.services.map((service) => [service, { scope, processGeneration: 0, productionCalls: new Set() }]),
+    )
+    this.#entries = new Map(this.#unplanned)
+  }
 
   /** @param isRunning whether a service is still on this node. One that has left the plan keeps its scope until it has stopped */
   apply(
@@ -38,7 +53,7 @@ export class ServiceScopes {
   ): void {
     const before = this.#entries
     this.#projects = new Map(scopes.map((scope) => [scope.project, scope]))
-    this.#entries = new Map([...before].filter(([service]) => isRunning(service)))
+    this.#entries = new Map([...[...before].filter(([service]) => isRunning(service)), ...this.#unplanned])
 
     for (const { service, project, processGeneration } of services) {
       const scope = project === undefined ? undefined : this.#projects.get(project)
@@ -130,7 +145,7 @@ export function serviceOf(method: string): string {
 }
 
 /** Describes a service as far as a project's plan does. @param stated what the service's own node says, unless its release is too old */
-export function partyIn(scope: ProjectScope | undefined, service: string, stated?: Scope): Party {
+export function partyIn(scope: ProjectScope | undefined, service: string, stated?: ServiceScope): Party {
   if (stated) return { service, scope: stated }
   if (scope?.services.includes(service)) return { service, scope }
 

@@ -30,7 +30,7 @@ interface Errors {
 export interface ErrorSubjects {
   deployed: ReadonlyMap<string, DeployedService>
   /** Whether the service listens on no port. */
-  isWorker(service: string): boolean
+  isWorker: (service: string) => boolean
 }
 
 /** Finds the services that keep logging errors, and the scheduled jobs that log one and still exit with code 0. */

@@ -73,9 +73,9 @@ test('no call fails while generated changes to both sides of two calls are deplo
   await run('deploy', 'shop')
 
   const results = new Map<string, number>()
-  let isLoading = true
+  const done = new AbortController()
   const load = (async () => {
-    for (; isLoading; await sleep(20)) {
+    for (; !done.signal.aborted; await sleep(20)) {
       const result = await call('shop-front/order')
       results.set(result, (results.get(result) ?? 0) + 1)
     }
@@ -88,7 +88,7 @@ test('no call fails while generated changes to both sides of two calls are deplo
       await run('rollback', 'shop', '--yes')
     }
   } finally {
-    isLoading = false
+    done.abort()
     await load
   }
   assert.deepEqual([...results.keys()], ['done'], JSON.stringify([...results]))

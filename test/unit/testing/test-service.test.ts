@@ -26,7 +26,7 @@ const library = defineService({
         if (id < 0) throw new TypeError('a bug')
         const { title } = await service.proxy.catalogue.coordinator.title({ id })
         service.metrics.increment('lent')
-        service.events.publish('books.lent', { id })
+        void service.events.publish('books.lent', { id })
         return { title, days, hidden: 'not in the schema' }
       },
     }),

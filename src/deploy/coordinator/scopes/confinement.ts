@@ -29,9 +29,9 @@ export interface ConfinementNeeds {
   records: ProjectStore
   callers: Pick<CallerLedger, 'calls'>
   deployers?: Deployers | undefined
-  isPreview(project: string): boolean
+  isPreview: (project: string) => boolean
   /** Has the nodes' plans computed again. */
-  onChange(): void
+  onChange: () => void
 }
 
 /** Decides which projects' code is confined, and keeps what admins have granted. */

@@ -24,7 +24,7 @@ export interface ScopePlanningNeeds {
   scopes: ProjectScopes
   confinement: Pick<ProjectConfinement, 'hasDeployers' | 'of'>
   tasks?: TaskCounts | undefined
-  planNodes(): PlanNode[]
+  planNodes: () => PlanNode[]
 }
 
 /** The services of a project after a change, and those that it removes. */

@@ -17,7 +17,7 @@ export interface ReportedMessagingNeeds {
   records: ProjectStore
   scopes: Pick<ProjectScopes, 'ruleScopeOf'>
   /** Returns the latest report of each online node. */
-  reports(): ReadonlyMap<NodeId, PlanReport>
+  reports: () => ReadonlyMap<NodeId, PlanReport>
 }
 
 /** Stores the methods with `on` of the services in a node's report. @returns whether any have changed */

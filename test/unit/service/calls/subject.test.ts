@@ -44,7 +44,7 @@ test('propagates the subject to nested calls, streams and events on any node', a
         async *handler(_, { subject, service }) {
           seen.orders = subject
           yield service.proxy.stock.reserve()
-          service.events.publish('orders.placed')
+          void service.events.publish('orders.placed')
         },
       }),
     },

@@ -124,7 +124,7 @@ describe('an event', () => {
       },
       ['n1', 'n2', 'n3'],
     )
-    events('shop', 'n1').publish('orders.created', { id: 7 })
+    void events('shop', 'n1').publish('orders.created', { id: 7 })
     await settle()
     assert.deepEqual(heard.map(({ by }) => by).sort(), ['billing@n1', 'cache@n1', 'cache@n2', 'cache@n3', 'stock@n1'])
     for (const { data, event } of heard) {
@@ -148,7 +148,7 @@ describe('an event', () => {
     introduce(n1, ...others)
     const publish = async (): Promise<string[]> => {
       heard.length = 0
-      for (let n = 0; n < 6; n++) shop.own.events?.publish('orders.created', n)
+      for (let n = 0; n < 6; n++) void shop.own.events?.publish('orders.created', n)
       await settle()
       return heard.map(({ by }) => by).sort()
     }
@@ -188,7 +188,7 @@ describe('an event', () => {
     })
     const { definition, own } = listener('talker', 'n1', [], [])
     const node = await startNode({ services: [slow, definition] })
-    for (let n = 0; n < 50; n++) own.events?.publish('numbers', n)
+    for (let n = 0; n < 50; n++) void own.events?.publish('numbers', n)
     for (let i = 0; i < 100; i++) await turn()
     assert.deepEqual([order, most], [Array.from({ length: 50 }, (_, n) => n), 1])
     await node.manager.stop()
@@ -211,7 +211,7 @@ describe('an event', () => {
     })
     const { definition, own } = listener('talker', 'n1', [], [])
     const node = await startNode({ services: [stuck, definition] })
-    for (let n = 0; n < EVENTS_WAITING_MAX + 11; n++) own.events?.publish('x', n)
+    for (let n = 0; n < EVENTS_WAITING_MAX + 11; n++) void own.events?.publish('x', n)
     await settle()
     const { published, delivered, dropped } = node.manager.eventCounts()
     assert.deepEqual([published, delivered, dropped], [EVENTS_WAITING_MAX + 11, EVENTS_WAITING_MAX + 1, 10])
@@ -249,7 +249,7 @@ describe('an event', () => {
       channel.send('rpc', Buffer.from(JSON.stringify({ id, method: '$/event', params, context })))
     }
     await settle()
-    for (let n = 0; n < 100; n++) honest.own.events?.publish('x', n)
+    for (let n = 0; n < 100; n++) void honest.own.events?.publish('x', n)
     await settle()
     gate.resolve()
     for (let i = 0; i < 3_000 && from.length <= EVENTS_WAITING_MAX; i++) await turn()
@@ -271,7 +271,7 @@ describe('an event', () => {
     nodes[0]?.membership.set({ cluster: 'test', role: 'worker', nodeId: 'ghost' }, [
       { name: 'cache', version: '1', description: '', health: 'healthy', methods: [], events: ['all:x'] },
     ])
-    events('shop', 'n1').publish('x')
+    void events('shop', 'n1').publish('x')
     await settle()
     assert.deepEqual(heard.map(({ by }) => by).sort(), ['cache@n1', 'cache@n2'])
     assert.equal(nodes[0]?.manager.eventCounts().dropped, 1)
@@ -294,8 +294,8 @@ describe('an event', () => {
     })
     const { definition, own } = listener('talker', 'n1', [], [])
     const node = await startNode({ services: [failing, definition] })
-    own.events?.publish('x', 1)
-    own.events?.publish('x', 2)
+    void own.events?.publish('x', 1)
+    void own.events?.publish('x', 2)
     await settle()
     assert.deepEqual(
       heard.map(({ data }) => data),
@@ -314,9 +314,9 @@ describe('an event', () => {
       initialize({ events }) {
         events.subscribe('ping', () => {
           count++
-          events.publish('ping')
+          void events.publish('ping')
         })
-        events.publish('ping')
+        void events.publish('ping')
       },
     })
     const node = await startNode({ services: [echo] })
@@ -338,7 +338,7 @@ describe('an event', () => {
     })
     const { definition, own } = listener('talker', 'n1', [], [])
     const node = await startNode({ services: [checking, definition] })
-    for (const data of [{ amount: 1 }, { amount: 'x' }, null, { amount: 2 }]) own.events?.publish('paid', data)
+    for (const data of [{ amount: 1 }, { amount: 'x' }, null, { amount: 2 }]) void own.events?.publish('paid', data)
     await settle()
     assert.deepEqual(amounts, [1, 2])
     await node.manager.stop()
@@ -411,8 +411,8 @@ describe('events of a service in its own process', () => {
     const end = ofProcess.subscribe('orders.*', (data, event) => void heard.push([data, event]))
     await settle()
     assert.deepEqual([hub.patternsOf('svc'), changes()], [['orders.*'], 1])
-    hub.publish('shop', 'orders.created', { id: 1 }, cause)
-    ofProcess.publish('orders.paid', [2])
+    void hub.publish('shop', 'orders.created', { id: 1 }, cause)
+    void ofProcess.publish('orders.paid', [2])
     await settle()
     const traceId = heard[1]?.[1].traceId as string
     assert.match(traceId, /^[0-9a-f]{32}$/)
@@ -449,7 +449,7 @@ describe('events of a service in its own process', () => {
       running--
     })
     await settle()
-    for (let n = 0; n < 500; n++) hub.publish('shop', 'x', n, cause)
+    for (let n = 0; n < 500; n++) void hub.publish('shop', 'x', n, cause)
     await settle()
     assert.deepEqual([running, pair.near.pending], [1, 64])
     gate.resolve()
@@ -481,12 +481,12 @@ describe('events of a service in its own process', () => {
       heard.push(n)
     })
     await settle()
-    for (let n = 0; n < 100; n++) hub.publish('shop', 'x', n, cause)
+    for (let n = 0; n < 100; n++) void hub.publish('shop', 'x', n, cause)
     await settle()
     ofProcess.close()
     const left = ofNode.close()
     // Publish one more while the service is down.
-    hub.publish('shop', 'x', 100, cause)
+    void hub.publish('shop', 'x', 100, cause)
     gate.resolve()
     await left
     assert.deepEqual(heard, [0])
@@ -505,7 +505,7 @@ describe('events of a service in its own process', () => {
     const { hub, ofNode, ofProcess, pair, clock, log } = behindLink()
     ofProcess.subscribe('x', () => new Promise(() => {}))
     await settle()
-    for (let n = 0; n < 10; n++) hub.publish('shop', 'x', n, cause)
+    for (let n = 0; n < 10; n++) void hub.publish('shop', 'x', n, cause)
     await settle()
     pair.near.end(new TransportError('P2P_TRANSPORT_CHANNEL_CLOSED', 'it was killed'))
     await ofNode.close()
@@ -523,7 +523,7 @@ describe('events of a service in its own process', () => {
       throw new Error('no')
     })
     await settle()
-    hub.publish('shop', 'x', 1, cause)
+    void hub.publish('shop', 'x', 1, cause)
     await settle()
     assert.equal(pair.near.pending, 0)
   })
@@ -537,7 +537,7 @@ test('every matching handler of a service receives each event', async () => {
     own.subscribe(pattern, (id) => void ids.push(id))
     return ids
   })
-  for (const id of [1, 2, 3]) own.publish('orders.created', id)
+  for (const id of [1, 2, 3]) void own.publish('orders.created', id)
   await settle()
   await stop()
   for (const ids of received) assert.deepEqual(ids, [1, 2, 3])

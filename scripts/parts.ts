@@ -558,6 +558,13 @@ export const PARTS: readonly Part[] = [
     debianPackages: ['python3-alembic', 'python3-psycopg2'],
   },
   {
+    name: 'active record',
+    tier: 'listed',
+    usedBy: "asking PostgreSQL whether Rails' migrations have changed anything",
+    isThere: () => hasPackages(['ruby-activerecord', 'ruby-pg']),
+    debianPackages: ['ruby-activerecord', 'ruby-pg'],
+  },
+  {
     name: 'linked node',
     usedBy: 'installing machines and services on a Node.js that needs shared libraries',
     isThere: () => existsSync(LINKED_NODE),

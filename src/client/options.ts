@@ -137,6 +137,8 @@ export const withUnlock = optionSet((command) =>
 )
 
 /** Adds the options of commands that start a change and wait for it. */
+export const INTENDED_HELP = 'never undo this change automatically, even if it fails its trial'
+
 export const withChange = optionSet((command) =>
   withOutput(withConnection(command)).option('--detach', 'do not wait for completion'),
 )

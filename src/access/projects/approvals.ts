@@ -63,7 +63,7 @@ export async function approveProposal(
   const agent = new Rights(needs, { kind: 'person', name, role: 'viewer', rights: 'agent' })
   const proposedRequest = (): ProjectRequest => {
     if ('deploy' in change) return requestOf(project, change.deploy, agent)
-    if ('updates' in change) return updateOf(project, change.updates, agent)
+    if ('updates' in change) return updateOf(project, change, agent)
     return rollbackOf(project, { revision: change.rollbackTo }, agent)
   }
   const { request, steps } = await proposals().confirm(proposal, proposedRequest, (each) => planned(each, agent))

@@ -11,7 +11,7 @@ import {
   requireAccepted,
   type RollbackChoice,
   type Projects,
-  type ServiceUpdate,
+  type UpdateChoice,
 } from '../../deploy/contract/project.ts'
 import { limitsOf } from '../../deploy/contract/rights.ts'
 import type { GatewayAdmin } from '../../gateway/contract/gateway-admin.ts'
@@ -99,12 +99,16 @@ export function projectRequests(needs: ProjectRequestNeeds) {
 
   function rollbackOf(project: string, choice: Pick<RollbackChoice, 'revision' | 'force'>, rights: Rights) {
     return previews().confine(
-      projects().rollbackRequest({ ...choice, ...rightsOf(known(project, rights).name, rights) }),
+      projects().rollbackRequest({ ...choice, actor: 'user', ...rightsOf(known(project, rights).name, rights) }),
     )
   }
 
-  function updateOf(project: string, updates: readonly ServiceUpdate[], rights: Rights): ProjectRequest {
-    return projects().updateRequest({ ...rightsOf(project, rights), updates })
+  function updateOf(
+    project: string,
+    { updates, isIntended }: Pick<UpdateChoice, 'updates' | 'isIntended'>,
+    rights: Rights,
+  ): ProjectRequest {
+    return projects().updateRequest({ ...rightsOf(project, rights), updates, isIntended })
   }
 
   async function shownPlan(request: ProjectRequest, rights: Rights): Promise<ProjectPlan> {

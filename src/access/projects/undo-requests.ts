@@ -1,9 +1,14 @@
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import { codeOf, DeployError, messageOf, RpcError } from '../../base/errors.ts'
-import { type ProjectRequest, requireAccepted, type RevisionStatus } from '../../deploy/contract/project.ts'
+import {
+  type ProjectRequest,
+  requireAccepted,
+  type RevisionStatus,
+  type RollbackChoice,
+} from '../../deploy/contract/project.ts'
 import type { AuditTrail } from '../../base/logging/audit.ts'
 import type { SecretFacts } from '../../deploy/contract/secrets.ts'
-import type { TrialRevision } from '../../deploy/contract/trial.ts'
+import { revisionToUndo } from '../../deploy/contract/revision-to-undo.ts'
 import { Rights } from '../rights/rights.ts'
 import { type ProjectRequestNeeds, projectRequests } from './project-requests.ts'
 import { requireSettable } from './secret-rights.ts'
@@ -29,7 +34,7 @@ export interface Undo {
 export function undoOf(
   needs: UndoNeeds,
   project: string,
-  choice: { revision?: number | undefined; force?: boolean | undefined },
+  choice: Pick<RollbackChoice, 'revision' | 'force' | 'actor'>,
   rights: Rights,
 ): Undo {
   const projects = coordinatorPart(needs.projects, needs.membership, 'manage projects')()
@@ -38,7 +43,7 @@ export function undoOf(
   const caller = rightsOf(known(project, rights).name, rights)
 
   const revisions = projects.revisions(project)
-  const number = choice.revision ?? defaultRevision(projects.trials.revisions(project))
+  const number = choice.revision ?? revisionToUndo(revisions, projects.trials.revisions(project))
   const revision = revisions.find((each) => each.number === number)
   if (!revision) {
     const missing = number === undefined ? 'successful revision' : `revision ${number}`
@@ -51,7 +56,7 @@ export function undoOf(
     throw new DeployError('P2P_DEPLOY_NO_EARLIER', message, { project })
   }
 
-  const request = projects.undoRequest({ ...caller, force: choice.force, revision: revision.number })
+  const request = projects.undoRequest({ ...caller, ...choice, revision: revision.number })
   if (!request.rollback && !rights.may('POST /api/projects/{project}/variables')) {
     const message = `Undoing revision ${number} is not a rollback, so this token may not do it. Ask an operator of ${project} to run: p2p undo ${project} ${number}`
     throw new RpcError('P2P_RPC_ACCESS_DENIED', message)
@@ -63,17 +68,6 @@ export function undoOf(
   requireSettable(needs, rights, secrets.list(names), names)
 
   return { revision, request: previews.confine(request) }
-}
-
-/** Chooses the latest change, unless the trial of an earlier one has failed since. */
-function defaultRevision(revisions: readonly TrialRevision[]): number | undefined {
-  const latest = revisions.find(({ hasSucceeded }) => hasSucceeded)
-  if (!latest) return undefined
-
-  const failed = revisions.find(
-    ({ failure, isWithdrawn }) => failure && !isWithdrawn && failure.atMs > latest.endedAtMs,
-  )
-  return (failed ?? latest).number
 }
 
 /**
@@ -94,13 +88,9 @@ export async function undoAutomatically(
   const afterRevision = projects.revisions(project)[0]?.number
   const end = await needs.audit.begin({ act: 'POST /api/projects/{project}/undo', who: AUTOMATIC, target: project })
   try {
-    const undo = undoOf(needs, project, { revision: number }, rights)
+    const undo = undoOf(needs, project, { revision: number, actor: 'trial' }, rights)
     const { plan, steps, request } = await projectRequests(needs).planned(undo.request, rights)
     requireAccepted(plan, 'changed')
-
-    // A user is asked before a rollback brings back a withdrawn secret or permission.
-    const [restored] = request.rollback ? (plan.restored ?? []) : []
-    if (restored !== undefined) throw new DeployError('P2P_DEPLOY_REFUSED', restored)
 
     const reason = `automatic undo of revision ${number}, which failed its trial`
     const { operation } = await projects.deploy({ ...request, reason, afterRevision }, steps, AUTOMATIC)

@@ -56,7 +56,7 @@ export const UNDO_BODY = z
   .strictObject({
     revision: describe(
       z.int().min(1).optional(),
-      'Defaults to the latest change, or one that has failed its trial since',
+      'Defaults to a recent change that has failed its trial, or else to the latest',
     ),
     force: describe(z.boolean().optional(), 'As for a rollback'),
   })

@@ -27,7 +27,7 @@ export function registerUndoRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async ({ params: { project }, query, rights }) => {
       const choice = { revision: query.revision, force: query.force === 'true' }
-      const { revision, request } = undoOf(needs, project, choice, rights)
+      const { revision, request } = undoOf(needs, project, { ...choice, actor: 'user' }, rights)
       return toSnakeCase({ revision, plan: await shownPlan(request, rights), prunes: request.prune === true })
     },
   })
@@ -45,7 +45,7 @@ export function registerUndoRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async (incoming, reply) => {
       const { params, body, rights } = incoming
-      const { revision, request } = undoOf(needs, params.project, body ?? {}, rights)
+      const { revision, request } = undoOf(needs, params.project, { ...body, actor: 'user' }, rights)
       incoming.actNote = `revision ${revision.number}`
 
       // Only an agent's change is stored as a proposal, and its undo is always a rollback.

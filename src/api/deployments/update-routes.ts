@@ -87,7 +87,8 @@ export function registerUpdateRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async ({ params: { project }, body, rights }) => {
       const { updates, items } = await prepare(project, body, rights)
-      const plan = updates.length > 0 ? await shownPlan(updateOf(project, updates, rights), rights) : undefined
+      const change = { updates, isIntended: body.is_intended }
+      const plan = updates.length > 0 ? await shownPlan(updateOf(project, change, rights), rights) : undefined
       return toSnakeCase({ plan, items })
     },
   })
@@ -99,7 +100,8 @@ export function registerUpdateRoutes(app: App, needs: RouteNeeds): void {
       ...UPDATING,
       operationId: 'updateProject',
       summary: "Update a project's images and runtimes, and keep its code",
-      description: 'If one service fails, the whole update is undone.',
+      description:
+        'If one service fails, the others return to their previous versions, unless they may have converted data.',
       response: responses({ 202: PROJECT }),
     },
     handler: async (incoming, reply) => {
@@ -112,7 +114,8 @@ export function registerUpdateRoutes(app: App, needs: RouteNeeds): void {
       if (updates.length === 0)
         return reply.code(202).send(toSnakeCase({ ...known(project, rights), operation: undefined }))
 
-      const status = await deploy({ updates }, updateOf(project, updates, rights), incoming)
+      const change = { updates, isIntended: body.is_intended }
+      const status = await deploy(change, updateOf(project, change, rights), incoming)
       return reply.code(202).send(toSnakeCase(status))
     },
   })

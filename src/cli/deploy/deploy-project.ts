@@ -37,6 +37,7 @@ import type { ProjectFlags } from '../../project-file/project/project-flags.ts'
 import type { ProjectFileService, Project } from '../../project-file/project/project.ts'
 import { withSharedLists } from '../../project-file/project/uploads.ts'
 import { requestsBucket } from '../../base/services/buckets.ts'
+import { explainUnknownIntent, intentOf } from './change-intent.ts'
 
 type PlanFlags = ProjectFlags & FlagsOf<typeof withConnection> & FlagsOf<typeof withOutput>
 
@@ -223,6 +224,7 @@ export async function prepareProject(
       undo: project.undo,
       prune,
       force,
+      ...intentOf(flags),
       reason,
       file,
       source,
@@ -247,7 +249,7 @@ async function requestPlan(
   { body, members, hasOldCoordinator, hasOperations }: Prepared,
 ): Promise<ApiProjectPlan> {
   if (hasOldCoordinator) return planOneByOne(session, project.name, body)
-  const plan = await sendForPlan(session, project.name, body)
+  const plan = await sendForPlan(session, project.name, body).catch(explainUnknownIntent)
   if (project.undo === 'auto' && body.undo === undefined)
     plan.warnings.push(
       '"undo: auto" has no effect, because the coordinator runs an earlier release. Run p2p upgrade, then deploy again',

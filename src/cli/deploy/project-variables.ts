@@ -10,6 +10,7 @@ import { type OutputFormat, show, showRows } from '../../client/terminal/show.ts
 import { plain, styler } from '../../client/terminal/style.ts'
 import { reachText } from '../../deploy/contract/variable-text.ts'
 import { comparisonText } from '../../deploy/contract/text/plan-text.ts'
+import { explainUnknownIntent, type IntentFlags, intentOf } from './change-intent.ts'
 
 type VariableList = ApiResult<'GET /api/projects/{project}/variables'>
 /** The flags that only a project accepts. */
@@ -61,15 +62,22 @@ export async function changeProjectVariables(
   session: Session,
   project: string,
   values: Readonly<Record<string, string | null>>,
-  flags: ProjectFlags & FlagsOf<typeof withChange> & { dryRun?: true; create?: true },
+  flags: ProjectFlags & IntentFlags & FlagsOf<typeof withChange> & { dryRun?: true; create?: true },
 ): Promise<number> {
   const variables = Object.entries(values).map(([name, value]) => ({ name, value, is_secret: flags.secret }))
   if (variables.length === 0) throw usageError('The file has no other variables, so nothing was changed')
 
-  const body = { variables, for_previews: flags.previews, dry_run: flags.dryRun, create: flags.create }
+  const body = {
+    variables,
+    for_previews: flags.previews,
+    dry_run: flags.dryRun,
+    create: flags.create,
+    ...intentOf(flags),
+  }
   const result = await session
     .call('POST /api/projects/{project}/variables', { params: { project }, body, timeoutMs: PREPARATION_MS_MAX })
     .catch(explainUnknownFlag)
+    .catch(explainUnknownIntent)
   const { changed, comparison, warnings, operation } = result
   const names = plain(changed.join(', '))
 

@@ -2,6 +2,7 @@ import type { ApiDeployPlan, ApiDeployRequest } from '../../api/types.ts'
 import { CliError, codeOf, messageOf } from '../../base/errors.ts'
 import type { Session } from '../../client/session/connect.ts'
 import { PREPARATION_MS_MAX } from '../../client/session/deployment-path.ts'
+import { explainUnknownIntent } from './change-intent.ts'
 
 /**
  * Asks the coordinator what a deploy would change.
@@ -17,7 +18,7 @@ export async function requestPlan(session: Session, service: string, body: ApiDe
     const mayBeUnknown =
       codeOf(error) === 'P2P_HTTP_BODY_INVALID' && (body.env ?? body.uses ?? body.release) !== undefined
     const old = mayBeUnknown ? await outdatedCoordinator(session, service) : undefined
-    if (old === undefined) throw error
+    if (old === undefined) return explainUnknownIntent(error)
     const message = `Coordinator ${old} runs an earlier release, which does not support all the options and manifest keys of this deploy. Run p2p upgrade first`
     throw new CliError('P2P_DEPLOY_REFUSED', message, {}, { cause: error })
   }

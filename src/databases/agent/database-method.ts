@@ -7,6 +7,7 @@ import type { NodeDatabases } from './node-databases.ts'
 import { method, requireLeader, type ServiceDefinition } from '../../service/index.ts'
 import { ACTIVITY_CALL_MS_MAX, DATABASE_ACTIVITY, END_SCOPE, ENDED_SESSION, SESSION_ID } from '../contract/activity.ts'
 import { DATABASE_CALL_MS_MAX, DATABASE_CALLS } from '../contract/database-schemas.ts'
+import { DATABASE_WRITES } from '../contract/writes.ts'
 
 /** Returns the methods with which the leader asks a database. Such a call is short, so nothing waits for it. */
 export function databaseMethods(
@@ -51,6 +52,19 @@ export function databaseMethods(
       async handler({ service_name: service, clients, ...parts }, { caller, signal }) {
         requireLeader(caller, 'deploy_agent/read_activity', 'orchestrator', membership)
         return toSnakeCase(await activity.read(service, parts, clients, signal).catch(refuse(service)))
+      },
+    }),
+
+    read_writes: method({
+      description: 'Counts what has been written to a database on this node; called by the leader',
+      public: true,
+      requiredRole: 'admin',
+      timeoutMs: ACTIVITY_CALL_MS_MAX,
+      params: z.object({ service_name: z.string().max(63) }),
+      result: DATABASE_WRITES,
+      async handler({ service_name: service }, { caller, signal }) {
+        requireLeader(caller, 'deploy_agent/read_writes', 'orchestrator', membership)
+        return toSnakeCase(await activity.writes(service, signal).catch(refuse(service)))
       },
     }),
 

@@ -6,6 +6,7 @@ import type { ServerActivity, StatementRunner } from '../engines/engine.ts'
 import { withLibrary } from '../engines/library.ts'
 import { engineOf } from '../engines/recognition.ts'
 import { outputOf, runScript, type ScriptRunner } from '../engines/service-script.ts'
+import type { DatabaseWrites } from '../contract/writes.ts'
 
 /** Recent costs are measured from an earlier reading, of at least the first age if there is one. */
 const RECENT_MS = { wanted: 30_000, max: 5 * MINUTE_MS }
@@ -53,6 +54,11 @@ export class NodeActivity {
 
     const queries = activity.queries?.map((cost) => ({ ...cost, recentCalls: undefined, recentMs: undefined }))
     return { ...activity, queries }
+  }
+
+  async writes(service: string, signal: AbortSignal): Promise<DatabaseWrites> {
+    const { server, run } = await this.#open(service, signal)
+    return server.readWrites(run)
   }
 
   async endSession(service: string, id: string, signal: AbortSignal, scope?: EndScope): Promise<boolean> {

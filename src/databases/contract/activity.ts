@@ -1,6 +1,7 @@
 import { z } from 'zod'
 import type { Internal } from '../../base/json/field-names.ts'
 import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
+import type { DatabaseWrites } from './writes.ts'
 
 export const ACTIVITY_CALL_MS_MAX = 20_000
 export const SESSIONS_MAX = 200
@@ -22,6 +23,10 @@ const SESSION = z.object({
   database: z.string().optional(),
   state: describe(z.string(), 'Such as `active`, `idle` or `idle in transaction`'),
   state_ms: describe(z.number(), 'How long its statement has run, or how long it has been idle'),
+  lock_ms: describe(
+    z.number().optional(),
+    'How long it has waited for a lock. Before PostgreSQL 14, the age of its statement',
+  ),
   transaction_ms: z.number().optional(),
   connected_ms: z.number().optional(),
   changes_schema: describe(z.boolean().optional(), 'It holds or awaits a stronger table lock than writing rows needs'),
@@ -116,6 +121,8 @@ export interface DatabaseActivities {
    * @throws {DeployError} P2P_DEPLOY_INVALID unless it is supported; P2P_DEPLOY_REFUSED if it does not respond
    */
   read(service: string, parts?: ActivityParts): Promise<DatabaseActivity>
+  /** Asks the primary what has been written. @throws like {@link read} */
+  writes(service: string): Promise<DatabaseWrites>
   /**
    * Disconnects a session, which rolls its transaction back.
    * @returns false if it had already ended

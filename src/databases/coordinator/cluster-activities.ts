@@ -14,6 +14,7 @@ import {
 } from '../contract/activity.ts'
 import { hasActivity } from '../engines/recognition.ts'
 import { type DatabaseCallNeeds, runningWriter } from './database-calls.ts'
+import { DATABASE_WRITES, type DatabaseWrites } from '../contract/writes.ts'
 
 interface ClusterActivitiesNeeds extends DatabaseCallNeeds {
   state: Pick<DesiredState, 'plan' | 'plans'>
@@ -46,6 +47,10 @@ export class ClusterActivities implements DatabaseActivities {
       .finally(() => this.#readings.delete(key))
     this.#readings.set(key, reading)
     return reading
+  }
+
+  async writes(service: string): Promise<DatabaseWrites> {
+    return toCamelCase(DATABASE_WRITES.parse(await this.#call(service, 'read_writes', {})))
   }
 
   async endSession(service: string, id: string, scope: EndScope = 'session'): Promise<boolean> {

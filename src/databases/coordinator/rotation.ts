@@ -10,7 +10,7 @@ import {
   stepsOf,
 } from '../../deploy/coordinator/operations/operation.ts'
 import { randomSecret } from '../../deploy/coordinator/projects/generated-secrets.ts'
-import { revertSteps } from '../../deploy/coordinator/projects/project-steps.ts'
+import { cancelSteps } from '../../deploy/coordinator/undo/revert-steps.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import { callDatabase, type DatabaseCallNeeds, runningWriter } from './database-calls.ts'
 import type { Membership } from '../../base/cluster/member.ts'
@@ -103,8 +103,7 @@ async function storeNewLogin(
 
 export const rotationRules: OperationRules = {
   // The database gets the new password last. If it went back, it would revoke the one that every app has by then.
-  cancel: (operation) =>
-    stepsOf(operation, 'renew').at(-1)?.generation === undefined ? revertSteps(operation, false) : [],
+  cancel: (operation) => (stepsOf(operation, 'renew').at(-1)?.generation === undefined ? cancelSteps(operation) : []),
   finish({ state, steps, cancellation }) {
     const [database] = steps.flatMap((step) => (step.action === 'accounts' ? step.database : []))
     if (state === 'succeeded') return `${database} has a new password, and refuses the old one`

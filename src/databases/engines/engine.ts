@@ -10,6 +10,7 @@ import type { ActivityParts, DatabaseActivity, EndScope } from '../contract/acti
 import type { DumpFile } from './dump-file.ts'
 import type { DatabaseSession } from './session.ts'
 import type { ServerReplication } from './replication.ts'
+import type { DatabaseWrites } from '../contract/writes.ts'
 
 /** Everything that differs between families of databases. Other code asks whether an engine has a part, never for its name. See ADR 51. */
 export interface DatabaseEngine {
@@ -170,6 +171,7 @@ export interface ServerActivity {
     run: StatementRunner,
     request: ActivityRequest,
   ): Promise<{ activity: DatabaseActivity; counters: string | undefined }>
+  readWrites(run: StatementRunner): Promise<DatabaseWrites>
   /** @returns false if the session had already ended */
   endSession(run: StatementRunner, id: string, scope?: EndScope): Promise<boolean>
 }

@@ -1,6 +1,7 @@
 import type { ComparisonRow } from './comparison.ts'
 import type { HostRoute } from './host-steps.ts'
 import { type ClientRules, clientRulesText } from '../../base/net/client-rules.ts'
+import type { ChangeEffect } from './undo-verdict.ts'
 
 /** Compares the hosts of two states of a project. */
 export function compareHosts(current: readonly HostRoute[], next: readonly HostRoute[]): ComparisonRow[] {
@@ -22,6 +23,18 @@ export function compareHosts(current: readonly HostRoute[], next: readonly HostR
     if (row.current !== row.after) rows.push(row)
   }
   return rows
+}
+
+/** Returns the effect of closing a host to some or all of its visitors. The first such host stands for all. */
+export function hostEffects(current: readonly HostRoute[], next: readonly HostRoute[]): ChangeEffect[] {
+  for (const { host, login, fileRules } of current) {
+    const after = next.find((route) => route.host === host)
+    if (!after) return [{ kind: 'withdraws-access', text: `removes the host ${host}` }]
+
+    const isRestricted = (after.login && after.login !== login) || losesRules(after.fileRules, fileRules)
+    if (isRestricted) return [{ kind: 'withdraws-access', text: `restricts who may visit ${host}` }]
+  }
+  return []
 }
 
 function losesRules(before: ClientRules = {}, after: ClientRules = {}): boolean {

@@ -157,6 +157,12 @@ export const SOURCE = z.object({
   ),
 })
 
+/** What a user can say about any change of a project. */
+export const CHANGE_INTENT = z.object({
+  is_intended: describe(z.boolean().optional(), 'The cluster never undoes this change by itself'),
+  skips_check: describe(z.boolean().optional(), 'Accept this change even if it breaks a page. Implies `is_intended`'),
+})
+
 /** Body of a request to deploy, or to preview a deployment. */
 export const DEPLOY_REQUEST = z.strictObject({
   artifact: DIGEST.optional(),
@@ -220,6 +226,7 @@ export const DEPLOY_REQUEST = z.strictObject({
     z.boolean().optional(),
     'Start with empty data although earlier data or backups exist, which are kept. `force` implies it',
   ),
+  ...CHANGE_INTENT.shape,
   reason: REASON.optional(),
   source: describe(SOURCE.optional(), 'Where the bundle came from, for the history'),
 })

@@ -1,6 +1,7 @@
 import type { NodeId, UserRole } from '../../base/cluster/identity.ts'
 import type { SiteHost } from '../../base/services/pages.ts'
 import type { ClientRules } from '../../base/net/client-rules.ts'
+import type { ChangeEffect } from './undo-verdict.ts'
 
 export interface HostRoute {
   host: string
@@ -23,6 +24,7 @@ export interface HostSteps {
   removed: readonly string[]
   /** All the project's hosts after the deploy. */
   owned: readonly HostRoute[]
+  effects?: readonly ChangeEffect[]
 }
 
 export const NO_HOST_STEPS: HostSteps = { first: [], last: [], removed: [], owned: [] }

@@ -5,7 +5,15 @@ import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { BACKUP_SETTINGS } from '../../backups/contract/service-backups.ts'
 import { COMPARISON } from './comparison.ts'
 import { OPERATION, OPERATION_STATE, STEP_STATE } from './operation-schemas.ts'
-import { DEPLOY_PLAN, DEPLOY_REQUEST, PROJECT_NAME, ROLLOUT, SERVICE_NAME, SOURCE } from './deployment-schemas.ts'
+import {
+  CHANGE_INTENT,
+  DEPLOY_PLAN,
+  DEPLOY_REQUEST,
+  PROJECT_NAME,
+  ROLLOUT,
+  SERVICE_NAME,
+  SOURCE,
+} from './deployment-schemas.ts'
 import { BUILD } from '../../builds/contract/build.ts'
 import { PREVIEW_NAME } from '../../pushes/contract/preview-schemas.ts'
 import { FAILED_TRIAL, UNDO_MODE } from './trial.ts'
@@ -38,7 +46,15 @@ const PROJECT_HOST = WANTED_HOST.extend({
 
 const WANTED_SERVICE = z.strictObject({
   service: SERVICE_NAME,
-  request: DEPLOY_REQUEST.omit({ project: true, force: true, empty_volumes: true, reason: true, source: true }),
+  request: DEPLOY_REQUEST.omit({
+    project: true,
+    force: true,
+    empty_volumes: true,
+    reason: true,
+    source: true,
+    is_intended: true,
+    skips_check: true,
+  }),
   build: describe(BUILD.optional(), 'Set if the bundle is source, which a node builds before anything changes'),
   secret_values: describe(
     z
@@ -95,6 +111,7 @@ export const PROJECT_REQUEST = z.strictObject({
   undo: describe(UNDO_MODE.optional(), 'With `auto`, the cluster undoes a change that fails its trial'),
   force: DEPLOY_REQUEST.shape.force,
   empty_volumes: DEPLOY_REQUEST.shape.empty_volumes,
+  ...CHANGE_INTENT.shape,
   reason: DEPLOY_REQUEST.shape.reason,
   preview: describe(
     z.strictObject({ project: PROJECT_NAME, name: PREVIEW_NAME }).optional(),
@@ -118,6 +135,10 @@ export const PROJECT_PLAN = z
     restored: describe(
       z.array(z.string()).optional(),
       'Only for a rollback: a sentence for each replaced secret value, withdrawn secret and withdrawn access that would come back',
+    ),
+    needs_consent: describe(
+      z.boolean().optional(),
+      'Only for a rollback or an undo: it may harm data or restore access, as `warnings` and `restored` say',
     ),
   })
   .register(SCHEMA_DOCS, { id: 'ProjectPlan' })

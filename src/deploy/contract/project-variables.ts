@@ -4,6 +4,7 @@ import { describe } from '../../base/json/schema-docs.ts'
 import { COMPARISON } from './comparison.ts'
 import { OPERATION } from './operation-schemas.ts'
 import type { DeployRights } from './rights.ts'
+import { CHANGE_INTENT } from './deployment-schemas.ts'
 
 export const PROJECT_VARIABLES_MAX = 256
 
@@ -46,6 +47,7 @@ export const VARIABLES_CHANGE = z.strictObject({
     .max(PROJECT_VARIABLES_MAX),
   for_previews: describe(z.boolean().optional(), 'Change the variables that its previews share'),
   create: describe(z.boolean().optional(), 'Accept a project that has not been deployed yet'),
+  ...CHANGE_INTENT.shape,
   dry_run: describe(z.boolean().optional(), 'Only check the change, and return its comparison and warnings'),
 })
 

@@ -11,6 +11,7 @@ import type { DeployRights } from './rights.ts'
 import type { ProjectLimits } from './project-limits.ts'
 import type { ProjectVariables, StoredVariable } from './project-variables.ts'
 import type { ProjectTrials } from './trial.ts'
+import type { UndoActor } from './undo-verdict.ts'
 
 export type ProjectPlan = Internal<typeof schemas.PROJECT_PLAN>
 export type ProjectStatus = Internal<typeof schemas.PROJECT>
@@ -40,7 +41,7 @@ export interface ServiceUpdate {
   changes: readonly { subject: string; current: string; after: string }[]
 }
 
-export interface UpdateChoice extends Pick<ProjectRequest, 'project' | 'rights' | 'isAgent'> {
+export interface UpdateChoice extends Pick<ProjectRequest, 'project' | 'rights' | 'isAgent' | 'isIntended'> {
   updates: readonly ServiceUpdate[]
 }
 
@@ -53,6 +54,8 @@ export interface ProjectRequest extends Omit<SentRequest, 'services'> {
   kind?: RevisionKind
   /** The revision whose change it reverses. */
   undoes?: number
+  /** Set for a rollback or an undo, whose plan asks the verdict for this actor. */
+  actor?: UndoActor
   /** What `Previews.confine` has found out about a preview's request. */
   confinement?: Pick<ProjectPlan, 'warnings' | 'refusals'> & {
     sharedSecrets: readonly string[]
@@ -82,6 +85,7 @@ export interface ProjectRequest extends Omit<SentRequest, 'services'> {
 }
 
 export interface RollbackChoice extends Pick<ProjectRequest, 'project' | 'rights' | 'force' | 'isAgent'> {
+  actor: UndoActor
   /** By default, the last successful revision before what is running. */
   revision?: number | undefined
 }

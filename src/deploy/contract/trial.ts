@@ -50,7 +50,7 @@ export interface TrialRevision {
   /** Whether a later revision has set out to undo it, with whatever result. */
   hasUndoAttempt: boolean
   wantsAutoUndo: boolean
-  /** Why only a user may decide to undo it. */
+  /** The verdict's reason, unless the cluster may undo it. */
   undoObstacle: string | undefined
   remedy: string
   failure: TrialFailure | undefined

@@ -54,17 +54,9 @@ export function decideRelease(
   return age.kind === 'current' ? { runs: true, reason: 'repeat' } : { runs: false, reason: 'other-data' }
 }
 
-/** Whether a secret's new value is the URL of another database than its previous one, and not just another login. */
-export function namesOtherDatabase(previous = '', value = ''): boolean {
-  const from = URL.parse(previous.replace(/^jdbc:/, ''))
-  const to = URL.parse(value.replace(/^jdbc:/, ''))
-  if (!to || !/sql|postgres|maria|mongo|^file:/.test(to.protocol)) return false
-  return from?.host !== to.host || from.pathname !== to.pathname
-}
-
-export function newerDataText({ service, commit }: ReleaseEvent): string {
+export function newerDataText({ service, commit, outcome }: ReleaseEvent): string {
   const version = commit === undefined ? 'a later version' : `commit ${commitText({ commit })}`
-  return `The data was migrated by ${version} of ${service}`
+  return `The data ${outcome === 'changed' ? 'was' : 'may have been'} migrated by ${version} of ${service}`
 }
 
 export function missingReleaseText(deployment: Deployment, { directory, restoredToMs }: ReplacementEvent): string {

@@ -1,9 +1,10 @@
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { type ControlStore, jsonValue, parseJsonValue } from '../../base/store/control-store.ts'
 import type { OperationTarget } from '../contract/operation.ts'
-import type { DataEvent, DataHistory } from '../plan/data-history.ts'
+import type { DataEvent, DataHistory, ReleaseOutcome, WriteCounts } from '../plan/data-history.ts'
 
 const PREFIX = 'deploy/data-history/'
+const COUNTS_PREFIX = 'deploy/write-counts/'
 /** The latest event of each service and directory is kept in addition, up to as many again. */
 const EVENTS_MAX = 100
 
@@ -12,6 +13,7 @@ export class ReleaseLog {
   readonly #store: ControlStore
   readonly #earlierHistory: (target: OperationTarget) => DataHistory
   readonly #histories = new Map<string, DataHistory>()
+  readonly #counts = new Map<string, WriteCounts>()
   readonly #changes = new SerialQueue()
 
   /** @param earlierHistory reconstructs what happened before 3.16, which kept no such log */
@@ -23,6 +25,8 @@ export class ReleaseLog {
   async load(): Promise<void> {
     for (const { key, value } of await this.#store.range(PREFIX))
       this.#histories.set(key, parseJsonValue(value) as DataHistory)
+    for (const { key, value } of await this.#store.range(COUNTS_PREFIX))
+      this.#counts.set(key, parseJsonValue(value) as WriteCounts)
   }
 
   historyOf(target: OperationTarget): DataHistory {
@@ -47,9 +51,44 @@ export class ReleaseLog {
     })
   }
 
+  /** Records what the command that an operation has run for a service did to the data. A repeated command has no event. */
+  async markOutcome(
+    target: OperationTarget,
+    operation: number,
+    service: string,
+    outcome: ReleaseOutcome,
+  ): Promise<void> {
+    const isOwn = (event: DataEvent): boolean =>
+      event.kind === 'release' && event.operation === operation && event.service === service
+    if (!this.historyOf(target).some(isOwn)) return
+    await this.#update(target, (history) => history.map((event) => (isOwn(event) ? { ...event, outcome } : event)))
+  }
+
+  countsOf(target: OperationTarget, database: string): WriteCounts | undefined {
+    return this.#counts.get(countsKeyOf(target, database))
+  }
+
+  /** @param counts undefined if they could not be read. The earlier ones would make the command's writes look like the app's */
+  saveCounts(target: OperationTarget, database: string, counts: WriteCounts | undefined): Promise<void> {
+    return this.#changes.run(() => this.#setCounts(countsKeyOf(target, database), counts))
+  }
+
+  async #setCounts(key: string, counts: WriteCounts | undefined): Promise<void> {
+    if (counts) {
+      await this.#store.transact({ operations: [{ type: 'put', key, value: jsonValue(counts) }] })
+      this.#counts.set(key, counts)
+    } else if (this.#counts.has(key)) {
+      await this.#store.transact({ operations: [{ type: 'delete', key }] })
+      this.#counts.delete(key)
+    }
+  }
+
   /** Only for a target whose data is deleted. */
   forget(target: OperationTarget): Promise<void> {
     return this.#changes.run(async () => {
+      for (const key of this.#counts.keys())
+        if (key.startsWith(countsKeyOf(target, ''))) await this.#setCounts(key, undefined)
+
       if (!this.#histories.has(keyOf(target))) return
       await this.#store.transact({ operations: [{ type: 'delete', key: keyOf(target) }] })
       this.#histories.delete(keyOf(target))
@@ -67,6 +106,10 @@ export class ReleaseLog {
 
 function keyOf({ scope, subject }: OperationTarget): string {
   return `${PREFIX}${scope}/${subject}`
+}
+
+function countsKeyOf({ scope, subject }: OperationTarget, database: string): string {
+  return `${COUNTS_PREFIX}${scope}/${subject}/${database}`
 }
 
 function subjectOf(event: DataEvent): string {

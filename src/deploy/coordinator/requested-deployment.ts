@@ -150,7 +150,8 @@ function databaseOfManifest(manifest: Manifest | undefined): ServiceDatabase | u
 /** Whether a request only edits variables. Such a request leaves a stopped service stopped. */
 export function changesOnlyVariables(request: DeployRequest): boolean {
   const { service: _service, reason: _reason, force: _force, rights: _rights, ...rest } = request
-  return Object.keys(rest).join() === 'env'
+  const { isIntended: _isIntended, skipsCheck: _skipsCheck, ...settings } = rest
+  return Object.keys(settings).join() === 'env'
 }
 
 /** Returns the current deployment's secrets, omitting any secret that the old manifest required and the new manifest does not. */

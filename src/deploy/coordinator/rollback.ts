@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto'
 import { ownValue } from '../../base/json/own-value.ts'
-import { fixedPorts, missingGrants } from '../../bundles/index.ts'
+import { fixedPorts } from '../../bundles/index.ts'
 import { type Deployment, type HistoryEntry, secretNamesOf } from '../contract/deployment.ts'
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import type { RollbackPreview, RollbackRequest } from '../contract/rollback.ts'
@@ -18,7 +18,8 @@ import { abandonedVolumes } from './volume-checks.ts'
 import { withCurrentVariables } from './variables/inheritance.ts'
 import { checkClusterSecrets } from './cluster-secrets.ts'
 import { withCurrentKeptPaths } from '../plan/kept-paths.ts'
-import { becomesPublic, publicationText } from '../../base/services/buckets.ts'
+import { copiesOf } from './undo/change-effects.ts'
+import { restoredAccess, versionIn } from './undo/service-access.ts'
 
 interface RollbackNeeds extends DeploymentPreviewNeeds {
   /** Number of versions of each service for which the bundle is retained. */
@@ -95,7 +96,7 @@ export function prepareRollback(
     summary: `Roll back ${service} to ${named(target)}`,
     target,
     result: deployment,
-    refusals: targetRefusals(needs, target, request.force ? [] : unused),
+    refusals: [...targetRefusals(needs, target, request.force ? [] : unused), ...copiesRefusals(current, target)],
     notes: [
       ...(request.force ? unused : []).map((volume) => `--force starts ${service} without the data of ${volume}`),
       ...keptSecrets(deployment, target, current, history),
@@ -147,6 +148,13 @@ function previewOf(
   }
 }
 
+/** Only a deploy takes copies away, because its plan says what that costs. */
+function copiesRefusals(current: Deployment, target: Deployment): Refusals {
+  if (copiesOf(target) >= copiesOf(current)) return []
+  const message = `${named(target)} has one copy, and ${current.service} now has ${copiesOf(current)}. Change its settings in the project's file, and deploy that`
+  return [{ code: 'P2P_DEPLOY_REFUSED', message }]
+}
+
 /** Describes the volumes that an earlier generation would no longer mount. */
 function unusedVolumes({ state, artifacts }: RollbackNeeds, current: Deployment, target: Deployment): string[] {
   if (!artifacts.get(target.artifact)) return []
@@ -179,38 +187,6 @@ function targetRefusals(
   return messages.map((message) => ({ code: 'P2P_DEPLOY_REFUSED', message }))
 }
 
-/** Describes the secrets and access that the service gets back. Someone may have taken them away on purpose. */
-export function restoredAccess(
-  { state, secrets }: Pick<RollbackNeeds, 'state' | 'secrets'>,
-  current: Deployment,
-  result: Deployment,
-): string[] {
-  const { service } = result
-  const ofSecrets = secretsOf(result).flatMap((name) => {
-    const version = versionIn(result, name)
-    const latest = secrets.version(name)
-    const isWithdrawn = !secretsOf(current).includes(name)
-    const isReplaced = version !== latest && latest !== undefined && version !== versionIn(current, name)
-    if (!isReplaced) return isWithdrawn ? [`${service} gets the secret ${name} again`] : []
-    const others = state
-      .plans()
-      .map((plan) => deploymentOf(plan))
-      .filter((other) => other.service !== service && versionIn(other, name) === latest)
-      .map((other) => other.service)
-    const split = others.length > 0 ? `, while the current value stays in use by ${others.join(', ')}` : ''
-    return [
-      `${service} gets value ${version} of the secret ${name}, which has been replaced by value ${latest}${split}`,
-    ]
-  })
-  const uses = Object.values(result.uses ?? {}).filter((use) => !Object.values(current.uses ?? {}).includes(use))
-  return [
-    ...ofSecrets,
-    ...(becomesPublic(current.bucket, result.bucket) ? [publicationText(service)] : []),
-    ...missingGrants(result.granted, current.granted).map((grant) => `${service} is granted ${grant} again`),
-    ...uses.map((use) => `${service} can reach ${use} again`),
-  ]
-}
-
 /** Names the secrets whose new values survive the rollback, and how to undo such a change instead. */
 function keptSecrets(
   result: Deployment,
@@ -241,10 +217,6 @@ function named({ generation, version }: Deployment): string {
 
 function secretsOf({ secrets }: Pick<Deployment, 'secrets'>): string[] {
   return [...new Set(Object.values(secrets))]
-}
-
-function versionIn({ secretVersions = {} }: Deployment, secret: string): number {
-  return ownValue(secretVersions, secret) ?? 0
 }
 
 /** A database or a bucket and its apps must agree on a password, so the rollback of one of them never brings an earlier one back. */

@@ -16,7 +16,8 @@ import { type AssumedState, DeploymentPreview } from './deployment-preview.ts'
 import { splitNetworkWarnings } from './container-checks.ts'
 import { PlanSizeLimit } from './plan-size-limit.ts'
 import { dataAgeIn } from './projects/project-state.ts'
-import { namesOtherDatabase } from './release-command.ts'
+import type { Cleared } from '../contract/undo-verdict.ts'
+import { databaseNamedBy } from './undo/service-values.ts'
 import { type PreparedRollback, prepareRollback, secretVersionsOf } from './rollback.ts'
 import type { ServiceMover } from './service-mover.ts'
 import { rolloutStatus } from './service-status.ts'
@@ -54,7 +55,7 @@ interface ChangeOptions {
 
 interface Reversal {
   undone: number
-  to?: number | undefined
+  to?: Cleared<number> | undefined
   rights: DeployRights
 }
 
@@ -121,7 +122,7 @@ export class StoredOrchestrator
         release: request.rollback ? 'skip' : release?.runs ? 'run' : undefined,
         regroup: request,
         isProjectStep: request.isProjectStep,
-        skipsPageCheck: request.rollback && request.force,
+        skipsPageCheck: request.skipsCheck || (request.rollback && request.force),
       })
       await removeOldBundles(this.#needs)
       return status
@@ -295,8 +296,10 @@ export class StoredOrchestrator
   #repeatsRelease(service: string, names: readonly string[]): boolean {
     const { state, secrets, releaseLog } = this.#needs
     const deployment = deploymentOf(this.#known(service))
-    const isOtherDatabase = (name: string): boolean =>
-      namesOtherDatabase(secrets.value(name, deployment.secretVersions?.[name] ?? 0), secrets.values(name)[0])
+    const isOtherDatabase = (name: string): boolean => {
+      const previous = databaseNamedBy(secrets.value(name, deployment.secretVersions?.[name] ?? 0))
+      return (databaseNamedBy(secrets.values(name)[0]) ?? previous) !== previous
+    }
     if (!this.outdatedSecrets(service, names).some(isOtherDatabase)) return false
 
     const deployments = state.plans().map((plan) => deploymentOf(plan))

@@ -5,6 +5,15 @@ import { neededBy } from './dependencies.ts'
 
 /* Says how a service's code relates to its data. See docs/adr/0074-one-state.md. */
 
+/** What the databases of a release command have shown. */
+export type ReleaseOutcome = 'changed' | 'unchanged'
+
+/** How many rows a database's tables and statements had written when a release command ended. */
+export interface WriteCounts {
+  atMs: number
+  rows: Readonly<Record<string, number>>
+}
+
 /** A release command has begun on data to which it was new. */
 export interface ReleaseEvent {
   kind: 'release'
@@ -20,6 +29,8 @@ export interface ReleaseEvent {
   directories: readonly string[]
   /** A command that has failed or was interrupted may still have changed the data. */
   hasSucceeded?: boolean
+  /** Absent if it is unknown. */
+  outcome?: ReleaseOutcome | undefined
 }
 
 /** A restore or an import has replaced a data directory. */
@@ -53,6 +64,11 @@ export function codeOf({ code, artifact }: Deployment): string {
 
 /** Lists the databases and volumes that a service's release command may change. */
 export function migratedDirectories(deployment: Deployment, project: readonly Deployment[]): string[] {
+  return [...new Set(migratedServices(deployment, project).flatMap(directoriesOf))]
+}
+
+/** Lists the services whose data a service's release command may change, starting with itself. */
+export function migratedServices(deployment: Deployment, project: readonly Deployment[]): Deployment[] {
   const needed = neededBy(deployment)
   const isReachable = ({ service, network }: Deployment): boolean =>
     needed.includes(service) || (network !== undefined && network === deployment.network)
@@ -60,11 +76,15 @@ export function migratedDirectories(deployment: Deployment, project: readonly De
     database ? !HAS_SCHEMA[database.kind] : bucket !== undefined
 
   const others = project.filter((other) => isReachable(other) && !hasNoSchema(other))
-  return [...new Set([deployment, ...others].flatMap(directoriesOf))]
+  return [deployment, ...others]
 }
 
 /** Compares a service's data with its code. @param directories from {@link migratedDirectories} */
-export function dataAgeOf(history: DataHistory, deployment: Deployment, directories: readonly string[]): DataAge {
+export function dataAgeOf(all: DataHistory, deployment: Deployment, directories: readonly string[]): DataAge {
+  // Other code's command has not made the data any newer if it changed nothing.
+  const history = all.filter(
+    (event) => event.kind !== 'release' || event.outcome !== 'unchanged' || event.code === codeOf(deployment),
+  )
   const releases = history.filter((event) => event.kind === 'release')
   const attempts = releases.filter(({ code }) => code === codeOf(deployment))
   // Migration tools reject newer data, which is then still newer.

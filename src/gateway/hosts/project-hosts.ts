@@ -1,7 +1,7 @@
 import { P2PError } from '../../base/errors.ts'
 import { withoutUndefined } from '../../base/json/without-undefined.ts'
-import { compareHosts, takenBackFirst } from '../../deploy/contract/compare-hosts.ts'
-import type { ComparisonRow } from '../../deploy/contract/comparison.ts'
+import { compareHosts, hostEffects, takenBackFirst } from '../../deploy/contract/compare-hosts.ts'
+import { withUndoRow } from '../../deploy/contract/undo-verdict.ts'
 import type { DeployPlan } from '../../deploy/contract/deployment.ts'
 import type { HostRoute, HostSteps } from '../../deploy/contract/host-steps.ts'
 import type { ProjectPlan, ProjectRequest } from '../../deploy/contract/project.ts'
@@ -75,12 +75,19 @@ export async function planHosts(
   const warnings = [...plan.warnings, ...unlisted.warnings]
   const owned = [...listed.routes, ...unlisted.kept]
   const steps = { first: listed.first, last: [...listed.last, ...unlisted.moved], removed: unlisted.removed, owned }
-  const comparison = takenBackFirst([...(plan.comparison ?? []), ...hostRows(planning, steps)])
-  return { plan: { ...plan, services, warnings, comparison }, steps }
+
+  const { current, next } = hostsAround(planning, steps)
+  const effects = hostEffects(current, next)
+  const rows = takenBackFirst([...(plan.comparison ?? []), ...compareHosts(current, next)])
+  const comparison = request.undo === 'auto' ? withUndoRow(rows, effects) : rows
+  return { plan: { ...plan, services, warnings, comparison }, steps: { ...steps, effects } }
 }
 
-/** Compares all the project's hosts before and after the steps, however they were added. */
-function hostRows({ existing, ownServices }: Planning, { first, last, removed }: HostSteps): ComparisonRow[] {
+/** Returns all the project's hosts before and after the steps, however they were added. */
+function hostsAround(
+  { existing, ownServices }: Planning,
+  { first, last, removed }: HostSteps,
+): Record<'current' | 'next', HostRoute[]> {
   const current: HostRoute[] = []
   for (const { service = '', login, sticky, stripPrefix, fileRules, ...place } of existing)
     if (ownServices.includes(service))
@@ -89,7 +96,7 @@ function hostRows({ existing, ownServices }: Planning, { first, last, removed }:
   const next = new Map(current.map((route) => [route.host, route]))
   for (const route of [...first, ...last]) next.set(route.host, { ...next.get(route.host), ...withoutUndefined(route) })
   for (const host of removed) next.delete(host)
-  return compareHosts(current, [...next.values()])
+  return { current, next: [...next.values()] }
 }
 
 /**

@@ -41,10 +41,12 @@ import type { SecretStore } from '../../deploy/secrets/secret-store.ts'
 import { KeepOperations } from '../../deploy/coordinator/written/keep-operation.ts'
 import type { VolumeImporting } from '../../buckets/contract/volume-import.ts'
 import { VolumeImports, type VolumeImportsNeeds } from '../../buckets/coordinator/volume-imports.ts'
+import { beginReleaseCheck, type ReleaseCheckNeeds } from '../../databases/coordinator/release-checks.ts'
 
 export interface OperationsNeeds
   extends Omit<OperationRunnerNeeds, 'holds' | 'serviceRules' | 'describe' | 'restoreCommands' | 'withChecks'>,
     Pick<VolumeImportsNeeds, 'random' | 'calls' | 'identity'>,
+    Pick<ReleaseCheckNeeds, 'activity'>,
     Pick<DataStepNeeds, 'mover' | 'copies'>,
     Pick<ServiceStepNeeds, 'artifacts' | 'releaseLog'> {
   partialChanges: PartialChanges
@@ -94,6 +96,7 @@ export function createOperations(needs: OperationsNeeds): {
   const rollouts: RolloutHooks = {
     requestOf: withBuiltBundle,
     beforeRelease: (project, context) => backups.beginPeriods(project, context),
+    beginReleaseCheck: (service, options) => beginReleaseCheck(needs, service, options),
     afterRollout: async (service, context) =>
       (await afterBucketRollout(needs, service, context)) ?? afterDatabaseRollout(needs, service, context),
   }

@@ -362,6 +362,7 @@ export function createDeployCoordinator(
     identity,
     partialChanges,
     releaseLog: records.releaseLog,
+    activity: (): ClusterDatabases['activity'] => databases.activity,
     features,
     mover,
     copies,

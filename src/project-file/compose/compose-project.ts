@@ -32,7 +32,13 @@ export async function readComposeProject(
   flags: ProjectFlags,
 ): Promise<Project> {
   refuseServiceFlags(flags, ['host', 'login', 'merge'], 'a Compose file')
-  const { force: _force, reason: _reason, ...requested } = await deployBody(cli, flags)
+  const {
+    force: _force,
+    reason: _reason,
+    is_intended: _isIntended,
+    check: _check,
+    ...requested
+  } = await deployBody(cli, flags)
   const found = await readComposeFile(cli, file, ...others)
   const original = flags.name ?? found.name
   const preview =

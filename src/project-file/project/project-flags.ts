@@ -12,17 +12,15 @@ export type ProjectFlags = PackFlags & {
 
 /** The flags that mean something for every kind of project. The others describe a single service. */
 const COMMON_FLAGS =
-  'name label grant pull platform force yes emptyVolumes reason deadline healthyFor prune preview detach output url profile'
+  'name label grant pull platform force yes emptyVolumes intended reason deadline healthyFor prune preview detach output url profile'
 
 /** @throws {CliError} P2P_CLI_USAGE if a flag describes a single service */
 export function refuseServiceFlags(flags: ProjectFlags, allowed: readonly string[], kind: string): void {
   const known = [...COMMON_FLAGS.split(' '), ...allowed]
-  const [flag] =
-    Object.entries(flags).find(([name, value]) => !known.includes(name) && !(name === 'job' && value)) ?? []
+  const isAccepted = ([name, value]: [string, unknown]): boolean =>
+    known.includes(name) || (name === 'job' && Boolean(value)) || (name === 'check' && value === false)
+  const [flag] = Object.entries(flags).find((entry) => !isAccepted(entry)) ?? []
   if (flag === undefined) return
-  const written =
-    flag === 'job' || (flag === 'check' && !flags.check)
-      ? `no-${flag}`
-      : flag.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
+  const written = flag === 'job' ? `no-${flag}` : flag.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
   throw new CliError('P2P_CLI_USAGE', `--${written} cannot be used with ${kind}. Configure each service in the file`)
 }

@@ -10,6 +10,7 @@ import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base
 import { DataFile, parseDuration } from '../../config/index.ts'
 import type { CliContext } from '../../client/context.ts'
 import {
+  INTENDED_HELP,
   collect,
   collectList,
   coreCount,
@@ -36,6 +37,7 @@ export const withDeployment = optionSet((command) =>
       'deploy despite breaking changes, a downgrade, no eligible node or a rollout in progress; implies --empty-volumes',
     )
     .option('--empty-volumes', 'start with empty data although earlier data or backups exist, which are kept')
+    .option('--intended', INTENDED_HELP)
     .option('--reason <text>', 'reason to record in the history')
     .optionsGroup('Placement:')
     .addOption(new Option('--count <number>', 'total number of instances, or "every"').argParser(instanceCount))
@@ -93,7 +95,7 @@ export const withDeployment = optionSet((command) =>
       "page that must work before a new version gets visitors, instead of each host's root (repeatable)",
       collectList,
     )
-    .option('--no-check', 'do not request any page')
+    .option('--no-check', 'do not request any page; for a project, only in this deploy, which implies --intended')
     .option(
       '--after <service>',
       'wait until this service is running, or healthy with SERVICE=healthy (repeatable)',
@@ -131,6 +133,7 @@ export async function deployBody(cli: CliContext, flags: DeployFlags): Promise<A
   return {
     ...(await requestOf(cli, specOf(flags), asFlag)),
     ...(flags.force && { force: true }),
+    ...(flags.intended && { is_intended: true }),
     ...(flags.reason !== undefined && { reason: flags.reason }),
   }
 }

@@ -4,7 +4,7 @@ import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { APPROVERS, SOURCE } from '../../deploy/contract/deployment-schemas.ts'
 import { PAGE_REPORT } from '../../deploy/contract/page-schemas.ts'
 import { PROJECT_PLAN, type PROJECT_REQUEST } from '../../deploy/contract/project-schemas.ts'
-import type { ProjectPlan, ProjectRequest, ServiceUpdate } from '../../deploy/contract/project.ts'
+import type { ProjectPlan, ProjectRequest, UpdateChoice } from '../../deploy/contract/project.ts'
 import { PREVIEW } from './preview-schemas.ts'
 
 /* A proposal is an agent's deploy or rollback of production, which waits for a user's approval. See docs/adr/0072-agents.md. */
@@ -44,7 +44,7 @@ export type ProposalStatus = Internal<typeof PROPOSAL>
 
 /** What an agent asks for: a project's request as it was sent, the revision to return to, or newer builds. */
 export type ProposedChange =
-  { deploy: Internal<typeof PROJECT_REQUEST> } | { rollbackTo: number } | { updates: readonly ServiceUpdate[] }
+  { deploy: Internal<typeof PROJECT_REQUEST> } | { rollbackTo: number } | Pick<UpdateChoice, 'updates' | 'isIntended'>
 
 /** Plans a request with the rights of the agent. */
 export type ProposalPlanner<Result extends { plan: ProjectPlan }> = (request: ProjectRequest) => Promise<Result>

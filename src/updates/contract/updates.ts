@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import type { Internal } from '../../base/json/field-names.ts'
 import { describe } from '../../base/json/schema-docs.ts'
-import { DIGEST, PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
+import { CHANGE_INTENT, DIGEST, PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import { PROJECT_PLAN } from '../../deploy/contract/project-schemas.ts'
 import type { ServiceUpdate } from '../../deploy/contract/project.ts'
 
@@ -39,6 +39,7 @@ const PULLED_IMAGE = z.strictObject({
 
 export const UPDATE_REQUEST = z.strictObject({
   images: describe(z.array(PULLED_IMAGE).max(64), 'What the names mean now. Upload their layers first'),
+  is_intended: CHANGE_INTENT.shape.is_intended,
 })
 
 export const UPDATE_PLAN = z.object({

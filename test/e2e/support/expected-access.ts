@@ -562,6 +562,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['artifacts/segments', { digest: DIGEST }],
       ['deploy_agent/call_database', { ...NAMED, call: 'facts' }],
       ['deploy_agent/read_activity', NAMED],
+      ['deploy_agent/read_writes', NAMED],
       ['deploy_agent/end_session', { ...NAMED, id: '1-000000' }],
       ['deploy_agent/check_engine', {}],
       ['deploy_agent/visit_pages', { service: 'none', pages: [], routes: [], limitMs: 1 }],

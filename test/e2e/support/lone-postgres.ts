@@ -74,6 +74,7 @@ export async function lonePostgres(t: Cleanup, prefix: string) {
     start,
     connect,
     read: (parts: ActivityParts = {}) => activity.read('shop-db', parts, ['shop-web', 'shop-worker'], signal),
+    writes: () => activity.writes('shop-db', signal),
     endSession: (id: string) => activity.endSession('shop-db', id, signal),
   }
 }

@@ -80,6 +80,11 @@ with create_engine(os.environ["DATABASE_URL"]).begin() as connection:
     context.run_migrations()
 `
 
+export const ALEMBIC_FILES: Files = {
+  'alembic.ini': '[alembic]\nscript_location = migrations\n',
+  'migrations/env.py': ALEMBIC_SCRIPT,
+}
+
 const createTable = (number: number): string => `CREATE TABLE step_${number} (id int PRIMARY KEY)`
 
 export const KNEX_TOOL: MigrationTool = {
@@ -98,10 +103,7 @@ export const ALEMBIC_TOOL: MigrationTool = {
   command: '/usr/bin/python3 -m alembic upgrade head',
   rejection: /Can't locate revision/,
   hasBuild: false,
-  files: async () => ({
-    'alembic.ini': '[alembic]\nscript_location = migrations\n',
-    'migrations/env.py': ALEMBIC_SCRIPT,
-  }),
+  files: async () => ALEMBIC_FILES,
   migration: (number) => ({
     [`migrations/versions/step_${number}.py`]: `from alembic import op
 

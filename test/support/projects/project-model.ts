@@ -45,6 +45,7 @@ type Rule = (project: Project, change: Change) => Partial<Project>
 
 const applyFile: Rule = (_, { version }) => ({ web: version, workerCode: version.code, override: '' })
 const deployCode: Rule = (project, change) => ({ ...applyFile(project, change), schema: change.version.code })
+const addMissingSchema: Rule = ({ schema, web }) => ({ schema: Math.max(schema, web.code) })
 
 /** What each kind of change replaces. It keeps everything else. */
 const RULES: Record<ChangeKind, Rule> = {
@@ -60,8 +61,8 @@ const RULES: Record<ChangeKind, Rule> = {
   service: (_, { value }) => ({ override: value }),
   host: ({ addedHosts }, { value }) => ({ addedHosts: [...addedHosts, `${value}.example`] }),
   restore: (_, { schema }) => ({ schema }),
-  update: () => ({}),
-  release: ({ schema, web }) => ({ schema: Math.max(schema, web.code) }),
+  update: addMissingSchema,
+  release: addMissingSchema,
 }
 
 export const CHANGE_KINDS = Object.keys(RULES) as ChangeKind[]
@@ -84,6 +85,32 @@ export function predict(project: Project, change: Change): { next: Project; isAc
   // Restoring is how a user gets back lost data, so it goes ahead even if the code then needs a migration.
   const breaksSite = change.kind !== 'restore' && works(refused) && !works(next)
   return breaksSite ? { next: refused, isAccepted: false } : { next, isAccepted: true }
+}
+
+/** What one service is, as far as taking a change back can do harm. */
+export interface Exposure {
+  /** The newest format of its data that its code understands. */
+  understands: number
+  /** The format that its data has. */
+  format: number
+  /** The places that it writes to. It confirms writes for as long as it runs. */
+  stores: string[]
+  /** The values of its secrets, and its permissions. */
+  access: string[]
+  copies: number
+}
+
+/** The rule for everything that the cluster does by itself: this list must be empty. */
+export function harmsOf(before: Exposure, after: Exposure): string[] {
+  const hidden = before.stores.filter((store) => !after.stores.includes(store))
+  const restored = after.access.filter((access) => !before.access.includes(access))
+  const isOlder = after.understands < before.understands && after.understands < after.format
+  return [
+    ...hidden.map((store) => `hides the writes to ${store}`),
+    ...restored.map((access) => `restores ${access}`),
+    ...(isOlder ? [`runs code for format ${after.understands} on format ${after.format}`] : []),
+    ...(after.copies < before.copies ? ['removes a copy'] : []),
+  ]
 }
 
 /** Returns sequences in which each of the kinds directly follows each, itself included. */

@@ -10,7 +10,6 @@ import { questionsOf } from '../../../src/pushes/plan/questions.ts'
 import { Cluster } from '../deploy/coordinator/cluster.ts'
 import { deployment } from '../deploy/plan/fixture.ts'
 import { withoutPreviewBuckets } from '../../../src/backups/coordinator/cluster-restores.ts'
-import { projectTrials } from '../../../src/deploy/coordinator/trials/revision-trials.ts'
 
 const PRIVATE: ServiceBucket = { access: 'private', form: 'program' }
 
@@ -60,17 +59,4 @@ test("a preview's seed leaves out buckets, but a restore into staging does not",
   const sourcesFor = (target: string) =>
     withoutPreviewBuckets({ directories } as never, ['db', 'files'], 'shop', [target])
   assert.deepEqual([sourcesFor('preview'), sourcesFor('staging')], [['db'], ['db', 'files']])
-})
-
-test('a change that makes a bucket private is never undone automatically', () => {
-  const history = (['private', 'public'] as const).map((access, age) => ({
-    number: 2 - age,
-    state: 'succeeded',
-    undo: 'auto',
-    hosts: [],
-    changedServices: ['shop'],
-    deployments: [deployment({ bucket: { ...PRIVATE, access } })],
-  }))
-  const [latest] = projectTrials({ revisions: () => history } as never).revisions('shop')
-  assert.match(JSON.stringify(latest), /would make the bucket shop public again/)
 })

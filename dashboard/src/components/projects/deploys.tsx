@@ -179,14 +179,14 @@ function Actions({ row }: { row: DeployRow }) {
   )
 }
 
-/** Offers to return to an earlier revision, or to undo the current one if a rollback would not. */
+/** Offers to return to an earlier revision that has not failed its trial, or to undo the current one if a rollback would not. */
 function ReturnButton({
   revision: { number, kind, is_running: isRunning, failed_trial: failure },
 }: {
   revision: ApiRevision
 }) {
   const { project } = useOpenProject()
-  if (!isRunning) return <RollBackProjectButton project={project} revision={number} />
+  if (!isRunning) return !failure && <RollBackProjectButton project={project} revision={number} />
 
   // The remedy of a failed trial already has the button.
   const isValueChange = kind === 'variables' || kind === 'secrets'

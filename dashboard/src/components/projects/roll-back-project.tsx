@@ -73,7 +73,7 @@ function RollBackForm(props: { project: ApiProject; revision: number | undefined
           disabled={!preview || error !== null || refusalsOf(preview.plan).length > 0}
           onClick={() => preview && rolling.mutate(preview.revision.number)}
         >
-          {preview?.plan.restored?.length ? 'Roll back anyway' : 'Roll back'}
+          {preview?.plan.needs_consent || preview?.plan.restored?.length ? 'Roll back anyway' : 'Roll back'}
         </Button>
         <Button variant="default" onClick={onClose}>
           Cancel

@@ -55,7 +55,7 @@ function UndoForm({ project, revision, onClose }: Target & { onClose: () => void
       {failure && <ErrorMessage>{messageOf(failure)}</ErrorMessage>}
       <div className="form-row">
         <Button loading={undoing.isPending} disabled={!isAccepted} onClick={() => undoing.mutate()}>
-          Undo
+          {preview?.plan.needs_consent ? 'Undo anyway' : 'Undo'}
         </Button>
         <Button variant="default" onClick={onClose}>
           Cancel

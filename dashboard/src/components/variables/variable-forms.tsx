@@ -11,14 +11,17 @@ import { type Compared, LiveComparison, useLiveComparison } from '../live-compar
 
 export type Variable = ApiResult<'GET /api/projects/{project}/variables'>['variables'][number]
 type Edit = { name: string; value: string | null; is_secret?: boolean }
+type Change = { edits: Edit[]; isIntended: boolean }
 
 export interface Editing {
   /** The variables that these forms can change. */
   own: Variable[]
   others: Variable[]
   restarts: boolean
-  compare: (edits: Edit[], signal: AbortSignal) => Promise<Compared>
-  save: (edits: Edit[]) => Promise<void>
+  /** Whether the project has `undo: auto`. */
+  mayBeUndone: boolean
+  compare: (change: Change, signal: AbortSignal) => Promise<Compared>
+  save: (change: Change) => Promise<void>
   close: () => void
 }
 
@@ -75,12 +78,30 @@ function useFields(editing: Editing, row?: Variable) {
 
 /** Saves edits. Until then, `outcome` shows what they would change. */
 function useChange(editing: Editing, edits: Edit[], onSuccess: () => void) {
-  const mutation = useMutation({ mutationFn: editing.save, onSuccess, gcTime: 0 })
-  const result = useLiveComparison(edits.length > 0 ? edits : undefined, editing.compare)
-  const hasFailed = mutation.isError && JSON.stringify(mutation.variables) === JSON.stringify(edits)
+  const [isIntended, setIntended] = useState(false)
+  const change = { edits, isIntended }
+  const mutation = useMutation({
+    mutationFn: editing.save,
+    onSuccess() {
+      setIntended(false)
+      onSuccess()
+    },
+    gcTime: 0,
+  })
+  const result = useLiveComparison(edits.length > 0 ? change : undefined, editing.compare)
+  const hasFailed = mutation.isError && JSON.stringify(mutation.variables) === JSON.stringify(change)
 
   return {
-    mutation,
+    save: () => mutation.mutate(change),
+    isSaving: mutation.isPending,
+    intent: editing.mayBeUndone && edits.length > 0 && (
+      <Checkbox
+        my="xs"
+        label="Intended: never undo this automatically"
+        checked={isIntended}
+        onChange={() => setIntended(!isIntended)}
+      />
+    ),
     isComparing: result.isPending,
     outcome: hasFailed ? <ErrorMessage>{messageOf(mutation.error)}</ErrorMessage> : <LiveComparison result={result} />,
   }
@@ -88,22 +109,23 @@ function useChange(editing: Editing, edits: Edit[], onSuccess: () => void) {
 
 export function AddForm({ editing }: { editing: Editing }) {
   const { edits, fields, notes, clear } = useFields(editing)
-  const { mutation, outcome } = useChange(editing, edits, clear)
+  const { save, isSaving, intent, outcome } = useChange(editing, edits, clear)
   return (
     <>
       <form
         className="variables-add"
         onSubmit={(event) => {
           event.preventDefault()
-          mutation.mutate(edits)
+          save()
         }}
       >
         {fields}
-        <Button type="submit" loading={mutation.isPending} disabled={edits.length === 0}>
+        <Button type="submit" loading={isSaving} disabled={edits.length === 0}>
           {editing.restarts ? 'Add and redeploy' : 'Add'}
         </Button>
       </form>
       {notes}
+      {intent}
       {outcome}
     </>
   )
@@ -211,19 +233,16 @@ function isKnownSecret({ own, others }: Editing, name: string): boolean {
 
 function ChangeDialog(props: { title: string; verb?: string; editing: Editing; edits: Edit[]; children: ReactNode }) {
   const { title, verb = 'Save', editing, edits } = props
-  const { mutation, isComparing, outcome } = useChange(editing, edits, editing.close)
+  const { save, isSaving, intent, isComparing, outcome } = useChange(editing, edits, editing.close)
   return (
     <Dialog title={title} isWide isOpen onClose={editing.close}>
       <div className="form">
         {props.children}
+        {intent}
         {outcome}
         {editing.restarts && <p className="muted">Each service restarts once. If one fails, the change is undone.</p>}
         <div className="form-row">
-          <Button
-            loading={mutation.isPending}
-            disabled={edits.length === 0 || isComparing}
-            onClick={() => mutation.mutate(edits)}
-          >
+          <Button loading={isSaving} disabled={edits.length === 0 || isComparing} onClick={save}>
             {editing.restarts ? `${verb} and redeploy` : verb}
           </Button>
           <Button variant="default" onClick={editing.close}>

@@ -38,21 +38,22 @@ export function VariableList(props: {
     own,
     others: rows.filter((row) => !own.includes(row)),
     restarts: !forPreviews && project.services.length > 0,
+    mayBeUndone: !forPreviews && project.undo === 'auto',
     close: () => setDialog(undefined),
-    compare: (variables, signal) =>
+    compare: ({ edits: variables, isIntended }, signal) =>
       call('POST /api/projects/{project}/variables', {
         params: { project: project.name },
-        body: { variables, for_previews: forPreviews, dry_run: true },
+        body: { variables, for_previews: forPreviews, is_intended: isIntended || undefined, dry_run: true },
         signal,
       }),
-    async save(edits) {
+    async save({ edits, isIntended }) {
       const variables = edits.map((edit) => ({
         ...edit,
         if_changed_at_ms: own.find(({ name }) => name === edit.name)?.changed_at_ms ?? 0,
       }))
       const result = await call('POST /api/projects/{project}/variables', {
         params: { project: project.name },
-        body: { variables, for_previews: forPreviews },
+        body: { variables, for_previews: forPreviews, is_intended: isIntended || undefined },
       }).finally(() => void queries.invalidateQueries())
       setWarnings(result.warnings)
     },

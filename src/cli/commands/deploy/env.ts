@@ -12,6 +12,7 @@ import {
   type ActionWrapper,
   collect,
   type FlagsOf,
+  INTENDED_HELP,
   withChange,
   withConnection,
   withOutput,
@@ -27,6 +28,7 @@ import { VARIABLE_NAME } from '../../../base/text/variables.ts'
 import { changeProjectVariables, findVariables, showVariables } from '../../deploy/project-variables.ts'
 import { secretValueOf } from './secrets.ts'
 import { reportLastCheck } from '../../deploy/apply-deploy.ts'
+import { intentOf } from '../../deploy/change-intent.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   listCommand(command).action(wrap(list))
@@ -43,12 +45,14 @@ Examples:
   p2p env set shop LOG_LEVEL=debug WORKERS=4
   p2p env set shop --secret STRIPE_KEY       prompt for the value
   p2p env set shop --env-file production.env
+  p2p env set shop CHECKOUT=off --intended   keep it even if requests then fail
   p2p env unset shop LOG_LEVEL
 `,
   )
 }
 
 const DRY_RUN_HELP = 'show what would change, and change nothing'
+const NO_CHECK_HELP = 'accept the change even if it breaks a page; implies --intended'
 
 const withTarget = <Args extends unknown[]>(command: Command<Args>) =>
   command
@@ -97,6 +101,8 @@ const setCommand = (command: Command) =>
     .option('--secret', "store a project's variables as secrets; a lone NAME reads its value from a prompt or stdin")
     .option('--create', 'accept a project that has not been deployed yet')
     .option('--env-file <file>', 'set the environment variables in this file (repeatable)', collect)
+    .option('--intended', INTENDED_HELP)
+    .option('--no-check', NO_CHECK_HELP)
     .option('--dry-run', DRY_RUN_HELP)
 
 /** `p2p env set TARGET NAME=value…` */
@@ -114,7 +120,10 @@ async function set(
 const unsetCommand = (command: Command) =>
   withChange(
     withTarget(command.command('unset <target> <name...>').description('Remove variables of a project or a service')),
-  ).option('--dry-run', DRY_RUN_HELP)
+  )
+    .option('--intended', INTENDED_HELP)
+    .option('--no-check', NO_CHECK_HELP)
+    .option('--dry-run', DRY_RUN_HELP)
 
 /** `p2p env unset TARGET NAME…` */
 function unset(
@@ -144,8 +153,10 @@ async function change(
       withoutListenAddress(cli, env, assignmentsOf(variables)),
       flags,
     )
-  const request = { params: { service }, timeoutMs: PREPARATION_MS_MAX, body: { env } }
-  const plan = await requestPlan(session, service, { env })
+
+  const body = { env, ...intentOf(flags) }
+  const request = { params: { service }, timeoutMs: PREPARATION_MS_MAX, body }
+  const plan = await requestPlan(session, service, body)
   cli.stderr.write(planText(plan, styler(cli.stderr, cli.environment)))
   if (plan.refusals.length > 0) {
     cli.stderr.write('Nothing was changed\n')

@@ -40,7 +40,7 @@ const rollbackCommand = (command: Command) =>
       '--force',
       "roll back even if a page would break, a container's volume would be left unused, or a project is being deployed",
     )
-    .option('-y, --yes', 'restore earlier secrets and permissions, and remove later services, without asking')
+    .option('-y, --yes', 'do not ask before it restores access, removes later services or may harm data')
     .addHelpText('after', '\nExamples:\n  p2p rollback shop\n  p2p history shop && p2p rollback shop 4\n')
 
 /** `p2p rollback NAME [NUMBER]` */
@@ -115,7 +115,7 @@ async function rollBackProject(
     for (const line of remarks) cli.stderr.write(`${line}\n`)
     offerUndoRelease(cli, preview.withdrawn_release)
     await confirmPlans(cli, session, services, flags)
-    if (restored.length > 0 || (prunes && unlisted.length > 0)) await ask(cli, flags)
+    if (plan.needs_consent || restored.length > 0 || (prunes && unlisted.length > 0)) await ask(cli, flags)
   }
   const body = { revision: revision.number, force }
   const { operation } = await session.call('POST /api/projects/{project}/rollback', { ...request, body })

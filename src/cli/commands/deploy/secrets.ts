@@ -22,6 +22,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
     'after',
     `
 Values are never passed as arguments, which other users can see in the process list.
+A new value always counts as intended: once the services have accepted it, it is never undone automatically.
 
 Examples:
   p2p secrets set shop/db                        prompt for the value

@@ -26,11 +26,11 @@ const undoCommand = (command: Command) =>
     .addArgument(
       new Argument(
         '[revision]',
-        'from "p2p history" (default: the latest change, or one that has failed its trial since)',
+        'from "p2p history" (default: a recent change that has failed its trial, or else the latest)',
       ).argParser(wholeNumber(1, Number.MAX_SAFE_INTEGER)),
     )
     .option('--force', 'override the same checks as for a rollback')
-    .option('-y, --yes', 'restore earlier secrets and permissions, and remove later services, without asking')
+    .option('-y, --yes', 'do not ask before it restores access, removes later services or may harm data')
     .addHelpText('after', '\nExamples:\n  p2p undo shop\n  p2p history shop && p2p undo shop 7\n')
 
 /** `p2p undo PROJECT [REVISION]` */
@@ -70,6 +70,6 @@ async function review(cli: CliContext, session: Session, { revision, plan, prune
   for (const line of remarks) cli.stderr.write(`${line}\n`)
 
   await confirmPlans(cli, session, services, flags)
-  const needsConsent = restored.length > 0 || (prunes && unlisted.length > 0)
+  const needsConsent = plan.needs_consent || restored.length > 0 || (prunes && unlisted.length > 0)
   if (needsConsent && cli.input.isTTY && !flags.yes) await confirm(cli, 'Undo it anyway?', '--yes')
 }

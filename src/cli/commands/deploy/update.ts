@@ -5,7 +5,7 @@ import type { Command } from '@commander-js/extra-typings'
 import { codeOf, ERROR_CODES, messageOf } from '../../../base/errors.ts'
 import { toSnakeCase } from '../../../base/json/field-names.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, INTENDED_HELP, withConnection, withOutput } from '../../../client/options.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { PREPARATION_MS_MAX } from '../../../client/session/deployment-path.ts'
 import { reportOperation } from '../../../client/session/follow/follow-operation.ts'
@@ -18,6 +18,7 @@ import { projectChangesText, remarkLines } from '../../../deploy/contract/text/p
 import { pullIntoCluster } from '../../../project-file/images/deploy-image.ts'
 import type { PulledImage } from '../../../updates/contract/updates.ts'
 import { confirmPlans } from '../../deploy/confirm-plan.ts'
+import { explainUnknownIntent, intentOf } from '../../deploy/change-intent.ts'
 
 type Flags = FlagsOf<typeof updateCommand>
 
@@ -50,6 +51,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 const updateCommand = (command: Command) =>
   withOutput(withConnection(command.argument('[projects...]', 'default: all that you may deploy')))
     .option('--dry-run', 'show the plans, and change no project')
+    .option('--intended', INTENDED_HELP)
     .option('-y, --yes', "answer the plans' questions with yes")
     .addHelpText(
       'after',
@@ -89,8 +91,11 @@ async function updateProject(run: Run, project: string, known: readonly ApiOutda
   const images = await pullImages(run, known)
   if (!images) return { result: 'interrupted' }
 
-  const request = { params: { project }, body: toSnakeCase({ images }), timeoutMs: PREPARATION_MS_MAX }
-  const { plan, items } = await session.call('POST /api/projects/{project}/update/plan', request)
+  const body = { ...toSnakeCase({ images }), ...intentOf(flags) }
+  const request = { params: { project }, body, timeoutMs: PREPARATION_MS_MAX }
+  const { plan, items } = await session
+    .call('POST /api/projects/{project}/update/plan', request)
+    .catch(explainUnknownIntent)
   const reason = leftOutText(items, images)
   if (!plan) return { result: items.some((item) => lacksImage(item, images)) ? 'failed' : 'unchanged', reason }
 

@@ -13,6 +13,7 @@ import { script } from '../script.ts'
 import { CONNECTION } from './dump.ts'
 import { type LockingSession, lockQueues } from './lock-queues.ts'
 import { redactQuery } from './redact-query.ts'
+import { readWrites } from './writes.ts'
 
 const HOLDERS_MAX = 20
 /** Redacting this many of the longest statements takes a few milliseconds. */
@@ -56,6 +57,8 @@ export const POSTGRES_ACTIVITY: ServerActivity = {
     managed: `${SETTINGS}as_admin sql`,
     recognised: `${CONNECTION}${SETTINGS}PGDATABASE=\${own_database:-postgres} psql -XqAtw -v ON_ERROR_STOP=1`,
   },
+
+  readWrites,
 
   async read(run, request) {
     const output = await run(statementsFor(request))
@@ -115,7 +118,7 @@ async function sessionsOf(server: Server, request: ActivityRequest): Promise<Loc
     if (all.length % SESSIONS_PER_TURN === 0) await nextTurn()
 
     const query = request.values ? raw.query : queryWithoutValues(raw)
-    const session = { ...raw, ...ownerOf(raw.application, request), query }
+    const session = { ...raw, ...ownerOf(raw.application, request), query, ...(raw.blockedBy.length > 0 && { lockMs }) }
     all.push({ session, lockType, lockMs, wantedTable, exclusiveTable })
   }
   return all

@@ -19,7 +19,7 @@ import {
   type StoredOperation,
   WAIT_MS_MAX,
 } from './operation.ts'
-import { undoBrokenPages } from '../pages/undo-broken-pages.ts'
+import { stepsAfterFailure } from '../undo/revert-steps.ts'
 
 const RETRY_MS = 2_000
 /** A step fails after this many unexpected errors. Those of the store do not count, because the failure could not be stored either. */
@@ -149,7 +149,8 @@ export class OperationRun {
     const operation = this.#operation
     const { cancellation, isUndoing, steps } = operation
     if (isUndoing || cancellation?.isForced || this.#abandonment !== undefined || !this.#hasFailed()) return false
-    const planned = (cancellation && rules.cancel?.(operation)) ?? rules.undo?.(operation) ?? undoBrokenPages(operation)
+    const planned =
+      (cancellation && rules.cancel?.(operation)) ?? rules.undo?.(operation) ?? stepsAfterFailure(operation)
     if (!planned) return false
     const added = planned.map((step): Step => ({ ...step, state: 'waiting', isUndo: true }))
     store.remember({ ...operation, isUndoing: true, steps: [...steps, ...added] })
@@ -293,8 +294,8 @@ export class OperationRun {
       waitFor: (work) => waitFor(work),
       complete: (work) => waitFor(work, this.#continuing.signal),
       save,
-      assignRevision: (revision) => {
-        store.remember({ ...this.#operation, revision })
+      assignRevision: (revision, effects) => {
+        store.remember({ ...this.#operation, revision, effects })
         return save({})
       },
       report: (message, log) => {

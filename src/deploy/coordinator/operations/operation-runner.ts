@@ -51,9 +51,10 @@ export interface OperationRunnerNeeds
 
 export interface NewOperation extends OperationTarget, Pick<StoredOperation, 'kind' | 'by' | 'revision' | 'service'> {
   steps: readonly (PlannedStep & Partial<Pick<Step, 'state' | 'message'>>)[]
-  /** Set for a forced rollback. */
+  /** Set for a forced rollback, and if the user has asked for it. */
   skipsPageCheck?: boolean | undefined
   isAtomic?: StoredOperation['isAtomic']
+  effects?: StoredOperation['effects']
 }
 
 /** Stores operations, runs them, and resumes those of an earlier leader. See docs/adr/0037-operations.md. */
@@ -256,7 +257,7 @@ export class OperationRunner implements Operations {
   }
 
   #statusOf(
-    { steps, recovery: _recovery, cancellation, ...operation }: StoredOperation,
+    { steps, recovery: _recovery, effects: _effects, cancellation, ...operation }: StoredOperation,
     hasLogs = true,
   ): OperationStatus {
     const shown = (step: Step): OperationStatus['steps'][number] => {

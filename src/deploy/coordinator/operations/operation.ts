@@ -10,6 +10,7 @@ import type {
 import type { HostRoute } from '../../contract/host-steps.ts'
 import type { BuildLog } from '../../../builds/contract/build.ts'
 import type { PageStates } from '../../../base/services/page-state.ts'
+import type { ChangeEffect, Cleared } from '../../contract/undo-verdict.ts'
 
 /* The stored form of operations. A step records whatever it needs to be repeated after a change of leader. */
 
@@ -51,6 +52,8 @@ export type StepAction =
       replaces: readonly string[]
       /** Set if its rollout has a release command, which cannot have changed anything before this time. */
       releasedAtMs?: number | undefined
+      /** Set instead, once its databases have shown that the command changed nothing. */
+      isDataUnchanged?: true
       /** Undoes the step, in a major upgrade. */
       back?: DeployRequest
       /** The nodes that will probably run it. Set if it waits for other steps and has a new bundle. */
@@ -75,7 +78,7 @@ export type StepAction =
       firstVisit?: PageStates
     }
   /** Cancels the rollout of the generation `undone`. If that has already succeeded, returns to the generation `to`. */
-  | { action: 'revert'; service: string; undone: number; to?: number | undefined }
+  | { action: 'revert'; service: string; undone: number; to?: Cleared<number> | undefined }
   | { action: 'undrain'; nodeId: NodeId }
   | { action: 'remove'; service: string; isPruned: boolean }
   /** `owners` are the services from which the host may be taken. With `isChecked`, a working host does not move to a broken service. */
@@ -115,8 +118,10 @@ export type Step<Name extends StepAction['action'] = StepAction['action']> = (St
 export interface StoredOperation extends Omit<OperationStatus, 'steps' | 'cancelledBy' | 'undoRelease'> {
   steps: readonly Step[]
   cancellation?: OperationCancellation | undefined
-  /** Set for a deploy whose services all return to their previous versions after any failure. */
+  /** Set for a deploy whose services return to their previous versions after any failure, as far as the verdict allows. */
   isAtomic?: boolean
+  /** Those of its revision, as planned. */
+  effects?: readonly ChangeEffect[] | undefined
   /** The number of recoveries when it began. */
   recovery: number
 }
@@ -138,7 +143,7 @@ export interface StepContext<Name extends StepAction['action'] = StepAction['act
   /** Changes the step, and resolves once that is durable. */
   save(changes: Partial<Step<Name>>): Promise<void>
   /** Names the revision of an operation that began without one. From then on, it keeps its project busy. */
-  assignRevision(number: number): Promise<void>
+  assignRevision(number: number, effects: StoredOperation['effects']): Promise<void>
   /** Shows progress, which is not stored. */
   report(message: string, log?: BuildLog): void
   /** Waits until no other operation works on a target, and keeps it busy for the rest of the step. */

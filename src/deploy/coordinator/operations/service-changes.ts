@@ -31,6 +31,7 @@ import {
   stepsOf,
   type StoredOperation,
 } from './operation.ts'
+import { TAKES_BACK } from '../../contract/undo-verdict.ts'
 
 export interface ServiceChangesNeeds {
   state: DesiredState
@@ -69,7 +70,7 @@ export class ServiceChanges {
   async plan(request: DeployRequest): Promise<DeployPlan> {
     const { orchestrator, runner, partialChanges } = this.#needs
     const { preview: plan, deployment, release } = await orchestrator.plan(request)
-    const comparison = plan.refusals.length === 0 && partialChanges.compareService(deployment, release)
+    const comparison = plan.refusals.length === 0 && partialChanges.compareService(deployment, release, request)
     if (comparison) plan.comparison = comparison
 
     const running = runner.workingOn(this.targetOf(request))
@@ -89,8 +90,8 @@ export class ServiceChanges {
       await orchestrator.check(request)
     const change = { service, project, kind: 'deploy', by, replaces: force ? REPLACEABLE : [] } as const
     const { id } = await this.#begin(change, async () => {
-      const { deployment } = await orchestrator.check(request)
-      const revision = this.#needs.partialChanges.serviceRevision(deployment, by)
+      const { deployment, release } = await orchestrator.check(request)
+      const revision = this.#needs.partialChanges.serviceRevision(deployment, by, release, request)
       const from = state.plan(service)?.generation
       return {
         action: 'deploy',
@@ -141,7 +142,9 @@ export class ServiceChanges {
     const revisionOf = async (): Promise<Revision | undefined> => {
       const { outcome } = await orchestrator.previewRollback(service, request)
       if (!outcome || !('deployment' in outcome)) return undefined
-      return this.#needs.partialChanges.serviceRevision(outcome.deployment, by)
+
+      const revision = this.#needs.partialChanges.serviceRevision(outcome.deployment, by)
+      return revision && { ...revision, effects: [TAKES_BACK, ...(revision.effects ?? [])] }
     }
     return this.#rollOut(change, 'Roll back', (engine) => engine.rollback(service, by, request), revisionOf)
   }
@@ -253,10 +256,11 @@ export class ServiceChanges {
       const { revision, ...step } = await plan()
       if (replaced)
         await runner.abandon(replaced.id, `Superseded: ${actorOf(by)} has changed ${service} in the meantime`)
-      const operation = { ...target, kind, service, by, steps: [step] }
+      const skipsPageCheck = step.action === 'deploy' && step.request?.skipsCheck
+      const operation = { ...target, kind, service, by, steps: [step], skipsPageCheck }
       if (!revision) return runner.begin(operation)
       return runner.begin(
-        { ...operation, revision: revision.number },
+        { ...operation, revision: revision.number, effects: revision.effects },
         ...this.#needs.records.prepareRevision(target.subject, revision),
       )
     }

@@ -1,8 +1,9 @@
 import { finishRevision, type ResultNeeds, undoReleaseText } from '../projects/project-results.ts'
-import { restartSteps, returnSteps, revertSteps } from '../projects/project-steps.ts'
+import { restartSteps, returnSteps } from '../projects/project-steps.ts'
 import type { OperationRunnerNeeds } from './operation-runner.ts'
 import { firstFailure, serviceText } from './operation-text.ts'
 import type { OperationRules } from './operation.ts'
+import { cancelSteps } from '../undo/revert-steps.ts'
 
 /** The rules of the operations that change one service. */
 export function serviceRules(needs: Pick<OperationRunnerNeeds, 'restoreCommands'> & ResultNeeds): OperationRules {
@@ -11,7 +12,7 @@ export function serviceRules(needs: Pick<OperationRunnerNeeds, 'restoreCommands'
       // The rollout that hosts wait for belongs to another operation.
       operation.kind === 'route'
         ? []
-        : [...revertSteps(operation, false), ...restartSteps(operation), ...returnSteps(operation, () => true)],
+        : [...cancelSteps(operation), ...restartSteps(operation), ...returnSteps(operation, () => true)],
     async finish(operation) {
       await finishRevision(needs, operation)
       const { state, steps, cancellation, kind } = operation

@@ -25,6 +25,7 @@ import {
   type StoredOperation,
   WAIT_MS_MAX,
 } from './operation.ts'
+import type { ReleaseOutcome } from '../../plan/data-history.ts'
 
 export interface ServiceStepNeeds {
   state: DesiredState
@@ -38,12 +39,17 @@ export interface ServiceStepNeeds {
   partialChanges: Pick<PartialChanges, 'recordSecrets'>
 }
 
+/** Waits for the release command of a generation, and says what it did to the data, unless that is unknown. */
+export type ReleaseCheck = (generation: number) => Promise<ReleaseOutcome | undefined>
+
 /** What features do around the rollout of a step. */
 export interface RolloutHooks {
   /** Completes a request with what the earlier steps have produced. */
   requestOf(operation: StoredOperation, request: DeployRequest): DeployRequest
   /** Runs before a rollout that may have a release command. @returns notes for the step */
   beforeRelease(project: string, context: StepContext<'deploy'>): Promise<string[]>
+  /** Runs just before such a rollout. */
+  beginReleaseCheck(service: string, options: { mayHaveBegun: boolean; signal: AbortSignal }): Promise<ReleaseCheck>
   /** Runs once the rollout has succeeded, and decides the step's result. */
   afterRollout(service: string, context: Pick<StepContext, 'until' | 'report'>): Promise<StepResult>
 }
@@ -196,7 +202,14 @@ async function deploy(
   const { scope, subject } = context.operation()
   const needsRestorePoint = scope === 'project' && request && mayRelease(needs, service, request)
   const notes = needsRestorePoint ? await rollouts.beforeRelease(subject, context) : []
+  const options = { mayHaveBegun: step.generation !== undefined, signal: context.signal }
+  const check =
+    needsRestorePoint || step.releasedAtMs !== undefined
+      ? await context.waitFor(rollouts.beginReleaseCheck(service, options))
+      : undefined
+
   const generation = await startRollout(needs, step, context)
+  const checking = check && typeof generation === 'number' ? check(generation).catch(() => undefined) : undefined
   // The release command may have succeeded even if the step is cancelled.
   const logRelease = async (): Promise<void> => {
     const { rollout } = needs.state.plan(service) ?? {}
@@ -207,11 +220,26 @@ async function deploy(
     typeof generation === 'number'
       ? await watchRollout(needs, { ...step, generation }, context).finally(logRelease)
       : generation
+  if (checking) await recordOutcome(needs, service, await context.waitFor(checking), context)
+
   if (result.state === 'failed' && replaces.length > 0 && !hasTakenOver(needs, service)) {
     await untilExited(needs, [service], context)
     await holds.release((_, held) => replaces.includes(held))
   }
   return notes.length > 0 ? { ...result, notes: [...notes, ...(result.notes ?? [])] } : result
+}
+
+async function recordOutcome(
+  { releaseLog }: ServiceStepNeeds,
+  service: string,
+  outcome: ReleaseOutcome | undefined,
+  context: StepContext<'deploy'>,
+): Promise<void> {
+  if (outcome === undefined) return
+
+  const operation = context.operation()
+  await releaseLog.markOutcome(operation, operation.id, service, outcome)
+  if (outcome === 'unchanged') await context.save({ isDataUnchanged: true, releasedAtMs: undefined })
 }
 
 function mayRelease({ state, artifacts }: ServiceStepNeeds, service: string, request: DeployRequest): boolean {

@@ -18,7 +18,7 @@ import {
 import { migrationAdvice } from './migration-advice.ts'
 import { eventualHosts, type SiteHosts } from './site-hosts.ts'
 import type { SiteVisits } from './site-visits.ts'
-import { isReversible } from './undo-broken-pages.ts'
+import { keptText } from '../undo/revert-steps.ts'
 
 const GATED_KINDS: readonly OperationKind[] = ['deploy', 'rollback', 'variables', 'secret', 'route']
 const CHANGES: readonly PlannedStep['action'][] = ['deploy', 'renew', 'route', 'unroute', 'remove']
@@ -147,7 +147,7 @@ export class OperationGate {
   }
 
   async #visitLast(context: StepContext<'check-pages'>): Promise<StepResult> {
-    const { state, visits } = this.#needs
+    const { visits } = this.#needs
     const operation = context.operation()
     const { kind, subject } = operation
     const before = firstVisitOf(operation) ?? {}
@@ -174,10 +174,12 @@ export class OperationGate {
 
     if (migrations.length > 0) return { state: 'failed', message: `${broken}. ${migrationAdvice(migrations)}` }
 
-    // Variables, secrets and updates are undone after any failure.
+    // Variables, secrets and updates ask the verdict after any failure.
     const sentences = [broken, `That page worked before ${changed.join(', ')} changed`]
     if (!operation.isAtomic && (kind === 'deploy' || kind === 'rollback')) {
-      if (isReversible(state, operation)) await context.save({ isReversible: true })
+      const kept = keptText(operation, 'failure')
+      if (kept !== undefined) sentences.push(kept)
+      if (kept === undefined && onlyReplacesVersions(operation)) await context.save({ isReversible: true })
       else sentences.push(`To go back: p2p rollback ${subject}`)
     }
     return { state: 'failed', message: [...sentences, overrideAdvice(kind === 'rollback')].join('. ') }
@@ -195,6 +197,12 @@ export class OperationGate {
     }
     return migrations
   }
+}
+
+/** Whether the previous versions would restore the site. They may not if hosts or services have come or gone. */
+function onlyReplacesVersions(operation: StoredOperation): boolean {
+  const done = stepsOf(operation, 'deploy', 'route', 'unroute', 'remove').filter(({ state }) => state === 'succeeded')
+  return done.every((step) => step.action === 'deploy' && step.from !== undefined)
 }
 
 function publicPages(all: SiteHosts, service: string, check: CheckedSite['check']): Page[] {

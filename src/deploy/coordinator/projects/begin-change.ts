@@ -64,13 +64,14 @@ export async function beginChange(needs: ChangeNeeds, change: AcceptedChange): P
   if (!keepsFile(request)) await storeFile(needs, change, revision, isIdle)
   if (secretValues) await reconciler.inTurn(() => secrets.setAll(secretValues, by))
 
-  const skipsPageCheck = request.rollback && request.force
+  const skipsPageCheck = request.skipsCheck || (request.rollback && request.force)
   const operation = {
     ...projectTarget(project),
     kind: OPERATION_KINDS[kindOf(revision)],
     by,
     steps,
     skipsPageCheck,
+    effects: revision.effects,
     ...(request.kind === 'update' && { isAtomic: true }),
   }
   if (!isIdle)
@@ -88,7 +89,7 @@ function ownersOf(needs: ChangeNeeds, { project, services }: ProjectRequest): st
 }
 
 function revisionFor(needs: ChangeNeeds, change: AcceptedChange, steps: readonly PlannedStep[]): Revision {
-  const { request, planned, by } = change
+  const { request, planned, hosts, by } = change
   const { kind = 'deploy', reason, undoes, secretValues = [] } = request
   const revision = newRevision(needs, {
     kind,
@@ -98,6 +99,7 @@ function revisionFor(needs: ChangeNeeds, change: AcceptedChange, steps: readonly
     undoes,
     current: planned.current,
     next: planned.next,
+    effects: [...planned.effects, ...(hosts.effects ?? [])],
     changedServices: steps.flatMap((step) => ('service' in step ? step.service : [])),
     secretVersions: Object.fromEntries(secretValues.map(({ name }) => [name, needs.secrets.nextVersion(name)])),
     content: keepsFile(request) ? undefined : contentOf(needs, change),

@@ -7,6 +7,7 @@ import { plansOf } from './project-services.ts'
 import { deploymentIn, type ProjectState } from './project-state.ts'
 import type { ReplacedValues, Revision, StoredBuild } from './project-store.ts'
 import { runningRevision } from './revisions.ts'
+import type { ChangeEffect } from '../../contract/undo-verdict.ts'
 
 /** The part of a revision that comes from the project's code and file, and that a rollback returns to. */
 export type RevisionContent = Pick<
@@ -29,6 +30,7 @@ export interface StateChange extends Pick<Revision, 'by' | 'proposedBy' | 'reaso
   kind: RevisionKind
   current: ProjectState
   next: ProjectState
+  effects: readonly ChangeEffect[]
   /** The new version of each secret that the user sets with it. */
   secretVersions?: Readonly<Record<string, number>>
   /** Omitted if it keeps the code and the file. */
@@ -55,6 +57,7 @@ export function newRevision(needs: RevisionNeeds, change: StateChange): Revision
     undoes,
     undo: revisions.find(({ state }) => state === 'succeeded')?.undo,
     changedServices,
+    effects: change.effects,
     replaced: { revision: running?.number, ...replacedValues(needs, change) },
   }
   if (kind === 'variables' || kind === 'secrets') revision.variables = { stored: next.variables, secretVersions }

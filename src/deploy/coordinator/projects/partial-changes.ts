@@ -16,6 +16,8 @@ import {
   withService,
 } from './project-state.ts'
 import type { Revision } from './project-store.ts'
+import { withUndoRow } from '../../contract/undo-verdict.ts'
+import { type ChangeDetails, effectsOfChange } from '../undo/change-effects.ts'
 
 type PartialChangeNeeds = ProjectStateNeeds & RevisionNeeds & Pick<ProjectNeeds, 'artifacts' | 'orchestrator'>
 
@@ -32,10 +34,18 @@ export class PartialChanges {
     this.#needs = needs
   }
 
-  /** Returns undefined for a service without a project. */
-  compareService(deployment: Deployment, release: ReleaseDecision | undefined): ComparisonRow[] | undefined {
-    if (deployment.project === undefined) return undefined
-    return this.#compare(deployment.project, (state) => withService(state, deployment, release))
+  /** Returns undefined for a service without a project. @param details omitted for a rollback */
+  compareService(
+    deployment: Deployment,
+    release: ReleaseDecision | undefined,
+    details?: ChangeDetails,
+  ): ComparisonRow[] | undefined {
+    const { project } = deployment
+    if (project === undefined) return undefined
+
+    const rows = this.#compare(project, (state) => withService(state, deployment, release))
+    const revision = details && rows.length > 0 ? this.serviceRevision(deployment, '', release, details) : undefined
+    return revision?.undo === 'auto' ? withUndoRow(rows, revision.effects ?? []) : rows
   }
 
   compareHost(project: string, host: string, service: string | undefined): ComparisonRow[] {
@@ -47,14 +57,20 @@ export class PartialChanges {
   }
 
   /** Returns the revision for a change of one service, unless it has no project with revisions. */
-  serviceRevision(deployment: Deployment, by: string): Revision | undefined {
+  serviceRevision(
+    deployment: Deployment,
+    by: string,
+    release?: ReleaseDecision,
+    details?: ChangeDetails,
+  ): Revision | undefined {
     const { project, service } = deployment
     if (project === undefined || this.#needs.records.revisions(project).length === 0) return undefined
 
     const current = currentState(this.#needs, project)
-    const next = withService(current, deployment)
+    const next = withService(current, deployment, release)
+    const effects = effectsOfChange(this.#needs, current, next, details)
     const reason = cutText(`${service}: ${deployment.reason}`, 200)
-    return newRevision(this.#needs, { kind: 'service', current, next, by, reason, changedServices: [service] })
+    return newRevision(this.#needs, { kind: 'service', current, next, effects, by, reason, changedServices: [service] })
   }
 
   /** Gives the operation of new secrets its revision. It may have waited for other changes, so that happens in its turn. */
@@ -67,7 +83,7 @@ export class PartialChanges {
 
       const revision = this.#secretRevision(project, names, by)
       // In the other order, a change of leader could leave a running revision that no operation ends.
-      await context.assignRevision(revision.number)
+      await context.assignRevision(revision.number, revision.effects)
       await records.saveRevision(project, revision)
     })
   }
@@ -90,7 +106,17 @@ export class PartialChanges {
     }
 
     const reason = cutText(`set the secret ${Object.keys(secretVersions).join(', ')}`, 200)
-    return newRevision(this.#needs, { kind: 'secrets', current, next, by, reason, changedServices, secretVersions })
+    const effects = effectsOfChange(this.#needs, current, next)
+    return newRevision(this.#needs, {
+      kind: 'secrets',
+      current,
+      next,
+      effects,
+      by,
+      reason,
+      changedServices,
+      secretVersions,
+    })
   }
 
   #compare(project: string, change: (state: ProjectState) => ProjectState): ComparisonRow[] {

@@ -1,11 +1,11 @@
 import { parseUse } from '../../../base/services/uses.ts'
 import type { ComparisonRow } from '../../contract/comparison.ts'
+import type { ChangeEffect } from '../../contract/undo-verdict.ts'
 import type { Deployment, DeployPlan } from '../../contract/deployment.ts'
 import { keepsFile, type ProjectPlan, type ProjectRequest, type RequestedService } from '../../contract/project.ts'
 import { deploymentOf, isKeptStopped, type ServicePlan } from '../../plan/index.ts'
 import type { PlannedStep } from '../operations/operation.ts'
 import { assumedPlan } from '../prepare-deployment.ts'
-import { restoredAccess } from '../rollback.ts'
 import { variableSetOf } from '../variables/stored-variables.ts'
 import { withEmptyStart } from '../volume-checks.ts'
 import { compareStates, settingRow } from './compare-states.ts'
@@ -21,7 +21,9 @@ import { isScheduled, withJobHandover, withShrinkingFirst } from './project-step
 import { findEmptyStarts } from './replaced-data.ts'
 import { runningRevision } from './revisions.ts'
 import { needsRollout, rolloutStep } from './rollout-steps.ts'
-import { compareUndoModes } from '../trials/undo-mode.ts'
+import { withUndoRows } from '../trials/undo-mode.ts'
+import { effectsOfRequest } from '../undo/change-effects.ts'
+import { withUndoVerdict } from '../undo/plan-undo.ts'
 import { withUpdateRows } from './update-request.ts'
 
 export interface PlannedProject {
@@ -29,6 +31,7 @@ export interface PlannedProject {
   current: ProjectState
   /** It still has the current hosts. The gateway plans their changes, because it knows who may route what. */
   next: ProjectState
+  effects: ChangeEffect[]
   /** These and the features' steps carry out the plan, unless it has refusals. */
   rollouts: PlannedStep[]
   parts: ProjectPart[]
@@ -83,11 +86,13 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
     backups: [],
   }
   for (const part of parts) Object.assign(plan, part.plan)
-  if (request.rollback) plan.restored = restoredByRollback(needs, current, next)
-  plan.comparison = comparisonOf(planning, plan, current, next)
+  const effects = effectsOfRequest(needs, request, current, next)
+  const rows = comparisonOf(planning, plan, current, next)
+  plan.comparison = withUndoRows(rows, request, needs.records.revisions(project), effects)
+  if (!isDenied) Object.assign(plan, withUndoVerdict(needs, request, plan, { current, next }))
 
   const rollouts = withShrinkingFirst(withJobHandover(listed.rollouts, jobs.starting, jobs.leaving), limited)
-  return { plan, current, next, rollouts, parts, replacedData, plans }
+  return { plan, current, next, effects, rollouts, parts, replacedData, plans }
 }
 
 function beginPlanning(needs: ProjectNeeds, request: ProjectRequest): ProjectPlanning {
@@ -224,13 +229,6 @@ function planJobHandover(
   return { starting, leaving, warnings }
 }
 
-function restoredByRollback(needs: ProjectNeeds, current: ProjectState, next: ProjectState): string[] {
-  return next.deployments.flatMap((after) => {
-    const before = deploymentIn(current, after.service)
-    return before && before !== after ? restoredAccess(needs, before, after) : []
-  })
-}
-
 /** Compares the states, and adds what the plan does besides: repeated runs, recovered data and backup schedules. */
 function comparisonOf(
   { needs, request }: ProjectPlanning,
@@ -244,7 +242,6 @@ function comparisonOf(
     lacksCommits: request.lacksCommits,
   })
   const rows = request.updates ? withUpdateRows(compared, request.updates) : compared
-  rows.push(...compareUndoModes(request, needs.records.revisions(request.project)))
 
   for (const { service, changes } of plan.services)
     for (const change of changes)

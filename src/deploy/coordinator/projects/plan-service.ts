@@ -145,6 +145,7 @@ function requestOf(request: ProjectRequest, wanted: RequestedService): DeployReq
     ...(decides(wanted) && { skipsDefaultBackups: true }),
     ...(volumesOf(wanted).some((name) => decided.includes(name)) && { skipsVolumeBackups: true }),
     ...(force && { force }),
+    ...(request.skipsCheck && { skipsCheck: true }),
     ...(request.emptyVolumes && { emptyVolumes: true }),
     ...(reason !== undefined && { reason }),
     ...(source && !wanted.request.source && { source }),

@@ -16,9 +16,10 @@ import { hasTakenOver } from '../operations/service-steps.ts'
 import type { ProjectNeeds } from './project-needs.ts'
 import { plansOf } from './project-services.ts'
 import { withResults } from './project-features.ts'
-import { isScheduled, restartSteps, returnSteps, revertSteps } from './project-steps.ts'
+import { isScheduled, restartSteps, returnSteps } from './project-steps.ts'
 import type { Revision, StoredDeploy } from './project-store.ts'
 import { runningRevision } from './revisions.ts'
+import { cancelSteps, effectsSoFar, keptText, revertSteps } from '../undo/revert-steps.ts'
 
 export type ResultNeeds = Pick<ProjectNeeds, 'state' | 'records' | 'orchestrator' | 'features'>
 export type WithdrawalNeeds = Pick<ProjectNeeds, 'state' | 'secrets'> & Pick<OperationRunnerNeeds, 'reconciler'>
@@ -35,13 +36,11 @@ const FAILURES = { countMax: 8, charactersMax: 2_000 }
 export function projectRules(needs: RuleNeeds): Record<ProjectKind, OperationRules> {
   const { records, orchestrator } = needs
   const deploy: OperationRules = {
-    // Once every rollout has succeeded, hosts may have changed hands and services may be gone, so the new versions stay.
-    cancel: (operation) =>
-      stepsOf(operation, 'deploy').some(({ state }) => state !== 'succeeded') ? revertSteps(operation, true) : [],
+    cancel: (operation) => (hasUnfinishedRollout(operation) ? revertSteps(operation, 'cancellation') : []),
     finish: (operation) => finishDeploy(needs, operation),
   }
   const start: OperationRules = {
-    cancel: (operation) => revertSteps(operation, false),
+    cancel: (operation) => cancelSteps(operation),
     finish: (operation) =>
       operation.state === 'succeeded'
         ? `${operation.subject} was ${operation.kind}ed. ${runningText(needs, operation.subject)}`
@@ -84,6 +83,11 @@ export function projectRules(needs: RuleNeeds): Record<ProjectKind, OperationRul
   }
 }
 
+/** Once every rollout has succeeded, hosts may have changed hands and services may be gone, so the new versions stay. */
+function hasUnfinishedRollout(operation: StoredOperation): boolean {
+  return stepsOf(operation, 'deploy').some(({ state }) => state !== 'succeeded')
+}
+
 async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promise<string> {
   const { state, orchestrator } = needs
   const { kind, subject, by, steps, cancellation } = operation
@@ -110,14 +114,23 @@ async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promi
   const problem = left === '' ? firstFailure(steps) : `Not ${kind === 'deploy' ? 'deployed' : 'rolled back'}: ${left}`
   const result = `${runningText(needs, subject)}${undoReleaseText(needs, operation)}`
   if (!cancellation) return `${problem}. Fix the cause and ${again} again to continue. ${result}`
-  return [firstFailure(steps.filter(({ isUndo }) => isUndo)), result].filter(Boolean).join('. ')
+
+  const kept = hasUnfinishedRollout(operation) && keptText(operation, 'cancellation')
+  return [firstFailure(steps.filter(({ isUndo }) => isUndo)), kept, result].filter(Boolean).join('. ')
 }
 
 function refusedUpdateText(needs: RuleNeeds, operation: StoredOperation): string {
   const { subject, steps } = operation
   const failure = firstFailure(steps.filter(({ isUndo }) => !isUndo))
   const undoFailure = firstFailure(steps.filter(({ isUndo }) => isUndo))
-  const sentences = [`${subject} was not updated`, failure, undoFailure, runningText(needs, subject)]
+  const kept = keptText(operation, operation.cancellation ? 'cancellation' : 'failure')
+  const sentences = [
+    `${subject} was ${kept ? 'only partly' : 'not'} updated`,
+    failure,
+    undoFailure,
+    kept,
+    runningText(needs, subject),
+  ]
   return sentences.filter(Boolean).join('. ') + undoReleaseText(needs, operation)
 }
 
@@ -136,6 +149,7 @@ export async function finishRevision(needs: ResultNeeds, operation: StoredOperat
     failures: failuresOf(deploy),
     endedAtMs: operation.endedAtMs,
     releasedAtMs: releaseTimeOf(operation),
+    effects: effectsSoFar(operation),
   }
   if (records.releaseLog.historyOf(operation).some((event) => event.operation === operation.id))
     revision.hasMigrated = true

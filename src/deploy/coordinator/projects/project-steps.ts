@@ -171,28 +171,6 @@ export function returnSteps(
   }))
 }
 
-/**
- * Undoes the rollouts of a cancelled operation. Those in progress are cancelled together.
- * @param includesFinished whether the services that already have their new version go back too, clients first
- */
-export function revertSteps(operation: StoredOperation, includesFinished: boolean): PlannedStep[] {
-  const begun = stepsOf(operation, 'deploy', 'start', 'restart', 'renew').filter(
-    (step) => step.generation !== undefined,
-  )
-  const stepOf = (step: (typeof begun)[number]): PlannedStep => ({
-    action: 'revert',
-    title: `Undo the change of ${step.service}`,
-    service: step.service,
-    undone: step.generation as number,
-    to: 'from' in step ? step.from : undefined,
-  })
-  const steps = begun.filter(({ state }) => state === 'failed').map(stepOf)
-  const finished = begun.filter((step) => includesFinished && step.state === 'succeeded' && 'from' in step)
-  for (const step of finished.toReversed())
-    steps.push({ ...stepOf(step), after: allOf(steps).map((index) => operation.steps.length + index) })
-  return steps
-}
-
 /** Starts the services again that a cancelled operation has stopped, clients last. */
 export function restartSteps(operation: StoredOperation): PlannedStep[] {
   const stopped = stepsOf(operation, 'stop').filter(({ wasRunning }) => wasRunning)

@@ -9,6 +9,7 @@ import { type ReleaseEvent, releaseEventOf } from '../../plan/data-history.ts'
 import { ReleaseLog } from '../release-log.ts'
 import type { TrialFailure } from '../../contract/trial.ts'
 import type { StoredAnswers } from '../../../builds/contract/probe.ts'
+import type { ChangeEffect } from '../../contract/undo-verdict.ts'
 
 const PROJECTS = 'deploy/project/'
 const REVISIONS = 'deploy/revision/'
@@ -80,6 +81,8 @@ export interface ReplacedValues {
 /** One change of a project, with the whole project as its file specified it then. */
 export interface Revision extends Omit<RevisionStatus, 'services' | 'isRunning' | 'undoRelease' | 'builtServices'> {
   trialFailure?: TrialFailure
+  /** As planned, and once it has ended, those that it has had. Absent before 3.20. */
+  effects?: readonly ChangeEffect[] | undefined
   builds?: readonly StoredBuild[]
   /** Absent before 3.16, like `kind`. */
   replaced?: ReplacedValues

@@ -67,6 +67,12 @@ export function kindOf({ kind, variables, rollbackTo }: Revision): RevisionKind 
   return rollbackTo === undefined ? 'deploy' : 'rollback'
 }
 
+/** Whether it has changed only variables or secrets, which a rollback keeps. */
+export function isValueChange(revision: Revision): boolean {
+  const kind = kindOf(revision)
+  return kind === 'variables' || kind === 'secrets'
+}
+
 function isGood({ state }: Revision): boolean {
   return state === 'succeeded'
 }

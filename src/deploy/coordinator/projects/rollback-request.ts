@@ -11,6 +11,7 @@ import { plansOf } from './project-services.ts'
 import type { Revision } from './project-store.ts'
 import { keptVariablesAdvice, rollbackTarget } from './revisions.ts'
 import { mayPrune } from '../../contract/rights.ts'
+import { copiesOf } from '../undo/change-effects.ts'
 
 /**
  * Turns an earlier revision into the request that deploys it, so that a rollback gets the checks, the rights and the steps of any deploy.
@@ -31,7 +32,9 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
   const deployments = target.deployments.flatMap((deployment) => {
     const current = currentOf(deployment.service)
     if (target.unlisted.includes(deployment.service)) return current ?? []
-    return deployment.job?.kind === 'once' && current?.job?.kind === 'once' ? current : deployment
+    return deployment.job?.kind === 'once' && current?.job?.kind === 'once'
+      ? current
+      : withCurrentCopies(deployment, current)
   })
   const lost = deployments.find(({ artifact }) => !artifacts.get(artifact))
   if (lost)
@@ -53,6 +56,10 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
     const pinned = Object.entries({ ...kept, ...Object.fromEntries(earlier) })
     return Object.fromEntries(pinned.filter(([name, version]) => secrets.version(name, version) === version))
   }
+  const definitionsOf = (deployment: Deployment): Revision['definitions'] =>
+    target.deployments.some(({ artifact }) => artifact === deployment.artifact)
+      ? target.definitions
+      : (records.get(project).definitions ?? [])
   const wantedOf = (deployment: Deployment): RequestedService => {
     const { service } = deployment
     const current = currentOf(service)
@@ -79,7 +86,7 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
         })),
         ...returning.map(({ host }) => ({ host })),
       ],
-      definition: target.definitions.find((each) => each.service === service)?.definition,
+      definition: definitionsOf(deployment).find((each) => each.service === service)?.definition,
     }
   }
   // A deploy stops the predecessor of a renamed service, which is not the user's wish to keep it stopped.
@@ -107,6 +114,11 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
       ),
     },
   }
+}
+
+/** Copies follow the cluster, not a revision. They are part of a server's bundle, so its other settings stay too. */
+export function withCurrentCopies(earlier: Deployment, current: Deployment | undefined): Deployment {
+  return current && copiesOf(current) !== copiesOf(earlier) ? current : earlier
 }
 
 function chosenRevision({ state, records }: ProjectNeeds, { project, revision: number }: RollbackChoice): Revision {

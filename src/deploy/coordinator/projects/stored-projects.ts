@@ -217,7 +217,7 @@ export class StoredProjects implements Projects {
   }
 
   /** What to return to depends on the result of a running deploy. */
-  #requireSettled({ project, force }: RollbackChoice): void {
+  #requireSettled({ project, force }: Pick<RollbackChoice, 'project' | 'force'>): void {
     const running = this.#needs.operations.workingOn(projectTarget(project))
     if (running && !force && !isWaitedFor(running)) throw busyError(running)
   }

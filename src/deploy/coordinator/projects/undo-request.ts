@@ -9,7 +9,9 @@ import type { ProjectNeeds } from './project-needs.ts'
 import { currentState, deploymentIn } from './project-state.ts'
 import type { Revision } from './project-store.ts'
 import { kindOf } from './revisions.ts'
-import { requestFor, rollbackRequest } from './rollback-request.ts'
+import { requestFor, rollbackRequest, withCurrentCopies } from './rollback-request.ts'
+import { undoVerdict } from '../../contract/undo-verdict.ts'
+import { effectsToUndo } from '../undo/revision-effects.ts'
 
 type Caller = Omit<RollbackChoice, 'revision'>
 
@@ -27,6 +29,12 @@ export function undoRequest(
   if (successor)
     throw cannotUndo(project, number, `revision ${successor.number} has replaced that change. Undo that one instead`)
 
+  const verdict = undoVerdict(effectsToUndo(undone, needs.records.revisions(project)), caller.actor)
+  if (verdict.answer === 'refuse') {
+    const fix = undone.kind === 'release' ? `To restore that, see p2p backups ${project}` : 'Deploy a fix instead'
+    throw cannotUndo(project, number, `${verdict.reason}. ${fix}`)
+  }
+
   return { ...reversalOf(needs, caller, undone), undoes: number }
 }
 
@@ -41,8 +49,6 @@ function reversalOf(needs: ProjectNeeds, caller: Caller, undone: Revision): Proj
       revision: previous?.state === 'succeeded' ? previous.number : undefined,
     })
   }
-  if (kind === 'release')
-    throw cannotUndo(project, number, `it has changed only data. To restore that, see p2p backups ${project}`)
 
   const common = { ...caller, kind, reason: `undo revision ${number}` }
   if (replaced.deployment)
@@ -82,7 +88,7 @@ function previousService(
 
   // As in a rollback of the service, scaling and moves stay.
   const { count, placement, isStopped } = current
-  const request = requestFor({ ...previous, count, placement })
+  const request = requestFor({ ...withCurrentCopies(previous, current), count, placement })
   return { service, request: { ...request, isComplete: true, rollback: { secretVersions: {}, isStopped } } }
 }
 

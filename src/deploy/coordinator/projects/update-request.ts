@@ -5,7 +5,7 @@ import type { ProjectRequest, RequestedService, ServiceUpdate, UpdateChoice } fr
 import type { Reconciler } from '../reconciler.ts'
 import { requireUpgradedCoordinators } from '../required-features.ts'
 import type { ProjectNeeds } from './project-needs.ts'
-import { currentState, deploymentIn } from './project-state.ts'
+import { currentState, dataAgeIn, deploymentIn } from './project-state.ts'
 import { rebuildRequest } from './rebuild-request.ts'
 import { requestFor } from './rollback-request.ts'
 
@@ -31,7 +31,8 @@ export function updateRequest(
 }
 
 function updatedService(needs: ProjectNeeds, project: string, { service, from, to }: ServiceUpdate): RequestedService {
-  const current = deploymentIn(currentState(needs, project), service)
+  const state = currentState(needs, project)
+  const current = deploymentIn(state, service)
   if (current?.artifact !== from)
     throw new DeployError('P2P_DEPLOY_STALE_PROPOSAL', `${service} has just changed. Update ${project} again`)
 
@@ -40,7 +41,12 @@ function updatedService(needs: ProjectNeeds, project: string, { service, from, t
   if (rebuild)
     return { ...rebuild, request: { ...rebuild.request, artifact: to }, isFresh: rebuild.request.artifact === to }
 
-  // A published image holds the app too, so it counts as new code, whose release command must run.
+  // If other code may have migrated the data since, the new image takes the old one's place behind that code.
+  const { kind: age } = dataAgeIn(state, current)
+  if (current.release && (age === 'newer' || age === 'unknown'))
+    return { service, request: { ...requestFor(current), artifact: to } }
+
+  // Otherwise it counts as new code, whose release command must run, because a published image holds the app too.
   const { code: _code, ...request } = requestFor(current)
   return { service, request: { ...request, artifact: to } }
 }

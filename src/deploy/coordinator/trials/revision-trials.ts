@@ -1,10 +1,10 @@
-import { isDeepStrictEqual } from 'node:util'
-import type { Deployment } from '../../contract/deployment.ts'
 import { keepsFile, type ProjectStatus, type RevisionStatus } from '../../contract/project.ts'
 import { type ProjectTrials, TRIAL_MS, type TrialRevision } from '../../contract/trial.ts'
 import type { ProjectStore, Revision } from '../projects/project-store.ts'
-import { hasFailedCode, kindOf } from '../projects/revisions.ts'
+import { isValueChange, kindOf } from '../projects/revisions.ts'
 import { overwrites } from '../projects/undo-request.ts'
+import { undoVerdict } from '../../contract/undo-verdict.ts'
+import { effectsToUndo } from '../undo/revision-effects.ts'
 
 /* What a project's history says about the trials of its revisions. A history is always given newest first. */
 
@@ -58,6 +58,7 @@ function trialRevision(project: string, revision: Revision, history: History): T
     ({ host, service }) => !previous?.hosts.some((each) => each.host === host && each.service === service),
   )
   const withdrawal = trialFailure ? successorOf(revision, history) : undoOf(revision, history)
+  const verdict = undoVerdict(effectsToUndo(revision, history), 'trial')
 
   return {
     project,
@@ -71,7 +72,7 @@ function trialRevision(project: string, revision: Revision, history: History): T
     withdrawnAtMs: withdrawal?.endedAtMs,
     hasUndoAttempt: history.some(({ undoes }) => undoes === number),
     wantsAutoUndo: revision.undo === 'auto',
-    undoObstacle: undoObstacle(revision, history),
+    undoObstacle: verdict.answer === 'go' ? undefined : verdict.reason,
     remedy: remedyOf(project, revision, history),
     failure: trialFailure,
   }
@@ -110,60 +111,6 @@ function undoStep(project: string, revision: Revision, history: History): string
   return `Go back to the previous revision: p2p rollback ${project}${number}`
 }
 
-function undoObstacle(revision: Revision, history: History): string | undefined {
-  if (revision.undoes !== undefined || revision.rollbackTo !== undefined) return 'it has itself undone a change'
-  const previous = previousOf(revision, history)
-  if (!previous) return 'it is the first revision'
-
-  const own = migrationOf(revision, history)
-  if (own !== undefined) return `${own} may have migrated data`
-  if (isValueChange(revision)) return undefined
-
-  const earlier = revision.replaced?.deployment ? [revision.replaced.deployment] : previous.deployments
-  const published = earlier.find(({ service, bucket }) => {
-    const current = revision.deployments.find((each) => each.service === service)
-    return bucket?.access === 'public' && current?.bucket?.access !== 'public'
-  })
-  if (published) return `that would make the bucket ${published.service} public again`
-  if (hasFailedCode(previous, history)) return 'the code before it has failed its trial too'
-
-  // Earlier code would also meet the data that later deploys have left, even failed ones.
-  const later = history.find((each) => each.number > revision.number && migrationOf(each, history) !== undefined)
-  return later && `revision ${later.number} may have migrated data since`
-}
-
-/** Names the part of a revision after which earlier code may not understand the data. */
-function migrationOf(revision: Revision, history: History): string | undefined {
-  // Releases before 3.16 recorded only that a release command ran.
-  const hasMigrated = revision.kind === undefined ? revision.releasedAtMs !== undefined : revision.hasMigrated
-  if (hasMigrated || revision.kind === 'release') return 'its release command'
-
-  // The revision of a single service holds only what that service was before.
-  const single = revision.replaced?.deployment
-  if (single) return migrationIn(single, { isOtherDatabase: single.database !== undefined, isOtherBundle: true })
-
-  const earlier = previousOf(revision, history)?.deployments ?? []
-  const changed = revision.deployments.filter(({ service }) => revision.changedServices.includes(service))
-  const migrations = changed.flatMap((after) => {
-    const { database, artifact } = earlier.find(({ service }) => service === after.service) ?? after
-    const isOtherDatabase = !isDeepStrictEqual(database, after.database)
-    return migrationIn(after, { isOtherDatabase, isOtherBundle: artifact !== after.artifact }) ?? []
-  })
-  return migrations[0]
-}
-
-function migrationIn(
-  { service, job, volumes = {}, requires = [] }: Deployment,
-  { isOtherDatabase, isOtherBundle }: { isOtherDatabase: boolean; isOtherBundle: boolean },
-): string | undefined {
-  if (job?.kind === 'once') return `the one-off job ${service}`
-  if (isOtherDatabase) return `the change of the database ${service}`
-
-  // A container may be a database too, and many images upgrade their files when they start.
-  const isContainerWithData = requires.includes('containers') && Object.keys(volumes).length > 0
-  return isContainerWithData && isOtherBundle ? `the new container of ${service}` : undefined
-}
-
 /** Returns the revision that has undone this one, or has rolled its code back. */
 function undoOf(revision: Revision, history: History): Revision | undefined {
   const { number } = revision
@@ -191,12 +138,6 @@ function previousOf({ number }: Revision, history: History): Revision | undefine
 
 function laterOf({ number }: Revision, history: History): Revision[] {
   return history.filter((each) => each.number > number && hasSucceeded(each))
-}
-
-/** Whether it has changed only variables or secrets, which a rollback keeps. */
-function isValueChange(revision: Revision): boolean {
-  const kind = kindOf(revision)
-  return kind === 'variables' || kind === 'secrets'
 }
 
 function hasSucceeded({ state }: Revision): boolean {

@@ -44,7 +44,16 @@ export async function changeVariables(
   if (change.forPreviews) return { changed, warnings, comparison: await changeForPreviews(needs, change, edited, by) }
 
   const reason = reasonOf(edited)
-  const request = variablesRequest(needs, { kind: 'variables', project, rights, reason, variables, secretValues })
+  const intent = { isIntended: change.isIntended, skipsCheck: change.skipsCheck }
+  const request = variablesRequest(needs, {
+    kind: 'variables',
+    project,
+    rights,
+    reason,
+    variables,
+    secretValues,
+    ...intent,
+  })
   const planned = await planProject(needs, request)
   requireAccepted(planned.plan, 'changed')
   warnings.push(...serviceWarnings(needs, request, planned, changed))

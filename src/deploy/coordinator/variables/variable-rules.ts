@@ -7,15 +7,16 @@ import {
   type WithdrawalNeeds,
   withdrawUnusedSecrets,
 } from '../projects/project-results.ts'
-import { revertSteps } from '../projects/project-steps.ts'
+import { keptText, revertSteps } from '../undo/revert-steps.ts'
 import { saveVariables } from './stored-variables.ts'
+import type { UndoActor } from '../../contract/undo-verdict.ts'
 
 type RuleNeeds = ResultNeeds & WithdrawalNeeds
 
-/** A change of variables or secrets reaches all of a project's services, or none. */
+/** A change of variables or secrets reaches all of a project's services, or none, unless the verdict keeps it in some. */
 export function variableRules(needs: RuleNeeds): OperationRules {
   return {
-    undo: (operation) => (isAccepted(needs, operation) ? [] : revertSteps(operation, true)),
+    undo: (operation) => (isAccepted(needs, operation) ? [] : revertSteps(operation, actorOf(operation))),
     async finish(operation) {
       const { subject, steps } = operation
       const { kind, variables } = (await finishRevision(needs, operation)) ?? {}
@@ -25,6 +26,16 @@ export function variableRules(needs: RuleNeeds): OperationRules {
         if (variables && values === 'variables') await saveVariables(needs, subject, variables.stored)
         if (operation.state === 'succeeded') return `${subject} has its new ${values}`
         return `The ${values} are stored, but ${subject} still does not start. ${firstFailure(steps)}`
+      }
+
+      // Unless the values are stored, the next change would move those services back without a verdict.
+      const stays = operation.isUndoing && keptText(operation, actorOf(operation))
+      if (stays) {
+        if (variables && values === 'variables') await saveVariables(needs, subject, variables.stored)
+        const advice = `Fix the cause and deploy ${subject}, or set the previous values`
+        return [`The ${values} are stored, but not every service has them`, firstFailure(steps), stays, advice].join(
+          '. ',
+        )
       }
 
       // A secret is stored at once, so its operation can be cancelled or replaced before the value was judged.
@@ -41,6 +52,10 @@ export function variableRules(needs: RuleNeeds): OperationRules {
       return [result, failure, undoFailure].filter(Boolean).join('. ')
     },
   }
+}
+
+function actorOf({ cancellation }: StoredOperation): UndoActor {
+  return cancellation ? 'cancellation' : 'refusal'
 }
 
 /** A service that has never worked may need further variables, so its failure says nothing about these. */

@@ -146,7 +146,7 @@ export class PushAttempt {
 
     const body = { ...packed.request, source, lacksCommits, prune: true, preview: this.#preview }
     const request = this.#account.requestOf(body)
-    if (this.#code.kind !== 'running') return request
+    if (this.#code.kind !== 'running') return { ...request, isIntended: /\[intended\]/i.test(source?.subject ?? '') }
 
     // After a rollback during the checkout, this would no longer be the running code.
     return { ...request, kind: 'file', afterRevision: this.#push.afterRevision ?? 0 }

@@ -403,6 +403,7 @@ export const stubDatabases: Databases = {
       sessions: [],
       locks: [],
     }),
+    writes: async () => ({ epoch: '', schema: '', hasStatements: false, counters: [] }),
     endSession: async () => true,
   },
   transferPlace: () => ({ node: 'worker-1', isWithinServer: true }),

@@ -41,10 +41,10 @@ test('a plan says when it takes back a commit, newer data or a rollback', async 
   ])
   assert.deepEqual(await takenBack(commit(1)), [
     'Older code replaces 0000002',
-    'The data was migrated by commit 0000002 of shop-web, which this older command may undo',
+    'The data may have been migrated by commit 0000002 of shop-web, which this older command may undo',
   ])
 
-  const rollback = projects.rollbackRequest(CALLER)
+  const rollback = projects.rollbackRequest({ ...CALLER, actor: 'user' })
   assert.match((await takenBack(rollback)).join(), /migrated by commit 0000002 of shop-web, and stays as it is/)
   await apply(rollback)
   assert.deepEqual(await takenBack(commit(2)), ['The rollback to revision 1 ends'])
@@ -80,7 +80,7 @@ test('a secret repeats the release command only for another database, and never 
   await finish(secrets.set('shop/key', 'postgres://app:two@other.example/shop', 'ada'))
   assert.equal(shop.releases.length, 1)
 
-  await apply(projects.rollbackRequest(CALLER))
+  await apply(projects.rollbackRequest({ ...CALLER, actor: 'user' }))
   await finish(secrets.set('shop/key', 'postgres://app:two@copy.example/shop', 'ada'))
   assert.equal(shop.releases.length, 1)
 })
@@ -117,7 +117,7 @@ test('after a rollback, an edit of the stored file does not run the older versio
     return { ...commit(code), services: [...commit(code).services, { service: 'shop-job', request }] }
   }
   for (const code of [3, 4]) await apply(withJob(code))
-  await apply(projects.rollbackRequest(CALLER))
+  await apply(projects.rollbackRequest({ ...CALLER, actor: 'user' }))
 
   await apply({ ...withJob(3), kind: 'file', push: { approved: [], setsBackups: false } })
   assert.equal(shop.leader.orchestrator.get('shop-job').deployment.version, '4.0.0')

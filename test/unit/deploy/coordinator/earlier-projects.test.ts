@@ -15,7 +15,7 @@ async function apply(shop: ModelledShop, request: ProjectRequest): Promise<void>
 }
 
 function rollBack(shop: ModelledShop, revision?: number): Promise<void> {
-  return apply(shop, shop.leader.projects.rollbackRequest({ ...CALLER, revision }))
+  return apply(shop, shop.leader.projects.rollbackRequest({ ...CALLER, actor: 'user', revision }))
 }
 
 async function setVariable(shop: ModelledShop, value: string): Promise<void> {

@@ -82,12 +82,15 @@ class History {
         .revisions('shop')
         .filter(({ state, basedOn }) => state === 'succeeded' && !basedOn)
       const { number: revision } = oneOf(good)
-      const request = this.shop.leader.projects.rollbackRequest({ ...CALLER, revision })
+      const request = this.shop.leader.projects.rollbackRequest({ ...CALLER, actor: 'user', revision })
       return { ...(await this.shop.plan(request)), change: { version: this.#versions.get(revision) } }
     },
     undo: async () => {
       const { revision, change } = this.#undo
-      return { ...(await this.shop.plan(this.shop.leader.projects.undoRequest({ ...CALLER, revision }))), change }
+      return {
+        ...(await this.shop.plan(this.shop.leader.projects.undoRequest({ ...CALLER, actor: 'user', revision }))),
+        change,
+      }
     },
     release: async () => {
       const request = this.shop.leader.projects.releaseRequest({ ...CALLER, isForAll: false })
@@ -95,11 +98,14 @@ class History {
     },
     update: async (value) => {
       const { leader, cluster } = this.shop
-      const { service, artifact: from } = leader.orchestrator.get('shop-worker').deployment
-      const to = `${value}-image`
-      cluster.uploaded.set(to, cluster.uploaded.get(from)!)
+      const updates = ['shop-worker', this.#web()].map((service) => {
+        const from = leader.orchestrator.get(service).deployment.artifact
+        const to = `${value}-image-${service}`
+        cluster.uploaded.set(to, cluster.uploaded.get(from)!)
+        return { service, from, to, changes: [] }
+      })
 
-      const request = leader.projects.updateRequest({ ...CALLER, updates: [{ service, from, to, changes: [] }] })
+      const request = leader.projects.updateRequest({ ...CALLER, updates })
       return { ...(await this.shop.plan(request)), change: { version: this.#running() } }
     },
     variables: async (value) => {

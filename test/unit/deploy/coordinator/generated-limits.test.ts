@@ -80,7 +80,7 @@ function send(shop: LimitedShop, { command, service, sizes }: Event): Promise<un
   return {
     deploy: () => shop.send(shop.sized(sizes)),
     preview: () => shop.send(shop.preview({ a: sizes.a })),
-    rollback: () => shop.send(shop.leader.projects.rollbackRequest({ project: 'shop', rights })),
+    rollback: () => shop.send(shop.leader.projects.rollbackRequest({ project: 'shop', actor: 'user', rights })),
     scale: () => orchestrator.scale(service, count, 'bo'),
     resize: () => orchestrator.deploy({ service, reserve, force: true }, 'bo'),
     'service rollback': () => orchestrator.rollback(service, 'bo'),

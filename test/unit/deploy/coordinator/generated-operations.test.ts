@@ -206,7 +206,7 @@ class World {
       case 'project deploy':
         return this.#deployProject(event)
       case 'project rollback': {
-        const request = projects.rollbackRequest({ project: 'shop', rights: 'admin', force })
+        const request = projects.rollbackRequest({ project: 'shop', actor: 'user', rights: 'admin', force })
         return this.#send(request, this.#versionsIn(request.rollback?.to ?? 0) ?? assert.fail('an unknown revision'))
       }
       case 'project stop':

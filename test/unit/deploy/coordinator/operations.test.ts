@@ -45,7 +45,10 @@ function deploy(cluster: Cluster, file: File, backup?: BackupSettings | null) {
 }
 
 function rollBack(cluster: Cluster, revision?: number) {
-  return send(cluster, leaderOf(cluster).projects.rollbackRequest({ project: 'shop', rights: 'admin', revision }))
+  return send(
+    cluster,
+    leaderOf(cluster).projects.rollbackRequest({ project: 'shop', actor: 'user', rights: 'admin', revision }),
+  )
 }
 
 /** Lets time pass until no operation is running. @returns the latest one */

@@ -35,7 +35,9 @@ async function openShop(t: TestContext) {
     change: async (...variables: VariablesChange['variables']) => shop.ended((await begin(variables)).operation?.id),
     deploy: async (ofWeb?: Parameters<typeof request>[0]) => shop.ended(await shop.send(request(ofWeb))),
     rollBack: async () =>
-      shop.ended(await shop.send(shop.leader.projects.rollbackRequest({ project: 'shop', rights: 'admin' }))),
+      shop.ended(
+        await shop.send(shop.leader.projects.rollbackRequest({ project: 'shop', actor: 'user', rights: 'admin' })),
+      ),
     seenBy(this: void, service: string) {
       const { manifest = {} } =
         shop.cluster.uploaded.get(shop.leader.orchestrator.get(service).deployment.artifact) ?? {}
@@ -192,7 +194,9 @@ test('a rollback after a change of variables says how to undo that change', asyn
   const { projects } = shop.leader
   const plan = async () =>
     JSON.stringify(
-      await shop.cluster.awaited(projects.plan(projects.rollbackRequest({ project: 'shop', rights: 'admin' }))),
+      await shop.cluster.awaited(
+        projects.plan(projects.rollbackRequest({ project: 'shop', actor: 'user', rights: 'admin' })),
+      ),
     )
   await deploy({ env: { VERSION: '2' } })
   assert.doesNotMatch(await plan(), /p2p env/)

@@ -543,7 +543,7 @@ test('a renamed job never runs beside the old one, even after the rollback of an
   const renamed = requestOf(cluster, { nightly: job }, { prune: true })
   await deploy(cluster, { worker: job })
   assert.deepEqual(await run(renamed), ['shop-nightly'])
-  const rollback = projectsOf(cluster).rollbackRequest({ project: 'shop', rights: 'operator' })
+  const rollback = projectsOf(cluster).rollbackRequest({ project: 'shop', actor: 'user', rights: 'operator' })
   const plan = await projectsOf(cluster).plan(rollback)
   assert.deepEqual(
     [...plan.warnings, ...plan.services.flatMap(({ warnings }) => warnings)],

@@ -73,7 +73,9 @@ for (const isContainer of [false, true])
     await assert.rejects(shop.deploy(file(['files'], ['media'])), /"files=media"/)
     await shop.deploy(file(['uploads']))
     assert.equal(
-      await shop.ended(await shop.send(shop.leader.projects.rollbackRequest({ project: 'shop', rights: 'admin' }))),
+      await shop.ended(
+        await shop.send(shop.leader.projects.rollbackRequest({ project: 'shop', actor: 'user', rights: 'admin' })),
+      ),
       'succeeded',
     )
     await shop.deploy(file(['media', 'cache']))

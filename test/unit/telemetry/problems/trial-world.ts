@@ -124,6 +124,7 @@ export class TrialWorld {
       atMs: endedAtMs - ROLLOUT_MS,
       endedAtMs,
       changedServices: ['web', 'worker'],
+      effects: [],
       deployments: [],
       unlisted: [],
       hosts: [],

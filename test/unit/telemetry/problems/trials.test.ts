@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DeployError } from '../../../../src/base/errors.ts'
-import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
 import type { Revision } from '../../../../src/deploy/coordinator/projects/project-store.ts'
 import { hasFailedCode } from '../../../../src/deploy/coordinator/projects/revisions.ts'
 import { TrialWorld } from './trial-world.ts'
@@ -75,21 +74,16 @@ test('a refused undo says why, and is not tried again', async () => {
   assert.deepEqual(world.undone, [])
 })
 
-test('a change that may have migrated data is not undone', async () => {
-  const only = (fields: object) => ({ deployments: [{ service: 'web', ...fields } as Deployment] })
-  const container = { requires: ['containers'], volumes: { data: {} } }
-  for (const [before, after] of [
-    [{}, { hasMigrated: true }],
-    [{}, only({ job: { kind: 'once' } })],
-    [only({ database: { version: 16 } }), only({ database: { version: 17 } })],
-    [only({ ...container, artifact: 'a' }), only({ ...container, artifact: 'b' })],
-  ]) {
-    const world = await afterChange(before)
-    await world.run(60)
-    await world.change(after)
+test('a change is not undone unless the verdict allows it, which it does not if the effects are unknown', async () => {
+  const migrates = [{ kind: 'runs-release', text: 'may have migrated data' }] as const
+  for (const [effects, reason] of [
+    [migrates, /because it may have migrated data/],
+    [undefined, /effects are unknown/],
+  ] as const) {
+    const world = await afterChange({ effects })
     await crashEvery20s(world, 3)
 
-    assert.match(world.failureOf(3).remedy, /may have migrated data/)
+    assert.match(world.failureOf(2).remedy, reason)
     assert.deepEqual(world.undone, [])
   }
 })

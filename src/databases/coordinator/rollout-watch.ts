@@ -122,19 +122,21 @@ export class RolloutWatch {
     for (const probe of probes) void this.#watchLocks(release, probe)
   }
 
-  /** Reports a blockage that two consecutive readings show. A database that does not respond never fails the command. */
+  /** Reports a blockage that consecutive readings show. A database that does not respond never fails the command. */
   async #watchLocks(release: WatchedRelease, probe: DatabaseProbe): Promise<void> {
     const { id, service, startedMs, ended } = release
     const { clock } = this.#needs
     const isOfRun = (ageMs: number): boolean => clock.nowMs() - ageMs >= startedMs
-    let previousKey: string | undefined
+    let seen: { key: string; dueMs: number } | undefined
 
     while (await this.#pause(ended.signal)) {
       const state = await probe.migration({ name: releaseSessionName(service, id), isOfRun }).catch(() => undefined)
       if (!state) continue
 
-      if (state.blockage && state.blockage.key === previousKey) return this.#stopRelease(release, probe, state.blockage)
-      previousKey = state.blockage?.key
+      const { blockage } = state
+      if (!blockage) seen = undefined
+      else if (blockage.key !== seen?.key) seen = { key: blockage.key, dueMs: clock.nowMs() + blockage.confirmMs }
+      else if (clock.nowMs() >= seen.dueMs) return this.#stopRelease(release, probe, blockage)
     }
   }
 

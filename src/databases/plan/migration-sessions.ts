@@ -18,8 +18,11 @@ export interface MigrationSigns {
 export interface MigrationState {
   /** The sessions to end if the run has failed. */
   sessionIds: string[]
-  /** Set if it waits for a lock with a queue behind it. `key` stays the same for as long as that wait lasts. */
-  blockage?: { key: string; sessionId: string; reason: string } | undefined
+  /**
+   * Set if it waits for a lock with a queue behind it. `key` stays the same for as long as that wait lasts, and must
+   * be seen for `confirmMs` more.
+   */
+  blockage?: { key: string; sessionId: string; reason: string; confirmMs: number } | undefined
 }
 
 export function migrationInActivity(
@@ -37,7 +40,8 @@ export function migrationInActivity(
   // Maintenance and other migrations are not visitors.
   const visitors = clients.filter((each) => !own.includes(each) && !each.changesSchema && each.wait !== 'Lock:advisory')
   const queued = visitors.filter(({ blockedBy }) => own.some(({ pid }) => blockedBy.includes(pid)))
-  const waiter = own.find(({ blockedBy, stateMs }) => blockedBy.length > 0 && stateMs >= WAIT_MS_MAX)
+  // A node before 3.20 reports only the age of the statement.
+  const waiter = own.find(({ blockedBy, stateMs, lockMs = stateMs }) => blockedBy.length > 0 && lockMs >= WAIT_MS_MAX)
 
   return {
     sessionIds: own.map(({ id }) => id),
@@ -62,6 +66,7 @@ function blockageOf(
   return {
     key: `${waiter.id} ${Math.min(...waiter.blockedBy)}`,
     sessionId: waiter.id,
+    confirmMs: confirmMsOf(waiter),
     reason: `${stoppedText(lockName(locks[0]), queued)} In its way is ${who}. Try again when that has finished, ${remedy}`,
   }
 }
@@ -93,7 +98,12 @@ export function migrationInProcesses(database: string, output: string, signs: Mi
     ? `The likely holder is session ${oldest.id}, which has the oldest open transaction. Try again when that has finished, or end it with: ${shell} 'KILL ${oldest.id}'`
     : `Its holder is unknown. To list the sessions: ${shell} 'SHOW PROCESSLIST'`
   const reason = `${stoppedText('a metadata lock', queued)} ${advice}`
-  return { sessionIds, blockage: { key: waiter.id, sessionId: waiter.id, reason } }
+  return { sessionIds, blockage: { key: waiter.id, sessionId: waiter.id, reason, confirmMs: confirmMsOf(waiter) } }
+}
+
+/** MySQL, MariaDB and PostgreSQL 13 report only a statement's age, and a long one may have worked until just now. */
+function confirmMsOf({ stateMs, lockMs = stateMs }: Pick<ActivitySession, 'stateMs' | 'lockMs'>): number {
+  return lockMs > 2 * WAIT_MS_MAX ? WAIT_MS_MAX : 0
 }
 
 function stoppedText(lock: string, queued: number): string {

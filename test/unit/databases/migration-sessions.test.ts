@@ -32,6 +32,7 @@ test('a migration goes on if it is working, has just begun to wait, or has no vi
   const situations = [
     [{ ...NAMED, blockedBy: [] }, VISITOR],
     [{ ...NAMED, stateMs: 1_000 }, VISITOR],
+    [{ ...NAMED, stateMs: 600_000, lockMs: 1_500 }, VISITOR],
     [NAMED],
     [NAMED, { ...VISITOR, blockedBy: [1] }],
     [NAMED, { ...VISITOR, wait: 'Lock:advisory' }],
@@ -39,6 +40,13 @@ test('a migration goes on if it is working, has just begun to wait, or has no vi
     [NAMED, { ...VISITOR, kind: 'autovacuum worker' }],
   ]
   for (const sessions of situations) assert.equal(stateOf(...sessions).blockage, undefined, JSON.stringify(sessions))
+})
+
+test('a long statement is watched for longer if the server does not say since when it waits', () => {
+  const confirmMsOf = (fields: Partial<ActivitySession>) =>
+    stateOf({ ...NAMED, ...fields }, VISITOR).blockage?.confirmMs
+  assert.equal(confirmMsOf({ stateMs: 600_000, lockMs: 3_500 }), 0)
+  assert.equal(confirmMsOf({ stateMs: 600_000 }), 3_000)
 })
 
 test("an app's sessions, older ones and those of another run are not taken for the migration", () => {

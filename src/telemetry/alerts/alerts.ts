@@ -246,7 +246,7 @@ class ClusterAlerts implements AlertsApi, Component {
     const firing = new Set(this.#machine.alerts.flatMap(({ id, state }) => (state === 'firing' ? id : [])))
     const problems = this.#lost
       .merge(all, { nowMs, members, firing, deployed: () => this.#problems.deployed() })
-      .filter(raisesAlert)
+      .filter((problem) => raisesAlert(problem) && (firing.has(problem.id) || !repeatsItsCause(problem)))
     const alive = members.filter(({ status }) => status === 'alive')
     const disproved = new Set(alive.map(({ record }) => `node/${record.nodeId}`))
     const { isChanged, notices, effectChanges } = this.#machine.step(
@@ -334,7 +334,12 @@ function raisesAlert({ severity, cause, subject, caused_by: explanation }: Probl
   return subject.kind !== 'host' || cause === 'requests-failing' || explanation === undefined
 }
 
+/** The alert about a failing service or route already quotes the error. */
+function repeatsItsCause({ id, caused_by: explanation }: Problem): boolean {
+  return id.startsWith('logs/service/') && explanation !== undefined
+}
+
 function conditionOf(problem: Problem): Condition {
-  const { id, cause, severity, title, brief, detail, node_id: nodeId, service, host, remedy, since } = problem
-  return { id, cause, severity, title, brief, detail, nodeId, service, host, remedy, sinceMs: Date.parse(since) }
+  const { id, cause, severity, title, brief, detail, node_id: nodeId, service, host, remedy, parts, since } = problem
+  return { id, cause, severity, title, brief, detail, nodeId, service, host, remedy, parts, sinceMs: Date.parse(since) }
 }

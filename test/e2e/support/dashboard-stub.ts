@@ -1014,8 +1014,8 @@ function answersOf(options: StubOptions): Record<string, unknown> {
 
 const HOST_ROUTES = {
   routes: [
-    { route: 'GET /events/:id', requests: 43_200, requests_per_s: 12, errors: 0, p95_ms: 42 },
-    { route: 'POST /cart/pay', requests: 720, requests_per_s: 0.2, errors: 9, p95_ms: 870 },
+    { route: 'GET /events/:id', requests: 43_200, requests_per_s: 12, errors: 0, client_errors: 12, p95_ms: 42 },
+    { route: 'POST /cart/pay', requests: 720, requests_per_s: 0.2, errors: 9, client_errors: 0, p95_ms: 870 },
   ],
   span_ms: 3_600_000,
   missing_gateways: [],
@@ -1413,9 +1413,17 @@ function isQuestion(pathname: string, body: string): boolean {
 
 function rpcResult(body: string, node: string | null): unknown {
   if (body.includes('list_tasks')) {
-    const task = { task: `${node}:17`, state: 'aside', method: 'mail/send', attempts: 20, reason: 'Mailbox full' }
+    const task = {
+      task: 'shop-db:17',
+      database: 'shop-db',
+      state: 'aside',
+      method: 'mail/send',
+      attempts: 20,
+      reason: 'Mailbox full',
+    }
     const tasks = node === 'worker-berlin-1' ? [{ ...task, added_at_ms: NOW_MS - DAY_MS, next_at_ms: 0 }] : []
-    return { waiting: 0, aside: tasks.length, tasks }
+    const databases = tasks.length > 0 ? [{ service: 'blog-db', unknown: `it is not running on ${node}` }] : []
+    return { waiting: 0, aside: tasks.length, tasks, databases }
   }
   if (/(retry|drop)_tasks/.test(body)) return { changed: 1 }
   if (body.includes('get_upgrade')) return null

@@ -48,6 +48,10 @@ export class PartialChanges {
     return revision?.undo === 'auto' ? withUndoRow(rows, revision.effects ?? []) : rows
   }
 
+  holdsTasks(service: string): boolean {
+    return this.#needs.records.all().some(({ scope }) => scope?.tasks === service)
+  }
+
   compareHost(project: string, host: string, service: string | undefined): ComparisonRow[] {
     return this.#compare(project, (state) => withHost(state, host, service))
   }

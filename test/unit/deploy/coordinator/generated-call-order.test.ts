@@ -142,7 +142,8 @@ test('no call meets an instance that lacks its method or parameter, during a dep
 
       const isReadable = change.calls.every(({ isWritten }) => isWritten)
       if (change.way === 'deploy' && isReadable) await shop.succeeds(shop.revision(versionsOf(change, false), '3.0.0'))
-      else await shop.succeeds(shop.leader.projects.rollbackRequest({ project: 'shop', rights: 'admin' }))
+      else
+        await shop.succeeds(shop.leader.projects.rollbackRequest({ project: 'shop', rights: 'admin', actor: 'user' }))
       assert.deepEqual(shop.failures, [], 'on the way back')
       mixedMoments += shop.mixedMoments
     } finally {

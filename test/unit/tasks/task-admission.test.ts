@@ -1,0 +1,41 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Member } from '../../../src/base/cluster/member.ts'
+import type { ProjectScope } from '../../../src/base/services/scope.ts'
+import { TaskAdmission } from '../../../src/tasks/task-admission.ts'
+
+const ORDER = { method: 'shop-mail/send', params: {}, service: 'shop-web', traceId: 'a'.repeat(32), hops: 0 }
+
+/** Returns the rule of a node that runs the project `shop` with this ID. */
+function admissionIn(id: string) {
+  const scope: ProjectScope = { project: 'shop', id, services: ['shop-mail', 'shop-web'], keys: {} }
+  const services = scope.services.map((name) => ({ name, projectId: id }))
+  const self = { status: 'alive', record: { nodeId: 'n1', services } } as unknown as Member
+
+  const admission = new TaskAdmission({
+    membership: { self: () => self, members: () => [self], onChange: () => () => {} },
+    scopes: { of: (service) => (scope.services.includes(service) ? scope : undefined), admit: (_, method) => method },
+  })
+  return { admission, scope }
+}
+
+test("a task that a disk has kept through its project's deletion does not reach the next project of that name", () => {
+  const { admission } = admissionIn('first')
+  const request = admission.prepare(ORDER)
+
+  assert.equal(admission.admitFromDisk(request).isToSibling, true)
+  assert.throws(() => admissionIn('second').admission.admitFromDisk(request), {
+    code: 'P2P_RPC_ACCESS_DENIED',
+    message: /queued for an earlier project/,
+  })
+})
+
+test("a row in a project's database cannot call in the name of another service", () => {
+  const { admission, scope } = admissionIn('first')
+
+  assert.equal(admission.admitFromDatabase(scope, ORDER).isToSibling, true)
+  for (const service of ['system', 'bank'])
+    assert.throws(() => admission.admitFromDatabase(scope, { ...ORDER, service, method: `${service}/pay` }), {
+      code: 'P2P_RPC_ACCESS_DENIED',
+    })
+})

@@ -281,11 +281,15 @@ export class ServiceReconciler {
    * plan may arrive before it starts.
    */
   get #isExpected(): boolean {
+    return this.#awaitsFirstStart && this.#failures === 0
+  }
+
+  get #awaitsFirstStart(): boolean {
     const { deployment, instances = 0 } = this.#target ?? {}
     const isNeeded = deployment !== undefined && !deployment.isStopped && !deployment.job && instances > 0
     const { instances: current = [] } = this.#hostState() ?? {}
     const hasNotStarted = current.every(({ state, restarts }) => state === 'starting' && restarts === 0)
-    return isNeeded && !this.waitsForLease && this.#failures === 0 && hasNotStarted
+    return isNeeded && !this.waitsForLease && hasNotStarted
   }
 
   async #converge(signal: AbortSignal): Promise<void> {
@@ -298,7 +302,8 @@ export class ServiceReconciler {
     const prepare = async (isImminent: boolean): Promise<void> => {
       if (!target || target.deployment.isStopped || target.instances === 0) return
       await this.#specOf(target, signal)
-      if (isImminent) this.#expect()
+      // An earlier attempt may have failed only because the source node had not yet received the plan. This one will stop the service there.
+      if (isImminent && this.#awaitsFirstStart) this.#settle ??= host.expect(this.service)
     }
     const onResumed = (): void => {
       this.#failure = undefined

@@ -22,6 +22,7 @@ export class StubHost implements ServiceHost {
   /** A promise that blocks each service's next deployment. */
   readonly gates = new Map<string, Promise<void>>()
   readonly pauses = new Set<{ name: string }>()
+  readonly expected = new Set<string>()
   readonly folders = new Set<string>()
   /** Deployed services that have written data. */
   readonly data = new Set<string>()
@@ -184,8 +185,9 @@ export class StubHost implements ServiceHost {
     this.#become(spec.name, isStopped ? 'stopped' : 'running', isStopped)
   }
 
-  expect(): () => void {
-    return () => {}
+  expect(name: string): () => void {
+    this.expected.add(name)
+    return () => this.expected.delete(name)
   }
 
   async remove(name: string): Promise<void> {

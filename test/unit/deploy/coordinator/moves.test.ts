@@ -156,6 +156,19 @@ test('copies large data while the service runs, and in one pass if the connectio
   }
 })
 
+test('makes calls wait on the target, also when it asks for the data again', async () => {
+  await using world = await start()
+  const { cluster, to } = world
+  const wasExpected: boolean[] = []
+  cluster.onCall = async (method) => {
+    if (method.endsWith('read_files') && wasExpected.push(cluster.host(to).expected.has('db')) === 1) throw broken()
+  }
+  await world.move()
+  assert.equal(await world.outcome(), undefined)
+  assert.deepEqual(wasExpected, [true, true])
+  assert.equal(cluster.host(to).expected.size, 0)
+})
+
 test('rolls back and names a target that cannot write, and allows the next move', async () => {
   await using world = await start()
   const { cluster, to } = world

@@ -55,7 +55,7 @@ function scopeOf({ name, services }: LocalProject): ProjectScope {
   }
 }
 
-/** @param notes gets a line for each variable that has no value */
+/** @param notes gets a line for each setting that is left out */
 async function projectKeys(
   cli: CliContext,
   project: LocalProject,
@@ -65,10 +65,12 @@ async function projectKeys(
   const settings = {
     config: keys.config,
     env: Object.fromEntries(Object.entries(keys.env ?? {}).map(([variable, value]) => [variable, String(value)])),
-    'env-file': [keys['env-file'] ?? []].flat(),
     grant: [keys.grant ?? []].flat(),
   }
   const request = await requestOf({ ...cli, workingDirectory: project.folder }, settings, asFileKey)
+
+  // Such a file usually holds production's addresses and passwords.
+  if (keys['env-file'] !== undefined) notes.push(`${name} gets nothing from "env-file", which is only for deploys`)
 
   const env: Record<string, string> = {}
   let usesNetwork = (keys.hosts ?? keys.port ?? keys.ports ?? keys.web ?? keys.uses ?? keys.s3) !== undefined

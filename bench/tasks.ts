@@ -26,7 +26,7 @@ const CUTS = Number(process.env['P2P_BENCH_ROUNDS'] ?? 10)
 const IDLE_MS = 60_000
 /** Clones and first backups are over by then. */
 const SETTLE_MS = 30_000
-const RUN_TASKS = 5_000
+const RUN_TASKS = 3_000
 /** As many tasks of one method as a node runs at once. */
 const AT_ONCE = 64
 const DIRECT_HOST = 'direct.example'
@@ -131,20 +131,24 @@ async function queueing(machines: Machines, ledger: TaskLedger): Promise<void> {
 async function running(machines: Machines, ledger: TaskLedger): Promise<void> {
   const primary = await ledger.whole()
   const perMachine = Math.ceil(AT_ONCE / NODES.length)
-  const baselines = { 'one job at a time': `callers=${perMachine}&batchSize=1`, batches: `batchSize=${perMachine}` }
+  const comparisons = [
+    { name: 'one job at a time', query: `callers=${perMachine}&batchSize=1`, workMs: 0 },
+    { name: 'batches', query: `batchSize=${perMachine}`, workMs: 0 },
+    { name: 'batches', query: `batchSize=${perMachine}`, workMs: 50 },
+  ]
 
-  const rateOf = async (host: string | undefined, release: () => Promise<unknown>): Promise<number> => {
-    const tasks = await ledger.place(primary, { count: RUN_TASKS, callers: 16, delayMs: DAY_MS }, host)
-    await release()
-    const times = (await ledger.untilRun(tasks)).map(({ endMs }) => endMs)
-    return (1_000 * RUN_TASKS) / (Math.max(...times) - Math.min(...times))
-  }
+  for (const { name, query, workMs } of comparisons) {
+    const rateOf = async (host: string | undefined, release: () => Promise<unknown>): Promise<number> => {
+      const tasks = await ledger.place(primary, { count: RUN_TASKS, callers: 16, delayMs: DAY_MS, workMs }, host)
+      await release()
+      const times = (await ledger.untilRun(tasks)).map(({ endMs }) => endMs)
+      return (1_000 * RUN_TASKS) / (Math.max(...times) - Math.min(...times))
+    }
 
-  for (const [name, query] of Object.entries(baselines)) {
     const request = { host: DIRECT_HOST, method: 'POST', path: `/work?${query}` }
     const work = () => Promise.all(NODES.map((nodeId) => requestSite(machines, nodeId, request)))
     await compare(
-      `Running, beside ${name}`,
+      `Running ${workMs} ms of work, beside ${name}`,
       () => rateOf(undefined, () => ledger.release()),
       () => rateOf(DIRECT_HOST, work),
     )

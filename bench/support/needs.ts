@@ -51,7 +51,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   'slow-link': [NAMESPACES, 'delay line'],
   tables: [],
   'task-backlog': [SERVERS],
-  tasks: [...ENGINE, NAMESPACES, ETCD, SERVERS, 'bubblewrap', 'restic 0.14'],
+  tasks: [...ENGINE, NAMESPACES, ETCD, SERVERS, 'bubblewrap', 'restic 0.14', 'postgis, pgvector'],
   uses: [SERVERS],
   'write-watch': ENGINE,
 }

@@ -157,7 +157,7 @@ export interface DeployCoordinator extends Component {
   startOperations(router: HostRouter): void
   readonly upgrades: ClusterUpgrades
   readonly nodeCheck: NodeCheck
-  readonly scopes: Pick<ProjectScopes, 'withTasks'> & {
+  readonly scopes: Pick<ProjectScopes, 'withTasks' | 'isStopped'> & {
     /** Also knows the services that a project no longer has. */
     projectOf(service: string): string | undefined
     productionCalls(): ProductionCalls[]
@@ -493,6 +493,7 @@ export function createDeployCoordinator(
     nodeCheck,
     scopes: {
       withTasks: (project) => scopes.withTasks(project),
+      isStopped: (service) => scopes.isStopped(service),
       projectOf: (service) => scopes.projectOf(service),
       productionCalls: () => productionCalls(messagingNeeds),
       inheritedProjects: () => confinement.inheritedProjects().filter((project) => scopes.hasCallers(project)),

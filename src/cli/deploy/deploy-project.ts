@@ -37,6 +37,7 @@ import type { ProjectFlags } from '../../project-file/project/project-flags.ts'
 import type { ProjectFileService, Project } from '../../project-file/project/project.ts'
 import { withSharedLists } from '../../project-file/project/uploads.ts'
 import { requestsBucket } from '../../base/services/buckets.ts'
+import { explainUnknownIntent, intentOf } from './change-intent.ts'
 
 type PlanFlags = ProjectFlags & FlagsOf<typeof withConnection> & FlagsOf<typeof withOutput>
 
@@ -225,8 +226,11 @@ export async function prepareProject(
       services,
       is_complete: project.isComplete,
       undo: project.undo,
+      environment: project.environment,
+      tasks: project.tasks,
       prune,
       force,
+      ...intentOf(flags),
       reason,
       file,
       source,
@@ -251,7 +255,7 @@ async function requestPlan(
   { body, members, hasOldCoordinator, hasOperations }: Prepared,
 ): Promise<ApiProjectPlan> {
   if (hasOldCoordinator) return planOneByOne(session, project.name, body)
-  const plan = await sendForPlan(session, project.name, body)
+  const plan = await sendForPlan(session, project.name, body).catch(explainUnknownIntent)
   if (project.undo === 'auto' && body.undo === undefined)
     plan.warnings.push(
       '"undo: auto" has no effect, because the coordinator runs an earlier release. Run p2p upgrade, then deploy again',
@@ -275,7 +279,7 @@ async function requestPlan(
   return { ...plan, services: plan.services.map(located) }
 }
 
-/** Deletes `lacks_commits` and `undo` from the body if the coordinator predates them, so that the deploy omits them too. */
+/** Deletes the fields from the body that the coordinator predates and can do without, so that the deploy omits them too. */
 async function sendForPlan(session: Session, project: string, body: ApiProjectRequest): Promise<ApiProjectPlan> {
   try {
     const request = { params: { project }, body, timeoutMs: PREPARATION_MS_MAX }
@@ -285,10 +289,15 @@ async function sendForPlan(session: Session, project: string, body: ApiProjectRe
     const problem = codeOf(error) === 'P2P_HTTP_BODY_INVALID' ? messageOf(error) : ''
     if (/Unrecognized key.*"generated_secrets"/.test(problem)) throw outdatedCoordinator('generated secrets')
     if (/Unrecognized key.*"(rate_limit|deny)"/.test(problem)) throw outdatedCoordinator('"rate-limit" and "deny"')
-    const unknown = (['lacks_commits', 'undo'] as const).filter((key) => body[key] && problem.includes(`"${key}"`))
-    if (unknown.length === 0) throw error
+    if (/Unrecognized key.*"tasks"/.test(problem)) throw outdatedCoordinator('"tasks"')
+
+    const isNamed = (key: string): boolean => problem.includes(`"${key}"`)
+    const unknown = (['lacks_commits', 'undo', 'environment'] as const).filter((key) => body[key] && isNamed(key))
+    const lacksScopes = body.services.some((each) => (each.key && isNamed('key')) || (each.calls && isNamed('calls')))
+    if (unknown.length === 0 && !lacksScopes) throw error
 
     for (const key of unknown) delete body[key]
+    if (lacksScopes) body.services = body.services.map(({ key: _key, calls: _calls, ...each }) => each)
     return sendForPlan(session, project, body)
   }
 }

@@ -5,7 +5,15 @@ import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { BACKUP_SETTINGS } from '../../backups/contract/service-backups.ts'
 import { COMPARISON } from './comparison.ts'
 import { OPERATION, OPERATION_STATE, STEP_STATE } from './operation-schemas.ts'
-import { DEPLOY_PLAN, DEPLOY_REQUEST, PROJECT_NAME, ROLLOUT, SERVICE_NAME, SOURCE } from './deployment-schemas.ts'
+import {
+  CHANGE_INTENT,
+  DEPLOY_PLAN,
+  DEPLOY_REQUEST,
+  PROJECT_NAME,
+  ROLLOUT,
+  SERVICE_NAME,
+  SOURCE,
+} from './deployment-schemas.ts'
 import { BUILD } from '../../builds/contract/build.ts'
 import { PREVIEW_NAME } from '../../pushes/contract/preview-schemas.ts'
 import { FAILED_TRIAL, UNDO_MODE } from './trial.ts'
@@ -38,7 +46,23 @@ const PROJECT_HOST = WANTED_HOST.extend({
 
 const WANTED_SERVICE = z.strictObject({
   service: SERVICE_NAME,
-  request: DEPLOY_REQUEST.omit({ project: true, force: true, empty_volumes: true, reason: true, source: true }),
+  request: DEPLOY_REQUEST.omit({
+    project: true,
+    force: true,
+    empty_volumes: true,
+    reason: true,
+    source: true,
+    is_intended: true,
+    skips_check: true,
+  }),
+  key: describe(
+    z.string().min(1).max(63).optional(),
+    'The name by which its siblings call it, unless it is named PROJECT-KEY',
+  ),
+  calls: describe(
+    z.array(z.string().max(127)).max(512).optional(),
+    'The siblings that its source calls, as `service/method`, or as `service` where the method is unknown. Rollouts are ordered by it',
+  ),
   build: describe(BUILD.optional(), 'Set if the bundle is source, which a node builds before anything changes'),
   secret_values: describe(
     z
@@ -93,8 +117,14 @@ export const PROJECT_REQUEST = z.strictObject({
     'The running commits that are not in the history of the new one. The plan says that they are taken back',
   ),
   undo: describe(UNDO_MODE.optional(), 'With `auto`, the cluster undoes a change that fails its trial'),
+  environment: describe(
+    z.strictObject({ name: z.string().min(1).max(63), of: PROJECT_NAME.optional() }).optional(),
+    'Set for an environment, such as `staging` of `shop`. Events stay within environments of one name',
+  ),
+  tasks: describe(SERVICE_NAME.optional(), "The PostgreSQL service that holds the project's tasks"),
   force: DEPLOY_REQUEST.shape.force,
   empty_volumes: DEPLOY_REQUEST.shape.empty_volumes,
+  ...CHANGE_INTENT.shape,
   reason: DEPLOY_REQUEST.shape.reason,
   preview: describe(
     z.strictObject({ project: PROJECT_NAME, name: PREVIEW_NAME }).optional(),
@@ -118,6 +148,10 @@ export const PROJECT_PLAN = z
     restored: describe(
       z.array(z.string()).optional(),
       'Only for a rollback: a sentence for each replaced secret value, withdrawn secret and withdrawn access that would come back',
+    ),
+    needs_consent: describe(
+      z.boolean().optional(),
+      'Only for a rollback or an undo: it may harm data or restore access, as `warnings` and `restored` say',
     ),
   })
   .register(SCHEMA_DOCS, { id: 'ProjectPlan' })
@@ -221,6 +255,7 @@ export const PROJECT = z
       'The services whose data was replaced with some on which their release command has not run',
     ),
     undo: PROJECT_REQUEST.shape.undo,
+    tasks: PROJECT_REQUEST.shape.tasks,
     failed_trials: describe(z.array(z.int()).optional(), 'The revisions in its history that have failed their trial'),
     operation: describe(OPERATION.optional(), 'The operation in progress, or the one that this request has started'),
     deploy: describe(PROJECT_DEPLOY.optional(), 'The latest deploy that changed something'),

@@ -1,6 +1,7 @@
 import { createReadStream } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { buffer } from 'node:stream/consumers'
+import { canHoldTasks } from '../../base/services/databases.ts'
 import type { ApiDeployRequest } from '../../api/types.ts'
 import { CliError, DeployError, messageOf } from '../../base/errors.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
@@ -38,11 +39,12 @@ import { hostnamesOf, hostnameWarnings, withHostnames } from './host-placeholder
 import { packForBuild } from './pack-for-build.ts'
 import { previewFile, previewNameFrom } from './preview.ts'
 import { resolveBackup } from './project-backups.ts'
-import { fileError, type ParsedFile, parseProjectFile } from './project-file.ts'
+import { fileError, nameInCluster, type ParsedFile, parseProjectFile } from './project-file.ts'
 import { type ProjectFlags, refuseServiceFlags } from './project-flags.ts'
 import type { ProjectFileService, Project } from './project.ts'
 import { reservedFiles } from './reserved-files.ts'
 import { resolveServices } from './resolve-keys.ts'
+import { siblingCalls } from './sibling-calls.ts'
 import { MANIFEST_KEYS, type ResolvedKeys, type ServiceKeys } from './service-keys.ts'
 import { buildRequest, buildSettings, requireBuilds } from './build-key.ts'
 import { COMMIT_PLACEHOLDER, withCommit } from './commit-placeholder.ts'
@@ -89,7 +91,7 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
   const file = { ...written, services }
   const folder = dirname(absolute)
   const entries = Object.entries(file.services)
-  const names = new Map(entries.map(([key, { name }]) => [key, name ?? `${file.name}-${key}`]))
+  const names = new Map(entries.map(([key, keys]) => [key, nameInCluster(file.name, key, keys)]))
   const reserved = reservedFiles(absolute, file.variants)
   const hostnames = hostnamesOf(written.services, unrouted)
   const context = {
@@ -102,7 +104,7 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
     hostnames,
     programs: new Set<string>(),
   }
-  const problems = [...nameProblems(context), ...cycleProblems(file)]
+  const problems = [...nameProblems(context), ...cycleProblems(file), ...taskProblems(file, resolved)]
   const members: ProjectFileService[] = []
   for (const [key, { keys, database, problems: unexpanded }] of resolved) {
     const found = [...unexpanded, ...(database ? databaseProblems(keys, database) : []), ...keyProblems(context, keys)]
@@ -145,6 +147,10 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
     folder,
     isComplete: true,
     undo: file.undo,
+    ...(provided.environment !== undefined && {
+      environment: { name: provided.environment, ...(original !== file.name && { of: original }) },
+    }),
+    tasks: file.tasks === undefined ? undefined : names.get(file.tasks),
     members: async () => members,
   }
 }
@@ -176,6 +182,20 @@ function nameProblems({ file, names }: FileContext): string[] {
       ? []
       : problemAt(file, key, undefined, `its name ${name} is longer than 63 characters; shorten it`)
   })
+}
+
+function taskProblems(file: ResolvedFile, resolved: ReturnType<typeof resolveServices>): string[] {
+  const servers = [...resolved].flatMap(([key, { database }]) => (canHoldTasks(database) ? key : []))
+  if (file.tasks === undefined || servers.includes(file.tasks)) return []
+
+  const fix =
+    servers.length > 0
+      ? `use ${servers.join(' or ')}`
+      : 'add one, such as "db: { database: postgres:17, copies: auto }"'
+  const removal = file.removed.includes(file.tasks) ? ', or set "tasks: null" in the environment that removes it' : ''
+  return [
+    `${file.placeOf(['tasks'])}: tasks: ${file.tasks} is not a service with a PostgreSQL "database"; ${fix}${removal}`,
+  ]
 }
 
 function neededKeys({ after, uses = {}, dependsOn = [] }: ResolvedKeys): string[] {
@@ -544,6 +564,8 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
       }
       return {
         service: name,
+        ...(name !== `${file.name}-${key}` && { key }),
+        ...(folder !== undefined && !exec && !container && names.size > 1 && { calls: siblingCalls(folder, names) }),
         request,
         build:
           bundle.build &&

@@ -70,10 +70,12 @@ export async function lonePostgres(t: Cleanup, prefix: string) {
   await start()
   await sh(`psql -c 'CREATE USER app' -c 'CREATE DATABASE app OWNER app' -c 'CREATE EXTENSION pg_stat_statements'`)
   return {
+    port,
     sh,
     start,
     connect,
     read: (parts: ActivityParts = {}) => activity.read('shop-db', parts, ['shop-web', 'shop-worker'], signal),
+    writes: () => activity.writes('shop-db', signal),
     endSession: (id: string) => activity.endSession('shop-db', id, signal),
   }
 }

@@ -6,9 +6,11 @@ import type { StoredVariable } from '../../contract/project-variables.ts'
 import type { ProjectDeploy, ProjectStatus, RevisionStatus, ServiceDefinitions } from '../../contract/project.ts'
 import type { Build, RevisionBuild } from '../../../builds/contract/build.ts'
 import { type ReleaseEvent, releaseEventOf } from '../../plan/data-history.ts'
+import type { StoredAccess, StoredEventMethods, StoredScope } from '../scopes/stored-scope.ts'
 import { ReleaseLog } from '../release-log.ts'
 import type { TrialFailure } from '../../contract/trial.ts'
 import type { StoredAnswers } from '../../../builds/contract/probe.ts'
+import type { ChangeEffect } from '../../contract/undo-verdict.ts'
 
 const PROJECTS = 'deploy/project/'
 const REVISIONS = 'deploy/revision/'
@@ -46,6 +48,10 @@ export interface ProjectRecord extends Pick<ProjectStatus, 'name' | 'hosts' | 'f
   previewVariables?: readonly StoredVariable[]
   /** The secrets of removed variables, with their versions then. They stay stored for an undo, but no push gets them. */
   removedSecrets?: Readonly<Record<string, number>>
+  scope?: StoredScope
+  access?: StoredAccess
+  /** By service. */
+  eventMethods?: Readonly<Record<string, StoredEventMethods>>
   deploy?: StoredDeploy | undefined
 }
 
@@ -80,6 +86,8 @@ export interface ReplacedValues {
 /** One change of a project, with the whole project as its file specified it then. */
 export interface Revision extends Omit<RevisionStatus, 'services' | 'isRunning' | 'undoRelease' | 'builtServices'> {
   trialFailure?: TrialFailure
+  /** As planned, and once it has ended, those that it has had. Absent before 3.20. */
+  effects?: readonly ChangeEffect[] | undefined
   builds?: readonly StoredBuild[]
   /** Absent before 3.16, like `kind`. */
   replaced?: ReplacedValues

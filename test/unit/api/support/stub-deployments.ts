@@ -403,6 +403,7 @@ export const stubDatabases: Databases = {
       sessions: [],
       locks: [],
     }),
+    writes: async () => ({ epoch: '', schema: '', hasStatements: false, counters: [] }),
     endSession: async () => true,
   },
   transferPlace: () => ({ node: 'worker-1', isWithinServer: true }),
@@ -439,7 +440,10 @@ const LIMITS = {
   notes: [],
 }
 
+const ACCESS = { project: 'shop', isConfined: false, isInherited: false, grants: [], outsideCalls: [] }
+
 export const stubProjects: Projects = {
+  access: { status: () => ACCESS, change: async () => ACCESS },
   limits: { has: () => true, status: async () => LIMITS, change: async () => LIMITS, excesses: () => [] },
   variables: { list: () => ({ variables: [], forPreviews: [] }), change: async () => ({ changed: [], warnings: [] }) },
   list: () => [PROJECT],

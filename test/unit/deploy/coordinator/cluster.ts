@@ -2,10 +2,12 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
+import { Listeners } from '../../../../src/base/async/listeners.ts'
 import type { NodeId, NodeIdentity, Principal } from '../../../../src/base/cluster/identity.ts'
 import { RpcError } from '../../../../src/base/errors.ts'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { isOnline, type Member } from '../../../../src/base/cluster/member.ts'
+import type { ServiceKind } from '../../../../src/base/services/service-name.ts'
 import type { HostRouter, RoutedHost } from '../../../../src/deploy/contract/host-steps.ts'
 import { createDeployCoordinator, type DeployCoordinator } from '../../../../src/node/coordinator/deploy-coordinator.ts'
 import type { OrchestratorArtifacts } from '../../../../src/deploy/coordinator/index.ts'
@@ -44,6 +46,8 @@ export interface Uploaded {
   service: string
   version: string
   manifest: Manifest
+  /** Defaults to `process`, a TypeScript service. */
+  kind?: ServiceKind
   /** Why the methods cannot be read from the bundle's code. */
   unreadable?: string
   methods?: { name: string; isPublic: boolean; params?: object; result?: object }[]
@@ -80,6 +84,8 @@ export class Cluster {
   readonly hosts = new Map<string, RoutedHost>()
   /** The secrets that the coordinator's configuration names, with their uses. */
   readonly configuredSecrets = new Map<string, string>()
+  #withDeployers: ReadonlySet<string> = new Set()
+  readonly #deployerListeners = new Listeners()
   /** Unreachable nodes. */
   readonly cut = new Set<NodeId>()
   readonly #silent = new Set<NodeId>()
@@ -130,6 +136,10 @@ export class Cluster {
         artifacts: this.#artifacts(),
         isReserved: (name) => name === 'system',
         configuredUseOf: (name) => this.configuredSecrets.get(name),
+        deployers: {
+          projects: () => this.#withDeployers,
+          onChange: (listener) => this.#deployerListeners.add(listener),
+        },
       },
       { identity, softwareVersion: '3.0.0', versionsKept: VERSIONS_KEPT },
     )
@@ -138,6 +148,12 @@ export class Cluster {
     this.coordinator.startOperations({ ...this.#router(), zones: this.zones })
     this.members.set('c1', 'coordinator', { startedAtMs: ++this.#coordinatorStarts })
     await this.settled()
+  }
+
+  /** Sets the projects that have a member. */
+  setDeployers(projects: Iterable<string>): void {
+    this.#withDeployers = new Set(projects)
+    this.#deployerListeners.emit()
   }
 
   async killCoordinator(): Promise<void> {
@@ -354,6 +370,8 @@ export class Cluster {
     if (nodeId === 'c1' && method === 'erase_project') return {}
     if (nodeId === 'c1' && method === 'list_copies') return { copies: [] }
     const worker = this.workers.get(nodeId)
+    // Simulated nodes have no tasks.
+    if (method === 'erase_tasks' && (nodeId === 'c1' || worker?.agent)) return { changed: 0 }
     if (this.backupTask && (nodeId === 'c1' ? this.coordinator : worker?.agent)) {
       if (method === 'run_backup_task') return this.backupTask(nodeId, (params as { task: unknown }).task)
       if (method === 'grant_repository') return Readable.from([{ path: '/state/service-backups' }])

@@ -37,15 +37,15 @@ export interface ServiceRegressionsNeeds {
   changes: Pick<RecentChanges, 'of' | 'outageMs' | 'runningSinceMs'>
   trials: Pick<ProjectTrials, 'revisions'>
   logs: Pick<LogReader, 'query'>
-  methodCalls(service: string): ReadonlyMap<string, readonly RouteSlot[]>
-  errorIntervals(): Pick<ErrorIntervals, 'slotsOf'>
+  methodCalls: (service: string) => ReadonlyMap<string, readonly RouteSlot[]>
+  errorIntervals: () => Pick<ErrorIntervals, 'slotsOf'>
 }
 
 export interface WatchedProject {
   name: string
   services: readonly DeploymentStatus[]
   /** Whether a stranger can send requests that reach it. */
-  isReachable(): boolean
+  isReachable: () => boolean
   hostsOf(service: string): readonly string[]
 }
 

@@ -22,8 +22,8 @@ const DEPLOY_WAITS_MS = { verdict: 2 * MINUTE_MS, counts: 4_000 }
 export interface OutlookNeeds extends Pick<ServiceRegressionsNeeds, 'methodCalls'> {
   clock: Pick<Clock, 'wallMs'>
   sites: Pick<SiteWatch, 'changes' | 'hostsOf' | 'failingRoutesOf'>
-  errorIntervals(): Pick<ErrorIntervals, 'slotsOf' | 'hasNewError'>
-  crashesOf(service: string): readonly Crash[]
+  errorIntervals: () => Pick<ErrorIntervals, 'slotsOf' | 'hasNewError'>
+  crashesOf: (service: string) => readonly Crash[]
 }
 
 /** @param services those of the revision's project that should be running */

@@ -91,7 +91,7 @@ export interface RouteSchemas {
   }
 
   'GET /services': { response: typeof services.SERVICES }
-  'GET /services/{name}': { response: typeof services.SERVICE_DETAILS }
+  'GET /services/{name}': { query: typeof servicesIn.GET_SERVICE_QUERY; response: typeof services.SERVICE_DETAILS }
   'POST /services/{name}/restart': { response: typeof services.CONTROLLED_SERVICE }
   'POST /services/{name}/exec': { body: typeof servicesIn.RUN_COMMAND_BODY }
   'PUT /services/{name}/exec/{run}': {

@@ -142,6 +142,6 @@ function instanceView(instance: InstanceFacts) {
 }
 
 /** Returns the same fields as {@link serviceView}, plus everything needed to call the service's methods. */
-export function serviceDetails(service: ServiceDescription, state: ServiceState | undefined) {
-  return { ...serviceView(service, state), ...methodDetails(service) }
+export function serviceDetails(service: ServiceDescription, state: ServiceState | undefined, withPrivate: boolean) {
+  return { ...serviceView(service, state), ...methodDetails(service, withPrivate) }
 }

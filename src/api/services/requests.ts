@@ -30,6 +30,13 @@ export const TRANSFER_DATA_BODY = z.strictObject({
   }),
 })
 
+export const GET_SERVICE_QUERY = z.object({
+  private: z
+    .enum(['true', 'false'])
+    .optional()
+    .register(SCHEMA_DOCS, { description: 'With `true`, the response has `private_method_details`' }),
+})
+
 export const GIVE_COMMAND_INPUT_QUERY = z.strictObject({
   node: z.string().refine(isNodeId, 'is not a valid node ID').register(SCHEMA_DOCS, {
     description:

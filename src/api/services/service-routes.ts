@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { GET_SERVICE_QUERY } from './requests.ts'
 import { SERVICE_DETAILS, SERVICES } from './schemas.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { ServiceState } from '../../runtime/index.ts'
@@ -41,12 +42,13 @@ export function registerServiceRoutes(app: App, { services, serviceHost }: Route
       summary: 'Get a service on this node, including the schemas of its methods',
       tags: ['services'],
       params: z.object({ name: z.string() }),
+      querystring: GET_SERVICE_QUERY,
       response: responses({ 200: SERVICE_DETAILS }),
     },
     handler: async (request) => {
       const { name } = request.params
       const service = services.get(name)
-      if (service) return serviceDetails(service, states().get(name))
+      if (service) return serviceDetails(service, states().get(name), request.query.private === 'true')
       const known = services
         .list()
         .map((other) => other.name)

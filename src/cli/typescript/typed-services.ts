@@ -31,8 +31,8 @@ export async function typedServices(
   }
 
   const describe = async (name: string): Promise<TypedService> => {
-    const service = await findService(session, name)
     const sibling = siblings.find((each) => runningName(each) === name)
+    const service = await findService(session, name, undefined, sibling !== undefined)
     return sibling ? { ...service, key: sibling.key, info: { ...service.info, name: sibling.nameInCluster } } : service
   }
 

@@ -15,6 +15,11 @@ export type DescribedService = Omit<ApiServiceDetails, 'health' | 'info'> & {
   info: Omit<ApiServiceDetails['info'], 'exposed_methods'>
 }
 
+interface DetailsRequest {
+  params: { name: string }
+  query?: { private: 'true' }
+}
+
 /**
  * States in which a service accepts calls. The state must be checked because a node's gossip record also lists services that are stopped on
  * that node.
@@ -24,10 +29,17 @@ const TAKES_CALLS: ReadonlySet<string | undefined> = new Set(['healthy', 'failin
 /**
  * Describes a service and its methods. Queries the session's node if the service runs there, and another node otherwise.
  * @param target the node to prefer if the session's node does not run the service
+ * @param withPrivate whether to include private methods, which nodes before 3.20 do not describe
  * @throws {CliError} P2P_CLI_USAGE if no node has the service
  */
-export async function findService(session: Session, name: string, target?: string): Promise<DescribedService> {
-  const local = await describeLocalService(session, name)
+export async function findService(
+  session: Session,
+  name: string,
+  target?: string,
+  withPrivate = false,
+): Promise<DescribedService> {
+  const request: DetailsRequest = { params: { name }, ...(withPrivate && { query: { private: 'true' } }) }
+  const local = await describeLocalService(session, request)
   if (local && local.status !== 'stopped') return local
   const { nodes } = await session.call('GET /cluster/nodes')
   const owners = nodes.filter((node) => node.status === 'alive' && Object.hasOwn(node.services, name))
@@ -36,22 +48,22 @@ export async function findService(session: Session, name: string, target?: strin
   const owner = running.find((node) => node.node_id === target) ?? running[0] ?? owners[0]
   if (!owner) throw await runsNowhere(session, name, nodes)
   // A loopback-only node advertises no address.
-  if (owner.address === '') return describeThrough(session, name, owner)
+  if (owner.address === '') return describeThrough(session, name, owner, withPrivate)
   try {
     const url = `https://${formatAddress(owner.address, owner.port)}`
-    return await session.at(url).call('GET /services/{name}', { params: { name } })
+    return await session.at(url).call('GET /services/{name}', request)
   } catch (error) {
     // Only the leader answers a member, and it may not run the service.
     const codes = ['P2P_CLI_UNREACHABLE', 'P2P_HTTP_COORDINATOR_ONLY', 'P2P_SERVICE_NOT_FOUND']
     if (!codes.includes(codeOf(error) ?? '')) throw error
-    return describeThrough(session, name, owner)
+    return describeThrough(session, name, owner, withPrivate)
   }
 }
 
 /** @returns undefined if the session's node does not have the service */
-async function describeLocalService(session: Session, name: string): Promise<DescribedService | undefined> {
+async function describeLocalService(session: Session, request: DetailsRequest): Promise<DescribedService | undefined> {
   try {
-    return await session.call('GET /services/{name}', { params: { name } })
+    return await session.call('GET /services/{name}', request)
   } catch (error) {
     if (codeOf(error) !== 'P2P_SERVICE_NOT_FOUND') throw error
     return undefined
@@ -62,12 +74,21 @@ async function describeLocalService(session: Session, name: string): Promise<Des
  * Asks the session's node to describe a service that runs on another node. Used when that other node cannot be reached directly. The result
  * has no instance details.
  */
-async function describeThrough(session: Session, name: string, owner: ApiClusterNode): Promise<DescribedService> {
-  const call = { method: 'system/describe_service', params: { name }, node: owner.node_id }
-  const response = (await callMethod(session, call)) as Pick<
-    ApiServiceDetails,
-    'method_details' | 'private_method_details'
-  >
+async function describeThrough(
+  session: Session,
+  name: string,
+  owner: ApiClusterNode,
+  withPrivate: boolean,
+): Promise<DescribedService> {
+  const ask = (params: Record<string, unknown>) =>
+    callMethod(session, { method: 'system/describe_service', params, node: owner.node_id })
+  const answer = await ask({ name, ...(withPrivate && { private: true }) }).catch((error: unknown) => {
+    // A node before 3.20 refuses that parameter.
+    if (!withPrivate || codeOf(error) !== 'P2P_RPC_INVALID_PARAMS') throw error
+    return ask({ name })
+  })
+
+  const response = answer as Pick<ApiServiceDetails, 'method_details' | 'private_method_details'>
   const { version, description, status: health } = owner.services[name] ?? { version: '', description: '', status: '' }
   const methods = response.method_details.map((method) => ({ ...LIMITS_DEFAULT, ...method }))
   return {

@@ -237,9 +237,12 @@ export function createSystemService(needs: SystemServiceNeeds, options: SystemSe
         description: 'Returns the parameter and result schemas for each method of a service on this node',
         public: true,
         requiredRole: 'viewer',
-        params: z.strictObject({ name: z.string().max(128) }),
+        params: z.strictObject({
+          name: z.string().max(128),
+          private: z.boolean().default(false).describe('Whether to include private methods'),
+        }),
         result: SERVICE_METHODS,
-        handler: ({ name }) => describeService(services, name, options.nodeId),
+        handler: (params) => describeService(services, params, options.nodeId),
       }),
       renew_certificate: method({
         description: "Renews this node's certificate immediately, with a new key",
@@ -340,10 +343,14 @@ export function createSystemService(needs: SystemServiceNeeds, options: SystemSe
   })
 }
 
-function describeService(services: ServiceDirectory, name: string, nodeId: string): z.infer<typeof SERVICE_METHODS> {
+function describeService(
+  services: ServiceDirectory,
+  { name, private: withPrivate }: { name: string; private: boolean },
+  nodeId: string,
+): z.infer<typeof SERVICE_METHODS> {
   const service = services.get(name)
   if (!service) throw new RpcError('P2P_SERVICE_NOT_FOUND', `Service ${name} not found on ${nodeId}`, { service: name })
-  return { name, version: service.version, description: service.description, ...methodDetails(service) }
+  return { name, version: service.version, description: service.description, ...methodDetails(service, withPrivate) }
 }
 
 async function diskUsage(host: MachineFacts, path: string): Promise<z.infer<typeof DISK>> {

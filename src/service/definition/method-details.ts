@@ -1,8 +1,8 @@
 import type { MethodDescriptor, ServiceDescription } from './descriptor.ts'
 
 /** Describes a service's methods for clients. Users may call those in `method_details`, and its project's services also the others. */
-export function methodDetails({ methods, isBuiltin }: ServiceDescription) {
-  const privateMethods = isBuiltin ? [] : methods.filter(({ isPublic }) => !isPublic)
+export function methodDetails({ methods, isBuiltin }: ServiceDescription, withPrivate: boolean) {
+  const privateMethods = withPrivate && !isBuiltin ? methods.filter(({ isPublic }) => !isPublic) : []
   return {
     method_details: methods.filter(({ isPublic }) => isPublic).map(detailsOf),
     ...(privateMethods.length > 0 && { private_method_details: privateMethods.map(detailsOf) }),

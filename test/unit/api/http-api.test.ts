@@ -91,6 +91,9 @@ test('lists services by name, without their private methods', async () => {
     ['list'],
   )
   assert.equal(one['method_details'][0].params.properties.prefix.$ref, '#/$defs/name')
+
+  const asked = (await node.ask('/services/inventory?private=true', { token })).json()
+  assert.equal(asked['private_method_details'][0].name, 'forget')
 })
 
 test('returns 404 for an unknown service and lists the existing ones', async () => {

@@ -71,3 +71,4 @@ export {
   PYTHON_PACKAGES,
   RUNTIME_PROGRAMS,
 } from './definition/built-folder.ts'
+export { topicPatternOf } from './events/subscribers.ts'

@@ -73,8 +73,10 @@ export async function checkProjectSource(
   // For a push, the leader compares the commits.
   if (!cli.pushVariables) await warnOfOlderCommit(cli, name, folder, source, current?.source)
   if (current || (flags.name ?? flags.environment ?? flags.preview) !== undefined) return
+  const isVariant = (project: ApiProject): boolean =>
+    withoutPreview(project.name) === name || project.source?.environment_of === name
   const other = projects.find(
-    (project) => project.file === file && withoutPreview(project.name) !== name && isSame(project.source ?? {}, source),
+    (project) => project.file === file && !isVariant(project) && isSame(project.source ?? {}, source),
   )
   if (!other) return
   const text = `${originText(source)} already runs as the project ${other.name}. This deploy adds a separate project, ${name}. To update ${other.name} instead, use --name ${other.name}`

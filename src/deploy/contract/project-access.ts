@@ -20,6 +20,11 @@ export const ACCESS_STATUS = z
       z.boolean(),
       'Set if it reaches everything only because it did before release 3.20. Any change of its grants ends that',
     ),
+    subscriptions: describe(z.array(z.string()), 'The topics to which its running services subscribe'),
+    has_outside_subscribers: describe(
+      z.boolean(),
+      'Whether a service of another project would hear its events, if it published any',
+    ),
     outside_calls: describe(
       z.array(z.object({ caller: z.string(), method: z.string(), is_granted: z.boolean() })),
       'Its calls to other deployed services in the last seven days',

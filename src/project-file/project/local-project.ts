@@ -21,7 +21,7 @@ export interface LocalService {
   nameInCluster: string
   /** Its key, unless that is invalid as a name, or taken. */
   nameInDevelopment: string
-  /** Set if it is written with the SDK: its folder, with symlinks resolved. */
+  /** Set if it is written with the SDK, and is not a job: its folder, with symlinks resolved. */
   sdkFolder: string | undefined
   keys: ServiceKeys
 }
@@ -51,8 +51,10 @@ function readLocalProject(cli: CliContext, path: string, environment: string | u
   return { name: file.name, folder, services }
 }
 
-function sdkFolderOf(root: string, { path, command, exec, container }: ServiceKeys): string | undefined {
+function sdkFolderOf(root: string, { path, command, exec, container, cron, once }: ServiceKeys): string | undefined {
   if (path === undefined || command !== undefined || exec || container) return undefined
+  // A job does its work when it starts.
+  if (cron !== undefined || once) return undefined
 
   const folder = resolve(root, path)
   return usesSdk(folder) ? realpathSync(folder) : undefined

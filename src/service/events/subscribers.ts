@@ -270,3 +270,8 @@ function tooMany(service: string): RpcError {
   const message = `Service ${service} has too many subscriptions (the limit is ${PATTERNS_MAX} patterns). Use a wildcard pattern, such as orders.*, to cover several topics`
   return new RpcError('P2P_RPC_OVERLOADED', message, { service })
 }
+
+/** Returns the pattern of a subscription as a gossip record lists it, without the mark for its delivery. */
+export function topicPatternOf(form: string): string {
+  return form.startsWith(ALL) ? form.slice(ALL.length) : form
+}

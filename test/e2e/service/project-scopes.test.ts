@@ -103,7 +103,11 @@ test('a first member confines a project until an admin allows more, and calls to
     { stock: serviceOf('stock', { read: "public: true, handler: () => 'stock'", check: calling('shop-stock') }) },
     1,
   )
-  await write('blog', { posts: serviceOf('posts', { check: calling('shop-stock') }) }, 1)
+  await write(
+    'blog',
+    { posts: serviceOf('posts', { check: calling('shop-stock'), note: "on: 'stock.low', handler: () => {}" }) },
+    1,
+  )
   await run('deploy', 'shop')
   await run('deploy', 'blog')
   await run('deploy', 'shop', '--environment', 'staging')
@@ -129,6 +133,7 @@ test('a first member confines a project until an admin allows more, and calls to
     added,
     /These calls will stop:\n +blog-posts → shop-stock\/read\nTo keep them, run: p2p projects allow blog shop-stock/,
   )
+  assert.match(added, /It subscribes to stock\.low, and will no longer get those events/)
   await answers('blog-posts/check', /may not call shop-stock\/read.*p2p projects allow blog shop-stock/)
 
   assert.match((await p2p(['projects', 'allow', 'blog', 'shob'], { cwd })).stderr, /Did you mean shop\?/)

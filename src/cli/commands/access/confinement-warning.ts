@@ -1,12 +1,16 @@
+import type { SnakeCased } from '../../../base/json/field-names.ts'
 import { GRANT_ALL } from '../../../base/services/scope.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import type { Session } from '../../../client/session/connect.ts'
 import { plain } from '../../../client/terminal/style.ts'
+import type { AccessStatus } from '../../../deploy/contract/project-access.ts'
 
 const CALLS_SHOWN_MAX = 10
 
-/** Before projects get their first member or deploy token, names the calls that this will stop. A terminal is asked. */
+type Status = SnakeCased<AccessStatus>
+
+/** Before projects get their first member or deploy token, names the calls and events that this will stop. A terminal is asked. */
 export async function warnOfConfinement(cli: CliContext, session: Session, projects: readonly string[]): Promise<void> {
   const warnings = await Promise.all(projects.map((project) => warningFor(session, project)))
   const text = warnings.join('')
@@ -24,15 +28,33 @@ async function warningFor(session: Session, project: string): Promise<string> {
   if (!status || status.is_confined || status.is_inherited || status.grants.includes(GRANT_ALL)) return ''
 
   const stopping = status.outside_calls.filter((call) => !call.is_granted)
-  if (stopping.length === 0) return ''
+  const details = [...callLines(project, stopping), ...eventLines(status)]
+  if (details.length === 0) return ''
 
-  const services = new Set(stopping.map(({ method }) => method.replace(/\/.*/s, '')))
-  const more = stopping.length - CALLS_SHOWN_MAX
-  const lines = [
-    `warning: The code of ${project} will reach only its own services, in calls and events. These calls will stop:`,
-    ...stopping.slice(0, CALLS_SHOWN_MAX).map(({ caller, method }) => `  ${caller} → ${method}`),
+  const lines = [`warning: The code of ${project} will reach only its own services, in calls and events.`, ...details]
+  return lines.map((line) => `${plain(line)}\n`).join('')
+}
+
+function callLines(project: string, calls: Status['outside_calls']): string[] {
+  if (calls.length === 0) return []
+
+  const services = new Set(calls.map(({ method }) => method.replace(/\/.*/s, '')))
+  const more = calls.length - CALLS_SHOWN_MAX
+  return [
+    'These calls will stop:',
+    ...calls.slice(0, CALLS_SHOWN_MAX).map(({ caller, method }) => `  ${caller} → ${method}`),
     ...(more > 0 ? [`  and ${more} more`] : []),
     `To keep them, run: p2p projects allow ${project} ${[...services].join(' ')}`,
   ]
-  return lines.map((line) => `${plain(line)}\n`).join('')
+}
+
+function eventLines({ project, subscriptions, has_outside_subscribers: isHeard }: Status): string[] {
+  const lines = [
+    subscriptions.length > 0 &&
+      `It subscribes to ${subscriptions.join(', ')}, and will no longer get those events from other projects`,
+    isHeard && 'Subscribers in other projects will no longer get its events',
+  ].filter((line) => line !== false)
+  return lines.length === 0
+    ? []
+    : [...lines, `To exchange events with a project, run: p2p projects allow ${project} NAME`]
 }

@@ -36,6 +36,13 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
       ? current
       : withCurrentCopies(deployment, current)
   })
+
+  // Tasks follow the file, not a revision, so the databases that have held them stay.
+  for (const { service } of needs.scopes.taskDatabasesOf(project)) {
+    const current = currentOf(service)
+    if (current && !deployments.some((each) => each.service === service)) deployments.push(current)
+  }
+
   const lost = deployments.find(({ artifact }) => !artifacts.get(artifact))
   if (lost)
     throw noEarlier(

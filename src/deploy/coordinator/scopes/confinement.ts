@@ -1,9 +1,10 @@
 import type { Membership } from '../../../base/cluster/member.ts'
 import { DeployError, messageOf } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logging/log.ts'
-import { GRANT_ALL, GRANTS_MAX, mayCall, type ServiceScope } from '../../../base/services/scope.ts'
+import { GRANT_ALL, GRANTS_MAX, mayCall, mayHear, type ServiceScope } from '../../../base/services/scope.ts'
 import { type ControlStore, getJson, jsonValue, put } from '../../../base/store/control-store.ts'
 import { didYouMean } from '../../../base/text/did-you-mean.ts'
+import { topicPatternOf } from '../../../service/index.ts'
 import type { AccessChange, AccessStatus, ProjectAccess } from '../../contract/project-access.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import type { CallerLedger } from '../caller-ledger.ts'
@@ -113,7 +114,39 @@ export class ProjectConfinement implements ProjectAccess {
     })
 
     const isConfined = isPreview(project) || this.of(project).isConfined === true
-    return { project, isConfined, grants, isInherited: this.isInherited(project), outsideCalls }
+    return {
+      project,
+      isConfined,
+      grants,
+      isInherited: this.isInherited(project),
+      outsideCalls,
+      ...this.#eventsOf(project),
+    }
+  }
+
+  /** Publishers are not announced, so this cannot tell which events really cross projects. */
+  #eventsOf(project: string): Pick<AccessStatus, 'subscriptions' | 'hasOutsideSubscribers'> {
+    const { membership, records, isPreview } = this.#needs
+    const running = membership.members().flatMap(({ record }) => record.services)
+    const own = running.filter(({ name }) => this.#projectOf(name) === project)
+    const patterns = own.flatMap(({ events = [] }) => events.map(topicPatternOf))
+
+    const { production, environment } = records.get(project).scope ?? {}
+    const scope = {
+      project,
+      production,
+      environment,
+      ...this.of(project),
+      ...(isPreview(project) && { isPreview: true as const }),
+    }
+    const publishers = own.filter(({ methods, privateMethods }) => methods.length > 0 || privateMethods)
+    const outside = running.filter(({ name, events }) => events && this.#projectOf(name) !== project)
+    const hasOutsideSubscribers = outside.some((subscriber) =>
+      publishers.some(({ name }) =>
+        mayHear({ service: name, scope }, { service: subscriber.name, scope: subscriber.scope }),
+      ),
+    )
+    return { subscriptions: [...new Set(patterns)].sort(), hasOutsideSubscribers }
   }
 
   async change(project: string, { allow = [], remove = [] }: AccessChange, by: string): Promise<AccessStatus> {

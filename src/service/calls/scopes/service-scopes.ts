@@ -8,6 +8,7 @@ import {
   type ProjectScope,
   type ServiceScope,
 } from '../../../base/services/scope.ts'
+import { didYouMean } from '../../../base/text/did-you-mean.ts'
 import { parseMethodName } from '../../../rpc/index.ts'
 
 /** Maximum number of calls to production that are remembered for one service. */
@@ -133,10 +134,15 @@ export function requireAllowed(scope: ProjectScope, caller: string, method: stri
 
   const keys = Object.keys(scope.keys).slice(0, KEYS_SHOWN_MAX).join(', ')
   const own = `only its own services${keys && ` (${keys})`}`
+  const meant = didYouMean(target, Object.keys(scope.keys))
   const reason = scope.isPreview
     ? `a preview reaches ${own}`
     : `${scope.project} has members or a deploy token, so it reaches ${own} and what an admin allows. To allow it, run: p2p projects allow ${scope.project} ${target}`
-  throw new RpcError('P2P_RPC_ACCESS_DENIED', `${caller} may not call ${method}: ${reason}`, { method })
+  throw new RpcError(
+    'P2P_RPC_ACCESS_DENIED',
+    `${caller} may not call ${method}${meant ? ` (did you mean ${meant}?)` : ''}: ${reason}`,
+    { method },
+  )
 }
 
 /** Returns the part of `service/method` before the slash. */

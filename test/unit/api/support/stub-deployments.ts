@@ -440,7 +440,15 @@ const LIMITS = {
   notes: [],
 }
 
-const ACCESS = { project: 'shop', isConfined: false, isInherited: false, grants: [], outsideCalls: [] }
+const ACCESS = {
+  project: 'shop',
+  isConfined: false,
+  isInherited: false,
+  grants: [],
+  outsideCalls: [],
+  subscriptions: [],
+  hasOutsideSubscribers: false,
+}
 
 export const stubProjects: Projects = {
   access: { status: () => ACCESS, change: async () => ACCESS },

@@ -157,7 +157,7 @@ export interface DeployCoordinator extends Component {
   startOperations(router: HostRouter): void
   readonly upgrades: ClusterUpgrades
   readonly nodeCheck: NodeCheck
-  readonly scopes: Pick<ProjectScopes, 'withTasks' | 'isStopped'> & {
+  readonly scopes: Pick<ProjectScopes, 'withTasks' | 'isStopped' | 'hasOwnCode'> & {
     /** Also knows the services that a project no longer has. */
     projectOf(service: string): string | undefined
     productionCalls(): ProductionCalls[]
@@ -494,6 +494,7 @@ export function createDeployCoordinator(
     scopes: {
       withTasks: (project) => scopes.withTasks(project),
       isStopped: (service) => scopes.isStopped(service),
+      hasOwnCode: (deployment) => scopes.hasOwnCode(deployment),
       projectOf: (service) => scopes.projectOf(service),
       productionCalls: () => productionCalls(messagingNeeds),
       inheritedProjects: () => confinement.inheritedProjects().filter((project) => scopes.hasCallers(project)),

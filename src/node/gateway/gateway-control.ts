@@ -53,7 +53,13 @@ export interface GatewayControl {
 /** @throws {ConfigError} P2P_CONFIG_INVALID if `acme.ca_file` cannot be read */
 export async function createGatewayControl(
   { node, coordinator, authority: { ca, tokenIssuer, recovery }, term: { store } }: ControlPlaneNeeds,
-  { admin: { deployments, projects, databases }, zoneSecrets, isPreviewService, deployedBuckets }: Orchestration,
+  {
+    admin: { deployments, projects, databases },
+    scopes,
+    zoneSecrets,
+    isPreviewService,
+    deployedBuckets,
+  }: Orchestration,
   { config: { acme }, log, projects: { known } }: NodeOptions,
 ): Promise<GatewayControl> {
   const { identity, signer, verifier } = node
@@ -108,6 +114,7 @@ export async function createGatewayControl(
     activity: databases.activity,
     failingRoutes: (host) => admin.failingRoutes(host),
     misses: (host) => admin.misses(host),
+    makesCalls: (deployment) => scopes.hasOwnCode(deployment),
   })
   return {
     admin,

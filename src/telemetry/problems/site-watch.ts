@@ -40,6 +40,8 @@ export interface SiteWatchNeeds extends SlowHostsNeeds {
   slowRoutes(): ReadonlyMap<string, readonly SlowRoute[]>
   deployments: { list(services?: readonly string[]): readonly DeploymentStatus[] }
   projects: Pick<Projects, 'get' | 'trials'>
+  /** Whether a deployment is a TypeScript service with code of its own. */
+  makesCalls: (deployment: DeploymentStatus['deployment']) => boolean
 }
 
 type Statuses = ReadonlyMap<string, DeploymentStatus>
@@ -179,10 +181,23 @@ export class SiteWatch implements Component {
       if (!routes || !status) return []
 
       // An outage is a problem of its own, and its waits take a while to fade.
-      const { behind, own } = servicesBehind(status, statuses)
+      const { behind, own } = this.#servicesBehind(status, statuses)
       if (nowMs < this.changes.outageMs(behind) + WAITS_FADE_MS) return []
-      return { host, status, routes, own: [...new Set(own)] }
+      return { host, status, routes, own }
     })
+  }
+
+  /** TypeScript services call their siblings without declaring it, so all of those count, with what they need. */
+  #servicesBehind(status: DeploymentStatus, statuses: Statuses): { behind: string[]; own: string[] } {
+    const { project } = status.deployment
+    const callsSiblings = ({ deployment, job }: DeploymentStatus): boolean =>
+      deployment.project === project && !job && !deployment.isStopped && this.#needs.makesCalls(deployment)
+    const siblings = project !== undefined && callsSiblings(status) ? statuses.values().filter(callsSiblings) : []
+    const behind = [...new Set([status, ...siblings].flatMap((each) => [each.deployment.service, ...neededBy(each)]))]
+
+    // Members of this project must not read the log of another.
+    const own = behind.filter((name) => statuses.get(name)?.deployment.project === project)
+    return { behind, own }
   }
 
   #logFailure(error: unknown): void {
@@ -207,7 +222,7 @@ export class SiteWatch implements Component {
 
     const examine = async ({ host, status }: (typeof due)[number]): Promise<void> => {
       const series = await this.#needs.misses(host)
-      const { behind, own } = servicesBehind(status, statuses)
+      const { behind, own } = this.#servicesBehind(status, statuses)
       const changes = this.changes.of(status.deployment.project, own)
       const circumstances = { nowMs, changes, outageMs: this.changes.outageMs(behind) }
       const misses = findMisses(series, circumstances, this.#missProblems.get(host)?.misses ?? [])
@@ -222,7 +237,7 @@ export class SiteWatch implements Component {
   async #examine(host: string, status: DeploymentStatus, statuses: Statuses): Promise<FailingHost | undefined> {
     const { service, project } = status.deployment
     const routes = await this.#needs.failingRoutes(host)
-    const { behind, own } = servicesBehind(status, statuses)
+    const { behind, own } = this.#servicesBehind(status, statuses)
     const changes = this.changes.knowsOutages ? this.changes.of(project, own) : []
     const circumstances = { nowMs: this.#needs.clock.wallMs(), changes, outageMs: this.changes.outageMs(behind) }
     const revisions = project === undefined ? [] : this.#needs.projects.trials.revisions(project)
@@ -271,14 +286,6 @@ function failedTrialOf(revisions: readonly TrialRevision[], host: string, route:
 function rankOf({ blame }: RouteVerdict): number {
   if (!blame) return 0
   return blame.strength !== 'weak' || blame.regression.change.revision?.failure ? 2 : 1
-}
-
-function servicesBehind(status: DeploymentStatus, statuses: Statuses): { behind: string[]; own: string[] } {
-  const { service, project } = status.deployment
-  const behind = [service, ...neededBy(status)]
-  // Members of this project must not read the log of another.
-  const own = behind.filter((name) => statuses.get(name)?.deployment.project === project)
-  return { behind, own }
 }
 
 function about(host: string, status: DeploymentStatus): Pick<Finding, 'host' | 'service' | 'brief' | 'causedBy'> {

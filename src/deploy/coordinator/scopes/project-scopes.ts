@@ -79,11 +79,13 @@ export class ProjectScopes {
     return kind === undefined || kind === 'program' || !runsProgram(kind)
   }
 
-  /** Whether a project has a TypeScript service with code of its own. A static site has none. */
+  /** Whether a deployment is a TypeScript service with code of its own. A static site has none. */
+  hasOwnCode(deployment: Pick<Deployment, 'artifact'>): boolean {
+    return this.makesCalls(deployment) && !isWholeSite(this.#needs.artifacts.get(deployment.artifact)?.manifest ?? {})
+  }
+
   hasCallers(project: string): boolean {
-    const isSite = ({ artifact }: Deployment): boolean =>
-      isWholeSite(this.#needs.artifacts.get(artifact)?.manifest ?? {})
-    return this.#deploymentsOf(project).some((deployment) => this.makesCalls(deployment) && !isSite(deployment))
+    return this.#deploymentsOf(project).some((deployment) => this.hasOwnCode(deployment))
   }
 
   /** Says where the tasks that a project queues would wait. Undefined if it can queue none. */

@@ -13,6 +13,7 @@ async function remedyOf(route: string, more: { status?: object; deployment?: obj
   const status = { deployment: { service: 'paste', dependsOn: [], ...more.deployment }, ...more.status }
   const lines = more.logged ? [{ logger: 'Service.paste', level: 'ERROR', message: more.logged, fieldsJson: '{}' }] : []
   const watch = new SiteWatch({
+    makesCalls: () => false,
     clock,
     log: silentLogger,
     logs: { query: async () => ({ lines }) },

@@ -50,6 +50,8 @@ export class TrialWorld {
   undoError: Error | undefined
   isDatabaseDown = false
   hasHost = true
+  /** Whether the site and the worker are TypeScript services. */
+  usesSdk = false
   /** What the leader finds out when it asks why the site is slow. */
   evidence: SlowEvidence = { databases: [], client: undefined, cpu: [] }
   sites!: SiteWatch
@@ -125,6 +127,7 @@ export class TrialWorld {
       },
       deployments,
       projects: { trials, get: () => undefined },
+      makesCalls: ({ service }: { service: string }) => this.usesSdk && service !== 'db',
     } as unknown as SiteWatchNeeds)
     this.trials = new Trials({
       clock,

@@ -395,3 +395,12 @@ test("no revision is blamed for failures during someone else's lock, but it is f
   await crashEvery20s(world, 4)
   assert.deepEqual(world.blamed, [2])
 })
+
+test("a TypeScript service's route fails the trial of a change to its sibling, whereas a program's does not", async () => {
+  for (const usesSdk of [true, false]) {
+    const world = await afterChange({ changedServices: ['worker'] })
+    world.usesSdk = usesSdk
+    await checkOut(world, 90, 500)
+    assert.deepEqual(world.undone, usesSdk ? [2] : [])
+  }
+})

@@ -188,7 +188,7 @@ function longestFirst(a: SiteHost, b: SiteHost): number {
 /** Says how to make a change that the check has refused. */
 export function overrideAdvice(isRollback: boolean): string {
   if (isRollback) return 'To roll back anyway, run p2p rollback with --force'
-  return 'If this is intended, list other pages under "check", or turn it off ("check: false", or --no-check for p2p deploy and p2p env). For maintenance, use p2p hosts pause'
+  return 'If this is intended, list other pages under "check", or turn it off ("check: false" or --no-check). For maintenance, use p2p hosts pause'
 }
 
 /** Whether a response shows a working app. A login or a missing home page does; 400 is how frameworks reject a hostname. */

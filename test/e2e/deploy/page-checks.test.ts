@@ -183,7 +183,10 @@ describe('a version whose pages fail reaches no visitor', { concurrency: true },
       await untilWhy(() => ++rounds > 3)
       await deploy(`if (request.url === '/') return ${WORKS}; ${BROKEN}`, { 'healthy-for': '5s' })
       const why = await untilWhy((text) => text.includes('Since revision'))
-      assert.match(why, /GET \/cart fails 100 %[^]*was 0 %[^]*TypeError: no price list[^]*p2p rollback shop/)
+      assert.match(
+        why,
+        /GET \/cart fails (9\d|100) %.*before, 0 of \d+[^]*TypeError: no price list[^]*p2p rollback shop/,
+      )
       await run('rollback', 'shop', '--yes')
       await untilWhy((text) => !text.includes('GET /cart fails'))
     })

@@ -87,6 +87,11 @@ function whyUnhealthy(facts: ServiceWhyFacts, main: Problem | undefined): WhyAns
   // The description of the state, or the cause, already covers these problems.
   const coveredIds = [`service/${name}`, `deploy/${name}`]
   if (main && (SITE_CAUSES.has(main.cause) || main.cause === 'trial-failed')) coveredIds.push(main.id)
+
+  // A trial reports the same errors, with the change that they began with.
+  const logged = `logs/service/${name}`
+  if (problems.some(({ id, cause: code }) => code === 'log-errors' && id !== logged)) coveredIds.push(logged)
+
   const others = problems.filter(({ id, title }) => !coveredIds.includes(id) && title !== cause?.text)
   const sentences = [...describeState(facts, main), ...titlesOf(others)]
 

@@ -57,7 +57,7 @@ scenario('task-ledger', 'every confirmed task and event runs', async (cleanup) =
     )
     await finish(stage)
 
-    for (const step of [exportAndImport, fillDisk, renameService, loseDisk, deleteProject]) {
+    for (const step of [exportAndImport, fillDisk, stopDatabase, renameService, loseDisk, deleteProject]) {
       note(step.name)
       await step(stage)
     }
@@ -191,6 +191,22 @@ async function fillDisk(stage: Stage): Promise<void> {
   await repair()
   await ledger.place(primary)
   await finish(stage)
+}
+
+/** A task never falls back on a disk. */
+async function stopDatabase(stage: Stage): Promise<void> {
+  const { machines, ledger } = stage
+  const waiting = await ledger.place('a', { delayMs: DAY_MS })
+
+  await machines.run('stop', ledger.database)
+  for (const result of await Promise.all([ledger.order('b'), ledger.order('c', { isEvent: 1 })]))
+    assert.match(String(result), /P2P_STORAGE_UNAVAILABLE.*p2p why shop-db/)
+  await untilSaid(machines, ['tasks'], /Tasks in shop-db: unknown/)
+
+  await machines.run('start', ledger.database)
+  await ledger.place('a')
+  await finish(stage)
+  await ledger.untilRun(waiting)
 }
 
 /** Its tasks wait for the old name. */

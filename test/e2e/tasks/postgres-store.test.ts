@@ -88,9 +88,10 @@ for (const [version, prefix, part] of SERVERS)
 
       await sh('kill -QUIT "$(head -n 1 "$PGDATA/postmaster.pid")"')
       await store.closed
-      await assert.rejects(store.add([ROW]), { code: 'P2P_STORAGE_UNAVAILABLE', message: /shop-db/ })
 
       await start()
+      await assert.rejects(store.add([ROW]), { code: 'P2P_STORAGE_UNAVAILABLE', message: /shop-db/ })
+
       const reopened = await open('crashed')
       own.after(() => reopened.close())
       const { tasks } = await reopened.claim(QUERY)

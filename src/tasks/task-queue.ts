@@ -25,8 +25,8 @@ const WAIT_MS_MAX = 7 * 24 * 60 * 60 * 1_000
 const START_GRACE_MS = 10 * 60_000
 /** Backoff after the store has failed. */
 const STORE_RETRY: BackoffLimits = { minMs: 5_000, maxMs: 600_000 }
-/** Deadline for one attempt. This is only an upper bound; the method's own `timeoutMs` normally expires first. */
-const CALL_MS_MAX = 60 * 60 * 1_000
+/** Deadline for one attempt, including its wait for the method's `concurrency`. The method's own `timeoutMs` limits the run. */
+const CALL_MS_MAX = 24 * 60 * 60 * 1_000
 /** Maximum number of tasks per response. */
 export const LISTED_MAX = 1_000
 /** Maximum number of services whose queues are reported. */
@@ -330,9 +330,10 @@ export class TaskQueue {
     const { clock, log, random } = this.#needs
     const { id, method } = task
     const reason = cutReason(messageOf(error))
+    const hasNotRun = neverRan(error) || codeOf(error) === 'P2P_RPC_RATE_LIMITED'
     const hasExpired =
-      neverRan(error) && clock.wallMs() - task.dueMs > WAIT_MS_MAX && clock.nowMs() - this.#startedMs > START_GRACE_MS
-    if (neverRan(error) && !hasExpired) {
+      hasNotRun && clock.wallMs() - task.dueMs > WAIT_MS_MAX && clock.nowMs() - this.#startedMs > START_GRACE_MS
+    if (hasNotRun && !hasExpired) {
       this.#pause(task, reason)
       return
     }

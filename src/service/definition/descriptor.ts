@@ -95,6 +95,8 @@ export interface MethodMetrics {
   /** Number of completed calls, including failures. A call that is rejected because of denied access or invalid parameters counts as a failure. */
   calls: number
   errors: number
+  /** Those of the errors with which `rate` or `concurrency` has refused a call. */
+  throttled?: number
   inFlight: number
   durationMsTotal: number
   /** Non-cumulative histogram of call durations. The last bucket's `upToMs` is Infinity. */

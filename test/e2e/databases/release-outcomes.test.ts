@@ -88,8 +88,16 @@ for (const [version, prefix, part] of SERVERS)
     assert.equal(await run('SELECT 1'), undefined, 'without pg_stat_statements, the writer of a row is unknown')
   })
 
-for (const { name, part, command, files, migration } of SQL_TOOLS) {
-  const missing = [part, USUAL_POSTGRES[2]].find(isLeftOut)
+/** The runner reads a test's parts from its own file. */
+const TOOL_PARTS: Record<string, string> = {
+  Knex: 'knex',
+  Alembic: 'alembic',
+  Django: 'django, psycopg2, tcpdump',
+  Rails: 'active record',
+}
+
+for (const { name, command, files, migration } of SQL_TOOLS) {
+  const missing = [TOOL_PARTS[name] ?? assert.fail(name), USUAL_POSTGRES[2]].find(isLeftOut)
 
   test(`${name} changes nothing unless it has a migration`, { skip: missing && `needs ${missing}` }, async (t) => {
     const { release } = await busyServer(t, USUAL_POSTGRES[1])

@@ -6,8 +6,6 @@ type Files = Record<string, string>
 
 interface SqlTool {
   name: string
-  /** See `scripts/parts.ts`. */
-  part: string
   command: string
   files: Files
   migration(number: number, sql: string): Files
@@ -32,7 +30,6 @@ ActiveRecord::Tasks::DatabaseTasks.migrate
 export const SQL_TOOLS: readonly SqlTool[] = [
   {
     name: 'Knex',
-    part: 'knex',
     command: `${process.execPath} migrate.cjs`,
     files: { 'migrate.cjs': KNEX_SCRIPT },
     migration: (number, sql) => ({
@@ -41,7 +38,6 @@ export const SQL_TOOLS: readonly SqlTool[] = [
   },
   {
     name: 'Alembic',
-    part: 'alembic',
     command: ALEMBIC_TOOL.command,
     files: ALEMBIC_FILES,
     migration: (number, sql) => ({
@@ -55,7 +51,6 @@ def upgrade():
   },
   {
     name: 'Django',
-    part: 'django, psycopg2, tcpdump',
     command: '/usr/bin/python3 -m django migrate --settings settings',
     files: { 'settings.py': DJANGO_SETTINGS, 'shop/__init__.py': '', 'shop/migrations/__init__.py': '' },
     migration: (number, sql) => ({
@@ -68,7 +63,6 @@ class Migration(migrations.Migration):
   },
   {
     name: 'Rails',
-    part: 'active record',
     command: '/usr/bin/ruby migrate.rb',
     files: { 'migrate.rb': RAILS_SCRIPT },
     migration: (number, sql) => ({

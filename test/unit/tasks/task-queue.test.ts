@@ -187,6 +187,21 @@ test('holds tasks while their service is not running, without using attempts, an
   await queue.stop()
 })
 
+test("a task that its method's rate limit refuses uses no attempt", async (t) => {
+  const node = queueOf(t, () => {
+    throw new RpcError('P2P_RPC_RATE_LIMITED', 'too often')
+  })
+  const queue = await node.start()
+  await node.add(queue, ORDER)
+  while (node.calls.length <= ATTEMPTS_MAX) {
+    await node.clock.run(30_000)
+    await settled()
+  }
+  const [task] = (await queue.list()).tasks
+  assert.deepEqual([task?.state, task?.attempts, task?.reason], ['waiting', 0, 'too often'])
+  await queue.stop()
+})
+
 test('rejects new tasks and does not rerun completed tasks when the disk is full', async (t) => {
   const node = queueOf(t, () => null)
   const queue = await node.start()

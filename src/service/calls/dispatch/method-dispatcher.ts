@@ -53,6 +53,12 @@ export interface MethodDispatcherNeeds {
   isAccessChecked?: true
 }
 
+/** A call to a method with `rate` or `concurrency`. */
+interface Guarded {
+  guard: MethodGuard
+  callerDeadlineMs: number
+}
+
 /**
  * Runs the methods of this node's services. Checks access, validates the parameters, enforces the deadline, and validates the result or each
  * stream item.
@@ -144,9 +150,10 @@ export class MethodDispatcher {
       invocation.share.running++
       invocation.share.paramsBytes += invocation.paramsBytes
     }
+    const guarded = guard && { guard, callerDeadlineMs: origin.deadlineMs }
     if (this.#privilegedCalls && isPrivileged(invocation))
-      void this.#record(this.#privilegedCalls, invocation, params, guard)
-    else this.#begin(invocation, params, guard)
+      void this.#record(this.#privilegedCalls, invocation, params, guarded)
+    else this.#begin(invocation, params, guarded)
     return invocation
   }
 
@@ -178,13 +185,13 @@ export class MethodDispatcher {
     return isAccessChecked ? undefined : refusalOf(descriptor, caller, this.#nodeId, scopes?.of(descriptor.service))
   }
 
-  #begin(invocation: Invocation, params: unknown, guard: MethodGuard | undefined): void {
-    if (guard) this.#queue(invocation, params, guard)
+  #begin(invocation: Invocation, params: unknown, guarded: Guarded | undefined): void {
+    if (guarded) this.#queue(invocation, params, guarded)
     else this.#serve(invocation, params)
   }
 
   /** Writes the audit record, then starts the privileged call. Never rejects. */
-  async #record(acts: PrivilegedCalls, invocation: Invocation, params: unknown, guard?: MethodGuard): Promise<void> {
+  async #record(acts: PrivilegedCalls, invocation: Invocation, params: unknown, guarded?: Guarded): Promise<void> {
     try {
       await acts.record(invocation)
     } catch (error) {
@@ -193,12 +200,13 @@ export class MethodDispatcher {
     }
     // Do not run the method if the call was cancelled in the meantime.
     if (invocation.hasEnded) this.#returned(invocation, true)
-    else this.#begin(invocation, params, guard)
+    else this.#begin(invocation, params, guarded)
   }
 
   #refuse(invocation: Invocation, refusal: RpcError): void {
     this.#privilegedCalls?.refused(invocation, refusal)
     invocation.method.stats.count(0, true)
+    if (refusal.code === 'P2P_RPC_RATE_LIMITED') invocation.method.stats.throttle()
     this.#reportSpan(invocation, 0, refusal)
     invocation.reject(refusal)
   }
@@ -231,8 +239,12 @@ export class MethodDispatcher {
     this.#timer.note(invocation.deadlineMs)
   }
 
-  #queue(invocation: Invocation, params: unknown, guard: MethodGuard): void {
+  #queue(invocation: Invocation, params: unknown, { guard, callerDeadlineMs }: Guarded): void {
+    // The method's timeout limits its run time. Only the caller's deadline limits the wait for a slot.
+    invocation.deadlineMs = callerDeadlineMs
+
     const refuse = (refusal: RpcError): void => {
+      invocation.method.stats.throttle()
       this.#returned(invocation, true, refusal)
       this.#open.delete(invocation)
       invocation.reject(refusal)
@@ -243,6 +255,9 @@ export class MethodDispatcher {
         return invocation.hasEnded
       },
       begin: () => {
+        const endMs = this.#needs.clock.nowMs() + invocation.method.descriptor.timeoutMs
+        invocation.deadlineMs = Math.min(callerDeadlineMs, endMs)
+        this.#timer.note(invocation.deadlineMs)
         invocation.guard = guard
         this.#serve(invocation, params)
       },
@@ -400,7 +415,7 @@ export class MethodDispatcher {
   /** Replaces the call's deadline with an idle timeout. */
   #stream(invocation: Invocation, items: AsyncIterable<unknown>): LocalStream {
     const { method } = invocation
-    const idleMs = invocation.deadlineMs - invocation.startedMs
+    const idleMs = Math.min(invocation.deadlineMs - invocation.startedMs, method.descriptor.timeoutMs)
     invocation.idleMs = idleMs
     const stream = new LocalStream(invocation, items, {
       moved: () => {

@@ -9,6 +9,7 @@ export class MethodStats {
   readonly #counts = new Float64Array(BOUNDS_MS.length)
   readonly #fineDurations: DurationHistogram = []
   #errors = 0
+  #throttled = 0
   #durationMsTotal = 0
   #inFlight = 0
 
@@ -31,6 +32,11 @@ export class MethodStats {
     ;(this.#counts[bucket] as number)++
   }
 
+  /** Marks one of the errors as a refusal by the method's own `rate` or `concurrency`. */
+  throttle(): void {
+    this.#throttled++
+  }
+
   get calls(): number {
     return this.#counts.reduce((sum, count) => sum + count, 0)
   }
@@ -41,6 +47,7 @@ export class MethodStats {
       method,
       calls: this.calls,
       errors: this.#errors,
+      ...(this.#throttled > 0 && { throttled: this.#throttled }),
       inFlight: this.#inFlight,
       durationMsTotal: this.#durationMsTotal,
       durations: BOUNDS_MS.map((upToMs, i) => ({ upToMs, count: this.#counts[i] as number })),

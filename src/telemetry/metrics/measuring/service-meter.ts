@@ -58,12 +58,14 @@ interface Totals {
 
 function totalsOf(methods: readonly MethodMetrics[]): Map<string, Totals> {
   const totals = new Map<string, Totals>()
-  for (const { service, method, calls, errors, durations, fineDurations = [] } of methods) {
+  for (const { service, method, calls, errors, throttled = 0, durations, fineDurations = [] } of methods) {
+    // As with a 429, a call that was told to slow down says nothing about a revision.
+    const admitted = { calls: calls - throttled, errors: errors - throttled }
     const known = totals.get(service)
     if (known) {
       known.calls += calls
       known.errors += errors
-      known.methods.set(method, { calls, errors })
+      known.methods.set(method, admitted)
       addHistogram(known.fineDurations, fineDurations)
       durations.forEach(({ count }, index) => {
         known.counts[index] = (known.counts[index] ?? 0) + count
@@ -75,7 +77,7 @@ function totalsOf(methods: readonly MethodMetrics[]): Map<string, Totals> {
         counts: durations.map(({ count }) => count),
         bounds: durations.map(({ upToMs }) => upToMs),
         fineDurations: [...fineDurations],
-        methods: new Map([[method, { calls, errors }]]),
+        methods: new Map([[method, admitted]]),
       })
     }
   }

@@ -127,6 +127,20 @@ describe('concurrency', () => {
     await node.manager.stop()
   })
 
+  test("does not count the wait for a slot against the method's timeout, which still limits the run", async () => {
+    const { definition, open } = gated({ concurrency: 1, timeoutMs: 1_000 })
+    const node = await startNode({ services: [definition] })
+    const calls = Promise.allSettled([1, 2, 3].map(() => call(node, 'gated/wait')))
+    for (const [index, runMs] of [900, 900, 1_100].entries()) {
+      await turn()
+      node.clock.advance(runMs)
+      open[index]?.('done')
+    }
+    const outcomes = (await calls).map((each) => (each.status === 'fulfilled' ? each.value : each.reason.code))
+    assert.deepEqual(outcomes, ['done', 'done', 'P2P_RPC_DEADLINE_EXCEEDED'])
+    await node.manager.stop()
+  })
+
   test('evicts calls from a node that fills the queue, whichever services it names', async () => {
     const { definition, open } = gated({ concurrency: 1, queue: 4 })
     const node = await startNode({ services: [definition] })

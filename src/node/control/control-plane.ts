@@ -40,6 +40,7 @@ import {
   DiskWatch,
   inheritedAccessProblem,
   productionCallProblem,
+  removedTaskDatabaseProblem,
   strandedTaskProblems,
   Trials,
 } from '../../telemetry/coordinator/index.ts'
@@ -170,6 +171,7 @@ export async function buildControlPlane(
         ...deployments.admin.projects.limits.excesses().map(limitProblem),
         ...limitUses().filter(isNearlyFull).map(nearlyFullProblem),
         ...strandedTaskProblems(deployments.tasks, clock.wallMs()),
+        ...deployments.scopes.removedTaskDatabases().map(removedTaskDatabaseProblem),
         ...deployments.scopes.productionCalls().map(productionCallProblem),
         ...deployments.scopes.inheritedProjects().map(inheritedAccessProblem),
         ...unlistedServiceProblems(gossip.members()),

@@ -157,7 +157,7 @@ export interface DeployCoordinator extends Component {
   startOperations(router: HostRouter): void
   readonly upgrades: ClusterUpgrades
   readonly nodeCheck: NodeCheck
-  readonly scopes: Pick<ProjectScopes, 'withTasks' | 'isStopped' | 'hasOwnCode'> & {
+  readonly scopes: Pick<ProjectScopes, 'withTasks' | 'isStopped' | 'hasOwnCode' | 'removedTaskDatabases'> & {
     /** Also knows the services that a project no longer has. */
     projectOf(service: string): string | undefined
     productionCalls(): ProductionCalls[]
@@ -495,6 +495,7 @@ export function createDeployCoordinator(
       withTasks: (project) => scopes.withTasks(project),
       isStopped: (service) => scopes.isStopped(service),
       hasOwnCode: (deployment) => scopes.hasOwnCode(deployment),
+      removedTaskDatabases: () => scopes.removedTaskDatabases(),
       projectOf: (service) => scopes.projectOf(service),
       productionCalls: () => productionCalls(messagingNeeds),
       inheritedProjects: () => confinement.inheritedProjects().filter((project) => scopes.hasCallers(project)),

@@ -17,5 +17,9 @@ export { SiteWatch } from '../problems/site-watch.ts'
 export { Trials } from '../problems/trials.ts'
 export { DatabaseWatch } from '../problems/database-watch.ts'
 export { DiskWatch } from '../problems/disk-watch.ts'
-export { inheritedAccessProblem, productionCallProblem } from '../problems/scope-problems.ts'
+export {
+  inheritedAccessProblem,
+  productionCallProblem,
+  removedTaskDatabaseProblem,
+} from '../problems/scope-problems.ts'
 export { strandedTaskProblems } from '../problems/task-problems.ts'

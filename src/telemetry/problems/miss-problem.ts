@@ -104,8 +104,13 @@ function rankOf({ route, status, isUnfollowed }: MissKind): number {
   return status === CLIENT_LEFT ? 0 : 1
 }
 
-function regressionOf({ slots, status, resource }: MissSeries, circumstances: Circumstances): Regression | undefined {
-  const regression = findRegression(slots, circumstances) ?? lateRegression(slots, circumstances)
+function regressionOf(
+  { slots, status, resource, isUnfollowed }: MissSeries,
+  circumstances: Circumstances,
+): Regression | undefined {
+  // A broken script fails from the start. If visitors stop clicking on later, the cause is elsewhere.
+  const late = () => (isUnfollowed ? undefined : lateRegression(slots, circumstances))
+  const regression = findRegression(slots, circumstances) ?? late()
   const revision = regression?.change.revision
   if (!regression || !revision || regression.isPending) return undefined
 

@@ -46,6 +46,8 @@ export interface RouteVerdict extends RequestCounts {
   sinceMs: number
   /** Set if the failures began with a change. */
   blame?: { regression: Regression; strength: Strength }
+  /** Set if nothing would be suspected without the client that failed most. */
+  isOneClient?: true
 }
 
 /**
@@ -60,7 +62,10 @@ export function judgeRoute(
   const { nowMs, siblings = [], blamed } = circumstances
   const found = findRegression(slots, circumstances)
   const strength = found?.isPending === false && !isPartOfOutage(slots, found, siblings) && strengthOf(slots, found)
-  if (found && strength) return verdictOf(found, strength)
+  if (found && strength) {
+    const isOneClient = strength === 'weak' && oddsAmongOthers(slots, found, 1) < ODDS.weak
+    return { ...verdictOf(found, strength), ...(isOneClient && { isOneClient }) }
+  }
 
   const lasting = lastingRegression(slots, blamed, nowMs)
   if (lasting) return verdictOf(lasting, 'weak')

@@ -27,3 +27,14 @@ export function inheritedAccessProblem(project: string): Finding {
     remedy: `To see its calls, and to narrow or confirm that, run: p2p projects allow ${project}`,
   }
 }
+
+export function removedTaskDatabaseProblem({ project, service }: { project: string; service: string }): Finding {
+  return {
+    id: `tasks/${service}/removed`,
+    cause: 'tasks-unavailable',
+    severity: 'warning',
+    title: `${project} keeps its tasks in ${service}, which has been removed`,
+    detail: "The tasks in it do not run, and new ones are only on one node's disk.",
+    remedy: `To bring it back with its tasks, run this in the folder of ${project}: p2p deploy`,
+  }
+}

@@ -376,6 +376,7 @@ function routeProblem(
     error === undefined ? 'The app logged no error' : `The app logged: ${error}`,
     others.length > 0 ? `Also failing: ${others.join(', ')}` : [],
     alternativeText(alternative),
+    worst.isOneClient ? 'The failures of one client may explain that' : [],
     isWeak && change?.revision ? TOO_WEAK : [],
   ]
   return {

@@ -8,7 +8,7 @@ import type { Finding } from '../contract/problem.ts'
 import { isDeliberateWait } from './database-problems.ts'
 import type { RecentChanges } from './recent-changes.ts'
 import { type CpuUse, findSlowCause, type SlowCause, type SlowEvidence } from './slow-causes.ts'
-import { changeBehind, mergeSlowRoutes, slowProblem } from './slow-problem.ts'
+import { changeBehind, mergeSlowRoutes, slowProblem, trialAround } from './slow-problem.ts'
 
 /** It takes two readings to know a query's recent cost, so the second one follows soon. */
 const INQUIRY_EVERY_MS = { atFirst: 5_000, later: 15_000 }
@@ -151,9 +151,11 @@ export class SlowHosts {
     if (route.wait_ms < NOTICEABLE_MS && !isOfDatabase && !state.verdict) return
 
     const mayBeChange = cause?.kind !== 'client' && cause?.kind !== 'database'
-    const change = mayBeChange ? changeBehind(route, this.#changes.of(project, own), nowMs) : undefined
+    const changes = mayBeChange ? this.#changes.of(project, own) : []
+    const change = changeBehind(route, changes, nowMs)
+    const onTrial = (cause ?? change) ? undefined : trialAround(route, changes, nowMs)
     state.verdict = {
-      finding: { ...slowProblem(subject, { routes, evidence, cause, change }), sinceMs: state.sinceMs },
+      finding: { ...slowProblem(subject, { routes, evidence, cause, change, onTrial }), sinceMs: state.sinceMs },
       routes: routes.map((each) => each.route),
       hasCause: cause !== undefined,
       lastSlowMs: nowMs - Math.min(...reported.map(({ since_slow_ms: sinceSlowMs = 0 }) => sinceSlowMs)),

@@ -1,3 +1,4 @@
+import { TRIAL_MS } from '../../deploy/contract/trial.ts'
 import { slowestFirst, SLOW_ROUTES_MAX, type SlowRoute } from '../../gateway/contract/slow-routes.ts'
 import type { Finding } from '../contract/problem.ts'
 import { remedyOf } from './causes.ts'
@@ -17,9 +18,11 @@ interface Diagnosis {
   evidence: SlowEvidence
   cause: SlowCause | undefined
   change: RecentChange | undefined
+  /** The revision that was on trial when it began, although the route was fast under it at first. */
+  onTrial?: RecentChange | undefined
 }
 
-export function slowProblem(subject: SlowSubject, { routes, evidence, cause, change }: Diagnosis): Finding {
+export function slowProblem(subject: SlowSubject, { routes, evidence, cause, change, onTrial }: Diagnosis): Finding {
   const { host, service, route } = subject
   const checks = cause ? [] : describeChecks(subject, evidence)
   const onset = change && `It began with ${change.label}`
@@ -27,11 +30,13 @@ export function slowProblem(subject: SlowSubject, { routes, evidence, cause, cha
 
   const facts = checks.map(({ text }) => text)
   if (cause && onset) facts.push(onset)
+  if (onTrial) facts.push(`It began during the trial of ${onTrial.label}, but not at once`)
   if (others.length > 0) facts.push(`Also slow: ${others.join(', ')}`)
 
   const remedies = [cause?.remedy, change?.remedy].filter((remedy) => remedy !== undefined)
   if (remedies.length === 0)
     remedies.push(...checks.flatMap(({ remedy }) => remedy ?? []), remedyOf({ cause: 'slow', host, service }))
+  if (onTrial) remedies.push(`If ${onTrial.label} may be the cause: ${onTrial.remedy}`)
 
   return {
     id: `slow/${host}`,
@@ -61,6 +66,18 @@ export function changeBehind(
   const wasKnownBefore = nowMs - route.watched_ms < change.startedAtMs
   const wasFastAfter = nowMs - route.since_normal_ms > change.endedAtMs + REPORT_DELAY_MS
   return wasKnownBefore && !wasFastAfter ? change : undefined
+}
+
+/** Returns the revision, other than a project's first, whose trial was running when a route became slow. A leak takes a while to show. */
+export function trialAround(
+  route: SlowRoute,
+  changes: readonly RecentChange[],
+  nowMs: number,
+): RecentChange | undefined {
+  const onsetMs = nowMs - route.lasted_ms
+  const change = changes.findLast(({ endedAtMs }) => endedAtMs <= onsetMs)
+  const { number = 1, isWithdrawn } = change?.revision ?? {}
+  return change && number > 1 && !isWithdrawn && onsetMs - change.endedAtMs < TRIAL_MS ? change : undefined
 }
 
 /** Adds up what several gateways report about the same route. The times are those of the worst. */

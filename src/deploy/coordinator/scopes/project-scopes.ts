@@ -138,6 +138,17 @@ export class ProjectScopes {
     return [...usable(tasks), ...former]
   }
 
+  /** Returns the databases that a running project's file names for its tasks, but that someone has removed. */
+  removedTaskDatabases(): { project: string; service: string }[] {
+    const { state, records } = this.#needs
+    return records.all().flatMap(({ name: project, scope: { tasks: service } = {} }) => {
+      if (service === undefined || state.plan(service) || state.formerProjectOf(service) !== project) return []
+
+      const isChanging = this.#needs.runningOperations().some(({ subject }) => subject === project)
+      return !isChanging && this.hasCallers(project) ? { project, service } : []
+    })
+  }
+
   /** Whether a service outside a project and its environments has that name. */
   isClusterName(
     name: string,

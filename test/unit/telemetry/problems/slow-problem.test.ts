@@ -299,7 +299,10 @@ test('a wait of less than a second is a problem only if the database explains it
 
 test('a revision is named only if the route has not been fast since, and is never undone for slowness', async () => {
   assert.match(await explain({ deployedMs: 0 }), /It began with revision 2.* p2p (undo|rollback) shop/)
-  assert.match(await explain({ deployedMs: 30_000 }), /The cause is unknown/)
+  assert.match(
+    await explain({ deployedMs: 30_000 }),
+    /The cause is unknown.*during the trial of revision 2, but not at once/,
+  )
   assert.match(await explain({ pastMs: 0, deployedMs: 8_000 }), /The cause is unknown/)
 
   for (const timeoutMs of [Infinity, 10_000]) {

@@ -72,6 +72,8 @@ export interface TrialRevision {
   withdrawnAtMs: number | undefined
   /** Whether a later revision has set out to undo it, with whatever result. */
   hasUndoAttempt: boolean
+  /** Whether it is itself a rollback or an undo. */
+  isReturn: boolean
   wantsAutoUndo: boolean
   /** The verdict's reason, unless the cluster may undo it. */
   undoObstacle: string | undefined

@@ -114,6 +114,9 @@ function regressionOf(
   const revision = regression?.change.revision
   if (!regression || !revision || regression.isPending) return undefined
 
+  // Visitors of a broken revision retry, so a return from it looks as if fewer requests followed each page.
+  if (isUnfollowed && revision.isReturn) return undefined
+
   // Nobody intends a route to hang, so that problem outlasts the trial.
   const judgedMs = status === CLIENT_LEFT ? regression.sinceMs : circumstances.nowMs
   if (judgedMs > revision.endedAtMs + TRIAL_MS) return undefined

@@ -121,7 +121,7 @@ for (const [name, [before, after]] of Object.entries(HARMLESS))
   test(`${name} raises no problem`, async () => assert.equal(problemOf(await deployBetween(before, after)), ''))
 
 /** Deploys between two minutes of page views. @param after what a page requests in the new version */
-async function viewPages(after: Visit[], clients = 5): Promise<string> {
+async function viewPages(after: Visit[], clients = 5, revision = {}): Promise<string> {
   const world = await TrialWorld.open()
   const view = (requests: Visit[]): Promise<void> =>
     world.run(80, (passedS) => {
@@ -132,7 +132,7 @@ async function viewPages(after: Visit[], clients = 5): Promise<string> {
     })
 
   await view([{ url: '/api/products' }])
-  await world.change()
+  await world.change(revision)
   await view(after)
   assert.deepEqual(world.blamed, [])
   return problemOf(world)
@@ -144,10 +144,11 @@ test('a page whose scripts no longer request anything is a warning', async () =>
   assert.match(await viewPages([{ url: '/manifest.json', headers: { 'sec-fetch-dest': 'manifest' } }]), blank)
 })
 
-test("a page whose API has moved, and one client's views, raise no problem", async () => {
+test("a page whose API has moved, one client's views, and a rollback raise no problem", async () => {
   assert.equal(await viewPages([{ url: '/v2/items' }]), '')
   assert.equal(await viewPages([{ url: '/items', headers: { ...OWN_PAGE, host: 'api.shop.example' } }]), '')
   assert.equal(await viewPages([], 1), '')
+  assert.equal(await viewPages([], 5, { kind: 'rollback', rollbackTo: 1 }), '')
 })
 
 test('the leader merges the misses of its gateways, and leaves out an older gateway', async () => {

@@ -27,16 +27,16 @@ export interface ClusterTasksNeeds {
   calls: Caller
   membership: Pick<Membership, 'members' | 'get'>
   /** Returns the tasks in a node's latest report. */
-  holdingsOf(nodeId: NodeId): TaskHoldings | undefined
-  drained(): ReadonlyMap<NodeId, unknown>
+  holdingsOf: (nodeId: NodeId) => TaskHoldings | undefined
+  drained: () => ReadonlyMap<NodeId, unknown>
   /** Whether a node was revoked or removed, so that it will not return. */
-  isRevoked(nodeId: NodeId): boolean
+  isRevoked: (nodeId: NodeId) => boolean
   /** Whether a user has stopped a service. */
-  isStopped(service: string): boolean
+  isStopped: (service: string) => boolean
   /** Also knows the services that a project no longer has. */
-  projectOf(service: string): string | undefined
+  projectOf: (service: string) => string | undefined
   /** Returns a project's scope, if it has or has had a database for its tasks. */
-  scopeWithTasks(project: string): ProjectScope | undefined
+  scopeWithTasks: (project: string) => ProjectScope | undefined
 }
 
 /** The tasks on the disk of a node that is offline, as it last reported them. */

@@ -11,7 +11,7 @@ export const CURSOR = /^(aside|waiting):(\d{1,15})(?::([\w-]{1,63}))?$/
 export interface ListedQueue {
   database: string | undefined
   /** @throws {StorageError} P2P_STORAGE_UNAVAILABLE */
-  open(): Pick<TaskQueue, 'list'>
+  open: () => Pick<TaskQueue, 'list'>
 }
 
 interface Position extends Pick<TaskFacts, 'state' | 'id'> {

@@ -15,7 +15,7 @@ export interface TaskRow extends Omit<TaskFacts, 'id'> {
 
 export interface StoredTask extends TaskFacts {
   /** Returns the JSON of its `TaskRequest`. @throws {Error} if that is damaged */
-  text(): string
+  text: () => string
 }
 
 /** A page of the task list: dead-lettered tasks first, then newest first within each state. */

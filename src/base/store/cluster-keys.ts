@@ -36,6 +36,7 @@ const OWNERS: Readonly<Record<string, KeyOwner>> = {
   'services/stopped': 'node',
   'storage/recovery': 'cluster',
   'tasks/key': 'node',
+  'tasks/offline': 'cluster',
   'upgrade/': 'cluster',
 }
 

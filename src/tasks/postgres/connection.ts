@@ -23,7 +23,7 @@ export interface TaskServer {
   service: string
   user: string
   password: string
-  connect(): Promise<Duplex>
+  connect: () => Promise<Duplex>
 }
 
 /** One connection, which runs one statement at a time. It never reconnects, because the server may come back with other data. */
@@ -76,6 +76,7 @@ export class TaskConnection {
   }
 
   /** This is also pg-boss's interface to a database. @throws {StorageError} with the server's error as its cause */
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- only the caller knows its statement's columns
   executeSql<Row>(text: string, values?: unknown[]): Promise<{ rows: Row[] }> {
     return this.#statements.run(async () => {
       const name = values && this.#nameOf(text)

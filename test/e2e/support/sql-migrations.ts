@@ -8,7 +8,7 @@ interface SqlTool {
   name: string
   command: string
   files: Files
-  migration(number: number, sql: string): Files
+  migration: (number: number, sql: string) => Files
 }
 
 const KNEX_SCRIPT = `const knex = require('${KNEX}')({ client: 'pg', connection: process.env.DATABASE_URL })

@@ -30,7 +30,7 @@ type Step = (stage: Stage) => Promise<unknown>
 
 const STEPS: Record<string, Step> = {
   'power cut': (stage) => losePrimary(stage, stage.machines.faults['power cut']),
-  partition: (stage) => losePrimary(stage, stage.machines.faults.partition),
+  partition: (stage) => losePrimary(stage, (nodeId) => stage.machines.faults.partition(nodeId)),
   'crashed server': async ({ machines, ledger }) => machines.faults['crashed server'](await ledger.whole()),
   switchover: ({ machines, ledger }) => ledger.whole().then(() => machines.run('db', 'switchover', ledger.database)),
   rotation: ({ machines, ledger }) => ledger.whole().then(() => machines.run('db', 'rotate', ledger.database)),
@@ -125,7 +125,7 @@ async function drain(stage: Stage): Promise<void> {
   const { machines, ledger, random } = stage
   const nodeId = pick(random, NODES)
   await useDisks(stage)
-  const [{ task = '' } = {}] = await ledger.place(nodeId, { delayMs: DAY_MS })
+  const [{ task } = assert.fail('nothing was confirmed')] = await ledger.place(nodeId, { delayMs: DAY_MS })
   const [holder = ''] = task.split(':')
 
   await machines.run('drain', holder, '--keep-data', '--yes')
@@ -200,7 +200,7 @@ async function stopDatabase(stage: Stage): Promise<void> {
 
   await machines.run('stop', ledger.database)
   for (const result of await Promise.all([ledger.order('b'), ledger.order('c', { isEvent: 1 })]))
-    assert.match(String(result), /P2P_STORAGE_UNAVAILABLE.*p2p why shop-db/)
+    assert.match(JSON.stringify(result), /P2P_STORAGE_UNAVAILABLE.*p2p why shop-db/)
   await untilSaid(machines, ['tasks'], /Tasks in shop-db: unknown/)
 
   await machines.run('start', ledger.database)
@@ -230,7 +230,7 @@ async function renameService(stage: Stage): Promise<void> {
 async function loseDisk(stage: Stage): Promise<void> {
   const { machines, ledger } = stage
   await useDisks(stage)
-  const [{ task = '' } = {}] = await ledger.place('c', { count: 7, delayMs: DAY_MS })
+  const [{ task } = assert.fail('nothing was confirmed')] = await ledger.place('c', { count: 7, delayMs: DAY_MS })
   const [holder = ''] = task.split(':')
   await untilSaid(machines, ['nodes', 'check'], /7 tasks of shop.*"tasks: db"/s)
 

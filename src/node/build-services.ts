@@ -17,6 +17,8 @@ import { createLogCollectorService } from '../telemetry/index.ts'
 import type { LazyCoordination } from './control/lazy-coordination.ts'
 import { createDeployments, type DeploymentComponents } from './services/deployments.ts'
 import { createGatewayParts, type GatewayParts } from './gateway/gateway-parts.ts'
+import { ProgramCalls } from '../api/index.ts'
+import { programKeyOf } from './services/program-key.ts'
 import { developmentSettings } from './development.ts'
 import type { ClusterAccess } from './join-cluster.ts'
 import type { ComponentStack } from './lifecycle.ts'
@@ -38,6 +40,7 @@ export interface BuiltNode extends ClusterAccess {
   tasks: Component
   gatewayParts: GatewayParts
   connectToPort: PortConnector
+  programCalls: Pick<ProgramCalls, 'drain'>
   /** Registers the current version of the built-in services whose methods depend on the node's role. */
   refreshServices: () => Promise<void>
 }
@@ -62,6 +65,10 @@ export async function buildServices(
   let siteOf: DeploymentComponents['siteOf'] = () => undefined
   let routesOf: DeploymentComponents['routesOf'] = () => undefined
   const reserve = await stack.start(new DiskReserve({ clock, log, diskFacts }, stateDirectory))
+  const programCalls = new ProgramCalls(
+    { clock, random, log, callAs: (...call): Promise<unknown> => services.callAs(...call) },
+    { identity, key: await programKeyOf(vault.store) },
+  )
   const uses: ReturnType<typeof createUseTunnels> = await stack.start(
     createUseTunnels({
       clock,
@@ -74,6 +81,7 @@ export async function buildServices(
       targetOf: (nodeId) => gossip.targetOf(nodeId) ?? { nodeId, addresses: [] },
       // Another node may open a tunnel before the services exist. It is refused, because there are no permits yet.
       services: () => services.host,
+      methods: programCalls,
       permits: () => permits(),
       routesOf: (service) => routesOf(service),
       shim: shim && new ShimListeners(shim),
@@ -213,6 +221,7 @@ export async function buildServices(
     tasks,
     gatewayParts,
     refreshServices,
+    programCalls,
     connectToPort: uses.connectToPort,
   }
   await stack.start({ name: 'coordinator', start: () => control.attach(node), stop: () => control.stop() })

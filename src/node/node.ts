@@ -45,8 +45,11 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
       services: node.services.host,
       stopMsMax: () => HAND_OVER_MS.finish + node.services.host.stopMsMax() + node.gatewayParts.stopMsMax(),
       async stop() {
-        if (options.shim?.isKeeping) await node.services.prepareRestart()
-        else await node.deployments.handOver()
+        if (options.shim?.isKeeping) {
+          // The requests that are finishing may still make calls.
+          await node.services.prepareRestart()
+          await node.programCalls.drain()
+        } else await node.deployments.handOver()
         await node.coordination.loaded?.withdraw()
         await node.gossip.leave(options.shim?.isKeeping ? { isRestarting: true } : undefined)
         await stack.stop()

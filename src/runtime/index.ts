@@ -20,7 +20,7 @@ export { MAIN_FILES } from './drivers/main-file.ts'
 export { packageFolders } from './drivers/package-folders.ts'
 export { derivesKeyIds, encodesSecrets, escapePlaceholders } from './drivers/placeholders.ts'
 export { holdsService, whyNoService } from './drivers/unusable-folder.ts'
-export type { ListenerOptions, UseListeners } from './drivers/use-addresses.ts'
+export type { ListenerOptions, UseAddress, UseListeners } from './drivers/use-addresses.ts'
 export { connectionAdvice } from './processes/app-advice.ts'
 export type { TrialResult } from './containers/engine-firewall.ts'
 export {

@@ -118,6 +118,8 @@ export interface ServiceManager extends ServiceDirectory, Caller, RpcEndpoint, S
   /** Starts and stops services other than the built-in ones. */
   readonly host: ServiceHost
   readonly scopes: ServiceScopes
+  /** Makes a call for one of this node's programs, within its project's scope. The result is not parsed. */
+  callAs: ScopedCaller['callUnread']
   /** Returns the methods with `on` that a service's running instances have. */
   eventMethodsOf(service: string): EventMethod[]
   /**
@@ -182,6 +184,7 @@ class NodeServiceManager implements ServiceManager, Component {
   readonly #dispatch: MethodDispatcher
   readonly #remote: PeerRpc
   readonly #router: Router
+  readonly #scoped: ScopedCaller
   readonly #events: EventHub
   readonly #host: NodeServiceHost
   readonly #expected: ExpectedServices
@@ -219,6 +222,7 @@ class NodeServiceManager implements ServiceManager, Component {
     this.#expected = new ExpectedServices(clock, () => this.#changed())
     const routerNeeds = { membership, peers, local: this.#dispatch, remote: this.#remote, expected: this.#expected }
     this.#router = new Router({ clock, random, spans, directory: this, ...routerNeeds }, options.identity)
+    this.#scoped = new ScopedCaller({ clock, router: this.#router, scopes })
     this.#host = new NodeServiceHost(
       {
         clock,
@@ -227,7 +231,7 @@ class NodeServiceManager implements ServiceManager, Component {
         files,
         identity: options.identity,
         dispatch: this.#dispatch,
-        caller: new ScopedCaller({ clock, router: this.#router, scopes }),
+        caller: this.#scoped,
         events: this.#events,
         stopped,
         expected: this.#expected,
@@ -368,6 +372,10 @@ class NodeServiceManager implements ServiceManager, Component {
 
   call(...call: Parameters<Caller['call']>): Promise<unknown> {
     return this.#router.call(...call)
+  }
+
+  callAs(...call: Parameters<ScopedCaller['callUnread']>): Promise<unknown> {
+    return this.#scoped.callUnread(...call)
   }
 
   handleRpc(body: Uint8Array, request: RpcRequest): Promise<RpcResult> {

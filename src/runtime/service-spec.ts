@@ -1,3 +1,4 @@
+import type { SecretMask } from '../base/secrets/secret-mask.ts'
 import type { FailureCause } from '../base/services/failure-cause.ts'
 import type { Duplex, Readable, Writable } from 'node:stream'
 import type { ServiceKind } from '../base/services/service-name.ts'
@@ -158,6 +159,8 @@ export interface HostCommand {
   env?: Readonly<Record<string, string>>
   /** Whether this is a release command, whose output is also written to the service's log. */
   isRelease?: boolean
+  /** Set by a caller that masks the output itself. It learns the secrets that only this node knows. */
+  mask?: SecretMask
   /**
    * Set if `command` is a wrapper that creates a terminal on the node. A container engine provides the terminal itself, and runs
    * `terminal.command` instead.

@@ -48,6 +48,8 @@ export {
 export { isBrowserScript, isPlainSite, SITE_PAGE, sourceOfPage } from './definition/plain-site.ts'
 export { credentialIn, type ReadableFile } from './definition/credential-content.ts'
 export { findServerCode, SITE_OR_PROGRAM, serverCodeText } from './definition/server-code.ts'
+export { KEEP_CALL } from './calls/create-proxy.ts'
+export { itemText } from './calls/rpc-endpoint.ts'
 export { isWholeSite } from './definition/site.ts'
 export { isWebAppManifest } from './definition/web-app-manifest.ts'
 export { defineService, type ServiceDefinition } from './sdk/define-service.ts'

@@ -175,7 +175,8 @@ function requireJson(contentType: string | undefined): void {
   )
 }
 
-function timeoutMsOf(header: string | string[] | undefined): number {
+/** @throws {RpcError} P2P_RPC_INVALID_REQUEST */
+export function timeoutMsOf(header: string | string[] | undefined): number {
   if (header === undefined) return CALL_TIMEOUT_MS_MAX
   const timeoutMs = Number(header)
   if (Number.isInteger(timeoutMs) && timeoutMs >= 1) return Math.min(timeoutMs, CALL_TIMEOUT_MS_MAX)

@@ -68,6 +68,7 @@ export const NODE_FEATURES = {
   physicalBackups: 'physical and continuous backups of PostgreSQL',
   portVariables: 'container.portVariables (used by Compose files)',
   previews: 'previews',
+  programCalls: 'the URL of a service, for programs to call it',
   programFolders: "volumes and scratch folders in a program's folder or home",
   projectLimits: 'the limits of projects',
   projectVariables: 'project variables',

@@ -35,13 +35,22 @@ type Range = readonly [start: number, end: number]
 
 /** Replaces known secret values in text. The cost depends on the length of the text, not on the number of secrets. */
 export class SecretMask {
-  readonly #first: readonly string[]
+  #first: readonly string[]
   readonly #updates: (readonly string[])[] = []
   /** Forms by the hash of their first characters. */
   #forms = new Map<number, SecretForm[]>()
 
   constructor(values: readonly string[]) {
     this.#first = values
+    this.#index()
+  }
+
+  /** Masks more values that a program has in its environment. */
+  keep(values: readonly string[]): void {
+    const added = values.filter((value) => !this.#first.includes(value))
+    if (added.length === 0) return
+
+    this.#first = [...this.#first, ...added]
     this.#index()
   }
 

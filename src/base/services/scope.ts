@@ -44,8 +44,10 @@ export interface ProjectScope extends ServiceScope {
   id: string
   /** Includes removed ones, whose tasks may still wait. */
   services: readonly string[]
-  /** The service that each key of its file stands for. */
+  /** The service that each key of its file stands for, if it can be called. */
   keys: Readonly<Record<string, string>>
+  /** The same for its programs, which `callers` may name. */
+  programKeys?: Readonly<Record<string, string>>
   /** The project of each service in `production` and in `grants`. */
   neighbours?: Readonly<Record<string, string>>
   /** Its services that a deploy is about to change. */

@@ -10,6 +10,9 @@ export const USE_TARGET = /^[A-Za-z][\w-]{0,62}:[A-Za-z_][\w.-]{0,62}$/
 export const USE_TARGET_RULE = 'must be SERVICE:PORT with the name of a port, not its number, such as postgres:sql'
 export const USES_MAX = 32
 
+/** Stands for a service's methods in a target. The user's own node answers there, and makes the calls. */
+export const METHODS_PORT = 'p2p.methods'
+
 /** The nodes between which tunnels to one target are allowed. Both ends receive it in their signed plan. */
 export interface UsePermit {
   target: string
@@ -47,6 +50,15 @@ export function upstreamTarget(port: string, nodeId: NodeId, position?: number):
 export function parseUse(target: string): { service: string; port: string } {
   const [service = '', port = ''] = target.split(':')
   return { service, port }
+}
+
+export function isMethodsTarget(target: string): boolean {
+  return target.endsWith(`:${METHODS_PORT}`)
+}
+
+/** Whether a service has the address of another one's methods. */
+export function usesMethods({ uses = {} }: { uses?: Uses | undefined }): boolean {
+  return Object.values(uses).some(isMethodsTarget)
 }
 
 /** Describes a use that cannot be reached. */

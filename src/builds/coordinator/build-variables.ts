@@ -1,5 +1,5 @@
 import { errorLines } from '../../base/services/error-lines.ts'
-import { parseUse } from '../../base/services/uses.ts'
+import { isMethodsTarget, parseUse } from '../../base/services/uses.ts'
 import { isBuildTimeName, isPublicName } from '../../base/text/variables.ts'
 import { ARGUMENT_CHARACTERS_MAX } from '../../bundles/contract/build.ts'
 import { escapePlaceholders } from '../../runtime/index.ts'
@@ -48,7 +48,8 @@ export function buildVariables(
       .replaceAll(/\{secret:[\w-]+\.(user|password)(\|url|\|key-id)?\}/g, 'none')
       .replaceAll(/\{uses:([\w-]+)(?:\.(host|port))?\}/g, (match, name: string, part: string | undefined) => {
         const target = own.uses?.[name]
-        if (typeof target !== 'string' || !isDatabase(parseUse(target).service)) return match
+        if (typeof target !== 'string') return match
+        if (!isMethodsTarget(target) && !isDatabase(parseUse(target).service)) return match
         return part === 'host' ? STAND_IN_HOST : part === 'port' ? '1' : `${STAND_IN_HOST}:1`
       })
   const env = new Map(Object.entries(build.env ?? {}))

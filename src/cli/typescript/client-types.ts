@@ -7,13 +7,18 @@ export interface TypedService extends DescribedService {
   key?: string
 }
 
+const RESERVED_TYPES = ['ClusterServices', 'ProjectServices', 'OnNodes', 'CallOptions', 'ServiceTasks']
+
 /**
  * Generates a TypeScript file that types the service proxy: `const services = this.proxy as ClusterServices`. Keys need no cast.
  * @param description the source of the services, for the header comment
  */
 export function clientTypes(services: readonly TypedService[], description: string): string {
   const ordered = services.toSorted((a, b) => (a.info.name < b.info.name ? -1 : 1))
-  const names = typeNames(ordered.map(({ info }) => info.name))
+  const names = typeNames(
+    ordered.map(({ info }) => info.name),
+    RESERVED_TYPES,
+  )
   const interfaces = ordered.map((service) => serviceInterface(service, names.get(service.info.name) as string))
 
   const member = (name: string, { info }: TypedService): string =>
@@ -52,13 +57,19 @@ declare module 'p2p-core/service' {
 `
 }
 
+/** A sibling's methods need not be public. */
+export function callableMethods(service: TypedService): readonly ApiMethodDetails[] {
+  const { key, method_details: publicMethods, private_method_details: privateMethods = [] } = service
+  return key === undefined ? publicMethods : [...publicMethods, ...privateMethods]
+}
+
 function serviceInterface(service: TypedService, name: string): string {
-  const { info, key, method_details: publicMethods, private_method_details: privateMethods = [] } = service
-  const methods = key === undefined ? publicMethods : [...publicMethods, ...privateMethods]
+  const { info } = service
+  const methods = callableMethods(service)
   return `\n${docComment(`${info.description} (${info.name} ${info.version})`, '')}export interface ${name} {\n${methods.map(methodMember).join('')}}\n`
 }
 
-function methodMember(method: ApiMethodDetails): string {
+export function methodMember(method: ApiMethodDetails): string {
   const { name, description, params, stream } = method
   const result = stream ? (method.item ?? null) : method.result
   const resultType = result === null ? 'unknown' : typeOfSchema(result, { isInput: false, indent: '  ' })
@@ -69,8 +80,8 @@ function methodMember(method: ApiMethodDetails): string {
 }
 
 /** Converts `my_service` to `MyService`. Duplicate type names get a numeric suffix. */
-function typeNames(names: readonly string[]): Map<string, string> {
-  const taken = new Set<string>(['ClusterServices', 'ProjectServices', 'OnNodes', 'CallOptions', 'ServiceTasks'])
+export function typeNames(names: readonly string[], reserved: readonly string[]): Map<string, string> {
+  const taken = new Set(reserved)
   const chosen = new Map<string, string>()
   for (const name of names) {
     const base = name
@@ -78,6 +89,8 @@ function typeNames(names: readonly string[]): Map<string, string> {
       .filter((word) => word !== '')
       .map((word) => `${word[0]?.toUpperCase()}${word.slice(1)}`)
       .join('')
+      // A key may begin with a digit.
+      .replace(/^(?=\d|$)/, 'Service')
     let candidate = base
     for (let number = 2; taken.has(candidate); number++) candidate = `${base}${number}`
     taken.add(candidate)

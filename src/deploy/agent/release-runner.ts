@@ -137,7 +137,7 @@ export class ReleaseRunner {
     const signal = AbortSignal.any([cancelled, late.signal])
     try {
       const exit = await this.#needs.run(
-        { ...shellCommand(release?.command ?? ''), env, isRelease: true, signal, takeOutput },
+        { ...shellCommand(release?.command ?? ''), env, isRelease: true, mask, signal, takeOutput },
         spec,
       )
       if (exit.code === 0) return undefined

@@ -1,5 +1,6 @@
 import type { NodeFeature } from '../../base/cluster/member.ts'
 import { DeployError } from '../../base/errors.ts'
+import { usesMethods } from '../../base/services/uses.ts'
 import { derivesKeyIds, encodesSecrets } from '../../runtime/index.ts'
 import { CONTAINER_OPTIONS, type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployPlan } from '../contract/deployment.ts'
@@ -37,6 +38,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     physicalBackups: false,
     portVariables: manifest.container?.portVariables !== undefined,
     previews: deployment.callsOnly !== undefined,
+    programCalls: usesMethods(deployment),
     programFolders: manifest.exec?.volumes !== undefined || Boolean(manifest.scratch?.length),
     // Only coordinators need this.
     projectLimits: false,

@@ -1,6 +1,6 @@
 import { didYouMean } from '../../base/text/did-you-mean.ts'
-import { parseUse, USES_MAX } from '../../base/services/uses.ts'
-import { type Manifest, programOf } from '../../service/index.ts'
+import { isMethodsTarget, METHODS_PORT, parseUse, USES_MAX } from '../../base/services/uses.ts'
+import { isWholeSite, type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployRequest } from '../contract/deployment.ts'
 import { isFromFile, settingTextOf } from '../contract/setting-text.ts'
 import { deploymentOf, outdatedText, type PlanNode, type ServicePlan } from '../plan/index.ts'
@@ -38,7 +38,21 @@ export function useRefusals(deployment: Deployment, context: UseContext): string
         : `declare it with --uses ${name}=SERVICE:PORT, or under "uses" in manifest.json or p2p.yaml`
     refusals.push(`placeholder ${match} has no value: ${fix}`)
   }
-  return refusals
+  return [...refusals, ...methodsRefusals(deployment, manifest)]
+}
+
+/** The address of a service's methods has a secret in its path. */
+function methodsRefusals({ uses = {}, release }: Deployment, manifest: Manifest = {}): string[] {
+  const commands = JSON.stringify([programOf(manifest)?.args, release?.command])
+  return Object.entries(uses).flatMap(([name, target]) =>
+    isMethodsTarget(target) && commands.includes(`{uses:${name}}`)
+      ? `{uses:${name}} contains a secret, and every user of the machine can read a command. Put it in a variable`
+      : [],
+  )
+}
+
+function hasMethods(manifest: Manifest): boolean {
+  return programOf(manifest) === undefined && !isWholeSite(manifest)
 }
 
 /** Lists the other services' `uses` entries that this deployment would break. */
@@ -50,6 +64,10 @@ export function brokenUses(deployment: Deployment, { plans, manifestOf }: UseCon
       if (service !== deployment.service || plan.service === service || !manifest) return []
       if (deployment.job)
         return `${plan.service} uses ${target}, but this deployment makes ${service} a job, and "uses" requires a long-running service. Change ${plan.service} first`
+      if (port === METHODS_PORT)
+        return hasMethods(manifest)
+          ? []
+          : `${plan.service} calls the methods of ${service}, but this version is not written with the SDK. Change ${plan.service} first`
       if (deployment.bucket ? port === BUCKET_PORT : Object.hasOwn(manifest.ports ?? {}, port)) return []
       return `${plan.service} uses ${target}, but this version has no port named ${port}. Keep the port, or change ${plan.service} first`
     }),
@@ -107,6 +125,12 @@ function targetProblem(target: string, { plans, nodes, manifestOf }: UseContext)
     return `the other ports of a bucket are private. Use ${service}:${BUCKET_PORT}`
   const manifest = manifestOf(deployment)
   const ports = Object.keys(manifest?.ports ?? {})
+  if (port === METHODS_PORT) {
+    if (!manifest || hasMethods(manifest)) return undefined
+
+    const fix = `To reach its port, use "uses: { NAME: SERVICE:${ports[0] ?? 'PORT'} }" and "http://{uses:NAME}"`
+    return `${service} has no methods, because it is not written with the SDK. ${isWholeSite(manifest) ? 'Use its host' : fix}`
+  }
   if (manifest && !ports.includes(port)) {
     const fix = ports.length > 0 ? `Its ports are named: ${ports.join(', ')}` : 'Add it to "ports" in its manifest'
     return `${service} has no port named ${port}. ${fix}`

@@ -29,6 +29,9 @@ const CONNECTIONS_MAX = 4_096
 
 type UseClient = Omit<WaitingConnection, 'join'> & { join?: (port: number) => Promise<void> }
 
+/** Where a client is carried: through a connection, or to a server in this process. */
+type Destination = Socket | Http2Stream | ((client: Socket) => void)
+
 export interface UseListenerNeeds {
   clock: Clock
   log: Logger
@@ -38,7 +41,7 @@ export interface UseListenerNeeds {
    * @param join connects the client to a local port; the result is then `joined`
    * @throws {Error} with the reason
    */
-  connect(method: 'POST' | 'HEAD', join?: UseClient['join']): Promise<Socket | Http2Stream | 'joined'>
+  connect(method: 'POST' | 'HEAD', join?: UseClient['join']): Promise<Destination | 'joined'>
   isPaused(): boolean
   /** Set for a database's route to its primary, which is often closed on purpose. */
   isUpstream?: true
@@ -143,7 +146,7 @@ export class UseListener {
       const connection = await this.#needs.connect('POST', client.join).catch(() => this.#checkLater())
       if (connection) {
         this.#setProblem(undefined)
-        if (connection !== 'joined') await this.#splice(client, connection)
+        if (connection !== 'joined') await this.#carry(client, connection)
         break
       }
       await delay(clock, this.#needs.isUpstream ? UPSTREAM_RETRY_MS : RETRY_MS)
@@ -151,16 +154,20 @@ export class UseListener {
     limit.cancel()
   }
 
-  async #splice(client: UseClient, connection: Socket | Http2Stream): Promise<void> {
+  async #carry(client: UseClient, destination: Destination): Promise<void> {
+    const isServer = typeof destination === 'function'
+
     // The connection may fail while the shim is passing the client on.
-    connection.on('error', () => {})
+    if (!isServer) destination.on('error', () => {})
     const socket = await client.take().catch(() => client.refuse())
-    if (!socket) return reset(connection)
+    if (!socket) return isServer ? undefined : reset(destination)
+
     if (this.#needs.shim) {
       this.#sockets.add(socket)
       socket.once('close', () => this.#sockets.delete(socket))
     }
-    spliceTcp(socket, connection)
+    if (isServer) destination(socket)
+    else spliceTcp(socket, destination)
   }
 
   /** Checks the oldest run first, so that a run which is still starting does not delay the others. */
@@ -175,7 +182,7 @@ export class UseListener {
       this.#needs.connect('HEAD').then(
         (connection) => {
           if (connection instanceof Socket) closeGracefully(connection)
-          else if (connection !== 'joined') connection.destroy()
+          else if (typeof connection === 'object') connection.destroy()
           this.#setProblem(undefined)
         },
         (error: unknown) => this.#check && this.#setProblem(messageOf(error)),

@@ -6,8 +6,15 @@ import { Listeners } from '../../base/async/listeners.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { isOnline } from '../../base/cluster/member.ts'
 import { pausedOn } from '../../base/services/planned-stop.ts'
-import { parseUse, unreachableUse, UPSTREAM, type UsePermit, type Uses } from '../../base/services/uses.ts'
-import type { ListenerOptions, ShimListeners, UseListeners } from '../../runtime/index.ts'
+import {
+  isMethodsTarget,
+  parseUse,
+  unreachableUse,
+  UPSTREAM,
+  type UsePermit,
+  type Uses,
+} from '../../base/services/uses.ts'
+import type { ListenerOptions, ShimListeners, UseAddress, UseListeners } from '../../runtime/index.ts'
 import { type LocalTargetHost, LocalTargets } from './local-target.ts'
 import { UseConnections, type UseConnectionsNeeds } from './use-connections.ts'
 import { UseListener, type UseListenerNeeds } from './use-listener.ts'
@@ -17,6 +24,15 @@ import { RevocableConnections } from './revocable-connections.ts'
 
 const LOOPBACK = '127.0.0.1'
 
+/** Answers the HTTP requests with which a program calls a service's methods. */
+export interface MethodServer {
+  /** Set once the node process is about to restart. */
+  readonly isDraining: boolean
+  /** Other users of the machine can connect too, so each request must contain this. */
+  secretOf(program: string, service: string): string
+  serve(socket: Socket, program: string, service: string): void
+}
+
 export interface UseTunnelsNeeds
   extends UseConnectionsNeeds,
     Pick<UseServerNeeds, 'transport' | 'routesOf'>,
@@ -24,6 +40,7 @@ export interface UseTunnelsNeeds
   membership: UseRouterNeeds['membership'] & UseServerNeeds['membership']
   log: Logger
   shim?: ShimListeners | undefined
+  methods: MethodServer
   /** A function, because the service runner is created after this component. */
   services: () => LocalTargetHost
   /** Returns the permits in this node's current plan. */
@@ -95,10 +112,13 @@ class UseTunnels implements UseListeners, Component {
         if (listener.problem !== undefined) this.#changes.emit()
       }
     }
-    const addresses: [string, { host: string; port: number }][] = []
+    const addresses: [string, UseAddress][] = []
     try {
-      for (const { listener, holder } of held)
-        addresses.push([holder.name, { host, port: await listener.listen(host) }])
+      for (const { listener, holder } of held) {
+        const { target } = listener
+        const secret = isMethodsTarget(target) && this.#needs.methods.secretOf(service, parseUse(target).service)
+        addresses.push([holder.name, { host, port: await listener.listen(host), ...(secret && { secret }) }])
+      }
     } catch (error) {
       release()
       throw error
@@ -134,6 +154,7 @@ class UseTunnels implements UseListeners, Component {
 
   #createListener(service: string, target: string): UseListener {
     if (parseUse(target).service === UPSTREAM) return this.#createUpstreamListener(service, target)
+    if (isMethodsTarget(target)) return this.#createMethodsListener(service, target)
     const { local } = this.#needs
     const connect: UseListenerNeeds['connect'] = (method, join) => {
       if (!join) return connectToTarget(this.#needs, target, method)
@@ -142,6 +163,16 @@ class UseTunnels implements UseListeners, Component {
     }
     const isPaused = () => this.#needs.membership.members().flatMap(pausedOn).includes(parseUse(target).service)
     return new UseListener({ ...this.#needs, connect, isPaused, onChange: () => this.#changes.emit() }, service, target)
+  }
+
+  /** Each call finds its own instance, so a connection ends in this process. */
+  #createMethodsListener(service: string, target: string): UseListener {
+    const { clock, log, shim, methods } = this.#needs
+    const connect: UseListenerNeeds['connect'] = async () => {
+      if (methods.isDraining) throw new Error('the node is restarting')
+      return (socket) => methods.serve(socket, service, parseUse(target).service)
+    }
+    return new UseListener({ clock, log, shim, connect, isPaused: () => false, onChange() {} }, service, target)
   }
 
   /** The primary is always on another node, so the shim would only add a hop. */

@@ -1,5 +1,5 @@
 import { didYouMean } from '../../base/text/did-you-mean.ts'
-import { USE_NAME } from '../../base/services/uses.ts'
+import { METHODS_PORT, USE_NAME } from '../../base/services/uses.ts'
 import { databaseUrl, serverOf } from '../../databases/engines/engines.ts'
 import { fileDatabase, type FileDatabase } from './database-service.ts'
 import type { ProjectFile, ResolvedKeys, ServiceKeys } from './service-keys.ts'
@@ -25,7 +25,7 @@ interface Connection {
   secret: (role: string, name: string, filter?: string) => string
 }
 
-/** Returns the parts of `{url:KEY.PART}` that a database or a bucket has. The whole URL has an empty name. */
+/** Returns the parts of `{url:KEY.PART}` that a service has. The whole URL has an empty name. */
 type UrlParts = (connection: Connection) => Record<string, () => string>
 
 /** @param unrouted the keys of the services whose hosts are left out, as in a preview. @returns the services by key */
@@ -41,8 +41,11 @@ export function resolveServices(
 
   const hostnames = hostnamesOf(services, unrouted)
   const servers = new Map<string, UrlParts | undefined>()
-  for (const { key, keys, database } of all)
-    servers.set(key, keys.bucket ? bucketParts(key, hostnames.get(key)) : database && databaseParts(database))
+  for (const { key, keys, database } of all) {
+    if (keys.bucket) servers.set(key, bucketParts(key, hostnames.get(key)))
+    else if (database) servers.set(key, databaseParts(database))
+    else servers.set(key, mayHaveMethods(keys) ? methodsParts : undefined)
+  }
 
   const resolved = new Map<string, ResolvedService>()
   for (const { key, keys, database } of all) {
@@ -109,6 +112,13 @@ function bucketParts(key: string, hostname: string | undefined): UrlParts {
   }
 }
 
+/** Only the coordinator knows what a folder has turned out to be. */
+function mayHaveMethods({ path, command, exec, container }: ResolvedKeys): boolean {
+  return path !== undefined && (command ?? exec ?? container) === undefined
+}
+
+const methodsParts: UrlParts = ({ use }) => ({ '': () => `http://${use(METHODS_PORT)}` })
+
 function withGeneratedSecrets(written: ServiceKeys): ResolvedKeys {
   const entries = Object.entries(written.secrets ?? {})
   const generated = entries.flatMap(([name, value]) =>
@@ -123,6 +133,22 @@ function localName(key: string): string {
   return USE_NAME.test(key) ? key : `db${key}`
 }
 
+function keyProblem(key: string, isService: boolean, meant: string | undefined): string {
+  const cause = `${key} is not a database, a bucket or a service with methods`
+  if (isService) return `${cause}. To reach its port, use "uses: { ${key}: ${key}:PORT }" and "{uses:${key}}"`
+  return meant === undefined ? cause : `${cause}; did you mean ${meant}?`
+}
+
+function partProblem(parts: ReturnType<UrlParts>, part: string, isArgument: boolean): string | undefined {
+  if (!Object.hasOwn(parts, part)) {
+    const names = Object.keys(parts).filter(Boolean)
+    return names.length > 0 ? `the parts are ${names.join(', ')}` : 'this URL has no parts'
+  }
+  return isArgument
+    ? 'every user of the machine can read a command. Put it under "env", and use the variable'
+    : undefined
+}
+
 /** @param servers has every service of the file */
 function withUrls(
   keys: ResolvedKeys,
@@ -132,6 +158,7 @@ function withUrls(
   const secrets = { ...keys.secrets }
   const uses = { ...keys.uses }
   const known = [...servers].flatMap(([key, parts]) => (parts ? key : []))
+  const hasServers = known.some((key) => servers.get(key) !== methodsParts)
   const connectionTo = (key: string): Connection => {
     const local = localName(key)
     return {
@@ -150,16 +177,11 @@ function withUrls(
   const expand = (place: string, text: string, isArgument: boolean): string =>
     text.replace(URL_PLACEHOLDER, (match, key: string, part: string | undefined = '') => {
       const parts = servers.get(key)?.(connectionTo(key))
-      // A file without databases or buckets may use this text for something else.
-      if (!parts && known.length === 0 && !servers.has(key)) return match
       const meant = didYouMean(key, known)
-      const problem = !parts
-        ? `${key} is not a service with "database" or "bucket"${meant ? `; did you mean ${meant}?` : ''}`
-        : !Object.hasOwn(parts, part)
-          ? `the parts are ${Object.keys(parts).filter(Boolean).join(', ')}`
-          : isArgument
-            ? 'every user of the machine can read a command. Put it under "env", and use the variable'
-            : undefined
+      // A file without databases or buckets may use this text for something else.
+      if (!servers.has(key) && !hasServers && meant === undefined) return match
+
+      const problem = parts ? partProblem(parts, part, isArgument) : keyProblem(key, servers.has(key), meant)
       if (problem === undefined) return parts?.[part]?.() ?? match
       problems.push([place, `${match} cannot be expanded: ${problem}`])
       return match

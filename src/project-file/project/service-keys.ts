@@ -60,7 +60,7 @@ const FLAG_KEYS = {
   cpus: z.number().min(0).max(DEPLOYED_SERVICE.cpusMax),
   /**
    * Environment variables. Numbers and booleans are passed as written. [Placeholders](docs/reference/manifest.md#placeholders) are expanded, as
-   * are `{url:NAME}` for the URL of a database or a bucket, `{host:NAME}` for the first hostname in a service's `hosts`, and
+   * are `{url:NAME}` for the URL of a database, a bucket or a service's methods, `{host:NAME}` for the first hostname in a service's `hosts`, and
    * `{git:commit}` for the checkout's commit. A value that starts with a placeholder needs quotes.
    */
   env: z.record(z.string().regex(VARIABLE_NAME, VARIABLE_NAME_RULE), SCALAR),

@@ -98,7 +98,7 @@ export class Drivers {
     this.#recordGrants(runSpec.spec)
     if (runSpec.spec.kind !== 'container') void this.#warnOfGap('exec')
     const id = `${runSpec.id}.${++this.#commands}`
-    const uses = new RunUses(this.#needs.uses, runSpec.spec)
+    const uses = new RunUses(this.#needs.uses, runSpec.spec, request.mask)
     const exit =
       runSpec.spec.kind === 'container'
         ? runInNewContainer(this.#containerNeeds(runSpec.spec.name), { ...runSpec, uses }, request)
@@ -193,7 +193,7 @@ export class Drivers {
 function withUses(driver: Driver, listeners: UseListeners | undefined): Driver {
   return {
     start(runSpec, events) {
-      const uses = new RunUses(listeners, runSpec.spec)
+      const uses = new RunUses(listeners, runSpec.spec, runSpec.mask)
       const ended: typeof events.ended = (end) => {
         uses.release()
         events.ended(end)

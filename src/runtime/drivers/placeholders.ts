@@ -72,9 +72,11 @@ export function escapePlaceholders(text: string): string {
 export function expandUses(text: string, uses: UseAddresses, where: string): string {
   return text.replace(USE_PLACEHOLDER, (match, written: string) => {
     const name = written.replace(/\.(host|port)$/, '')
-    const { host, port } = ownValue(uses, name) ?? noValue(match, where)
-    if (written === name) return `${host.includes(':') ? `[${host}]` : host}:${port}`
-    return written.endsWith('.host') ? host : String(port)
+    const { host, port, secret } = ownValue(uses, name) ?? noValue(match, where)
+    if (written !== name) return written.endsWith('.host') ? host : String(port)
+
+    const address = `${host.includes(':') ? `[${host}]` : host}:${port}`
+    return secret === undefined ? address : `${address}/${secret}`
   })
 }
 

@@ -1,10 +1,18 @@
 import { RpcError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
+import type { SecretMask } from '../../base/secrets/secret-mask.ts'
 import type { Uses } from '../../base/services/uses.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 
+export interface UseAddress {
+  host: string
+  port: number
+  /** Set for a service's methods: the first segment of every request's path. */
+  secret?: string
+}
+
 /** The local address of each use, by name. */
-export type UseAddresses = Readonly<Record<string, { host: string; port: number }>>
+export type UseAddresses = Readonly<Record<string, UseAddress>>
 
 /** The discard port, on which nothing listens in a private network. */
 const NOWHERE = { host: '127.0.0.1', port: 9 }
@@ -36,11 +44,14 @@ export interface UseListeners {
 export class RunUses {
   readonly #listeners: UseListeners | undefined
   readonly #spec: ServiceSpec
+  readonly #mask: SecretMask | undefined
   #opened: ReturnType<UseListeners['open']> | undefined
   #isReleased = false
 
-  constructor(listeners: UseListeners | undefined, spec: ServiceSpec) {
+  /** @param mask learns the secrets in the addresses, which programs like to print with their errors */
+  constructor(listeners: UseListeners | undefined, spec: ServiceSpec, mask?: SecretMask) {
     this.#listeners = listeners
+    this.#mask = mask
     this.#spec = spec
   }
 
@@ -53,7 +64,10 @@ export class RunUses {
     if (!this.#listeners || this.#isReleased)
       throw new RpcError('P2P_SERVICE_START_FAILED', 'uses: no node is available to forward connections')
     this.#opened ??= this.#listeners.open(name, uses, options)
-    return (await this.#opened).addresses
+
+    const { addresses } = await this.#opened
+    this.#mask?.keep(Object.values(addresses).flatMap(({ secret }) => secret ?? []))
+    return addresses
   }
 
   release(): void {

@@ -362,7 +362,7 @@ export class NodeServiceHost implements ServiceHost {
     // As in a container, a command sees what the instance has written beside its code.
     const [instance = `${name}#0`] = spec.isFolderWritable ? readyIds : []
     const runSpec = this.#factory.runSpecOf(spec, instance)
-    const mask = new SecretMask(Object.values(spec.secrets))
+    const mask = command.mask ?? new SecretMask(Object.values(spec.secrets))
     const { exit } = await this.#drivers
       .execCommand(runSpec, { ...command, ports, mask }, run)
       .catch((error: unknown) => {

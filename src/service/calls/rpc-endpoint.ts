@@ -138,7 +138,7 @@ async function collectItems(items: AsyncIterable<unknown>, method: string): Prom
 }
 
 /** Serialises a stream item. Binary items become base64 strings. */
-function itemText(provided: unknown, method: string): string {
+export function itemText(provided: unknown, method: string): string {
   const item = provided instanceof RawItem ? provided.content : provided
   if (!(item instanceof Uint8Array)) return lineOf(method, item)
   return `"${Buffer.from(item.buffer, item.byteOffset, item.byteLength).toString('base64')}"`

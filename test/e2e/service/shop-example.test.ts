@@ -1,11 +1,13 @@
 /* Deploys examples/shop to production and staging. */
 import assert from 'node:assert/strict'
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { request } from 'node:http'
 import { join, resolve } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { startCluster } from '../support/cluster.ts'
 import { isLeftOut } from '../support/left-out.ts'
 import { eventually, makeHome, p2pRunner } from '../support/node-process.ts'
+import { startVisitedNode } from '../support/visited-node.ts'
 
 const root = resolve(import.meta.dirname, '../../..')
 
@@ -22,6 +24,16 @@ function copyShop(folder: string): void {
   writeFileSync(file, readFileSync(file, 'utf8').replace('postgres:17', 'postgres:15'))
 }
 
+/** Submits the web app's form. @returns the status and the page */
+function order(port: number, host: string, item: string): Promise<string> {
+  return new Promise((done, reject) => {
+    const options = { host: '127.0.0.1', port, method: 'POST', path: '/orders', headers: { host }, agent: false }
+    request(options, (response) => done(text(response).then((page) => `${response.statusCode} ${page}`)))
+      .on('error', reject)
+      .end(`item=${item}`)
+  })
+}
+
 test("the shop's production and staging each keep their own stock, tasks and invoices", {
   skip: isLeftOut('nginx, mosquitto, gunicorn, postgres'),
 }, async (t) => {
@@ -31,8 +43,8 @@ test("the shop's production and staging each keep their own stock, tasks and inv
   const run = p2pRunner({ cwd, env: { XDG_CONFIG_HOME: join(home.directory, 'xdg') } })
   assert.match(await run('test'), /pass 2\n/)
 
-  const { operatorFile } = await startCluster(t, home, { workers: {}, config: { rate_limit_enabled: false } })
-  await run('login', '--credential-file', operatorFile)
+  const { cluster, port } = await startVisitedNode(t)
+  await run('login', '--credential-file', cluster.operatorFile)
   await run('deploy', '--healthy-for', '1s')
   await run('deploy', '--healthy-for', '1s', '--environment', 'staging')
 
@@ -65,6 +77,12 @@ test("the shop's production and staging each keep their own stock, tasks and inv
       { number: `${prefix}-${chair}`, cents: 12_900 },
       { number: `${prefix}-${lamp}`, cents: 4900 },
     ])
+  }
+
+  // The second lamp of each environment goes to a visitor.
+  for (const host of ['shop.example', 'staging.shop.example']) {
+    assert.match(await order(port, host, 'lamp'), /^200 .*49\.00 EUR/)
+    assert.match(await order(port, host, 'lamp'), /^409 .*sold out/)
   }
 
   const types = await run('types', 'stock', '--environment', 'staging')

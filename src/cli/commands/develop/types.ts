@@ -8,6 +8,7 @@ import { connect } from '../../../client/session/connect.ts'
 import { findLocalProject } from '../../../project-file/project/local-project.ts'
 import { linkPackageIfMissing } from '../../develop/link-package.ts'
 import { clientTypes } from '../../typescript/client-types.ts'
+import { fetchClient } from '../../typescript/fetch-client.ts'
 import { typedServices } from '../../typescript/typed-services.ts'
 
 const CHANGED = 3
@@ -19,6 +20,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 const writeTypesCommand = (command: Command) =>
   withConnection(command.argument('[services...]'))
     .option('--file <file>', 'output file (default: stdout)')
+    .option('--fetch', 'write a client for programs, which calls {url:NAME} and needs only fetch')
     .option('--environment <name>', 'describe the services of this environment of p2p.yaml')
     .option('--check', 'do not write; exit with 3 if the file is out of date')
     .addHelpText(
@@ -32,7 +34,7 @@ services, including their private methods. Add it to the files in your tsconfig.
 Examples:
   p2p types --file services.ts                    then: const services = this.proxy as ClusterServices
   p2p types --file services.ts --profile dev      while p2p dev runs
-  p2p types library greeter
+  p2p types stock --fetch --file web/stock.ts     then: createStockClient(process.env.STOCK_URL)
   p2p types --file services.ts --check            detect service changes in CI
 `,
     )
@@ -53,7 +55,8 @@ async function writeTypes(cli: CliContext, names: string[], flags: FlagsOf<typeo
     cli.stderr.write(`warning: no types for ${missingKeys.join(', ')}: not running in ${project?.name}. ${fix}\n`)
   }
 
-  const text = clientTypes(services, `cluster ${session.login.cluster}`)
+  const generate = flags.fetch ? fetchClient : clientTypes
+  const text = generate(services, `cluster ${session.login.cluster}`)
   if (flags.file === undefined) {
     if (flags.check === true) throw new CliError('P2P_CLI_USAGE', '--check requires --file')
     cli.output.write(text)
@@ -65,12 +68,12 @@ async function writeTypes(cli: CliContext, names: string[], flags: FlagsOf<typeo
     return 0
   }
   if (flags.check === true) {
-    cli.stderr.write(`${flags.file} is out of date. Run "p2p types --file ${flags.file}"\n`)
+    cli.stderr.write(`${flags.file} is out of date. Run the command again without --check\n`)
     return CHANGED
   }
   writeFileSync(path, text)
   // A file that a project's services share is outside their folders, which have their own links.
-  if (project) linkPackageIfMissing(dirname(path))
+  if (project && !flags.fetch) linkPackageIfMissing(dirname(path))
   cli.stderr.write(`Wrote ${flags.file}\n`)
   return 0
 }

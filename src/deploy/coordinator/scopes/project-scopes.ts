@@ -10,9 +10,10 @@ import {
   type TaskDatabase,
 } from '../../../base/services/scope.ts'
 import { isBuiltInService, runsProgram } from '../../../base/services/service-name.ts'
+import { usesMethods } from '../../../base/services/uses.ts'
 import { isWholeSite } from '../../../service/index.ts'
 import type { Deployment } from '../../contract/deployment.ts'
-import type { Assignment } from '../../model.ts'
+import { type Assignment, deploymentsIn } from '../../model.ts'
 import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
 import { isPreview } from '../../plan/plan-node.ts'
 import type { DesiredState } from '../desired-state.ts'
@@ -60,9 +61,8 @@ export class ProjectScopes {
     }
 
     return (nodeId, assignments) => {
-      const running = assignments.flatMap(({ deployment }) =>
-        deployment.project !== undefined && this.makesCalls(deployment) ? deployment.project : [],
-      )
+      const callers = assignments.flatMap(deploymentsIn).filter((each) => this.makesCalls(each) || usesMethods(each))
+      const running = callers.flatMap(({ project }) => project ?? [])
       const held = holders.flatMap((holder) => (holder.nodeId === nodeId ? holder.name : []))
       return [...new Set([...running, ...held])].sort().map(scopeOf)
     }
@@ -85,7 +85,7 @@ export class ProjectScopes {
   }
 
   hasCallers(project: string): boolean {
-    return this.#deploymentsOf(project).some((deployment) => this.hasOwnCode(deployment))
+    return this.#deploymentsOf(project).some((deployment) => this.hasOwnCode(deployment) || usesMethods(deployment))
   }
 
   /** Says where the tasks that a project queues would wait. Undefined if it can queue none. */
@@ -193,6 +193,9 @@ export class ProjectScopes {
       ...changing.filter(isRemoved),
     ].sort()
 
+    const programs = deployments.flatMap(({ service, database, bucket }) =>
+      (database ?? bucket) || callable.includes(service) ? [] : service,
+    )
     const neighbours = this.#neighboursOf(rule)
     const taskDatabases = this.taskDatabasesOf(project)
     const eventMethods = taskDatabases.length > 0 ? invokedMethods(rule, callable, subscribers) : []
@@ -201,6 +204,7 @@ export class ProjectScopes {
       id: stored?.id ?? '',
       services,
       keys: this.#keysOf(project, callable),
+      ...(programs.length > 0 && { programKeys: this.#keysOf(project, programs.sort()) }),
       ...(neighbours.length > 0 && { neighbours: Object.fromEntries(neighbours) }),
       ...(callable.length > 1 && changing.length > 0 && { changing }),
       ...(taskDatabases.length > 0 && { taskDatabases }),

@@ -52,7 +52,9 @@ function serviceRefusalOf(
 
   // A service may always call itself. Events that trigger its methods rely on this.
   if (!method.callers || service === method.service) return undefined
-  if (method.callers.some((name) => resolveService(scope, name) === service)) return undefined
+  const isNamed = (name: string): boolean =>
+    resolveService(scope, name) === service || (service !== undefined && scope?.programKeys?.[name] === service)
+  if (method.callers.some(isNamed)) return undefined
   return deniedError(caller, method, onlyServices(method.callers))
 }
 

@@ -151,6 +151,11 @@ export class Router implements Caller, UnreadCaller {
     return cancellation
   }
 
+  /** @see Routes.isKnown */
+  isKnown(service: string): boolean {
+    return this.#routes.isKnown(service)
+  }
+
   /** Like `call`, but passes the outcome to `reply`. Never throws. */
   start({ method, params, request, target, isUnread }: StartedCall, reply: Reply): void {
     this.#run(routed(method, params, request, target, isUnread, reply))

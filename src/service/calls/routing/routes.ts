@@ -179,6 +179,13 @@ export class Routes {
     return this.#instances(service).length > 0
   }
 
+  /** Whether this node has the service, or any member lists it. */
+  isKnown(service: string): boolean {
+    const { directory, membership } = this.#needs
+    if (directory.get(service)) return true
+    return membership.members().some(({ record }) => record.services.some(({ name }) => name === service))
+  }
+
   /** Returns how long to wait for the service's node to restart. Returns 0 if no node went down recently or the service is up elsewhere. */
   returnsWithinMs({ method, target }: Attempted): number {
     const { service = '' } = parseMethodName(method) ?? {}
@@ -327,9 +334,7 @@ export class Routes {
     const members = this.#needs.membership.members()
     const local = this.#needs.directory.get(service)
     const isUpSomewhere = this.#instances(service).length > 0 || local?.status === 'running'
-    const isKnown =
-      local !== undefined || members.some(({ record }) => record.services.some(({ name }) => name === service))
-    if (target === undefined && (isUpSomewhere || !isKnown)) {
+    if (target === undefined && (isUpSomewhere || !this.isKnown(service))) {
       const all = [...this.#localNames(), ...members.flatMap(({ record }) => methodNames(record, isToSibling))]
       // A confined caller must not learn the methods of its neighbours.
       const names = isToSibling ? all.filter((name) => name.startsWith(`${service}/`)) : all

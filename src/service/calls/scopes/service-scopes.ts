@@ -34,6 +34,7 @@ interface Entry {
 export class ServiceScopes {
   readonly #planListeners = new Listeners()
   readonly #callListeners = new Listeners()
+  readonly #applied = Promise.withResolvers<void>()
   readonly #unplanned: ReadonlyMap<string, Entry>
   #projects: ReadonlyMap<string, ProjectScope> = new Map()
   #entries: Map<string, Entry>
@@ -64,7 +65,13 @@ export class ServiceScopes {
       else this.#entries.delete(service)
     }
 
+    this.#applied.resolve()
     this.#planListeners.emit()
+  }
+
+  /** Resolves once the node has applied its first plan, or found that it has none. */
+  get applied(): Promise<void> {
+    return this.#applied.promise
   }
 
   /** Returns undefined for a service outside projects, and for one that this node does not run. */

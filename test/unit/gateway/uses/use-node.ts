@@ -42,6 +42,7 @@ export async function startUseNode(authority: TestAuthority, nodeId: string, opt
     random: systemRandom,
     membership,
     services: options.services ?? (() => listed),
+    methods: { isDraining: false, secretOf: () => '', serve: (socket) => socket.destroy() },
     permits: () => permits,
     targetOf: (id) => ({ nodeId: id, addresses: [addresses.get(id) ?? ''] }),
   })

@@ -1,0 +1,55 @@
+import { type ServerResponse, STATUS_CODES } from 'node:http'
+import { pipeline } from 'node:stream/promises'
+import { ERROR_CODES } from '../../base/errors.ts'
+import { isStream, textOf } from '../../rpc/index.ts'
+import { itemText } from '../../service/index.ts'
+import { problemHeaders, problemOf, type ProblemPlace, type ProblemResponse } from '../server/problem.ts'
+
+const OK = 200
+const ACCEPTED = 202
+/** A method has refused on purpose, with a `ServiceError`. */
+const UNPROCESSABLE = 422
+
+/** Sends a method's result as JSON, or its stream as one line for each item. @throws {RpcError} P2P_RPC_INVALID_RESULT */
+export async function writeResult(
+  response: ServerResponse,
+  { method, result, isTask }: { method: string; result: unknown; isTask: boolean },
+  place: ProblemPlace,
+): Promise<void> {
+  if (!isStream(result)) {
+    send(response, isTask ? ACCEPTED : OK, { 'content-type': 'application/json' }, textOf(method, result ?? null))
+    return
+  }
+
+  response.writeHead(OK, { 'content-type': 'application/x-ndjson' }).flushHeaders()
+  // It fails only if the caller has disconnected, which cancels the call.
+  await pipeline(linesOf(result, method, place), response).catch(() => {})
+}
+
+export function writeFailure(response: ServerResponse, error: unknown, place: ProblemPlace): void {
+  const problem = programProblemOf(error, place)
+  send(response, problem.status, problemHeaders(problem), JSON.stringify(problem))
+}
+
+async function* linesOf(items: AsyncIterable<unknown>, method: string, place: ProblemPlace): AsyncGenerator<string> {
+  try {
+    for await (const item of items) yield `{"item":${itemText(item, method)}}\n`
+  } catch (error) {
+    yield `${JSON.stringify({ error: programProblemOf(error, place) })}\n`
+  }
+}
+
+function programProblemOf(error: unknown, place: ProblemPlace): ProblemResponse {
+  const problem = problemOf(error, place)
+  const { reason } = problem.details ?? {}
+
+  // A method that has not handled the failure of its own call has that call's code as its reason.
+  const isRefusal =
+    problem.code === 'P2P_RPC_SERVICE_FAILED' && typeof reason === 'string' && !Object.hasOwn(ERROR_CODES, reason)
+  return isRefusal ? { ...problem, status: UNPROCESSABLE, title: STATUS_CODES[UNPROCESSABLE] ?? 'Error' } : problem
+}
+
+function send(response: ServerResponse, status: number, headers: Record<string, string>, body: string): void {
+  response.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body) })
+  response.end(body)
+}

@@ -1,11 +1,12 @@
 /*
- * Builds dist/*.js, dist/services/<name>/main.js, dist/assets (API pages), dist/dashboard and dist/types. P2P Core ships as a few bundles
+ * Builds dist/*.js, dist/services/<name>/main.js, dist/assets (API pages), dist/python, dist/dashboard and dist/types. P2P Core ships as a few bundles
  * because loading 80 modules through type stripping costs 0.4 s and 40 MB on every start. Never touches dist/services/plot or services that it
  * did not build.
  */
 import { spawnSync } from 'node:child_process'
 import {
   copyFileSync,
+  cpSync,
   existsSync,
   globSync,
   mkdirSync,
@@ -364,6 +365,12 @@ function copyAssets(): void {
   }
 }
 
+function copyPython(): void {
+  const isSource = (path: string): boolean => !/^(\.|__pycache__$)/.test(basename(path))
+  rmSync(join(dist, 'python'), { recursive: true, force: true })
+  cpSync(join(root, 'python'), join(dist, 'python'), { recursive: true, filter: isSource })
+}
+
 /** Writes Brotli and gzip versions next to a file, so that nodes do not compress at run time. */
 function writeCompressed(path: string): void {
   const content = readFileSync(path)
@@ -401,5 +408,6 @@ function emitTypes(): void {
 await buildProgram()
 await buildServices()
 copyAssets()
+copyPython()
 await buildDashboard()
 emitTypes()

@@ -146,7 +146,7 @@ function fetchPinnedNpm() {
   npm(args, `downloading npm ${broughtNode.npm} for servers`, { isOptional: true })
 }
 
-const BUILT_FROM = ['src', 'services', 'dashboard', 'bin', 'scripts']
+const BUILT_FROM = ['src', 'python', 'services', 'dashboard', 'bin', 'scripts']
 
 function build() {
   const files = BUILT_FROM.flatMap((folder) =>

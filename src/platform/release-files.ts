@@ -114,6 +114,11 @@ export function folderThreadUrl(): URL {
   return isSource ? new URL('../bundles/archive/thread/main.ts', here) : new URL('folder-thread.js', dist)
 }
 
+/** Returns the directory with the package `layers`, and with the entry point of a Python service's process. */
+export function pythonDirectory(): string {
+  return fileURLToPath(isSource ? new URL('../../python', here) : new URL('python', dist))
+}
+
 /** Returns the directory of the API pages' scripts and styles. */
 export function assetsDirectory(): string {
   return fileURLToPath(new URL('assets/', dist))

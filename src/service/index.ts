@@ -48,6 +48,7 @@ export {
 export { isBrowserScript, isPlainSite, SITE_PAGE, sourceOfPage } from './definition/plain-site.ts'
 export { credentialIn, type ReadableFile } from './definition/credential-content.ts'
 export { findServerCode, SITE_OR_PROGRAM, serverCodeText } from './definition/server-code.ts'
+export { isPythonService, PYTHON_MAIN } from './definition/python-service.ts'
 export { isWholeSite } from './definition/site.ts'
 export { isWebAppManifest } from './definition/web-app-manifest.ts'
 export { defineService, type ServiceDefinition } from './sdk/define-service.ts'

@@ -242,7 +242,12 @@ export class ServiceLifecycle {
   }
 
   snapshot(): ReturnType<ServiceMetrics['snapshot']> {
-    return this.#metrics.snapshot()
+    return this.#body?.remote?.metrics() ?? this.#metrics.snapshot()
+  }
+
+  /** Resolves when a service in another process responds. Undefined for code that runs here. */
+  poll(): Promise<void> | undefined {
+    return this.#body?.remote?.poll()
   }
 
   /** Metrics that a running service records itself. */
@@ -340,7 +345,9 @@ export class ServiceLifecycle {
   }
 
   #localMethods(body: LoadedService): LocalMethod[] {
-    return [...body.methods, ...this.#standardMethods()].map((method) => this.#localMethod(method))
+    // A Python service may override these.
+    const standard = this.#standardMethods().filter(({ name }) => !body.methods.some((own) => own.name === name))
+    return [...body.methods, ...standard].map((method) => this.#localMethod(method))
   }
 
   #localMethod({ name, options, invoke }: LoadedMethod): LocalMethod {
@@ -367,7 +374,7 @@ export class ServiceLifecycle {
       {
         name: 'get_service_info',
         options: provided("Returns the service's version, methods, health and metrics"),
-        invoke: () => this.#info(),
+        invoke: () => this.poll()?.then(() => this.#info()) ?? this.#info(),
       },
     ]
   }

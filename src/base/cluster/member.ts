@@ -72,6 +72,7 @@ export const NODE_FEATURES = {
   projectLimits: 'the limits of projects',
   projectVariables: 'project variables',
   proxyProtocol: 'the PROXY protocol',
+  pythonServices: 'Python services',
   rateLimits: 'rate limits and denied addresses',
   release: 'release commands',
   scopes: 'confining a project, keys as names of services, and the key "tasks"',

@@ -4,7 +4,9 @@ import {
   findServerCode,
   isBrowserScript,
   isPlainSite,
+  isPythonService,
   type Manifest,
+  PYTHON_MAIN,
   SITE_OR_PROGRAM,
   SITE_PAGE,
   serverCodeText,
@@ -49,6 +51,7 @@ export async function detectService(
   const { kind, exec, web, container } = raw
   if (container !== undefined && container !== false) return { kind: 'described' }
   const isDescribed = kind !== undefined || exec !== undefined || (web as Manifest['web'])?.files !== undefined
+  if (hasPythonService(folder)) return { kind: 'described' }
   const dockerfile = container === false || isDescribed || ignoresDockerfile ? undefined : dockerfileOf(folder)
   if (dockerfile !== undefined && !hasServiceCode(folder, script)) return { kind: 'dockerfile', name: dockerfile }
   const isDeclared = !isDescribed && !usesSdk(folder) && isRunnable(procfileApp(folder))
@@ -76,8 +79,13 @@ function hasServiceCode(folder: string, script: string | undefined): boolean {
   return script !== undefined && (script.includes(SDK_PACKAGE) || /\bexport\s+(default\b|class Run\b)/.test(script))
 }
 
+/** Whether the folder holds a service with methods, in either language. */
 export function usesSdk(folder: string): boolean {
-  return MAIN_FILES.some((name) => text(folder, name).includes(SDK_PACKAGE))
+  return MAIN_FILES.some((name) => text(folder, name).includes(SDK_PACKAGE)) || hasPythonService(folder)
+}
+
+export function hasPythonService(folder: string): boolean {
+  return has(folder, PYTHON_MAIN) && isPythonService(names(folder, '.'), text(folder, PYTHON_MAIN))
 }
 
 /** Whether main.js or main.ts starts its own server instead of exporting a service. */

@@ -83,7 +83,8 @@ export async function packBundle(folder: string, output: string, options: PackOp
   notes.push(...(await addSecretVariables(manifest, options, program !== undefined)))
   notes.push(...applyFrameworkFolders(realFolder, manifest, hasVolumes))
   notes.push(...addPhpRouter(realFolder, manifest))
-  if (manifest.exec && options.packBuilt) return options.packBuilt({ manifest, program, notes, hasOwnManifest })
+  const hasBuiltFolder = manifest.exec !== undefined || manifest.pythonService
+  if (hasBuiltFolder && options.packBuilt) return options.packBuilt({ manifest, program, notes, hasOwnManifest })
 
   const release = await releaseCommandOf(service, options)
   if (release !== undefined) notes.push(...addReleaseFiles(realFolder, service, release))
@@ -334,6 +335,8 @@ async function programFiles(
 
 /** Selects a service's files, its packages and any files it imports from outside its folder. */
 async function serviceFiles(folder: string, manifest: Manifest, ignored: SelectOptions['ignored']): Promise<Selection> {
+  if (manifest.pythonService) return selectFiles(folder, manifest['files'], [], { ignored })
+
   const { files: site } = manifest.web ?? {}
   if (site !== undefined && !existsSync(join(folder, site))) {
     const sentence = 'is listed under "web" in manifest.json but does not exist. Build the site first.'

@@ -7,9 +7,9 @@ import { findJsonError, parseJsonText } from '../../base/json/json-text.ts'
 import { decodeText } from '../../base/text/text-encoding.ts'
 import { nearServiceName } from '../../base/services/service-name.ts'
 import { MAIN_FILES } from '../../runtime/index.ts'
-import { isWebAppManifest, type Manifest, parseManifest } from '../../service/index.ts'
+import { isWebAppManifest, type Manifest, parseManifest, PYTHON_MAIN } from '../../service/index.ts'
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
-import { type Detection, detectService } from '../detect/detect-service.ts'
+import { type Detection, detectService, hasPythonService } from '../detect/detect-service.ts'
 import { procfileRelease } from '../detect/procfile.ts'
 import type { KnownProgram } from '../detect/project.ts'
 import { invalidFolder } from './invalid-folder.ts'
@@ -64,6 +64,9 @@ export async function readService(
   if (isContainer) raw['version'] ??= UNVERSIONED
 
   const isDetected = detection.kind !== 'described'
+  const runsOwnCode = !isDetected && !isContainer && raw['exec'] === undefined
+  if (runsOwnCode && hasPythonService(folder)) raw['pythonService'] = true
+
   const version = resolveVersion(folder, raw, packageJson, isDetected)
   const { name, renamedFrom } = resolveName(folder, raw, isDetected, options)
   const manifest = { ...raw, name, version, kind: kindOf(raw) } as Manifest
@@ -102,14 +105,17 @@ function resolveVersion(
   isDetected: boolean,
 ): string {
   const main = isDetected ? undefined : MAIN_FILES.find((name) => existsSync(join(folder, name)))
-  const written = raw['version'] ?? packageJson['version'] ?? versionOf(folder, main)
+  const written =
+    raw['version'] ??
+    packageJson['version'] ??
+    (raw['pythonService'] ? pythonVersionOf(folder) : versionOf(folder, main))
   const version = typeof written === 'string' ? semanticVersion(written) : undefined
   if (version !== undefined) return version
 
   const sentence = `has an invalid version ${JSON.stringify(written)}: expected a string such as 1.4.2, 15.18 or 2.0.0-rc.1, in quotes.`
   if ('version' in raw) throw invalidFolder('version', 'manifest.json', sentence)
   if ('version' in packageJson) throw invalidFolder('version', 'package.json', sentence)
-  throw invalidFolder('version', main, sentence)
+  throw invalidFolder('version', raw['pythonService'] ? PYTHON_MAIN : main, sentence)
 }
 
 /** Takes the name from the options, or else from the manifest, or else from the folder. */
@@ -179,6 +185,12 @@ function versionOf(folder: string, main: string | undefined): string {
     main,
     'has no "version", and neither does manifest.json or package.json. Add a version such as 1.0.0.',
   )
+}
+
+/** Reads `self.info.version = "1.2.0"`. The default is that of `BaseService`. */
+function pythonVersionOf(folder: string): string {
+  const source = readFileSync(join(folder, PYTHON_MAIN), 'utf8')
+  return /^[ \t]*self\.info\.version\s*=\s*(['"])([^'"\n]+)\1/m.exec(source)?.[2] ?? '1.0.0'
 }
 
 /**

@@ -22,7 +22,7 @@ import { fileOnDisk, type PackedFile } from '../../bundles/archive/packed-file.t
 import { protectPrivateFiles } from '../packing/private-files.ts'
 import { type PackedBundle, packFiles } from '../../bundles/archive/write-bundle.ts'
 import { BUILT_LIST_NAME, type BuiltFile, type BundleOutput } from '../../bundles/contract/build.ts'
-import { APP_SHELL, usesSdk } from '../detect/detect-service.ts'
+import { APP_SHELL, hasPythonService, usesSdk } from '../detect/detect-service.ts'
 import { knownProgram } from '../detect/known-program.ts'
 import { shellStartScript, siteFolder, startScriptName, startsPreview, startWords } from '../detect/node-apps.ts'
 import { hasRouter } from '../detect/php-site.ts'
@@ -85,7 +85,7 @@ async function packDetected(
   const found = await readJsonFile(folder, 'manifest.json')
   const { kind, exec, web } = { ...(isWebAppManifest(found) ? {} : found), ...project.manifest } as Manifest
   const program = knownProgram(folder)
-  if ((project.command ?? kind ?? exec ?? web?.files) || isRunnable(program))
+  if ((project.command ?? kind ?? exec ?? web?.files) || isRunnable(program) || hasPythonService(folder))
     return packBundle(folder, output, { ...options, project })
   const script = program || usesSdk(folder) ? undefined : startScriptName(folder)
   const packScript = async (): Promise<PackedBundle> => {
@@ -187,7 +187,8 @@ async function packProgram(
     folder: settings.folder,
     ...((hasNativeCode || manager.needsPlatform) && { platform: `${process.platform}/${process.arch}` }),
   }
-  const metadata = { service: settings.service, version: manifest.version as string, kind: 'exec', manifest } as const
+  const kind = manifest.pythonService ? 'process' : 'exec'
+  const metadata = { service: settings.service, version: manifest.version as string, kind, manifest } as const
   return { ...(await packFiles([], { ...metadata, output: built }, output, undefined)), notes }
 }
 

@@ -14,7 +14,7 @@ import type { ProjectSettings } from '../packing/project-settings.ts'
 import { applyReserved } from '../packing/reserved-files.ts'
 import { type PackedBundle, packFiles } from '../../bundles/archive/write-bundle.ts'
 import { type BuildCommand, SOURCE_SETTINGS_PATH } from '../../bundles/contract/build.ts'
-import { DOCKERFILES } from '../detect/detect-service.ts'
+import { DOCKERFILES, hasPythonService } from '../detect/detect-service.ts'
 import { has } from '../detect/project.ts'
 import { unkeptFolderWarnings } from '../detect/unkept-folders.ts'
 import { buildCommands } from './commands.ts'
@@ -174,7 +174,8 @@ async function standIn(folder: string, project: ProjectSettings): Promise<Projec
   const isDescribed = kind ?? exec ?? web?.files
   if (exec && project.command === undefined) return project
   const { files: _files, fallback: _fallback, ...rest } = web ?? {}
-  const isDetected = project.command === undefined && !isDescribed && !has(folder, MAIN_FILES[0])
+  const isDetected =
+    project.command === undefined && !isDescribed && !has(folder, MAIN_FILES[0]) && !hasPythonService(folder)
   const manifest = { ...project.manifest, container: false, kind: 'exec', ...(web && { web: rest }) }
   return { ...project, manifest, command: 'false', listens: project.listens || isDetected }
 }

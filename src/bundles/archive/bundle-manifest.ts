@@ -215,8 +215,9 @@ function checkService({ service, version, kind, manifest }: BundleManifest): voi
   }
 }
 
-function checkImage({ kind, image, bases, isSource, output, files }: BundleManifest): void {
-  if (output && (kind !== 'exec' || files.length > 0))
+function checkImage({ kind, manifest, image, bases, isSource, output, files }: BundleManifest): void {
+  const mayBeBuilt = kind === 'exec' || manifest.pythonService
+  if (output && (!mayBeBuilt || files.length > 0))
     throw invalid('output', 'has the layers of a build, so it must be a program without files of its own.')
   if ((kind === 'container') !== (image !== undefined)) {
     throw invalid('image', 'must have an image if and only if its kind is "container". Deploy it with p2p deploy.')

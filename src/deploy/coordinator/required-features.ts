@@ -3,7 +3,7 @@ import { DeployError } from '../../base/errors.ts'
 import { derivesKeyIds, encodesSecrets } from '../../runtime/index.ts'
 import { CONTAINER_OPTIONS, type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployPlan } from '../contract/deployment.ts'
-import { outdatedText, type PlanNode, type ServicePlan, isEligible } from '../plan/index.ts'
+import { outdatedRemedy, outdatedText, type PlanNode, type ServicePlan, isEligible } from '../plan/index.ts'
 
 /** Lists the features that a node needs to run a deployment. A node of an earlier release would silently ignore them. */
 export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}, isBuilt = false): NodeFeature[] {
@@ -43,6 +43,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     projectVariables: deployment.inherited !== undefined,
     // This is a setting of gateways.
     proxyProtocol: false,
+    pythonServices: manifest.pythonService === true,
     rateLimits: false,
     release: deployment.release !== undefined,
     // This depends on the project.
@@ -101,8 +102,12 @@ export function outdatedRefusals(
     needsAll ||
     dataNodes.has(node.nodeId) ||
     (isEligible(node, { placement }) && (count === 'every' || current.has(node.nodeId)))
-  const texts = nodes
+  const outdated = nodes
     .filter((node) => (node.status === 'alive' || dataNodes.has(node.nodeId)) && isNeeded(node))
-    .flatMap((node) => outdatedText(node, deployment) ?? [])
-  return texts.length === 0 ? [] : [{ code: 'P2P_DEPLOY_REFUSED', message: `${texts.join('; ')}: run p2p upgrade` }]
+    .filter((node) => outdatedText(node, deployment) !== undefined)
+  if (outdated.length === 0) return []
+
+  const texts = outdated.map((node) => outdatedText(node, deployment))
+  const remedy = outdatedRemedy(outdated, deployment).replace(/^./, (first) => first.toLowerCase())
+  return [{ code: 'P2P_DEPLOY_REFUSED', message: `${texts.join('; ')}: ${remedy}` }]
 }

@@ -1,5 +1,5 @@
 export { usedServices, usePermits } from './uses.ts'
-export { AWAY_GRACE_MS, outdatedText, type PlanNode, isContainer, isEligible } from './plan-node.ts'
+export { AWAY_GRACE_MS, outdatedRemedy, outdatedText, type PlanNode, isContainer, isEligible } from './plan-node.ts'
 export { place, type Placement, type PlacementInput, type ServicePlacement } from './place.ts'
 export { indexPlans, type PlanIndex } from './plan-index.ts'
 export { PlacementCache } from './placement-cache.ts'

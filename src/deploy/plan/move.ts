@@ -3,7 +3,7 @@ import type { DataMove, Deployment } from '../contract/deployment.ts'
 import { lostData } from './data-problem.ts'
 import { isJobRunning } from './job.ts'
 import { NodeCapacity } from './node-capacity.ts'
-import { isPreview, outdatedText, type PlanNode } from './plan-node.ts'
+import { isPreview, outdatedRemedy, outdatedText, type PlanNode } from './plan-node.ts'
 import { deploymentOf, type ServicePlan } from './service-plan.ts'
 import { usedServices, withUseRequirement } from './uses.ts'
 
@@ -171,8 +171,9 @@ function targetRefusal({ plan, from, to, plans, nodes }: MoveCheck): string | un
 
   const deployment = relabel(deploymentOf(plan), { from, to })
   const used = new Set(plans.flatMap((other) => usedServices(deploymentOf(other))))
-  const tooOld = outdatedText(node, withUseRequirement(deployment, used))
-  if (tooOld !== undefined) return `${tooOld}. Run p2p upgrade`
+  const required = withUseRequirement(deployment, used)
+  const tooOld = outdatedText(node, required)
+  if (tooOld !== undefined) return `${tooOld}. ${outdatedRemedy([node], required)}`
 
   const capacity = remainingCapacity(node, plans, deployment)
   const missing = capacity.missingLabels(deployment.placement.labels).join(', ')

@@ -5,7 +5,7 @@ import { ENGINE_LABEL, isOnline } from '../../base/cluster/member.ts'
 import { plural } from '../../base/text/plural.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import type { NodeCapacity } from './node-capacity.ts'
-import { isContainer, outdatedText } from './plan-node.ts'
+import { isContainer, outdatedRemedy, outdatedText } from './plan-node.ts'
 import { GARAGE_LABEL, GARAGE_TITLE } from '../../base/services/buckets.ts'
 
 /** Maximum number of nodes named in one sentence. */
@@ -91,7 +91,11 @@ function explainOldReleases(nodes: Nodes, deployment: Deployment): string[] {
   if (nodes.length === 0) return []
 
   const reasons = nodes.slice(0, NAMES_MAX).map(({ node }) => outdatedText(node, deployment))
-  return [`${reasons.join('; ')}. Run p2p upgrade.`]
+  const remedy = outdatedRemedy(
+    nodes.map(({ node }) => node),
+    deployment,
+  )
+  return [`${reasons.join('; ')}. ${remedy}.`]
 }
 
 function explainWrongEngines(nodes: Nodes, { placement }: Deployment): string[] {

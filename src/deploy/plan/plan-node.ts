@@ -63,14 +63,28 @@ export function isEligible(node: PlanNode, deployment: Pick<Deployment, 'placeme
   return !node.isDraining && hasLabels && outdatedText(node, deployment) === undefined
 }
 
-/** Explains why the node's release cannot run the deployment. Returns undefined if it can. */
+/** Explains why the node's release, or its Python, cannot run the deployment. Returns undefined if it can. */
 export function outdatedText(node: PlanNode, { requires }: Pick<Deployment, 'requires'>): string | undefined {
   const missing = requires?.filter((feature) => !node.features?.includes(feature))
-  if (!missing?.length) return undefined
+  if (!missing?.length) return requires?.includes('pythonServices') ? pythonText(node) : undefined
   const names = missing.map((feature) => NODE_FEATURES[feature]).join(' or ')
   // The features of a node that has not been seen since the coordinator started are unknown.
   if (!isOnline(node)) return `${node.nodeId} is offline and is not known to support ${names}`
   return `${node.nodeId} runs an earlier release that does not support ${names}`
+}
+
+function pythonText({ nodeId, platform, runtimes }: PlanNode): string | undefined {
+  if (platform?.startsWith('win32')) return `${nodeId} runs Windows, where Python services do not run`
+
+  const version = runtimes?.['python']
+  if (version === undefined) return `${nodeId} has no python3`
+  return /^3\.[0-8]$/.test(version) ? `${nodeId} has only Python ${version}` : undefined
+}
+
+/** Returns the fix for the {@link outdatedText} of these nodes, as a sentence without a full stop. */
+export function outdatedRemedy(nodes: readonly PlanNode[], { requires = [] }: Pick<Deployment, 'requires'>): string {
+  const isOld = nodes.some(({ features }) => requires.some((feature) => !features?.includes(feature)))
+  return isOld ? 'Run p2p upgrade' : 'Install Python 3.9 or later on a Linux or macOS node, and restart that node'
 }
 
 /** Whether the node has been offline long enough for its instances to be rescheduled. */

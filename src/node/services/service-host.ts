@@ -8,6 +8,7 @@ import {
   closeWithSocket,
   DROP_NET_ARGUMENT,
   dropNetPermission,
+  loadModule,
   portPipe,
   portStream,
   readIntoSlabs,
@@ -53,6 +54,7 @@ function hostOverSocket(): ChildRuntime {
   return new ChildRuntime({
     clock: systemClock,
     random: systemRandom,
+    load: loadModule,
     openWebLink: () => webLink ?? openWebLink(),
     usage: () => usage(residentBytes()),
     connect(handlers) {
@@ -87,6 +89,7 @@ function hostOverPort(port: MessagePort): ChildRuntime {
   return new ChildRuntime({
     clock: systemClock,
     random: systemRandom,
+    load: loadModule,
     openWebLink: () => portStream((workerData as { web: MessagePort }).web),
     usage: () => usage(heapBytes()),
     connect(handlers) {

@@ -51,7 +51,8 @@ export interface ChildHandlers {
 
 /** The part of a run that differs between a process and a thread. */
 export interface ChildLauncher {
-  prepare(): Promise<LoadRequest>
+  /** @param signal aborted when the run is stopped or killed */
+  prepare(signal: AbortSignal): Promise<LoadRequest>
   launch(load: LoadRequest, log: ServiceLog, handlers: ChildHandlers): LaunchedChild | Promise<LaunchedChild>
 }
 
@@ -84,6 +85,7 @@ export class ChildRun implements InstanceRun {
   #invalidReports = 0
   #isStopRequested = false
   #isKillRequested = false
+  readonly #stopping = new AbortController()
 
   readonly ports: Readonly<Record<string, number>>
 
@@ -172,11 +174,13 @@ export class ChildRun implements InstanceRun {
 
   end(): void {
     this.#isStopRequested = true
+    this.#stopping.abort()
     this.#send({ type: 'stop' })
   }
 
   kill(): void {
     this.#isKillRequested = true
+    this.#stopping.abort()
     this.#child?.kill()
   }
 
@@ -194,9 +198,11 @@ export class ChildRun implements InstanceRun {
   }
 
   async #runUntilExit(): Promise<RunExit> {
-    const runSpec = await this.#launcher.prepare()
-    const stopped: RunExit = { cause: 'killed', reason: 'stopped before it started' }
-    if (this.#isStopRequested || this.#isKillRequested) return stopped
+    const { signal } = this.#stopping
+    const runSpec = await this.#launcher.prepare(signal).catch((error: unknown) => {
+      if (!signal.aborted) throw error
+    })
+    if (!runSpec || signal.aborted) return { cause: 'killed', reason: 'stopped before it started' }
     const host = await this.#launcher.launch(runSpec, this.log, {
       onCall: (payload) => this.#link?.receive(payload),
       onControl: (message) => this.#handleMessage(message),

@@ -18,6 +18,8 @@ import { ExecDriver } from './exec-driver.ts'
 import { InlineDriver } from './inline-driver.ts'
 import { LogBudget } from '../processes/output/log-budget.ts'
 import { ProcessDriver } from './process-driver.ts'
+import { PythonDriver } from './python/python-driver.ts'
+import { PythonPackages } from './python/python-packages.ts'
 import { MemoryWatch } from '../processes/memory-watch.ts'
 import { ProcessTable } from '../processes/process-table.ts'
 import type { ExecResult, ExecRequest, Driver, InstanceRun, RunSpec } from './instance-run.ts'
@@ -49,7 +51,8 @@ export class Drivers {
   readonly #needs: DriversNeeds & DriverNeeds
   readonly #options: DriversOptions
   readonly #loader: ModuleLoader
-  readonly #instances = new Map<ServiceKind, Driver>()
+  readonly #instances = new Map<ServiceKind | 'python', Driver>()
+  #python: { driver: PythonDriver; packages: PythonPackages } | undefined
   /** Number of commands that have been run in a service's environment so far. */
   #commands = 0
   readonly #warnedKinds = new Set<ServiceKind>()
@@ -62,10 +65,11 @@ export class Drivers {
   }
 
   /** @throws {RpcError} P2P_SERVICE_LOAD_FAILED if this node cannot run services of that kind */
-  of({ kind, name }: ServiceSpec): Driver {
+  of({ kind: own, name, manifest }: ServiceSpec): Driver {
+    const kind = manifest.pythonService ? 'python' : own
     const known = this.#instances.get(kind)
     if (known) return known
-    const inner = withUses(this.#make(kind, name), this.#needs.uses)
+    const inner = withUses(kind === 'python' ? this.#pythonOf(name) : this.#make(kind, name), this.#needs.uses)
     const driver: Driver = {
       start: (runSpec, events) => {
         this.#recordGrants(runSpec.spec)
@@ -73,15 +77,17 @@ export class Drivers {
       },
     }
     this.#instances.set(kind, driver)
-    if (kind !== 'inline' && kind !== 'container') void this.#warnOfGap(kind)
+    if (kind !== 'inline' && kind !== 'container') void this.#warnOfGap(kind === 'python' ? 'exec' : kind)
     return driver
   }
 
   /**
-   * Does the slow and fallible part of starting a container, so that the old instances can keep running meanwhile.
+   * Does the slow and fallible part of starting a container or a Python service, so that the old instances can keep running meanwhile.
    * @throws {RpcError} P2P_SERVICE_LOAD_FAILED, P2P_SERVICE_START_FAILED; the abort reason
    */
   async prepare(spec: ServiceSpec, signal: AbortSignal | undefined): Promise<void> {
+    if (spec.manifest.pythonService) return void (await this.#pythonOf(spec.name).install(spec, signal))
+
     const needs = this.#containerNeeds(spec.name)
     await mountBinds(needs, spec)
     await needs.engine.images.ensure(imageOf(spec), signal)
@@ -129,6 +135,7 @@ export class Drivers {
 
   async stop(): Promise<void> {
     this.#loader.close()
+    await this.#python?.packages.stop()
     await this.#outside?.processes.stop()
   }
 
@@ -155,6 +162,23 @@ export class Drivers {
       case 'container':
         return containerDriver(this.#containerNeeds(service))
     }
+  }
+
+  #pythonOf(service: string): PythonDriver {
+    if (this.#python) return this.#python.driver
+
+    const { options, processes, translations } = this.#outsideOf(service)
+    const packages = new PythonPackages(
+      {
+        clock: this.#needs.clock,
+        runBuildProcess: (process) => this.runBuildProcess(process),
+        logOf: (name) => serviceLogOf(this.#needs, name),
+      },
+      options.stateDirectory,
+    )
+    const driver = new PythonDriver({ ...this.#needs, processes, translations, packages }, options)
+    this.#python = { driver, packages }
+    return driver
   }
 
   #containerNeeds(service: string): DriverNeeds & MountNeeds {

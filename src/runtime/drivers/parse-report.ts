@@ -66,6 +66,13 @@ function validValues<T>(value: z.ZodType<T>) {
     })
 }
 
+/** An invalid number must not fail the heartbeat. */
+export const USAGE = z.object({
+  memoryBytes: z.number().min(0).catch(0),
+  cpuMs: z.number().min(0).catch(0),
+  metrics: METRICS.catch({ counters: {}, gauges: {}, timers: {} }),
+})
+
 /** Validated as untrusted input, because service code can write to the channel directly. */
 const REPORT = z.discriminatedUnion('type', [
   z.object({ type: z.literal('loaded'), name: NAME }),
@@ -104,13 +111,7 @@ const REPORT = z.discriminatedUnion('type', [
       .optional()
       .catch(undefined),
   }),
-  z.object({
-    type: z.literal('pong'),
-    // An invalid number must not fail the heartbeat.
-    memoryBytes: z.number().min(0).catch(0),
-    cpuMs: z.number().min(0).catch(0),
-    metrics: METRICS.catch({ counters: {}, gauges: {}, timers: {} }),
-  }),
+  USAGE.extend({ type: z.literal('pong') }),
   z.object({ type: z.literal('crashed'), reason: REASON }),
   z.object({ type: z.literal('stopped') }),
 ])

@@ -6,8 +6,10 @@ import type { ServiceSpec } from '../service-spec.ts'
 import { isWholeSite, siteOf } from '../../service/definition/site.ts'
 import { findMain } from './main-file.ts'
 import { type RunSpec, usesNeighbours } from './instance-run.ts'
+import type { Confinement } from '../processes/sandbox-view.ts'
 import { dataDirectoryOf } from '../processes/service-directories.ts'
 import { StablePaths } from '../processes/stable-paths.ts'
+import { systemTools } from '../processes/system-tools.ts'
 import { programVolumes } from '../processes/volume-folders.ts'
 import { serviceVariables } from './service-variables.ts'
 import type { TranspileCache } from './transpile-cache.ts'
@@ -31,8 +33,9 @@ export async function prepareLoad(
   const { spec, startTimeoutMs, stopTimeoutMs } = runSpec
   const folder = realpathSync(spec.folder)
   const site = siteOf(spec.manifest, folder, earlierFolderOf(spec))
-  const main = isWholeSite(spec.manifest) ? undefined : await findMain(files, spec.folder)
-  if (main === undefined && !site) {
+  const { pythonService } = spec.manifest
+  const main = isWholeSite(spec.manifest) || pythonService ? undefined : await findMain(files, spec.folder)
+  if (main === undefined && !site && !pythonService) {
     throw new RpcError('P2P_SERVICE_LOAD_FAILED', `No main.ts or main.js found in ${spec.folder}`)
   }
   const dataDirectory = dataDirectoryOf(stateDirectory, spec.name)
@@ -66,5 +69,26 @@ export async function prepareLoad(
     startTimeoutMs,
     stopTimeoutMs,
     ...(runSpec.isOnlyDescribed && { isOnlyDescribed: true }),
+  }
+}
+
+/** Returns what a service's process may access, apart from the program that runs it. */
+export async function childConfinement(
+  stateDirectory: string,
+  spec: ServiceSpec,
+  { folder, dataDirectory }: LoadRequest,
+): Promise<Omit<Confinement, 'program'>> {
+  const volumes = await programVolumes(stateDirectory, spec)
+  const stable = new StablePaths(stateDirectory, spec, (await systemTools()).bwrap !== undefined)
+  stable.volumes(volumes)
+
+  return {
+    permissions: spec.permissions,
+    granted: spec.granted,
+    folder,
+    dataDirectory,
+    volumes: Object.values(volumes),
+    binds: stable.binds,
+    stateDirectory: realpathSync(stateDirectory),
   }
 }

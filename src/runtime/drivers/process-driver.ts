@@ -1,4 +1,4 @@
-import { existsSync, realpathSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { RpcError } from '../../base/errors.ts'
 import { PROCESSES_MAX } from '../../service/definition/manifest.ts'
@@ -12,15 +12,13 @@ import { ChildChannel } from '../../service/child/child-channel.ts'
 import { type ChildHandlers, type ChildLauncher, ChildRun, type LaunchedChild } from './child-run.ts'
 import type { LoadRequest } from '../../service/child/child-message.ts'
 import { packageFolders } from './package-folders.ts'
-import { prepareLoad } from './prepare-load.ts'
+import { childConfinement, prepareLoad } from './prepare-load.ts'
 import { type Driver, type RunEvents, type RunSpec, type InstanceRun, usesNeighbours } from './instance-run.ts'
 import type { RunExit } from '../supervision/run-exit.ts'
 import type { ServiceLog } from '../processes/output/service-log.ts'
 import { closeWithSocket, socketPipe } from '../../service/child/socket-pipe.ts'
 import { spawnProcess } from '../processes/spawn-process.ts'
-import { StablePaths } from '../processes/stable-paths.ts'
 import { systemTools } from '../processes/system-tools.ts'
-import { programVolumes } from '../processes/volume-folders.ts'
 import type { TranspileCache } from './transpile-cache.ts'
 
 /** Share of `limits.memoryMb` for the JavaScript heap. The rest is for the engine and for buffers. */
@@ -67,17 +65,8 @@ export class ProcessDriver implements Driver {
       ...(usesNeighbours(runSpec) ? [...load.shared, ...(await packageFolders(load.folder))] : []),
       ...(earlier === undefined ? [] : [earlier]),
     ]
-    const volumes = await programVolumes(stateDirectory, spec)
-    const stable = new StablePaths(stateDirectory, spec, await hasSandbox())
-    stable.volumes(volumes)
     const confinement: Confinement = {
-      permissions: spec.permissions,
-      granted: spec.granted,
-      folder: load.folder,
-      dataDirectory: load.dataDirectory,
-      volumes: Object.values(volumes),
-      binds: stable.binds,
-      stateDirectory: realpathSync(stateDirectory),
+      ...(await childConfinement(stateDirectory, spec, load)),
       program: [
         ...program.readable,
         process.execPath,

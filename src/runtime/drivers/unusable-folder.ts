@@ -1,4 +1,5 @@
 import { SITE_PAGE } from '../../service/definition/plain-site.ts'
+import { isPythonService, PYTHON_MAIN } from '../../service/definition/python-service.ts'
 import { MAIN_FILES } from './main-file.ts'
 
 /** Directories created by tools. Hidden directories are ignored as well. */
@@ -12,10 +13,13 @@ export interface FolderContents {
   files: readonly string[]
   /** Content of `manifest.json`, if present. */
   manifest: string | undefined
+  /** Content of `main.py`, if present. */
+  pythonMain?: string | undefined
 }
 
 /** Whether a directory contains a service: a main file, an index page, or a manifest with `exec` or `web`. */
-export function holdsService({ files, manifest = '' }: FolderContents): boolean {
+export function holdsService({ files, manifest = '', pythonMain = '' }: FolderContents): boolean {
+  if (isPythonService(files, pythonMain)) return true
   return [...MAIN_FILES, SITE_PAGE].some((name) => files.includes(name)) || /"(exec|web)"/.test(manifest)
 }
 
@@ -30,11 +34,11 @@ export interface UnusableFolder {
  */
 export function whyNoService(folder: string, { files, manifest }: FolderContents): UnusableFolder | undefined {
   if (folder.startsWith('.') || TOOL_FOLDERS.has(folder)) return undefined
-  const python = files.find((name) => name === 'main.py') ?? files.find((name) => name.endsWith('.py'))
+  const python = files.find((name) => name === PYTHON_MAIN) ?? files.find((name) => name.endsWith('.py'))
   if (python !== undefined)
     return {
-      why: `${python} is Python, but only TypeScript and JavaScript can be loaded as services`,
-      remedy: 'port it to TypeScript, or run it as a program with "exec" in manifest.json (see docs/migration.md)',
+      why: `it has ${python}, but a Python service needs a main.py that imports layers.service, and no "layers" of its own`,
+      remedy: 'see docs/reference/python.md, or run it as a program with "exec" in manifest.json',
     }
   const scripts = files.filter((name) => SCRIPT.test(name) && !NO_MAIN.test(name))
   const found = scripts.find((name) => LIKELY.test(name)) ?? scripts[0]

@@ -171,6 +171,7 @@ export class NodeServiceHost implements ServiceHost {
 
   async describe(spec: ServiceSpec): Promise<ServiceContract> {
     if (runsProgram(spec.kind)) return { methods: [] }
+    if (spec.manifest.pythonService) await this.#drivers.prepare(spec, undefined)
     const driver = this.#drivers.of({ ...spec, kind: 'process' })
     return describeService({ driver, clock: this.#needs.clock }, spec)
   }
@@ -240,7 +241,7 @@ export class NodeServiceHost implements ServiceHost {
     checkSpec(spec)
     const { name } = spec
     if (this.#needs.isBuiltin(name)) throw nameTaken(name, 'a built-in service')
-    if (spec.kind === 'container') await this.#drivers.prepare(spec, options.signal)
+    if (spec.kind === 'container' || spec.manifest.pythonService) await this.#drivers.prepare(spec, options.signal)
     await this.#held.get(name)
     await this.#leaving.get(name)
     const known = this.#pools.get(name)

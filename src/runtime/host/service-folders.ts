@@ -4,8 +4,9 @@ import type { ServiceKind } from '../../base/services/service-name.ts'
 import type { Files } from '../../base/files.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { ReadableFile } from '../../service/definition/credential-content.ts'
-import { requestedPermissions, type Manifest, readManifest } from '../../service/definition/manifest.ts'
+import { requestedPermissions, type Manifest, parseManifest, readManifest } from '../../service/definition/manifest.ts'
 import { isPlainSite, SITE_PAGE } from '../../service/definition/plain-site.ts'
+import { isPythonService, PYTHON_MAIN } from '../../service/definition/python-service.ts'
 import { findServerCode, SITE_OR_PROGRAM, serverCodeText } from '../../service/definition/server-code.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 import { type FolderContents, holdsService, type UnusableFolder, whyNoService } from '../drivers/unusable-folder.ts'
@@ -53,7 +54,12 @@ async function contentsOf(files: Files, path: string): Promise<FolderContents | 
   const names = await files.list(path).catch(() => undefined)
   if (!names) return undefined
   const manifest = await files.readFile(join(path, 'manifest.json')).catch(() => undefined)
-  return { files: names, manifest: manifest && Buffer.from(manifest).toString() }
+  const python = names.includes(PYTHON_MAIN) ? await files.readFile(join(path, PYTHON_MAIN)).catch(() => []) : []
+  return {
+    files: names,
+    manifest: manifest && Buffer.from(manifest).toString(),
+    pythonMain: Buffer.from(python).toString(),
+  }
 }
 
 /**
@@ -67,6 +73,11 @@ export async function specOfFolder(files: Files, folder: string, kindDefault: Se
     const message = `${folder} describes a container, which cannot run from a local folder. Use p2p deploy`
     throw new RpcError('P2P_SERVICE_LOAD_FAILED', message, { path: folder })
   }
+  const { files: names = [], pythonMain = '' } = (await contentsOf(files, folder)) ?? {}
+  if (!written.exec && isPythonService(names, pythonMain)) {
+    return specOf(folder, parseManifest({ ...written, pythonService: true }, join(folder, 'manifest.json')), 'process')
+  }
+
   const page = await files.readFile(join(folder, SITE_PAGE)).catch(() => undefined)
   const main = page && (await files.readFile(join(folder, 'main.js')).catch(() => undefined))
   const isSite =
@@ -77,7 +88,10 @@ export async function specOfFolder(files: Files, folder: string, kindDefault: Se
     const message = `${folder} has both ${SITE_PAGE} and server code: ${serverCodeText(code)}. ${SITE_OR_PROGRAM}`
     throw new RpcError('P2P_SERVICE_LOAD_FAILED', message, { path: folder })
   }
-  const manifest: Manifest = isSite ? { ...written, web: { files: '.' } } : written
+  return specOf(folder, isSite ? { ...written, web: { files: '.' } } : written, kindDefault)
+}
+
+function specOf(folder: string, manifest: Manifest, kindDefault: ServiceKind): ServiceSpec {
   return {
     name: basename(folder),
     version: manifest.version ?? '',

@@ -18,6 +18,11 @@ export function homeDirectoryOf(stateDirectory: string, service: string): string
   return join(servicesStateOf(stateDirectory), service, 'home')
 }
 
+/** Directory for the packages that the node installs for a Python service. */
+export function pythonPackagesOf(stateDirectory: string, service: string): string {
+  return join(servicesStateOf(stateDirectory), service, 'python')
+}
+
 /** Directory for the scratch folders of one instance or command. */
 export function scratchDirectoryOf(stateDirectory: string, service: string, run: string): string {
   return join(servicesStateOf(stateDirectory), service, 'scratch', run)

@@ -1,7 +1,4 @@
-import { readFileSync } from 'node:fs'
-import { basename } from 'node:path'
 import type { Duplex } from 'node:stream'
-import { fileURLToPath } from 'node:url'
 import { codeOf } from '../../base/errors.ts'
 import { CRASH_MESSAGES } from '../../base/logging/crash-messages.ts'
 import type { Logger } from '../../base/logging/log.ts'
@@ -22,10 +19,9 @@ import {
 } from '../../rpc/index.ts'
 import { ChildCaller } from '../calls/child-caller.ts'
 import { MethodDispatcher } from '../calls/dispatch/method-dispatcher.ts'
-import { locationOf, messageWithLocation, ModuleLoader } from '../definition/module-loader.ts'
-import { type ServiceSource, sourceOfModule, sourceOfSite } from '../definition/loaded-service.ts'
+import { locationOf, messageWithLocation } from '../definition/module-loader.ts'
+import type { ServiceSource } from '../definition/loaded-service.ts'
 import { ServiceLifecycle } from '../service-lifecycle.ts'
-import { showSourceLines } from '../definition/transpile.ts'
 import { webOpener } from '../web/open-web.ts'
 import { withinLimit } from '../within-limit.ts'
 import { permissionRemedy } from '../definition/permission-remedy.ts'
@@ -36,6 +32,8 @@ import { createChildLogger } from './child-logger.ts'
 export interface ChildRuntimeNeeds {
   clock: Clock
   random: Random
+  /** Loads the service's code. */
+  load(request: LoadRequest, log: Logger): Promise<ServiceSource>
   /** Opens the channel to the node. */
   connect(handlers: { onCall(payload: Uint8Array): void; onControl(message: unknown): void }): ChildChannel
   /** Opens the link that carries HTTP connections from the node to the service. */
@@ -46,7 +44,7 @@ export interface ChildRuntimeNeeds {
   exit(code: number): void
 }
 
-/** Loads and runs a service inside its own process or thread, and communicates with the node. */
+/** Loads and runs a service, and communicates with the node. It runs in the service's process or thread, or for Python in the node. */
 export class ChildRuntime {
   readonly #needs: ChildRuntimeNeeds
   readonly #channel: ChildChannel
@@ -113,37 +111,30 @@ export class ChildRuntime {
         void this.#stop()
         break
       case 'ping':
-        this.#report({
-          type: 'pong',
-          ...this.#needs.usage(),
-          metrics: this.#instance?.snapshot() ?? { counters: {}, gauges: {}, timers: {} },
-        })
+        this.#ping()
         break
     }
+  }
+
+  #ping(): void {
+    const pong = (): void => {
+      const metrics = this.#instance?.snapshot() ?? { counters: {}, gauges: {}, timers: {} }
+      this.#report({ type: 'pong', ...this.#needs.usage(), metrics })
+    }
+
+    const polled = this.#instance?.poll()
+    // A failure leaves the ping unanswered.
+    if (polled) polled.then(pong, () => {})
+    else pong()
   }
 
   async #load(request: LoadRequest): Promise<void> {
     const { clock, random } = this.#needs
     this.#request = request
     this.#dispatch = new MethodDispatcher({ clock, random, log: this.#log, isAccessChecked: true }, request.nodeId)
-    const { translated } = request
-    Object.assign(process.env, request.env)
-    // Source maps are also needed for a bundled main.js, which contains its own source map.
-    showSourceLines()
-    const loader = new ModuleLoader({
-      sdkUrl: request.sdkUrl,
-      translate(url) {
-        const path = translated[fileURLToPath(url)]
-        return path === undefined ? undefined : readFileSync(path, 'utf8')
-      },
-    })
     try {
       const limit = { limitMs: request.startTimeoutMs, what: 'loading', setting: 'startTimeoutMs' }
-      const { main, manifest, folder } = request
-      this.#source =
-        main === undefined
-          ? sourceOfSite(manifest, basename(folder))
-          : sourceOfModule(await withinLimit(clock, limit, () => loader.load(main, folder)), manifest, basename(folder))
+      this.#source = await withinLimit(clock, limit, () => this.#needs.load(request, this.#log))
       this.#report({ type: 'loaded', name: this.#source.name })
     } catch (error) {
       this.#failed(error, codeOf(error) !== 'P2P_SERVICE_START_FAILED')

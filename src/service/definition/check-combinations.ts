@@ -13,6 +13,7 @@ interface CombinedFields extends ContainerFields {
   readOnly?: boolean | undefined
   singleton?: boolean | undefined
   update?: { order: string } | undefined
+  pythonService?: true | undefined
   stopSignal?: string | undefined
   user?: string | undefined
 }
@@ -23,6 +24,7 @@ export function checkCombinations(manifest: CombinedFields, report: ReportIssue)
   checkContainerOnlyFields(manifest, report)
   checkProgramFolders(manifest, report)
   checkExecKind(manifest, report)
+  checkPython(manifest, report)
   checkProgramOnlyFields(manifest, report)
   checkReload(manifest, report)
   checkSingleton(manifest, report)
@@ -61,6 +63,13 @@ function checkProgramFolders(manifest: CombinedFields, report: ReportIssue): voi
 
   const nesting = nestingProblem(Object.keys(exec?.volumes ?? {}), scratchOf(manifest))
   if (nesting !== undefined) report('exec.volumes', nesting)
+}
+
+function checkPython({ pythonService, kind = 'process', web }: CombinedFields, report: ReportIssue): void {
+  if (!pythonService) return
+
+  if (kind !== 'process') report('kind', `cannot be "${kind}" for a Python service. Remove it`)
+  if (web) report('web', 'does not apply to a Python service, which has only methods. Run a web app as a program')
 }
 
 function checkExecKind({ kind, exec }: CombinedFields, report: ReportIssue): void {

@@ -1,5 +1,6 @@
 import { isServiceName } from '../../base/services/service-name.ts'
 import { isMethodName } from '../../rpc/index.ts'
+import type { ServiceMetricsSnapshot } from './descriptor.ts'
 import type { Manifest } from './manifest.ts'
 import { checkMethodOptions, loadError } from './method-descriptor.ts'
 import type { AroundCall } from '../sdk/around-call.ts'
@@ -24,6 +25,8 @@ export interface LoadedService {
   readonly methods: readonly LoadedMethod[]
   /** Undefined if the service has no HTTP handlers. */
   readonly web?: WebHandlers | undefined
+  /** Set if the code runs in another process. `poll` resolves when that responds, and updates `metrics`. */
+  readonly remote?: { poll(): Promise<void>; metrics(): ServiceMetricsSnapshot }
   initialize(): void | Promise<void>
   cleanup(): void | Promise<void>
   reconfigure(change: SettingsChange): void | Promise<void>
@@ -243,20 +246,23 @@ function isDefinition(value: unknown): value is ServiceDefinition {
   return typeof value === 'object' && value !== null && SERVICE_DEFINITION in value
 }
 
-function checkServiceName(name: string): void {
+export function checkServiceName(name: string): void {
   if (isServiceName(name)) return
   throw loadError(
     `invalid service name "${name}": expected 1 to 63 letters, digits, "_" or "-", starting with a letter`,
   )
 }
 
+export function checkMethodName(service: string, name: string): void {
+  if (isMethodName(name)) return
+  throw loadError(
+    `invalid method name "${name}" in service ${service}: expected 1 to 63 letters, digits, "_" or "-", starting with a letter`,
+  )
+}
+
 function checkMethod(service: string, name: string, options: MethodOptions): void {
   const method = `method ${name} of service ${service}`
-  if (!isMethodName(name)) {
-    throw loadError(
-      `invalid method name "${name}" in service ${service}: expected 1 to 63 letters, digits, "_" or "-", starting with a letter`,
-    )
-  }
+  checkMethodName(service, name)
   if (RESERVED.has(name)) throw loadError(`${method}: this name is reserved for a built-in method. Choose another name`)
   checkMethodOptions(method, options)
 }

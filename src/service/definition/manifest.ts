@@ -200,6 +200,8 @@ const MANIFEST = z
     name: SERVICE_NAME.optional(),
     /** The folder's own service name. @hidden Set by `p2p deploy --name`, which replaces `name`. */
     renamedFrom: z.string().max(255).optional(),
+    /** Whether main.py is the service's code. @hidden Set by detection. */
+    pythonService: z.literal(true).optional(),
     /** Overrides the version in the code. Up to 64 characters. */
     version: z.string().min(1).max(64).optional(),
     /** Used if the code has no description. Up to 1,000 characters. */
@@ -356,7 +358,13 @@ export type Manifest = z.infer<typeof MANIFEST>
 export const MANIFEST_FIELDS = MANIFEST.shape
 
 /** Fields that the packer sets. */
-const GENERATED_FIELDS: readonly string[] = ['renamedFrom', 'detectedScratch', 'managedDatabase', 'managedBucket']
+const GENERATED_FIELDS: readonly string[] = [
+  'renamedFrom',
+  'pythonService',
+  'detectedScratch',
+  'managedDatabase',
+  'managedBucket',
+]
 /**
  * Known manifest fields. `files` selects what goes into the bundle. An unknown field is accepted unless it looks like a misspelling of a known
  * field.

@@ -97,6 +97,8 @@ export function locationOf(error: unknown, folder: string): string | undefined {
     if (!match) continue
     const named = match[1] as string
     const path = named.startsWith('file:') ? fileURLToPath(named.replace(/\?.*/, '')) : named.replace(/\?.*/, '')
+    // A build installs Python's packages there.
+    if (path.startsWith(real + sep + '.p2p' + sep)) continue
     if (path.startsWith(real + sep)) return `${relativeTo(real, path)}:${match[2]}${match[3] ? `:${match[3]}` : ''}`
   }
   return undefined

@@ -71,9 +71,12 @@ async function ownRuntime(
 async function releaseStamp(): Promise<string> {
   const cwd = releaseDirectory()
   const parts = [cwd]
-  for await (const path of glob(['package.json', 'dist/*.js', 'dist/chunks/*.js', 'templates/{install,apps/*}/*'], {
-    cwd,
-  })) {
+  for await (const path of glob(
+    ['package.json', 'dist/*.js', 'dist/chunks/*.js', 'dist/python/**/*.py', 'templates/{install,apps/*}/*'],
+    {
+      cwd,
+    },
+  )) {
     const { size, mtimeMs } = await stat(join(cwd, path))
     parts.push(`${path} ${size} ${mtimeMs}`)
   }

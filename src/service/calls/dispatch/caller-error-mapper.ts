@@ -6,6 +6,9 @@ import { permissionRemedy } from '../../definition/permission-remedy.ts'
 import { SERVICE_ERROR } from '../../sdk/symbols.ts'
 import type { Invocation } from '../invocation.ts'
 
+/** An error about a call's own parameters or result, which a method in another language has found. It is not that of a nested call. */
+export class OwnCallError extends RpcError {}
+
 /**
  * Converts errors thrown by methods into errors for callers. A `ServiceError` is passed on. Any other error is replaced by a message that
  * refers to the log.
@@ -38,7 +41,8 @@ export class CallerErrorMapper {
       return new RpcError('P2P_RPC_SERVICE_FAILED', error.message, details, { cause: error })
     }
     if (error instanceof P2PError) {
-      const isRetained = method.forward || method.isBuiltin || PASSED_ON.has(error.code)
+      const isRetained =
+        method.forward || method.isBuiltin || PASSED_ON.has(error.code) || error instanceof OwnCallError
       if (isRetained) return error
       // An error from a nested call must not look like an error of this call.
       const message = `${method.name} failed because a nested call failed: ${error.message}`

@@ -1,0 +1,1 @@
+"""The Python interface of P2P Core. Services import `layers.service`."""

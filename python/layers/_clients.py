@@ -1,0 +1,187 @@
+"""The proxy and the events of a service. The node does the routing, retrying and delivering."""
+
+from __future__ import annotations
+
+import asyncio
+import concurrent.futures
+import contextvars
+import inspect
+import itertools
+import logging
+from collections.abc import AsyncIterator, Awaitable, Coroutine, Generator, Mapping
+from typing import Any, Callable, Literal, NamedTuple
+
+from ._link import Link, Message
+from ._values import BadValue, to_json
+
+
+class Proxy:
+    """Calls other services.
+
+    - `await proxy.stock.reserve(sku="a")` runs on any healthy instance.
+    - `await proxy.stock.local.reserve(...)` chooses the node. So do `remote`, `coordinator`, `worker` and `["node-1"]`.
+    - `await proxy.mail.later.send(...)` queues a task.
+    - `await proxy(timeout=2).stock.reserve(...)` sets options.
+    """
+
+    def __init__(self, link: Link | None, options: Message | None = None) -> None:
+        self._link = link
+        self._options = options or {}
+
+    def __call__(
+        self,
+        *,
+        timeout: float | None = None,
+        retries: int | None = None,
+        delay: float | None = None,
+        subject: Mapping[str, Any] | None = None,
+    ) -> Proxy:
+        """Returns a proxy with these options. Times are in seconds, and `delay` is for tasks."""
+        options = {"timeoutMs": milliseconds(timeout), "retries": retries, "delayMs": milliseconds(delay)}
+        given = {name: it for name, it in {**options, "subject": subject}.items() if it is not None}
+        return Proxy(self._link, {**self._options, **to_json(given)})
+
+    def __getitem__(self, service: str) -> Route:
+        return Route(self, (service,))
+
+    def __getattr__(self, service: str) -> Route:
+        return self[_public(service)]
+
+    async def _call(self, path: tuple[str, ...], params: Any) -> Any:
+        if self._link is None:
+            raise RuntimeError(f"Cannot call {'.'.join(path)} without a node. In a test, pass a mock as proxy_client")
+
+        request = {"type": "call", "service": path[0], "method": path[-1], "params": params, **self._options}
+        number, pending = self._link.request({**request, "target": path[1]} if len(path) == 3 else request)
+        response = await asyncio.wrap_future(pending)
+        return _items_of(self._link, number) if response.get("isStream") else response.get("value")
+
+
+class Route:
+    """A service, optionally followed by a target, and then a method."""
+
+    def __init__(self, proxy: Proxy, path: tuple[str, ...]) -> None:
+        self._proxy = proxy
+        self._path = path
+
+    def __getitem__(self, name: str) -> Route:
+        return Route(self._proxy, (*self._path, name))
+
+    def __getattr__(self, name: str) -> Route:
+        return self[_public(name)]
+
+    def __call__(self, /, **params: Any) -> Coroutine[Any, Any, Any]:
+        name = ".".join(("proxy", *self._path))
+        if len(self._path) not in (2, 3):
+            raise TypeError(f"{name} is not a method. Write proxy.SERVICE.METHOD or proxy.SERVICE.TARGET.METHOD")
+        return self._proxy._call(self._path, _sendable(params, "", f"Cannot call {name}"))
+
+
+class Event(NamedTuple):
+    topic: str
+    service: str
+    node_id: str
+
+
+class Confirmation:
+    """The node's response to a request that is already on its way. If nobody awaits it, a failure is logged."""
+
+    def __init__(self, response: concurrent.futures.Future[Message] | None) -> None:
+        self._response = response
+        self._is_awaited = False
+        if response:
+            context = contextvars.copy_context()
+            response.add_done_callback(lambda done: context.run(self._report, done))
+
+    def __await__(self) -> Generator[Any, None, None]:
+        self._is_awaited = True
+        if self._response:
+            yield from asyncio.wrap_future(self._response).__await__()
+
+    def _report(self, response: concurrent.futures.Future[Message]) -> None:
+        if not self._is_awaited and response.exception():
+            logging.getLogger(__name__).error("The node refused a request about events: %s", response.exception())
+
+
+class Events:
+    """Publishes events and subscribes to them. Without a node, published events are discarded."""
+
+    def __init__(self, link: Link | None) -> None:
+        self._link = link
+        self._numbers = itertools.count(1)
+        self._handlers: dict[int, Callable[..., Any]] = {}
+        #: The subscriptions that must succeed for the service to start. None once it has started.
+        self._starting: list[Confirmation] | None = []
+
+    def publish(self, topic: str, data: Any = None) -> Awaitable[None]:
+        """Publishes immediately. Await the result to know that the node has accepted the event."""
+        sendable = _sendable(data, "data", f"Cannot publish {topic}")
+        return self._request({"type": "publish", "topic": topic, "data": sendable})
+
+    def subscribe(
+        self, pattern: str, handler: Callable[..., Any], *, delivery: Literal["balanced", "all"] = "balanced"
+    ) -> Callable[[], None]:
+        """Calls `handler(data)` or `handler(data, event)` for each event. Returns a function that unsubscribes."""
+        number = next(self._numbers)
+        self._handlers[number] = handler
+        request = {"type": "subscribe", "subscription": number, "pattern": pattern, "delivery": delivery}
+        confirmation = self._request(request)
+        if self._starting is not None:
+            confirmation._is_awaited = True
+            self._starting.append(confirmation)
+
+        def unsubscribe() -> None:
+            if self._handlers.pop(number, None):
+                self._request({"type": "unsubscribe", "subscription": number})
+
+        return unsubscribe
+
+    def _request(self, message: Message) -> Confirmation:
+        return Confirmation(self._link.request(message)[1] if self._link else None)
+
+    async def _started(self) -> None:
+        starting, self._starting = self._starting, None
+        for confirmation in starting or []:
+            await confirmation
+
+    def _handler_of(self, request: Message) -> tuple[Callable[..., Any] | None, tuple[Any, ...]]:
+        """Returns the handler of an event, unless it has unsubscribed, and its arguments."""
+        handler = self._handlers.get(request["subscription"])
+        arguments = (
+            request.get("data"),
+            Event(request["topic"], request["from"]["service"], request["from"]["nodeId"]),
+        )
+        try:
+            inspect.signature(handler or print).bind(*arguments)
+        except (TypeError, ValueError):
+            return handler, arguments[:1]
+        return handler, arguments
+
+
+def milliseconds(seconds: float | None) -> int | None:
+    return None if seconds is None else round(seconds * 1000)
+
+
+def _public(name: str) -> str:
+    # Libraries look for attributes such as `__deepcopy__`, and no service or method starts like that.
+    if name.startswith("_"):
+        raise AttributeError(name)
+    return name
+
+
+def _sendable(value: Any, root: str, failure: str) -> Any:
+    try:
+        return to_json(value)
+    except BadValue as error:
+        raise ValueError(f"{failure}: {error.place(root)} {error}") from None
+
+
+async def _items_of(link: Link, stream: int) -> AsyncIterator[Any]:
+    try:
+        while True:
+            response = await asyncio.wrap_future(link.request({"type": "next", "stream": stream})[1])
+            if response.get("isDone"):
+                return
+            yield response.get("value")
+    finally:
+        link.cancel(stream)

@@ -1,0 +1,198 @@
+import { existsSync, realpathSync } from 'node:fs'
+import { delimiter, join } from 'node:path'
+import { RpcError } from '../../../base/errors.ts'
+import type { Random } from '../../../base/random.ts'
+import { pythonDirectory } from '../../../platform/release-files.ts'
+import { callScope } from '../../../service/calls/invocation.ts'
+import { type BytePipe, ChildChannel } from '../../../service/child/child-channel.ts'
+import type { LoadRequest } from '../../../service/child/child-message.ts'
+import { ChildRuntime } from '../../../service/child/child-runtime.ts'
+import { closeWithSocket, socketPipe } from '../../../service/child/socket-pipe.ts'
+import { builtPath, PYTHON_PACKAGES } from '../../../service/definition/built-folder.ts'
+import { PROCESSES_MAX } from '../../../service/definition/manifest.ts'
+import { causeOf, isOutOfMemory, programExitText } from '../../processes/exit-text.ts'
+import type { ServiceLog } from '../../processes/output/service-log.ts'
+import type { ProcessTable } from '../../processes/process-table.ts'
+import { servicePath } from '../../processes/service-path.ts'
+import { type SpawnedProcess, type SpawnRequest, spawnProcess } from '../../processes/spawn-process.ts'
+import { findCommand, systemTools } from '../../processes/system-tools.ts'
+import type { ServiceSpec } from '../../service-spec.ts'
+import type { RunExit } from '../../supervision/run-exit.ts'
+import { type ChildHandlers, type ChildLauncher, ChildRun, type LaunchedChild } from '../child-run.ts'
+import type { DriverNeeds, DriverOptions } from '../driver-needs.ts'
+import type { Driver, InstanceRun, RunEvents, RunSpec } from '../instance-run.ts'
+import { childConfinement, prepareLoad } from '../prepare-load.ts'
+import type { TranspileCache } from '../transpile-cache.ts'
+import type { PythonPackages } from './python-packages.ts'
+import { PythonService } from './python-service.ts'
+
+/** A process that has not exited this long after its link has closed is blocked. */
+const EXIT_MS_MAX = 1_000
+
+export interface PythonDriverNeeds extends DriverNeeds {
+  random: Random
+  processes: ProcessTable
+  translations: TranspileCache
+  packages: PythonPackages
+}
+
+/**
+ * Runs each instance in its own Python process. The part that a TypeScript service runs in its process, `ChildRuntime`, runs in the node, so
+ * the Python side only has to call functions. See docs/adr/0097-python-services.md.
+ */
+export class PythonDriver implements Driver {
+  readonly #needs: PythonDriverNeeds
+  readonly #options: DriverOptions
+
+  constructor(needs: PythonDriverNeeds, options: DriverOptions) {
+    this.#needs = needs
+    this.#options = options
+  }
+
+  start(runSpec: RunSpec, events: RunEvents): InstanceRun {
+    let packages: string | undefined
+    const launcher: ChildLauncher = {
+      prepare: async (signal) => {
+        packages = await this.install(runSpec.spec, signal)
+        const hasSandbox = (await systemTools()).bwrap !== undefined
+        return prepareLoad(this.#needs, this.#options, this.#needs.translations, runSpec, hasSandbox)
+      },
+      launch: (load, log, handlers) => this.#launch(runSpec, { load, packages }, log, handlers),
+    }
+    return new ChildRun(this.#needs, launcher, runSpec, events)
+  }
+
+  /**
+   * Installs the service's packages, if it needs that.
+   * @param signal ends only the wait, so that an installation can take longer than a start may
+   * @throws {RpcError} P2P_SERVICE_START_FAILED; the abort reason
+   */
+  async install(spec: ServiceSpec, signal: AbortSignal | undefined): Promise<string | undefined> {
+    signal?.throwIfAborted()
+    const aborted = Promise.withResolvers<never>()
+    const abort = (): void => aborted.reject(signal?.reason)
+    signal?.addEventListener('abort', abort)
+    try {
+      return await Promise.race([this.#needs.packages.ensure(spec, nodePython()), aborted.promise])
+    } finally {
+      signal?.removeEventListener('abort', abort)
+    }
+  }
+
+  async #launch(
+    runSpec: RunSpec,
+    { load, packages }: { load: LoadRequest; packages: string | undefined },
+    log: ServiceLog,
+    handlers: ChildHandlers,
+  ): Promise<LaunchedChild> {
+    const { clock, random, processes } = this.#needs
+    const { spec, id } = runSpec
+    const label = `service ${id}`
+    const gone = `the process exited. For details, run: p2p why ${spec.name}`
+
+    let link: ChildChannel | undefined
+    const request = await this.#spawnRequest(runSpec, load, packages)
+    const child = await spawnProcess(await processes.needs(), { ...request, log, takeLink: (it) => link?.receive(it) })
+    const { socket, web } = child
+    if (!socket || !web) throw new Error('service process has no link socket')
+
+    const onControl = (message: unknown): void => service.receive(message)
+    const toPython = new ChildChannel({ label, pipe: socketPipe(socket), onCall: () => {}, onControl })
+    link = toPython
+    closeWithSocket(socket, toPython, gone)
+
+    let toNode: ChildChannel
+    const toRuntime: ChildChannel = new ChildChannel({ label, pipe: memoryPipe(() => toNode, gone), ...handlers })
+    // This listener comes first, so that calls in flight fail because of the exit, and not as if their methods had thrown.
+    toPython.closed.addEventListener('abort', () => toNode.close(gone), { once: true })
+
+    const service = new PythonService({ clock, channel: toPython }, { hasNetwork: spec.permissions.net, packages })
+    void new ChildRuntime({
+      clock,
+      random,
+      load: (...loading) => service.load(...loading),
+      connect: (own) => (toNode = new ChildChannel({ label, pipe: memoryPipe(() => toRuntime, gone), ...own })),
+      openWebLink: () => web,
+      usage: () => service.usage,
+      exit: () => {
+        toPython.close(gone)
+        const limit = clock.after(EXIT_MS_MAX, () => child.kill())
+        void ended.then(() => limit.cancel())
+      },
+    })
+
+    const release = packages === undefined ? undefined : this.#needs.packages.use(packages)
+    const ended = this.#exitOf(child, runSpec, log).finally(release)
+    return { channel: toRuntime, pid: child.pid, web, ended, usage: () => child.usage(), kill: () => child.kill() }
+  }
+
+  async #spawnRequest(
+    runSpec: RunSpec,
+    load: LoadRequest,
+    packages: string | undefined,
+  ): Promise<Omit<SpawnRequest, 'log'>> {
+    const { spec, id, mask } = runSpec
+    const { memoryMb, cpus, processes = PROCESSES_MAX } = spec.manifest.limits ?? {}
+    const root = spec.root && realpathSync(spec.root)
+    const path = [...(root === undefined ? [] : builtPath(load.folder, root)), servicePath()].join(delimiter)
+    const environment = join(load.folder, PYTHON_PACKAGES)
+    const python = findCommand('python3', load.folder, path) ?? nodePython()
+    const own = pythonDirectory()
+
+    return {
+      instance: id,
+      // The service's folder and this release are read-only, so bytecode cannot be stored.
+      command: [python, '-B', join(own, 'host.py')],
+      cwd: load.folder,
+      env: { PYTHONUTF8: '1', PATH: path, ...(existsSync(environment) && { PYTHONPATH: environment }), ...load.env },
+      confinement: {
+        ...(await childConfinement(this.#options.stateDirectory, spec, load)),
+        executable: python,
+        mainExecutable: nodePython(),
+        program: [own, root, packages].filter((each) => each !== undefined),
+      },
+      limits: { memoryMb, cpus, processes },
+      lease: spec.lease,
+      mask,
+    }
+  }
+
+  async #exitOf(child: SpawnedProcess, { spec, id }: RunSpec, log: ServiceLog): Promise<RunExit> {
+    try {
+      const exit = await child.exited
+      const { tail } = log
+      const reason = programExitText(exit, tail, spec.manifest.limits?.memoryMb, spec.memoryLimitName)
+      await this.#needs.processes.killEscaped(id)
+      return { cause: causeOf(exit), reason, isOutOfMemory: isOutOfMemory(exit, tail) }
+    } catch (error) {
+      return { cause: 'fault', reason: `failed to start process: ${String(error)}` }
+    }
+  }
+}
+
+/** @throws {RpcError} P2P_SERVICE_START_FAILED */
+function nodePython(): string {
+  if (process.platform === 'win32') {
+    throw new RpcError('P2P_SERVICE_LOAD_FAILED', 'Python services do not run on Windows. Use a Linux or macOS node')
+  }
+
+  const python = findCommand('python3', '/', servicePath())
+  if (python !== undefined) return python
+  throw new RpcError(
+    'P2P_SERVICE_START_FAILED',
+    'main.py needs python3, which this node lacks. Install Python 3.9 or later',
+  )
+}
+
+/** Connects two channels of this process. As over a socket, the receiver runs later, and outside the sender's call. */
+function memoryPipe(other: () => ChildChannel, gone: string): BytePipe {
+  const later = (deliver: () => void): void => void Promise.resolve().then(() => callScope.exit(deliver))
+  return {
+    write(bytes, done) {
+      const copy = Buffer.from(bytes)
+      later(() => other().receive(copy))
+      done()
+    },
+    close: () => later(() => other().ended(gone)),
+  }
+}

@@ -1,0 +1,55 @@
+import { pathToFileURL } from 'node:url'
+import { z } from 'zod'
+import { isErrorCode, messageOf, P2PError, RpcError } from '../../../base/errors.ts'
+import { jsonDetails } from '../../../rpc/index.ts'
+import { OwnCallError } from '../../../service/calls/dispatch/caller-error-mapper.ts'
+import { ServiceError } from '../../../service/sdk/service-error.ts'
+
+const CAUSES_MAX = 4
+const FRAMES_MAX = 20
+/** What a process gets in a network namespace that leads nowhere. */
+const OFFLINE_CODES: ReadonlySet<unknown> = new Set(['ENETUNREACH', 'EADDRNOTAVAIL', 'EAI_AGAIN', 'ECONNREFUSED'])
+
+const FRAME = z.object({ function: z.string(), file: z.string(), line: z.int() })
+const DESCRIBED = z
+  .object({
+    name: z.string(),
+    message: z.string(),
+    stack: z.array(FRAME).max(FRAMES_MAX).catch([]),
+    reason: z.string().optional(),
+    code: z.string().optional(),
+    isOwn: z.boolean().optional(),
+    errno: z.string().optional(),
+    details: z.record(z.string(), z.unknown()).catch({}),
+    cause: z.unknown().optional(),
+  })
+  .catch({ name: 'Error', message: 'the service sent an invalid error', stack: [], details: {} })
+
+/** Turns a Python exception into the error that a TypeScript service would have thrown, with Python's frames as its stack. */
+export function errorFromPython(value: unknown, hasNetwork: boolean, depth = 0): Error {
+  const { name, message, stack, reason, code, isOwn, errno, details, cause } = DESCRIBED.parse(value)
+  if (reason !== undefined) return new ServiceError(reason, message, details)
+  if (isErrorCode(code)) return new (isOwn ? OwnCallError : RpcError)(code, message, details)
+
+  const hasCause = Boolean(cause) && depth < CAUSES_MAX
+  const text = [message, adviceFor(name, errno, hasNetwork)].filter(Boolean).join('. ')
+  const error = new Error(text, hasCause ? { cause: errorFromPython(cause, hasNetwork, depth + 1) } : undefined)
+  // As in the stacks of Node.js, only a URL can hold a path with spaces.
+  const pathOf = (file: string): string => (/[\s()]/.test(file) ? pathToFileURL(file).href : file)
+  const frames = stack.map((frame) => `    at ${frame.function} (${pathOf(frame.file)}:${frame.line})`)
+  return Object.assign(error, { name, stack: [name, ...frames].join('\n') })
+}
+
+function adviceFor(name: string, errno: string | undefined, hasNetwork: boolean): string | undefined {
+  if (name === 'ModuleNotFoundError') return 'If it is a package, add it to requirements.txt'
+  if (errno === 'EROFS') return 'Write to self.data_directory instead'
+  if (hasNetwork || !OFFLINE_CODES.has(errno)) return undefined
+  return 'Request the permission in manifest.json: "permissions": { "net": true }'
+}
+
+/** Returns the error object that the service raises as a `CallError`. */
+export function describeForPython(error: unknown): object {
+  if (error instanceof P2PError) return { code: error.code, message: error.message, details: jsonDetails(error) }
+  const message = error instanceof z.ZodError ? z.prettifyError(error) : messageOf(error)
+  return { code: 'P2P_RPC_INVALID_REQUEST', message }
+}

@@ -1,0 +1,67 @@
+/* The messages of a Python process. They are validated, because a service's code can write to its socket. */
+import { z } from 'zod'
+import { USER_ROLES } from '../../../base/cluster/identity.ts'
+import { LOG_LEVELS } from '../../../base/logging/log.ts'
+
+const OBJECT = z.record(z.string(), z.unknown())
+
+const METHOD = z.object({
+  name: z.string(),
+  description: z.string(),
+  public: z.boolean().optional(),
+  callers: z.array(z.string()).optional(),
+  requiredRole: z.enum(USER_ROLES).optional(),
+  on: z.array(z.string()).optional(),
+  stream: z.boolean().optional(),
+  timeoutMs: z.number(),
+  idempotent: z.boolean().optional(),
+  cacheTtlMs: z.number().optional(),
+  rate: z.object({ perMinute: z.number(), burst: z.number() }).optional(),
+  concurrency: z.number().optional(),
+  queue: z.number().optional(),
+  params: OBJECT,
+  result: OBJECT.optional(),
+  item: OBJECT.optional(),
+})
+
+export type PythonMethod = z.infer<typeof METHOD>
+
+/** The result of `load`. */
+export const LOADED = z.object({ name: z.string().optional(), methods: z.array(METHOD), config: OBJECT.optional() })
+
+/** The result of `initialize`. */
+export const INITIALIZED = z.object({ version: z.string(), description: z.string(), metadata: OBJECT })
+
+/** What a service sends on its own initiative. */
+export const SERVICE_MESSAGE = z.discriminatedUnion('type', [
+  z.object({
+    type: z.literal('call'),
+    service: z.string(),
+    target: z.string().optional(),
+    method: z.string(),
+    params: z.unknown(),
+    timeoutMs: z.number().optional(),
+    retries: z.int().min(0).optional(),
+    delayMs: z.number().optional(),
+    subject: OBJECT.optional(),
+  }),
+  z.object({ type: z.literal('publish'), topic: z.string(), data: z.unknown() }),
+  z.object({
+    type: z.literal('subscribe'),
+    subscription: z.int(),
+    pattern: z.string(),
+    delivery: z.enum(['balanced', 'all']),
+  }),
+  z.object({ type: z.literal('unsubscribe'), subscription: z.int() }),
+  z.object({
+    type: z.literal('log'),
+    level: z.enum(LOG_LEVELS),
+    message: z.string(),
+    fields: OBJECT.catch({}),
+    error: z.unknown().optional(),
+  }),
+  z.object({ type: z.literal('health'), health: z.string(), reason: z.string().nullish() }),
+  z.object({ type: z.literal('forget-results') }),
+])
+
+export type ServiceMessage = z.infer<typeof SERVICE_MESSAGE>

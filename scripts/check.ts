@@ -1,8 +1,8 @@
-/* npm run check: checks types, lint, formatting and shell scripts. Runs every check even if one fails. */
+/* npm run check: checks types, lint, formatting, shell scripts and the Python package. Runs every check even if one fails. */
 import { spawnSync } from 'node:child_process'
-import { globSync } from 'node:fs'
+import { existsSync, globSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { hasCommand } from './parts.ts'
+import { hasCommand, PYTHON_TOOLS } from './parts.ts'
 
 const root = resolve(import.meta.dirname, '..')
 /** Returns a tool's Node.js script. Its link in .bin would need a shell on Windows, which splits paths at spaces. */
@@ -27,6 +27,16 @@ const CHECKS: [label: string, command: string, args: string[]][] = [
 if (hasCommand('shellcheck'))
   CHECKS.push(['shell scripts', 'shellcheck', ['--source-path=SCRIPTDIR', ...globSync(SHELL_SCRIPTS, { cwd: root })]])
 else console.error('SKIPPED: shell scripts (shellcheck is not installed)')
+
+if (existsSync(PYTHON_TOOLS)) {
+  const ruff = join(PYTHON_TOOLS, 'bin/ruff')
+  const mypy = ['-m', 'mypy', '--config-file=python/pyproject.toml', '--cache-dir=node_modules/.cache/mypy', 'python']
+  CHECKS.push(
+    ['Python lint', ruff, ['check', '--quiet', '--no-cache', 'python']],
+    ['Python format', ruff, ['format', '--check', '--quiet', '--no-cache', 'python']],
+    ['Python types', 'env', [`PYTHONPATH=${PYTHON_TOOLS}`, '/usr/bin/python3', ...mypy, '--no-error-summary']],
+  )
+} else console.error('SKIPPED: the Python package (npm test installs ruff and mypy)')
 
 let failed = 0
 for (const [label, command, args] of CHECKS) {

@@ -105,6 +105,9 @@ export const OLD_GARAGE = join(condaFolder('garage'), 'bin/garage')
 /** The AWS SDK for JavaScript in `node_modules`, and boto3 and django-storages in `python`. */
 export const S3_CLIENTS = join(PARTS_DIRECTORY, 's3-clients')
 
+/** ruff and mypy, and the packages that tests and benchmarks of Python services use. They are for /usr/bin/python3. */
+export const PYTHON_TOOLS = join(PARTS_DIRECTORY, 'python-tools')
+
 export const TRAEFIK = join(condaFolder('traefik'), 'bin/traefik')
 
 /** Directory of `gitea`. */
@@ -448,6 +451,14 @@ export const PARTS: readonly Part[] = [
     usedBy: 'the check of shell scripts',
     isThere: () => hasCommand('shellcheck'),
     debianPackages: ['shellcheck'],
+  },
+  {
+    name: 'python tools',
+    tier: 'quick',
+    usedBy: 'the checks and tests of Python services',
+    isThere: () => existsSync(PYTHON_TOOLS) && hasPackages(['python3-pip']),
+    debianPackages: ['python3-pip'],
+    build: fetchPythonTools,
   },
   {
     name: 'curl',
@@ -817,6 +828,15 @@ function fetchNodejsArchives(): void {
   const packages = [FLAWED_NODEJS, PINNED_NODE.version].map((version) => `node-linux-${process.arch}@${version}`)
   spawnSync('npm', ['pack', '--loglevel=error', ...packages], { cwd, stdio: ['ignore', 'ignore', 'inherit'] })
   spawnSync('tar', ['-xzf', nodejsArchive(FLAWED_NODEJS), 'package/bin/node'], { cwd, stdio: 'inherit' })
+}
+
+/** A new version of a checker has new rules, so those are pinned. */
+function fetchPythonTools(): void {
+  const partial = `${PYTHON_TOOLS}.partial`
+  const packages = ['ruff==0.17.8', 'mypy==2.5.0', 'pydantic', 'fastapi', 'uvicorn', 'uvloop', 'httptools']
+  const args = ['-m', 'pip', 'install', '--quiet', '--upgrade', '--target', partial, ...packages]
+  const { status } = spawnSync('/usr/bin/python3', args, { stdio: ['ignore', 'ignore', 'inherit'] })
+  if (status === 0) renameSync(partial, PYTHON_TOOLS)
 }
 
 function fetchS3Clients(): void {

@@ -41,6 +41,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   orchestrators: [...ENGINE, 'docker-registry'],
   page: [NAMESPACES, 'chromium'],
   'page-checks': ['bubblewrap'],
+  python: ['python tools', 'bubblewrap'],
   renewal: [],
   repositories: ['gitea for repositories', 'openssl'],
   'request-cost': [NAMESPACES, SERVERS, 'bubblewrap', 'openssl', 'traefik, wrk'],

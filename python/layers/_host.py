@@ -209,7 +209,8 @@ class Host:
 
     async def _call(self, request: Message) -> Message:
         method = self._methods[request["method"]]
-        function = getattr(self._service, method.name)
+        # An attribute of the service, such as `status`, may hide a method of the same name.
+        function = method.definition.__get__(self._service, self._class)
         params = method.read_params(request["params"])
         if not method.is_stream:
             return {"value": method.write_result(await self._run(function, **params))}

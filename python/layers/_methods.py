@@ -16,6 +16,7 @@ from ._values import BadValue, to_json
 class Method:
     def __init__(self, cls: type, name: str, function: Any) -> None:
         self.name = name
+        self.definition = inspect.getattr_static(cls, name)
         self._options = function._service_method
         self._function = inspect.unwrap(function)
         self.is_stream = inspect.isasyncgenfunction(self._function)
@@ -28,7 +29,7 @@ class Method:
 
         # A publisher may add fields to an event that this method does not need.
         shapes = Shapes(is_closed="on" not in self._options)
-        has_self = not isinstance(inspect.getattr_static(cls, name), staticmethod)
+        has_self = not isinstance(self.definition, staticmethod)
         self._params = shapes.fields(*self._parameters(has_self))
         self._params_schema = shapes.document(self._params)
 

@@ -100,6 +100,12 @@ class BaseService:
     at each deploy. `self.config` is then an instance of it.
     """
 
+    events: Events
+    config: Any
+    secrets: dict[str, str]
+    #: The only directory that is always writable. It is kept across updates.
+    data_directory: str
+
     def __init__(self, service_name: str, proxy_client: Any = None) -> None:
         runtime = self.__runtime = STARTING_RUNTIME.get() or Runtime()
         self.__started = time.monotonic()
@@ -107,13 +113,13 @@ class BaseService:
         self.status = ServiceStatus.NOT_INITIALIZED
         self.logger = logging.getLogger(f"Service.{service_name}")
         self.proxy: Proxy = runtime.proxy if proxy_client is None else proxy_client
-        self.events = runtime.events
         self.metrics = runtime.metrics
         self.context = Context(runtime.node)
-        self.config: Any = runtime.config
-        self.secrets = runtime.secrets
-        #: The only directory that is always writable. It is kept across updates.
-        self.data_directory = runtime.data_directory
+
+        # A service from version 2 may have methods or properties with the names that are new.
+        for name in ("events", "config", "secrets", "data_directory"):
+            if not hasattr(type(self), name):
+                setattr(self, name, getattr(runtime, name))
 
         public = [name for name, method in marked_methods(type(self)).items() if method._service_method["public"]]
         description = inspect.cleandoc(type(self).__doc__ or "")

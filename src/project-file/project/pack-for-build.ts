@@ -15,6 +15,8 @@ import { imageError, isImageError } from '../../builds/registry/image-reference.
 import { SpecError } from '../service/spec-keys.ts'
 import { type BuildSettings, buildSecretNames } from './build-key.ts'
 import { expectedVariables } from '../../builds/tool/expected-variables.ts'
+import { hasPythonService } from '../../builds/detect/detect-service.ts'
+import { requirePythonRelease } from '../service/python-release.ts'
 import { appEntry } from '../../builds/detect/app-entry.ts'
 
 /** The releases before 3.11, which give a Dockerfile neither variables nor secrets. */
@@ -49,6 +51,9 @@ export async function packForBuild(
   options: Parameters<typeof packSource>[2],
 ): Promise<PackedBundle> {
   const { folder, build } = service
+  const isPythonService = options.project.command === undefined && hasPythonService(folder)
+  if (isPythonService) await requirePythonRelease(service.session, build.label ?? service.labels)
+
   const variables = [...new Set([...service.variables, ...Object.keys(build.env ?? {})])].sort()
   const { nodes } = await service.session.call('GET /cluster/nodes')
   const isCurrent = !nodes.some(({ metadata }) => WITHOUT_READS.test(metadata.version))

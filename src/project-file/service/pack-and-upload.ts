@@ -32,6 +32,7 @@ import { uploadWithProgress } from './upload-with-progress.ts'
 import { specOf } from './deploy-flags.ts'
 import { asFlag } from '../../deploy/contract/setting-text.ts'
 import { withoutListenAddress } from './variable-flags.ts'
+import { requirePythonRelease } from './python-release.ts'
 
 /** A bundle that has been uploaded to the coordinator. */
 export interface UploadedBundle {
@@ -160,6 +161,7 @@ export async function packThenUpload(
     const file = join(temporary, 'bundle')
     const packed = await pack(file, signal, true)
     const { manifest, patch } = packed
+    if (manifest.manifest.pythonService) await requirePythonRelease(session)
     const sizeBytes = patch?.bundleBytes ?? packed.sizeBytes
     const { service, version, files } = manifest
     const count = plural(files.length, 'file')

@@ -103,12 +103,15 @@ export class Drivers {
     const { options, processes } = this.#outsideOf(runSpec.spec.name)
     this.#recordGrants(runSpec.spec)
     if (runSpec.spec.kind !== 'container') void this.#warnOfGap('exec')
+    const pythonPath =
+      runSpec.spec.manifest.pythonService &&
+      (await this.#pythonOf(runSpec.spec.name).importPath(runSpec.spec, request.signal))
     const id = `${runSpec.id}.${++this.#commands}`
     const uses = new RunUses(this.#needs.uses, runSpec.spec)
     const exit =
       runSpec.spec.kind === 'container'
         ? runInNewContainer(this.#containerNeeds(runSpec.spec.name), { ...runSpec, uses }, request)
-        : execCommand({ ...this.#needs, processes }, options, { order: { ...runSpec, uses }, id }, request)
+        : execCommand({ ...this.#needs, processes }, options, { order: { ...runSpec, uses, pythonPath }, id }, request)
     return exit.finally(() => uses.release())
   }
 

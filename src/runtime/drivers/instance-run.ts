@@ -152,6 +152,8 @@ export interface RunSpec {
   uses?: Pick<RunUses, 'open'>
   /** Set if the run outlives the node process. If an earlier node process started it, the driver adopts it. */
   kept?: KeptRun | undefined
+  /** Set for a command of a Python service: the folders that it imports from, besides the service's own. */
+  pythonPath?: readonly string[] | undefined
   /** Time limit for the process itself to start on a busy machine. */
   processStartMs: number
   startTimeoutMs: number

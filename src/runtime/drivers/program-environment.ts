@@ -212,11 +212,13 @@ export class ProgramEnvironment {
       name === undefined || home === undefined ? {} : { USER: name, LOGNAME: name, HOME: home }
     const { home: own } = this.#layout.shown
     const ofHome = own === undefined ? {} : homeVariables(own, this.#user)
-    const ofBuild = this.#root !== undefined && { PATH: this.#searchPath() }
+    const { pythonPath } = this.#runSpec
+    const ofBuild = (this.#root ?? pythonPath) !== undefined && { PATH: this.#searchPath() }
     return {
       ...ofUser,
       ...ofHome,
       ...ofBuild,
+      ...(pythonPath && { PYTHONPATH: pythonPath.join(delimiter) }),
       ...this.#webVariables(),
       ...serviceVariables(this.#runSpec.spec, this.#values),
     }
@@ -236,7 +238,9 @@ export class ProgramEnvironment {
 
   #searchPath(): string {
     const root = this.#root
-    return [...(root === undefined ? [] : builtPath(this.#values.folder, root)), servicePath()].join(delimiter)
+    const built = root === undefined ? [] : builtPath(this.#values.folder, root)
+    const ofPython = (this.#runSpec.pythonPath ?? []).map((path) => join(path, 'bin'))
+    return [...built, ...ofPython, servicePath()].join(delimiter)
   }
 
   #find(command: string, where: string): string {
@@ -275,7 +279,9 @@ export class ProgramEnvironment {
         stateDirectory: this.#stateDirectory,
         executable: program,
         mainExecutable: exec && findCommand(exec.command, folder, this.#searchPath()),
-        program: [this.#files?.directory, this.#root].filter((path) => path !== undefined),
+        program: [this.#files?.directory, this.#root, ...(this.#runSpec.pythonPath ?? [])].filter(
+          (path) => path !== undefined,
+        ),
         libraries: ownNodeFiles(),
         // A local service folder belongs to the node's operator, so it keeps the default access. The directory of a deployed service is
         // replaced by the next version, so it is made read-only, unless the program already stores files there.

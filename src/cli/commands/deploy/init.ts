@@ -4,6 +4,7 @@ import { type Command, Option } from '@commander-js/extra-typings'
 import { CliError, usageError } from '../../../base/errors.ts'
 import { parseDefaultDomain } from '../../../base/net/default-host.ts'
 import { isServiceName, nearServiceName } from '../../../base/services/service-name.ts'
+import { pythonDirectory } from '../../../platform/release-files.ts'
 import { linkPackage } from '../../develop/link-package.ts'
 import { packageRoot } from '../../../client/package-root.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -25,6 +26,15 @@ const initCommand = (command: Command) =>
     .option('--directory <path>', 'directory to create (default: the service name)')
     .addOption(new Option('--class', 'use a class with decorators instead of a service definition').conflicts('web'))
     .option('--web', 'include a web page')
+    .addOption(
+      new Option('--python', 'write the service in Python').conflicts([
+        'class',
+        'web',
+        'from',
+        'dockerfile',
+        'template',
+      ]),
+    )
     .addOption(
       new Option('--from <folder>', 'write a p2p.yaml for the existing application in this folder instead').conflicts([
         'directory',
@@ -49,7 +59,7 @@ const initCommand = (command: Command) =>
     .option('--domain <domain>', "with --from or --template: use the host NAME.DOMAIN (default: the cluster's domain)")
     .addHelpText(
       'after',
-      '\nExamples:\n  p2p init shop\n  p2p init shop --web\n  p2p init shop --class --directory services/shop\n  p2p init --from .\n  p2p init --dockerfile\n  p2p init blog --template wordpress\n',
+      '\nExamples:\n  p2p init shop\n  p2p init shop --web\n  p2p init shop --python\n  p2p init shop --class --directory services/shop\n  p2p init --from .\n  p2p init --dockerfile\n  p2p init blog --template wordpress\n',
     )
 
 /** `p2p init NAME`: creates a working service with tests from the templates. */
@@ -82,22 +92,34 @@ async function init(cli: CliContext, name: string | undefined, flags: InitFlags)
   }
   const folder = resolve(cli.workingDirectory, flags.directory ?? name)
   refuseUsed(folder, flags.directory ?? name)
-  const templates = ['service', ...(flags.class ? ['service-class'] : []), ...(flags.web ? ['service-web'] : [])]
+  const base = flags.python ? 'service-python' : 'service'
+  const templates = [base, ...(flags.class ? ['service-class'] : []), ...(flags.web ? ['service-web'] : [])]
   const files = new Map(templates.flatMap((template) => readTemplate(join(packageRoot(), 'templates', template))))
   mkdirSync(folder, { recursive: true })
   for (const [file, text] of files) {
     mkdirSync(dirname(join(folder, file)), { recursive: true })
     writeFileSync(join(folder, file), fillTemplate(text, name))
   }
-  const hasNodeTypes = linkPackage(folder)
   const style = styler(cli.stderr, cli.environment)
   const shown = shownPath(cli, folder)
+  const editorHint = prepareEditor(folder, shown, flags)
   cli.stderr.write(`Wrote ${shown}: ${[...files.keys()].sort().join(', ')}
-${hasNodeTypes ? '' : `To get Node.js types in your editor, run this in ${shown}: npm install --save-dev @types/node\n`}Next:
+${editorHint}Next:
   ${style('cyan', `p2p test ${shown}`)}      run its tests
   ${style('cyan', `p2p dev ${shown}`)}       run it locally and reload on every save
   ${style('cyan', `p2p deploy ${shown}`)}    deploy it to a cluster
 `)
+}
+
+/** @returns a line on what the user's editor still needs, if anything */
+function prepareEditor(folder: string, shown: string, { python }: InitFlags): string {
+  if (python)
+    return `To get the types of layers.service in your editor, add this to its search path: ${pythonDirectory()}\n`
+
+  const hasNodeTypes = linkPackage(folder)
+  return hasNodeTypes
+    ? ''
+    : `To get Node.js types in your editor, run this in ${shown}: npm install --save-dev @types/node\n`
 }
 
 async function defaultsOf(cli: CliContext, flags: InitFlags): Promise<ProjectDefaults> {

@@ -1,6 +1,9 @@
-import { resolve } from 'node:path'
+import { delimiter, resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
-import { startChild } from '../../../platform/os/index.ts'
+import { CliError, usageError } from '../../../base/errors.ts'
+import { hasPythonService } from '../../../builds/detect/detect-service.ts'
+import { type Child, startChild } from '../../../platform/os/index.ts'
+import { pythonDirectory } from '../../../platform/release-files.ts'
 import { requireFolder } from '../../../project-file/service/service-folder.ts'
 import { linkPackage } from '../../develop/link-package.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -28,7 +31,7 @@ const testCommand = (command: Command) =>
     .addOption(inspectOption('wait for a debugger to attach (default port: 9229)'))
     .addHelpText('after', '\nExamples:\n  p2p test\n  p2p test ./shop --watch\n')
 
-/** `p2p test [DIR]`: runs a service's tests with the Node.js test runner. @returns the runner's exit code */
+/** `p2p test [DIR]`: runs a service's tests with the Node.js test runner, or with Python's unittest. @returns the runner's exit code */
 async function test(
   cli: CliContext,
   directory: string | undefined,
@@ -37,6 +40,8 @@ async function test(
   const shown = directory ?? '.'
   requireFolder(cli, shown)
   const folder = resolve(cli.workingDirectory, shown)
+  if (hasPythonService(folder)) return testPython(cli, folder, flags)
+
   linkPackage(folder)
   // Remove this variable. Otherwise, the new test runner would behave as if it were a test file started by another runner.
   const { NODE_TEST_CONTEXT: _inherited, ...env } = cli.environment
@@ -50,7 +55,22 @@ async function test(
     ...(flags.watch === true ? ['--watch'] : []),
     ...TEST_FILES,
   ]
-  const child = startChild(process.execPath, args, { cwd: folder, env, stdio: 'inherit' })
+  return exitCodeOf(cli, startChild(process.execPath, args, { cwd: folder, env, stdio: 'inherit' }))
+}
+
+async function testPython(cli: CliContext, folder: string, flags: FlagsOf<typeof testCommand>): Promise<number> {
+  const unsupported = (['watch', 'inspect'] as const).find((flag) => flags[flag] !== undefined)
+  if (unsupported) throw usageError(`--${unsupported} applies only to tests in TypeScript. Remove it`)
+
+  const PYTHONPATH = [pythonDirectory(), cli.environment['PYTHONPATH']].filter(Boolean).join(delimiter)
+  const env = { ...cli.environment, PYTHONPATH }
+  const child = startChild('python3', ['-B', '-m', 'unittest'], { cwd: folder, env, stdio: 'inherit' })
+  return exitCodeOf(cli, child).catch((error: unknown) => {
+    throw new CliError('P2P_CLI_TOOL_FAILED', 'Cannot run python3. Install Python 3.9 or later', {}, { cause: error })
+  })
+}
+
+async function exitCodeOf(cli: CliContext, child: Child): Promise<number> {
   // The test runner receives Ctrl-C too, so wait for the runner to exit before this process does.
   const interruption = cli.interruption()
   try {

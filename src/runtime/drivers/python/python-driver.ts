@@ -79,6 +79,12 @@ export class PythonDriver implements Driver {
     }
   }
 
+  /** Returns the folders from which a command can import what the service does. @throws the same errors as {@link install} */
+  async importPath(spec: ServiceSpec, signal: AbortSignal): Promise<string[]> {
+    const packages = (await this.install(spec, signal)) ?? join(realpathSync(spec.folder), PYTHON_PACKAGES)
+    return [pythonDirectory(), packages].filter((path) => existsSync(path))
+  }
+
   async #launch(
     runSpec: RunSpec,
     { load, packages }: { load: LoadRequest; packages: string | undefined },

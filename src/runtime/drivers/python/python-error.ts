@@ -28,16 +28,20 @@ const DESCRIBED = z
 /** Turns a Python exception into the error that a TypeScript service would have thrown, with Python's frames as its stack. */
 export function errorFromPython(value: unknown, hasNetwork: boolean, depth = 0): Error {
   const { name, message, stack, reason, code, isOwn, errno, details, cause } = DESCRIBED.parse(value)
-  if (reason !== undefined) return new ServiceError(reason, message, details)
-  if (isErrorCode(code)) return new (isOwn ? OwnCallError : RpcError)(code, message, details)
+  const frames = { stack: [name, ...stack.map(lineOf)].join('\n') }
+  if (reason !== undefined) return Object.assign(new ServiceError(reason, message, details), frames)
+  if (isErrorCode(code)) return Object.assign(new (isOwn ? OwnCallError : RpcError)(code, message, details), frames)
 
   const hasCause = Boolean(cause) && depth < CAUSES_MAX
   const text = [message, adviceFor(name, errno, hasNetwork)].filter(Boolean).join('. ')
   const error = new Error(text, hasCause ? { cause: errorFromPython(cause, hasNetwork, depth + 1) } : undefined)
+  return Object.assign(error, { name }, frames)
+}
+
+function lineOf({ function: name, file, line }: z.infer<typeof FRAME>): string {
   // As in the stacks of Node.js, only a URL can hold a path with spaces.
-  const pathOf = (file: string): string => (/[\s()]/.test(file) ? pathToFileURL(file).href : file)
-  const frames = stack.map((frame) => `    at ${frame.function} (${pathOf(frame.file)}:${frame.line})`)
-  return Object.assign(error, { name, stack: [name, ...frames].join('\n') })
+  const path = /[\s()]/.test(file) ? pathToFileURL(file).href : file
+  return `    at ${name} (${path}:${line})`
 }
 
 function adviceFor(name: string, errno: string | undefined, hasNetwork: boolean): string | undefined {

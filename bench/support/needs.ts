@@ -42,6 +42,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   page: [NAMESPACES, 'chromium'],
   'page-checks': ['bubblewrap'],
   'program-calls': [],
+  python: ['python tools', 'bubblewrap'],
   renewal: [],
   repositories: ['gitea for repositories', 'openssl'],
   'request-cost': [NAMESPACES, SERVERS, 'bubblewrap', 'openssl', 'traefik, wrk'],

@@ -50,6 +50,7 @@ export { credentialIn, type ReadableFile } from './definition/credential-content
 export { findServerCode, SITE_OR_PROGRAM, serverCodeText } from './definition/server-code.ts'
 export { KEEP_CALL } from './calls/create-proxy.ts'
 export { itemText } from './calls/rpc-endpoint.ts'
+export { isPythonService, PYTHON_MAIN } from './definition/python-service.ts'
 export { isWholeSite } from './definition/site.ts'
 export { isWebAppManifest } from './definition/web-app-manifest.ts'
 export { defineService, type ServiceDefinition } from './sdk/define-service.ts'

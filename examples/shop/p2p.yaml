@@ -2,7 +2,11 @@ name: shop
 tasks: db # Tasks and events are stored in this database, so they survive the loss of a machine.
 services:
   db: { database: "postgres:17", copies: auto }
-  web: { path: web, hosts: [shop.example], env: { ORDERS_URL: "{url:orders}" } }
+  web:
+    path: web
+    hosts: [shop.example]
+    env: { ORDERS_URL: "{url:orders}", DELIVERY_URL: "{url:delivery}" }
+  delivery: { path: delivery }
   orders: { path: orders }
   stock: { path: stock, env: { DATABASE_URL: "{url:db}" } }
   invoices: { path: invoices, env: { DATABASE_URL: "{url:db}" }, config: { prefix: INV } }

@@ -1,4 +1,4 @@
-// An ordinary web app. It knows nothing of P2P Core but an address, and could be written in any language.
+// An ordinary web app. It knows nothing of P2P Core but two addresses, and could be written in any language.
 import { randomUUID } from 'node:crypto'
 import { createServer } from 'node:http'
 import { text } from 'node:stream/consumers'
@@ -7,20 +7,30 @@ const FORM = `<form method="post" action="/orders">
   <label>Item <input name="item" value="lamp"></label> <button>Order</button>
 </form>`
 
-async function placeOrder(request) {
-  const item = new URLSearchParams(await text(request)).get('item')
-
-  const response = await fetch(`${process.env.ORDERS_URL}/place`, {
+async function call(url, params, request) {
+  const response = await fetch(url, {
     method: 'POST',
     // This header makes the call a part of the request's trace.
     headers: { traceparent: request.headers.traceparent ?? '' },
-    body: JSON.stringify({ order: randomUUID(), item }),
+    body: JSON.stringify(params),
   })
-  const result = await response.json()
 
-  if (response.ok) return [200, `Thank you. That is ${(result.cents / 100).toFixed(2)} EUR.`]
-  if (result.details?.cause?.reason === 'SOLD_OUT') return [409, 'That item is sold out.']
-  return [500, `The order has failed. Its trace is ${result.trace_id}.`]
+  const body = await response.json()
+  if (!response.ok) throw new Error(body.detail, { cause: body })
+  return body
+}
+
+async function placeOrder(request) {
+  const item = new URLSearchParams(await text(request)).get('item')
+
+  try {
+    const { arrives } = await call(`${process.env.DELIVERY_URL}/estimate`, { item }, request)
+    const { cents } = await call(`${process.env.ORDERS_URL}/place`, { order: randomUUID(), item }, request)
+    return [200, `Thank you. That is ${(cents / 100).toFixed(2)} EUR, and it arrives on ${arrives}.`]
+  } catch (error) {
+    if (error.cause?.details?.cause?.reason === 'SOLD_OUT') return [409, 'That item is sold out.']
+    throw error
+  }
 }
 
 async function respond(request) {
@@ -33,7 +43,7 @@ async function respond(request) {
 createServer(async (request, response) => {
   const [status, content] = await respond(request).catch((error) => {
     console.error(error)
-    return [500, 'The shop is not available.']
+    return [500, 'The order has failed.']
   })
 
   response.writeHead(status, { 'content-type': 'text/html; charset=utf-8' })

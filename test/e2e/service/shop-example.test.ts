@@ -81,7 +81,7 @@ test("the shop's production and staging each keep their own stock, tasks and inv
 
   // The second lamp of each environment goes to a visitor.
   for (const host of ['shop.example', 'staging.shop.example']) {
-    assert.match(await order(port, host, 'lamp'), /^200 .*49\.00 EUR/)
+    assert.match(await order(port, host, 'lamp'), /^200 .*49\.00 EUR, and it arrives on \d{4}-\d\d-\d\d/)
     assert.match(await order(port, host, 'lamp'), /^409 .*sold out/)
   }
 

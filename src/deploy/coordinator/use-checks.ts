@@ -128,8 +128,7 @@ function targetProblem(target: string, { plans, nodes, manifestOf }: UseContext)
   if (port === METHODS_PORT) {
     if (!manifest || hasMethods(manifest)) return undefined
 
-    const fix = `To reach its port, use "uses: { NAME: SERVICE:${ports[0] ?? 'PORT'} }" and "http://{uses:NAME}"`
-    return `${service} has no methods, because it is not written with the SDK. ${isWholeSite(manifest) ? 'Use its host' : fix}`
+    return `${service} has no methods, because it is not written with the SDK. For its site, use "https://{host:KEY}", and for one of its ports, "uses"`
   }
   if (manifest && !ports.includes(port)) {
     const fix = ports.length > 0 ? `Its ports are named: ${ports.join(', ')}` : 'Add it to "ports" in its manifest'

@@ -51,7 +51,7 @@ export function resolveServices(
   for (const { key, keys, database } of all) {
     const problem = s3Problem(keys, services)
     const env = keys.s3 && !problem ? { ...s3Variables(keys), ...keys.env } : undefined
-    const expanded = withUrls(env ? { ...keys, env } : keys, servers)
+    const expanded = withUrls(key, env ? { ...keys, env } : keys, servers)
     if (problem) expanded.problems.push(['s3', problem])
     resolved.set(key, { database, ...expanded })
   }
@@ -134,8 +134,8 @@ function localName(key: string): string {
 }
 
 function keyProblem(key: string, isService: boolean, meant: string | undefined): string {
-  const cause = `${key} is not a database, a bucket or a service with methods`
-  if (isService) return `${cause}. To reach its port, use "uses: { ${key}: ${key}:PORT }" and "{uses:${key}}"`
+  const cause = `${key} is not a database, a bucket or another service with methods`
+  if (isService) return `${cause}. For its site, use "https://{host:${key}}", and for one of its ports, "uses"`
   return meant === undefined ? cause : `${cause}; did you mean ${meant}?`
 }
 
@@ -151,6 +151,7 @@ function partProblem(parts: ReturnType<UrlParts>, part: string, isArgument: bool
 
 /** @param servers has every service of the file */
 function withUrls(
+  ownKey: string,
   keys: ResolvedKeys,
   servers: ReadonlyMap<string, UrlParts | undefined>,
 ): Omit<ResolvedService, 'database'> {
@@ -176,7 +177,8 @@ function withUrls(
   }
   const expand = (place: string, text: string, isArgument: boolean): string =>
     text.replace(URL_PLACEHOLDER, (match, key: string, part: string | undefined = '') => {
-      const parts = servers.get(key)?.(connectionTo(key))
+      const isOwn = key === ownKey && servers.get(key) === methodsParts
+      const parts = isOwn ? undefined : servers.get(key)?.(connectionTo(key))
       const meant = didYouMean(key, known)
       // A file without databases or buckets may use this text for something else.
       if (!servers.has(key) && !hasServers && meant === undefined) return match

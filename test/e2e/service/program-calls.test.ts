@@ -329,7 +329,7 @@ async function startSite(cleanup: Cleanup) {
     deployed,
     notes: async () => (await rpc('shop-stock/notes', {})).result as string[],
     urlOf: async (service: string) => /http:\S+/.exec(await run('exec', service, '--', 'printenv', 'STOCK'))?.[0] ?? '',
-    async post(url: string, body: unknown, headers = {}): Promise<[number, Record<string, unknown>]> {
+    post: async (url: string, body: unknown, headers = {}): Promise<[number, Record<string, unknown>]> => {
       const response = await fetch(url, {
         method: 'POST',
         headers,

@@ -12,6 +12,7 @@ import { startCluster } from '../../../e2e/support/cluster.ts'
 import { makeMachines, type TestMachine } from '../../../e2e/support/namespaces.ts'
 import { getJson, signIn } from '../../../e2e/support/node-api.ts'
 import { type Cleanup, eventually, makeHome, p2p, p2pRunner } from '../../../e2e/support/node-process.ts'
+import { PowerCutDisk } from '../../../support/power-cut-disk.ts'
 import type { Image } from '../round-trip/database.ts'
 import { installServer } from '../round-trip/place.ts'
 import { mount } from '../scenario.ts'
@@ -28,23 +29,24 @@ const SERVERS = /^(postgres|redis-server|valkey-server|garage)$/
 export type Machines = Awaited<ReturnType<typeof startMachines>>
 export type Repair = () => unknown
 
-/** @param options.hasSmallDisks whether the disks can be filled. Those are in memory, so a benchmark must not use them */
+/**
+ * @param options.hasSmallDisks whether the disks can be filled. Those are in memory, so a benchmark must not use them
+ * @param options.losesUnsynced whether a power cut discards what has not been synced. Such disks cannot be filled
+ */
 export async function startMachines(
   cleanup: Cleanup,
   images: readonly Pick<Image, 'folders' | 'env'>[],
-  { hasEngines = true, hasSmallDisks = true } = {},
+  { hasEngines = true, hasSmallDisks = true, losesUnsynced = false } = {},
 ) {
   const engine = await startEngine('docker')
   images.forEach(installServer)
   const home = makeHome(cleanup)
   const [laptop, ...hosts] = makeMachines(cleanup, NODES.length + 1) as [TestMachine, ...TestMachine[]]
   const hostOf = (nodeId: string) => hosts[NODES.indexOf(nodeId)] as TestMachine
-  const diskOf = Object.fromEntries(
-    NODES.map((id) => [
-      id,
-      hasSmallDisks ? mount(cleanup, '-t', 'tmpfs', '-o', DISK_SIZE, 'tmpfs') : join(home.directory, id),
-    ]),
-  )
+  const realDisks = new Map(losesUnsynced ? NODES.map((id) => [id, new PowerCutDisk(cleanup)]) : [])
+  const otherDisk = (id: string): string =>
+    hasSmallDisks ? mount(cleanup, '-t', 'tmpfs', '-o', DISK_SIZE, 'tmpfs') : join(home.directory, id)
+  const diskOf = Object.fromEntries(NODES.map((id) => [id, realDisks.get(id)?.path ?? otherDisk(id)]))
   const [a, b, c] = await Promise.all(
     NODES.map(async (nodeId) => {
       const own =
@@ -102,11 +104,17 @@ export async function startMachines(
   const logOf = (nodeId: string): string =>
     `${earlierLogs[nodeId] ?? ''}${cluster.nodes[nodeId]?.output()}`.replace(/^.*\| Requests .*\n/gm, '').slice(-30_000)
   const off = new Set<string>()
+  const cutDisks = (nodeIds: readonly string[]): void =>
+    PowerCutDisk.cut(...nodeIds.flatMap((nodeId) => realDisks.get(nodeId) ?? []))
   const cutPower = (nodeId: string, whileOff = (): void => {}): Repair => {
+    // Otherwise the others could hear what the machine does with a failed disk.
+    hostOf(nodeId).setLink('eth0', 'down')
+    cutDisks([nodeId])
     powerOff(hostOf(nodeId))
     off.add(nodeId)
     return async () => {
       await cluster.nodes[nodeId]?.exited
+      realDisks.get(nodeId)?.switchOn()
       whileOff()
       earlierLogs[nodeId] = logOf(nodeId)
       off.delete(nodeId)
@@ -199,6 +207,13 @@ export async function startMachines(
     faults,
     has,
     hostOf,
+    diskOf,
+    /** Cuts the power of several machines at the same moment. */
+    cutAll(nodeIds = NODES): Repair {
+      cutDisks(nodeIds)
+      const starts = nodeIds.map((nodeId) => cutPower(nodeId))
+      return () => Promise.all(starts.map((start) => start()))
+    },
     /** Sends SIGTERM to every process of a machine at once, and switches it off when its node has exited. */
     async terminateAll(nodeId: string): Promise<Repair> {
       signal(processesOn(hostOf(nodeId)), 'SIGTERM')

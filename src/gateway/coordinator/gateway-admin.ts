@@ -109,6 +109,7 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
   #defaultDomain: string | undefined
   #hostnames: readonly string[] = []
   #previewNames: ReadonlySet<string> = new Set()
+  #bucketNames: ReadonlySet<string> = new Set()
   /** The wildcard whose certificate a hostname uses instead of its own. */
   #wildcards = new Map<string, string>()
   #writableZones = ''
@@ -130,6 +131,7 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
         onChange,
         hostnames: () => this.#hostnames,
         isPreviewHost: (name) => this.#previewNames.has(name),
+        isBucketHost: (name) => this.#bucketNames.has(name),
         gateways: () => this.#gatewayFacts(),
       },
       identity.cluster,
@@ -514,6 +516,8 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     const names = hosts.map(({ name }) => name)
     const others = hosts.filter(({ service }) => service === undefined || !this.#needs.isPreview(service))
     this.#previewNames = new Set(names).difference(new Set(others.map(({ name }) => name)))
+    const buckets = new Set(this.#needs.buckets?.list().map(({ service }) => service))
+    this.#bucketNames = new Set(hosts.flatMap(({ name, service = '' }) => (buckets.has(service) ? name : [])))
     this.#hostnames = [...new Set(names)].filter((name) => !isAddress(name))
     if (this.#needs.recovery.pendingSinceMs !== undefined) return this.#gateways.sendAll()
     this.#custom.warn(names)

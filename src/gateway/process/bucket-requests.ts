@@ -11,6 +11,7 @@ import type { Response } from './response-page.ts'
 import type { ResponseHead } from './response-relay.ts'
 
 const PREFLIGHT_SECONDS = 3_600
+const BROWSER_DIRECTIVE = /^(?:max-age=\d+|no-cache|no-store|no-transform|must-revalidate|immutable)$/i
 
 /** Whether an S3 client has signed the request in its header, which no link or form can do. */
 export function isFromS3Client({ headers }: GatewayRequest): boolean {
@@ -44,8 +45,13 @@ export function setCorsHeaders(bucket: HostBucket, request: GatewayRequest, resp
 export function bucketRequest(bucket: HostBucket, proxied: ProxiedRequest): ProxiedRequest {
   const { host, request, headers } = proxied
   const path = publicPath(bucket, request, request.method)
-  if (path === undefined)
-    return { ...proxied, hasTooManyFields: formFieldLimit(request), adjust: (head) => makeHarmless(head, request) }
+  if (path === undefined) {
+    const adjust = (head: ResponseHead): void => {
+      makeHarmless(head, request)
+      keepOutOfCaches(head, request)
+    }
+    return { ...proxied, hasTooManyFields: formFieldLimit(request), adjust }
+  }
 
   return {
     ...proxied,
@@ -73,6 +79,19 @@ function publicPath({ isPublic }: HostBucket, request: GatewayRequest, method: s
   const path = `${whole}/`.startsWith(`/${BUCKET_NAME}/`) ? whole.slice(BUCKET_NAME.length + 1) : whole
   // For a folder, Garage would serve its index.html.
   return /(^|\/|%2f)$/i.test(path) ? undefined : path
+}
+
+/** A shared cache would keep serving a link after it has expired, and after its object has been deleted. */
+function keepOutOfCaches({ status, headers }: ResponseHead, request: GatewayRequest): void {
+  // RFC 9213. CDNs prefer it to Cache-Control.
+  headers.set('cdn-cache-control', 'no-store')
+  // An S3 client must get the object's own metadata, and a browser keeps the header that it has stored.
+  if (isFromS3Client(request) || status === 304) return
+
+  // The uploader or the link may allow the browser itself to keep the object.
+  const directives = String(headers.get('cache-control') ?? '').split(',')
+  const forBrowser = directives.map((each) => each.trim()).filter((each) => BROWSER_DIRECTIVE.test(each))
+  headers.set('cache-control', ['private', ...(forBrowser.length > 0 ? forBrowser : ['no-store'])].join(', '))
 }
 
 function makeHarmless({ status, headers }: ResponseHead, request: GatewayRequest): void {

@@ -145,6 +145,20 @@ test('apps and their visitors use a bucket', { skip }, async (t) => {
     },
   )
 
+  await t.test('no shared cache may keep a signed response, whatever the uploader has asked for', async () => {
+    const cachingOf = async (key: string): Promise<(string | null)[]> => {
+      const { headers } = await fetch(await sdk<string>(shop, 'link', 'Get', key))
+      return [headers.get('cache-control'), headers.get('cdn-cache-control')]
+    }
+    const CacheControl = 'Public, max-age=60, s-maxage=86400'
+    await call('putObject', { Key: 'photo.jpg', Body: 'photo', CacheControl })
+
+    assert.deepEqual(await cachingOf('photo.jpg'), ['private, max-age=60', 'no-store'])
+    for (const key of ['page.html', 'absent.jpg'])
+      assert.deepEqual(await cachingOf(key), ['private, no-store', 'no-store'])
+    assert.equal((await call<Variables>('headObject', { Key: 'photo.jpg' }))['CacheControl'], CacheControl)
+  })
+
   await t.test('a private bucket refuses unsigned requests, and keeps its other ports to itself', async () => {
     assert.deepEqual([await statusOf('/s3.app/page.html'), await statusOf('/page.html')], [403, 403])
     await assert.rejects(run('hosts', 'set', '127.0.0.1', '--port', 'admin'), /--port cannot be used with a bucket/)

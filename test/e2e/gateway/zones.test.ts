@@ -345,6 +345,22 @@ test("Cloudflare's rules for proxied names are followed, and those that the clus
   assert.deepEqual(world.zones.cloudflare(), { ranges: mock.proxyRanges, names: world.hostnames })
 })
 
+test("a bucket's host is kept out of Cloudflare's proxy, and is reported if someone puts it there", async (t) => {
+  const world = await new ZoneWorld().start(t, 'cloudflare')
+  const mock = world.provider as CloudflareMock
+  const files = `files.${ZONE}`
+  world.hostnames = named('*', 'files', 'www')
+  world.buckets.add(files)
+  await world.connect({ is_proxied: true })
+  assert.deepEqual(world.zones.cloudflare()?.names, named('*', 'www'))
+
+  const problems = () => world.zones.list()[0]?.names.flatMap(({ problem }) => problem ?? [])
+  assert.deepEqual(problems(), [])
+  for (const row of mock.rows) if (row.name === files) Object.assign(row, { proxied: true, ttl: 1 })
+  await world.run(35)
+  assert.match(problems()?.join() ?? '', /^files.shop.example is a bucket's host behind .*"DNS only"$/)
+})
+
 test('a private address is not proxied, even if the wildcard is', async (t) => {
   const world = await new ZoneWorld().start(t, 'cloudflare')
   const mock = world.provider as CloudflareMock

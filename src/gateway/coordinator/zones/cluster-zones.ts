@@ -53,6 +53,7 @@ export interface ClusterZonesNeeds {
   hostnames: () => readonly string[]
   /** Whether all hosts with this name belong to previews. */
   isPreviewHost: (name: string) => boolean
+  isBucketHost: (name: string) => boolean
   gateways: () => GatewayHealthFacts[]
   /** Called when the zones, {@link ClusterZones.cloudflare} or the end of a withdrawal change a gateway's plan. */
   onChange: () => void

@@ -45,7 +45,7 @@ function describeName(plan: NamePlan, sync: ZoneSync): ZoneName {
     desired,
     actual: before.map(({ value }) => value).sort(),
     ...(sync.isBehindProxy(name) && { is_proxied: true }),
-    problem: refusal ?? conflict,
+    problem: refusal ?? conflict ?? sync.proxiedBucketText(name),
   }
 }
 

@@ -85,7 +85,7 @@ export function planConnection(
         ? ['The records will name the gateways themselves. To publish their load balancer instead, add --address IP']
         : []),
       ...edgeCertificateNotes(zone, proxied),
-      ...plans.flatMap(({ conflict }) => conflict ?? []),
+      ...plans.flatMap(({ name, conflict }) => conflict ?? sync.proxiedBucketText(name) ?? []),
     ],
   }
 }

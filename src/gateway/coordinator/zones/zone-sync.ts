@@ -50,6 +50,7 @@ export interface ZoneSyncNeeds {
   provider: DnsProvider
   names: () => readonly string[]
   isPreviewHost: (name: string) => boolean
+  isBucketHost: (name: string) => boolean
   otherZones: () => ZoneRecords[]
   gateways: () => readonly JudgedGateway[]
   /** Rejects once this coordinator no longer leads. */
@@ -226,6 +227,7 @@ export class ZoneSync {
       ttl: ttlOf(settings),
       isProxied: (name) =>
         !settings.is_private &&
+        !this.#needs.isBucketHost(name) &&
         (settings.is_proxied === true ||
           ledger.proxied.includes(name) ||
           hasProxy(records.get(name.replace(/^[^.]+/, '*')))),
@@ -235,6 +237,12 @@ export class ZoneSync {
   /** Cloudflare also proxies a CNAME whose target is proxied. */
   isBehindProxy(name: string): boolean {
     return [name, aliasOf(this.records.get(name)) ?? name].some((each) => hasProxy(this.records.get(each)))
+  }
+
+  /** Cloudflare sends a HEAD request on as a GET, which breaks its signature. */
+  proxiedBucketText(name: string): string | undefined {
+    if (!this.isBehindProxy(name) || !this.#needs.isBucketHost(name)) return undefined
+    return `${name} is a bucket's host behind Cloudflare's proxy, which breaks signed HEAD requests and limits the size of uploads. At Cloudflare, set its records to "DNS only"`
   }
 
   findText({ name, value }: TextRecord): DnsRecord | undefined {

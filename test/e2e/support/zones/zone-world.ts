@@ -31,6 +31,7 @@ export class ZoneWorld {
   readonly drained = new Set<string>()
   hostnames: readonly string[] = [`www.${ZONE}`]
   readonly previews = new Set<string>()
+  readonly buckets = new Set<string>()
   cluster = 'p2p-first'
   secret = ''
   fateOf: (isWrite: boolean) => Fate | Promise<Fate> = () => 'pass'
@@ -70,6 +71,7 @@ export class ZoneWorld {
         secrets: { value: (name) => (name === 'dns/key' ? this.secret : undefined), usersOf: () => [] },
         hostnames: () => this.hostnames,
         isPreviewHost: (name) => this.previews.has(name),
+        isBucketHost: (name) => this.buckets.has(name),
         gateways: () =>
           [...this.gateways.keys()].map((nodeId) => {
             const member = this.members.get(nodeId)

@@ -22,6 +22,11 @@ import { type CheckNeeds, type Dated, UpdateChecks, type WantedImage } from './u
 /** A new leader has more urgent work, and a cluster for a test or a trial never gets this old. */
 const FIRST_CHECK_AFTER_MS = 6 * HOUR_MS
 const REVIEW_EVERY_MS = 10 * MINUTE_MS
+/** What a program's command contains if it uses a runtime without naming it. */
+const RUNTIME_SIGNS: Partial<Record<string, RegExp>> = {
+  python: /python|venv|gunicorn|uvicorn|celery|flask/,
+  ruby: /ruby|bundle|rails|puma/,
+}
 const EVERYTHING: UpdateScope = { hasService: () => true, hasNodes: false }
 
 export interface UpdateNeeds extends CheckNeeds, InventoryNeeds, ReplaceNeeds {
@@ -87,7 +92,8 @@ export class ClusterUpdates implements Updates, Component {
 
   async list(scope: UpdateScope): Promise<OutdatedItem[]> {
     const items: OutdatedItem[] = []
-    for (const service of await this.#services(scope)) {
+    const services = await this.#services(scope)
+    for (const service of services) {
       const { project, service: name } = service.deployment
       const own = this.#itemsOf(service, (image) => this.#checks.image({ ...image, project }))
       this.#noteFinding(name, own)
@@ -95,8 +101,10 @@ export class ClusterUpdates implements Updates, Component {
       await nextTurn()
     }
 
+    const commands = services.map(({ command }) => command).join()
+    const isUsed = (runtime: string): boolean => RUNTIME_SIGNS[runtime]?.test(commands) ?? commands.includes(runtime)
     for (const { record, status } of scope.hasNodes ? this.#needs.membership.members() : []) {
-      if (status !== 'left') items.push(...machineItems(record, this.#checks.nodeReleases()))
+      if (status !== 'left') items.push(...machineItems(record, this.#checks.nodeReleases(), isUsed))
       if (status !== 'left') items.push(...dockerItems(record.nodeId, this.#needs.dockerUpdateOf?.(record.nodeId)))
       await nextTurn()
     }

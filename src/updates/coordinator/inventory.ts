@@ -31,6 +31,8 @@ export interface ServiceParts {
   images: readonly UsedImage[]
   /** The Node.js that its build has downloaded. */
   node?: { version: string; range: string }
+  /** A program's command line and variables in lower case, which name the machine's runtimes that it uses. */
+  command?: string
   /** A part that no registry can be asked about. */
   unchecked?: Pick<OutdatedItem, 'kind' | 'name' | 'running' | 'reason'>
 }
@@ -83,10 +85,10 @@ export class Inventory {
   }
 
   #partsOfProgram(
-    { deployment, instances }: DeploymentStatus,
+    { deployment, instances, bucket }: DeploymentStatus,
     { manifest }: ArtifactFacts,
     source: string | undefined,
-  ): Pick<ServiceParts, 'node' | 'unchecked'> {
+  ): Pick<ServiceParts, 'node' | 'unchecked' | 'command'> {
     const { service, database } = deployment
     if (isWholeSite(manifest)) return {}
 
@@ -100,12 +102,19 @@ export class Inventory {
       return { unchecked: { kind: 'database', name: databaseTitle(database), running, reason } }
     }
 
+    if (bucket) {
+      const running = [...new Set(bucket.copies.flatMap(({ version }) => version ?? []))].join(', ') || undefined
+      const reason = `Replace the program garage on each node. Afterwards, run: p2p restart ${service}`
+      return { unchecked: { kind: 'database', name: 'Garage', running, reason } }
+    }
+
     const [, version, range] = /^(\S+) (.+)$/.exec(manifest.exec?.env?.[BUNDLED_NODE] ?? '') ?? []
     if (version && range && source !== undefined) return { node: { version, range } }
 
     const reason =
       "It is the machine's, or came with the app. Restart the service after the machine's updates, or deploy it again"
-    return { unchecked: { kind: 'runtime', name: 'Runtime', running: version, reason } }
+    const command = JSON.stringify(manifest.exec ?? '').toLowerCase()
+    return { command, unchecked: { kind: 'runtime', name: 'Runtime', running: version, reason } }
   }
 
   async #imagesIn(bundle: string, running: ArtifactFacts, signal: AbortSignal): Promise<UsedImage[]> {

@@ -49,8 +49,15 @@ export function compareNode(running: string, range: string, releases: LookupResu
   return gt(newest, running) ? { state: 'outdated', running, newest } : { state: 'current', running }
 }
 
-/** Lists a node's own Node.js, and the runtimes that its machine had when it started. `p2p update` changes none of them. */
-export function machineItems(record: NodeRecord, releases: LookupResult<string[]>): OutdatedItem[] {
+/**
+ * Lists a node's own Node.js, and the runtimes that its machine had when it started. `p2p update` changes none of them.
+ * @param isUsed whether some service needs a runtime, such as `python`
+ */
+export function machineItems(
+  record: NodeRecord,
+  releases: LookupResult<string[]>,
+  isUsed: (runtime: string) => boolean,
+): OutdatedItem[] {
   const { node: inPath, ...others } = record.runtimes ?? {}
   // A node before 3.20 reports only the Node.js that programs find.
   const own = record.nodejs ?? inPath
@@ -65,7 +72,8 @@ export function machineItems(record: NodeRecord, releases: LookupResult<string[]
     const fix = 'Programs use this one. Update it on the machine, and restart them'
     items.push({ ...item, name: 'Node.js in PATH', ...judgeNode(inPath, releases, fix) })
   }
-  for (const [name, running] of Object.entries(others)) items.push({ ...item, name, ...leftToMachine(running) })
+  for (const [name, running] of Object.entries(others))
+    if (isUsed(name)) items.push({ ...item, name, ...leftToMachine(running) })
   return items
 }
 

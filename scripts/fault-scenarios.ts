@@ -89,6 +89,8 @@ const WHOLE = {
   'bucket-faults': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage']],
   'bucket-returns': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage']],
   'bucket-changes': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage', 'old garage']],
+  'bucket-power': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage', 'loop devices']],
+  'bucket-power-containers': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage', 'loop devices']],
   'bucket-backups': ['bucket-backups', [...ROUND_TRIP, 'bubblewrap', 'garage']],
   'task-ledger': ['task-ledger', POSTGRES_COPIES],
   'copies-failover': ['database-copies', POSTGRES_COPIES],

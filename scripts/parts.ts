@@ -431,9 +431,9 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'loop devices',
-    usedBy: 'a coordinator whose disk stalls',
+    usedBy: 'disks that stall or lose power',
     isThere: () =>
-      ['mkfs.ext4', 'fsfreeze'].every(hasCommand) &&
+      ['mkfs.ext4', 'fsfreeze', 'perl'].every(hasCommand) &&
       process.getuid?.() === 0 &&
       spawnSync('losetup', ['--find']).status === 0,
     debianPackages: ['e2fsprogs', 'mount', 'util-linux'],

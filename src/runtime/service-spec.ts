@@ -257,6 +257,8 @@ export interface ServiceHost {
   drained(name: string): Promise<void>
   /** Leaves a service out of the node's gossip record, because its instance serves nobody, as with a database's standby. */
   setHidden(name: string, isHidden: boolean): void
+  /** Sets the port on loopback that stands in for a bucket's S3 port in {@link openWeb}. Without one, no client can connect. See ADR 93. */
+  setRelay(name: string, port: number | undefined): void
   /** Checks and measures a service less often, while the caller sees that it responds and that nothing changes in it. */
   setIdle(name: string, isIdle: boolean): void
   /** Call this when the sites in the node's plan may have changed. */

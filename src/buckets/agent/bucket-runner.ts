@@ -1,11 +1,17 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'
+import { DeployError, messageOf } from '../../base/errors.ts'
+import { BUCKET_PORT } from '../../base/services/buckets.ts'
 import type { ReplicaRoutes } from '../../base/services/uses.ts'
 import type { ReplicasNeeds } from '../../deploy/agent/agent-features.ts'
 import type { ServiceSpec, ServiceState } from '../../runtime/index.ts'
+import { STORE_FILES } from '../contract/garage.ts'
 import { type BucketLayout, type BucketReport, completeNodes, copyOn, dutyOf, layoutFor } from '../contract/layout.ts'
 import { BucketServer, type BucketServerNeeds } from './bucket-server.ts'
 import { bucketSpec, LAYOUT_FILE, peerTarget } from './bucket-spec.ts'
+import { CopySyncs } from './durability/copy-syncs.ts'
+import { StoreDisk } from './durability/store-disk.ts'
+import { WriteRelay } from './durability/write-relay.ts'
 
 export interface BucketRunnerNeeds extends ReplicasNeeds {
   /** Returns the local address at which a service reaches a target. */
@@ -16,6 +22,9 @@ export interface BucketRunnerNeeds extends ReplicasNeeds {
 export class BucketRunner implements ReplicaRoutes {
   readonly #service: string
   readonly #needs: BucketRunnerNeeds
+  readonly #disk: StoreDisk
+  readonly #syncs: CopySyncs
+  readonly #relay: WriteRelay
   #prepared: { spec: ServiceSpec; duty: string; layout: BucketLayout | undefined } | undefined
   #running: { server: BucketServer; run: string } | undefined
   #published: string | undefined
@@ -25,6 +34,13 @@ export class BucketRunner implements ReplicaRoutes {
   constructor(service: string, needs: BucketRunnerNeeds) {
     this.#service = service
     this.#needs = needs
+    this.#disk = new StoreDisk(needs.clock, needs.data.pathOf(service))
+    this.#syncs = new CopySyncs(needs, service, this.#disk.syncIndex)
+    this.#relay = new WriteRelay({
+      serverPort: () => this.#hostState()?.instances.find(({ ports }) => ports)?.ports?.[BUCKET_PORT],
+      sync: () => this.syncWrites(),
+      onFailure: (error) => needs.log.warning('Cannot confirm a write', { service, reason: messageOf(error) }),
+    })
   }
 
   /** Returns the spec to run. If the server's duty has changed, it is stopped first. */
@@ -49,6 +65,9 @@ export class BucketRunner implements ReplicaRoutes {
       await this.#resetData(layout)
       await state.saveReplicaMark(this.#service, { ...wanted, state: 'complete' })
     }
+
+    if (!this.#hasInstance()) await this.#repairFirstStart()
+    await this.#relay.start()
 
     const spec = bucketSpec(plain, nodeId, layout)
     this.#prepared = { spec, duty, layout }
@@ -78,9 +97,30 @@ export class BucketRunner implements ReplicaRoutes {
     this.#publish()
   }
 
+  /** Requests can still pass while the node shuts down. */
   stop(): void {
     this.#stopServer()
     this.#resume()
+  }
+
+  /** Call this when the copy has left the node. */
+  close(): void {
+    this.stop()
+    this.#relay.stop()
+    this.#needs.host.setRelay(this.#service, undefined)
+  }
+
+  /** Resolves when every write that this node's server has confirmed is on disk. */
+  syncWrites(): Promise<void> {
+    const { copies = [] } = this.#runningLayout() ?? {}
+    return this.#syncs.sync(copies.flatMap(({ nodeId }) => (nodeId === this.#needs.nodeId ? [] : nodeId)))
+  }
+
+  /** Syncs this copy for the node of another one. @throws {DeployError} P2P_DEPLOY_REFUSED */
+  async syncFor(nodeId: NodeId): Promise<void> {
+    if (!copyOn(this.#layout(), nodeId))
+      throw new DeployError('P2P_DEPLOY_REFUSED', `${nodeId} has no copy of ${this.#service}`)
+    await this.#disk.syncIndex()
   }
 
   report(): BucketReport {
@@ -145,11 +185,30 @@ export class BucketRunner implements ReplicaRoutes {
     if (!(await data.has(service))) return
 
     // Garage refuses to start with a layout for another number of copies.
-    if (!layout || copyOn(layout, nodeId)?.isComplete) return data.discardFile(service, LAYOUT_FILE)
+    if (!layout || copyOn(layout, nodeId)?.isComplete) {
+      await data.discardFile(service, LAYOUT_FILE)
+      return this.#disk.syncFolder()
+    }
 
     // An earlier copy would bring back the objects that were deleted since.
     await (await data.beginImport(service)).clear()
     log.warning(`Set earlier data aside to begin a new copy. See: p2p data ${service}`, { service })
+  }
+
+  /** Garage never starts again if the power failed before its first files had reached the disk. */
+  async #repairFirstStart(): Promise<void> {
+    const { data, log } = this.#needs
+    const service = this.#service
+    if (await this.#disk.isEmpty(STORE_FILES.marker)) await data.discardFile(service, STORE_FILES.folders)
+    if (!(await this.#disk.isEmpty(STORE_FILES.key))) return
+
+    // Its layout names the identity that it has lost.
+    for (const path of [LAYOUT_FILE, STORE_FILES.key]) await data.discardFile(service, path)
+    if (!(await this.#disk.isEmpty(STORE_FILES.key))) return
+
+    // A container's file can only be emptied. Its server has not served yet, because that waits for a sync.
+    await (await data.beginImport(service)).clear()
+    log.warning(`Set data aside whose first start a power cut had interrupted. See: p2p data ${service}`, { service })
   }
 
   #serverNeeds(): BucketServerNeeds {
@@ -158,6 +217,7 @@ export class BucketRunner implements ReplicaRoutes {
     return {
       nodeId,
       clock,
+      disk: this.#disk,
       // Until it has stopped, a server must not act on a layout that needs a restart.
       layout: () => (dutyOf(this.#layout(), nodeId) === duty ? this.#layout() : initial),
       isOnline: (other) => this.#isOnline(other),
@@ -172,6 +232,7 @@ export class BucketRunner implements ReplicaRoutes {
     const text = JSON.stringify(this.report())
     if (text !== this.#published) {
       this.#published = text
+      host.setRelay(this.#service, this.admitsApps() ? this.#relay.port : undefined)
       host.setHidden(this.#service, !this.admitsApps())
       this.#needs.onChange()
     }
@@ -182,6 +243,17 @@ export class BucketRunner implements ReplicaRoutes {
 
   #layout(): BucketLayout | undefined {
     return layoutFor(this.#needs.plan.assignment(this.#service)?.bucketLayout, this.#needs.nodeId)
+  }
+
+  /** Returns the layout with which the server runs. It keeps an earlier one until it has restarted. */
+  #runningLayout(): BucketLayout | undefined {
+    const planned = this.#layout()
+    const isOutdated = this.#prepared && this.#prepared.duty !== dutyOf(planned, this.#needs.nodeId)
+    return isOutdated ? this.#prepared?.layout : planned
+  }
+
+  #hasInstance(): boolean {
+    return this.#hostState()?.instances.some(({ state }) => state === 'starting' || state === 'running') ?? false
   }
 
   #isOnline(nodeId: NodeId): boolean {

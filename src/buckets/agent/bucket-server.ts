@@ -7,8 +7,10 @@ import type { ServiceSpec } from '../../runtime/index.ts'
 import { type BucketCopy, type BucketLayout, type BucketReport, copyOn } from '../contract/layout.ts'
 import { adminTokenOf } from './bucket-spec.ts'
 import { BlockFetcher, IndexSender } from './catch-up.ts'
+import type { StoreDisk } from './durability/store-disk.ts'
 import { GarageAdmin, type GarageCluster } from './garage-admin.ts'
 import { hasLayout, identityOf, startAlone, updateLayout } from './garage-layout.ts'
+import { MissingObjects } from './missing-objects.ts'
 import { setUpBucket } from './set-up-bucket.ts'
 
 const POLL_MS = { busy: 500, failed: 2_000, settled: 5_000 }
@@ -22,6 +24,7 @@ const FREE_BYTES_MIN = 8 * 2 ** 20
 export interface BucketServerNeeds {
   nodeId: NodeId
   clock: Clock
+  disk: Pick<StoreDisk, 'syncAll' | 'follow' | 'stop'>
   /** Returns undefined if the server runs alone. */
   layout(): BucketLayout | undefined
   isOnline(nodeId: NodeId): boolean
@@ -39,6 +42,7 @@ export class BucketServer {
   readonly #admin: GarageAdmin
   readonly #index: IndexSender
   readonly #blocks: BlockFetcher
+  readonly #missing: MissingObjects
   readonly #connecting = new Set<string>()
   #facts: Omit<BucketReport, 'duty' | 'isStarting' | 'sentTo'> = { isServing: false, hasBlocks: false }
   #waking = new AbortController()
@@ -55,6 +59,7 @@ export class BucketServer {
     this.#admin = new GarageAdmin(adminPort, adminTokenOf(spec), this.#stopping.signal)
     this.#index = new IndexSender(this.#admin)
     this.#blocks = new BlockFetcher(this.#admin, needs.clock)
+    this.#missing = new MissingObjects(this.#admin, needs.clock)
     void this.#run()
   }
 
@@ -69,6 +74,7 @@ export class BucketServer {
 
   stop(): void {
     this.#stopping.abort()
+    this.#needs.disk.stop()
     this.wake()
   }
 
@@ -91,7 +97,8 @@ export class BucketServer {
 
   /** @returns whether nothing is left to do */
   async #step(): Promise<boolean> {
-    if (this.#facts.serverId === undefined) this.#update(await identityOf(this.#admin))
+    if (!this.#needs.disk.follow()) await this.#needs.disk.syncAll()
+    if (this.#facts.serverId === undefined) await this.#syncAndUpdate(await identityOf(this.#admin))
 
     const layout = this.#needs.layout()
     if (!layout && !this.#facts.isServing) {
@@ -100,13 +107,16 @@ export class BucketServer {
     }
     const isSettled = !layout || (await this.#follow(layout))
 
-    if (this.#facts.isServing) await this.#maintain()
+    if (!this.#facts.isServing) return isSettled
+
+    await this.#maintain()
+    await this.#findMissing(layout)
     return isSettled
   }
 
   async #beginServing(): Promise<void> {
     await setUpBucket(this.#admin, this.#spec, this.#needs.layout() === undefined)
-    this.#update({ isServing: true })
+    await this.#syncAndUpdate({ isServing: true })
   }
 
   async #follow(layout: BucketLayout): Promise<boolean> {
@@ -180,7 +190,7 @@ export class BucketServer {
     if (own.receives !== 'blocks' || this.#facts.hasBlocks) return isSent
 
     const sources = serverIdsOf(peers.filter(({ isComplete }) => isComplete))
-    if (sources.length > 0) this.#update({ hasBlocks: await this.#blocks.step(sources) })
+    if (sources.length > 0 && (await this.#blocks.step(sources))) await this.#syncAndUpdate({ hasBlocks: true })
     return false
   }
 
@@ -199,6 +209,21 @@ export class BucketServer {
     this.#cleanupDueMs = nowMs + HOUR_MS
     const body = { bucketId: bucket.id, olderThanSecs: UNFINISHED_UPLOAD_MS_MAX / 1_000 }
     await this.#admin.call('CleanupIncompleteUploads', { body })
+  }
+
+  /** A copy that is offline may have what the others lack, so the last finding then stays. */
+  async #findMissing(layout: BucketLayout | undefined): Promise<void> {
+    const { nodeId } = this.#needs
+    const others = layout?.copies.filter((copy) => copy.isComplete && copy.nodeId !== nodeId) ?? []
+    if (!others.every((copy) => this.#needs.isOnline(copy.nodeId))) return
+
+    this.#update({ missing: await this.#missing.find(serverIdsOf(others)) })
+  }
+
+  /** The leader acts on these facts, so they must still hold after a power cut. */
+  async #syncAndUpdate(facts: Partial<BucketReport>): Promise<void> {
+    await this.#needs.disk.syncAll()
+    this.#update(facts)
   }
 
   #update(facts: Partial<BucketReport>): void {

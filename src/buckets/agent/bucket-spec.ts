@@ -66,7 +66,7 @@ function configuration({ manifest }: ServiceSpec, layout: BucketLayout | undefin
     `data_dir = "${store}/blocks"`,
     `replication_factor = ${layout?.copies.length ?? 1}`,
     'consistency_mode = "consistent"',
-    // With the defaults, a power cut can lose confirmed objects and corrupt the index.
+    // With the defaults, a power cut can corrupt the index and the blocks. Commits are still not synced: see ADR 93.
     'db_engine = "sqlite"',
     'metadata_fsync = true',
     'data_fsync = true',

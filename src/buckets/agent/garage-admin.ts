@@ -39,12 +39,12 @@ interface AdminCall {
 
 /** Calls the admin API of a Garage server on this node. Each call costs the server a password hash, except for {@link health}. */
 export class GarageAdmin {
-  readonly #port: number
+  readonly port: number
   readonly #token: string
   readonly #signal: AbortSignal
 
   constructor(port: number, token: string, signal: AbortSignal) {
-    this.#port = port
+    this.port = port
     this.#token = token
     this.#signal = signal
   }
@@ -94,7 +94,7 @@ export class GarageAdmin {
   async #send(path: string, body?: unknown): Promise<{ status: number; text: string }> {
     const outgoing = request({
       host: '127.0.0.1',
-      port: this.#port,
+      port: this.port,
       path,
       method: body === undefined ? 'GET' : 'POST',
       headers: { authorization: `Bearer ${this.#token}` },

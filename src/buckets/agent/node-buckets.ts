@@ -1,4 +1,5 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
+import { DeployError } from '../../base/errors.ts'
 import type { AgentBuckets } from '../../deploy/agent/agent-features.ts'
 import type { Assignment } from '../../deploy/model.ts'
 import type { ServiceSpec } from '../../runtime/index.ts'
@@ -27,7 +28,7 @@ export class NodeBuckets implements AgentBuckets {
         runner.refresh()
         continue
       }
-      runner.stop()
+      runner.close()
       this.#runners.delete(service)
       this.#needs.host.setHidden(service, false)
     }
@@ -53,7 +54,22 @@ export class NodeBuckets implements AgentBuckets {
 
   stop(): void {
     for (const runner of this.#runners.values()) runner.stop()
-    this.#runners.clear()
+  }
+
+  /** Resolves when every write to a bucket through this node's server is on disk. @throws {Error} */
+  async syncWrites(service: string): Promise<void> {
+    await this.#requireRunner(service).syncWrites()
+  }
+
+  /** Syncs this node's copy for the node of another one. @throws {DeployError} P2P_DEPLOY_REFUSED */
+  async syncFor(service: string, nodeId: NodeId): Promise<void> {
+    await this.#requireRunner(service).syncFor(nodeId)
+  }
+
+  #requireRunner(service: string): BucketRunner {
+    const runner = this.#runners.get(service)
+    if (runner) return runner
+    throw new DeployError('P2P_DEPLOY_REFUSED', `${this.#needs.nodeId} has no copy of ${service}`)
   }
 
   /** A copy that has left the plan counts until it has stopped, so that an incomplete one stays hidden. */

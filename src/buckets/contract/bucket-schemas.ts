@@ -3,6 +3,7 @@ import type { Internal } from '../../base/json/field-names.ts'
 import { describe } from '../../base/json/schema-docs.ts'
 import { BUCKET_ACCESS, BUCKET_COPIES } from '../../base/services/buckets.ts'
 import { DATABASE_FORMS } from '../../base/services/databases.ts'
+import { cutText } from '../../base/text/cut-text.ts'
 
 export const BUCKET = z.object({
   access: z.enum(BUCKET_ACCESS),
@@ -22,10 +23,18 @@ const COPY = z.object({
   version: describe(z.string().optional(), 'The version of Garage that it runs, if that is known'),
 })
 
+export const MISSING_KEYS_MAX = 20
+
+export const MISSING_OBJECTS = z.object({
+  count: describe(z.int(), 'How many have been found so far'),
+  keys: describe(z.array(z.string().max(1_024)).max(MISSING_KEYS_MAX), 'The first of them'),
+})
+
 export const BUCKET_STATUS = z.object({
   copies: z.array(COPY),
   objects: describe(z.int().optional(), 'Counted about once a minute'),
   size_bytes: z.int().optional(),
+  missing: describe(MISSING_OBJECTS.optional(), 'The objects that are listed, but whose contents no copy has'),
   problem: z
     .object({
       kind: describe(
@@ -42,6 +51,21 @@ export type ServiceBucket = Internal<typeof BUCKET>
 export type BucketStatus = Internal<typeof BUCKET_STATUS>
 export type BucketCopyStatus = Internal<typeof COPY>
 
+const MISSING_NAMED_MAX = 5
+
+/** Names a bucket's missing objects, and says what to do about them. */
+export function missingObjectsText(
+  service: string,
+  { count, keys }: { count: number; keys: readonly string[] },
+): { text: string; remedy: string } {
+  const named = keys.slice(0, MISSING_NAMED_MAX).map((key) => JSON.stringify(cutText(key, 200)))
+  const rest = count > named.length ? `, and ${count - named.length} more` : ''
+  return {
+    text: `No copy has the contents of ${named.join(', ')}${rest}`,
+    remedy: `Upload ${count === 1 ? 'it' : 'them'} again, or delete ${count === 1 ? 'it' : 'them'}. For a backup, see: p2p backups ${service}`,
+  }
+}
+
 /** Whether a service is a bucket whose objects are on several nodes. */
 export function hasBucketCopies(status: {
   bucket?: unknown
@@ -52,8 +76,17 @@ export function hasBucketCopies(status: {
 
 /** Whether most of a bucket's copies would still work without some nodes. */
 export function survivesWithout({ copies }: BucketStatus, nodeIds: readonly string[]): boolean {
-  const working = copies.filter(({ state, isComplete }) => isComplete && (state === 'serving' || state === 'copying'))
+  const working = copies.filter(isWorking)
   return 2 * working.filter(({ nodeId }) => !nodeIds.includes(nodeId)).length > copies.length
+}
+
+/** Whether a bucket would still work without any one of its nodes. */
+export function toleratesFailure(copies: readonly Pick<BucketCopyStatus, 'state' | 'isComplete'>[]): boolean {
+  return copies.length > 1 && copies.every(isWorking)
+}
+
+function isWorking({ state, isComplete }: Pick<BucketCopyStatus, 'state' | 'isComplete'>): boolean {
+  return isComplete && (state === 'serving' || state === 'copying')
 }
 
 /** Whether a bucket may give up its copies and begin again on a node, because no complete one is available. */

@@ -2,6 +2,7 @@ import { z } from 'zod'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Internal } from '../../base/json/field-names.ts'
 import { cutReason } from '../../base/text/cut-text.ts'
+import { MISSING_OBJECTS } from './bucket-schemas.ts'
 
 /** The nodes that hold a bucket with three copies. The leader stores it, and sends it to those nodes. A single copy has none. See ADR 80. */
 export interface BucketLayout {
@@ -47,6 +48,8 @@ export const BUCKET_REPORT = z.object({
   hasBlocks: z.boolean(),
   failure: z.string().transform(cutReason).optional(),
   usage: z.object({ objects: z.int(), sizeBytes: z.int(), isDiskFull: z.boolean() }).optional(),
+  /** The objects that are listed but cannot be read, because no copy has all of their contents. */
+  missing: MISSING_OBJECTS.optional(),
 })
 export type BucketReport = Internal<typeof BUCKET_REPORT>
 

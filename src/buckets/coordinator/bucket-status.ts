@@ -4,11 +4,12 @@ import { withoutUndefined } from '../../base/json/without-undefined.ts'
 import type { ObservedService } from '../../deploy/coordinator/deployment-features.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
 import type { BucketCopyStatus, BucketStatus } from '../contract/bucket-schemas.ts'
-import type { BucketCopy } from '../contract/layout.ts'
+import { type BucketCopy, copyOn } from '../contract/layout.ts'
 import {
   BUCKET_QUORUM,
   hasLostData,
   intactCopies,
+  isReplaceable,
   isUpToDate,
   serverReport,
   servingNodes,
@@ -37,10 +38,12 @@ export function bucketStatus(service: ObservedService): BucketStatus {
     ...withoutUndefined({ version: reportOf(copy.nodeId)?.bucket?.version }),
   }))
 
-  const [usage] = servingNodes(plan, reportOf).flatMap((nodeId) => reportOf(nodeId)?.bucket?.usage ?? [])
+  const reports = servingNodes(plan, reportOf).flatMap((nodeId) => reportOf(nodeId)?.bucket ?? [])
+  const [usage] = reports.flatMap((report) => report.usage ?? [])
+  const [missing] = reports.flatMap((report) => report.missing ?? []).sort((a, b) => b.count - a.count)
   const ofCopies = plan.bucketLayout ? copiesProblem(service, copies) : singleCopyProblem(service)
   const problem = ofCopies ?? quotaProblem(service, usage?.sizeBytes)
-  return withoutUndefined({ copies, objects: usage?.objects, sizeBytes: usage?.sizeBytes, problem })
+  return withoutUndefined({ copies, objects: usage?.objects, sizeBytes: usage?.sizeBytes, missing, problem })
 }
 
 function stateOf(service: ObservedService, copy: BucketCopy): Pick<BucketCopyStatus, 'state' | 'reason'> {
@@ -56,7 +59,9 @@ function stateOf(service: ObservedService, copy: BucketCopy): Pick<BucketCopySta
   if (!report?.isServing) return { state: 'starting' }
 
   // A copy that was away answers correctly at once, with the help of another, but has yet to receive what it missed.
-  return { state: isUpToDate(plan, copy.nodeId, reportOf) ? 'serving' : 'copying' }
+  // After all of them have restarted, none is behind the others.
+  const upToDate = servingNodes(plan, reportOf).filter((nodeId) => isUpToDate(plan, nodeId, reportOf))
+  return { state: upToDate.length === 0 || upToDate.includes(copy.nodeId) ? 'serving' : 'copying' }
 }
 
 function serverFailure({ plan, reportOf }: ObservedService, nodeId: string): string | undefined {
@@ -90,24 +95,42 @@ function singleCopyProblem(service: ObservedService): BucketProblem | undefined 
 
 function copiesProblem(service: ObservedService, copies: readonly BucketCopyStatus[]): BucketProblem | undefined {
   const faulty = copies.filter(({ state }) => state in FAULTS)
-  const { phase, kept } = service.plan.bucketLayout ?? {}
-  const working = copies.filter((copy) => !faulty.includes(copy))
+  const { plan, reportOf } = service
+  const { phase, kept } = plan.bucketLayout ?? {}
+  const working = copies.filter((copy) => !faulty.includes(copy) || storesUploads(service, copy))
+  const broken = copies.filter((copy) => !working.includes(copy))
   const hasQuorum = working.length >= BUCKET_QUORUM || phase === 'starting'
   const text = faulty.map(faultText).join('. ')
 
-  if (!hasQuorum || !working.some(({ isComplete }) => isComplete))
-    return { kind: 'down', text, remedy: outageRemedy(service, faulty) }
+  // While a new copy is being filled, Garage needs both of the earlier ones.
+  const isAnyServing = servingNodes(plan, reportOf).length > 0
+  const isBlocked = !isAnyServing && broken.some(isComplete) && working.filter(isComplete).length < BUCKET_QUORUM
+  if (!hasQuorum || isBlocked || !working.some(isComplete))
+    return { kind: 'down', text, remedy: outageRemedy(service, broken) }
   if (phase === 'merging')
     return { kind: 'changing', text: `Requests wait until ${kept} has every object`, remedy: WAIT }
-  if (faulty[0]) return { kind: 'degraded', text, remedy: faultRemedy(service, faulty[0]) }
+  const worst = broken[0] ?? faulty[0]
+  if (worst) return { kind: 'degraded', text, remedy: faultRemedy(service, worst) }
 
-  if (copies.every(({ state }) => state === 'serving')) return undefined
-  const added = copies.flatMap(({ nodeId, isComplete }) => (isComplete ? [] : nodeId))
+  if (copies.every(({ nodeId, state }) => state === 'serving' && isUpToDate(plan, nodeId, reportOf))) return undefined
+  const added = copies.flatMap((copy) => (copy.isComplete ? [] : copy.nodeId))
   const progress =
     added.length > 0
       ? `Its objects are being copied to ${nodeList(added)}`
       : 'Its copies are catching up with each other'
   return { kind: 'changing', text: progress, remedy: WAIT }
+}
+
+/** A server that reports an error, such as a block that it cannot fetch, still stores uploads. Garage itself knows whether enough of them do. */
+function storesUploads(service: ObservedService, { nodeId, state }: BucketCopyStatus): boolean {
+  const { plan, reportOf } = service
+  const report = serverReport(plan, nodeId, reportOf)
+  if (state !== 'failing' || !report || report.usage?.isDiskFull) return false
+  return instanceFailure(service, nodeId) === undefined && servingNodes(plan, reportOf).length > 0
+}
+
+function isComplete(copy: BucketCopyStatus): boolean {
+  return copy.isComplete
 }
 
 function faultText({ nodeId, state, reason }: BucketCopyStatus): string {
@@ -116,19 +139,31 @@ function faultText({ nodeId, state, reason }: BucketCopyStatus): string {
 
 function faultRemedy(service: ObservedService, copy: BucketCopyStatus): string {
   const { plan, reportOf } = service
-  // While a new copy is being filled, Garage needs both of the earlier ones.
-  if (copy.isComplete && intactCopies(plan, reportOf).length === 1) return outageRemedy(service, [copy])
   if (copy.state === 'offline')
     return `Start ${copy.nodeId} again. After ten minutes, another node gets its copy, if there is one`
-  return `Fix that on ${copy.nodeId}. If the copy is damaged, run: p2p bucket rebuild ${plan.service} ${copy.nodeId}`
+
+  const planned = copyOn(plan.bucketLayout, copy.nodeId)
+  const canRebuild = planned !== undefined && isReplaceable(plan, planned, reportOf)
+  if (copy.state === 'lost' && canRebuild) return 'Wait until the others have filled it again'
+
+  const fix = `For the cause, run: p2p why ${copy.nodeId}`
+  return canRebuild ? `${fix}. If the copy is damaged, run: p2p bucket rebuild ${plan.service} ${copy.nodeId}` : fix
 }
 
 function outageRemedy({ plan, reportOf, bestCopy }: ObservedService, faulty: readonly BucketCopyStatus[]): string {
-  const repair = `Bring back ${faulty.map(({ nodeId }) => nodeId).join(' or ')}`
+  const repair = faulty
+    .map(repairOf)
+    .join(', or ')
+    .replace(/^./, (letter) => letter.toUpperCase())
   const [intact, other] = intactCopies(plan, reportOf)
   if (other) return `Fix that. See: p2p why ${faulty[0]?.nodeId}`
   if (!intact) return [repair, bestCopy() ?? []].flat().join('. ')
   return `${repair}. If that is not possible, continue with the copy on ${intact.nodeId}, which may lack the latest uploads: p2p bucket recover ${plan.service} --accept-loss`
+}
+
+function repairOf({ nodeId, state }: BucketCopyStatus): string {
+  if (state === 'offline') return `bring back ${nodeId}`
+  return state === 'lost' ? `attach the earlier disk of ${nodeId}` : `fix the copy on ${nodeId}`
 }
 
 function quotaProblem({ plan }: ObservedService, sizeBytes = 0): BucketProblem | undefined {

@@ -10,7 +10,7 @@ import {
   type StepResult,
 } from '../../deploy/coordinator/operations/operation.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
-import { type BucketStatus, hasBucketCopies, survivesWithout } from '../contract/bucket-schemas.ts'
+import { type BucketStatus, hasBucketCopies, missingObjectsText, survivesWithout } from '../contract/bucket-schemas.ts'
 import { completeNodes } from '../contract/layout.ts'
 import { CopyChanges } from './copy-changes.ts'
 
@@ -48,14 +48,19 @@ export async function afterBucketRollout(
     sizeBytes > AWAITED_BYTES_MAX &&
     bucket.copies !== undefined &&
     needs.state.plan(service)?.bucketLayout?.phase === 'joined'
-  const { copies, problem } = await untilSettled(needs, service, context, fillsForLong)
+  const { copies, missing, problem } = await untilSettled(needs, service, context, fillsForLong)
 
   if (problem?.kind === 'down') return { state: 'failed', message: `${problem.text}. ${problem.remedy}` }
-  if (problem) return { state: 'succeeded', notes: [`Warning: ${service}: ${problem.text}. ${problem.remedy}`] }
-  if (copies.length <= 1) return { state: 'succeeded' }
+
+  const warnings = [problem ?? [], missing ? missingObjectsText(service, missing) : []].flat()
+  const notes = warnings.map(({ text, remedy }) => `Warning: ${service}: ${text}. ${remedy}`)
+  if (problem || copies.length <= 1) return { state: 'succeeded', notes }
 
   const nodes = copies.map(({ nodeId }) => nodeId).join(', ')
-  return { state: 'succeeded', notes: [`${service} tolerates the loss of a machine. Its copies are on ${nodes}`] }
+  return {
+    state: 'succeeded',
+    notes: [...notes, `${service} tolerates the loss of a machine. Its copies are on ${nodes}`],
+  }
 }
 
 export function bucketHandOverSteps(

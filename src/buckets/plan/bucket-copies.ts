@@ -27,11 +27,11 @@ export function servingNodes(plan: ServicePlan, reportOf: ReportSource): NodeId[
   return plan.nodes.flatMap(({ nodeId }) => (serverReport(plan, nodeId, reportOf)?.isServing ? nodeId : []))
 }
 
-/** Whether the other serving copies have sent this one what it missed while it was away. */
+/** Whether this copy has received what it missed while it was away. Each confirmed object is on two copies, so one sender is enough. */
 export function isUpToDate(plan: ServicePlan, nodeId: NodeId, reportOf: ReportSource): boolean {
   const { serverId = '' } = serverReport(plan, nodeId, reportOf) ?? {}
   const others = servingNodes(plan, reportOf).filter((other) => other !== nodeId)
-  return others.every((other) => reportOf(other)?.bucket?.sentTo.includes(serverId))
+  return others.length === 0 || others.some((other) => reportOf(other)?.bucket?.sentTo.includes(serverId))
 }
 
 /** Whether a copy's server has started without its data, and has therefore generated another ID. */

@@ -23,6 +23,7 @@ export interface DataSize {
 
 /** Operations on this node's service data directories, used for moves, exports and imports. A directory is never modified while its service is running. Only `drop`, `deleteUnused` and `erase` delete data; whatever else is in the way is kept as unused data. */
 export interface ServiceData extends OutgoingMoves, IncomingMoves, DataImports {
+  pathOf(directoryName: string): string
   measure(directoryName: string): Promise<DataSize>
   /** Returns the free space on the disk of an existing data directory. */
   freeBytes(directoryName: string): Promise<number>
@@ -69,6 +70,7 @@ export function createServiceData(
       ])
       return { sizeBytes, freeBytes, hasData: await has(directoryName) }
     },
+    pathOf: directoryOf,
     freeBytes: (directoryName) => freeBytesOf(directoryOf(directoryName)),
     has,
     discardFile: (directoryName, path) => volumes.discard(directoryOf(directoryName), path),

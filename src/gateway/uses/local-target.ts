@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import { parseUse } from '../../base/services/uses.ts'
 import type { InstanceFacts, ServiceHost } from '../../runtime/index.ts'
 
-export type LocalTargetHost = Pick<ServiceHost, 'stateOf' | 'openWeb'>
+export type LocalTargetHost = Pick<ServiceHost, 'stateOf' | 'openWeb' | 'webPortOf'>
 
 /** Connects to the named ports of this node's instances. Healthy instances are used round-robin; a failing instance is used only if there is no other. */
 export class LocalTargets {
@@ -35,7 +35,13 @@ export class LocalTargets {
 
   /** Like {@link connect}, for a connection that another process opens to the instance's port. */
   join(target: string, open: (port: number) => Promise<void>): Promise<'joined' | undefined> {
-    return this.#tryEach(target, ({ ports }) => open(ports?.[parseUse(target).port] ?? 0).then(() => 'joined' as const))
+    return this.#tryEach(target, async ({ id }) => {
+      const port = this.#services().webPortOf(id, parseUse(target).port)
+      if (port === undefined) return undefined
+
+      await open(port)
+      return 'joined' as const
+    })
   }
 
   async #tryEach<T>(target: string, open: (instance: InstanceFacts) => Promise<T>): Promise<T | undefined> {

@@ -1,5 +1,6 @@
 import { createBackupAgent } from '../../backups/agent/backup-agent.ts'
 import type { BucketRunnerNeeds } from '../../buckets/agent/bucket-runner.ts'
+import { syncMethods } from '../../buckets/agent/durability/copy-syncs.ts'
 import { bucketDuty, NodeBuckets } from '../../buckets/agent/node-buckets.ts'
 import { databaseMethods } from '../../databases/agent/database-method.ts'
 import { NodeActivity } from '../../databases/agent/node-activity.ts'
@@ -18,12 +19,16 @@ interface RealNode extends Pick<NodeReplicasNeeds, 'enforceRoutes'>, Pick<Bucket
 /** Connects databases, buckets, backups and builds to the deploy agent. A simulated node passes nothing, and can neither back up nor build. */
 export function agentFeatures(node?: RealNode): AgentFeatures {
   let replicas: NodeReplicas | undefined
+  let buckets: NodeBuckets | undefined
   const idleMarkOf = async (service: string): Promise<string | undefined> => replicas?.idleMarkOf(service)
 
   return {
     runnableManifest: withCurrentLibrary,
     replicaDuty: (assignment, nodeId) => replicaDuty(assignment, nodeId) ?? bucketDuty(assignment, nodeId),
-    createBuckets: (needs) => new NodeBuckets({ ...needs, useAddress: node?.useAddress }),
+    createBuckets(needs) {
+      buckets = new NodeBuckets({ ...needs, useAddress: node?.useAddress })
+      return buckets
+    },
     createReplicas(needs) {
       replicas = new NodeReplicas({ ...needs, enforceRoutes: node?.enforceRoutes })
       return replicas
@@ -35,7 +40,8 @@ export function agentFeatures(node?: RealNode): AgentFeatures {
         methods: {
           ...backups?.methods,
           ...node?.buildMethods,
-          ...volumeImportMethods(needs),
+          ...volumeImportMethods({ ...needs, syncWrites: async (service) => buckets?.syncWrites(service) }),
+          ...syncMethods(async (service, caller) => buckets?.syncFor(service, caller)),
           ...databaseMethods(needs.membership, databases, new NodeActivity(needs)),
         },
         dumps: databases,

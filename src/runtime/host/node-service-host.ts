@@ -8,10 +8,12 @@ import { basename } from 'node:path'
 import type { Duplex, Writable } from 'node:stream'
 import { firewallBlockText } from '../../base/services/container-ports.ts'
 import { RpcError } from '../../base/errors.ts'
+import { BUCKET_PORT } from '../../base/services/buckets.ts'
 import { homeFilesText } from '../../base/services/home-files.ts'
 import type { Membership } from '../../base/cluster/member.ts'
 import { delay } from '../../base/time.ts'
 import { SecretMask } from '../../base/secrets/secret-mask.ts'
+import { connectLocally } from '../../platform/os/index.ts'
 import type { ContainerEngine } from '../containers/container-engine.ts'
 import { usesThroughBridge } from '../containers/engine-firewall.ts'
 import type { Caller, ServiceContract } from '../../service/definition/descriptor.ts'
@@ -81,6 +83,7 @@ export class NodeServiceHost implements ServiceHost {
   readonly #held = new Map<string, Promise<unknown>>()
   readonly #listeners = new Listeners()
   readonly #hidden = new Set<string>()
+  readonly #relays = new Map<string, number>()
   #stoppedNames = new Set<string>()
   #isStopping = false
   #isRestarting = false
@@ -178,12 +181,23 @@ export class NodeServiceHost implements ServiceHost {
 
   async openWeb(id: string, output?: Writable, portName?: string): Promise<Duplex> {
     const instance = this.#instance(id)
-    if (instance) return instance.openWeb(output, portName)
-    throw new RpcError('P2P_RPC_NO_INSTANCE', `Instance ${id} not found on this node`)
+    if (!instance) throw new RpcError('P2P_RPC_NO_INSTANCE', `Instance ${id} not found on this node`)
+    if (this.#relayedService(id, portName) === undefined) return instance.openWeb(output, portName)
+
+    const port = this.webPortOf(id, portName)
+    if (port === undefined) throw new RpcError('P2P_RPC_NO_INSTANCE', `${id} does not take requests yet`)
+    return connectLocally(port, output)
   }
 
   webPortOf(id: string, portName?: string): number | undefined {
-    return this.#instance(id)?.webPortOf(portName)
+    const relayed = this.#relayedService(id, portName)
+    return relayed === undefined ? this.#instance(id)?.webPortOf(portName) : this.#relays.get(relayed)
+  }
+
+  /** Returns the name of an instance's service, if that port is reached only through a relay. */
+  #relayedService(id: string, portName = BUCKET_PORT): string | undefined {
+    if (portName !== BUCKET_PORT) return undefined
+    return this.#pools.all().find((pool) => pool.spec.manifest.managedBucket && pool.instance(id))?.name
   }
 
   async reportSilence(id: string, report: SilenceReport, portName?: string): Promise<void> {
@@ -279,6 +293,11 @@ export class NodeServiceHost implements ServiceHost {
     if (isHidden) this.#hidden.add(name)
     else this.#hidden.delete(name)
     this.#changed()
+  }
+
+  setRelay(name: string, port: number | undefined): void {
+    if (port === undefined) this.#relays.delete(name)
+    else this.#relays.set(name, port)
   }
 
   setIdle(name: string, isIdle: boolean): void {

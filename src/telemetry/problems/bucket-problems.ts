@@ -1,3 +1,4 @@
+import { missingObjectsText, toleratesFailure } from '../../buckets/contract/bucket-schemas.ts'
 import type { Finding } from '../contract/problem.ts'
 import type { DeployedService } from '../timeline/deployment-events.ts'
 
@@ -8,20 +9,47 @@ const BRIEFS = {
   full: 'is nearly full',
 }
 
-/** Finds the problem of a bucket's copies or size. */
-export function bucketProblems({ deployment: { service }, bucket, rollout }: DeployedService): Finding[] {
+/** Finds the problems of a bucket's copies, size and objects. */
+export function bucketProblems(deployed: DeployedService): Finding[] {
+  return [...copyProblems(deployed), ...missingObjects(deployed)]
+}
+
+function missingObjects({ deployment: { service }, bucket }: DeployedService): Finding[] {
+  if (!bucket?.missing) return []
+
+  const { count } = bucket.missing
+  const { text, remedy } = missingObjectsText(service, bucket.missing)
+  const brief = `cannot read ${count === 1 ? 'one' : count} of its objects`
+  const title = `Bucket ${service} ${brief}`
+  return [
+    {
+      id: `objects/${service}`,
+      cause: 'bucket',
+      service,
+      severity: 'warning',
+      title,
+      brief,
+      detail: `${text}.`,
+      remedy,
+    },
+  ]
+}
+
+function copyProblems({ deployment: { service }, bucket, rollout }: DeployedService): Finding[] {
   const { problem, copies = [] } = bucket ?? {}
   // A rollout restarts the copies on purpose.
   if (!problem || (problem.kind === 'changing' && rollout?.state === 'running')) return []
 
   const { kind, text, remedy } = problem
+  // A copy that is catching up already answers correctly, with the help of either other one.
+  const brief = kind === 'changing' && toleratesFailure(copies) ? 'is catching up' : BRIEFS[kind]
   const finding: Finding = {
     id: `copies/${service}`,
     cause: 'bucket',
     service,
     severity: 'warning',
-    title: `Bucket ${service} ${BRIEFS[kind]}`,
-    brief: BRIEFS[kind],
+    title: `Bucket ${service} ${brief}`,
+    brief,
     detail: `${text}.`,
     remedy,
   }

@@ -9,6 +9,7 @@ import { PINS } from '../../../src/base/pins.ts'
 import { bucketSpec } from '../../../src/buckets/agent/bucket-spec.ts'
 import { BlockFetcher, IndexSender } from '../../../src/buckets/agent/catch-up.ts'
 import { identityOf, updateLayout } from '../../../src/buckets/agent/garage-layout.ts'
+import { MissingObjects } from '../../../src/buckets/agent/missing-objects.ts'
 import { setUpBucket } from '../../../src/buckets/agent/set-up-bucket.ts'
 import type { BucketLayout } from '../../../src/buckets/contract/layout.ts'
 import { systemClock } from '../../../src/platform/index.ts'
@@ -116,3 +117,43 @@ test('a copy is complete only once it has every block, even after a crash and fa
   await eventually(() => blocks.step([a, b]).catch(() => false), Boolean)
   assert.deepEqual(blocksOf('c').sort(), blocksOf('a').sort())
 })
+
+for (const [version, program] of Object.entries({ pinned: GARAGE, earlier: OLD_GARAGE })) {
+  test(`a copy of the ${version} Garage becomes complete without the blocks that nobody has, and names their objects`, {
+    skip: isLeftOut('garage') || isLeftOut('old garage'),
+  }, async (t) => {
+    const { root, host, idOf, restart } = await startCopies(t, program)
+    const [a = '', b = '', c = ''] = await Promise.all(NAMES.map(idOf))
+    const blocks = (): string[] => globSync(`${root}/*/garage/blocks/*/*/*`)
+    const put = (key: string) => host.send('a', 'PUT', key, { body: bytesOf(key, 9_000) })
+
+    await host.remove('c')
+    for (const key of ['späť/a b+c&d', 'replaced', 'deleted']) await put(key)
+    await putInParts(host, 'a', 'parts', [70_000])
+    await putInParts(host, 'a', 'unfinished', [70_000], false)
+    const lost = blocks()
+    await put('intact')
+    await host.send('a', 'PUT', 'replaced', { body: Buffer.from('small') })
+    await host.send('a', 'DELETE', 'deleted')
+
+    // Garage looks at each block once, soon after its upload. It does not notice what is lost later.
+    for (const name of ['a', 'b'])
+      await host.adminOf(name).call('LaunchRepairOperation?node=self', { body: { repairType: 'clearResyncQueue' } })
+    for (const path of lost) rmSync(path)
+    await restart('c')
+
+    const index = new IndexSender(host.adminOf('a'))
+    await eventually(() => index.step([b, c]), Boolean)
+    const fetcher = new BlockFetcher(host.adminOf('c'), systemClock)
+    const outcome = await eventually(() => fetcher.step([a, b]).catch(messageOf), Boolean)
+    assert.equal(outcome, true)
+    assert.equal(blocks().length, NAMES.length)
+
+    const missingOn = () => new MissingObjects(host.adminOf('c'), systemClock).find([a, b])
+    assert.deepEqual(await missingOn(), { count: 2, keys: ['parts', 'späť/a b+c&d'] })
+
+    await put('späť/a b+c&d')
+    await host.send('a', 'DELETE', 'parts')
+    await eventually(missingOn, (missing) => missing === undefined)
+  })
+}

@@ -598,6 +598,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['deploy_agent/read_volume', { ticket: 'x' }],
       ['deploy_agent/import_volume', { bucket: 'x', source: 'x', ticket: 'x', prefix: '' }],
       ['deploy_agent/renew_lease', { id: 'x' }],
+      ['deploy_agent/sync_bucket', NAMED],
       ['deploy_agent/restore_copy', COPY],
       ['deploy_agent/inspect_written', { service: 'x' }],
       [

@@ -40,6 +40,8 @@ export class GarageHost {
   readonly #root: string
   readonly #program: string
   readonly #servers = new Map<string, Server>()
+  /** A server keeps its ports, because a test has only a hundred. */
+  readonly #ports = new Map<string, Record<string, number>>()
 
   constructor(cleanup: Cleanup, root: string, program = GARAGE) {
     this.#root = root
@@ -61,7 +63,9 @@ export class GarageHost {
 
   async start(spec: ServiceSpec, program: string): Promise<void> {
     const data = join(this.#root, spec.name)
-    const ports: Record<string, number> = { s3: await freePort(), rpc: await freePort(), admin: await freePort() }
+    const own = this.#ports.get(spec.name) ?? { s3: await freePort(), rpc: await freePort(), admin: await freePort() }
+    this.#ports.set(spec.name, own)
+    const ports = { ...own }
     const text = (spec.manifest.exec?.files?.['garage.toml'] ?? '')
       .replaceAll('{data}', data)
       .replace(/\{(?:port|secret):(.+?)\}/g, (_, name: string) => String(ports[name] ?? spec.secrets[name]))
@@ -72,6 +76,11 @@ export class GarageHost {
     this.#servers.set(spec.name, { child, ports, spec, program })
     const admin = this.adminOf(spec.name)
     await eventually(() => admin.health().catch(() => undefined), Boolean)
+  }
+
+  /** Sends the requests for a server to another port, until it restarts. */
+  redirect(name: string, port: number): void {
+    Object.assign(this.#servers.get(name)?.ports ?? {}, { s3: port })
   }
 
   async remove(name: string): Promise<void> {
@@ -106,7 +115,16 @@ export class GarageHost {
     const port = this.portOf(name)
     const url = `http://127.0.0.1:${port}/?${new URLSearchParams({ ...query }).toString()}`
     const credentials = { accessKeyId: accessKeyIdOf(SECRET), secretAccessKey: SECRET }
-    const signer = new AwsV4Signer({ ...credentials, url, method, service: 's3', region: 'auto', signQuery: true })
+    const signed = Object.fromEntries(Object.entries(headers).filter(([header]) => header.startsWith('x-amz-')))
+    const signer = new AwsV4Signer({
+      ...credentials,
+      url,
+      method,
+      headers: signed,
+      service: 's3',
+      region: 'auto',
+      signQuery: true,
+    })
     const escaped = encodeURIComponent(key).replace(
       /[!'()*]/g,
       (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`,

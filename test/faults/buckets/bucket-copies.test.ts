@@ -4,17 +4,25 @@
  */
 import { type Machines, NODES, startMachines } from '../support/copies/machines.ts'
 import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { OLD_GARAGE } from '../../../scripts/parts.ts'
 import { PINS } from '../../../src/base/pins.ts'
+import { STORE_FILES } from '../../../src/buckets/contract/garage.ts'
+import { dataDirectoryOf } from '../../../src/runtime/index.ts'
 import { SimulatedRandom } from '../../../src/testing/simulated-random.ts'
 import { type Cleanup, eventually } from '../../e2e/support/node-process.ts'
 import { pick } from '../../support/generated-projects.ts'
 import { SEED } from '../../support/seed.ts'
 import { garageImage, INSTALLED_GARAGE, Uploads } from '../support/copies/uploads.ts'
+import { write } from '../support/round-trip/deployment.ts'
 import { scenario } from '../support/define-scenario.ts'
 
 const ROUNDS = Number(process.env['P2P_TEST_ROUNDS'] ?? 1)
 const FAULTS = ['power cut', 'partition', 'clean shutdown', 'frozen machine', 'crashed server', 'emptied disk'] as const
+/** Passes its requests on to `files.local`. */
+const FORWARDING_APP = `const net = require('net'), { hostname, port } = new URL(process.env.AWS_ENDPOINT)
+net.createServer((client) => require('stream').pipeline(client, net.connect(port, hostname), client, () => {})).listen(process.env.PORT)`
 
 scenario('bucket-faults', 'one lost machine needs nobody, and two need --accept-loss', (cleanup) =>
   withUploads(cleanup, false, async (machines, uploads) => {
@@ -121,6 +129,68 @@ scenario(
       assert.equal((await uploads.status())?.copies.length, 1)
     }),
 )
+
+scenario('bucket-power', 'no power cut undoes a confirmed upload or deletion, with one copy or three', (cleanup) =>
+  survivePowerCuts(cleanup, false),
+)
+
+scenario('bucket-power-containers', 'no power cut undoes a confirmed write to a bucket in containers', (cleanup) =>
+  survivePowerCuts(cleanup, true),
+)
+
+/** Each cut follows a confirmation at once, and discards what has not been synced. */
+async function survivePowerCuts(cleanup: Cleanup, hasEngines: boolean): Promise<string> {
+  const machines = await startMachines(cleanup, hasEngines ? [] : [INSTALLED_GARAGE], {
+    hasEngines,
+    losesUnsynced: true,
+  })
+  write(join(machines.cli.cwd, 'shop/app'), { 'app.cjs': FORWARDING_APP })
+  const label = { node: 'b' }
+  const app = { path: 'app', command: 'node app.cjs', s3: 'files.local', hosts: ['app.example'], label }
+  const uploads = new Uploads(machines, { app })
+  const deleted: string[] = []
+
+  const cutAfter = async (kind: 'upload' | 'deletion', gateway: string, victims: string[]): Promise<void> => {
+    console.log(`${new Date().toISOString()} cut of ${victims.join()} after a ${kind} at ${uploads.host} on ${gateway}`)
+    await uploads.untilWritable([gateway])
+    if (kind === 'deletion') {
+      const key = uploads.confirmed.pop() ?? ''
+      assert.equal((await uploads.send(gateway, 'DELETE', `/${key}`)).status, 204)
+      deleted.push(key)
+    }
+    await machines.cutAll(victims)()
+
+    await uploads.untilWritable()
+    await uploads.check()
+    for (const key of deleted) assert.equal((await uploads.send(gateway, 'GET', `/${key}`)).status, 404)
+  }
+
+  try {
+    if (hasEngines) await machines.engine.load(await garageImage(), 'garage:2')
+    await uploads.deploy({ copies: 1, label, ...(hasEngines && { image: 'garage:2' }) })
+    // A gateway connects directly to a bucket on its own machine, and through a tunnel to any other.
+    await cutAfter('upload', 'b', ['b'])
+    await cutAfter('deletion', 'a', ['b'])
+    // A cut in the server's first second would leave these files empty.
+    const data = dataDirectoryOf(machines.diskOf['b'] ?? '', uploads.service)
+    for (const path of [STORE_FILES.key, STORE_FILES.marker]) writeFileSync(join(data, path), '', { flush: true })
+    uploads.host = 'app.example'
+    await cutAfter('upload', 'a', ['b'])
+
+    uploads.host = 'files.example'
+    await machines.leader()
+    await uploads.deploy({ copies: 3, label: undefined })
+    for (const kind of ['upload', 'deletion'] as const) {
+      await uploads.whole()
+      await cutAfter(kind, 'a', NODES)
+    }
+    await uploads.whole()
+  } catch (error) {
+    console.log(machines.logs(), JSON.stringify(await uploads.status()), uploads.failures.slice(-5))
+    throw error
+  }
+  return `${uploads.confirmed.length} objects`
+}
 
 async function withUploads(
   cleanup: Cleanup,

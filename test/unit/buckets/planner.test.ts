@@ -6,8 +6,17 @@ import { bucketStatus } from '../../../src/buckets/coordinator/bucket-status.ts'
 import { withBuckets } from '../../../src/buckets/plan/step-layout.ts'
 import { REPLICATION_PLANNER } from '../../../src/databases/plan/replicated-plan.ts'
 import type { PlanReport } from '../../../src/deploy/model.ts'
-import { changeTo, indexPlans, type PlanNode, reconcile, recoveredPlan } from '../../../src/deploy/plan/index.ts'
+import {
+  changeTo,
+  deploymentOf,
+  indexPlans,
+  type PlanNode,
+  reconcile,
+  recoveredPlan,
+} from '../../../src/deploy/plan/index.ts'
 import { changedRecords, recordWithout } from '../../../src/deploy/plan/volume-directories.ts'
+import { bucketProblems } from '../../../src/telemetry/problems/bucket-problems.ts'
+import type { DeployedService } from '../../../src/telemetry/timeline/deployment-events.ts'
 import { SimulatedRandom } from '../../../src/testing/simulated-random.ts'
 import { pick } from '../../support/generated-projects.ts'
 import { SEED } from '../../support/seed.ts'
@@ -33,6 +42,8 @@ class Cluster {
   readonly nodes: PlanNode[]
   readonly disks = new Map<string, Disk>()
   readonly confirmed = new Set<number>()
+  /** What the servers report differently from the model. */
+  readonly overrides = new Map<string, Partial<BucketReport>>()
   readonly #random: SimulatedRandom
   #wallMs = 0
 
@@ -165,7 +176,9 @@ class Cluster {
   #serverReport(nodeId: string): BucketReport | undefined {
     const disk = this.disks.get(nodeId)
     const hasBlocks = copyOn(this.plan.bucketLayout, nodeId)?.receives === 'blocks'
-    return disk && { ...disk, hasBlocks, isServing: this.#serves(nodeId), isStarting: false }
+    return (
+      disk && { ...disk, hasBlocks, isServing: this.#serves(nodeId), isStarting: false, ...this.overrides.get(nodeId) }
+    )
   }
 }
 
@@ -241,6 +254,49 @@ test('two missing disks wait for a user, and count again if they come back', () 
 
   for (const [nodeId, disk] of disks) cluster.disks.set(nodeId, disk)
   assert.equal(cluster.set(c, 'alive').run().status.problem, undefined)
+})
+
+test('new copies that cannot fetch a block are no outage, and the advice gives up nothing', () => {
+  const cluster = new Cluster(3).want(undefined).run()
+  const [first] = cluster.copies
+  for (const { nodeId } of cluster.nodes)
+    if (nodeId !== first) cluster.overrides.set(nodeId, { hasBlocks: false, failure: 'it could not fetch 5 blocks' })
+
+  const { problem } = cluster.want(3).run().status
+  assert.equal(problem?.kind, 'degraded')
+  assert.doesNotMatch(problem.remedy, /bring back|recover/i)
+
+  const usage = { objects: 1, sizeBytes: 1, isDiskFull: true }
+  for (const nodeId of cluster.overrides.keys()) cluster.overrides.set(nodeId, { hasBlocks: false, usage })
+  assert.equal(cluster.run().status.problem?.kind, 'down')
+  assert.match(cluster.status.problem?.remedy ?? '', /^Fix the copy on \S+, or fix the copy on/)
+})
+
+test('only a copy that is behind the others is shown as copying', () => {
+  const cluster = new Cluster(3)
+  const [a, b, c] = cluster.copies
+  const sends = (nodeId: string, ...receivers: string[]) =>
+    cluster.overrides.set(nodeId, { sentTo: receivers.map((each) => cluster.disks.get(each)?.serverId ?? '') })
+  const shown = () => [...cluster.status.copies.map(({ state }) => state), cluster.status.problem?.kind]
+
+  for (const nodeId of [a, b, c]) sends(nodeId)
+  assert.deepEqual(shown(), ['serving', 'serving', 'serving', 'changing'])
+  sends(a, b)
+  sends(b, a)
+  assert.deepEqual(shown(), ['serving', 'serving', 'copying', 'changing'])
+  sends(a, b, c)
+  assert.deepEqual(shown(), ['serving', 'serving', 'serving', undefined])
+})
+
+test('missing objects are named as a problem of their own, while the copies serve', () => {
+  const cluster = new Cluster(3)
+  cluster.overrides.set(cluster.copies[1], { missing: { count: 7, keys: ['a.jpg', 'b\n.jpg'] } })
+
+  const deployed = { deployment: deploymentOf(cluster.plan), bucket: cluster.status } as DeployedService
+  assert.deepEqual(
+    bucketProblems(deployed).map(({ title, detail }) => [title, detail]),
+    [['Bucket files cannot read 7 of its objects', 'No copy has the contents of "a.jpg", "b\\n.jpg", and 5 more.']],
+  )
 })
 
 test('a restored coordinator takes the layout from the nodes', () => {

@@ -1,6 +1,7 @@
 import { Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
 import type { ApiDeploymentStatus } from '../../../../src/api/types.ts'
+import { missingObjectsText } from '../../../../src/buckets/contract/bucket-schemas.ts'
 import { Advice } from '../alerts/advice.tsx'
 import { DataTable } from '../data-table.tsx'
 import { bytes } from '../format.ts'
@@ -26,7 +27,8 @@ export function BucketFacts({ status }: { status: ApiDeploymentStatus }) {
   const { service, bucket } = status.deployment
   if (!bucket) return null
 
-  const { copies = [], objects, size_bytes: size, problem } = status.bucket ?? {}
+  const { copies = [], objects, size_bytes: size, missing, problem } = status.bucket ?? {}
+  const warnings = [problem ?? [], missing ? missingObjectsText(service, missing) : []].flat()
   const unknown = <span className="muted">unknown</span>
   const quota = bucket.quota_mb === undefined ? '' : ` of ${bytes(bucket.quota_mb * 2 ** 20)}`
   const facts: [string, ReactNode][] = [
@@ -39,11 +41,11 @@ export function BucketFacts({ status }: { status: ApiDeploymentStatus }) {
     <Section title={`Bucket ${escapeInvisible(service)}`}>
       <div className="form">
         <Facts facts={facts} isRow />
-        {problem && (
-          <p className="wrap">
-            {escapeInvisible(problem.text)}. <Advice text={`${problem.remedy}.`} />
+        {warnings.map(({ text, remedy }) => (
+          <p key={text} className="wrap">
+            {escapeInvisible(text)}. <Advice text={`${remedy}.`} />
           </p>
-        )}
+        ))}
       </div>
       <DataTable
         label={`Copies of ${escapeInvisible(service)}`}

@@ -13,8 +13,13 @@ const AGENT = 'deploy_agent'
 const PROGRESS_MS = 1_000
 const TICKET_BYTES = 16
 
+interface ImportNeeds extends TasksNeeds {
+  /** Resolves when every write to a bucket through this node's server is on disk. */
+  syncWrites(service: string): Promise<void>
+}
+
 /** The methods with which a bucket's node fetches a volume's files from their node, which may be the same one. */
-export function volumeImportMethods(needs: TasksNeeds): NonNullable<ServiceDefinition['methods']> {
+export function volumeImportMethods(needs: ImportNeeds): NonNullable<ServiceDefinition['methods']> {
   const { clock, random, membership, data } = needs
   const offers = new Map<string, z.infer<typeof VOLUME_OFFER>>()
   const internal = { public: true, requiredRole: 'admin', timeoutMs: IMPORT_IDLE_MS_MAX } as const
@@ -62,7 +67,7 @@ export function volumeImportMethods(needs: TasksNeeds): NonNullable<ServiceDefin
 
 /** Reports every second. The last report has `is_done` or `failure`. */
 async function* runImport(
-  needs: TasksNeeds,
+  needs: ImportNeeds,
   { bucket, source, ticket, prefix }: z.infer<typeof IMPORT_TASK>,
   cancelled: AbortSignal,
 ): AsyncGenerator<ImportProgress> {
@@ -76,6 +81,7 @@ async function* runImport(
     const context = contextOfNode(needs, needs.identity, AGENT, IMPORT_IDLE_MS_MAX, signal)
     const items = await needs.calls.call(`${AGENT}/read_volume`, { ticket }, context, source)
     await importFiles(client, items as AsyncIterable<VolumeItem>, prefix, progress)
+    await needs.syncWrites(bucket)
   }
   const outcome = transfer()
     .then(() => ({ is_done: true }))

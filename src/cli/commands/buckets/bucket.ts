@@ -3,6 +3,7 @@ import type { Command } from '@commander-js/extra-typings'
 import type { ApiDeploymentStatus } from '../../../api/types.ts'
 import { formatBytes } from '../../../base/binary/bytes.ts'
 import { CliError } from '../../../base/errors.ts'
+import { missingObjectsText, toleratesFailure } from '../../../buckets/contract/bucket-schemas.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
@@ -62,7 +63,7 @@ async function status(cli: CliContext, name: string, flags: FlagsOf<typeof statu
   const session = await connect(cli, flags)
   const { service } = await findBucket(session, name)
   const bucket = await statusOf(session, service)
-  await show(cli, flags.output, { service, ...bucket }, () => textOf(cli, bucket))
+  await show(cli, flags.output, { service, ...bucket }, () => textOf(cli, service, bucket))
 }
 
 /** `p2p bucket rebuild NAME NODE` */
@@ -92,7 +93,8 @@ async function recover(cli: CliContext, name: string, flags: FlagsOf<typeof reco
   const endMs = performance.now() + RECOVERY_MS_MAX
   while (performance.now() < endMs) {
     const bucket = await statusOf(session, service)
-    if (bucket.copies.some(({ state }) => state === 'serving')) return void cli.output.write(textOf(cli, bucket))
+    if (bucket.copies.some(({ state }) => state === 'serving'))
+      return void cli.output.write(textOf(cli, service, bucket))
     await pause(POLL_MS)
   }
   throw new CliError('P2P_DEPLOY_REFUSED', plain(`${service} has not started. For the cause, run: p2p why ${service}`))
@@ -103,7 +105,8 @@ async function statusOf(session: Session, service: string): Promise<ShownBucket>
   return bucket ?? { copies: [] }
 }
 
-function textOf(cli: CliContext, { copies, objects, size_bytes: sizeBytes, problem }: ShownBucket): string {
+function textOf(cli: CliContext, service: string, bucket: ShownBucket): string {
+  const { copies, objects, size_bytes: sizeBytes, missing, problem } = bucket
   if (copies.length === 0) return 'The bucket is stopped\n'
 
   const rows = table(cli, copies, [
@@ -111,7 +114,8 @@ function textOf(cli: CliContext, { copies, objects, size_bytes: sizeBytes, probl
     { title: 'STATE', value: (copy) => copy.state },
     { title: 'GARAGE', value: (copy) => copy.version },
   ])
-  const isRedundant = copies.length > 1 && copies.every(({ state }) => state === 'serving')
+  const isRedundant = toleratesFailure(copies.map(({ state, is_complete: isComplete }) => ({ state, isComplete })))
+  const lost = missing && missingObjectsText(service, missing)
   const summary = facts(cli, [
     [
       'Objects',
@@ -120,6 +124,7 @@ function textOf(cli: CliContext, { copies, objects, size_bytes: sizeBytes, probl
     ['Failures tolerated', isRedundant ? 1 : 0],
     ['Problem', problem?.text],
     ['To fix it', problem?.remedy],
+    ['Missing', lost && `${lost.text}. ${lost.remedy}`],
   ])
   return `${rows}\n${summary}`
 }

@@ -73,6 +73,7 @@ const WORKER_METHODS: ReadonlySet<string> = new Set([
   'deploy_agent/read_upload',
   'deploy_agent/read_volume',
   'deploy_agent/renew_lease',
+  'deploy_agent/sync_bucket',
   'deploy_agent/use_repository',
   'gateway/dial_gateway',
   'log_collector/add_logs',

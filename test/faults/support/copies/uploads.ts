@@ -30,6 +30,8 @@ export class Uploads {
   /** The time, node and response of each upload that failed. */
   readonly failures: string[] = []
   secret = ''
+  /** The host that takes the requests. */
+  host = 'files.example'
   readonly #machines: Machines
   readonly #otherServices: object
   #keys: object = { bucket: 'private', hosts: ['files.example'], backup: false }
@@ -123,7 +125,7 @@ export class Uploads {
     { body, timeoutMs = 30_000, secret = this.secret }: { body?: Buffer; timeoutMs?: number; secret?: string } = {},
   ): Promise<{ status: number; body: Buffer }> {
     const key = { accessKeyId: accessKeyIdOf(secret), secretAccessKey: secret }
-    const url = `http://files.example/s3.app${path}`
+    const url = `http://${this.host}/s3.app${path}`
     const signed = await new AwsV4Signer({ ...key, url, method, service: 's3', region: 'auto' }).sign()
 
     const options = {

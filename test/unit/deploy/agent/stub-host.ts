@@ -84,6 +84,8 @@ export class StubHost implements ServiceHost {
 
   setHidden(): void {}
 
+  setRelay(): void {}
+
   setIdle(): void {}
 
   isBlocked(): boolean {

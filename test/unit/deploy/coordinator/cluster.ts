@@ -189,7 +189,8 @@ export class Cluster {
     this.onHost(nodeId, host)
     this.members.set(nodeId, 'worker', { startedAtMs, labels })
     parts.artifacts.manifestOf = (digest) => {
-      const { managedDatabase } = this.uploaded.get(digest)?.manifest ?? {}
+      const { managedDatabase, managedBucket } = this.uploaded.get(digest)?.manifest ?? {}
+      if (managedBucket) return { managedBucket }
       return managedDatabase ? { managedDatabase } : {}
     }
     worker.agent = createDeployAgent(

@@ -33,6 +33,7 @@ export async function startUseNode(authority: TestAuthority, nodeId: string, opt
   const instances: Pick<InstanceFacts, 'id' | 'state' | 'health' | 'ports'>[] = []
   const listed: LocalTargetHost = {
     stateOf: (name: string) => (name === 'db' ? ({ name, instances } as ServiceState) : undefined),
+    webPortOf: (id, port = '') => instances.find((one) => one.id === id)?.ports?.[port],
     openWeb: (id, output, port = '') =>
       connectLocally(instances.find((one) => one.id === id)?.ports?.[port] ?? 0, output),
   }

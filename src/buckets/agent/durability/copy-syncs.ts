@@ -1,0 +1,99 @@
+/* Garage confirms a write once two copies have it in memory. The node that passes the confirmation on first has two copies sync. See ADR 93. */
+import { z } from 'zod'
+import { groupCommit } from '../../../base/async/group-commit.ts'
+import type { NodeId, NodeIdentity } from '../../../base/cluster/identity.ts'
+import { codeOf, messageOf } from '../../../base/errors.ts'
+import type { Random } from '../../../base/random.ts'
+import type { Clock } from '../../../base/time.ts'
+import { type Caller, contextOfNode, method, requireService, type ServiceDefinition } from '../../../service/index.ts'
+import { BUCKET_QUORUM } from '../../plan/bucket-copies.ts'
+
+const AGENT = 'deploy_agent'
+const SYNC_MS_MAX = 20_000
+
+export interface CopySyncsNeeds {
+  clock: Clock
+  random: Random
+  identity: NodeIdentity
+  calls: Pick<Caller, 'call'>
+}
+
+/** Has the copies of one bucket sync their index. */
+export class CopySyncs {
+  readonly #needs: CopySyncsNeeds
+  readonly #service: string
+  readonly #syncOwn: () => Promise<void>
+  readonly #peers = new Map<NodeId, () => Promise<void>>()
+
+  constructor(needs: CopySyncsNeeds, service: string, syncOwn: () => Promise<void>) {
+    this.#needs = needs
+    this.#service = service
+    this.#syncOwn = syncOwn
+  }
+
+  /**
+   * Asks all copies, and waits for a majority. That includes one which has the write, whichever two those are.
+   * @param peers the nodes of the other copies
+   * @throws {Error} if too few have synced
+   */
+  async sync(peers: readonly NodeId[]): Promise<void> {
+    if (peers.length === 0) return this.#syncOwn()
+
+    const others = peers.map((nodeId) => failureOf(this.#syncPeer(nodeId)))
+    const failures = [await failureOf(this.#syncOwn())].filter((failure) => failure !== undefined)
+
+    const { promise, resolve, reject } = Promise.withResolvers<void>()
+    let synced = 1 - failures.length
+    const count = (failure: string | undefined): void => {
+      if (failure === undefined) synced++
+      else failures.push(failure)
+
+      if (synced >= BUCKET_QUORUM) resolve()
+      else if (synced + failures.length > peers.length) reject(new Error(failures.join('. ')))
+    }
+    for (const outcome of others) void outcome.then(count)
+    return promise
+  }
+
+  #syncPeer(nodeId: NodeId): Promise<void> {
+    const sync = this.#peers.get(nodeId) ?? groupCommit(() => this.#call(nodeId))
+    this.#peers.set(nodeId, sync)
+    return sync()
+  }
+
+  async #call(nodeId: NodeId): Promise<void> {
+    const { calls, identity } = this.#needs
+    const context = contextOfNode(this.#needs, identity, AGENT, SYNC_MS_MAX, new AbortController().signal)
+    try {
+      await calls.call(`${AGENT}/sync_bucket`, { service_name: this.#service }, context, nodeId)
+    } catch (error) {
+      // A node before 3.20 cannot sync, and uploads must go on while a cluster is upgraded.
+      if (codeOf(error) === 'P2P_RPC_METHOD_NOT_FOUND') return
+      throw new Error(`${nodeId}: ${messageOf(error)}`, { cause: error })
+    }
+  }
+}
+
+/** @param syncFor syncs this node's copy, unless the caller's node has none */
+export function syncMethods(
+  syncFor: (service: string, caller: NodeId) => Promise<void>,
+): NonNullable<ServiceDefinition['methods']> {
+  return {
+    sync_bucket: method({
+      description: "Syncs the index of a bucket's copy to disk; called by the node of another copy",
+      public: true,
+      requiredRole: 'admin',
+      timeoutMs: SYNC_MS_MAX,
+      params: z.strictObject({ service_name: z.string().max(255) }),
+      async handler({ service_name: service }, { caller }) {
+        requireService(caller, `${AGENT}/sync_bucket`, AGENT)
+        await syncFor(service, caller.nodeId)
+        return {}
+      },
+    }),
+  }
+}
+
+function failureOf(work: Promise<void>): Promise<string | undefined> {
+  return work.then(() => undefined, messageOf)
+}

@@ -127,7 +127,9 @@ export class BucketShop extends Shop {
   }
 
   #simulate(nodeId: string, host: StubHost): void {
-    const [deploy, remove, states] = [host.deploy.bind(host), host.remove.bind(host), host.states.bind(host)]
+    const deploy = host.deploy.bind(host)
+    const remove = host.remove.bind(host)
+    const states = host.states.bind(host)
     host.data.add(FILES)
     host.deploy = async (spec, options) => {
       const hasCopies = Object.keys(spec.uses ?? {}).length > 0

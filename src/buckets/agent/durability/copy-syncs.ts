@@ -40,7 +40,8 @@ export class CopySyncs {
     if (peers.length === 0) return this.#syncOwn()
 
     const others = peers.map((nodeId) => failureOf(this.#syncPeer(nodeId)))
-    const failures = [await failureOf(this.#syncOwn())].filter((failure) => failure !== undefined)
+    const ownFailure = await failureOf(this.#syncOwn())
+    const failures = ownFailure === undefined ? [] : [ownFailure]
 
     const { promise, resolve, reject } = Promise.withResolvers<void>()
     let synced = 1 - failures.length

@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { Transform } from 'node:stream'
+import { callbackify } from 'node:util'
 import { connectLocally, ignoreWriteErrors } from '../../../platform/os/index.ts'
 import { reset } from '../../../runtime/index.ts'
 import { WriteDetector } from './write-detector.ts'
@@ -76,11 +77,11 @@ export class WriteRelay {
   }
 
   #gate(detector: WriteDetector): Transform {
-    const { sync } = this.#needs
+    const syncThen = callbackify(this.#needs.sync)
     return new Transform({
       transform(chunk: Buffer, _encoding, done) {
-        if (!detector.confirmsWrite(chunk)) return done(null, chunk)
-        sync().then(() => done(null, chunk), done)
+        if (detector.confirmsWrite(chunk)) syncThen((error) => done(error, chunk))
+        else done(null, chunk)
       },
     })
   }

@@ -116,6 +116,8 @@ export class BucketServer {
 
   async #beginServing(): Promise<void> {
     await setUpBucket(this.#admin, this.#spec, this.#needs.layout() === undefined)
+    // The deploy that has added this copy ends once it serves, and names what it could not get.
+    if (this.#facts.hasBlocks) await this.#findMissing(this.#needs.layout())
     await this.#syncAndUpdate({ isServing: true })
   }
 

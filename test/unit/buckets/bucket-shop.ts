@@ -138,7 +138,11 @@ export class BucketShop extends Shop {
         const server = new SimulatedGarage(this.cluster.dataOf(nodeId, FILES), hasCopies, () => this.#peersOf(nodeId))
         this.#runs.set(nodeId, { server, spec, port: ++this.#starts })
       }
-      return deploy(spec, options)
+      // A start that is aborted leaves no server behind.
+      await deploy(spec, options).catch((error: unknown) => {
+        if (host === this.cluster.host(nodeId)) this.#runs.delete(nodeId)
+        throw error
+      })
     }
     host.remove = (name) => {
       if (host === this.cluster.host(nodeId)) this.#runs.delete(nodeId)

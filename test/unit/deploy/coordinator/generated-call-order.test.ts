@@ -140,8 +140,13 @@ test('no call meets an instance that lacks its method or parameter, during a dep
       await shop.succeeds(shop.revision(versionsOf(change, true), '2.0.0'))
       assert.deepEqual(shop.failures, [], 'during the deploy')
 
-      const isReadable = change.calls.every(({ isWritten }) => isWritten)
-      if (change.way === 'deploy' && isReadable) await shop.succeeds(shop.revision(versionsOf(change, false), '3.0.0'))
+      const isDeployed = change.way === 'deploy' && change.calls.every(({ isWritten }) => isWritten)
+      const earlierCode = () => shop.revision(versionsOf(change, false), '3.0.0')
+      // The source shows which methods a new version calls, but not which parameters it sends.
+      const removesParameter = change.calls.some(({ part }) => part === 'parameter')
+      if (isDeployed && removesParameter) await assert.rejects(shop.send(earlierCode()), /is no longer accepted/)
+
+      if (isDeployed && !removesParameter) await shop.succeeds(earlierCode())
       else
         await shop.succeeds(shop.leader.projects.rollbackRequest({ project: 'shop', rights: 'admin', actor: 'user' }))
       assert.deepEqual(shop.failures, [], 'on the way back')

@@ -11,7 +11,7 @@ import type { Response } from './response-page.ts'
 import type { ResponseHead } from './response-relay.ts'
 
 const PREFLIGHT_SECONDS = 3_600
-const BROWSER_DIRECTIVE = /^(?:max-age=\d+|no-cache|no-store|no-transform|must-revalidate|immutable)$/i
+const SHARED_DIRECTIVE = /^(?:public|s-maxage)\b/i
 
 /** Whether an S3 client has signed the request in its header, which no link or form can do. */
 export function isFromS3Client({ headers }: GatewayRequest): boolean {
@@ -88,9 +88,10 @@ function keepOutOfCaches({ status, headers }: ResponseHead, request: GatewayRequ
   // An S3 client must get the object's own metadata, and a browser keeps the header that it has stored.
   if (isFromS3Client(request) || status === 304) return
 
-  // The uploader or the link may allow the browser itself to keep the object.
-  const directives = String(headers.get('cache-control') ?? '').split(',')
-  const forBrowser = directives.map((each) => each.trim()).filter((each) => BROWSER_DIRECTIVE.test(each))
+  // As with S3, a link returns the header that the uploader or the signer has chosen, unless that is meant for shared caches.
+  const directives = String(headers.get('cache-control') ?? '').match(/[^\s,][^,]*/g) ?? []
+  const forBrowser = directives.filter((each) => !SHARED_DIRECTIVE.test(each))
+  if (directives.length > 0 && forBrowser.length === directives.length) return
   headers.set('cache-control', ['private', ...(forBrowser.length > 0 ? forBrowser : ['no-store'])].join(', '))
 }
 

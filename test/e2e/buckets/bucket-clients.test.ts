@@ -145,14 +145,16 @@ test('apps and their visitors use a bucket', { skip }, async (t) => {
     },
   )
 
-  await t.test('no shared cache may keep a signed response, whatever the uploader has asked for', async () => {
+  await t.test('no CDN may keep a signed response, whatever the uploader has asked for', async () => {
     const cachingOf = async (key: string): Promise<(string | null)[]> => {
       const { headers } = await fetch(await sdk<string>(shop, 'link', 'Get', key))
       return [headers.get('cache-control'), headers.get('cdn-cache-control')]
     }
     const CacheControl = 'Public, max-age=60, s-maxage=86400'
     await call('putObject', { Key: 'photo.jpg', Body: 'photo', CacheControl })
+    await call('putObject', { Key: 'avatar.jpg', Body: 'avatar', CacheControl: 'max-age=60' })
 
+    assert.deepEqual(await cachingOf('avatar.jpg'), ['max-age=60', 'no-store'])
     assert.deepEqual(await cachingOf('photo.jpg'), ['private, max-age=60', 'no-store'])
     for (const key of ['page.html', 'absent.jpg'])
       assert.deepEqual(await cachingOf(key), ['private, no-store', 'no-store'])

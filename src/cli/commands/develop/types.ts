@@ -68,7 +68,8 @@ async function writeTypes(cli: CliContext, names: string[], flags: FlagsOf<typeo
     return 0
   }
   if (flags.check === true) {
-    cli.stderr.write(`${flags.file} is out of date. Run the command again without --check\n`)
+    const command = ['p2p types', ...names, ...(flags.fetch ? ['--fetch'] : []), '--file', flags.file].join(' ')
+    cli.stderr.write(`${flags.file} is out of date. Run "${command}"\n`)
     return CHANGED
   }
   writeFileSync(path, text)

@@ -106,7 +106,6 @@ export async function buildServices(
     {
       identity,
       servicesDirectory: config.servicesDirectory,
-      folderScope: development?.scope,
       sdkUrl: sdkUrl(),
       callTimeoutMs: config.readTimeoutMs,
       outside: { program: serviceProcessEntry(), stateDirectory, nodePaths: nodePaths(config) },
@@ -129,6 +128,7 @@ export async function buildServices(
       enforceRoutes: uses.enforceRoutes,
       useAddress: uses.addressOf,
       projects,
+      development,
     },
     { identity, configuredRole: config.role, stateDirectory, artifactStoreBytesMax: config.artifactStoreBytesMax },
   )

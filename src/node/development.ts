@@ -1,28 +1,19 @@
+import { existsSync, readFileSync } from 'node:fs'
+import { join, parse } from 'node:path'
 import { RpcError } from '../base/errors.ts'
-import type { ProjectScope } from '../base/services/scope.ts'
 import { DAY_MS } from '../base/time.ts'
+import { SOURCE_LINK_NAME, type SourceLink } from '../bundles/contract/source-link.ts'
 import type { Secrets } from '../deploy/contract/secrets.ts'
 import type { ServiceSpec } from '../runtime/index.ts'
 
-/** What `p2p.yaml` says about a service under development. */
-export interface ProjectKeys extends Pick<ServiceSpec, 'name' | 'config' | 'env'> {
-  /** The names of its secrets. */
-  secrets: readonly string[]
-  granted: ServiceSpec['permissions']
-}
-
 /** Hooks that `p2p dev` adds to its node. */
 export interface Development {
-  /** Set if the services belong to a `p2p.yaml`. */
-  readonly scope: ProjectScope | undefined
-  /** Returns undefined if no `p2p.yaml` lists the service in `folder`. */
-  projectKeysOf(folder: string): ProjectKeys | undefined
   /** Returns configuration that overrides the manifest of the service in `folder`. */
   configOf(folder: string): Readonly<Record<string, unknown>>
-  /** Returns the debugger port of the service in `folder`, or undefined if debugging is off. */
-  inspectPortOf(folder: string): number | undefined
-  /** Called before the service in `folder` starts, with the names of the secrets that its manifest requires. */
-  needsSecrets(folder: string, names: readonly string[]): void
+  /** Returns the debugger port of a service, or undefined if debugging is off. */
+  inspectPortOf(service: Pick<ServiceSpec, 'name' | 'folder'>): number | undefined
+  /** Called before a service outside a project starts, with the names of the secrets that its manifest requires. */
+  needsSecrets?(folder: string, names: readonly string[]): void
   /** Called when a secret is set. */
   onSecret(name: string): void
 }
@@ -32,16 +23,13 @@ export interface Development {
  * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a secret is not set
  */
 export function developmentSettings(
-  found: ServiceSpec,
+  spec: ServiceSpec,
   development: Development,
   secretValue: (name: string) => string | undefined,
 ): Partial<ServiceSpec> {
-  const keys = development.projectKeysOf(found.folder)
-  const spec = keys ? withProjectKeys(found, keys) : found
-
   const { name, folder, manifest } = spec
   const needed = manifest.secrets ?? []
-  development.needsSecrets(folder, needed)
+  development.needsSecrets?.(folder, needed)
   const values = needed.map((secret) => [secret, secretValue(secret)] as const)
   const missing = values.filter(([, value]) => value === undefined).map(([secret]) => secret)
   if (missing.length > 0) {
@@ -51,31 +39,30 @@ export function developmentSettings(
   }
   const config = { ...spec.config, ...development.configOf(folder) }
   const secrets = Object.fromEntries(values) as Record<string, string>
-  const inspectPort = spec.kind === 'exec' ? undefined : development.inspectPortOf(folder)
-  return { ...spec, config, secrets, ...(inspectPort !== undefined && debuggable(spec, inspectPort)) }
+  const inspectPort = spec.kind === 'exec' ? undefined : development.inspectPortOf(spec)
+  return { config, secrets, ...(inspectPort !== undefined && debuggable(spec, inspectPort)) }
 }
 
-/** As in a deploy, the project names the service, whatever its folder and its code are called. */
-function withProjectKeys(spec: ServiceSpec, { name, config, env, secrets, granted }: ProjectKeys): ServiceSpec {
-  const { manifest, permissions } = spec
+/** Moves a deployed service to the folder that its bundle links to. Databases and containers have no link, and stay as they are. */
+export function inSourceFolder(bundled: ServiceSpec, development: Development): ServiceSpec {
+  const file = join(bundled.folder, SOURCE_LINK_NAME)
+  if (!existsSync(file)) return bundled
+
+  const { folder, path } = JSON.parse(readFileSync(file, 'utf8')) as SourceLink
+  const config = { ...bundled.config, ...development.configOf(folder) }
+  const spec = { ...bundled, folder, source: { path }, config }
+  if (spec.kind === 'exec') return { ...spec, ...withUsersFiles(spec) }
+
+  const inspectPort = development.inspectPortOf(spec)
+  return inspectPort === undefined ? spec : { ...spec, ...debuggable(spec, inspectPort) }
+}
+
+/** Development servers write beside their code, and use toolchains and caches anywhere in the user's home. */
+function withUsersFiles({ folder, permissions, granted = permissions }: ServiceSpec): Partial<ServiceSpec> {
+  const everything = parse(folder).root
   return {
-    ...spec,
-    manifest: {
-      ...manifest,
-      name,
-      renamedFrom: manifest.name ?? '.',
-      secrets: [...new Set([...(manifest.secrets ?? []), ...secrets])],
-    },
-    config: { ...spec.config, ...config },
-    env,
-    permissions: {
-      ...permissions,
-      net: permissions.net || granted.net,
-      childProcess: permissions.childProcess || granted.childProcess,
-      ...(granted.subject && { subject: true }),
-      read: [...permissions.read, ...granted.read],
-      write: [...permissions.write, ...granted.write],
-    },
+    permissions: { ...permissions, write: [...permissions.write, everything] },
+    granted: { ...granted, write: [...granted.write, everything] },
   }
 }
 

@@ -1,4 +1,4 @@
-export type { Development, ProjectKeys } from './development.ts'
+export type { Development } from './development.ts'
 export type { NodeEvent } from './node-event.ts'
 export { type RunningNode, startNode } from './node.ts'
 export type { NodeOptions } from './options.ts'

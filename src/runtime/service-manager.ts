@@ -40,7 +40,7 @@ import type { ResultCache } from '../service/calls/dispatch/result-cache.ts'
 import { type DiallableMembership, Router } from '../service/calls/routing/router.ts'
 import { ScopedCaller } from '../service/calls/scopes/scoped-caller.ts'
 import { ServiceScopes } from '../service/calls/scopes/service-scopes.ts'
-import { type EventMethod, type ProjectScope, publicScope } from '../base/services/scope.ts'
+import { type EventMethod, publicScope } from '../base/services/scope.ts'
 import { handleRpcBody } from '../service/calls/rpc-endpoint.ts'
 import type { ServiceDefinition } from '../service/sdk/define-service.ts'
 import { type ServiceSource, sourceOfDefinition } from '../service/definition/loaded-service.ts'
@@ -95,8 +95,6 @@ export interface ServiceManagerOptions {
   identity: NodeIdentity
   /** Directory with one subdirectory per service; it need not exist. If undefined, no service folders are loaded. */
   servicesDirectory?: string
-  /** The project of the services in that directory. Only `p2p dev` has one. */
-  folderScope?: ProjectScope | undefined
   /** URL of the module that services import as `p2p-core/service`. */
   sdkUrl: string
   /** Default timeout for calls made by services. Default: 45,000. */
@@ -176,7 +174,7 @@ export function createServiceManager(
 
 class NodeServiceManager implements ServiceManager, Component {
   readonly name = 'service'
-  readonly scopes: ServiceScopes
+  readonly scopes = new ServiceScopes()
   readonly #needs: ServiceManagerNeeds
   readonly #options: ServiceManagerOptions
   readonly #dispatch: MethodDispatcher
@@ -203,8 +201,7 @@ class NodeServiceManager implements ServiceManager, Component {
     this.#needs = needs
     this.#options = options
     const { audit, spans, queueEvent } = needs
-    const scopes = new ServiceScopes(options.folderScope)
-    this.scopes = scopes
+    const { scopes } = this
     this.#dispatch = new MethodDispatcher({ clock, random, log, cache, audit, spans, scopes }, options.identity.nodeId)
     this.#remote = new PeerRpc({
       clock,

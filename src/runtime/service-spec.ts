@@ -21,6 +21,8 @@ export interface ServiceSpec {
   folder: string
   /** Set if a node has built the program: `folder`, or the workspace that contains it, which the program can read too. */
   root?: string | undefined
+  /** Set if `p2p dev` runs a deployed service in the user's own folder. `path` has the directories that come first in its PATH. */
+  source?: { path: readonly string[] }
   /** Set if each run may write to `root`, through an overlay of its own. */
   isFolderWritable?: true
   kind: ServiceKind

@@ -35,7 +35,7 @@ export function withSettings(found: RawManifest, { manifest, command, listens }:
 }
 
 /** In a shell, `${port}` is a variable, whereas `{port}` is a placeholder. */
-function escapeVariables(line: string): string {
+export function escapeVariables(line: string): string {
   return line.replaceAll(/\$\{[^}]*\}/g, escapePlaceholders)
 }
 

@@ -10,7 +10,10 @@ export interface SourceLocation {
   column: number | undefined
 }
 
-const PLACE = /((?:file:\/\/|[A-Za-z]:\\|\/)?[^\s()"']*?\.[cm]?[jt]sx?)(?:\?[^\s:()]*)?:(\d+)(?::(\d+))?/g
+const PLACE = /((?:file:\/\/|[A-Za-z]:\\|\/)?[^\s()"']*?\.(?:[cm]?[jt]sx?|py))(?:\?[^\s:()]*)?:(\d+)(?::(\d+))?/g
+/** A frame of a Python traceback. */
+const PYTHON_PLACE = /File "([^"]+)", line (\d+)/g
+const PACKAGES = ['node_modules', 'site-packages']
 const UNPRINTABLE = /[\p{Cc}\p{Bidi_Control}]/gu
 const LINES_AROUND = 2
 const WIDTH_MAX = 200
@@ -18,7 +21,7 @@ const WIDTH_MAX = 200
 /** Searches a stack frame or error message for locations in the service's own files, and returns the last location found. */
 export function locationIn(text: string, folder: string): SourceLocation | undefined {
   let place: SourceLocation | undefined
-  for (const [, named, line, column] of text.matchAll(PLACE)) {
+  for (const [, named, line, column] of [...text.matchAll(PLACE), ...text.matchAll(PYTHON_PLACE)]) {
     const file = ownFile(named as string, folder)
     if (file === undefined) continue
     place = { file, line: Number(line), column: column === undefined ? undefined : Number(column) }
@@ -57,7 +60,7 @@ function ownFile(named: string, folder: string): string | undefined {
   if (path === undefined) return undefined
   const file = isAbsolute(path) ? relative(folder, path) : path
   const isInside =
-    file !== '' && !isAbsolute(file) && !file.split(sep).some((part) => part === '..' || part === 'node_modules')
+    file !== '' && !isAbsolute(file) && !file.split(sep).some((part) => part === '..' || PACKAGES.includes(part))
   return isInside ? file : undefined
 }
 

@@ -55,7 +55,22 @@ export class DevScreen {
 
   reloaded(name: string, tookMs: number): void {
     this.#shownPlaces = undefined
-    this.say(this.#style('green', `${name} reloaded in ${Math.round(tookMs)} ms`))
+    this.succeeded(`${name} reloaded in ${Math.round(tookMs)} ms`)
+  }
+
+  succeeded(text: string): void {
+    this.say(this.#style('green', text))
+  }
+
+  /** @param reason may have several lines */
+  failed(subject: string, reason: string, advice?: string): void {
+    this.say(`${this.#style('red', plain(subject))} ${reason.split('\n').map(plain).join('\n')}`)
+    if (advice !== undefined) this.say(this.#style('dim', advice))
+  }
+
+  cannotStart(name: string, reason: string): void {
+    this.failed(`${name} cannot start:`, reason)
+    this.#frame(reason, this.#folderOf(name))
   }
 
   /** @param runsOn whether the previous version is still running */

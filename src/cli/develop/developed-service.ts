@@ -1,15 +1,10 @@
-import { existsSync, watch } from 'node:fs'
-import { basename, dirname, join, sep } from 'node:path'
+import { basename } from 'node:path'
 import { messageOf } from '../../base/errors.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
-import type { ProjectKeys } from '../../node/index.ts'
-import { MAIN_FILES, packageFolders, type ServiceHost, type ServiceState } from '../../runtime/index.ts'
-import { sourceFilesOf } from '../../service/index.ts'
-import type { DevScreen } from './dev-screen.ts'
+import type { ServiceState } from '../../runtime/index.ts'
+import { DEBOUNCE_MS, type ReloadNeeds, reloadService } from './reload-service.ts'
 import { Reloader } from './reloader.ts'
-import { watchFolder } from './watch-folder.ts'
-
-const DEBOUNCE_MS = 20
+import { SourceWatch } from './source-watch.ts'
 
 /** The folder of a service under development. */
 export interface DevelopedFolder {
@@ -17,33 +12,21 @@ export interface DevelopedFolder {
   folder: string
   /** Symlink to the folder in the node's services directory. */
   link: string
-  /** Set if a `p2p.yaml` lists it. */
-  keys?: ProjectKeys
 }
 
-export interface DevelopedServiceNeeds {
-  services: ServiceHost
-  screen: DevScreen
-  wallMs: () => number
-  /** Called after each successful reload. */
-  onLoaded: (name: string) => Promise<void>
-}
-
-/** A service that is reloaded whenever its files change. */
+/** A service outside a project, which is reloaded whenever its files change. */
 export class DevelopedService {
-  readonly #needs: DevelopedServiceNeeds
+  readonly #needs: ReloadNeeds
   readonly #place: DevelopedFolder
   readonly #reloader = new Reloader(() => this.#reload(), DEBOUNCE_MS)
-  readonly #unwatch: () => void
-  #unwatchSources: () => void = () => {}
+  readonly #watch: SourceWatch
   #savedMs: number | undefined
-  #isStopped = false
 
-  constructor(needs: DevelopedServiceNeeds, place: DevelopedFolder) {
+  constructor(needs: ReloadNeeds, place: DevelopedFolder) {
     this.#needs = needs
     this.#place = place
-    this.#unwatch = watchFolder(place.folder, () => this.changed())
-    void this.#watchSources()
+    this.#watch = new SourceWatch(place.folder, () => this.changed())
+    void this.#followImports()
     const { instances = [] } = this.#state() ?? {}
     const reason = instances.find((instance) => instance.state !== 'running')?.reason
     if (reason !== undefined) needs.screen.refused(this.name, reason, false)
@@ -52,9 +35,9 @@ export class DevelopedService {
     else if (instances.length === 0) this.changed()
   }
 
-  /** The service's name, from `p2p.yaml` or else from its code. Until the code has been loaded, the link's name is used. */
+  /** The service's name as defined in its code. Until the code has been loaded, the folder name is used. */
   get name(): string {
-    return this.#state()?.name ?? basename(this.#place.link)
+    return this.#state()?.name ?? nameOfFolder(this.#place.folder)
   }
 
   get folder(): string {
@@ -63,10 +46,6 @@ export class DevelopedService {
 
   get link(): string {
     return this.#place.link
-  }
-
-  get host(): ServiceHost {
-    return this.#needs.services
   }
 
   /** Whether the service serves HTTP requests. */
@@ -81,9 +60,7 @@ export class DevelopedService {
   }
 
   unwatch(): void {
-    this.#isStopped = true
-    this.#unwatch()
-    this.#unwatchSources()
+    this.#watch.close()
   }
 
   async stop(): Promise<void> {
@@ -96,7 +73,7 @@ export class DevelopedService {
   }
 
   async #reload(): Promise<void> {
-    const { services, screen, wallMs, onLoaded } = this.#needs
+    const { services, screen, wallMs } = this.#needs
     const savedMs = this.#savedMs ?? wallMs()
     this.#savedMs = undefined
     const { name } = this
@@ -109,64 +86,17 @@ export class DevelopedService {
         true,
       )
     }
-    screen.reloading()
-    const before = new Set(this.#running())
-    let answeredMs: number | undefined
-    // Measure the reload time up to the moment when the new instance is running. `restart` itself resolves later, once the old instance has
-    // exited.
-    const unsubscribe = services.onChange(() => {
-      if (this.#running().some((id) => !before.has(id))) answeredMs ??= wallMs()
-    })
-    try {
-      await services.restart(name)
-      screen.reloaded(this.name, (answeredMs ?? wallMs()) - savedMs)
-      await onLoaded(this.name).catch((error: unknown) => screen.say(messageOf(error)))
-    } catch (error) {
-      screen.refused(this.name, messageOf(error), this.#running().length > 0)
-    } finally {
-      unsubscribe()
-    }
-    await this.#watchSources()
+
+    await reloadService(this.#needs, { name: () => this.name, state: () => this.#state() }, savedMs)
+    await this.#followImports()
   }
 
-  #running(): string[] {
-    const running = this.#state()?.instances.filter(({ state }) => state === 'running')
-    return running?.map(({ id }) => id) ?? []
-  }
-
-  /** Updates the set of imported files that are watched, because an edit may have changed the imports. */
-  async #watchSources(): Promise<void> {
-    const before = this.#unwatchSources
-    try {
-      this.#unwatchSources = await watchSources(this.#place.folder, () => this.changed())
-      before()
-    } catch (error) {
-      this.#needs.screen.say(messageOf(error))
-    }
-    if (this.#isStopped) this.#unwatchSources()
+  async #followImports(): Promise<void> {
+    await this.#watch.followImports().catch((error: unknown) => this.#needs.screen.say(messageOf(error)))
   }
 }
 
 /** Returns the default service name, used if the code does not set one. */
 export function nameOfFolder(folder: string): string {
   return isServiceName(basename(folder)) ? basename(folder) : 'service'
-}
-
-/**
- * Watches a service's dependencies outside its folder: imported files and packages in the same repository.
- * @returns a function that stops watching
- */
-async function watchSources(folder: string, onChange: () => void): Promise<() => void> {
-  const main = MAIN_FILES.map((name) => join(folder, name)).find(existsSync)
-  const shared = main === undefined ? [] : [...sourceFilesOf(main)].filter((file) => !file.startsWith(folder + sep))
-  const linked = (await packageFolders(folder)).filter((path) => basename(path) !== 'node_modules')
-  const ends = linked.map((path) => watchFolder(path, onChange))
-  for (const directory of new Set(shared.map((file) => dirname(file)))) {
-    const watcher = watch(directory, (_event, name) => {
-      if (name !== null && shared.includes(join(directory, name))) onChange()
-    })
-    watcher.on('error', () => watcher.close())
-    ends.push(() => watcher.close())
-  }
-  return () => ends.forEach((end) => end())
 }

@@ -7,7 +7,6 @@ import { DEVELOPMENT_CONFIG } from '../../bundles/index.ts'
 import { MAIN_FILES } from '../../runtime/index.ts'
 import { SITE_PAGE } from '../../service/index.ts'
 import { nextFreePort } from '../local/free-port.ts'
-import type { DevelopedProject } from './developed-project.ts'
 import { type DevelopedFolder, nameOfFolder } from './developed-service.ts'
 
 const HOST = '127.0.0.1'
@@ -16,36 +15,20 @@ export const DEVELOPMENT_NODE = 'dev'
 const SERVICE_FILES = [...MAIN_FILES, 'manifest.json', SITE_PAGE]
 
 /**
- * Finds the services to develop: those of the project, and the folder itself or its subfolders.
+ * Finds the services to develop: the folder itself, or its subfolders.
  * @param shown the path as the user typed it
  * @throws {CliError} P2P_CLI_USAGE if no service is found
  */
-export function developedFolders(
-  folder: string,
-  shown: string,
-  project: DevelopedProject | undefined,
-): Omit<DevelopedFolder, 'link'>[] {
-  const listed = project?.services ?? []
-  const isListed = (path: string): boolean =>
-    listed.some((service) => service.folder === path || service.keys.name === nameOfFolder(path))
-  const others = serviceFolders(folder).filter((path) => !isListed(path))
-
-  const found = [...listed, ...others.map((path) => ({ folder: path }))]
-  if (found.length > 0) return found
-
-  const message = `No service found in ${shown}: neither it nor its subdirectories contain main.ts, main.js or manifest.json. Create one with p2p init. For a web framework, use its own development server, such as npm run dev`
-  throw new CliError('P2P_CLI_USAGE', message)
-}
-
-function serviceFolders(folder: string): string[] {
+export function developedFolders(folder: string, shown: string): string[] {
   const isService = (path: string): boolean => SERVICE_FILES.some((file) => existsSync(join(path, file)))
   if (isService(folder)) return [folder]
-
-  return readdirSync(folder, { withFileTypes: true })
+  const found = readdirSync(folder, { withFileTypes: true })
     .filter((entry) => entry.isDirectory() && !entry.name.startsWith('.') && entry.name !== 'node_modules')
     .map(({ name }) => join(folder, name))
     .filter(isService)
-    .sort()
+  if (found.length > 0) return found.sort()
+  const message = `No service found in ${shown}: neither it nor its subdirectories contain main.ts, main.js or manifest.json. Create one with p2p init. For a web app, write a p2p.yaml with p2p init --from .`
+  throw new CliError('P2P_CLI_USAGE', message)
 }
 
 /** Whether a folder is a static site, which needs no p2p-core types. */
@@ -56,7 +39,7 @@ export function isPlainFolder(folder: string): boolean {
 }
 
 /** Symlinks the services into the folder's `.p2p` directory, which holds all of the node's state. */
-export function linkServices(folder: string, services: readonly Omit<DevelopedFolder, 'link'>[]): DevelopedFolder[] {
+export function linkServices(folder: string, services: readonly string[]): DevelopedFolder[] {
   const state = join(folder, '.p2p')
   const directory = join(state, 'services')
   mkdirSync(directory, { recursive: true, mode: 0o700 })
@@ -64,9 +47,9 @@ export function linkServices(folder: string, services: readonly Omit<DevelopedFo
   writeFileSync(join(state, '.gitignore'), '*\n')
   for (const name of readdirSync(directory)) rmSync(join(directory, name), { recursive: true, force: true })
   return services.map((service) => {
-    const link = join(directory, service.keys?.name ?? nameOfFolder(service.folder))
-    symlinkSync(service.folder, link, 'junction')
-    return { ...service, link }
+    const link = join(directory, nameOfFolder(service))
+    symlinkSync(service, link, 'junction')
+    return { folder: service, link }
   })
 }
 

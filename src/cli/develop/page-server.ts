@@ -16,26 +16,41 @@ events.onopen = () => { if (wasOpen) location.reload(); wasOpen = true }
 events.onmessage = () => location.reload()
 `
 
-/** Development proxy for a service's pages, with live reload. Forwards requests the way a gateway does. */
+/** Where a page server sends its requests. */
+export interface PageTarget {
+  connect: () => Promise<Duplex>
+  /** Returns its current name, which an edit may change. */
+  nameOf: () => string
+}
+
+/** Returns a function that connects to the newest running instance of a service. */
+export function serviceConnector(services: ServiceHost, nameOf: () => string): PageTarget['connect'] {
+  return () => {
+    const instance = services.stateOf(nameOf())?.instances.findLast(({ isWeb, state }) => isWeb && state === 'running')
+    return services.openWeb(instance?.id ?? '')
+  }
+}
+
+export function freePagePort(taken: ReadonlySet<number> = new Set()): Promise<number> {
+  return nextFreePort(PORT_FIRST, HOST, taken)
+}
+
+/** Development proxy for pages, with live reload. Forwards requests the way a gateway does. */
 export class PageServer {
-  readonly #services: ServiceHost
-  readonly #nameOf: () => string
+  readonly #target: PageTarget
   readonly #server: Server
   readonly #pages = new Set<ServerResponse>()
 
-  private constructor(services: ServiceHost, nameOf: () => string) {
-    this.#services = services
-    this.#nameOf = nameOf
+  private constructor(target: PageTarget) {
+    this.#target = target
     this.#server = createServer((incoming, response) => void this.#respond(incoming, response))
     this.#server.on('upgrade', (incoming: IncomingMessage, socket: Duplex, head: Buffer) => {
       void this.#upgrade(incoming, socket, head)
     })
   }
 
-  /** @param nameOf returns the service's current name, which an edit may change */
-  static async start(services: ServiceHost, nameOf: () => string): Promise<PageServer> {
-    const pages = new PageServer(services, nameOf)
-    const port = await nextFreePort(PORT_FIRST, HOST, new Set())
+  static async start(target: PageTarget, port: number): Promise<PageServer> {
+    const pages = new PageServer(target)
     await new Promise<void>((resolve, reject) => {
       pages.#server.once('error', reject).listen(port, HOST, resolve)
     })
@@ -63,9 +78,11 @@ export class PageServer {
       response.writeHead(200, { 'content-type': 'text/javascript', 'cache-control': 'no-store' }).end(SCRIPT)
       return
     }
-    const connection = await this.#connect().catch(() => undefined)
+    const connection = await this.#target.connect().catch(() => undefined)
     if (!connection) return this.#wait(response)
-    const isPage = incoming.method === 'GET' && incoming.headers.accept?.includes('text/html') === true
+    // HTML that a script fetches becomes part of a page that already has the reload script.
+    const isFetched = incoming.headers['sec-fetch-dest'] === 'empty'
+    const isPage = incoming.method === 'GET' && incoming.headers.accept?.includes('text/html') === true && !isFetched
     const headers = headersFor(incoming)
     // The reload script cannot be appended to a compressed page.
     if (isPage) headers['accept-encoding'] = 'identity'
@@ -86,7 +103,7 @@ export class PageServer {
 
   async #upgrade(incoming: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
     socket.on('error', () => {})
-    const connection = await this.#connect().catch(() => undefined)
+    const connection = await this.#target.connect().catch(() => undefined)
     if (!connection) {
       socket.destroy()
       return
@@ -102,12 +119,6 @@ export class PageServer {
     connection.pipe(socket).pipe(connection)
   }
 
-  #connect(): Promise<Duplex> {
-    const service = this.#services.states().find(({ name }) => name === this.#nameOf())
-    const instance = service?.instances.findLast(({ isWeb, state }) => isWeb && state === 'running')
-    return this.#services.openWeb(instance?.id ?? '')
-  }
-
   #follow(page: ServerResponse): void {
     page.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' }).flushHeaders()
     this.#pages.add(page)
@@ -120,7 +131,7 @@ export class PageServer {
       response.destroy()
       return
     }
-    const text = `${this.#nameOf()} is not running. See the p2p dev terminal for details.`
+    const text = `${this.#target.nameOf()} is not running. See the p2p dev terminal for details.`
     response.writeHead(503, { 'content-type': 'text/html; charset=utf-8' })
     response.end(`<!doctype html><title>${text}</title><p>${text}</p>${SCRIPT_TAG}`)
   }

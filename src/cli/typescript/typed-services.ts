@@ -1,7 +1,6 @@
 import type { Session } from '../../client/session/connect.ts'
 import { findService } from '../../client/session/find-service.ts'
-import type { LocalProject, LocalService } from '../../project-file/project/local-project.ts'
-import { DEVELOPMENT_NODE } from '../develop/development-node.ts'
+import type { LocalProject } from '../../project-file/project/local-project.ts'
 import type { TypedService } from './client-types.ts'
 
 /**
@@ -22,22 +21,19 @@ export async function typedServices(
   const running = new Set(advertised.filter(([, { methods }]) => methods.length > 0).map(([name]) => name))
 
   const siblings = project?.services ?? []
-  const isDevelopment = nodes.every(({ node_id: id }) => id === DEVELOPMENT_NODE)
-  const runningName = ({ nameInCluster, nameInDevelopment }: LocalService): string =>
-    isDevelopment && running.has(nameInDevelopment) ? nameInDevelopment : nameInCluster
   const resolve = (name: string): string => {
     const sibling = siblings.find((each) => each.nameInCluster === name) ?? siblings.find(({ key }) => key === name)
-    return sibling ? runningName(sibling) : name
+    return sibling?.nameInCluster ?? name
   }
 
   const describe = async (name: string): Promise<TypedService> => {
-    const sibling = siblings.find((each) => runningName(each) === name)
+    const sibling = siblings.find((each) => each.nameInCluster === name)
     const service = await findService(session, name, undefined, sibling !== undefined)
-    return sibling ? { ...service, key: sibling.key, info: { ...service.info, name: sibling.nameInCluster } } : service
+    return sibling ? { ...service, key: sibling.key } : service
   }
 
   const chosen = names.length > 0 ? new Set(names.map(resolve)) : running
-  const missing = siblings.filter((each) => each.sdkFolder !== undefined && !running.has(runningName(each)))
+  const missing = siblings.filter((each) => each.sdkFolder !== undefined && !running.has(each.nameInCluster))
   return {
     services: await Promise.all([...chosen].map(describe)),
     missingKeys: names.length > 0 ? [] : missing.map(({ key }) => key),

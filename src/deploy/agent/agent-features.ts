@@ -15,7 +15,7 @@ import type { DataUsers } from './data-users.ts'
 import type { SpecNeeds } from './deployment-spec.ts'
 
 /** What features add to the deploy agent. `src/node/services/agent-features.ts` implements it. */
-export interface AgentFeatures extends Pick<SpecNeeds, 'runnableManifest'> {
+export interface AgentFeatures extends Pick<SpecNeeds, 'runnableManifest' | 'fromSource'> {
   /** Sums up what decides a replica's data and whether it runs. Returns undefined for other services. */
   replicaDuty(assignment: Assignment, nodeId: NodeId): string | undefined
   createReplicas(needs: ReplicasNeeds): AgentReplicas

@@ -142,6 +142,7 @@ class VaultDeployAgent implements DeployAgent {
     this.#specNeeds = {
       artifacts: needs.artifacts,
       runnableManifest: needs.features.runnableManifest,
+      fromSource: needs.features.fromSource,
       secretsOf: (deployment, signal) => loadSecrets(this.#state, client, deployment, signal),
     }
     const forCopies = {

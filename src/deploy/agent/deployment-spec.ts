@@ -52,6 +52,8 @@ export interface SpecNeeds {
   artifacts: AgentArtifacts
   /** Returns the manifest with which this node runs a service. */
   runnableManifest: (packed: Manifest, image?: ImageProgram) => Manifest
+  /** Set only under `p2p dev`, which runs services in their source folders instead of their bundles. */
+  fromSource?: ((spec: ServiceSpec) => ServiceSpec) | undefined
   /** Returns the deployment's secret values, keyed by the names the service uses. @throws {P2PError} if a secret is unavailable */
   secretsOf(deployment: Deployment, signal: AbortSignal): Promise<Record<string, string>>
 }
@@ -80,7 +82,7 @@ export async function specOf(
   const granted = { ...deployment.granted, read: [folder, ...deployment.granted.read] }
   const isWritableByDefault = deployment.hasProductionDefaults && root !== undefined && manifest.user === undefined
   const isReadOnly = manifest.readOnly ?? !isWritableByDefault
-  return {
+  const spec: ServiceSpec = {
     name: deployment.service,
     version: deployment.version,
     folder,
@@ -106,6 +108,7 @@ export async function specOf(
     ...(callsOnly && { callsOnly }),
     generation: deployment.processGeneration,
   }
+  return needs.fromSource?.(spec) ?? spec
 }
 
 function projectEnvOf({ env, secrets }: VariableSet, values: Record<string, string>): Record<string, string> {

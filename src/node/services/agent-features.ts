@@ -13,6 +13,7 @@ import { volumeImportMethods } from '../../buckets/agent/objects/import-methods.
 interface RealNode extends Pick<NodeReplicasNeeds, 'enforceRoutes'>, Pick<BucketRunnerNeeds, 'useAddress'> {
   stateDirectory: string
   buildMethods: ServiceDefinition['methods']
+  fromSource: AgentFeatures['fromSource']
 }
 
 /** Connects databases, buckets, backups and builds to the deploy agent. A simulated node passes nothing, and can neither back up nor build. */
@@ -22,6 +23,7 @@ export function agentFeatures(node?: RealNode): AgentFeatures {
 
   return {
     runnableManifest: withCurrentLibrary,
+    fromSource: node?.fromSource,
     replicaDuty: (assignment, nodeId) => replicaDuty(assignment, nodeId) ?? bucketDuty(assignment, nodeId),
     createBuckets: (needs) => new NodeBuckets({ ...needs, useAddress: node?.useAddress }),
     createReplicas(needs) {

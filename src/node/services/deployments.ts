@@ -47,6 +47,7 @@ import {
   installationFileOf,
   type ServiceHost,
   type ServiceManager,
+  type ServiceSpec,
   recordSharedHomes,
   servicesStateOf,
   type WriteWatch,
@@ -54,6 +55,7 @@ import {
 import type { Caller, ServiceDefinition, ServiceDirectory } from '../../service/index.ts'
 import { createRecovery, type Vault } from '../../storage/index.ts'
 import type { Control } from '../control/control.ts'
+import { type Development, inSourceFolder } from '../development.ts'
 import type { ComponentStack } from '../lifecycle.ts'
 import { buildTool, folderThreadUrl } from '../../platform/release-files.ts'
 import { releasesDirectory, requireCoordinatorSupport } from '../../upgrades/agent/selected-release.ts'
@@ -76,6 +78,7 @@ export interface DeploymentsNeeds {
   /** Returns the local address at which a service reaches a target of its `uses`. */
   useAddress: (service: string, target: string) => Promise<string | undefined>
   projects: NodeProjects
+  development: Development | undefined
   /** This node's service runtime, which runs the deployed services and makes calls to other nodes. */
   services: ServiceDirectory & Caller & Pick<ServiceManager, 'host' | 'scopes' | 'eventMethodsOf'>
 }
@@ -130,6 +133,7 @@ export async function createDeployments(
     enforceRoutes,
     useAddress,
     projects,
+    development,
   }: DeploymentsNeeds,
   { identity, configuredRole, stateDirectory, artifactStoreBytesMax }: DeploymentsOptions,
 ): Promise<DeploymentComponents> {
@@ -224,10 +228,11 @@ export async function createDeployments(
     memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Infinity),
   })
   const loading = new Set<ArtifactDigest>()
+  const fromSource = development && ((spec: ServiceSpec) => inSourceFolder(spec, development))
   const agent = createDeployAgent(
     {
       ...common,
-      features: agentFeatures({ stateDirectory, buildMethods: builds.methods, enforceRoutes, useAddress }),
+      features: agentFeatures({ stateDirectory, buildMethods: builds.methods, enforceRoutes, useAddress, fromSource }),
       removeBuildCaches: (project) => builds.removeCaches(project),
       store: vault.store,
       host: services.host,

@@ -25,7 +25,7 @@ const PASSWORD_CHARACTERS = 40
 
 /** These would run something else than one server, or break the way in which its password is changed. */
 const REFUSED_KEYS =
-  'path build command exec kind files port hosts login sticky rate-limit deny strip-prefix web serve keep once cron release health reload update data strategy env-file s3'.split(
+  'path build command dev exec kind files port hosts login sticky rate-limit deny strip-prefix web serve keep once cron release health reload update data strategy env-file s3'.split(
     ' ',
   ) as (keyof ServiceKeys)[]
 

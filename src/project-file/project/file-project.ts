@@ -8,6 +8,8 @@ import { isServiceName } from '../../base/services/service-name.ts'
 import { decodeText } from '../../base/text/text-encoding.ts'
 import { parseUse } from '../../base/services/uses.ts'
 import { packBundle, packImage, packInstalled } from '../../builds/packing/pack-bundle.ts'
+import type { SourceOptions } from '../../builds/packing/pack-link.ts'
+import type { PackedBundle } from '../../bundles/index.ts'
 import type { ProjectSettings } from '../../builds/packing/project-settings.ts'
 import type { ReservedFile } from '../../builds/packing/reserved-files.ts'
 import { startOrder } from '../../deploy/index.ts'
@@ -69,15 +71,29 @@ interface FileContext {
   hostnames: ReturnType<typeof hostnamesOf>
   /** The keys of the services that have turned out not to be containers. */
   programs: Set<string>
+  local: LocalRun | undefined
+}
+
+/** How `p2p dev` departs from a deploy. */
+export interface LocalRun {
+  /** Replaces the file, with the changes that one machine needs. */
+  file: ParsedFile
+  /** Returns the packer of a service that runs in its source folder, or undefined if it needs a real bundle. */
+  packerOf(key: string): ((output: string, options: SourceOptions) => Promise<PackedBundle>) | undefined
 }
 
 /** Reads `p2p.yaml`. @throws {CliError} P2P_CLI_USAGE with the file, line and fix of every problem */
-export async function readFileProject(cli: CliContext, path: string, provided: ProjectFlags): Promise<Project> {
+export async function readFileProject(
+  cli: CliContext,
+  path: string,
+  provided: ProjectFlags,
+  local?: LocalRun,
+): Promise<Project> {
   const flags = provided.preview === undefined ? provided : { ...provided, environment: PREVIEW_ENVIRONMENT }
   refuseServiceFlags(flags, ['environment'], 'p2p.yaml')
   await deployBody(cli, flags)
   const absolute = resolve(cli.workingDirectory, path)
-  const parsed = parseProjectFile(await readText(absolute, path), path, flags.environment)
+  const parsed = local?.file ?? parseProjectFile(await readText(absolute, path), path, flags.environment)
   const original = flags.name ?? (parsed.variants[0] ?? parsed).name
   const preview =
     flags.preview === undefined
@@ -103,6 +119,7 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
     unrouted,
     hostnames,
     programs: new Set<string>(),
+    local,
   }
   const problems = [...nameProblems(context), ...cycleProblems(file), ...taskProblems(file, resolved)]
   const members: ProjectFileService[] = []
@@ -137,7 +154,10 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
   for (const [key, { bucket, hosts }] of entries)
     if (bucket === 'public' && listOf(hosts).length === 0)
       cli.stderr.write(`warning: "bucket: public" has no effect until ${key} has "hosts"\n`)
-  const warnings = [...hostnameWarnings(written.services, hostnames), ...(preview ? [] : inheritanceWarnings(context))]
+  const warnings = [
+    ...hostnameWarnings(written.services, hostnames),
+    ...(preview || local ? [] : inheritanceWarnings(context)),
+  ]
   for (const warning of warnings) cli.stderr.write(`warning: ${plain(warning)}\n`)
   return {
     name: file.name,
@@ -155,7 +175,7 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
   }
 }
 
-async function readText(absolute: string, path: string): Promise<string> {
+export async function readText(absolute: string, path: string): Promise<string> {
   try {
     const bytes = await buffer(createReadStream(absolute, { end: FILE_BYTES_MAX }))
     if (bytes.length > FILE_BYTES_MAX) throw new Error('it is larger than 1 MiB. Move large values into files')
@@ -198,7 +218,8 @@ function taskProblems(file: ResolvedFile, resolved: ReturnType<typeof resolveSer
   ]
 }
 
-function neededKeys({ after, uses = {}, dependsOn = [] }: ResolvedKeys): string[] {
+/** Returns the services that a service waits for or connects to. */
+export function neededKeys({ after, uses = {}, dependsOn = [] }: ResolvedKeys): string[] {
   return [
     ...listOf(after).map((text) => text.replace(/=.*/s, '')),
     ...dependsOn.map((each) => (typeof each === 'string' ? each : each.service)),
@@ -506,13 +527,16 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
             secretsOf,
             releaseOf: async () => body.release,
           }
-          const packed = await (folder !== undefined
-            ? build
-              ? packForBuild({ ...forBuild, session: uploads.session, folder, build }, output, options)
-              : packBundle(folder, output, options)
-            : image !== undefined
-              ? packImage(image, output, options, cli.workingDirectory)
-              : packInstalled(output, options)
+          const packLink = context.local?.packerOf(key)
+          const packed = await (packLink
+            ? packLink(output, options)
+            : folder !== undefined
+              ? build
+                ? packForBuild({ ...forBuild, session: uploads.session, folder, build }, output, options)
+                : packBundle(folder, output, options)
+              : image !== undefined
+                ? packImage(image, output, options, cli.workingDirectory)
+                : packInstalled(output, options)
           ).catch(withKey)
           // A static site has no use for the variables of the whole project, which is not a mistake.
           const isUnused = packed.runs === 'files' && Object.keys(spec.env ?? {}).every(isShared)

@@ -1,6 +1,5 @@
 import { existsSync, readFileSync, realpathSync } from 'node:fs'
-import { dirname, join, relative, resolve } from 'node:path'
-import { isReservedName, isServiceName } from '../../base/services/service-name.ts'
+import { basename, dirname, join, relative, resolve } from 'node:path'
 import { decodeText } from '../../base/text/text-encoding.ts'
 import { usesSdk } from '../../builds/detect/detect-service.ts'
 import type { CliContext } from '../../client/context.ts'
@@ -13,14 +12,14 @@ export interface LocalProject {
   name: string
   /** The folder of the file, with symlinks resolved. */
   folder: string
+  /** The absolute path of the file. */
+  file: string
   services: LocalService[]
 }
 
 export interface LocalService {
   key: string
   nameInCluster: string
-  /** Its key, unless that is invalid as a name, or taken. */
-  nameInDevelopment: string
   /** Set if it is written with the SDK, and is not a job: its folder, with symlinks resolved. */
   sdkFolder: string | undefined
   keys: ServiceKeys
@@ -42,13 +41,11 @@ function readLocalProject(cli: CliContext, path: string, environment: string | u
   const file = parseProjectFile(decodeText(readFileSync(path)), relative(cli.workingDirectory, path), environment)
   const folder = realpathSync(dirname(path))
 
-  const fullNames = Object.entries(file.services).map(([key, keys]) => nameInCluster(file.name, key, keys))
   const services = Object.entries(file.services).map(([key, keys]): LocalService => {
     const name = nameInCluster(file.name, key, keys)
-    const nameInDevelopment = isServiceName(key) && !isReservedName(key) && !fullNames.includes(key) ? key : name
-    return { key, nameInCluster: name, nameInDevelopment, sdkFolder: sdkFolderOf(folder, keys), keys }
+    return { key, nameInCluster: name, sdkFolder: sdkFolderOf(folder, keys), keys }
   })
-  return { name: file.name, folder, services }
+  return { name: file.name, folder, file: join(folder, basename(path)), services }
 }
 
 function sdkFolderOf(root: string, { path, command, exec, container, cron, once }: ServiceKeys): string | undefined {

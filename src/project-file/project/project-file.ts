@@ -16,6 +16,8 @@ export interface ParsedFile extends ProjectFile {
   inherits(path: Path): boolean
   /** The keys of the services that the environment removes. */
   removed: readonly string[]
+  /** The names of its environments. */
+  environments: readonly string[]
   /** The file without an environment, and with each of them. */
   variants: readonly ProjectFile[]
 }
@@ -86,6 +88,7 @@ export function parseProjectFile(text: string, file: string, environment?: strin
   return {
     ...project,
     placeOf,
+    environments: Object.keys(environments),
     variants: variants.map((each) => each.value as ProjectFile),
     inherits: (path) => environment !== undefined && data.placeOf(['environments', environment, ...path]) === undefined,
     removed: Object.keys(base['services'] as Mapping).filter((key) => !Object.hasOwn(project.services, key)),

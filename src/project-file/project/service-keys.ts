@@ -26,6 +26,18 @@ const listOf = (item: z.ZodString) => z.union([item, z.array(item).max(64)])
 /** Numbers and booleans are taken as they are written. */
 const SCALAR = z.union([z.string(), z.number(), z.boolean()])
 
+const DEV_KEY = z.union([
+  TEXT.max(4_096),
+  z
+    .strictObject({
+      /** Shell command that `p2p dev` runs instead of the detected one. */
+      command: TEXT.max(4_096),
+      /** Whether a saved source file restarts the program, or patterns of the files that do, such as `src/**`. */
+      watch: z.union([z.boolean(), listOf(TEXT)]),
+    })
+    .partial(),
+])
+
 export const CHECK_KEY = z.union([z.boolean(), CHECK_PATH, CHECK_PATHS])
 
 /** The keys that are flags of `p2p deploy`. `requestOf` checks how they combine. */
@@ -167,6 +179,10 @@ const OWN_KEYS = {
    * `exec.cwd`.
    */
   command: TEXT.max(4_096),
+  /**
+   * The command of a [development server](docs/guides/development.md#programs) that reloads by itself, for `p2p dev`. Deploys ignore this key.
+   */
+  dev: DEV_KEY,
   /**
    * Volumes of the project. A program finds `NAME` at `{volume:NAME}`, and `NAME:subfolder` or `NAME:~`
    * [mounts it](docs/reference/project-file.md#a-programs-folders) too. A container takes `NAME:/path` or `NAME:/path:ro`. `NAME=OLD` in place

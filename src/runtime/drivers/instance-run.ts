@@ -133,11 +133,11 @@ export interface Driver {
 }
 
 /**
- * Whether a service may use source files and packages outside its directory. Only local service folders may do so, because a deployed bundle
+ * Whether a service may use source files and packages outside its directory. Only local service folders and `p2p dev` may do so, because a deployed bundle
  * could otherwise import any file on the machine.
  */
 export function usesNeighbours({ spec, isOnlyDescribed }: RunSpec): boolean {
-  return spec.generation === undefined && isOnlyDescribed !== true
+  return (spec.generation === undefined || spec.source !== undefined) && isOnlyDescribed !== true
 }
 
 export interface RunSpec {

@@ -212,7 +212,7 @@ export class ProgramEnvironment {
       name === undefined || home === undefined ? {} : { USER: name, LOGNAME: name, HOME: home }
     const { home: own } = this.#layout.shown
     const ofHome = own === undefined ? {} : homeVariables(own, this.#user)
-    const ofBuild = this.#root !== undefined && { PATH: this.#searchPath() }
+    const ofBuild = (this.#root ?? this.#runSpec.spec.source) !== undefined && { PATH: this.#searchPath() }
     return {
       ...ofUser,
       ...ofHome,
@@ -236,7 +236,8 @@ export class ProgramEnvironment {
 
   #searchPath(): string {
     const root = this.#root
-    return [...(root === undefined ? [] : builtPath(this.#values.folder, root)), servicePath()].join(delimiter)
+    const own = root === undefined ? this.#runSpec.spec.source?.path : builtPath(this.#values.folder, root)
+    return [...(own ?? []), servicePath()].join(delimiter)
   }
 
   #find(command: string, where: string): string {
@@ -279,7 +280,7 @@ export class ProgramEnvironment {
         libraries: ownNodeFiles(),
         // A local service folder belongs to the node's operator, so it keeps the default access. The directory of a deployed service is
         // replaced by the next version, so it is made read-only, unless the program already stores files there.
-        isFolderLocked: spec.generation === undefined ? undefined : this.ownFile === undefined,
+        isFolderLocked: spec.generation === undefined ? undefined : !spec.source && this.ownFile === undefined,
         user: this.#user,
         networkEntry: spec.networkEntry,
       },
@@ -296,7 +297,7 @@ function notExecutable(command: string): string {
 
 /** Finds a file that was created after the bundle was unpacked. Such a file is writable, whereas bundle files are read-only. Ignores caches and scratch folders. */
 async function ownFileIn(folder: string, spec: RunSpec['spec']): Promise<string | undefined> {
-  if (spec.generation === undefined || spec.isIsolated || spec.root !== undefined) return undefined
+  if (spec.generation === undefined || spec.isIsolated || spec.root !== undefined || spec.source) return undefined
   if (process.platform === 'win32') return undefined
 
   const scratch = scratchOf(spec.manifest)

@@ -1,38 +1,25 @@
 import { realpathSync } from 'node:fs'
-import { basename, resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import { type Command, Option } from '@commander-js/extra-typings'
-import { messageOf } from '../../../base/errors.ts'
-import type { ProjectScope } from '../../../base/services/scope.ts'
-import type { Development, NodeEvent, ProjectKeys } from '../../../node/index.ts'
-import type { ServiceHost } from '../../../runtime/index.ts'
-import { requireFolder } from '../../../project-file/service/service-folder.ts'
-import { DevScreen } from '../../develop/dev-screen.ts'
-import { developedProject } from '../../develop/developed-project.ts'
-import { type DevelopedFolder, DevelopedService } from '../../develop/developed-service.ts'
-import {
-  developedFolders,
-  developmentConfig,
-  isPlainFolder,
-  linkServices,
-  nodeConfig,
-} from '../../develop/development-node.ts'
-import { linkPackage, linkPackageIfMissing } from '../../develop/link-package.ts'
-import { openBrowser } from '../../develop/open-browser.ts'
-import { PageServer } from '../../develop/page-server.ts'
+import { usageError } from '../../../base/errors.ts'
+import { isWithin } from '../../../base/system/is-within.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, inspectOption, wholeNumber } from '../../../client/options.ts'
-import { callRoute } from '../../../client/session/api-client.ts'
-import { type Login, readLogin, removeLogin, writeLogin } from '../../../client/session/sign-in/login-file.ts'
-import { loginLink } from '../../../client/session/sign-in/login-link.ts'
-import { signIn } from '../../../client/session/sign-in/sign-in.ts'
+import { findLocalProject, type LocalProject } from '../../../project-file/project/local-project.ts'
+import { requireFolder } from '../../../project-file/service/service-folder.ts'
+import { DevSession } from '../../develop/dev-session.ts'
+import type { Developed, DevelopedOptions } from '../../develop/developed.ts'
+import { DevelopedFolders } from '../../develop/developed-folders.ts'
+import { developedFolders, isPlainFolder, linkServices, nodeConfig } from '../../develop/development-node.ts'
+import { linkPackage } from '../../develop/link-package.ts'
+import { openBrowser } from '../../develop/open-browser.ts'
+import { DevelopedProject } from '../../develop/project/developed-project.ts'
+import { freeSitePorts } from '../../develop/project/local-sites.ts'
 
-/** Name of the login profile that exists while `p2p dev` runs, as in `p2p call … --profile dev`. */
-const PROFILE = 'dev'
-const METHODS_SHOWN_MAX = 8
 /** Debugger port of the first service, and the port that debuggers try by default. Each additional service uses the next port number. */
 const INSPECT_PORT = 9_229
 
-type ReadyEvent = Extract<NodeEvent, { type: 'ready' }>
+type Flags = FlagsOf<typeof devCommand>
 
 export function register(command: Command, wrap: ActionWrapper): void {
   devCommand(command).action(wrap(dev))
@@ -46,50 +33,63 @@ const devCommand = (command: Command) =>
         wholeNumber(0, 65_535),
       ),
     )
+    .addOption(
+      new Option('--site-port <port>', "port of a project's sites (default: the first free port from 3000)").argParser(
+        wholeNumber(1, 65_535),
+      ),
+    )
+    .option('--reset', "delete a project's local databases, volumes and buckets first")
     .option('--no-open', 'do not open a browser')
     .addOption(inspectOption('enable debugging: port 9229 for the first service, 9230 for the second, and so on'))
     .addHelpText(
       'after',
       `
-The directory holds one service, several service folders, or a p2p.yaml. The TypeScript
-services of a p2p.yaml run under their keys; its databases and programs do not run.
+The directory holds a p2p.yaml, one service, or several service folders. A p2p.yaml runs
+whole: its databases, services, programs and jobs, under the names that they have in
+production. Services and programs run in their source folders.
 
-A service's pages open in your browser and reload on save. If a new version fails to
+Pages open in your browser and reload on save. If a service's new version fails to
 start, the previous one keeps running. The node listens only on 127.0.0.1 and stores
 its state in .p2p in the directory. Add --profile dev to any command to use this node.
 
 Development-only settings (never included in a bundle):
-  secrets        p2p secrets set smtp_password --profile dev
+  secrets        p2p secrets set shop/smtp_password --profile dev
   configuration  config.dev.yaml next to main.ts
-  variables      your shell's, where p2p.yaml has a placeholder such as {url:db}
+  commands       "dev: npm run watch" for a service in p2p.yaml
+  other keys     environments.local in p2p.yaml
 
 Examples:
   p2p dev
+  p2p dev --reset
   p2p dev ./services --inspect
 `,
     )
 
 /**
- * `p2p dev`: runs the service or services in a folder on a development node, and reloads each on every save.
+ * `p2p dev`: runs the project or the services in a folder on a development node, and reloads each service on every save.
  * @returns the exit code
  */
-async function dev(cli: CliContext, directory: string | undefined, flags: FlagsOf<typeof devCommand>): Promise<number> {
+async function dev(cli: CliContext, directory: string | undefined, flags: Flags): Promise<number> {
   const shown = directory ?? '.'
   requireFolder(cli, shown)
   const folder = realpathSync(resolve(cli.workingDirectory, shown))
-  const project = await developedProject(cli, folder)
-  const places = linkServices(folder, developedFolders(folder, shown, project))
-  // A static site has no imports to resolve.
-  for (const place of places) if (!isPlainFolder(place.folder)) linkPackage(place.folder)
-  if (project) linkPackageIfMissing(folder)
-  const config = await nodeConfig(folder, flags.port)
+  const options: DevelopedOptions = {
+    inspectPort: flags.inspect === true ? INSPECT_PORT : flags.inspect || undefined,
+    onSite(url) {
+      if (flags.open && cli.stderr.isTTY === true) openBrowser(url, cli.platform, cli.environment)
+    },
+  }
+
+  const project = projectOf(cli, folder)
+  const root = project?.folder ?? folder
+  const developed = project
+    ? await developProject(cli, project, { ...options, folder }, flags)
+    : developFolders(cli, developedFolders(folder, shown), { ...options, folder }, flags)
+
+  const config = await nodeConfig(root, flags.port)
   const context = await cli.loadNodeRunner()
   const interruption = cli.interruption()
-  const inspectPort = flags.inspect === true ? INSPECT_PORT : flags.inspect || undefined
-  const opensBrowser = flags.open && cli.stderr.isTTY === true
-  const session = new DevSession(cli, places, { scope: project?.scope, inspectPort, opensBrowser })
-  for (const note of project?.notes ?? []) session.screen.say(note)
-
+  const session = new DevSession(cli, developed, join(root, '.p2p'))
   try {
     return await context.runNode({
       config,
@@ -98,8 +98,8 @@ async function dev(cli: CliContext, directory: string | undefined, flags: FlagsO
       cannotRestart: 'p2p dev always runs the installed release; install the new version with npm',
       signal: interruption.signal,
       onEvent: (event) => session.event(event),
-      onLine: (line) => session.screen.line(line),
-      development: session,
+      onLine: (line) => developed.screen.line(line),
+      development: developed,
       onStarted: (services) => session.started(services),
     })
   } finally {
@@ -108,148 +108,38 @@ async function dev(cli: CliContext, directory: string | undefined, flags: FlagsO
   }
 }
 
-interface DevSessionOptions {
-  scope: ProjectScope | undefined
-  /** The debugger port of the first service. */
-  inspectPort: number | undefined
-  opensBrowser: boolean
+/** Below a project's folder, its file counts only if it lists a service there. */
+function projectOf(cli: CliContext, folder: string): LocalProject | undefined {
+  const project = findLocalProject(cli, folder)
+  if (!project || project.folder === folder) return project
+
+  const listed = project.services.flatMap(({ keys: { path } }) =>
+    path === undefined ? [] : resolve(project.folder, path),
+  )
+  return listed.some((path) => isWithin(path, folder)) ? project : undefined
 }
 
-/** State of `p2p dev` while its node runs. */
-class DevSession implements Development {
-  readonly screen: DevScreen
-  readonly scope: ProjectScope | undefined
-  readonly #cli: CliContext
-  readonly #places: readonly DevelopedFolder[]
-  readonly #inspectPort: number | undefined
-  readonly #opensBrowser: boolean
-  readonly #withShownCalls = new Set<string>()
-  /** Names of the secrets that each service needs, keyed by the path of the service's symlink. */
-  readonly #secrets = new Map<string, readonly string[]>()
-  /** The page server of each web service. */
-  readonly #pages = new Map<DevelopedService, PageServer>()
-  #services: DevelopedService[] = []
-  #ready: ReadyEvent | undefined
-  #login: Login | undefined
-  #welcoming: Promise<void> | undefined
+type FolderOptions = DevelopedOptions & { folder: string }
 
-  constructor(
-    cli: CliContext,
-    places: readonly DevelopedFolder[],
-    { scope, inspectPort, opensBrowser }: DevSessionOptions,
-  ) {
-    this.scope = scope
-    this.#cli = cli
-    this.#places = places
-    this.#inspectPort = inspectPort
-    this.#opensBrowser = opensBrowser
-    this.screen = new DevScreen(cli, (service) => this.#folderOf(service), places.length > 1)
-  }
+async function developProject(
+  cli: CliContext,
+  project: LocalProject,
+  options: FolderOptions,
+  { sitePort, reset }: Flags,
+): Promise<Developed> {
+  const fixed = project.services.flatMap(({ keys }) => Object.values(keys.ports ?? {}))
+  const ports = await freeSitePorts(new Set(fixed), sitePort)
 
-  projectKeysOf(link: string): ProjectKeys | undefined {
-    return this.#places.find((place) => place.link === link)?.keys
-  }
+  linkServices(project.folder, [])
+  return new DevelopedProject(cli, project, { ...options, ports, resets: reset === true })
+}
 
-  configOf(link: string): Readonly<Record<string, unknown>> {
-    return developmentConfig(link)
-  }
+function developFolders(cli: CliContext, folders: readonly string[], options: FolderOptions, flags: Flags): Developed {
+  if (flags.reset) throw usageError('--reset requires a p2p.yaml. To start a service without its data, delete .p2p')
+  if (flags.sitePort !== undefined) throw usageError('--site-port requires a p2p.yaml')
 
-  inspectPortOf(link: string): number | undefined {
-    const index = this.#places.findIndex((place) => place.link === link)
-    return this.#inspectPort === undefined ? undefined : this.#inspectPort + index
-  }
-
-  needsSecrets(link: string, names: readonly string[]): void {
-    this.#secrets.set(link, names)
-  }
-
-  onSecret(name: string): void {
-    for (const service of this.#services) if (this.#secrets.get(service.link)?.includes(name)) service.changed()
-  }
-
-  event(event: NodeEvent): void {
-    if (event.type === 'progress' && event.fraction === undefined) this.screen.say(event.text)
-    if (event.type === 'ready') this.#ready = event
-    if (event.type === 'stopping') for (const service of this.#services) service.unwatch()
-  }
-
-  started(services: ServiceHost): void {
-    const needs = {
-      services,
-      screen: this.screen,
-      wallMs: () => this.#cli.wallMs(),
-      onLoaded: (name: string) => this.#loaded(name),
-    }
-    this.#services = this.#places.map((place) => new DevelopedService(needs, place))
-    this.#welcoming = this.#printWelcome().catch((error: unknown) => this.screen.say(messageOf(error)))
-  }
-
-  async stop(): Promise<void> {
-    await Promise.all(this.#services.map((service) => service.stop()))
-    await this.#welcoming
-    for (const pages of this.#pages.values()) pages.stop()
-    // Another `p2p dev` may have replaced the login in the meantime.
-    if (this.#login && readLogin(this.#cli, PROFILE)?.url === this.#login.url) removeLogin(this.#cli, PROFILE)
-  }
-
-  #folderOf(name: string | undefined): string {
-    const service = this.#services.find((each) => each.name === name)
-    const place = this.#places.find(({ link }) => basename(link) === name) ?? this.#places[0]
-    return service?.folder ?? (place as DevelopedFolder).folder
-  }
-
-  async #printWelcome(): Promise<void> {
-    const { url, operatorFile } = this.#ready ?? {}
-    if (url === undefined || operatorFile === undefined) return
-    this.#login = await signIn(this.#cli, operatorFile)
-    writeLogin(this.#cli, PROFILE, this.#login)
-    const names = this.#services.map(({ name }) => name)
-    const loaded = names.length === 1 ? `${names[0]} is` : `${names.join(', ')} are`
-    this.screen.say(`
-Node listening on ${url}; ${loaded} reloaded on every save. Press Ctrl-C to stop.
-Dashboard (single-use link, valid for 10 minutes): ${await loginLink(operatorFile)}`)
-    for (const [index, name] of names.entries()) {
-      if (this.#inspectPort !== undefined) {
-        this.screen.say(`Debugger for ${name}: 127.0.0.1:${this.#inspectPort + index}`)
-      }
-    }
-    for (const name of names) await this.#loaded(name)
-  }
-
-  async #loaded(name: string): Promise<void> {
-    const service = this.#services.find((each) => each.name === name)
-    if (service?.isWeb) await this.#showPages(service)
-    await this.#showCalls(name)
-  }
-
-  /** Reloads the service's open pages. On the first call, starts its page server and opens a browser. */
-  async #showPages(service: DevelopedService): Promise<void> {
-    const known = this.#pages.get(service)
-    if (known) {
-      known.reload()
-      return
-    }
-    const pages = await PageServer.start(service.host, () => service.name)
-    this.#pages.set(service, pages)
-    this.screen.say(`Preview ${service.name} at ${pages.url}`)
-    if (this.#opensBrowser) openBrowser(pages.url, this.#cli.platform, this.#cli.environment)
-  }
-
-  /** Prints example calls for a service the first time that it starts. */
-  async #showCalls(name: string): Promise<void> {
-    if (!this.#login || this.#withShownCalls.has(name)) return
-    const { url, ca_certificate: caCertificate, access_token: accessToken } = this.#login
-    const details = await callRoute({ url, caCertificate, accessToken }, 'GET /services/{name}', { params: { name } })
-    const lines = details.method_details
-      .filter((method) => method.name !== 'ping' && method.name !== 'get_service_info')
-      .slice(0, METHODS_SHOWN_MAX)
-      .map((method) => {
-        const required = (method.params?.required ?? []) as string[]
-        const params = required.map((param) => ` --param ${param}=…`).join('')
-        return `  p2p call ${details.info.name}/${method.name}${params} --profile ${PROFILE}\n`
-      })
-    if (lines.length === 0) return
-    this.#withShownCalls.add(name)
-    this.screen.say(`Call it from another terminal:\n${lines.join('')}`)
-  }
+  const places = linkServices(options.folder, folders)
+  // A static site has no imports to resolve.
+  for (const place of places) if (!isPlainFolder(place.folder)) linkPackage(place.folder)
+  return new DevelopedFolders(cli, places, options)
 }

@@ -34,17 +34,8 @@ interface Entry {
 export class ServiceScopes {
   readonly #planListeners = new Listeners()
   readonly #callListeners = new Listeners()
-  readonly #unplanned: ReadonlyMap<string, Entry>
   #projects: ReadonlyMap<string, ProjectScope> = new Map()
-  #entries: Map<string, Entry>
-
-  /** @param scope a project that is in no plan, because `p2p dev` runs it from folders */
-  constructor(scope?: ProjectScope) {
-    this.#unplanned = new Map(
-      scope?.services.map((service) => [service, { scope, processGeneration: 0, productionCalls: new Set() }]),
-    )
-    this.#entries = new Map(this.#unplanned)
-  }
+  #entries = new Map<string, Entry>()
 
   /** @param isRunning whether a service is still on this node. One that has left the plan keeps its scope until it has stopped */
   apply(
@@ -54,7 +45,7 @@ export class ServiceScopes {
   ): void {
     const before = this.#entries
     this.#projects = new Map(scopes.map((scope) => [scope.project, scope]))
-    this.#entries = new Map([...[...before].filter(([service]) => isRunning(service)), ...this.#unplanned])
+    this.#entries = new Map([...before].filter(([service]) => isRunning(service)))
 
     for (const { service, project, processGeneration } of services) {
       const scope = project === undefined ? undefined : this.#projects.get(project)

@@ -1,0 +1,274 @@
+import { dirname, resolve } from 'node:path'
+import { ENGINE_LABEL } from '../../../base/cluster/member.ts'
+import { messageOf } from '../../../base/errors.ts'
+import { isWithin } from '../../../base/system/is-within.ts'
+import { usesSdk } from '../../../builds/detect/detect-service.ts'
+import type { CliContext, Output } from '../../../client/context.ts'
+import { plain } from '../../../client/terminal/style.ts'
+import { type LocalPlan, readLocalPlan } from '../../../project-file/develop/local-plan.ts'
+import type { LocalProject } from '../../../project-file/project/local-project.ts'
+import { type ServiceSpec, systemTools } from '../../../runtime/index.ts'
+import { DevScreen } from '../dev-screen.ts'
+import { DEVELOPMENT_PROFILE, type Developed, type DevelopedOptions, type ReadyNode } from '../developed.ts'
+import { developmentConfig } from '../development-node.ts'
+import { linkPackage, linkPackageIfMissing } from '../link-package.ts'
+import { Reloader } from '../reloader.ts'
+import { watchFiles } from '../source-watch.ts'
+import { deleteData } from './delete-data.ts'
+import { deployLocally, type LocalDeploy } from './deploy-locally.ts'
+import { LocalSites, type SitePorts } from './local-sites.ts'
+import { WatchedMember } from './watched-member.ts'
+
+/** Longer than for a reload, because a package manager or git writes many files. */
+const DEBOUNCE_MS = 100
+
+export interface DevelopedProjectOptions extends DevelopedOptions {
+  /** Only the services in this folder run, with what they need. */
+  folder: string
+  ports: SitePorts
+  /** Whether to delete the data of earlier runs first. */
+  resets: boolean
+}
+
+/** A `p2p.yaml` that is deployed to the development node, and deployed again whenever its settings change. */
+export class DevelopedProject implements Developed {
+  readonly screen: DevScreen
+  readonly #cli: CliContext
+  readonly #project: LocalProject
+  readonly #options: DevelopedProjectOptions
+  readonly #deploys = new Reloader(() => this.#deployQuietly(), DEBOUNCE_MS)
+  readonly #stopping = new AbortController()
+  /** See `SourceLink.attempt`. */
+  readonly #attempts = new Map<string, number>()
+  readonly #inspectPorts = new Map<string, number>()
+  /** Notes and addresses are printed once. */
+  readonly #said = new Set<string>()
+  #node: ReadyNode | undefined
+  #sites: LocalSites | undefined
+  #plan: LocalPlan | undefined
+  #watched: WatchedMember[] = []
+  #unwatchSettings: () => void = () => {}
+  #failed = new Set<string>()
+  #hasSite = false
+  /** When release commands were last asked for: at the start, or by saving the file. */
+  #releasedMs: number
+
+  constructor(cli: CliContext, project: LocalProject, options: DevelopedProjectOptions) {
+    this.#cli = cli
+    this.#project = project
+    this.#options = options
+    this.#releasedMs = cli.wallMs()
+    this.screen = new DevScreen(cli, (service) => this.#folderOf(service), true)
+  }
+
+  get summary(): string {
+    return `${this.#project.name} follows every save`
+  }
+
+  configOf(folder: string): Readonly<Record<string, unknown>> {
+    return developmentConfig(folder)
+  }
+
+  /** The services of the file get their ports in its order, and any that are added later get the next ones. */
+  inspectPortOf({ name }: Pick<ServiceSpec, 'name'>): number | undefined {
+    const { inspectPort } = this.#options
+    if (inspectPort === undefined) return undefined
+
+    const listed = this.#project.services.flatMap(({ nameInCluster, sdkFolder }) => (sdkFolder ? nameInCluster : []))
+    for (const each of [...listed, name])
+      if (!this.#inspectPorts.has(each)) this.#inspectPorts.set(each, inspectPort + this.#inspectPorts.size)
+    return this.#inspectPorts.get(name)
+  }
+
+  /** The coordinator restarts the running services that use the secret. */
+  onSecret(): void {
+    if (this.#failed.size > 0) this.#deploys.request()
+  }
+
+  watch(node: ReadyNode): void {
+    this.#node = node
+    this.#sites = new LocalSites(node, this.#options.ports, this.#cli.platform)
+  }
+
+  async start(): Promise<void> {
+    if (this.#node && this.#options.resets) {
+      await deleteData(this.#node.session, this.#stopping.signal)
+      this.screen.say('Deleted the data of earlier runs')
+    }
+    this.#watchSettings([this.#project.file])
+    this.#deploys.request()
+  }
+
+  unwatch(): void {
+    this.#stopping.abort(new Error('p2p dev is stopping'))
+    this.#unwatchSettings()
+    for (const member of this.#watched) member.unwatch()
+  }
+
+  async stop(): Promise<void> {
+    this.unwatch()
+    await this.#deploys.stop()
+    await Promise.all(this.#watched.map((member) => member.stop()))
+    this.#sites?.stop()
+  }
+
+  #folderOf(service: string | undefined): string {
+    const local = this.#plan?.members.find(({ member }) => member.name === service)
+    const listed = this.#project.services.find(({ nameInCluster }) => nameInCluster === service)
+    return local?.source?.folder ?? listed?.sdkFolder ?? this.#project.folder
+  }
+
+  async #deployQuietly(): Promise<void> {
+    if (!this.#node || !this.#sites || this.#stopping.signal.aborted) return
+    try {
+      await this.#deploy(this.#node, this.#sites)
+    } catch (error) {
+      if (!this.#stopping.signal.aborted)
+        this.screen.failed('Not applied:', messageOf(error), 'Fix the error and save p2p.yaml again.')
+    }
+  }
+
+  async #deploy(node: ReadyNode, sites: LocalSites): Promise<void> {
+    const startedMs = this.#cli.wallMs()
+    const { signal } = this.#stopping
+    const { nodes } = await node.session.call('GET /cluster/nodes', { signal })
+    const { labels = {}, servers = [] } = nodes[0]?.metadata ?? {}
+    const hasEngine = ENGINE_LABEL in labels
+
+    const output = this.#onceOutput()
+    const plan = await this.#readPlan(Object.create(this.#cli, { stderr: { value: output } }), node, {
+      hasEngine,
+      servers,
+    })
+    signal.throwIfAborted()
+    for (const note of plan.notes) this.#sayOnce(note)
+    this.#linkPackages(plan)
+    await sites.addGateway()
+
+    const failed = new Set<string>()
+    const needs = {
+      cli: this.#cli,
+      session: node.session,
+      imageOutput: hasEngine ? output : undefined,
+      note: (text: string) => this.#sayOnce(text),
+      onPrepared: () => this.#watchPlan(node, plan),
+      onProblem: (service: string, reason: string) => {
+        failed.add(service)
+        this.#failed.add(service)
+        this.screen.cannotStart(service, reason)
+      },
+      signal,
+    }
+    const deployed = await deployLocally(needs, plan)
+    this.#failed = failed
+    // The coordinator does not try a version again that has failed.
+    for (const service of failed) this.#attempts.set(service, this.#cli.wallMs())
+
+    await this.#showResult(node, sites, plan, deployed)
+    const waiting = [...failed].join(', ')
+    const tookSeconds = ((this.#cli.wallMs() - startedMs) / 1_000).toFixed(1)
+    if (failed.size > 0) this.screen.failed(`${plan.name} is incomplete:`, `waiting for a fix to ${waiting}`)
+    else this.screen.succeeded(`${plan.name} is ready (${tookSeconds} s)`)
+  }
+
+  async #readPlan(
+    cli: CliContext,
+    { session }: ReadyNode,
+    machine: { hasEngine: boolean; servers: readonly string[] },
+  ): Promise<LocalPlan> {
+    const { bwrap, unshareMounts, setpriv } = await systemTools()
+    this.#plan = await readLocalPlan(cli, session, {
+      ...machine,
+      file: this.#project.file,
+      folder: this.#options.folder,
+      sitePort: this.#options.ports.page,
+      canMount: bwrap !== undefined || (unshareMounts !== undefined && setpriv !== undefined),
+      attemptOf: (service, hasRelease) => Math.max(this.#attempts.get(service) ?? 0, hasRelease ? this.#releasedMs : 0),
+    })
+    return this.#plan
+  }
+
+  /** Lets editors and tests import `p2p-core`. */
+  #linkPackages({ members }: LocalPlan): void {
+    const folders = members.flatMap(({ source }) => (source && usesSdk(source.folder) ? source.folder : []))
+    for (const folder of folders) linkPackage(folder)
+    if (folders.length > 0) linkPackageIfMissing(this.#project.folder)
+  }
+
+  #watchSettings(files: readonly string[]): void {
+    if (this.#stopping.signal.aborted) return
+
+    this.#unwatchSettings()
+    this.#unwatchSettings = watchFiles(files, (path) => {
+      if (path === this.#project.file) this.#releasedMs = this.#cli.wallMs()
+      this.#deploys.request()
+    })
+  }
+
+  #watchPlan({ services, showCalls }: ReadyNode, { members, settingsFiles }: LocalPlan): void {
+    const needs = {
+      services,
+      screen: this.screen,
+      wallMs: () => this.#cli.wallMs(),
+      hasFailed: (service: string) => this.#failed.has(service),
+      redeploy: () => this.#deploys.request(),
+      onLoaded: async (service: string) => {
+        this.#sites?.reload()
+        await showCalls(service)
+      },
+    }
+    const placed = members.flatMap((local) => {
+      const { path } = local.keys
+      return path === undefined
+        ? []
+        : { local, folder: local.source?.folder ?? resolve(dirname(this.#project.file), path) }
+    })
+
+    const before = this.#watched
+    this.#watched = placed.map(({ local, folder }) => {
+      const others = placed.map((each) => each.folder).filter((other) => other !== folder && isWithin(other, folder))
+      return new WatchedMember(needs, local, folder, others)
+    })
+    for (const member of before) member.unwatch()
+    this.#watchSettings(settingsFiles)
+  }
+
+  async #showResult(node: ReadyNode, sites: LocalSites, plan: LocalPlan, deployed: LocalDeploy): Promise<void> {
+    const running = deployed.services.filter(({ service }) => !deployed.failed.has(service))
+    for (const { keys, member, manifest } of plan.members) {
+      const { name } = member
+      if (!running.some(({ service }) => service === name)) continue
+
+      if (keys.database !== undefined)
+        this.#sayOnce(`Open ${name} with: p2p db shell ${name} --profile ${DEVELOPMENT_PROFILE}`)
+      if (!manifest || manifest.exec || !node.services.stateOf(name)) continue
+
+      const port = this.inspectPortOf({ name })
+      if (port !== undefined) this.#sayOnce(`Debugger for ${name}: 127.0.0.1:${port}`)
+      await node.showCalls(name)
+    }
+
+    const served = await sites.serve(running)
+    for (const { service, url } of served) this.#sayOnce(`Preview ${service} at ${url}`)
+    const first = served.find(({ url }) => new URL(url).hostname === 'localhost') ?? served[0]
+    if (first && !this.#hasSite) this.#options.onSite(first.url)
+    this.#hasSite ||= first !== undefined
+    if (deployed.hasChanged) sites.reload()
+  }
+
+  #sayOnce(text: string): void {
+    if (this.#said.has(text)) return
+    this.#said.add(text)
+    this.screen.say(plain(text))
+  }
+
+  /** Every deploy would repeat the same warnings. */
+  #onceOutput(): Output {
+    return {
+      write: (text) => {
+        const lines = Buffer.from(text).toString().split('\n')
+        for (const line of lines) if (line !== '') this.#sayOnce(line)
+      },
+    }
+  }
+}

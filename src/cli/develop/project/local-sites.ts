@@ -1,0 +1,106 @@
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import type { Duplex } from 'node:stream'
+import type { WantedService } from '../../../project-file/project/project.ts'
+import { usageError } from '../../../base/errors.ts'
+import { isPortFree, nextFreePort } from '../../local/free-port.ts'
+import type { ReadyNode } from '../developed.ts'
+import { DEVELOPMENT_NODE } from '../development-node.ts'
+import { freePagePort, PageServer, serviceConnector } from '../page-server.ts'
+
+const HOST = '127.0.0.1'
+const GATEWAY_PORT_FIRST = 18_080
+
+export interface SitePorts {
+  /** Browsers use this one. */
+  page: number
+  http: number
+  https: number
+}
+
+export interface Site {
+  service: string
+  url: string
+}
+
+/**
+ * Call it before the node starts, because its gateway takes the ports of the previous run.
+ * @param taken the ports that services ask for
+ * @throws {CliError} P2P_CLI_USAGE if the chosen port is not free
+ */
+export async function freeSitePorts(taken: ReadonlySet<number>, chosen: number | undefined): Promise<SitePorts> {
+  if (chosen !== undefined && !(await isPortFree(chosen, HOST)))
+    throw usageError(`Cannot listen on port ${chosen}. Stop the program that uses it, or choose another --site-port`)
+
+  const http = await nextFreePort(GATEWAY_PORT_FIRST, HOST, taken)
+  return { page: chosen ?? (await freePagePort(taken)), http, https: await nextFreePort(http + 1, HOST, taken) }
+}
+
+/** Serves a project's sites: a real gateway routes them, behind a page server that adds live reload. */
+export class LocalSites {
+  readonly #node: ReadyNode
+  readonly #ports: SitePorts
+  /** Windows has no gateways, so each service gets a page server of its own there. */
+  readonly #hasGateway: boolean
+  readonly #pages = new Map<string, PageServer>()
+
+  constructor(node: ReadyNode, ports: SitePorts, platform: NodeJS.Platform) {
+    this.#node = node
+    this.#ports = ports
+    this.#hasGateway = platform !== 'win32'
+  }
+
+  /** Call it before the deploy, which takes the addresses of buckets from the gateway. */
+  async addGateway(): Promise<void> {
+    if (!this.#hasGateway) return
+
+    const body = { http_port: this.#ports.http, https_port: this.#ports.https }
+    await this.#node.session.call('PUT /api/gateways/{id}', { params: { id: DEVELOPMENT_NODE }, body })
+  }
+
+  /** Opens the ports for the hosts of these services. */
+  async serve(services: readonly WantedService[]): Promise<Site[]> {
+    const sites: Site[] = []
+    for (const { service, hosts = [] } of services) {
+      if (hosts.length === 0) continue
+
+      const pages = await this.#pageServer(service)
+      if (!this.#hasGateway) sites.push({ service, url: pages.url })
+      else sites.push(...hosts.map(({ host }) => ({ service, url: urlOf(host, this.#ports.page) })))
+    }
+    return sites
+  }
+
+  /** Reloads every open page. */
+  reload(): void {
+    for (const pages of this.#pages.values()) pages.reload()
+  }
+
+  stop(): void {
+    for (const pages of this.#pages.values()) pages.stop()
+  }
+
+  async #pageServer(service: string): Promise<PageServer> {
+    const id = this.#hasGateway ? '' : service
+    const known = this.#pages.get(id)
+    if (known) return known
+
+    const target = this.#hasGateway
+      ? { connect: () => this.#connect(), nameOf: () => 'The gateway' }
+      : { connect: serviceConnector(this.#node.services, () => service), nameOf: () => service }
+    const pages = await PageServer.start(target, this.#pages.size === 0 ? this.#ports.page : await freePagePort())
+    this.#pages.set(id, pages)
+    return pages
+  }
+
+  async #connect(): Promise<Duplex> {
+    const socket = connect({ port: this.#ports.http, host: HOST, noDelay: true })
+    await once(socket, 'connect')
+    return socket
+  }
+}
+
+function urlOf(host: string, port: number): string {
+  const [name = '', ...segments] = host.split('/')
+  return `http://${name}:${port}/${segments.join('/')}`
+}

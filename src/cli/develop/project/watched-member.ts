@@ -1,0 +1,104 @@
+import { messageOf } from '../../../base/errors.ts'
+import type { LocalMember } from '../../../project-file/develop/local-plan.ts'
+import { DEBOUNCE_MS, type ReloadNeeds, reloadService } from '../reload-service.ts'
+import { Reloader } from '../reloader.ts'
+import { SourceWatch } from '../source-watch.ts'
+import { isMigration, isNotSource, isSettingsFile, restartsService, type WatchedFolder } from './saved-file.ts'
+
+export interface WatchedMemberNeeds extends ReloadNeeds {
+  /** Whether the last deploy has left the service out, or failed to start it. */
+  hasFailed: (service: string) => boolean
+  /** Asks for another deploy of the project. */
+  redeploy: () => void
+}
+
+/** A service of a project, which follows the changes in its folder. */
+export class WatchedMember {
+  readonly #needs: WatchedMemberNeeds
+  readonly #watch: SourceWatch
+  readonly #reloader = new Reloader(() => this.#reload(), DEBOUNCE_MS)
+  readonly #folder: string
+  readonly #local: LocalMember
+  #savedMs: number | undefined
+  #hasMentionedRelease = false
+
+  /** @param otherFolders the folders of other services inside this one's */
+  constructor(needs: WatchedMemberNeeds, local: LocalMember, folder: string, otherFolders: readonly string[]) {
+    this.#needs = needs
+    this.#local = local
+    this.#folder = folder
+
+    const isIgnored = (path: string): boolean => otherFolders.includes(path) || isNotSource(this.#watched, path)
+    this.#watch = new SourceWatch(folder, (path) => this.#saved(path), isIgnored)
+    void this.#followImports()
+  }
+
+  unwatch(): void {
+    this.#watch.close()
+  }
+
+  async stop(): Promise<void> {
+    this.unwatch()
+    await this.#reloader.stop()
+  }
+
+  get #watched(): WatchedFolder {
+    const { source, manifest, keys } = this.#local
+    const own = typeof keys.dev === 'object' ? keys.dev.watch : undefined
+    const watch = source?.watch ?? (typeof own === 'string' ? [own] : (own ?? true))
+    return {
+      folder: this.#folder,
+      isProgram: manifest?.kind !== 'process' && manifest?.kind !== 'thread' && manifest?.kind !== 'inline',
+      watch,
+    }
+  }
+
+  #saved(path: string): void {
+    const { services, hasFailed, redeploy, wallMs } = this.#needs
+    const { member, source, keys } = this.#local
+    const watched = this.#watched
+    if (/(^|[\\/])p2p\.ya?ml$/.test(path)) return
+    if (isSettingsFile(this.#folder, path)) return redeploy()
+
+    // A server that reloads by itself cannot do so once it has exited.
+    const state = services.stateOf(member.name)
+    const isDown = !state?.instances.some((each) => each.state === 'running' || each.state === 'starting')
+    const restarts = restartsService(watched, path) || (isDown && restartsService({ ...watched, watch: true }, path))
+
+    if (hasFailed(member.name)) {
+      if (restarts || isMigration(this.#folder, path) || restartsService({ ...watched, watch: true }, path)) redeploy()
+      return
+    }
+    if (isMigration(this.#folder, path)) this.#mentionRelease()
+    if (!restarts) return
+    if (!source) return redeploy()
+
+    // Each run of a job reads its files anyway. A service that has yet to start will too.
+    if (keys.once || keys.cron !== undefined || !state || state.isStopped) return
+    this.#savedMs ??= wallMs()
+    this.#reloader.request()
+  }
+
+  /** A migration that ran as soon as it was created would be recorded as done before it had been written. */
+  #mentionRelease(): void {
+    const { member, keys, manifest } = this.#local
+    if (this.#hasMentionedRelease || !(keys.release ?? manifest?.release)) return
+
+    this.#hasMentionedRelease = true
+    this.#needs.screen.say(`A migration of ${member.name} has changed. To run its release command, save p2p.yaml`)
+  }
+
+  async #reload(): Promise<void> {
+    const { services, wallMs } = this.#needs
+    const { name } = this.#local.member
+    const savedMs = this.#savedMs ?? wallMs()
+    this.#savedMs = undefined
+
+    await reloadService(this.#needs, { name: () => name, state: () => services.stateOf(name) }, savedMs)
+    await this.#followImports()
+  }
+
+  async #followImports(): Promise<void> {
+    await this.#watch.followImports().catch((error: unknown) => this.#needs.screen.say(messageOf(error)))
+  }
+}

@@ -1,0 +1,134 @@
+/* Decides whether and how a service of `p2p.yaml` runs in its source folder. */
+import { existsSync, realpathSync } from 'node:fs'
+import { dirname, join, relative, resolve } from 'node:path'
+import { dockerfileOf, usesSdk } from '../../builds/detect/detect-service.ts'
+import { developmentServer, installedCommands } from '../../builds/detect/development-server.ts'
+import { knownProgram } from '../../builds/detect/known-program.ts'
+import { has, isRunnable, text } from '../../builds/detect/project.ts'
+import { findPackage, readPackageJson, SDK_PACKAGE } from '../../builds/packing/installed-packages.ts'
+import { scriptRunner } from '../../builds/tool/javascript-commands.ts'
+import { workspaceOf } from '../../builds/tool/source-files.ts'
+import type { Manifest } from '../../service/index.ts'
+import { buildSettings } from '../project/build-key.ts'
+import type { ServiceKeys } from '../project/service-keys.ts'
+
+export interface SourceService {
+  /** With symlinks resolved. */
+  folder: string
+  /** The directories with the commands of its installed packages. */
+  path: string[]
+  /** The shell command that replaces the one of production. */
+  line: string | undefined
+  /** Whether a saved source file restarts it, or patterns of the files that do. */
+  watch: boolean | string[]
+  /** Its keys, without those that concern builds and images. */
+  keys: ServiceKeys
+  notes: string[]
+  /** Why it cannot start, with the fix. */
+  problem: string | undefined
+}
+
+/** A `command` that stands for the folder's main program. */
+const STARTS_APP = /^(npm|yarn|pnpm|bun)( run)? start$/
+const PYTHON_FILES = ['requirements.txt', 'pyproject.toml', 'Pipfile']
+
+/**
+ * @param root the real path of the project's folder
+ * @param canMount whether this machine can mount a volume inside a program's folder
+ * @returns undefined for a database, a bucket or a container, and for a folder that does not exist
+ */
+export function sourceService(
+  root: string,
+  key: string,
+  written: ServiceKeys,
+  canMount: boolean,
+): SourceService | undefined {
+  if (written.path === undefined || !existsSync(resolve(root, written.path))) return undefined
+
+  const folder = realpathSync(resolve(root, written.path))
+  const own = typeof written.dev === 'string' ? { command: written.dev, watch: false } : (written.dev ?? {})
+  const isMain = !written.exec && (written.command === undefined || STARTS_APP.test(written.command))
+  const isJob = written.once === true || written.cron !== undefined
+  const isDetectable = own.command === undefined && isMain && !isJob && !isDescribed(folder)
+  const server = isDetectable ? developmentServer(folder) : undefined
+  if (own.command === undefined && needsImage(folder, written, server !== undefined)) return undefined
+
+  const notes: string[] = []
+  const line = own.command ?? server?.line
+  if (server) notes.push(`${key} runs "${server.line}", because ${server.why} (override with "dev" in p2p.yaml)`)
+  if (line === undefined && buildSettings(written.build)?.command)
+    notes.push(`${key} is not built here, so run "${buildSettings(written.build)?.command}" yourself, or set "dev"`)
+  if (written.container || (dockerfileOf(folder) !== undefined && !usesSdk(folder)))
+    notes.push(`${key} runs without its image, so it uses the tools of this machine and has to listen on PORT`)
+  if (Object.keys({ ...written.env, ...written.secrets }).some((name) => name.startsWith('DJANGO_OVERRIDE_')))
+    notes.push(`${key} keeps its own settings, because the DJANGO_OVERRIDE_ variables work only in a build`)
+
+  const path = installedCommands(folder, root)
+  const shown = relative(root, folder) || '.'
+  const hasEnvironment = path.some((directory) => has(dirname(directory), 'pyvenv.cfg'))
+  if (PYTHON_FILES.some((file) => has(folder, file)) && !hasEnvironment && !usesSdk(folder))
+    notes.push(
+      `${key} uses the python3 in your PATH, because it has no virtual environment. To use one, create ${join(shown, '.venv')}`,
+    )
+
+  const watch = own.watch ?? !server?.reloadsItself
+  return {
+    folder,
+    path,
+    line,
+    watch: typeof watch === 'boolean' ? watch : [watch].flat(),
+    keys: programKeys(key, written, canMount, notes),
+    notes,
+    problem: missingPackages(folder, shown),
+  }
+}
+
+/** Whether the folder says how it runs. */
+function isDescribed(folder: string): boolean {
+  return usesSdk(folder) || /"exec"\s*:/.test(text(folder, 'manifest.json'))
+}
+
+/** An image is built again after every edit, so it is the last resort. */
+function needsImage(folder: string, keys: ServiceKeys, hasServer: boolean): boolean {
+  if (keys.container === false) return false
+  if (keys.container || /"container"\s*:\s*\{/.test(text(folder, 'manifest.json'))) return true
+  if (dockerfileOf(folder) === undefined || keys.exec || isDescribed(folder)) return false
+
+  const hasImagePaths = [keys.volumes ?? []].flat().some((volume) => volume.includes(':/'))
+  const isKnown = hasServer || developmentServer(folder) !== undefined || isRunnable(knownProgram(folder))
+  return hasImagePaths || !isKnown
+}
+
+function programKeys(key: string, written: ServiceKeys, canMount: boolean, notes: string[]): ServiceKeys {
+  const { build: _build, container, port, volumes = [], ...keys } = written
+
+  const unmounted = [volumes].flat().map((volume) => {
+    const [name = '', path] = volume.split(':')
+    if (path === undefined || path === '~' || (canMount && !path.startsWith('/'))) return volume
+
+    notes.push(`${key} writes to ${path} itself, because its volume ${name} cannot be mounted there`)
+    return name
+  })
+
+  const env = { ...(container as Manifest['container'])?.env, ...keys.env }
+  return {
+    ...keys,
+    ...(Object.keys(env).length > 0 && { env }),
+    ...(port !== undefined && { web: keys.web ?? {} }),
+    ...(unmounted.length > 0 && { volumes: unmounted }),
+  }
+}
+
+function missingPackages(folder: string, shown: string): string | undefined {
+  const listed = readPackageJson(folder)
+  const required = Object.keys(listed.dependencies ?? {})
+  // Tools such as Vite are listed for development. Some may be missing on purpose, but not all of them.
+  const tools = usesSdk(folder) ? [] : Object.keys(listed.devDependencies ?? {})
+  const isMissing = (name: string): boolean => name !== SDK_PACKAGE && findPackage(folder, name) === undefined
+  const missing = required.find(isMissing) ?? (required.length === 0 && tools.every(isMissing) ? tools[0] : undefined)
+
+  const runner = scriptRunner(workspaceOf(folder) ?? folder)
+  // Yarn's Plug'n'Play has no node_modules.
+  if (missing === undefined || has(workspaceOf(folder) ?? folder, '.pnp.cjs')) return undefined
+  return `the package ${missing} is not installed. Run "${runner} install" in ${shown}, then save p2p.yaml`
+}

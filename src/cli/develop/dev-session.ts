@@ -1,5 +1,6 @@
-import { join } from 'node:path'
+import { join, sep } from 'node:path'
 import { messageOf } from '../../base/errors.ts'
+import type { LogEntry } from '../../base/logging/log.ts'
 import type { CliContext } from '../../client/context.ts'
 import { connect, type Session } from '../../client/session/connect.ts'
 import { type Login, readLogin, removeLogin, writeLogin } from '../../client/session/sign-in/login-file.ts'
@@ -7,7 +8,8 @@ import { loginLink } from '../../client/session/sign-in/login-link.ts'
 import { signIn } from '../../client/session/sign-in/sign-in.ts'
 import type { NodeEvent } from '../../node/index.ts'
 import type { ServiceHost } from '../../runtime/index.ts'
-import { DEVELOPMENT_PROFILE, type Developed } from './developed.ts'
+import type { Developed } from './developed.ts'
+import { DEVELOPMENT_PROFILE } from './development-name.ts'
 
 const METHODS_SHOWN_MAX = 8
 
@@ -21,6 +23,8 @@ export class DevSession {
   readonly #withShownCalls = new Set<string>()
   #ready: ReadyEvent | undefined
   #login: Login | undefined
+  /** The user's own login with the same profile name. */
+  #replacedLogin: Login | undefined
   #starting: Promise<void> | undefined
   #isStopping = false
 
@@ -39,6 +43,10 @@ export class DevSession {
     }
   }
 
+  line(line: LogEntry): void {
+    if (this.#developed.showsLine?.(line) !== false) this.#developed.screen.line(line)
+  }
+
   started(services: ServiceHost): void {
     this.#starting = this.#start(services).catch((error: unknown) => {
       if (!this.#isStopping) this.#developed.screen.say(messageOf(error))
@@ -51,12 +59,21 @@ export class DevSession {
     await this.#developed.stop()
     // Another `p2p dev` may have replaced the login in the meantime.
     const isOwn = this.#login && readLogin(this.#cli, DEVELOPMENT_PROFILE)?.url === this.#login.url
-    if (isOwn) removeLogin(this.#cli, DEVELOPMENT_PROFILE)
+    if (!isOwn) return
+
+    if (this.#replacedLogin) writeLogin(this.#cli, DEVELOPMENT_PROFILE, this.#replacedLogin)
+    else removeLogin(this.#cli, DEVELOPMENT_PROFILE)
   }
 
   async #start(services: ServiceHost): Promise<void> {
     const { url, operatorFile } = this.#ready ?? {}
     if (url === undefined || operatorFile === undefined) return
+
+    const existing = readLogin(this.#cli, DEVELOPMENT_PROFILE)
+    if (existing && !existing.credential_file.split(sep).includes('.p2p')) {
+      this.#replacedLogin = existing
+      this.#developed.screen.say(`Until p2p dev stops, the profile ${DEVELOPMENT_PROFILE} is this node instead of ${existing.url}`)
+    }
 
     this.#login = await signIn(this.#cli, operatorFile)
     writeLogin(this.#cli, DEVELOPMENT_PROFILE, this.#login)

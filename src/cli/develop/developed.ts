@@ -1,10 +1,8 @@
+import type { LogEntry } from '../../base/logging/log.ts'
 import type { Session } from '../../client/session/connect.ts'
 import type { Development } from '../../node/index.ts'
 import type { ServiceHost } from '../../runtime/index.ts'
 import type { DevScreen } from './dev-screen.ts'
-
-/** Name of the login profile that exists while `p2p dev` runs, as in `p2p call … --profile dev`. */
-export const DEVELOPMENT_PROFILE = 'dev'
 
 export interface DevelopedOptions {
   /** The debugger port of the first service. */
@@ -26,6 +24,8 @@ export interface Developed extends Development {
   readonly screen: DevScreen
   /** Completes "Node listening on URL; …". */
   readonly summary: string
+  /** By default, the screen decides alone. */
+  showsLine?(line: LogEntry): boolean
   /** Called when the services in the node's services directory have started or failed. */
   watch(node: ReadyNode): void
   /** Starts what else has to run, and says how to reach it. */

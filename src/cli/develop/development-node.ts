@@ -8,10 +8,10 @@ import { MAIN_FILES } from '../../runtime/index.ts'
 import { SITE_PAGE } from '../../service/index.ts'
 import { nextFreePort } from '../local/free-port.ts'
 import { type DevelopedFolder, nameOfFolder } from './developed-service.ts'
+import { DEVELOPMENT_NODE } from './development-name.ts'
 
 const HOST = '127.0.0.1'
 const PORT_FIRST = 8001
-export const DEVELOPMENT_NODE = 'dev'
 const SERVICE_FILES = [...MAIN_FILES, 'manifest.json', SITE_PAGE]
 
 /**

@@ -76,7 +76,7 @@ export function localFile(written: ParsedFile, machine: LocalMachine): { file: P
       keys.database = installedDatabase(key, keys.database, machine, notes)
 
     const isJob = keys.once === true || keys.cron !== undefined
-    return [key, { ...keys, ...(!isJob && { 'healthy-for': '0s', check: false }) }] as const
+    return [key, { ...keys, ...(!isJob && { 'healthy-for': '0s' }) }] as const
   })
 
   if (unused.size > 0) notes.unshift(`These keys apply only to a cluster: ${[...unused].join(', ')}`)

@@ -98,7 +98,7 @@ async function dev(cli: CliContext, directory: string | undefined, flags: Flags)
       cannotRestart: 'p2p dev always runs the installed release; install the new version with npm',
       signal: interruption.signal,
       onEvent: (event) => session.event(event),
-      onLine: (line) => developed.screen.line(line),
+      onLine: (line) => session.line(line),
       development: developed,
       onStarted: (services) => session.started(services),
     })

@@ -9,6 +9,7 @@ import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, collect, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { type OutputFormat, show } from '../../../client/terminal/show.ts'
 import { styler } from '../../../client/terminal/style.ts'
+import { DEVELOPMENT_PROFILE, nameInDevelopment } from '../../develop/development-name.ts'
 import { methodHelp } from '../../params/method-help.ts'
 import { paramsFrom } from '../../params/params-from.ts'
 import { callMethod, TIMEOUT_MS_MAX } from '../../../client/session/call-method.ts'
@@ -62,17 +63,19 @@ Examples:
     )
 
 /** `p2p call SERVICE/METHOD` */
-async function call(cli: CliContext, name: string, flags: CallFlags): Promise<void> {
-  const [service, method, ...rest] = name.split('/')
-  if (!service || !method || rest.length > 0) {
-    const suggestion = /^[\w-]+[.: ][\w-]+$/.test(name) ? name.replace(/[.: ]/, '/') : 'system/get_system_info'
-    throw new CliError('P2P_CLI_USAGE', `Invalid method "${name}": expected SERVICE/METHOD, such as ${suggestion}`)
+async function call(cli: CliContext, typed: string, flags: CallFlags): Promise<void> {
+  const [written, method, ...rest] = typed.split('/')
+  if (!written || !method || rest.length > 0) {
+    const suggestion = /^[\w-]+[.: ][\w-]+$/.test(typed) ? typed.replace(/[.: ]/, '/') : 'system/get_system_info'
+    throw new CliError('P2P_CLI_USAGE', `Invalid method "${typed}": expected SERVICE/METHOD, such as ${suggestion}`)
   }
   if (flags.param && flags.params !== undefined) {
     throw new CliError('P2P_CLI_USAGE', '--param and --params cannot be used together')
   }
   const timeoutMs = timeoutOf(flags.timeout)
   const session = await connect(cli, flags)
+  const service = flags.profile === DEVELOPMENT_PROFILE ? await nameInDevelopment(session, written) : written
+  const name = `${service}/${method}`
   if (flags.help) {
     cli.output.write(
       methodHelp(service, await describe(session, service, method, flags.node), styler(cli.output, cli.environment)),

@@ -14,7 +14,7 @@ import type { LocalMember, LocalPlan } from '../../../project-file/develop/local
 import type { WantedService } from '../../../project-file/project/project.ts'
 import { createUploads, withSharedLists } from '../../../project-file/project/uploads.ts'
 import { SpecError } from '../../../project-file/service/spec-keys.ts'
-import { DEVELOPMENT_PROFILE } from '../developed.ts'
+import { DEVELOPMENT_PROFILE } from '../development-name.ts'
 
 const BUSY_RETRY_MS = 500
 const SILENT: Output = { write: () => true }

@@ -1,15 +1,18 @@
 import { dirname, resolve } from 'node:path'
 import { ENGINE_LABEL } from '../../../base/cluster/member.ts'
 import { messageOf } from '../../../base/errors.ts'
+import type { LogEntry } from '../../../base/logging/log.ts'
 import { isWithin } from '../../../base/system/is-within.ts'
 import { usesSdk } from '../../../builds/detect/detect-service.ts'
 import type { CliContext, Output } from '../../../client/context.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { type LocalPlan, readLocalPlan } from '../../../project-file/develop/local-plan.ts'
 import type { LocalProject } from '../../../project-file/project/local-project.ts'
+import type { ServiceKeys } from '../../../project-file/project/service-keys.ts'
 import { type ServiceSpec, systemTools } from '../../../runtime/index.ts'
 import { DevScreen } from '../dev-screen.ts'
-import { DEVELOPMENT_PROFILE, type Developed, type DevelopedOptions, type ReadyNode } from '../developed.ts'
+import type { Developed, DevelopedOptions, ReadyNode } from '../developed.ts'
+import { DEVELOPMENT_PROFILE } from '../development-name.ts'
 import { developmentConfig } from '../development-node.ts'
 import { linkPackage, linkPackageIfMissing } from '../link-package.ts'
 import { Reloader } from '../reloader.ts'
@@ -50,6 +53,7 @@ export class DevelopedProject implements Developed {
   #unwatchSettings: () => void = () => {}
   #failed = new Set<string>()
   #hasSite = false
+  #isDeploying = true
   /** When release commands were last asked for: at the start, or by saving the file. */
   #releasedMs: number
 
@@ -63,6 +67,14 @@ export class DevelopedProject implements Developed {
 
   get summary(): string {
     return `${this.#project.name} follows every save`
+  }
+
+  /** A database logs much while it starts and stops, including errors that mean nothing. `p2p logs` has all of it. */
+  showsLine({ logger, level }: LogEntry): boolean {
+    const isServer = this.#services.some(
+      ({ name, keys }) => logger === `Service.${name}` && (keys.database ?? keys.bucket) !== undefined,
+    )
+    return !isServer || (level === 'ERROR' && !this.#isDeploying && !this.#stopping.signal.aborted)
   }
 
   configOf(folder: string): Readonly<Record<string, unknown>> {
@@ -112,6 +124,11 @@ export class DevelopedProject implements Developed {
     this.#sites?.stop()
   }
 
+  get #services(): { name: string; keys: ServiceKeys }[] {
+    const planned = this.#plan?.members.map(({ member, keys }) => ({ name: member.name, keys }))
+    return planned ?? this.#project.services.map(({ nameInCluster, keys }) => ({ name: nameInCluster, keys }))
+  }
+
   #folderOf(service: string | undefined): string {
     const local = this.#plan?.members.find(({ member }) => member.name === service)
     const listed = this.#project.services.find(({ nameInCluster }) => nameInCluster === service)
@@ -120,11 +137,15 @@ export class DevelopedProject implements Developed {
 
   async #deployQuietly(): Promise<void> {
     if (!this.#node || !this.#sites || this.#stopping.signal.aborted) return
+
+    this.#isDeploying = true
     try {
       await this.#deploy(this.#node, this.#sites)
     } catch (error) {
       if (!this.#stopping.signal.aborted)
         this.screen.failed('Not applied:', messageOf(error), 'Fix the error and save p2p.yaml again.')
+    } finally {
+      this.#isDeploying = false
     }
   }
 
@@ -249,6 +270,8 @@ export class DevelopedProject implements Developed {
     }
 
     const served = await sites.serve(running)
+    const problem = served.length > 0 ? await sites.gatewayProblem(this.#cli) : undefined
+    if (problem !== undefined) this.screen.failed('The sites cannot be opened:', problem)
     for (const { service, url } of served) this.#sayOnce(`Preview ${service} at ${url}`)
     const first = served.find(({ url }) => new URL(url).hostname === 'localhost') ?? served[0]
     if (first && !this.#hasSite) this.#options.onSite(first.url)

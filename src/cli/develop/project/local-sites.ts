@@ -1,11 +1,13 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
+import type { CliContext } from '../../../client/context.ts'
+import { confirmedGateways } from '../../../client/session/host-coverage.ts'
 import type { WantedService } from '../../../project-file/project/project.ts'
 import { usageError } from '../../../base/errors.ts'
 import { isPortFree, nextFreePort } from '../../local/free-port.ts'
 import type { ReadyNode } from '../developed.ts'
-import { DEVELOPMENT_NODE } from '../development-node.ts'
+import { DEVELOPMENT_NODE } from '../development-name.ts'
 import { freePagePort, PageServer, serviceConnector } from '../page-server.ts'
 
 const HOST = '127.0.0.1'
@@ -69,6 +71,14 @@ export class LocalSites {
       else sites.push(...hosts.map(({ host }) => ({ service, url: urlOf(host, this.#ports.page) })))
     }
     return sites
+  }
+
+  /** Waits until the gateway routes the current hosts. @returns why it cannot, if so */
+  async gatewayProblem(cli: CliContext): Promise<string | undefined> {
+    if (!this.#hasGateway) return undefined
+
+    const { gateways } = await confirmedGateways(cli, this.#node.session)
+    return gateways[0]?.problem
   }
 
   /** Reloads every open page. */

@@ -31,7 +31,7 @@ export const ENVIRONMENT_VARIABLES: readonly string[] = [
   'P2P_ALERT_URL',
   /** The archive's password, for `p2p storage import`. */
   'P2P_ARCHIVE_PASSWORD',
-  /** Overrides `container_engine`. `p2p local` passes it to its nodes. */
+  /** Overrides `container_engine`. `p2p local` and `p2p dev` pass it to their nodes. */
   'P2P_CONTAINER_ENGINE',
   /** The other coordinators' URLs, separated by commas. With `P2P_TOKEN`, they are tried if `P2P_URL` does not respond. */
   'P2P_FALLBACK_URLS',

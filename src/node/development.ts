@@ -1,7 +1,8 @@
 import { existsSync, readFileSync } from 'node:fs'
-import { join, parse } from 'node:path'
+import { join } from 'node:path'
 import { RpcError } from '../base/errors.ts'
 import { DAY_MS } from '../base/time.ts'
+import type { ArtifactDigest } from '../bundles/contract/artifact.ts'
 import { SOURCE_LINK_NAME, type SourceLink } from '../bundles/contract/source-link.ts'
 import type { Secrets } from '../deploy/contract/secrets.ts'
 import type { ServiceSpec } from '../runtime/index.ts'
@@ -14,6 +15,8 @@ export interface Development {
   inspectPortOf(service: Pick<ServiceSpec, 'name' | 'folder'>): number | undefined
   /** Called before a service outside a project starts, with the names of the secrets that its manifest requires. */
   needsSecrets?(folder: string, names: readonly string[]): void
+  /** Resolves when this version of a project's service may start. @throws the abort reason */
+  admit?(service: Pick<ServiceSpec, 'name' | 'instances'>, digest: ArtifactDigest, signal: AbortSignal): Promise<void>
   /** Called when a secret is set. */
   onSecret(name: string): void
 }
@@ -39,31 +42,31 @@ export function developmentSettings(
   }
   const config = { ...spec.config, ...development.configOf(folder) }
   const secrets = Object.fromEntries(values) as Record<string, string>
-  const inspectPort = spec.kind === 'exec' ? undefined : development.inspectPortOf(spec)
+  const inspectPort = inspectPortOf(spec, development)
   return { config, secrets, ...(inspectPort !== undefined && debuggable(spec, inspectPort)) }
 }
 
 /** Moves a deployed service to the folder that its bundle links to. Databases and containers have no link, and stay as they are. */
-export function inSourceFolder(bundled: ServiceSpec, development: Development): ServiceSpec {
+export async function inSourceFolder(
+  development: Development,
+  { spec: bundled, digest }: { spec: ServiceSpec; digest: ArtifactDigest },
+  signal: AbortSignal,
+): Promise<ServiceSpec> {
   const file = join(bundled.folder, SOURCE_LINK_NAME)
   if (!existsSync(file)) return bundled
 
+  await development.admit?.(bundled, digest, signal)
   const { folder, path } = JSON.parse(readFileSync(file, 'utf8')) as SourceLink
   const config = { ...bundled.config, ...development.configOf(folder) }
   const spec = { ...bundled, folder, source: { path }, config }
-  if (spec.kind === 'exec') return { ...spec, ...withUsersFiles(spec) }
 
-  const inspectPort = development.inspectPortOf(spec)
+  const inspectPort = inspectPortOf(spec, development)
   return inspectPort === undefined ? spec : { ...spec, ...debuggable(spec, inspectPort) }
 }
 
-/** Development servers write beside their code, and use toolchains and caches anywhere in the user's home. */
-function withUsersFiles({ folder, permissions, granted = permissions }: ServiceSpec): Partial<ServiceSpec> {
-  const everything = parse(folder).root
-  return {
-    permissions: { ...permissions, write: [...permissions.write, everything] },
-    granted: { ...granted, write: [...granted.write, everything] },
-  }
+/** The debugger is that of Node.js. */
+function inspectPortOf(spec: ServiceSpec, development: Development): number | undefined {
+  return spec.kind === 'exec' || spec.manifest.pythonService ? undefined : development.inspectPortOf(spec)
 }
 
 /**

@@ -63,9 +63,10 @@ function laravelServer(folder: string): DevelopmentServer | undefined {
 function flaskServer(folder: string): DevelopmentServer | undefined {
   const app = pythonApp(folder)
   if (!isRunnable(app) || app.exec.command !== 'gunicorn' || app.exec.args.includes('--pythonpath')) return undefined
-  if (!/\bflask\b/i.test([app.name, text(folder, 'requirements.txt'), text(folder, 'pyproject.toml')].join('\n'))) return undefined
+  if (!/\bflask\b/i.test([app.name, text(folder, 'requirements.txt'), text(folder, 'pyproject.toml')].join('\n')))
+    return undefined
 
-  const line = `python3 -m flask --app "${app.exec.args.at(-1)}" run --port {port}`
+  const line = `python3 -m flask --app '${app.exec.args.at(-1)}' run --port {port}`
   return { line, why: app.why, reloadsItself: false }
 }
 

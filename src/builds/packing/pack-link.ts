@@ -18,6 +18,7 @@ interface LinkedSource extends Omit<SourceLink, 'attempt'> {
   attemptOf: (hasRelease: boolean) => number
 }
 
+const RESTART_BACKOFF_MS = 3_000
 /** Detection sets these to `production`. */
 const MODE_VARIABLES = ['NODE_ENV', 'RAILS_ENV', 'RACK_ENV']
 
@@ -79,6 +80,8 @@ function adaptProgram(manifest: Manifest, exec: NonNullable<Manifest['exec']>, i
   delete manifest.user
   delete manifest.scratch
   delete manifest.limits
+  // A mistake in the code would otherwise fill the terminal. A save restarts the program at once anyway.
+  manifest.restart = { backoffMs: RESTART_BACKOFF_MS, ...manifest.restart } as Manifest['restart']
   if (!isDetected) return
 
   const env = { ...exec.env }

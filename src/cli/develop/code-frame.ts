@@ -12,7 +12,7 @@ export interface SourceLocation {
 
 const PLACE = /((?:file:\/\/|[A-Za-z]:\\|\/)?[^\s()"']*?\.(?:[cm]?[jt]sx?|py))(?:\?[^\s:()]*)?:(\d+)(?::(\d+))?/g
 /** A frame of a Python traceback. */
-const PYTHON_PLACE = /File "([^"]+)", line (\d+)/g
+const PYTHON_PLACE = /File "([^"<]+)", line (\d+)/g
 const PACKAGES = ['node_modules', 'site-packages']
 const UNPRINTABLE = /[\p{Cc}\p{Bidi_Control}]/gu
 const LINES_AROUND = 2

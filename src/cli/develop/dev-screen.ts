@@ -14,6 +14,8 @@ export class DevScreen {
   readonly #style: ReturnType<typeof styler>
   /** Locations already shown during the current reload, to avoid duplicates. */
   #shownPlaces: Set<string> | undefined
+  /** A program that keeps crashing would repeat it. */
+  #lastFrame: string | undefined
 
   /**
    * @param folderOf returns a service's folder with symlinks resolved
@@ -37,7 +39,9 @@ export class DevScreen {
     if (!isService && !isWrong) return
     // During a reload, skip the node's log lines about instances, because the result is reported when the reload finishes.
     if (!isService && this.#shownPlaces && 'instance' in fields) return
-    const { error, ...others } = fields
+    const { error, ...all } = fields
+    // The other fields of an exit are for problems and alerts.
+    const others = all['event'] === 'service-ended' ? { reason: all['reason'] } : all
     const shown = Object.entries(others).map(
       ([name, value]) => ` ${this.#style('dim', `${name}=`)}${plain(valueText(value))}`,
     )
@@ -46,11 +50,12 @@ export class DevScreen {
     const time = this.#style('dim', new Date(timeMs).toTimeString().slice(0, 8))
     const word = isWrong ? this.#style(level === 'WARNING' ? 'yellow' : 'red', level) : this.#style('dim', level)
     this.say(`${time} ${word}${name} ${plain(message)}${shown.join('')}`)
-    if (isWrong) this.#place(error, others, this.#folderOf(service))
+    if (isWrong) this.#place(message, error, others, this.#folderOf(service))
   }
 
   reloading(): void {
     this.#shownPlaces = new Set()
+    this.#lastFrame = undefined
   }
 
   reloaded(name: string, tookMs: number): void {
@@ -83,13 +88,16 @@ export class DevScreen {
   }
 
   /** Prints the stack frames in the service's own files, and the source around the first frame. */
-  #place(error: unknown, fields: Readonly<Record<string, unknown>>, folder: string): void {
+  #place(logged: string, error: unknown, fields: Readonly<Record<string, unknown>>, folder: string): void {
     const { name, message, stack } = (error ?? {}) as { name?: unknown; message?: unknown; stack?: unknown }
-    if (message !== undefined) this.say(`  ${this.#style('red', plain(`${valueText(name)}: ${valueText(message)}`))}`)
+    const title = `${valueText(name)}: ${valueText(message)}`
+    if (message !== undefined && !logged.includes(title)) this.say(`  ${this.#style('red', plain(title))}`)
     const frames = Array.isArray(stack) ? stack.map(String) : []
     const own = frames.filter((frame) => locationIn(frame, folder) !== undefined)
+    // A Python traceback ends with the frame that raised.
+    if (own[0]?.trimStart().startsWith('File "')) own.reverse()
     for (const frame of own.slice(0, FRAMES_MAX)) this.say(this.#style('dim', `  ${plain(frame.trim())}`))
-    this.#frame(own[0] ?? [message, fields['reason']].map(valueText).join(' '), folder)
+    this.#frame(own[0] ?? [logged, message, fields['reason']].map(valueText).join(' '), folder)
   }
 
   #frame(text: string, folder: string): void {
@@ -97,7 +105,10 @@ export class DevScreen {
     if (!place || this.#shownPlaces?.has(`${place.file}:${place.line}`)) return
     this.#shownPlaces?.add(`${place.file}:${place.line}`)
     const frame = codeFrame(place, folder)
-    if (frame !== undefined) this.say(frame)
+    if (frame === undefined || frame === this.#lastFrame) return
+
+    this.#lastFrame = frame
+    this.say(frame)
   }
 }
 

@@ -1,4 +1,5 @@
 import { basename } from 'node:path'
+import { hasPythonService } from '../../builds/detect/detect-service.ts'
 import type { CliContext } from '../../client/context.ts'
 import type { ServiceSpec } from '../../runtime/index.ts'
 import { DevScreen } from './dev-screen.ts'
@@ -62,8 +63,8 @@ export class DevelopedFolders implements Developed {
   }
 
   async start(): Promise<void> {
-    for (const { name, link } of this.#services) {
-      const port = this.inspectPortOf({ folder: link })
+    for (const { name, link, folder } of this.#services) {
+      const port = hasPythonService(folder) ? undefined : this.inspectPortOf({ folder: link })
       if (port !== undefined) this.screen.say(`Debugger for ${name}: 127.0.0.1:${port}`)
     }
     for (const { name } of this.#services) await this.#loaded(name)

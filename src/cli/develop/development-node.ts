@@ -2,6 +2,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, 
 import { join } from 'node:path'
 import { CliError } from '../../base/errors.ts'
 import { decodeText } from '../../base/text/text-encoding.ts'
+import { hasPythonService, usesSdk } from '../../builds/detect/detect-service.ts'
 import { DataFile, loadConfig, type NodeConfig } from '../../config/index.ts'
 import { DEVELOPMENT_CONFIG } from '../../bundles/index.ts'
 import { MAIN_FILES } from '../../runtime/index.ts'
@@ -20,19 +21,25 @@ const SERVICE_FILES = [...MAIN_FILES, 'manifest.json', SITE_PAGE]
  * @throws {CliError} P2P_CLI_USAGE if no service is found
  */
 export function developedFolders(folder: string, shown: string): string[] {
-  const isService = (path: string): boolean => SERVICE_FILES.some((file) => existsSync(join(path, file)))
+  const isService = (path: string): boolean =>
+    SERVICE_FILES.some((file) => existsSync(join(path, file))) || hasPythonService(path)
   if (isService(folder)) return [folder]
   const found = readdirSync(folder, { withFileTypes: true })
     .filter((entry) => entry.isDirectory() && !entry.name.startsWith('.') && entry.name !== 'node_modules')
     .map(({ name }) => join(folder, name))
     .filter(isService)
   if (found.length > 0) return found.sort()
-  const message = `No service found in ${shown}: neither it nor its subdirectories contain main.ts, main.js or manifest.json. Create one with p2p init. For a web app, write a p2p.yaml with p2p init --from .`
+  const message = `No service found in ${shown}: neither it nor its subdirectories contain main.ts, main.js, manifest.json or a Python service. Create one with p2p init. For a web app, write a p2p.yaml with p2p init --from .`
   throw new CliError('P2P_CLI_USAGE', message)
 }
 
-/** Whether a folder is a static site, which needs no p2p-core types. */
+export function isTypeScriptService(folder: string): boolean {
+  return usesSdk(folder) && !hasPythonService(folder)
+}
+
+/** Whether a folder is a static site or a Python service, which needs no p2p-core types. */
 export function isPlainFolder(folder: string): boolean {
+  if (hasPythonService(folder)) return true
   return (
     existsSync(join(folder, SITE_PAGE)) && !['main.ts', 'package.json'].some((file) => existsSync(join(folder, file)))
   )
@@ -53,9 +60,15 @@ export function linkServices(folder: string, services: readonly string[]): Devel
   })
 }
 
-export async function nodeConfig(folder: string, port: number | undefined): Promise<NodeConfig> {
+/** @param engine the socket of a container engine */
+export async function nodeConfig(
+  folder: string,
+  port: number | undefined,
+  engine: string | undefined,
+): Promise<NodeConfig> {
   const state = join(folder, '.p2p')
   return loadConfig({
+    environment: { P2P_CONTAINER_ENGINE: engine },
     flags: {
       node_id: DEVELOPMENT_NODE,
       coordinator_mode: true,

@@ -53,7 +53,9 @@ export interface SpecNeeds {
   /** Returns the manifest with which this node runs a service. */
   runnableManifest: (packed: Manifest, image?: ImageProgram) => Manifest
   /** Set only under `p2p dev`, which runs services in their source folders instead of their bundles. */
-  fromSource?: ((spec: ServiceSpec) => ServiceSpec) | undefined
+  fromSource?:
+    | ((bundled: { spec: ServiceSpec; digest: ArtifactDigest }, signal: AbortSignal) => Promise<ServiceSpec>)
+    | undefined
   /** Returns the deployment's secret values, keyed by the names the service uses. @throws {P2PError} if a secret is unavailable */
   secretsOf(deployment: Deployment, signal: AbortSignal): Promise<Record<string, string>>
 }
@@ -108,7 +110,7 @@ export async function specOf(
     ...(callsOnly && { callsOnly }),
     generation: deployment.processGeneration,
   }
-  return needs.fromSource?.(spec) ?? spec
+  return needs.fromSource?.({ spec, digest: deployment.artifact }, signal) ?? spec
 }
 
 function projectEnvOf({ env, secrets }: VariableSet, values: Record<string, string>): Record<string, string> {

@@ -47,7 +47,6 @@ import {
   installationFileOf,
   type ServiceHost,
   type ServiceManager,
-  type ServiceSpec,
   recordSharedHomes,
   servicesStateOf,
   type WriteWatch,
@@ -228,7 +227,7 @@ export async function createDeployments(
     memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Infinity),
   })
   const loading = new Set<ArtifactDigest>()
-  const fromSource = development && ((spec: ServiceSpec) => inSourceFolder(spec, development))
+  const fromSource = development && inSourceFolder.bind(undefined, development)
   const agent = createDeployAgent(
     {
       ...common,

@@ -66,10 +66,11 @@ export function localFile(written: ParsedFile, machine: LocalMachine): { file: P
       notes.push(`${key} gets nothing from its "env-file", which may be production's. Set one under ${place}`)
       delete keys['env-file']
     }
-    if (keys.login !== undefined && keys.login !== 'none') notes.push(`${key} needs no sign-in here, despite "login"`)
 
     if (keys.hosts !== undefined) keys.hosts = [keys.hosts].flat().map((host) => localHost(host, main))
     if (keys.env) keys.env = withLocalVariables(keys.env, machine.sitePort)
+    if (typeof keys.build === 'object' && keys.build.env)
+      keys.build = { ...keys.build, env: withLocalVariables(keys.build.env, machine.sitePort) }
     // Unlike browsers, many programs cannot resolve a name below localhost.
     if (keys.s3 !== undefined) keys.s3 = `${bucketOfS3Key(keys.s3)}.local`
     if (keys.database !== undefined && !machine.hasEngine)

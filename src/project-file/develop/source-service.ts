@@ -53,23 +53,12 @@ export function sourceService(
   const server = isDetectable ? developmentServer(folder) : undefined
   if (own.command === undefined && needsImage(folder, written, server !== undefined)) return undefined
 
-  const notes: string[] = []
   const line = own.command ?? server?.line
-  if (server) notes.push(`${key} runs "${server.line}", because ${server.why} (override with "dev" in p2p.yaml)`)
-  if (line === undefined && buildSettings(written.build)?.command)
-    notes.push(`${key} is not built here, so run "${buildSettings(written.build)?.command}" yourself, or set "dev"`)
-  if (written.container || (dockerfileOf(folder) !== undefined && !usesSdk(folder)))
-    notes.push(`${key} runs without its image, so it uses the tools of this machine and has to listen on PORT`)
-  if (Object.keys({ ...written.env, ...written.secrets }).some((name) => name.startsWith('DJANGO_OVERRIDE_')))
-    notes.push(`${key} keeps its own settings, because the DJANGO_OVERRIDE_ variables work only in a build`)
-
   const path = installedCommands(folder, root)
   const shown = relative(root, folder) || '.'
-  const hasEnvironment = path.some((directory) => has(dirname(directory), 'pyvenv.cfg'))
-  if (PYTHON_FILES.some((file) => has(folder, file)) && !hasEnvironment && !usesSdk(folder))
-    notes.push(
-      `${key} uses the python3 in your PATH, because it has no virtual environment. To use one, create ${join(shown, '.venv')}`,
-    )
+
+  const notes = usesSdk(folder) && line === undefined ? [] : programNotes(key, written, { folder, shown, path, line })
+  if (server) notes.unshift(`${key} runs "${server.line}", because ${server.why} (override with "dev" in p2p.yaml)`)
 
   const watch = own.watch ?? !server?.reloadsItself
   return {
@@ -77,10 +66,41 @@ export function sourceService(
     path,
     line,
     watch: typeof watch === 'boolean' ? watch : [watch].flat(),
-    keys: programKeys(key, written, canMount, notes),
+    keys: programKeys(key, written, { canMount, hasServer: line !== undefined }, notes),
     notes,
     problem: missingPackages(folder, shown),
   }
+}
+
+/** Says what a program lacks here, compared with production. */
+function programNotes(
+  key: string,
+  keys: ServiceKeys,
+  { folder, shown, path, line }: Pick<SourceService, 'folder' | 'path' | 'line'> & { shown: string },
+): string[] {
+  const build = buildSettings(keys.build)
+  const unused = (['user', 'limits', 'scratch', 'readOnly'] as const).filter((name) => keys[name] !== undefined)
+  const hasEnvironment = path.some((directory) => has(dirname(directory), 'pyvenv.cfg'))
+  const variables = Object.keys({ ...keys.env, ...keys.secrets })
+
+  const notes: [applies: unknown, text: string][] = [
+    [line === undefined && build?.command, `is not built here, so run "${build?.command}" yourself, or set "dev"`],
+    [build?.secrets, 'gets nothing from "build.secrets". List what its development server needs under "secrets"'],
+    [unused.length > 0, `runs in its folder as you, so these keys do not apply: ${unused.join(', ')}`],
+    [
+      keys.container || (keys.container !== false && dockerfileOf(folder)),
+      'runs without its image, so it uses the tools of this machine and has to listen on PORT',
+    ],
+    [
+      variables.some((name) => name.startsWith('DJANGO_OVERRIDE_')),
+      'keeps its own settings, because the DJANGO_OVERRIDE_ variables work only in a build',
+    ],
+    [
+      !hasEnvironment && PYTHON_FILES.some((file) => has(folder, file)),
+      `uses the python3 in your PATH. To give it a virtual environment, create ${join(shown, '.venv')} and save p2p.yaml`,
+    ],
+  ]
+  return notes.flatMap(([applies, note]) => (applies ? `${key} ${note}` : []))
 }
 
 /** Whether the folder says how it runs. */
@@ -99,8 +119,13 @@ function needsImage(folder: string, keys: ServiceKeys, hasServer: boolean): bool
   return hasImagePaths || !isKnown
 }
 
-function programKeys(key: string, written: ServiceKeys, canMount: boolean, notes: string[]): ServiceKeys {
-  const { build: _build, container, port, volumes = [], ...keys } = written
+function programKeys(
+  key: string,
+  written: ServiceKeys,
+  { canMount, hasServer }: { canMount: boolean; hasServer: boolean },
+  notes: string[],
+): ServiceKeys {
+  const { build, container, port, volumes = [], ...keys } = written
 
   const unmounted = [volumes].flat().map((volume) => {
     const [name = '', path] = volume.split(':')
@@ -110,7 +135,9 @@ function programKeys(key: string, written: ServiceKeys, canMount: boolean, notes
     return name
   })
 
-  const env = { ...(container as Manifest['container'])?.env, ...keys.env }
+  // A development server does the build's work too.
+  const ofBuild = hasServer ? buildSettings(build)?.env : undefined
+  const env = { ...ofBuild, ...(container as Manifest['container'])?.env, ...keys.env }
   return {
     ...keys,
     ...(Object.keys(env).length > 0 && { env }),

@@ -12,6 +12,7 @@ import { readOnlyAdvice, systemFolderAdvice } from '../processes/folder-advice.t
 import { homeVariables } from '../processes/program-home.ts'
 import { openLayout, type ProgramLayout } from '../processes/program-layout.ts'
 import { chownTree, makeWorldReadable, type ProgramUser, programUser } from '../processes/program-user.ts'
+import type { Confinement } from '../processes/sandbox-view.ts'
 import { startProblem } from '../processes/start-problem.ts'
 import { dataDirectoryOf } from '../processes/service-directories.ts'
 import { ownNodeFiles, packageManagerAdvice, servicePath } from '../processes/service-path.ts'
@@ -266,8 +267,7 @@ export class ProgramEnvironment {
       cwd: exec?.cwd === undefined ? folder : join(folder, exec.cwd),
       env,
       confinement: {
-        permissions: spec.permissions,
-        granted: spec.granted,
+        ...accessOf(spec),
         folder,
         dataDirectory: dataDirectoryOf(this.#stateDirectory, spec.name),
         volumes: [...this.#layout.kept, ...this.#layout.scratch],
@@ -287,6 +287,12 @@ export class ProgramEnvironment {
       limits: { memoryMb: limits?.memoryMb, cpus: limits?.cpus, processes: limits?.processes ?? PROCESSES_MAX },
     }
   }
+}
+
+/** Development servers write beside their code, and use toolchains and caches anywhere in the user's home. */
+function accessOf({ source, permissions, granted }: RunSpec['spec']): Pick<Confinement, 'permissions' | 'granted'> {
+  if (!source) return { permissions, granted }
+  return { permissions: { ...permissions, read: [], write: ['/'] }, granted: { read: [], write: ['/'] } }
 }
 
 function notExecutable(command: string): string {

@@ -39,9 +39,11 @@ function userHome(user: ProgramUser | undefined): string {
 /** Whether a program keeps the home of its Unix user, because it is granted settings there or may have stored files there. */
 export async function keepsUserHome(
   stateDirectory: string,
-  { name, generation, permissions }: ServiceSpec,
+  { name, generation, permissions, source }: ServiceSpec,
   { user, hasSandbox }: { user: ProgramUser | undefined; hasSandbox: boolean },
 ): Promise<boolean> {
+  if (source) return true
+
   const home = userHome(user)
   const isOfHome = (path: string): boolean =>
     isWithin(home, path) ||

@@ -14,12 +14,13 @@ export class StablePaths {
   readonly binds: Bind[] = []
   readonly #isAvailable: boolean
 
-  constructor(stateDirectory: string, { folder, generation, permissions }: ServiceSpec, hasSandbox: boolean) {
+  constructor(stateDirectory: string, { folder, generation, permissions, source }: ServiceSpec, hasSandbox: boolean) {
     const overlaps = (path: string): boolean => isWithin(path, ROOT) || isWithin(ROOT, followLinks(path).real)
-    // A local service folder never moves, and its operator's tools know its real paths.
+    // A local service folder or a source under `p2p dev` never moves, and its operator's tools know its real paths.
     this.#isAvailable =
       hasSandbox &&
       generation !== undefined &&
+      !source &&
       ![stateDirectory, folder, ...permissions.read, ...permissions.write].some(overlaps)
   }
 

@@ -86,7 +86,7 @@ async function dev(cli: CliContext, directory: string | undefined, flags: Flags)
     ? await developProject(cli, project, { ...options, folder }, flags)
     : developFolders(cli, developedFolders(folder, shown), { ...options, folder }, flags)
 
-  const config = await nodeConfig(root, flags.port)
+  const config = await nodeConfig(root, flags.port, project && cli.environment['P2P_CONTAINER_ENGINE'])
   const context = await cli.loadNodeRunner()
   const interruption = cli.interruption()
   const session = new DevSession(cli, developed, join(root, '.p2p'))

@@ -9,12 +9,12 @@ import { PREPARATION_MS_MAX } from '../../../client/session/deployment-path.ts'
 import { watchUntil } from '../../../client/session/follow/watch-until.ts'
 import { locatedRefusal } from '../../../deploy/contract/text/located-refusal.ts'
 import { LOCALHOST } from '../../../project-file/develop/local-hosts.ts'
-import { LOCAL_ENVIRONMENT } from '../../../project-file/develop/local-file.ts'
 import type { LocalMember, LocalPlan } from '../../../project-file/develop/local-plan.ts'
 import type { WantedService } from '../../../project-file/project/project.ts'
 import { createUploads, withSharedLists } from '../../../project-file/project/uploads.ts'
 import { SpecError } from '../../../project-file/service/spec-keys.ts'
-import { DEVELOPMENT_PROFILE } from '../development-name.ts'
+import { DEVELOPMENT_NODE } from '../development-name.ts'
+import { engineProblem, withAdvice, withProfile } from './local-advice.ts'
 
 const BUSY_RETRY_MS = 500
 const SILENT: Output = { write: () => true }
@@ -26,7 +26,7 @@ export interface LocalDeployNeeds {
   imageOutput: Output | undefined
   note: (text: string) => void
   /** Is called when the services have been packed, and their manifests are known. */
-  onPrepared: () => void
+  onPrepared: (services: readonly WantedService[]) => void
   /** Is called as soon as it is known that a service will not run. */
   onProblem: (service: string, reason: string) => void
   signal: AbortSignal
@@ -49,7 +49,7 @@ export async function deployLocally(needs: LocalDeployNeeds, plan: LocalPlan): P
   }
 
   const prepared = await prepareServices(needs, plan, fail)
-  needs.onPrepared()
+  needs.onPrepared(prepared)
   addHosts(plan.members, prepared)
   const body = await acceptedRequest(needs, plan, prepared, { failed, fail })
   if (!body) return { services: [], failed, hasChanged: false }
@@ -70,8 +70,9 @@ async function prepareServices(needs: LocalDeployNeeds, plan: LocalPlan, fail: F
   const services: WantedService[] = []
   for (const local of plan.members) {
     const { member, source } = local
-    if (source?.problem !== undefined) {
-      fail(member.name, source.problem)
+    const problem = source ? source.problem : needs.imageOutput ? undefined : engineProblem(local, cli)
+    if (problem !== undefined) {
+      fail(member.name, problem)
       continue
     }
 
@@ -80,26 +81,19 @@ async function prepareServices(needs: LocalDeployNeeds, plan: LocalPlan, fail: F
     const uploads = { ...uploadsFor(Object.create(cli, { stderr, interruption })), note: () => {} }
     try {
       const wanted = await member.prepare(uploads)
+      if (wanted?.hosts?.some(({ login }) => login))
+        needs.note(`${local.key} needs no sign-in here, despite its "login"`)
       // Nobody can sign in to a host without a trusted certificate.
-      if (wanted)
-        services.push({ ...wanted, backup: false, hosts: wanted.hosts?.map((host) => ({ ...host, login: null })) })
+      const hosts = wanted?.hosts?.map((host) => ({ ...host, login: null }))
+      if (wanted) services.push({ ...wanted, backup: false, hosts })
     } catch (error) {
       if (!(error instanceof P2PError)) throw error
       const place = member.placeOf?.(error instanceof SpecError ? error.key : undefined)
-      fail(member.name, `${place}: ${withAdvice(local, messageOf(error))}`)
+      fail(member.name, `${place}: ${withAdvice(local, messageOf(error), cli)}`)
     }
     signal.throwIfAborted()
   }
   return services
-}
-
-/** Adds the ways out that only development has. */
-function withAdvice({ key, keys, source }: LocalMember, message: string): string {
-  const cause = message
-    .replace(/\.$/, '')
-    .replace(/^no node has (.*) and restart the node/, 'this machine does not have $1 and restart p2p dev')
-  if (source || keys.path !== undefined) return `${cause}. To run it with a command of your own, set "dev"`
-  return `${cause}. To do without it, set "${key}: null" under environments.${LOCAL_ENVIRONMENT}.services`
 }
 
 /** Gives an address to each web app that has no `hosts` yet. */
@@ -125,6 +119,9 @@ async function acceptedRequest(
   prepared: readonly WantedService[],
   { failed, fail }: { failed: ReadonlySet<string>; fail: Fail },
 ): Promise<ApiProjectRequest | undefined> {
+  const { projects } = await session.call('GET /api/projects', { signal })
+  const deployed = projects.find(({ name }) => name === plan.name)?.services ?? []
+
   for (;;) {
     failDependants(prepared, failed, fail)
     const services = prepared.filter(({ service }) => !failed.has(service))
@@ -135,7 +132,7 @@ async function acceptedRequest(
       is_complete: true,
       tasks: plan.tasks !== undefined && failed.has(plan.tasks) ? undefined : plan.tasks,
       // A service that is only left out keeps its previous version.
-      prune: failed.size === 0,
+      prune: !deployed.some((service) => failed.has(service)),
       force: true,
       skips_check: true,
       file: basename(plan.settingsFiles[0] ?? ''),
@@ -167,11 +164,6 @@ function failDependants(services: readonly WantedService[], failed: ReadonlySet<
   }
 }
 
-/** Without the profile, the command would set a secret of production. */
-function withProfile(message: string): string {
-  return message.replaceAll(/p2p secrets set [\w./-]*\w/g, `$& --profile ${DEVELOPMENT_PROFILE}`)
-}
-
 /** Waits for any other change, such as that of a secret. @returns undefined if nothing has to change */
 async function startDeploy(
   { cli, session, signal }: LocalDeployNeeds,
@@ -197,8 +189,8 @@ async function followSteps(
   const isEnough = ({ steps, state }: ApiOperation): boolean => {
     for (const step of steps) {
       if (step.is_undo || (step.state !== 'failed' && step.state !== 'skipped')) continue
-      const reason = step.message ?? step.rollout?.reason ?? step.state
-      if (step.service !== undefined) fail(step.service, reason)
+      const reason = (step.message ?? step.rollout?.reason ?? step.state).replace(`${DEVELOPMENT_NODE}: `, '')
+      if (step.service !== undefined) fail(step.service, withProfile(reason))
       else if (step.state === 'failed') note(`${step.title}: ${reason}`)
     }
     return state !== 'running'

@@ -3,23 +3,24 @@ import { ENGINE_LABEL } from '../../../base/cluster/member.ts'
 import { messageOf } from '../../../base/errors.ts'
 import type { LogEntry } from '../../../base/logging/log.ts'
 import { isWithin } from '../../../base/system/is-within.ts'
-import { usesSdk } from '../../../builds/detect/detect-service.ts'
 import type { CliContext, Output } from '../../../client/context.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { type LocalPlan, readLocalPlan } from '../../../project-file/develop/local-plan.ts'
 import type { LocalProject } from '../../../project-file/project/local-project.ts'
+import type { WantedService } from '../../../project-file/project/project.ts'
 import type { ServiceKeys } from '../../../project-file/project/service-keys.ts'
 import { type ServiceSpec, systemTools } from '../../../runtime/index.ts'
 import { DevScreen } from '../dev-screen.ts'
 import type { Developed, DevelopedOptions, ReadyNode } from '../developed.ts'
 import { DEVELOPMENT_PROFILE } from '../development-name.ts'
-import { developmentConfig } from '../development-node.ts'
+import { developmentConfig, isTypeScriptService } from '../development-node.ts'
 import { linkPackage, linkPackageIfMissing } from '../link-package.ts'
 import { Reloader } from '../reloader.ts'
 import { watchFiles } from '../source-watch.ts'
 import { deleteData } from './delete-data.ts'
 import { deployLocally, type LocalDeploy } from './deploy-locally.ts'
 import { LocalSites, type SitePorts } from './local-sites.ts'
+import { VersionGate } from './version-gate.ts'
 import { WatchedMember } from './watched-member.ts'
 
 /** Longer than for a reload, because a package manager or git writes many files. */
@@ -40,6 +41,7 @@ export class DevelopedProject implements Developed {
   readonly #project: LocalProject
   readonly #options: DevelopedProjectOptions
   readonly #deploys = new Reloader(() => this.#deployQuietly(), DEBOUNCE_MS)
+  readonly #gate = new VersionGate()
   readonly #stopping = new AbortController()
   /** See `SourceLink.attempt`. */
   readonly #attempts = new Map<string, number>()
@@ -51,7 +53,10 @@ export class DevelopedProject implements Developed {
   #plan: LocalPlan | undefined
   #watched: WatchedMember[] = []
   #unwatchSettings: () => void = () => {}
-  #failed = new Set<string>()
+  /** Why each service that does not run has failed. */
+  #failed = new Map<string, string>()
+  /** The services whose files were saved since the current deploy began. */
+  readonly #saved = new Set<string>()
   #hasSite = false
   #isDeploying = true
   /** When release commands were last asked for: at the start, or by saving the file. */
@@ -86,10 +91,16 @@ export class DevelopedProject implements Developed {
     const { inspectPort } = this.#options
     if (inspectPort === undefined) return undefined
 
-    const listed = this.#project.services.flatMap(({ nameInCluster, sdkFolder }) => (sdkFolder ? nameInCluster : []))
+    const listed = this.#project.services.flatMap(({ nameInCluster, sdkFolder }) =>
+      sdkFolder && isTypeScriptService(sdkFolder) ? nameInCluster : [],
+    )
     for (const each of [...listed, name])
       if (!this.#inspectPorts.has(each)) this.#inspectPorts.set(each, inspectPort + this.#inspectPorts.size)
     return this.#inspectPorts.get(name)
+  }
+
+  admit(service: Pick<ServiceSpec, 'name' | 'instances'>, digest: string, signal: AbortSignal): Promise<void> {
+    return this.#gate.admit(service, digest, signal)
   }
 
   /** The coordinator restarts the running services that use the secret. */
@@ -139,6 +150,7 @@ export class DevelopedProject implements Developed {
     if (!this.#node || !this.#sites || this.#stopping.signal.aborted) return
 
     this.#isDeploying = true
+    this.#saved.clear()
     try {
       await this.#deploy(this.#node, this.#sites)
     } catch (error) {
@@ -146,6 +158,7 @@ export class DevelopedProject implements Developed {
         this.screen.failed('Not applied:', messageOf(error), 'Fix the error and save p2p.yaml again.')
     } finally {
       this.#isDeploying = false
+      this.#gate.open()
     }
   }
 
@@ -166,27 +179,31 @@ export class DevelopedProject implements Developed {
     this.#linkPackages(plan)
     await sites.addGateway()
 
-    const failed = new Set<string>()
+    const failed = new Map<string, string>()
     const needs = {
       cli: this.#cli,
       session: node.session,
       imageOutput: hasEngine ? output : undefined,
       note: (text: string) => this.#sayOnce(text),
-      onPrepared: () => this.#watchPlan(node, plan),
+      onPrepared: (services: readonly WantedService[]) => {
+        this.#watchPlan(node, plan)
+        this.#gate.expect(services.flatMap(({ request }) => request.artifact ?? []))
+      },
       onProblem: (service: string, reason: string) => {
-        failed.add(service)
-        this.#failed.add(service)
-        this.screen.cannotStart(service, reason)
+        if (this.#failed.get(service) !== reason) this.screen.cannotStart(service, reason)
+        failed.set(service, reason)
+        this.#failed.set(service, reason)
       },
       signal,
     }
     const deployed = await deployLocally(needs, plan)
     this.#failed = failed
     // The coordinator does not try a version again that has failed.
-    for (const service of failed) this.#attempts.set(service, this.#cli.wallMs())
+    for (const service of failed.keys()) this.#attempts.set(service, this.#cli.wallMs())
+    if (!this.#saved.isDisjointFrom(deployed.failed)) this.#deploys.request()
 
     await this.#showResult(node, sites, plan, deployed)
-    const waiting = [...failed].join(', ')
+    const waiting = [...failed.keys()].join(', ')
     const tookSeconds = ((this.#cli.wallMs() - startedMs) / 1_000).toFixed(1)
     if (failed.size > 0) this.screen.failed(`${plan.name} is incomplete:`, `waiting for a fix to ${waiting}`)
     else this.screen.succeeded(`${plan.name} is ready (${tookSeconds} s)`)
@@ -211,9 +228,16 @@ export class DevelopedProject implements Developed {
 
   /** Lets editors and tests import `p2p-core`. */
   #linkPackages({ members }: LocalPlan): void {
-    const folders = members.flatMap(({ source }) => (source && usesSdk(source.folder) ? source.folder : []))
+    const folders = members.flatMap(({ source }) => (source && isTypeScriptService(source.folder) ? source.folder : []))
     for (const folder of folders) linkPackage(folder)
     if (folders.length > 0) linkPackageIfMissing(this.#project.folder)
+  }
+
+  #retry(service: string): boolean {
+    this.#saved.add(service)
+    const hasFailed = this.#failed.has(service)
+    if (hasFailed) this.#deploys.request()
+    return hasFailed
   }
 
   #watchSettings(files: readonly string[]): void {
@@ -231,7 +255,7 @@ export class DevelopedProject implements Developed {
       services,
       screen: this.screen,
       wallMs: () => this.#cli.wallMs(),
-      hasFailed: (service: string) => this.#failed.has(service),
+      retry: (service: string) => this.#retry(service),
       redeploy: () => this.#deploys.request(),
       onLoaded: async (service: string) => {
         this.#sites?.reload()
@@ -264,7 +288,7 @@ export class DevelopedProject implements Developed {
         this.#sayOnce(`Open ${name} with: p2p db shell ${name} --profile ${DEVELOPMENT_PROFILE}`)
       if (!manifest || manifest.exec || !node.services.stateOf(name)) continue
 
-      const port = this.inspectPortOf({ name })
+      const port = manifest.pythonService ? undefined : this.inspectPortOf({ name })
       if (port !== undefined) this.#sayOnce(`Debugger for ${name}: 127.0.0.1:${port}`)
       await node.showCalls(name)
     }

@@ -10,6 +10,7 @@ const SOURCE_FILE =
 /** Directories at the top of a program's folder that hold packages, build caches or data. */
 const NOT_SOURCE = new Set([
   'vendor',
+  'env',
   'target',
   'coverage',
   'tmp',

@@ -1,13 +1,18 @@
+import { basename } from 'node:path'
 import { messageOf } from '../../../base/errors.ts'
+import { runsProgram } from '../../../base/services/service-name.ts'
 import type { LocalMember } from '../../../project-file/develop/local-plan.ts'
 import { DEBOUNCE_MS, type ReloadNeeds, reloadService } from '../reload-service.ts'
 import { Reloader } from '../reloader.ts'
 import { SourceWatch } from '../source-watch.ts'
 import { isMigration, isNotSource, isSettingsFile, restartsService, type WatchedFolder } from './saved-file.ts'
 
+/** The project has its own watch. */
+const PROJECT_FILE = /^p2p\.ya?ml$/
+
 export interface WatchedMemberNeeds extends ReloadNeeds {
-  /** Whether the last deploy has left the service out, or failed to start it. */
-  hasFailed: (service: string) => boolean
+  /** Deploys again if the service was left out or has failed to start, or does so in the current deploy. @returns whether it already has */
+  retry: (service: string) => boolean
   /** Asks for another deploy of the project. */
   redeploy: () => void
 }
@@ -46,31 +51,27 @@ export class WatchedMember {
     const { source, manifest, keys } = this.#local
     const own = typeof keys.dev === 'object' ? keys.dev.watch : undefined
     const watch = source?.watch ?? (typeof own === 'string' ? [own] : (own ?? true))
-    return {
-      folder: this.#folder,
-      isProgram: manifest?.kind !== 'process' && manifest?.kind !== 'thread' && manifest?.kind !== 'inline',
-      watch,
-    }
+    const isProgram = manifest?.kind === undefined || runsProgram(manifest.kind)
+    return { folder: this.#folder, isProgram, watch }
   }
 
   #saved(path: string): void {
-    const { services, hasFailed, redeploy, wallMs } = this.#needs
+    const { services, retry, redeploy, wallMs } = this.#needs
     const { member, source, keys } = this.#local
-    const watched = this.#watched
-    if (/(^|[\\/])p2p\.ya?ml$/.test(path)) return
+    if (PROJECT_FILE.test(basename(path))) return
     if (isSettingsFile(this.#folder, path)) return redeploy()
+
+    const watched = this.#watched
+    const isWatched = restartsService(watched, path)
+    const isSource = restartsService({ ...watched, watch: true }, path)
+    const isOfRelease = isMigration(this.#folder, path)
+    if ((isWatched || isSource || isOfRelease) && retry(member.name)) return
+    if (isOfRelease) this.#mentionRelease()
 
     // A server that reloads by itself cannot do so once it has exited.
     const state = services.stateOf(member.name)
     const isDown = !state?.instances.some((each) => each.state === 'running' || each.state === 'starting')
-    const restarts = restartsService(watched, path) || (isDown && restartsService({ ...watched, watch: true }, path))
-
-    if (hasFailed(member.name)) {
-      if (restarts || isMigration(this.#folder, path) || restartsService({ ...watched, watch: true }, path)) redeploy()
-      return
-    }
-    if (isMigration(this.#folder, path)) this.#mentionRelease()
-    if (!restarts) return
+    if (!isWatched && !(isDown && isSource)) return
     if (!source) return redeploy()
 
     // Each run of a job reads its files anyway. A service that has yet to start will too.

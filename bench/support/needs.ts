@@ -41,6 +41,8 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   orchestrators: [...ENGINE, 'docker-registry'],
   page: [NAMESPACES, 'chromium'],
   'page-checks': ['bubblewrap'],
+  'program-calls': [],
+  python: ['python tools', 'bubblewrap'],
   renewal: [],
   repositories: ['gitea for repositories', 'openssl'],
   'request-cost': [NAMESPACES, SERVERS, 'bubblewrap', 'openssl', 'traefik, wrk'],

@@ -103,12 +103,15 @@ export class Drivers {
     const { options, processes } = this.#outsideOf(runSpec.spec.name)
     this.#recordGrants(runSpec.spec)
     if (runSpec.spec.kind !== 'container') void this.#warnOfGap('exec')
+    const pythonPath =
+      runSpec.spec.manifest.pythonService &&
+      (await this.#pythonOf(runSpec.spec.name).importPath(runSpec.spec, request.signal))
     const id = `${runSpec.id}.${++this.#commands}`
-    const uses = new RunUses(this.#needs.uses, runSpec.spec)
+    const uses = new RunUses(this.#needs.uses, runSpec.spec, request.mask)
     const exit =
       runSpec.spec.kind === 'container'
         ? runInNewContainer(this.#containerNeeds(runSpec.spec.name), { ...runSpec, uses }, request)
-        : execCommand({ ...this.#needs, processes }, options, { order: { ...runSpec, uses }, id }, request)
+        : execCommand({ ...this.#needs, processes }, options, { order: { ...runSpec, uses, pythonPath }, id }, request)
     return exit.finally(() => uses.release())
   }
 
@@ -217,7 +220,7 @@ export class Drivers {
 function withUses(driver: Driver, listeners: UseListeners | undefined): Driver {
   return {
     start(runSpec, events) {
-      const uses = new RunUses(listeners, runSpec.spec)
+      const uses = new RunUses(listeners, runSpec.spec, runSpec.mask)
       const ended: typeof events.ended = (end) => {
         uses.release()
         events.ended(end)

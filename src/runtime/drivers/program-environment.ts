@@ -213,11 +213,13 @@ export class ProgramEnvironment {
       name === undefined || home === undefined ? {} : { USER: name, LOGNAME: name, HOME: home }
     const { home: own } = this.#layout.shown
     const ofHome = own === undefined ? {} : homeVariables(own, this.#user)
-    const ofBuild = (this.#root ?? this.#runSpec.spec.source) !== undefined && { PATH: this.#searchPath() }
+    const { pythonPath, spec } = this.#runSpec
+    const ofBuild = (this.#root ?? pythonPath ?? spec.source) !== undefined && { PATH: this.#searchPath() }
     return {
       ...ofUser,
       ...ofHome,
       ...ofBuild,
+      ...(pythonPath && { PYTHONPATH: pythonPath.join(delimiter) }),
       ...this.#webVariables(),
       ...serviceVariables(this.#runSpec.spec, this.#values),
     }
@@ -237,8 +239,9 @@ export class ProgramEnvironment {
 
   #searchPath(): string {
     const root = this.#root
-    const own = root === undefined ? this.#runSpec.spec.source?.path : builtPath(this.#values.folder, root)
-    return [...(own ?? []), servicePath()].join(delimiter)
+    const own = root === undefined ? (this.#runSpec.spec.source?.path ?? []) : builtPath(this.#values.folder, root)
+    const ofPython = (this.#runSpec.pythonPath ?? []).map((path) => join(path, 'bin'))
+    return [...own, ...ofPython, servicePath()].join(delimiter)
   }
 
   #find(command: string, where: string): string {
@@ -276,7 +279,9 @@ export class ProgramEnvironment {
         stateDirectory: this.#stateDirectory,
         executable: program,
         mainExecutable: exec && findCommand(exec.command, folder, this.#searchPath()),
-        program: [this.#files?.directory, this.#root].filter((path) => path !== undefined),
+        program: [this.#files?.directory, this.#root, ...(this.#runSpec.pythonPath ?? [])].filter(
+          (path) => path !== undefined,
+        ),
         libraries: ownNodeFiles(),
         // A local service folder belongs to the node's operator, so it keeps the default access. The directory of a deployed service is
         // replaced by the next version, so it is made read-only, unless the program already stores files there.

@@ -1,62 +1,11 @@
 import assert from 'node:assert/strict'
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { test, type TestContext } from 'node:test'
-import { eventually, freePort, P2P, p2p, p2pRunner } from '../support/node-process.ts'
+import { test } from 'node:test'
+import { startDev } from '../support/dev-process.ts'
+import { eventually, freePort, p2p, p2pRunner } from '../support/node-process.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
-
-interface DevProcess {
-  pid: number
-  /** Resolves when the output since the previous call matches. */
-  said(pattern: RegExp): Promise<string>
-  stop(): Promise<number | null>
-}
-
-function startDev(t: TestContext, args: string[], env: Record<string, string>, cwd: string): DevProcess {
-  const child: ChildProcess = spawn(process.execPath, [P2P, 'dev', ...args], {
-    cwd,
-    env: { ...process.env, ...env },
-    stdio: ['ignore', 'pipe', 'pipe'],
-  })
-  let text = ''
-  let seen = 0
-  let wake: () => void = () => {}
-  for (const stream of [child.stdout, child.stderr]) {
-    stream?.on('data', (chunk) => {
-      text += chunk
-      wake()
-    })
-  }
-  const exited = once(child, 'exit').then(([code]) => {
-    wake()
-    return code as number | null
-  })
-  t.after(async () => {
-    if (child.exitCode === null && child.signalCode === null) child.kill('SIGKILL')
-    await exited
-  })
-  return {
-    pid: child.pid as number,
-    async said(pattern) {
-      for (;;) {
-        const found = pattern.exec(text.slice(seen))
-        if (found) {
-          seen += found.index + found[0].length
-          return found[0]
-        }
-        if (child.exitCode !== null) throw new Error(`The process exited without printing ${pattern}:\n${text}`)
-        await new Promise<void>((resolve) => (wake = resolve))
-      }
-    },
-    async stop() {
-      child.kill('SIGINT')
-      return exited
-    },
-  }
-}
 
 /** Returns the command lines that contain a path, where the system exposes them. */
 function processesNaming(path: string): string[] {
@@ -164,7 +113,7 @@ export default defineService({ name: '${name}', description: '', methods: {
 
 test('the services of a p2p.yaml run and are typed under their keys, whatever their folders and their code are called', async (t) => {
   const cwd = temporaryDirectory(t, 'p2p-develop-')
-  const env = { XDG_CONFIG_HOME: join(cwd, 'xdg'), DATABASE_URL: 'postgres://local' }
+  const env = { XDG_CONFIG_HOME: join(cwd, 'xdg') }
   const run = p2pRunner({ cwd, env })
   const service = (methods: string): string => `import { defineService, method } from 'p2p-core/service'
 const seen: unknown[] = []
@@ -173,8 +122,7 @@ export default defineService({ name: 'copied', description: '', methods: { list:
   await writeFolder(cwd, {
     'p2p.yaml': `name: shop
 services:
-  db: { database: "postgres:17" }
-  orders: { path: services/checkout, env: { DATABASE_URL: "{url:db}", CACHE: "{url:db.host}", MODE: plain }, config: { vat: 19 } }
+  orders: { path: services/checkout, env: { MODE: plain }, config: { vat: 19 } }
   stock: { path: services/store }
   gateway: { path: services/store }`,
     'services/checkout/manifest.json': '{ "name": "copied" }',
@@ -185,15 +133,15 @@ services:
       await proxy.stock.later.reserve({ by: 'task' })
       await proxy.gateway.reserve({ by: 'reserved key' })
       await events.publish('placed', { by: 'event' })
-      return { ...config, url: process.env.DATABASE_URL, mode: process.env.MODE }
+      return { ...config, mode: process.env.MODE }
     })`),
     'services/store/main.ts':
       service(`reserve: define({ callers: ['orders'], on: 'placed' }, ({ by }) => seen.push(by)),
       steal: define({ public: true }, (_, { service }) => service.proxy.gateway.reserve({}))`),
   })
   const dev = startDev(t, ['--port', String(await freePort())], env, cwd)
-  await dev.said(/Left out: db\norders gets no CACHE/)
   await dev.said(/p2p call shop-gateway\/steal --profile dev\n/)
+  await dev.said(/shop is ready/)
   const call = async (method: string) => JSON.parse(await run('call', method, '--profile', 'dev'))
   const seenBy = (name: string, count: number): Promise<string[]> =>
     eventually(
@@ -201,7 +149,7 @@ services:
       (seen) => seen.length >= count,
     )
 
-  assert.deepEqual(await call('orders/place'), { vat: 19, url: 'postgres://local', mode: 'plain' })
+  assert.deepEqual(await call('orders/place'), { vat: 19, mode: 'plain' })
   assert.deepEqual((await seenBy('stock', 4)).sort(), ['event', 'key', 'name', 'task'])
   assert.deepEqual((await seenBy('shop-gateway', 2)).sort(), ['event', 'reserved key'])
   await assert.rejects(call('stock/steal'), /ACCESS_DENIED|may not call/)
@@ -212,8 +160,20 @@ services:
 
   appendFileSync(join(cwd, 'services/checkout/main.ts'), '\n')
   await dev.said(/orders reloaded/)
-  await call('orders/place')
+  await call('shop-orders/place')
   assert.equal(await dev.stop(), 0)
+
+  // A subfolder runs its own services, and those that they call.
+  const inspectPort = await freePort()
+  const args = ['services/store', '--port', String(await freePort()), '--inspect', String(inspectPort)]
+  const part = startDev(t, args, env, cwd)
+  await part.said(/Not started, because nothing in this directory needs them: orders\n/)
+  const [debugged = ''] = /[\d.]+:\d+/.exec(await part.said(/Debugger for shop-stock: .*\n/)) ?? []
+  await part.said(/shop is ready/)
+  assert.equal((await fetch(`http://${debugged}/json/version`)).status, 200)
+  assert.deepEqual(await call('stock/list'), [])
+  await assert.rejects(call('shop-orders/place'))
+  assert.equal(await part.stop(), 0)
 })
 
 test('pages reload when the service reloads', async (t) => {
@@ -241,4 +201,14 @@ test('rejects a folder without a service', async (t) => {
   assert.equal(code, 2)
   assert.match(stderr, /Create one with p2p init/)
   assert.ok(!existsSync(join(cwd, '.p2p')))
+})
+
+test('rejects the flags of a project for a folder without p2p.yaml', async (t) => {
+  const cwd = temporaryDirectory(t, 'p2p-develop-')
+  await writeFolder(cwd, { 'index.html': '<h1>Hello</h1>' })
+  for (const flags of [['--reset'], ['--site-port', '3000']]) {
+    const { code, stderr } = await p2p(['dev', ...flags], { cwd })
+    assert.equal(code, 2)
+    assert.match(stderr, /requires a p2p\.yaml/)
+  }
 })

@@ -1,6 +1,8 @@
 import { utf8 } from '../../base/binary/bytes.ts'
+import { DeployError } from '../../base/errors.ts'
 import { generatedFile } from '../../bundles/archive/packed-file.ts'
 import { type PackedBundle, packFiles } from '../../bundles/archive/write-bundle.ts'
+import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import { SOURCE_LINK_NAME, type SourceLink } from '../../bundles/contract/source-link.ts'
 import { shellCommand } from '../../platform/os/index.ts'
 import { isWholeSite, type Manifest } from '../../service/index.ts'
@@ -32,10 +34,15 @@ export async function packLink(
   options: SourceOptions,
 ): Promise<PackedBundle> {
   const { name, project } = options
-  const withoutImage = { ...project, manifest: { ...project.manifest, container: false } }
-  const { manifest, detection } = await (line === undefined
-    ? readService(folder, { name, project: withoutImage })
-    : readWithCommand(folder, line, { name, project: withoutImage }))
+  const read = (more: object): Promise<FolderService> => {
+    const own = { name, project: { ...project, manifest: { ...project.manifest, container: false, ...more } } }
+    return line === undefined ? readService(folder, own) : readWithCommand(folder, line, own)
+  }
+  // A service needs no version until it is deployed.
+  const { manifest, detection } = await read({}).catch((error: unknown) => {
+    if (!(error instanceof DeployError) || error.details['reason'] !== 'version') throw error
+    return read({ version: UNVERSIONED })
+  })
 
   const isDetected = detection.kind === 'program'
   if (manifest.exec) adaptProgram(manifest, manifest.exec, isDetected)

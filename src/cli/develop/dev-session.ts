@@ -48,6 +48,7 @@ export class DevSession {
   }
 
   started(services: ServiceHost): void {
+    this.#developed.watch?.(services)
     this.#starting = this.#start(services).catch((error: unknown) => {
       if (!this.#isStopping) this.#developed.screen.say(messageOf(error))
     })
@@ -82,11 +83,10 @@ export class DevSession {
     if (this.#isStopping) return
 
     const developed = this.#developed
-    developed.watch({ services, session, showCalls: (name) => this.#showCalls(session, name) })
     developed.screen.say(`
 Node listening on ${url}; ${developed.summary}. Press Ctrl-C to stop.
 Dashboard (single-use link, valid for 10 minutes): ${link}`)
-    await developed.start()
+    await developed.start({ services, session, showCalls: (name) => this.#showCalls(session, name) })
   }
 
   /** The session has a login file of its own and sees none of the user's variables, so nothing can point it at another cluster. */

@@ -1,7 +1,7 @@
 import { basename } from 'node:path'
 import { hasPythonService } from '../../builds/detect/detect-service.ts'
 import type { CliContext } from '../../client/context.ts'
-import type { ServiceSpec } from '../../runtime/index.ts'
+import type { ServiceHost, ServiceSpec } from '../../runtime/index.ts'
 import { DevScreen } from './dev-screen.ts'
 import type { Developed, DevelopedOptions, ReadyNode } from './developed.ts'
 import { type DevelopedFolder, DevelopedService } from './developed-service.ts'
@@ -51,10 +51,9 @@ export class DevelopedFolders implements Developed {
     for (const service of this.#services) if (this.#secrets.get(service.link)?.includes(name)) service.changed()
   }
 
-  watch(node: ReadyNode): void {
-    this.#node = node
+  watch(services: ServiceHost): void {
     const needs = {
-      services: node.services,
+      services,
       screen: this.screen,
       wallMs: () => this.#cli.wallMs(),
       onLoaded: (name: string) => this.#loaded(name),
@@ -62,7 +61,8 @@ export class DevelopedFolders implements Developed {
     this.#services = this.#places.map((place) => new DevelopedService(needs, place))
   }
 
-  async start(): Promise<void> {
+  async start(node: ReadyNode): Promise<void> {
+    this.#node = node
     for (const { name, link, folder } of this.#services) {
       const port = hasPythonService(folder) ? undefined : this.inspectPortOf({ folder: link })
       if (port !== undefined) this.screen.say(`Debugger for ${name}: 127.0.0.1:${port}`)

@@ -27,9 +27,9 @@ export interface Developed extends Development {
   /** By default, the screen decides alone. */
   showsLine?(line: LogEntry): boolean
   /** Called when the services in the node's services directory have started or failed. */
-  watch(node: ReadyNode): void
+  watch?(services: ServiceHost): void
   /** Starts what else has to run, and says how to reach it. */
-  start(): Promise<void>
+  start(node: ReadyNode): Promise<void>
   /** Called when the node begins to stop. */
   unwatch(): void
   stop(): Promise<void>

@@ -1,7 +1,7 @@
 /* Runs whole projects under `p2p dev`, with a real PostgreSQL, Express, Knex, Vite and Flask. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { appendFileSync, chmodSync, cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { appendFileSync, chmodSync, cpSync, globSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { dirname, join, resolve } from 'node:path'
 import { test, type TestContext } from 'node:test'
@@ -49,9 +49,11 @@ async function projectFolder(t: TestContext) {
 test('the whole shop runs unchanged, keeps its data, and leaves no process behind', {
   skip: NO_POSTGRES,
 }, async (t) => {
-  const { cwd, sitePort, run, start, edit, install } = await projectFolder(t)
+  const { cwd, sitePort, run, start, edit } = await projectFolder(t)
   cpSync(join(root, 'examples/shop'), cwd, { recursive: true })
-  install('node_modules/pg', join(root, 'node_modules/pg'))
+  // A sandboxed service cannot follow a link to our packages.
+  for (const path of globSync('node_modules/{pg*,postgres-*,split2,xtend}', { cwd: root }))
+    cpSync(join(root, path), join(cwd, path), { recursive: true })
   const order = (item: string) => visit(`http://localhost:${sitePort}/orders`, `item=${item}`)
 
   // The shell's variables may be those of a real cluster.
@@ -94,7 +96,12 @@ test('the whole shop runs unchanged, keeps its data, and leaves no process behin
   )
   assert.equal(connections, 0)
 
+  // A mistake that was made between two runs holds back only its own service.
+  edit('orders/main.ts', 'export default', 'export default default')
   const again = start()
+  await again.said(/shop-orders cannot start: .*main\.ts:\d+/)
+  await again.said(/shop is incomplete/)
+  edit('orders/main.ts', 'default default', 'default')
   await again.said(/shop is ready/)
   assert.match(await order('chair'), /^409 /)
   assert.equal(await again.stop(), 0)

@@ -7,7 +7,7 @@ import type { TestContext } from 'node:test'
 import { P2P } from './node-process.ts'
 
 /** Shorter than the test timeout, which would not report the output. */
-const SAID_MS_MAX = 120_000
+const SAID_MS_MAX = 90_000
 
 export interface DevProcess {
   pid: number

@@ -128,7 +128,7 @@ async function developProject(
   { sitePort, reset }: Flags,
 ): Promise<Developed> {
   const fixed = project.services.flatMap(({ keys }) => Object.values(keys.ports ?? {}))
-  const ports = await freeSitePorts(new Set(fixed), sitePort)
+  const ports = await freeSitePorts(project.folder, new Set(fixed), sitePort)
 
   linkServices(project.folder, [])
   return new DevelopedProject(cli, project, { ...options, ports, resets: reset === true })

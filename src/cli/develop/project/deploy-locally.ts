@@ -13,15 +13,19 @@ import type { LocalMember, LocalPlan } from '../../../project-file/develop/local
 import type { WantedService } from '../../../project-file/project/project.ts'
 import { createUploads, withSharedLists } from '../../../project-file/project/uploads.ts'
 import { SpecError } from '../../../project-file/service/spec-keys.ts'
+import type { ServiceHost } from '../../../runtime/index.ts'
 import { DEVELOPMENT_NODE } from '../development-name.ts'
 import { engineProblem, withAdvice, withProfile } from './local-advice.ts'
 
 const BUSY_RETRY_MS = 500
+const SERVER_START_MS_MAX = 30_000
+const SERVER_POLL_MS = 50
 const SILENT: Output = { write: () => true }
 
 export interface LocalDeployNeeds {
   cli: CliContext
   session: Session
+  services: ServiceHost
   /** Shows the progress of pulling and building images. Absent without a container engine. */
   imageOutput: Output | undefined
   note: (text: string) => void
@@ -51,13 +55,25 @@ export async function deployLocally(needs: LocalDeployNeeds, plan: LocalPlan): P
   const prepared = await prepareServices(needs, plan, fail)
   needs.onPrepared(prepared)
   addHosts(plan.members, prepared)
-  const body = await acceptedRequest(needs, plan, prepared, { failed, fail })
+
+  const { projects } = await needs.session.call('GET /api/projects', { signal: needs.signal })
+  const deployed = projects.find(({ name }) => name === plan.name)?.services ?? []
+  const body = await acceptedRequest(needs, plan, prepared, { deployed, failed, fail })
   if (!body) return { services: [], failed, hasChanged: false }
   if (plan.tasks !== undefined && body.tasks === undefined)
     needs.note(`Tasks are stored on the node's disk until ${plan.tasks} runs`)
 
+  const servers = plan.members.flatMap(({ keys, member: { name } }) =>
+    (keys.database ?? keys.bucket) !== undefined && deployed.includes(name) && !failed.has(name) ? name : [],
+  )
+  await untilStarted(needs, servers)
+
   const operation = await startDeploy(needs, plan.name, body)
   if (operation) await followSteps(needs, operation, fail)
+  for (const server of servers) {
+    const instance = needs.services.stateOf(server)?.instances.find(({ state }) => state !== 'running')
+    if (instance?.reason !== undefined) fail(server, withProfile(instance.reason))
+  }
   return { services: body.services, failed, hasChanged: operation !== undefined }
 }
 
@@ -117,11 +133,8 @@ async function acceptedRequest(
   { session, signal }: LocalDeployNeeds,
   plan: LocalPlan,
   prepared: readonly WantedService[],
-  { failed, fail }: { failed: ReadonlySet<string>; fail: Fail },
+  { deployed, failed, fail }: { deployed: readonly string[]; failed: ReadonlySet<string>; fail: Fail },
 ): Promise<ApiProjectRequest | undefined> {
-  const { projects } = await session.call('GET /api/projects', { signal })
-  const deployed = projects.find(({ name }) => name === plan.name)?.services ?? []
-
   for (;;) {
     failDependants(prepared, failed, fail)
     const services = prepared.filter(({ service }) => !failed.has(service))
@@ -162,6 +175,17 @@ function failDependants(services: readonly WantedService[], failed: ReadonlySet<
       if ([...used, ...awaited].includes(missing)) fail(service, `it needs ${missing}`)
     }
   }
+}
+
+/** Unchanged databases start with the node. No rollout waits for them, although a release command needs them. */
+async function untilStarted({ cli, services, signal }: LocalDeployNeeds, names: readonly string[]): Promise<void> {
+  const isStarting = (name: string): boolean => {
+    const { isStopped = false, instances = [] } = services.stateOf(name) ?? {}
+    return !isStopped && instances.every(({ state }) => state === 'starting')
+  }
+
+  const endsMs = cli.wallMs() + SERVER_START_MS_MAX
+  while (names.some(isStarting) && cli.wallMs() < endsMs) await cli.pause(SERVER_POLL_MS, signal)
 }
 
 /** Waits for any other change, such as that of a secret. @returns undefined if nothing has to change */

@@ -61,12 +61,15 @@ export class DevelopedProject implements Developed {
   #isDeploying = true
   /** When release commands were last asked for: at the start, or by saving the file. */
   #releasedMs: number
+  /** Each start deploys every service anew, because its code may have changed in the meantime. */
+  readonly #startedMs: number
 
   constructor(cli: CliContext, project: LocalProject, options: DevelopedProjectOptions) {
     this.#cli = cli
     this.#project = project
     this.#options = options
-    this.#releasedMs = cli.wallMs()
+    this.#startedMs = cli.wallMs()
+    this.#releasedMs = this.#startedMs
     this.screen = new DevScreen(cli, (service) => this.#folderOf(service), true)
   }
 
@@ -108,14 +111,14 @@ export class DevelopedProject implements Developed {
     if (this.#failed.size > 0) this.#deploys.request()
   }
 
-  watch(node: ReadyNode): void {
+  async start(node: ReadyNode): Promise<void> {
+    const sites = new LocalSites(node, this.#options.ports, this.#cli.platform)
     this.#node = node
-    this.#sites = new LocalSites(node, this.#options.ports, this.#cli.platform)
-  }
+    this.#sites = sites
+    if (this.#project.services.some(({ keys }) => keys.hosts !== undefined)) await sites.listen()
 
-  async start(): Promise<void> {
-    if (this.#node && this.#options.resets) {
-      await deleteData(this.#node.session, this.#stopping.signal)
+    if (this.#options.resets) {
+      await deleteData(node.session, this.#stopping.signal)
       this.screen.say('Deleted the data of earlier runs')
     }
     this.#watchSettings([this.#project.file])
@@ -183,6 +186,7 @@ export class DevelopedProject implements Developed {
     const needs = {
       cli: this.#cli,
       session: node.session,
+      services: node.services,
       imageOutput: hasEngine ? output : undefined,
       note: (text: string) => this.#sayOnce(text),
       onPrepared: (services: readonly WantedService[]) => {
@@ -221,7 +225,7 @@ export class DevelopedProject implements Developed {
       folder: this.#options.folder,
       sitePort: this.#options.ports.page,
       canMount: bwrap !== undefined || (unshareMounts !== undefined && setpriv !== undefined),
-      attemptOf: (service, hasRelease) => Math.max(this.#attempts.get(service) ?? 0, hasRelease ? this.#releasedMs : 0),
+      attemptOf: (service, hasRelease) => Math.max(this.#attempts.get(service) ?? this.#startedMs, hasRelease ? this.#releasedMs : 0),
     })
     return this.#plan
   }

@@ -1,4 +1,5 @@
 /* Rewords the advice for clusters, and adds the ways out that only development has. */
+import { usesSdk } from '../../../builds/detect/detect-service.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { LOCAL_ENVIRONMENT } from '../../../project-file/develop/local-file.ts'
 import type { LocalMember } from '../../../project-file/develop/local-plan.ts'
@@ -21,6 +22,7 @@ export function engineProblem(local: LocalMember, cli: CliContext): string | und
 
 export function withAdvice(local: LocalMember, message: string, cli: CliContext): string {
   const server = MISSING_SERVER.exec(message)?.[1]
+  if (local.source && usesSdk(local.source.folder)) return message
   if (server === undefined) return `${message.replace(/\.$/, '')}. ${wayOut(local)}`
 
   const cause =

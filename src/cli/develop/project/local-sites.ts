@@ -4,6 +4,7 @@ import type { Duplex } from 'node:stream'
 import type { CliContext } from '../../../client/context.ts'
 import { confirmedGateways } from '../../../client/session/host-coverage.ts'
 import type { WantedService } from '../../../project-file/project/project.ts'
+import { crc32 } from 'node:zlib'
 import { usageError } from '../../../base/errors.ts'
 import { isPortFree, nextFreePort } from '../../local/free-port.ts'
 import type { ReadyNode } from '../developed.ts'
@@ -11,7 +12,8 @@ import { DEVELOPMENT_NODE } from '../development-name.ts'
 import { freePagePort, PageServer, serviceConnector } from '../page-server.ts'
 
 const HOST = '127.0.0.1'
-const GATEWAY_PORT_FIRST = 18_080
+/** Each project has its own place in this range, so that two can start at once, and the address of a bucket stays the same. */
+const GATEWAY_PORTS = { first: 20_000, count: 8_000 }
 
 export interface SitePorts {
   /** Browsers use this one. */
@@ -30,11 +32,11 @@ export interface Site {
  * @param taken the ports that services ask for
  * @throws {CliError} P2P_CLI_USAGE if the chosen port is not free
  */
-export async function freeSitePorts(taken: ReadonlySet<number>, chosen: number | undefined): Promise<SitePorts> {
+export async function freeSitePorts(folder: string, taken: ReadonlySet<number>, chosen: number | undefined): Promise<SitePorts> {
   if (chosen !== undefined && !(await isPortFree(chosen, HOST)))
     throw usageError(`Cannot listen on port ${chosen}. Stop the program that uses it, or choose another --site-port`)
 
-  const http = await nextFreePort(GATEWAY_PORT_FIRST, HOST, taken)
+  const http = await nextFreePort(GATEWAY_PORTS.first + (crc32(folder) % GATEWAY_PORTS.count), HOST, taken)
   return { page: chosen ?? (await freePagePort(taken)), http, https: await nextFreePort(http + 1, HOST, taken) }
 }
 
@@ -50,6 +52,11 @@ export class LocalSites {
     this.#node = node
     this.#ports = ports
     this.#hasGateway = platform !== 'win32'
+  }
+
+  /** Takes the port before another project does, because variables may contain it. */
+  async listen(): Promise<void> {
+    if (this.#hasGateway) await this.#pageServer('')
   }
 
   /** Call it before the deploy, which takes the addresses of buckets from the gateway. */
@@ -68,7 +75,7 @@ export class LocalSites {
 
       const pages = await this.#pageServer(service)
       if (!this.#hasGateway) sites.push({ service, url: pages.url })
-      else sites.push(...hosts.map(({ host }) => ({ service, url: urlOf(host, this.#ports.page) })))
+      else sites.push(...hosts.map(({ host }) => ({ service, url: urlOf(host, new URL(pages.url).port) })))
     }
     return sites
   }
@@ -98,7 +105,7 @@ export class LocalSites {
     const target = this.#hasGateway
       ? { connect: () => this.#connect(), nameOf: () => 'The gateway' }
       : { connect: serviceConnector(this.#node.services, () => service), nameOf: () => service }
-    const pages = await PageServer.start(target, this.#pages.size === 0 ? this.#ports.page : await freePagePort())
+    const pages = await PageServer.start(target, await nextFreePort(this.#ports.page, HOST, new Set()))
     this.#pages.set(id, pages)
     return pages
   }
@@ -110,7 +117,7 @@ export class LocalSites {
   }
 }
 
-function urlOf(host: string, port: number): string {
+function urlOf(host: string, port: string): string {
   const [name = '', ...segments] = host.split('/')
   return `http://${name}:${port}/${segments.join('/')}`
 }

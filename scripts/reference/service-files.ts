@@ -23,7 +23,20 @@ const MANIFEST_SECTIONS = [
 
 /** The regions of project-file.md that list a service's keys, in reading order. Any other key is appended to `settings`. */
 const SERVICE_TOPICS = {
-  source: ['path', 'build', 'command', 'dev', 'image', 'port', 'pull', 'platform', 'database', 'settings', 'copies', 'name'],
+  source: [
+    'path',
+    'build',
+    'command',
+    'dev',
+    'image',
+    'port',
+    'pull',
+    'platform',
+    'database',
+    'settings',
+    'copies',
+    'name',
+  ],
   settings: ['hosts', 'login', 'sticky', 'env', 'env-file', 'secrets', 'config', 'uses', 'grant'],
   placement: ['count', 'every', 'label', 'spread-by', 'per-node', 'memory', 'cpus'],
   rollouts: ['strategy', 'batch', 'watch', 'healthy-for', 'deadline', 'check', 'after', 'release', 'release-timeout'],

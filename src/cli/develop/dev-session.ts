@@ -73,7 +73,9 @@ export class DevSession {
     const existing = readLogin(this.#cli, DEVELOPMENT_PROFILE)
     if (existing && !existing.credential_file.split(sep).includes('.p2p')) {
       this.#replacedLogin = existing
-      this.#developed.screen.say(`Until p2p dev stops, the profile ${DEVELOPMENT_PROFILE} is this node instead of ${existing.url}`)
+      this.#developed.screen.say(
+        `Until p2p dev stops, the profile ${DEVELOPMENT_PROFILE} is this node instead of ${existing.url}`,
+      )
     }
 
     this.#login = await signIn(this.#cli, operatorFile)

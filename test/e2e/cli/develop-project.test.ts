@@ -1,7 +1,16 @@
 /* Runs whole projects under `p2p dev`, with a real PostgreSQL, Express, Knex, Vite and Flask. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { appendFileSync, chmodSync, cpSync, globSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  appendFileSync,
+  chmodSync,
+  cpSync,
+  globSync,
+  mkdirSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { createServer } from 'node:net'
 import { dirname, join, resolve } from 'node:path'
 import { test, type TestContext } from 'node:test'

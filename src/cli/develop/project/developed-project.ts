@@ -225,7 +225,8 @@ export class DevelopedProject implements Developed {
       folder: this.#options.folder,
       sitePort: this.#options.ports.page,
       canMount: bwrap !== undefined || (unshareMounts !== undefined && setpriv !== undefined),
-      attemptOf: (service, hasRelease) => Math.max(this.#attempts.get(service) ?? this.#startedMs, hasRelease ? this.#releasedMs : 0),
+      attemptOf: (service, hasRelease) =>
+        Math.max(this.#attempts.get(service) ?? this.#startedMs, hasRelease ? this.#releasedMs : 0),
     })
     return this.#plan
   }

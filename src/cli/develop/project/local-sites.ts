@@ -32,7 +32,11 @@ export interface Site {
  * @param taken the ports that services ask for
  * @throws {CliError} P2P_CLI_USAGE if the chosen port is not free
  */
-export async function freeSitePorts(folder: string, taken: ReadonlySet<number>, chosen: number | undefined): Promise<SitePorts> {
+export async function freeSitePorts(
+  folder: string,
+  taken: ReadonlySet<number>,
+  chosen: number | undefined,
+): Promise<SitePorts> {
   if (chosen !== undefined && !(await isPortFree(chosen, HOST)))
     throw usageError(`Cannot listen on port ${chosen}. Stop the program that uses it, or choose another --site-port`)
 

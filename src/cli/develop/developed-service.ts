@@ -2,7 +2,7 @@ import { basename } from 'node:path'
 import { messageOf } from '../../base/errors.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
 import type { ServiceState } from '../../runtime/index.ts'
-import { DEBOUNCE_MS, type ReloadNeeds, reloadService } from './reload-service.ts'
+import { DEBOUNCE_MS, type ServiceReloadNeeds, reloadService } from './reload-service.ts'
 import { Reloader } from './reloader.ts'
 import { SourceWatch } from './source-watch.ts'
 
@@ -16,13 +16,13 @@ export interface DevelopedFolder {
 
 /** A service outside a project, which is reloaded whenever its files change. */
 export class DevelopedService {
-  readonly #needs: ReloadNeeds
+  readonly #needs: ServiceReloadNeeds
   readonly #place: DevelopedFolder
   readonly #reloader = new Reloader(() => this.#reload(), DEBOUNCE_MS)
   readonly #watch: SourceWatch
   #savedMs: number | undefined
 
-  constructor(needs: ReloadNeeds, place: DevelopedFolder) {
+  constructor(needs: ServiceReloadNeeds, place: DevelopedFolder) {
     this.#needs = needs
     this.#place = place
     this.#watch = new SourceWatch(place.folder, () => this.changed())

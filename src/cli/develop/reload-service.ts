@@ -5,7 +5,7 @@ import type { DevScreen } from './dev-screen.ts'
 /** Editors often write several times per save. */
 export const DEBOUNCE_MS = 20
 
-export interface ReloadNeeds {
+export interface ServiceReloadNeeds {
   services: ServiceHost
   screen: DevScreen
   wallMs: () => number
@@ -24,7 +24,7 @@ export interface ReloadedService {
  * @param savedMs when the file was saved
  */
 export async function reloadService(
-  { services, screen, wallMs, onLoaded }: ReloadNeeds,
+  { services, screen, wallMs, onLoaded }: ServiceReloadNeeds,
   service: ReloadedService,
   savedMs: number,
 ): Promise<void> {

@@ -1,5 +1,6 @@
 /* Turns a `p2p.yaml` into the file that `p2p dev` deploys to its own node, and says what that changes. */
 import { databaseTitle, serverLabel, serverLabels } from '../../base/services/databases.ts'
+import { serverOf } from '../../databases/engines/engines.ts'
 import { parseDatabaseKey } from '../project/database-keys.ts'
 import { type ParsedFile, parseProjectFile } from '../project/project-file.ts'
 import { bucketOfS3Key } from '../project/s3-variables.ts'
@@ -99,11 +100,8 @@ function installedDatabase(key: string, database: string, { servers }: LocalMach
     .sort((a, b) => b.localeCompare(a, 'en', { numeric: true }))
   if (newest === undefined) return database
 
-  // PostgreSQL's second number is a patch release, which comes with the system's updates.
-  const version = parseDatabaseKey(newest)
-    .version.split('.')
-    .slice(0, wanted.kind === 'postgres' ? 1 : 2)
-    .join('.')
+  // The other numbers change with the system's updates.
+  const version = parseDatabaseKey(newest).version.split('.').slice(0, serverOf(wanted.kind).format.numbers).join('.')
   const installed = databaseTitle({ ...wanted, version })
   notes.push(
     `${key} runs the installed ${installed}, because this machine has neither version ${wanted.version} nor a container engine`,

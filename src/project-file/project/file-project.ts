@@ -144,16 +144,7 @@ export async function readFileProject(
     }
   }
   if (problems.length > 0) throw fileError(problems)
-  for (const [key, keys] of Object.entries(file.services))
-    for (const option of ['sticky', 'rate-limit', 'deny'] as const)
-      if (keys[option] !== undefined && listOf(keys.hosts).length === 0)
-        cli.stderr.write(`warning: "${option}" has no effect until ${key} has "hosts"\n`)
-  for (const [key, keys] of entries)
-    if (keys['strip-prefix'] && !listOf(keys.hosts).some((host) => stripsPrefix(keys, host)))
-      cli.stderr.write(`warning: "strip-prefix" has no effect until ${key} has a host with that path\n`)
-  for (const [key, { bucket, hosts }] of entries)
-    if (bucket === 'public' && listOf(hosts).length === 0)
-      cli.stderr.write(`warning: "bucket: public" has no effect until ${key} has "hosts"\n`)
+  warnOfIdleKeys(cli, entries)
   const warnings = [
     ...hostnameWarnings(written.services, hostnames),
     ...(preview || local ? [] : inheritanceWarnings(context)),
@@ -173,6 +164,19 @@ export async function readFileProject(
     tasks: file.tasks === undefined ? undefined : names.get(file.tasks),
     members: async () => members,
   }
+}
+
+function warnOfIdleKeys(cli: CliContext, entries: readonly [string, ResolvedKeys][]): void {
+  for (const [key, keys] of entries)
+    for (const option of ['sticky', 'rate-limit', 'deny'] as const)
+      if (keys[option] !== undefined && listOf(keys.hosts).length === 0)
+        cli.stderr.write(`warning: "${option}" has no effect until ${key} has "hosts"\n`)
+  for (const [key, keys] of entries)
+    if (keys['strip-prefix'] && !listOf(keys.hosts).some((host) => stripsPrefix(keys, host)))
+      cli.stderr.write(`warning: "strip-prefix" has no effect until ${key} has a host with that path\n`)
+  for (const [key, { bucket, hosts }] of entries)
+    if (bucket === 'public' && listOf(hosts).length === 0)
+      cli.stderr.write(`warning: "bucket: public" has no effect until ${key} has "hosts"\n`)
 }
 
 export async function readText(absolute: string, path: string): Promise<string> {

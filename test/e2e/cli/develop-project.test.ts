@@ -42,13 +42,13 @@ async function projectFolder(t: TestContext) {
     sitePort,
     run: (...args: string[]) => p2pRunner({ cwd, env })(args[0] as string, '--profile', 'dev', ...args.slice(1)),
     start: (more: string[] = [], variables = {}) => startDev(t, [...flags, ...more], { ...env, ...variables }, cwd),
-    edit(path: string, from: string, to: string): void {
+    edit: (path: string, from: string, to: string): void => {
       const text = readFileSync(join(cwd, path), 'utf8')
       assert.ok(text.includes(from), from)
       writeFileSync(join(cwd, path), text.replace(from, to))
     },
     /** In place of `npm install`. */
-    install(path: string, target: string): void {
+    install: (path: string, target: string): void => {
       mkdirSync(dirname(join(cwd, path)), { recursive: true })
       symlinkSync(target, join(cwd, path))
     },

@@ -22,7 +22,7 @@ export interface SitePorts {
   https: number
 }
 
-export interface Site {
+export interface LocalSite {
   service: string
   url: string
 }
@@ -72,8 +72,8 @@ export class LocalSites {
   }
 
   /** Opens the ports for the hosts of these services. */
-  async serve(services: readonly WantedService[]): Promise<Site[]> {
-    const sites: Site[] = []
+  async serve(services: readonly WantedService[]): Promise<LocalSite[]> {
+    const sites: LocalSite[] = []
     for (const { service, hosts = [] } of services) {
       if (hosts.length === 0) continue
 

@@ -2,7 +2,7 @@ import { basename } from 'node:path'
 import { messageOf } from '../../../base/errors.ts'
 import { runsProgram } from '../../../base/services/service-name.ts'
 import type { LocalMember } from '../../../project-file/develop/local-plan.ts'
-import { DEBOUNCE_MS, type ReloadNeeds, reloadService } from '../reload-service.ts'
+import { DEBOUNCE_MS, type ServiceReloadNeeds, reloadService } from '../reload-service.ts'
 import { Reloader } from '../reloader.ts'
 import { SourceWatch } from '../source-watch.ts'
 import { isMigration, isNotSource, isSettingsFile, restartsService, type WatchedFolder } from './saved-file.ts'
@@ -10,7 +10,7 @@ import { isMigration, isNotSource, isSettingsFile, restartsService, type Watched
 /** The project has its own watch. */
 const PROJECT_FILE = /^p2p\.ya?ml$/
 
-export interface WatchedMemberNeeds extends ReloadNeeds {
+export interface WatchedMemberNeeds extends ServiceReloadNeeds {
   /** Deploys again if the service was left out or has failed to start, or does so in the current deploy. @returns whether it already has */
   retry: (service: string) => boolean
   /** Asks for another deploy of the project. */

@@ -19,7 +19,7 @@ import { eventually, freePort, makeHome, p2p, p2pRunner } from '../support/node-
 
 /** These affect only the preview itself, how much of a node it uses, or which files the client packs. */
 const CONFINED_KEYS =
-  `services path command image port pull platform count every label spread-by per-node memory cpus env-file config strategy check sticky rate-limit deny
+  `services path command dev image port pull platform count every label spread-by per-node memory cpus env-file config strategy check sticky rate-limit deny
   batch watch healthy-for deadline release release-timeout once time-zone retries version description exec container files ports web health
   restart limits scratch data update singleton reload startTimeoutMs stopTimeoutMs stopSignal user volumes start-empty database settings
   bucket quota keep readOnly serve strip-prefix undo tasks`.split(/\s+/)

@@ -82,7 +82,7 @@ test('the whole shop runs unchanged, keeps its data, and leaves no process behin
     () => run('call', 'shop-stock/shipped'),
     (shipped) => shipped.includes('chair'),
   )
-  assert.match(await run('tasks'), /No tasks|shop-/)
+  assert.match(await run('tasks', '-o', 'json'), /^[{[]/)
 
   edit('delivery/main.py', 'days=days))', 'days=days)')
   await dev.said(/shop-delivery not reloaded: .*SyntaxError.*main\.py:\d+/)

@@ -164,8 +164,7 @@ services:
   assert.equal(await dev.stop(), 0)
 
   // A subfolder runs its own services, and those that they call.
-  const inspectPort = await freePort()
-  const args = ['services/store', '--port', String(await freePort()), '--inspect', String(inspectPort)]
+  const args = ['services/store', '--port', String(await freePort()), '--inspect', String(await freePort())]
   const part = startDev(t, args, env, cwd)
   await part.said(/Not started, because nothing in this directory needs them: orders\n/)
   const [debugged = ''] = /[\d.]+:\d+/.exec(await part.said(/Debugger for shop-stock: .*\n/)) ?? []

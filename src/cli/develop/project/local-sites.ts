@@ -13,7 +13,7 @@ import { freePagePort, PageServer, serviceConnector } from '../page-server.ts'
 
 const HOST = '127.0.0.1'
 /** Each project has its own place in this range, so that two can start at once, and the address of a bucket stays the same. */
-const GATEWAY_PORTS = { first: 20_000, count: 8_000 }
+const GATEWAY_PORTS = { first: 9_300, count: 600 }
 
 export interface SitePorts {
   /** Browsers use this one. */

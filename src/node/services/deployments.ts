@@ -54,6 +54,7 @@ import {
 import type { Caller, ServiceDefinition, ServiceDirectory } from '../../service/index.ts'
 import { createRecovery, type Vault } from '../../storage/index.ts'
 import type { Control } from '../control/control.ts'
+import { type Development, inSourceFolder } from '../development.ts'
 import type { ComponentStack } from '../lifecycle.ts'
 import { buildTool, folderThreadUrl } from '../../platform/release-files.ts'
 import { releasesDirectory, requireCoordinatorSupport } from '../../upgrades/agent/selected-release.ts'
@@ -76,6 +77,7 @@ export interface DeploymentsNeeds {
   /** Returns the local address at which a service reaches a target of its `uses`. */
   useAddress: (service: string, target: string) => Promise<string | undefined>
   projects: NodeProjects
+  development: Development | undefined
   /** This node's service runtime, which runs the deployed services and makes calls to other nodes. */
   services: ServiceDirectory & Caller & Pick<ServiceManager, 'host' | 'scopes' | 'eventMethodsOf'>
 }
@@ -130,6 +132,7 @@ export async function createDeployments(
     enforceRoutes,
     useAddress,
     projects,
+    development,
   }: DeploymentsNeeds,
   { identity, configuredRole, stateDirectory, artifactStoreBytesMax }: DeploymentsOptions,
 ): Promise<DeploymentComponents> {
@@ -224,10 +227,11 @@ export async function createDeployments(
     memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Infinity),
   })
   const loading = new Set<ArtifactDigest>()
+  const fromSource = development && inSourceFolder.bind(undefined, development)
   const agent = createDeployAgent(
     {
       ...common,
-      features: agentFeatures({ stateDirectory, buildMethods: builds.methods, enforceRoutes, useAddress }),
+      features: agentFeatures({ stateDirectory, buildMethods: builds.methods, enforceRoutes, useAddress, fromSource }),
       removeBuildCaches: (project) => builds.removeCaches(project),
       store: vault.store,
       host: services.host,

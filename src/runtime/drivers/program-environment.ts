@@ -12,6 +12,7 @@ import { readOnlyAdvice, systemFolderAdvice } from '../processes/folder-advice.t
 import { homeVariables } from '../processes/program-home.ts'
 import { openLayout, type ProgramLayout } from '../processes/program-layout.ts'
 import { chownTree, makeWorldReadable, type ProgramUser, programUser } from '../processes/program-user.ts'
+import type { Confinement } from '../processes/sandbox-view.ts'
 import { startProblem } from '../processes/start-problem.ts'
 import { dataDirectoryOf } from '../processes/service-directories.ts'
 import { ownNodeFiles, packageManagerAdvice, servicePath } from '../processes/service-path.ts'
@@ -212,8 +213,8 @@ export class ProgramEnvironment {
       name === undefined || home === undefined ? {} : { USER: name, LOGNAME: name, HOME: home }
     const { home: own } = this.#layout.shown
     const ofHome = own === undefined ? {} : homeVariables(own, this.#user)
-    const { pythonPath } = this.#runSpec
-    const ofBuild = (this.#root ?? pythonPath) !== undefined && { PATH: this.#searchPath() }
+    const { pythonPath, spec } = this.#runSpec
+    const ofBuild = (this.#root ?? pythonPath ?? spec.source) !== undefined && { PATH: this.#searchPath() }
     return {
       ...ofUser,
       ...ofHome,
@@ -238,9 +239,9 @@ export class ProgramEnvironment {
 
   #searchPath(): string {
     const root = this.#root
-    const built = root === undefined ? [] : builtPath(this.#values.folder, root)
+    const own = root === undefined ? (this.#runSpec.spec.source?.path ?? []) : builtPath(this.#values.folder, root)
     const ofPython = (this.#runSpec.pythonPath ?? []).map((path) => join(path, 'bin'))
-    return [...built, ...ofPython, servicePath()].join(delimiter)
+    return [...own, ...ofPython, servicePath()].join(delimiter)
   }
 
   #find(command: string, where: string): string {
@@ -269,8 +270,7 @@ export class ProgramEnvironment {
       cwd: exec?.cwd === undefined ? folder : join(folder, exec.cwd),
       env,
       confinement: {
-        permissions: spec.permissions,
-        granted: spec.granted,
+        ...accessOf(spec),
         folder,
         dataDirectory: dataDirectoryOf(this.#stateDirectory, spec.name),
         volumes: [...this.#layout.kept, ...this.#layout.scratch],
@@ -285,13 +285,19 @@ export class ProgramEnvironment {
         libraries: ownNodeFiles(),
         // A local service folder belongs to the node's operator, so it keeps the default access. The directory of a deployed service is
         // replaced by the next version, so it is made read-only, unless the program already stores files there.
-        isFolderLocked: spec.generation === undefined ? undefined : this.ownFile === undefined,
+        isFolderLocked: spec.generation === undefined ? undefined : !spec.source && this.ownFile === undefined,
         user: this.#user,
         networkEntry: spec.networkEntry,
       },
       limits: { memoryMb: limits?.memoryMb, cpus: limits?.cpus, processes: limits?.processes ?? PROCESSES_MAX },
     }
   }
+}
+
+/** Development servers write beside their code, and use toolchains and caches anywhere in the user's home. */
+function accessOf({ source, permissions, granted }: RunSpec['spec']): Pick<Confinement, 'permissions' | 'granted'> {
+  if (!source) return { permissions, granted }
+  return { permissions: { ...permissions, read: [], write: ['/'] }, granted: { read: [], write: ['/'] } }
 }
 
 function notExecutable(command: string): string {
@@ -302,7 +308,7 @@ function notExecutable(command: string): string {
 
 /** Finds a file that was created after the bundle was unpacked. Such a file is writable, whereas bundle files are read-only. Ignores caches and scratch folders. */
 async function ownFileIn(folder: string, spec: RunSpec['spec']): Promise<string | undefined> {
-  if (spec.generation === undefined || spec.isIsolated || spec.root !== undefined) return undefined
+  if (spec.generation === undefined || spec.isIsolated || spec.root !== undefined || spec.source) return undefined
   if (process.platform === 'win32') return undefined
 
   const scratch = scratchOf(spec.manifest)

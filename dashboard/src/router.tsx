@@ -97,6 +97,12 @@ const projectTabs = [
   }),
   createRoute({
     getParentRoute: () => project,
+    path: 'traces',
+    validateSearch: (search: Record<string, unknown>) => pickStrings(search, ['reason']),
+    component: lazyRouteComponent(() => import('./pages/project/traces.tsx'), 'TracesTab'),
+  }),
+  createRoute({
+    getParentRoute: () => project,
     path: 'metrics',
     validateSearch: (search: Record<string, unknown>) => pickStrings(search, ['host', 'service', 'range']),
     component: lazyRouteComponent(() => import('./pages/project/metrics.tsx'), 'MetricsTab'),
@@ -153,6 +159,17 @@ const logs = createRoute({
   validateSearch: logSearch,
   component: lazyRouteComponent(() => import('./pages/logs.tsx'), 'LogsPage'),
 })
+const traces = createRoute({
+  getParentRoute: () => root,
+  path: '/traces',
+  validateSearch: (search: Record<string, unknown>) => pickStrings(search, ['reason']),
+  component: lazyRouteComponent(() => import('./pages/traces.tsx'), 'TracesPage'),
+})
+const trace = createRoute({
+  getParentRoute: () => root,
+  path: '/traces/$traceId',
+  component: lazyRouteComponent(() => import('./pages/trace.tsx'), 'TracePage'),
+})
 const updates = createRoute({
   getParentRoute: () => root,
   path: '/updates',
@@ -200,6 +217,8 @@ export const router = createRouter({
     backups,
     hosts,
     logs,
+    traces,
+    trace,
     updates,
     certificates,
     events,

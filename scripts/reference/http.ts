@@ -17,7 +17,7 @@ const TOPICS = {
   Buckets: / \/api\/buckets/,
   'Data and backups': / \/api\/(?:data|volumes|backups|default-backups|restores|repairs|recovery)/,
   'Hosts and gateways': / \/api\/(?:hosts|gateways|zones|certificates|domain-grants|default-domain)/,
-  Monitoring: / \/(?:health|metrics|ws|api\/(?:status|logs|events|why|alerts|dashboard))/,
+  Monitoring: / \/(?:health|metrics|ws|api\/(?:status|logs|traces|flows|events|why|alerts|dashboard))/,
   'Nodes and coordinators': / \/(?:cluster|p2p|api\/(?:node|coordinators))/,
   'Enrolment and the cluster CA': / \/(?:internal|install|api\/(?:tokens|ca)\b)/,
   'Sign-in, users and the audit log': / \/(?:auth|api\/(?:users|audit))/,

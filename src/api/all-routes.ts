@@ -29,6 +29,7 @@ import { registerZoneRoutes } from './hosts/zone-routes.ts'
 import { registerHostSignInRoute } from './hosts/host-sign-in-route.ts'
 import { registerInstallRoutes } from './install/install-routes.ts'
 import { registerLogRoutes } from './logs/log-routes.ts'
+import { registerTraceRoutes } from './logs/trace-routes.ts'
 import { registerMetricsRoute } from './metrics/metrics-route.ts'
 import { registerOidcRoutes } from './users/oidc-routes.ts'
 import { registerPasskeyRoutes } from './users/passkey-routes.ts'
@@ -56,6 +57,7 @@ export function registerRoutes(app: App, needs: RouteNeeds, openApi: OpenApiSour
   registerServiceRoutes(app, needs)
   registerMetricsRoute(app, needs)
   registerLogRoutes(app, needs)
+  registerTraceRoutes(app, needs)
   registerTimelineRoutes(app, needs)
   registerAlertRoutes(app, needs)
   registerDocsRoutes(app, needs, openApi)

@@ -27,6 +27,7 @@ import type {
 import type { DASHBOARD_METRICS } from '../telemetry/contract/dashboard-schemas.ts'
 import type { LOG_FILTER, LOG_OWNER, LOG_SOURCES, LOGS_CLEARED } from '../telemetry/contract/log-schemas.ts'
 import type { EVENT_FILTER, EVENT_PAGE } from '../telemetry/contract/timeline-schemas.ts'
+import type * as traces from '../telemetry/contract/trace-schemas.ts'
 import type { WHY_ANSWER } from '../telemetry/contract/why-schemas.ts'
 import type { RouteKey } from '../access/rights/access-table.ts'
 import type * as pkiIn from './certificates/requests.ts'
@@ -161,6 +162,9 @@ export interface RouteSchemas {
   'GET /api/logs/events': { query: typeof FOLLOW_LOGS_QUERY }
   'GET /api/logs/sources': { query: typeof LOG_OWNER; response: typeof LOG_SOURCES }
   'DELETE /api/logs': { query: typeof LOG_OWNER; response: typeof LOGS_CLEARED }
+  'GET /api/traces': { query: typeof traces.TRACES_QUERY; response: typeof traces.KEPT_TRACES }
+  'GET /api/traces/{id}': { response: typeof traces.TRACE }
+  'GET /api/flows': { query: typeof traces.FLOWS_QUERY; response: typeof traces.FLOWS }
   'GET /api/events': { query: typeof EVENT_FILTER; response: typeof EVENT_PAGE }
   'GET /api/events/follow': { query: typeof timelineIn.FOLLOW_EVENTS_QUERY }
   'GET /api/why/{kind}/{name}': { response: typeof WHY_ANSWER }

@@ -272,6 +272,8 @@ export const ERROR_CODES = {
   P2P_SERVICE_LOAD_FAILED: { rpc: -32036, http: 500, retryable: false },
   /** The service does not exist on this node. @fix See `p2p services`. */
   P2P_SERVICE_NOT_FOUND: { rpc: -32037, http: 404, retryable: false },
+  /** The trace was not kept, has expired, or belongs to another project. @fix `p2p trace` lists the kept ones. */
+  P2P_SERVICE_TRACE_NOT_FOUND: { rpc: -32037, http: 404, retryable: false },
   /**
    * The service requested a permission that it has not been granted.
    * @fix Grant the permission, or remove it from `permissions` in `manifest.json`.

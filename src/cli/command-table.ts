@@ -236,6 +236,12 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/monitoring/logs.ts'),
     },
     {
+      name: 'trace',
+      usage: '[options] [id]',
+      summary: 'Follow a request through its calls, or list failed and slow ones',
+      load: () => import('./commands/monitoring/trace.ts'),
+    },
+    {
       name: 'events',
       usage: '[options]',
       summary: 'Show or follow cluster events',

@@ -176,6 +176,7 @@ function resolveValues(
     artifactStoreBytesMax: values.artifact_store_max_mb * 2 ** 20,
     logStoreBytesMax: values.log_store_max_mb * 2 ** 20,
     logSpoolBytesMax: values.log_spool_max_mb * 2 ** 20,
+    keepsTraces: values.keep_traces,
     checksForUpdates: values.update_check_enabled,
     serviceVersionsKept: values.service_versions_kept,
     otlp:

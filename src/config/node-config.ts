@@ -86,6 +86,7 @@ export interface NodeConfig {
   readonly logStoreBytesMax: number
   /** Maximum total size of the log lines that are buffered until a coordinator has stored them. */
   readonly logSpoolBytesMax: number
+  readonly keepsTraces: boolean
   /** Number of versions of each service whose bundles a coordinator keeps. */
   readonly serviceVersionsKept: number
   /** Whether the leader asks registries for newer builds every week. */

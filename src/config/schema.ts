@@ -357,6 +357,7 @@ export const CONFIG_SCHEMA = z.strictObject({
     'MiB',
     'Disk space limit for log lines that this node has buffered but no coordinator has stored yet. When the limit is reached, the project with the most loses lines, and its log says how many.',
   ),
+  keep_traces: flag(true, 'Whether the node remembers its recent calls, and stores those of failed and slow requests.'),
   update_check_enabled: flag(true, 'Whether the leader asks registries for newer images and runtimes every week.'),
   service_versions_kept: wholeNumber(
     1,

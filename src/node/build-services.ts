@@ -4,7 +4,7 @@ import { type ControlStore, getJson, jsonValue, put } from '../base/store/contro
 import { VERSION } from '../base/version.ts'
 import { nodePaths } from '../config/index.ts'
 import { createServiceManager, type ServiceManager, ShimListeners } from '../runtime/index.ts'
-import { requireService, method, type ServiceDefinition } from '../service/index.ts'
+import { bothListeners, requireService, method, type ServiceDefinition } from '../service/index.ts'
 import {
   createMachineFacts,
   diskFacts,
@@ -53,10 +53,11 @@ export async function buildServices(
   access: ClusterAccess,
   options: NodeOptions,
 ): Promise<BuiltNode> {
-  const { config, log, otlp, development, shim, projects } = options
+  const { config, log, traces, otlp, development, shim, projects } = options
   const { vault, audit, identity, trust, gossip, peers, control } = access
   const { nodeId } = identity
   const { stateDirectory } = config
+  const spans = traces && otlp ? bothListeners(traces, otlp.spans) : (traces ?? otlp?.spans)
   const tunnels = new OpenTunnels()
   let permits: DeploymentComponents['permits'] = () => []
   let siteOf: DeploymentComponents['siteOf'] = () => undefined
@@ -101,7 +102,7 @@ export async function buildServices(
       settingsOf:
         development &&
         ((spec) => developmentSettings(spec, development, (name) => control.plane?.deployments.secretValue(name))),
-      ...(otlp && { spans: otlp.spans }),
+      ...(spans && { spans }),
     },
     {
       identity,
@@ -143,6 +144,7 @@ export async function buildServices(
       membership: gossip,
       services,
       specOf: deployments.specOf,
+      spans,
       connectToPort: uses.connectToPort,
       announce: (): Promise<void> => metrics.reportNow(),
     },
@@ -198,7 +200,7 @@ export async function buildServices(
   }
   const logCollector = (): ServiceDefinition =>
     createLogCollectorService(
-      { memory: options.logMemory, log, store: control.coordinator?.logs, spool: options.logSpool },
+      { memory: options.logMemory, log, store: control.coordinator?.logs, spool: options.logSpool, traces },
       { nodeId, softwareVersion: VERSION },
     )
   const refreshServices = (): Promise<void> =>

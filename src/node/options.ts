@@ -3,7 +3,7 @@ import type { StalePart } from '../base/system/stale-part.ts'
 import type { NodeConfig } from '../config/index.ts'
 import type { ReleaseControl } from '../upgrades/agent/release-control.ts'
 import type { ShimClient } from '../runtime/index.ts'
-import type { LogMemory, LogSpool, OtlpExporter } from '../telemetry/index.ts'
+import type { LogMemory, LogSpool, OtlpExporter, TraceRecorder } from '../telemetry/index.ts'
 import type { Development } from './development.ts'
 import type { NodeEvent } from './node-event.ts'
 import type { Unlock } from './unlock.ts'
@@ -18,6 +18,8 @@ export interface NodeOptions {
   logMemory: LogMemory
   logSpool: LogSpool
   projects: NodeProjects
+  /** Absent with `keep_traces: false`. */
+  traces?: TraceRecorder | undefined
   /** Exports logs, traces and metrics to an OpenTelemetry collector, if one is configured. */
   otlp?: OtlpExporter | undefined
   /** Controls which release this process runs. */

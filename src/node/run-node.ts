@@ -7,7 +7,7 @@ import type { StalePart } from '../base/system/stale-part.ts'
 import { explainSystemError } from '../base/system/system-errors.ts'
 import { VERSION } from '../base/version.ts'
 import { reportCrash } from '../platform/os/index.ts'
-import { createLogSpool, LogMemory, type LogSpool } from '../telemetry/index.ts'
+import { createLogSpool, LogMemory, type LogSpool, TraceRecorder } from '../telemetry/index.ts'
 import type { ConfigSources, NodeConfig } from '../config/index.ts'
 import {
   boundLogFile,
@@ -102,10 +102,12 @@ async function runLogged(options: RunNodeOptions): Promise<number> {
     { directory: join(config.stateDirectory, 'log-spool'), bytesMax: config.logSpoolBytesMax },
   )
   const otlp = otlpExporterOf(config, options.otlpHeaders, () => log)
+  const traceNeeds = { clock: systemClock, projects: projects.known, store: logSpool.sink }
+  const traces = config.keepsTraces ? new TraceRecorder(traceNeeds) : undefined
   const log = createLogger({
     level: config.logLevel,
     format: 'text',
-    sinks: [logMemory.sink, logSpool.sink, ...(otlp ? [otlp.sink] : []), ...(onLine ? [onLine] : [])],
+    sinks: [logMemory.sink, logSpool.sink, traces?.sink, otlp?.sink, onLine].filter((sink) => sink !== undefined),
     ...(onLine && { destination: { write: () => {} } }),
   })
   log.info('Starting', { node_id: config.nodeId, role: config.role, version: VERSION, pid: process.pid })
@@ -149,12 +151,13 @@ async function runLogged(options: RunNodeOptions): Promise<number> {
     exitCode = await runUntilStopped(
       { ...options, onStarted },
       log,
-      { logMemory, logSpool, projects, otlp, program, shim, staleParts },
+      { logMemory, logSpool, projects, traces, otlp, program, shim, staleParts },
       { crashed: strays.signal, restart: restart.signal },
     )
   } finally {
     strays.dispose()
     logFile?.cancel()
+    traces?.stop()
     await otlp?.stop()
     // Lines still in the spool are sent after the next start.
     await logSpool.stop()
@@ -191,7 +194,10 @@ function usesExternalTls({ alerts, oidc, acme, otlp, redisUrl, etcd }: NodeConfi
 async function runUntilStopped(
   options: RunNodeOptions,
   log: Logger,
-  retained: Pick<NodeOptions, 'logMemory' | 'logSpool' | 'projects' | 'otlp' | 'program' | 'shim' | 'staleParts'>,
+  retained: Pick<
+    NodeOptions,
+    'logMemory' | 'logSpool' | 'projects' | 'traces' | 'otlp' | 'program' | 'shim' | 'staleParts'
+  >,
   { crashed, restart }: { crashed: AbortSignal; restart: AbortSignal },
 ): Promise<number> {
   const { signal, onEvent } = options

@@ -214,7 +214,7 @@ class NodeServiceManager implements ServiceManager, Component {
         this.#events.serve(method, params, origin, reply) ?? this.#startLocal(method, params, origin, reply),
     })
     const eventNeeds = { clock, random, log, membership, peers, remote: this.#remote, onChange: () => this.#changed() }
-    this.#events = new EventHub({ ...eventNeeds, scopes, queueEvent }, options.identity.nodeId)
+    this.#events = new EventHub({ ...eventNeeds, scopes, queueEvent, spans }, options.identity.nodeId)
     scopes.onPlan(() => this.#changed())
     this.#expected = new ExpectedServices(clock, () => this.#changed())
     const routerNeeds = { membership, peers, local: this.#dispatch, remote: this.#remote, expected: this.#expected }

@@ -1,5 +1,5 @@
 export type { Call, CallTarget } from '../rpc/index.ts'
-export type { CallSpan, SpanListener } from './calls/call-span.ts'
+export { bothListeners, type CallSpan, openSpan, type SpanListener } from './calls/call-span.ts'
 export { currentTraceId } from './calls/invocation.ts'
 export { neverRan } from './calls/routing/resilience.ts'
 export { isSibling, requireAllowed, serviceOf, ServiceScopes } from './calls/scopes/service-scopes.ts'

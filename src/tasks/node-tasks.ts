@@ -103,8 +103,9 @@ export class NodeTasks implements Component {
 
   /** Queues an event of a service on this node for the methods with `on`. */
   async queueEvent(event: PublishedEvent, methods: readonly string[]): Promise<void> {
-    const { topic, data, from, subject, traceId, hops } = event
-    const common = { params: readResult(topic, data) ?? {}, publisher: from.service, subject, traceId, hops: hops + 1 }
+    const { topic, data, from, subject, traceId, spanId, hops } = event
+    const cause = { subject, traceId, parentSpanId: spanId, hops: hops + 1 }
+    const common = { params: readResult(topic, data) ?? {}, publisher: from.service, ...cause }
     const requests = methods.map((method) => this.#admission.prepare({ ...common, method, service: serviceOf(method) }))
     await this.#store(from.service, requests, 0)
   }

@@ -56,10 +56,12 @@ export function taskMethods(tasks: NodeTasks, nodeId: NodeId) {
         delay_ms: z.number().min(0).max(DELAY_MS_MAX).default(0),
       }),
       result: z.object({ task: z.string() }),
-      async handler({ method: name, params, delay_ms: delayMs }, { caller, subject, traceId, hops = 0 }) {
+      async handler({ method: name, params, delay_ms: delayMs }, { caller, subject, traceId, parentSpanId, hops = 0 }) {
         const service = caller.kind === 'node' ? caller.service : undefined
         if (service === undefined) throw new RpcError('P2P_RPC_ACCESS_DENIED', 'Only services can queue tasks')
-        return { task: await tasks.queue({ method: name, params, service, subject, traceId, hops }, delayMs) }
+
+        const request = { method: name, params, service, subject, traceId, parentSpanId, hops }
+        return { task: await tasks.queue(request, delayMs) }
       },
     }),
     list_tasks: method({

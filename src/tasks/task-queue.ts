@@ -7,7 +7,7 @@ import type { Logger } from '../base/logging/log.ts'
 import type { Random } from '../base/random.ts'
 import type { Clock, Timer } from '../base/time.ts'
 import { type CallRequest, isStream } from '../rpc/index.ts'
-import { type Caller, neverRan } from '../service/index.ts'
+import { type Caller, neverRan, openSpan, serviceOf, type SpanListener } from '../service/index.ts'
 import { UnavailableMethods } from './unavailable-methods.ts'
 import type { NewTask, TaskFacts, TaskFilter, TaskRequest, TaskSelection } from './task.ts'
 import type { ListedTasks, StoredTask, StoreStats, TaskPage, TaskStore } from './task-store.ts'
@@ -53,6 +53,8 @@ export interface TaskQueueNeeds {
   log: Logger
   calls: Caller
   store: TaskStore
+  /** Receives a span for each attempt. */
+  spans?: SpanListener | undefined
   /** Checks a task before each attempt. @returns how to route its call @throws {RpcError} P2P_RPC_ACCESS_DENIED */
   admit: (request: TaskRequest) => Pick<CallRequest, 'isToSibling' | 'isSpread'>
 }
@@ -297,7 +299,7 @@ export class TaskQueue {
   /** Never rejects. */
   async #attempt(task: StoredTask): Promise<void> {
     try {
-      await this.#call(requestOf(task))
+      await this.#callInSpan(requestOf(task))
       this.#unavailable.markAvailable(task.method)
       // The task stays in `#running` until it is deleted, so that it does not run again.
       this.#completed.set(task.id, task)
@@ -309,7 +311,27 @@ export class TaskQueue {
     this.#poll()
   }
 
-  async #call(request: TaskRequest): Promise<void> {
+  async #callInSpan(request: TaskRequest): Promise<void> {
+    const { method, service, publisher, traceId, parentSpanId } = request
+    const span = openSpan(this.#needs, {
+      kind: publisher === undefined ? 'task' : 'event-task',
+      service: serviceOf(method),
+      method,
+      caller: { kind: 'publisher', service: publisher ?? service },
+      traceId,
+      parentSpanId,
+    })
+
+    try {
+      await this.#call(request, span?.spanId ?? parentSpanId)
+      span?.end()
+    } catch (error) {
+      span?.end(error)
+      throw error
+    }
+  }
+
+  async #call(request: TaskRequest, parentSpanId: string | undefined): Promise<void> {
     const { method, params, service, subject, traceId, hops } = request
     const { nodeId, role } = this.#options.identity
     const result = await this.#needs.calls.call(method, params, {
@@ -317,6 +339,7 @@ export class TaskQueue {
       caller: { kind: 'node', nodeId, role, service },
       subject,
       traceId,
+      parentSpanId,
       hops,
       deadlineMs: this.#needs.clock.nowMs() + CALL_MS_MAX,
       signal: this.#stopping.signal,

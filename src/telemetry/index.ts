@@ -10,4 +10,6 @@ export type { ClusterMetrics, ClusterMetricsNeeds } from './metrics/cluster-metr
 export { createMachineSampler, type MachineSource } from './metrics/measuring/machine-sampler.ts'
 export { createMetricsReporter } from './metrics/measuring/metrics-reporter.ts'
 export { OtlpExporter } from './otlp/otlp-exporter.ts'
+export { ClusterTraces } from './traces/cluster-traces.ts'
+export { TraceRecorder } from './traces/trace-recorder.ts'
 export { quantileMs } from './metrics/call-stats.ts'

@@ -15,7 +15,7 @@ export function PageHeader(props: {
   /** Text shown after the title in regular font weight. It usually contains a duration. */
   since?: ReactNode
   /** Breadcrumb link to the parent page. */
-  crumb?: { to: '/nodes' | '/services' | '/' | '/projects' | '/hosts'; text: string; aside?: ReactNode }
+  crumb?: { to: '/nodes' | '/services' | '/' | '/projects' | '/hosts' | '/traces'; text: string; aside?: ReactNode }
   /** Shown next to the title. */
   action?: ReactNode
   lead?: ReactNode

@@ -3,6 +3,9 @@ const TRACEPARENT = /^([\da-f]{2})-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(-.*)
 const NOTHING = /^0+$/
 const SAMPLED = 1
 
+/** A request or a call that takes this long is slow, and its trace is kept. */
+export const SLOW_MS = 1_000
+
 export interface TraceParent {
   traceId: string
   /** Span of the caller: 16 hex digits. */

@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders } from 'node:http'
 import { type MissKind, missKey, type RouteMisses } from '../contract/route-traffic.ts'
 import { addFailedClient, clientNetwork } from '../failed-clients.ts'
 import type { GatewayRequest } from './host-headers.ts'
-import { pathPattern } from './route-counter.ts'
+import { pathPattern } from '../contract/path-pattern.ts'
 
 /** Only this many of a host's misses are examined for one report, so that a flood costs next to nothing. */
 const MISSES_MAX = 200

@@ -168,7 +168,7 @@ async function exchange(
   { body, inspector }: { body?: RequestBody; inspector?: ResponseInspector } = {},
 ): Promise<boolean> {
   let isComplete = false
-  traffic.forwarded(response, tunnel.nodeId, headers, tunnel.silence)
+  traffic.forwarded(response, tunnel.nodeId, tunnel.silence)
   const dispatched = {
     method: request.method ?? 'GET',
     path,

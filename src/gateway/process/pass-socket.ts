@@ -58,7 +58,7 @@ export async function passSocket(
     }
     socket.once('close', closeTunnel)
     const passed = ['connection', 'Upgrade', 'upgrade', 'websocket', ...headers]
-    traffic.forwarded(socket, tunnel.nodeId, passed, tunnel.silence)
+    traffic.forwarded(socket, tunnel.nodeId, tunnel.silence)
     const { timeoutMs = FIRST_BYTE_MS_MAX } = host
     tunnel.silence?.requested(timeoutMs)
     const stopWatching = tunnels.abandonIfSilent(service, tunnel)

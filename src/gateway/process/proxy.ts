@@ -217,7 +217,7 @@ export class Proxy {
       return
     }
     try {
-      const proxied = { host, request, response, ...this.#forInstance(routed, request) }
+      const proxied = { host, request, response, ...this.#forInstance(routed, request, response) }
       await passRequest(this.#needs, host.bucket ? bucketRequest(host.bucket, proxied) : proxied)
     } catch (error) {
       if (isGone(response)) return
@@ -267,7 +267,7 @@ export class Proxy {
       host,
       socket,
       head,
-      ...this.#forInstance(routed, request),
+      ...this.#forInstance(routed, request, socket),
     })
   }
 
@@ -338,6 +338,7 @@ export class Proxy {
   #forInstance(
     { host, client }: RoutedRequest,
     request: GatewayRequest,
+    response: Response | Duplex,
   ): { path: string; headers: string[]; affinity: Affinity | undefined } {
     const { url = '/' } = request
     const traceParent = (): string => this.#traceParents.next(this.#traceRatio)
@@ -346,6 +347,7 @@ export class Proxy {
     if (isDashboard(host)) headers.push(...dashboardHeaders(request.headers, client))
     if (host.path !== '/') headers.push('x-forwarded-prefix', encodePath(host.path))
     headers.push(...this.#needs.admission.headersOf(request))
+    this.#needs.traffic.traced(response, headers)
     return {
       path: host.stripPrefix ? withoutPrefix(host, url) : url,
       headers,

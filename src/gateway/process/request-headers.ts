@@ -22,7 +22,7 @@ const HOP_BY_HOP = new Set([
  * cookie (which browsers also send to other ports of the same hostname).
  */
 const OWN_COOKIES = /(?:^|;)\s*(?:p2p_session|__Host-p2p_\w+|p2p_sticky_\w+)=[^;]*/g
-const TRACE_PARENT = /^00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$/
+const TRACE_PARENT = /^00-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}$/
 
 /** Information about the sender of a request. */
 export interface Client {

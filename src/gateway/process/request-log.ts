@@ -1,10 +1,11 @@
 import type { Logger } from '../../base/logging/log.ts'
+import { parseTraceparent, SLOW_MS } from '../../base/logging/traceparent.ts'
 import type { Clock } from '../../base/time.ts'
 import { shareLimit } from '../../base/services/fair-share.ts'
 import { guessProject } from '../../base/services/project-index.ts'
 import { USER_AGENT_CHARACTERS_MAX } from '../contract/client-traffic.ts'
 
-/** Maximum lines per second for one host. Successful, failed and refused requests have separate budgets, so none crowds out another. */
+/** Maximum lines per second for one host. Successful, slow, failed and refused requests have separate budgets, so none crowds out another. */
 const LINES_MAX = 100
 /** Maximum lines per second for all hosts, because the node has to forward every line. */
 const ALL_LINES_MAX = 500
@@ -31,22 +32,36 @@ export interface RequestLine {
   service?: string | undefined
   /** The node whose instance responded. */
   nodeId?: string | undefined
-  traceId?: string | undefined
+  trace?: RequestTrace | undefined
+}
+
+/** A request's place in its trace. Its line in the log is the trace's first step. */
+export interface RequestTrace {
+  /** The `traceparent` that the instance got. */
+  header: string
+  /** Whether the client chose it. */
+  isOfClient: boolean
+  /** On the monotonic clock. */
+  beganMs: number
 }
 
 type LineWriter = Pick<Logger, 'info' | 'warning'>
 
 /** Logs one line per request. Requests beyond the rate limits are only counted. */
 export class RequestLog {
+  readonly #clock: Clock
   readonly #log: LineWriter
   readonly #succeeded: LineLimit
+  readonly #slow: LineLimit
   readonly #failed: LineLimit
   readonly #refused: LineLimit
   /** Number of unlogged requests per host since the last report. */
   readonly #unlogged = new Map<string, number>()
 
   constructor({ clock, log }: { clock: Clock; log: LineWriter }) {
+    this.#clock = clock
     this.#log = log
+    this.#slow = new LineLimit(clock)
     this.#succeeded = new LineLimit(clock)
     this.#failed = new LineLimit(clock)
     this.#refused = new LineLimit(clock)
@@ -54,7 +69,7 @@ export class RequestLog {
 
   /** @returns false if the line was dropped by the rate limit */
   write(line: RequestLine): boolean {
-    const { host, client, method, url, status, durationMs, hasFailed, reason, service, nodeId, traceId } = line
+    const { host, client, method, url, status, durationMs, hasFailed, reason, service, nodeId, trace } = line
     if (!this.#limitOf(line).take(host, service)) {
       this.#unlogged.set(host, (this.#unlogged.get(host) ?? 0) + 1)
       return false
@@ -67,7 +82,7 @@ export class RequestLog {
       ...(service !== undefined && { service }),
       ...(nodeId !== undefined && { node: nodeId }),
       ...(reason !== undefined && { reason }),
-      ...(traceId !== undefined && { trace_id: traceId }),
+      ...(trace && this.#traceFields(trace)),
       ...(line.userAgent && { user_agent: userAgentText(line.userAgent) }),
     }
     this.#log[hasFailed ? 'warning' : 'info'](`${method} ${pathOf(url)} ${status}`, fields)
@@ -82,9 +97,19 @@ export class RequestLog {
     this.#unlogged.clear()
   }
 
-  #limitOf({ isRefused, hasFailed }: RequestLine): LineLimit {
+  #traceFields({ header, isOfClient, beganMs }: RequestTrace): object | undefined {
+    const parent = parseTraceparent(header)
+    if (!parent) return undefined
+
+    const startMs = Math.round(this.#clock.wallMs() - (this.#clock.nowMs() - beganMs))
+    const fields = { trace_id: parent.traceId, span_id: parent.spanId, start_ms: startMs }
+    return isOfClient ? { ...fields, trace_of_client: true } : fields
+  }
+
+  #limitOf({ isRefused, hasFailed, durationMs }: RequestLine): LineLimit {
     if (isRefused) return this.#refused
-    return hasFailed ? this.#failed : this.#succeeded
+    if (hasFailed) return this.#failed
+    return durationMs >= SLOW_MS ? this.#slow : this.#succeeded
   }
 }
 

@@ -47,7 +47,7 @@ interface TrackedRequest {
   body?: ForwardedBody
   nodeId?: NodeId
   silence?: InstanceSilence | undefined
-  traceId?: string
+  traceparent?: string | undefined
   failure?: string
   /** Why the gateway aborted the response. */
   cut?: string
@@ -120,15 +120,20 @@ export class Traffic {
   }
 
   /**
-   * Records which node the request was sent to.
-   * @param headers alternating names and values, including `traceparent`
+   * Records the request's trace, even if no instance will get it.
+   * @param headers alternating names and values, which end with the gateway's own
    */
-  forwarded(response: ResponseTarget, nodeId: NodeId, headers: readonly string[], silence?: InstanceSilence): void {
+  traced(response: ResponseTarget, headers: readonly string[]): void {
+    const visit = this.#requests.get(response)
+    if (visit) visit.traceparent = headers.findLast((_value, at) => at % 2 === 1 && headers[at - 1] === 'traceparent')
+  }
+
+  /** Records which node the request was sent to. */
+  forwarded(response: ResponseTarget, nodeId: NodeId, silence?: InstanceSilence): void {
     const visit = this.#requests.get(response)
     if (!visit) return
     visit.nodeId = nodeId
     visit.silence = silence
-    visit.traceId = headers[headers.indexOf('traceparent') + 1]?.split('-')[1] ?? ''
   }
 
   /** Records the status of a WebSocket handshake. */
@@ -186,7 +191,7 @@ export class Traffic {
     request: GatewayRequest,
     { status, receivedBytes }: { status: number; receivedBytes: number },
   ): void {
-    const { host, service, client, beganMs, answeredMs, sentBytes, nodeId, traceId, failure } = visit
+    const { host, service, client, beganMs, answeredMs, sentBytes, nodeId, traceparent: header, failure } = visit
     const traffic = this.#of(host)
     const durationMs = (answeredMs ?? this.#clock.nowMs()) - beganMs
     // A failure with a status below 400 means a truncated response. A 4xx status is the client's fault.
@@ -218,7 +223,9 @@ export class Traffic {
     addDuration((route.fineDurations ??= []), durationMs)
     if (nodeId !== undefined) this.clients.add(host, client, request, durationMs)
     const userAgent = request.headers['user-agent']
-    const common = { host, client, userAgent, service, nodeId, traceId, reason: visit.cut ?? failure }
+    const trace =
+      header === undefined ? undefined : { header, isOfClient: header === request.headers.traceparent, beganMs }
+    const common = { host, client, userAgent, service, nodeId, trace, reason: visit.cut ?? failure }
     if (!this.#log.write({ ...common, method, url, status, durationMs, hasFailed })) traffic.unlogged++
   }
 

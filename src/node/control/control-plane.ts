@@ -141,6 +141,7 @@ export async function buildControlPlane(
       membership: gossip,
       store: term.store,
       audit: node.audit,
+      calls: node.services,
       deployments: deployments.admin.deployments,
       operations: deployments.admin.operations,
       serviceBackups: deployments.admin.serviceBackups,

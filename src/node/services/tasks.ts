@@ -8,6 +8,7 @@ import type { PortConnector } from '../../gateway/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import { logStoreThreadUrl } from '../../platform/release-files.ts'
 import type { ServiceManager } from '../../runtime/index.ts'
+import type { SpanListener } from '../../service/index.ts'
 import { NodeTasks, TaskDisk } from '../../tasks/index.ts'
 import type { TaskCalls } from '../../tasks/thread/index.ts'
 import { storeThreads } from '../../telemetry/index.ts'
@@ -24,11 +25,12 @@ export interface TaskWiringNeeds {
   specOf: DeploymentComponents['specOf']
   connectToPort: PortConnector
   announce: () => Promise<void>
+  spans: SpanListener | undefined
 }
 
 /** Creates the node's tasks. Those on its disk are encrypted with a key stored in the vault. */
 export function createTasks(
-  { log, store, membership, services, specOf, connectToPort, announce }: TaskWiringNeeds,
+  { log, store, membership, services, specOf, connectToPort, announce, spans }: TaskWiringNeeds,
   { identity, stateDirectory }: { identity: NodeIdentity; stateDirectory: string },
 ): NodeTasks {
   const directory = join(stateDirectory, 'tasks')
@@ -53,7 +55,7 @@ export function createTasks(
 
   const { scopes } = services
   return new NodeTasks(
-    { clock, random, log, membership, calls: services, scopes, disk, openDatabase, announce },
+    { clock, random, log, membership, calls: services, scopes, disk, openDatabase, announce, spans },
     identity,
   )
 }

@@ -12,6 +12,7 @@ import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { ServiceBackups } from '../../backups/contract/service-backups.ts'
 import { watchTrustEvents } from '../../pki/coordinator/index.ts'
 import { systemClock as clock, systemRandom as random } from '../../platform/index.ts'
+import type { Caller } from '../../service/index.ts'
 import type { AlertsApi } from '../../telemetry/contract/alert-schemas.ts'
 import type { WhySource } from '../../telemetry/contract/why-schemas.ts'
 import {
@@ -24,6 +25,7 @@ import {
   createClusterWhy,
   createTimelineSources,
   DatabaseWatch,
+  KeptTraces,
 } from '../../telemetry/coordinator/index.ts'
 import type { Finding } from '../../telemetry/contract/problem.ts'
 import type { BackupStatus, ScheduledBackups } from '../backup/scheduled-backups.ts'
@@ -35,6 +37,7 @@ import type { LimitUse } from '../../base/cluster/limit-use.ts'
 export interface ClusterTimelineNeeds extends CoordinatorParts, Pick<AlertsNeeds, 'audienceOf' | 'external'> {
   log: Logger
   membership: Membership
+  calls: Caller
   store: ControlStore
   audit: AuditFeed
   deployments: Orchestrator
@@ -84,6 +87,7 @@ export function createTimeline(
     backups,
     audienceOf,
     external,
+    calls,
   }: ClusterTimelineNeeds,
   {
     cluster,
@@ -96,7 +100,9 @@ export function createTimeline(
   },
 ): ClusterTimeline {
   const databases = new DatabaseWatch({ clock, activity, onForeignLock, visits: () => metrics.visits() })
+  const traces = new KeptTraces({ clock, random, log, membership, calls, logs })
   const problems = new ClusterProblems({
+    exampleOf: (finding) => traces.exampleOf(finding),
     databases,
     clock,
     store,
@@ -141,6 +147,7 @@ export function createTimeline(
         audit,
         deployments,
       }),
+      traces,
       alerts,
       ...(backups ? [backups] : []),
       ...(targets.heartbeat === undefined ? [] : [createHeartbeat({ clock, log }, { url: targets.heartbeat })]),

@@ -1,5 +1,6 @@
 import type { SecretMask } from '../../base/secrets/secret-mask.ts'
 import { isStream, type Reply } from '../../rpc/index.ts'
+import { withoutStack } from '../../service/calls/thrown-at.ts'
 
 /** Observes the progress of a call. */
 export interface CallFollower {
@@ -37,7 +38,7 @@ export class CallCounter {
       },
       reject: (error) => {
         this.#ended(follower)
-        reply.reject(this.#mask?.error(error) ?? error)
+        reply.reject(this.#forCaller(error))
       },
     }
   }
@@ -46,6 +47,10 @@ export class CallCounter {
   idle(): Promise<void> {
     if (this.#count === 0) return Promise.resolve()
     return new Promise((resolve) => this.#waiting.push(resolve))
+  }
+
+  #forCaller(error: unknown): unknown {
+    return withoutStack(this.#mask?.error(error) ?? error)
   }
 
   #ended(follower: CallFollower | undefined): void {
@@ -69,7 +74,7 @@ export class CallCounter {
         return result
       } catch (error) {
         end()
-        throw this.#mask?.error(error) ?? error
+        throw this.#forCaller(error)
       }
     }
     const iterator = {

@@ -277,13 +277,14 @@ export class ChildRun implements InstanceRun {
     }
   }
 
-  #log({ level, message, traceId, fields = {} }: Extract<ChildReport, { type: 'log' }>): void {
+  #log({ level, message, traceId, spanId, fields = {} }: Extract<ChildReport, { type: 'log' }>): void {
     const { id, mask } = this.#runSpec
     const maskedFields = mask?.fields(fields) ?? fields
     if (isCrashMessage(message)) reportCrash(`service ${id}`, maskedFields)
 
     this.log.write(level, mask?.text(message) ?? message, {
       ...(traceId !== undefined && { traceId }),
+      ...(spanId !== undefined && { spanId }),
       ...maskedFields,
     })
   }

@@ -103,6 +103,11 @@ const REPORT = z.discriminatedUnion('type', [
       .regex(/^[\da-f]{32}$/)
       .optional()
       .catch(undefined),
+    spanId: z
+      .string()
+      .regex(/^[\da-f]{16}$/)
+      .optional()
+      .catch(undefined),
   }),
   z.object({
     type: z.literal('pong'),

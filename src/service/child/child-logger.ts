@@ -2,7 +2,7 @@ import { cutText } from '../../base/text/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import { redactFields } from '../../base/logging/log-redaction.ts'
 import type { LogFields, Logger, LogLevel } from '../../base/logging/log.ts'
-import { currentTraceId } from '../calls/invocation.ts'
+import { currentCause } from '../calls/invocation.ts'
 import type { ChildReport } from './child-message.ts'
 import { toJsonValue } from '../../rpc/index.ts'
 
@@ -12,13 +12,14 @@ const MESSAGE_CHARACTERS_MAX = 16_384
 /** Creates the logger of a service process. Its lines go to the node's log, under the name of the service. */
 export function createChildLogger(report: (report: ChildReport) => void): Logger {
   const write = (level: LogLevel, message: string, fields: LogFields | undefined): void => {
-    const traceId = currentTraceId()
+    const { traceId, spanId } = currentCause() ?? {}
     report({
       type: 'log',
       level,
       message: cutText(textOf(message), MESSAGE_CHARACTERS_MAX),
       ...(fields && { fields: redactFields(fields) }),
       ...(traceId !== undefined && { traceId }),
+      ...(spanId !== undefined && { spanId }),
     })
   }
   const logger: Logger = {

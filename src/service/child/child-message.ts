@@ -102,13 +102,14 @@ export type ChildReport =
   | { type: 'health'; health: 'healthy' | 'failing'; reason?: string | undefined }
   /** The service's cached results are stale. */
   | { type: 'forget-results' }
-  /** `traceId` identifies the call or event that was being handled when the line was logged. */
+  /** `traceId` and `spanId` identify the call or event that was being handled when the line was logged. */
   | {
       type: 'log'
       level: LogLevel
       message: string
       fields?: Record<string, unknown> | undefined
       traceId?: string | undefined
+      spanId?: string | undefined
     }
   | PongReport
   /** The process is exiting because of an uncaught exception. */

@@ -12,7 +12,7 @@ import {
 } from '../../rpc/index.ts'
 import type { ServiceEvent } from '../sdk/service-events.ts'
 import { checkedHandler, type EventHandler } from './event-handler.ts'
-import { EVENT_METHOD, PUBLISH_METHOD, SUBSCRIBE_METHOD, UNSUBSCRIBE_METHOD } from './event-methods.ts'
+import { EVENT_METHOD, HANDLER_FAILED, PUBLISH_METHOD, SUBSCRIBE_METHOD, UNSUBSCRIBE_METHOD } from './event-methods.ts'
 import { EventQueue } from './event-queue.ts'
 import { causeOf, handleFor } from './event-scope.ts'
 import { eventText } from './event-text.ts'
@@ -25,8 +25,9 @@ interface HandledEvent {
   readonly data: unknown
   readonly event: ServiceEvent
   readonly hops: number
+  readonly spanId: string | undefined
   /** @param isTaken false to hand the event back to the node unhandled */
-  readonly answer: (isTaken: boolean) => void
+  readonly answer: (isTaken: boolean | typeof HANDLER_FAILED) => void
 }
 
 /** The event API of a service in its own process. The node does the actual publishing and delivery. */
@@ -74,12 +75,12 @@ export class ChildEvents implements LifecycleEvents {
   serve(method: string, params: RawJson | undefined, context: CallHeader, reply: Reply): ServedCall | undefined {
     if (method !== EVENT_METHOD) return undefined
     const { number, topic, from, data } = readParams(method, params ?? {}) as Record<string, unknown>
-    const { traceId, subject, hops = 0 } = context
+    const { traceId, spanId, subject, hops = 0 } = context
     const event = { topic, from, traceId, ...(subject && { subject }) } as ServiceEvent
-    const answer = (isTaken: boolean): void => reply.resolve(isTaken ? null : false)
+    const answer: HandledEvent['answer'] = (isTaken) => reply.resolve(isTaken === true ? null : isTaken)
     const queue = this.#queues.get(number as number)
     // If the queue is full, an event is dropped. Delivery is at most once.
-    if (queue) queue.push({ data, event, hops, answer })?.answer(true)
+    if (queue) queue.push({ data, event, hops, spanId, answer })?.answer(true)
     else answer(false)
     return { cancel: () => {} }
   }
@@ -95,13 +96,15 @@ export class ChildEvents implements LifecycleEvents {
   }
 
   /** Never rejects. */
-  async #handle({ data, event, hops, answer }: HandledEvent, handler: EventHandler): Promise<boolean> {
+  async #handle({ data, event, hops, spanId, answer }: HandledEvent, handler: EventHandler): Promise<boolean> {
     try {
-      await handleFor({ ...event, hops }, () => handler(data, event))
+      await handleFor({ ...event, hops, spanId }, () => handler(data, event))
+      answer(true)
     } catch (error) {
-      this.#needs.log.warning('Event handler failed', { topic: event.topic, traceId: event.traceId, error })
+      const { topic, traceId } = event
+      this.#needs.log.warning('Event handler failed', { topic, traceId, ...(spanId && { spanId }), error })
+      answer(HANDLER_FAILED)
     }
-    answer(true)
     return true
   }
 

@@ -16,6 +16,7 @@ import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import { acceptsCalls, instanceRank } from '../calls/routing/instance-rank.ts'
 import { type PeerRpc, RawJson, readParams, type ReceivedCall, type Reply, type ServedCall } from '../../rpc/index.ts'
+import type { SpanListener } from '../calls/call-span.ts'
 import { HOPS_MAX } from '../calls/dispatch/method-dispatcher.ts'
 import type { DiallableMembership } from '../calls/routing/router.ts'
 import { partyIn, serviceOf, type ServiceScopes } from '../calls/scopes/service-scopes.ts'
@@ -39,6 +40,8 @@ export interface EventHubNeeds {
   membership: Pick<DiallableMembership, 'members' | 'targetOf'>
   peers: Peers
   remote: PeerRpc
+  /** Receives a span for each event that a subscriber handles. */
+  spans?: SpanListener | undefined
   /** Absent if no service belongs to a project. */
   scopes?: Pick<ServiceScopes, 'of'> | undefined
   /** Stores an event as one task for each of these methods. Resolves when they are durable. */
@@ -169,11 +172,11 @@ export class EventHub {
   serve(
     method: string,
     params: RawJson | undefined,
-    { caller, subject, traceId, hops = 0 }: ReceivedCall,
+    { caller, subject, traceId, parentSpanId, hops = 0 }: ReceivedCall,
     reply: Reply,
   ): ServedCall | undefined {
     if (method !== EVENT_METHOD || caller.kind !== 'node') return undefined
-    this.#take(caller.nodeId, params ?? {}, { traceId, subject, hops })
+    this.#take(caller.nodeId, params ?? {}, { traceId, spanId: parentSpanId, subject, hops })
     reply.resolve(null)
     return { cancel: () => {} }
   }
@@ -262,7 +265,7 @@ export class EventHub {
     const { clock, peers, membership, remote } = this.#needs
     const deadlineMs = clock.nowMs() + TIMEOUT_MS
     const channel = peers.get(nodeId) ?? (await peers.open(membership.targetOf(nodeId) ?? { nodeId, addresses: [] }))
-    const { topic, from, data, traceId, subject, hops } = event
+    const { topic, from, data, traceId, spanId, subject, hops } = event
     const head = JSON.stringify({
       topic,
       service: from.service,
@@ -275,7 +278,7 @@ export class EventHub {
       method: EVENT_METHOD,
       params,
       deadlineMs,
-      context: { traceId, subject, hops },
+      context: { traceId, spanId, subject, hops },
       isOrdered: true,
       waitsForTransfer: true,
     })

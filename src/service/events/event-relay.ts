@@ -10,7 +10,14 @@ import {
   type ServedCall,
 } from '../../rpc/index.ts'
 import type { ActiveSubjects } from '../calls/dispatch/active-subjects.ts'
-import { EVENT_METHOD, GIVEN_BACK, PUBLISH_METHOD, SUBSCRIBE_METHOD, UNSUBSCRIBE_METHOD } from './event-methods.ts'
+import {
+  EVENT_METHOD,
+  GIVEN_BACK,
+  HANDLER_FAILED,
+  PUBLISH_METHOD,
+  SUBSCRIBE_METHOD,
+  UNSUBSCRIBE_METHOD,
+} from './event-methods.ts'
 import type { EventHub } from './event-hub.ts'
 import type { SubscriptionEnd } from './subscribers.ts'
 
@@ -66,8 +73,8 @@ export class EventRelay {
   }
 
   #publish({ topic, data }: Record<string, unknown>, context: CallHeader, reply: Reply): ServedCall {
-    const { traceId, subject, hops = 0 } = context
-    this.#hub.publish(this.#service, text(topic), data ?? null, { traceId, subject, hops }).then(
+    const { traceId, spanId, subject, hops = 0 } = context
+    this.#hub.publish(this.#service, text(topic), data ?? null, { traceId, spanId, subject, hops }).then(
       () => reply.resolve(null),
       (error: unknown) => reply.reject(error),
     )
@@ -86,16 +93,17 @@ export class EventRelay {
       delivery: delivery === 'all' ? 'all' : 'balanced',
       method: typeof method === 'string' && isMethodName(method) ? method : undefined,
       atOnce: AT_ONCE,
-      take: async ({ data, traceId, subject, hops, ...event }) => {
+      take: async ({ data, traceId, spanId, subject, hops, ...event }) => {
         const head = JSON.stringify({ number, ...event })
         const params = new RawJson(`${head.slice(0, -1)},"data":${data.text}}`)
         const deadlineMs = this.#clock.nowMs() + EVENT_MS_MAX
-        const context = { traceId, subject, hops }
+        const context = { traceId, spanId, subject, hops }
         const giveBack = this.#subjects.lend(subject)
         const handling = this.#silence.followEvent()
         try {
           const response = await this.#link.call({ method: EVENT_METHOD, params, deadlineMs, context })
-          return !(response instanceof RawJson && response.text === GIVEN_BACK)
+          const answer = response instanceof RawJson ? response.text : undefined
+          return answer === `"${HANDLER_FAILED}"` ? HANDLER_FAILED : answer !== GIVEN_BACK
         } catch (error) {
           // A process handles events one at a time, so when it exited, it can have started only the first pending event.
           const hasStarted = !isCutOff

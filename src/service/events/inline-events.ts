@@ -41,10 +41,10 @@ export class InlineEvents implements LifecycleEvents {
       delivery,
       method,
       atOnce: 1,
-      take: async ({ data, hops, ...event }) => {
+      take: async ({ data, hops, spanId, ...event }) => {
         const value = readResult(event.topic, data)
         try {
-          await handleFor({ ...event, hops }, () => handle(value, event))
+          await handleFor({ ...event, hops, spanId }, () => handle(value, event))
         } catch (error) {
           throw this.#mask?.error(error) ?? error
         }

@@ -1,9 +1,12 @@
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
+import type { Random } from '../../base/random.ts'
 import type { EventMethod } from '../../base/services/scope.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { RawJson } from '../../rpc/index.ts'
+import { openSpan, type SpanListener } from '../calls/call-span.ts'
 import type { ServiceEvent, SubscribeOptions } from '../sdk/service-events.ts'
+import { HANDLER_FAILED } from './event-methods.ts'
 import { EventQueue } from './event-queue.ts'
 import { checkPattern, matchesTopic } from './event-topic.ts'
 import type { LostEvents } from './lost-events.ts'
@@ -15,11 +18,15 @@ const SUBSCRIPTIONS_MAX = 4_096
 /** How long events are queued for a service that is restarting or being updated. */
 const ABSENCE_MS_MAX = 5 * 60_000
 
+const HANDLER_ERROR = new RpcError('P2P_RPC_SERVICE_FAILED', 'The event handler failed')
+
 /** An event in transit. Its data stays serialised until a subscriber parses it. */
 export interface PublishedEvent extends ServiceEvent {
   readonly data: RawJson
   /** Number of calls and events in the chain that led to this event. */
   readonly hops: number
+  /** The publisher's span or, once the event is delivered, that of its handler. */
+  readonly spanId?: string | undefined
 }
 
 export interface ServiceSubscription {
@@ -34,9 +41,9 @@ export interface ServiceSubscription {
   readonly atOnce: number
   /**
    * Handles one event. Errors are only logged.
-   * @returns false if the instance is exiting and has not started on the event
+   * @returns false if the instance is exiting and has not started on the event, and `failed` if it has logged the handler's error
    */
-  take(event: PublishedEvent): Promise<boolean>
+  take(event: PublishedEvent): Promise<boolean | typeof HANDLER_FAILED>
 }
 
 /** The two ways to close a subscription. */
@@ -66,7 +73,9 @@ interface Subscriber {
 
 export interface SubscribersNeeds {
   clock: Clock
+  random: Random
   log: Logger
+  spans?: SpanListener | undefined
   lost: LostEvents
   /** Called when the subscriptions change, because they are part of this node's gossip record. */
   onChange(): void
@@ -247,11 +256,20 @@ export class Subscribers {
 
   #handTo(subscription: ServiceSubscription): (waiting: Waiting) => Promise<boolean> {
     return async ({ event }) => {
+      const { service } = subscription
+      const { topic, from, traceId, spanId: parentSpanId } = event
+      const caller = { kind: 'publisher', service: from.service } as const
+      const span = openSpan(this.#needs, { kind: 'event', service, method: topic, caller, traceId, parentSpanId })
+
       try {
-        return await subscription.take(event)
+        const outcome = await subscription.take(span ? { ...event, spanId: span.spanId } : event)
+        if (outcome === false) return false
+
+        span?.end(outcome === HANDLER_FAILED ? HANDLER_ERROR : undefined)
+        return true
       } catch (error) {
-        const { service } = subscription
-        const fields = { service, topic: event.topic, traceId: event.traceId, reason: messageOf(error), error }
+        span?.end(error)
+        const fields = { service, topic, traceId, reason: messageOf(error), error }
         this.#needs.log.warning('Event handler failed', fields)
         return true
       }

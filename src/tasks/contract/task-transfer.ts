@@ -16,6 +16,10 @@ const TASK_REQUEST = z.object({
   targetId: NAME.optional(),
   subject: z.object({ user: z.string(), tenant: z.string(), language: z.string() }).partial().optional(),
   traceId: z.string().max(32),
+  parentSpanId: z
+    .string()
+    .regex(/^[\da-f]{16}$/)
+    .optional(),
   hops: z.int().min(0),
 })
 

@@ -44,6 +44,11 @@ export function seenBy<
   const detail = details.join(' ') || problem.detail
 
   // The problem's own cause and evidence may describe another project.
-  const { next_step: _step, advice: _advice, ...facts } = partsOf(details.length > 0 ? { detail } : problem)
+  const {
+    next_step: _step,
+    advice: _advice,
+    trace_id: _trace,
+    ...facts
+  } = partsOf(details.length > 0 ? { detail } : problem)
   return { ...problem, title, detail, remedy, parts: { ...facts, ...stepsOf(remedy ?? '') } }
 }

@@ -29,6 +29,25 @@ export function serviceOfLogger(logger: string): string | undefined {
   return /^Service\.([^.]+)/.exec(logger)?.[1]
 }
 
+/**
+ * Traces are stored as lines of a service, whose logger names end in `.$span` or `.$trace`. A `span` is one step, and a `trace` line says why a
+ * trace was kept. Readers see them only if they ask for them.
+ */
+export type TraceLineKind = 'span' | 'trace'
+
+export function traceLogger(service: string, kind: TraceLineKind): string {
+  return `Service.${service}.$${kind}`
+}
+
+/** @returns undefined for an ordinary line */
+export function traceLineKindOf(logger: string): TraceLineKind | undefined {
+  if (logger.endsWith('.$span')) return 'span'
+  return logger.endsWith('.$trace') ? 'trace' : undefined
+}
+
+/** These fields place a line in its trace. They mean nothing to a reader of the log. */
+export const SPAN_FIELDS: ReadonlySet<string> = new Set(['spanId', 'span_id', 'start_ms', 'trace_of_client'])
+
 const NODE_NOTE_JSON = JSON.stringify(NODE_NOTE).slice(1, -1)
 
 /** Whether a service has written the line itself. Its log also holds its node's warnings about it. */
@@ -48,6 +67,8 @@ export function serviceOfEntry({ logger, fields: { service } }: LogEntry): strin
 
 /** Selects log lines. Omitted fields match everything. */
 export interface LogFilter {
+  /** Selects these lines instead of the ordinary ones. */
+  kind?: TraceLineKind | undefined
   nodeId?: NodeId | undefined
   /** Minimum level. */
   level?: LogLevel | undefined
@@ -77,6 +98,8 @@ export interface LogPageRequest {
   offset?: number | undefined
   /** Selects only lines whose cursor is lower than this value. Unlike with `offset`, the page does not shift when new lines are added. */
   before?: number | undefined
+  /** Reverses the order, so that later lines cannot displace the first ones. */
+  isOldestFirst?: boolean | undefined
 }
 
 export interface LogPage {

@@ -73,7 +73,7 @@ export const LOG_FILTER = LOG_CRITERIA.extend({
 /** Selects the node whose log is read. */
 export const LOG_OWNER = LOG_CRITERIA.pick({ node_id: true })
 
-const LOG_LINE = z
+export const LOG_LINE = z
   .object({
     timestamp: describe(
       z.iso.datetime(),

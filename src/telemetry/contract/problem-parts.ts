@@ -14,7 +14,7 @@ interface Described {
 }
 
 export interface LabelledPart {
-  label: 'Cause' | 'Evidence' | 'What to do' | 'More'
+  label: 'Cause' | 'Evidence' | 'Example' | 'What to do' | 'More'
   lines: string[]
 }
 
@@ -39,10 +39,12 @@ export function partLines(parts: ProblemParts): string[] {
 }
 
 /** Returns the parts that follow the symptom, in the order in which they are shown. Empty parts are left out. */
-export function labelledParts({ reason, evidence, next_step: step, advice }: ProblemParts): LabelledPart[] {
+export function labelledParts(parts: ProblemParts): LabelledPart[] {
+  const { reason, evidence, trace_id: traceId, next_step: step, advice } = parts
   const all: LabelledPart[] = [
     { label: 'Cause', lines: reason ? [reason] : [] },
     { label: 'Evidence', lines: evidence },
+    { label: 'Example', lines: traceId ? [`p2p trace ${traceId}`] : [] },
     { label: 'What to do', lines: step ? [step] : [] },
     { label: 'More', lines: advice ? [advice] : [] },
   ]

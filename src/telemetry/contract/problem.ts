@@ -84,6 +84,7 @@ export const PROBLEM_PARTS = z
     evidence: describe(z.array(z.string()), 'What was measured or logged, one fact in each item'),
     next_step: describe(z.string(), 'The one thing to do first'),
     advice: describe(z.string().optional(), 'The rest of the remedy'),
+    trace_id: describe(z.string().optional(), 'A kept trace that shows the problem'),
   })
   .register(SCHEMA_DOCS, {
     id: 'ProblemParts',
@@ -153,6 +154,8 @@ export interface Finding extends Omit<Problem, 'subject' | 'impact' | 'remedy' |
   /** Replaces the cause's usual remedy. The text up to its first `p2p` command is the next step, so the best step goes first. */
   remedy?: string | undefined
   sinceMs?: number | undefined
+  /** Set if the problem is about one route of its host. */
+  route?: string | undefined
   /** IDs of the problems that would explain this one. */
   causedBy?: readonly string[]
   /** For the certificate of a host: the service behind it. */

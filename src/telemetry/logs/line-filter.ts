@@ -1,5 +1,5 @@
 import { ownValue } from '../../base/json/own-value.ts'
-import { type LogFilter, type LogLine, serviceOfLine } from '../contract/log-line.ts'
+import { type LogFilter, type LogLine, serviceOfLine, traceLineKindOf } from '../contract/log-line.ts'
 import { LOG_LEVELS } from '../../base/logging/log.ts'
 import { fieldOfHost, loggersOfServices, substringMatcher, wordsMatcher } from './search-words.ts'
 
@@ -18,6 +18,7 @@ export function lineMatcher(filter: LogFilter): (line: FilteredLine) => boolean 
     line.timeMs <= untilMs &&
     LOG_LEVELS.indexOf(line.level) >= rank &&
     (traceId === undefined || line.traceId === traceId) &&
+    traceLineKindOf(line.logger) === filter.kind &&
     isLogger(line.logger) &&
     (prefixes?.some((prefix) => `${line.logger}.`.startsWith(prefix)) ?? true) &&
     (filter.within?.includes(serviceOfLine(line) ?? '') ?? true) &&

@@ -12,6 +12,8 @@ import {
   logFilterOf,
   logLineWire,
 } from '../contract/log-schemas.ts'
+import { traceMethods } from '../traces/trace-methods.ts'
+import type { TraceRecorder } from '../traces/trace-recorder.ts'
 import { BATCH_LINES_MAX } from './limits.ts'
 import { type LogSpool } from './log-spool.ts'
 import { type LogStore } from './log-store.ts'
@@ -23,6 +25,7 @@ export interface LogCollectorNeeds {
   /** Present only on a coordinator. */
   store?: LogStore | undefined
   spool?: Pick<LogSpool, 'stats'> | undefined
+  traces?: TraceRecorder | undefined
 }
 
 export interface LogCollectorOptions {
@@ -181,6 +184,7 @@ export function createLogCollectorService(needs: LogCollectorNeeds, options: Log
         },
       }),
       ...(store && { add_logs: addLogs(store) }),
+      ...(needs.traces && traceMethods(needs.traces)),
     },
   })
 }

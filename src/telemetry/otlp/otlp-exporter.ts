@@ -47,6 +47,14 @@ const LABEL_CHARACTERS_MAX = 256
 const SERVICE_NAME = 'p2p-core'
 /** Internal methods that nodes call constantly. They are not traced, because their spans would drown out the spans of users' calls. */
 const HOUSEKEEPING: readonly string[] = ['log_collector/add_logs', 'metrics_dashboard/report_metrics']
+const OTLP_KINDS: Record<CallSpan['kind'], OtlpSpan['kind']> = {
+  call: 'server',
+  sent: 'client',
+  unrouted: 'client',
+  event: 'consumer',
+  task: 'consumer',
+  'event-task': 'consumer',
+}
 
 interface Reading {
   metrics: OtlpMetric[]
@@ -137,21 +145,21 @@ export class OtlpExporter implements Component {
 }
 
 function spanOf(span: CallSpan, endMs: number): OtlpSpan {
-  const { traceId, spanId, parentSpanId, method, caller, calledNode, durationMs, error } = span
-  const slash = method.indexOf('/')
+  const { kind, service, traceId, spanId, parentSpanId, method, caller, calledNode, durationMs, error } = span
+  const callerName = caller.kind === 'publisher' ? caller.service : principalLabel(caller)
   return {
     traceId,
     spanId,
     parentSpanId,
-    kind: calledNode === undefined ? 'server' : 'client',
+    kind: OTLP_KINDS[kind],
     name: method,
     startMs: endMs - durationMs,
     endMs,
     attributes: {
-      'rpc.system': 'p2p',
-      'rpc.service': method.slice(0, slash),
-      'rpc.method': method.slice(slash + 1),
-      'p2p.caller': principalLabel(caller).slice(0, LABEL_CHARACTERS_MAX),
+      ...(kind === 'event'
+        ? { 'messaging.system': 'p2p', 'messaging.destination.name': method, 'messaging.consumer.group.name': service }
+        : { 'rpc.system': 'p2p', 'rpc.service': service, 'rpc.method': method.slice(service.length + 1) }),
+      'p2p.caller': callerName.slice(0, LABEL_CHARACTERS_MAX),
       ...(calledNode !== undefined && { 'peer.service': SERVICE_NAME, 'server.address': calledNode }),
       ...(error && { 'error.type': error.code }),
     },

@@ -22,7 +22,7 @@ export interface OtlpSpan {
   spanId: string
   parentSpanId: string | undefined
   /** Whether the call was incoming or outgoing. */
-  kind: 'server' | 'client'
+  kind: 'server' | 'client' | 'consumer'
   name: string
   startMs: number
   endMs: number
@@ -44,7 +44,7 @@ export type OtlpMetric = { name: string; unit: string; description: string } & (
 const SCOPE = 'p2p-core'
 const CUMULATIVE = 2
 /** Values of OTLP's `SpanKind` enum. */
-const SPAN_KINDS: Readonly<Record<OtlpSpan['kind'], number>> = { server: 2, client: 3 }
+const SPAN_KINDS: Readonly<Record<OtlpSpan['kind'], number>> = { server: 2, client: 3, consumer: 5 }
 const STATUS_ERROR = 2
 const TRACE_ID = /^[\da-f]{32}$/
 /** Values of OTLP's `SeverityNumber` enum, by log level. */

@@ -21,7 +21,7 @@ import { isExpectedAtFirst, type OperationList } from './first-deploy.ts'
 import { serviceAdvisories } from './image-advisories.ts'
 import { isErrorLine } from './logged-errors.ts'
 import { MemoryShortages } from './memory-shortages.ts'
-import { ProblemTracker } from './problem-list.ts'
+import { type ExampleFinder, ProblemTracker } from './problem-list.ts'
 import { RecentHangs } from './recent-hangs.ts'
 import { ServiceErrors } from './service-errors.ts'
 import { deploymentProblems, withExplanation, withLeaseRemedy } from './service-problems.ts'
@@ -41,6 +41,7 @@ export interface ClusterProblemsNeeds {
   logs?: Pick<LogReader, 'query'>
   /** Returns the step that undoes a service's recent change. The usual advice to roll back is wrong after a change of variables. */
   changeRemedy?: (service: string) => string | undefined
+  exampleOf?: ExampleFinder
   serviceBackups?: Pick<ServiceBackups, 'list'>
   /** Whether the node was revoked or removed, so that its absence is expected. */
   isRevoked: (nodeId: NodeId) => boolean
@@ -86,7 +87,7 @@ export class ClusterProblems implements ProblemSource {
   readonly errorIntervals = new ErrorIntervals()
   readonly #needs: ClusterProblemsNeeds
   readonly #sources: ClusterProblemsNeeds['findings'][]
-  readonly #tracker = new ProblemTracker()
+  readonly #tracker: ProblemTracker
   readonly #errors = new ErrorSpikes()
   readonly #serviceErrors = new ServiceErrors()
   readonly #crashLoops = new CrashLoops()
@@ -98,6 +99,7 @@ export class ClusterProblems implements ProblemSource {
 
   constructor(needs: ClusterProblemsNeeds) {
     this.#needs = needs
+    this.#tracker = new ProblemTracker(needs.exampleOf)
     this.#sources = [needs.findings]
   }
 

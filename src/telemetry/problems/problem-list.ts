@@ -13,9 +13,17 @@ import { textsOf } from './finding-text.ts'
 const TRANSIENT_MS = 10_000
 const SEVERITIES: readonly Problem['severity'][] = ['error', 'warning', 'info']
 
+/** Returns the ID of a trace that shows a problem. */
+export type ExampleFinder = (finding: Finding) => string | undefined
+
 /** Turns findings into the ranked and grouped list, and remembers when each problem began. */
 export class ProblemTracker {
+  readonly #exampleOf: ExampleFinder
   #since = new Map<string, number>()
+
+  constructor(exampleOf: ExampleFinder = () => undefined) {
+    this.#exampleOf = exampleOf
+  }
 
   /** @param findings all current problems; of several with the same ID, the first counts. Any other problem is considered resolved. */
   update(findings: readonly Finding[], nowMs: number): ProblemList {
@@ -32,17 +40,21 @@ export class ProblemTracker {
         nodes: _nodes,
         effects: _effects,
         reason: _reason,
+        route: _route,
         evidence: _evidence,
         causedBy,
         ...facts
       } = finding
       const explanation = causedBy?.find(isListed)
+      const { parts, ...texts } = textsOf(finding)
+      const traceId = this.#exampleOf(finding)
       return {
         impact: 'indirect',
         ...facts,
         subject: subjectOf(finding),
         severity: severityOf(finding),
-        ...textsOf(finding),
+        ...texts,
+        parts: traceId === undefined ? parts : { ...parts, trace_id: traceId },
         since: isoTime(sinceOf(finding.id)),
         ...(explanation !== undefined && { caused_by: explanation }),
       }

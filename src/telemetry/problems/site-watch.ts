@@ -384,6 +384,7 @@ function routeProblem(
     ...routeTexts(host, route, worst),
     id: `${change ? 'regression' : 'route'}/${host}`,
     cause: change ? 'route-regressed' : 'route-failing',
+    route,
     severity: isDown || (change && (!isWeak || shareOf(worst) >= SERIOUS_SHARE)) ? 'error' : 'warning',
     impact: isDown ? 'site-down' : 'site-degraded',
     evidence: evidence.flat(),

@@ -41,6 +41,7 @@ export function slowProblem(subject: SlowSubject, { routes, evidence, cause, cha
   return {
     id: `slow/${host}`,
     cause: 'slow',
+    route: route.route,
     severity: route.wait_ms >= ERROR_WAIT_MS ? 'error' : 'warning',
     impact: 'site-degraded',
     host,

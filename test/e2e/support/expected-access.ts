@@ -77,7 +77,7 @@ export const FOR_AGENTS = [
   'GET /services',
   'GET /services/{name}',
   ...[
-    ...'logs logs/events logs/sources events events/follow why/{kind}/{name} alerts default-backups proposals outdated'.split(
+    ...'logs logs/events logs/sources traces traces/{id} flows events events/follow why/{kind}/{name} alerts default-backups proposals outdated'.split(
       ' ',
     ),
     ...['history', 'rollout', 'rollout/events'].map((path) => `deployments/{service}/${path}`),
@@ -189,6 +189,9 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
         'logs',
         'logs/events',
         'logs/sources',
+        'traces',
+        'traces/{id}',
+        'flows',
         'events',
         'events/follow',
         'why/{kind}/{name}',
@@ -566,6 +569,9 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     "act as one of a node's own components",
     [],
     [
+      ['log_collector/keep_traces', { traces: [] }],
+      ['log_collector/get_spans', { trace_id: 'a'.repeat(32) }],
+      ['log_collector/get_flows', {}],
       ['system/take_tasks', { tasks: [] }],
       ['system/move_tasks', { to: { nodeId: 'worker-1' } }],
       ['system/erase_tasks', { services: ['none'] }],

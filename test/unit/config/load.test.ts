@@ -91,6 +91,7 @@ test('loads the README coordinator file with the documented values and units', (
     logRetentionMs: 14 * 86_400_000,
     logStoreBytesMax: 2 ** 30,
     logSpoolBytesMax: 2 ** 27,
+    keepsTraces: true,
     serviceVersionsKept: 10,
     backup: undefined,
     otlp: undefined,

@@ -115,8 +115,10 @@ test("rewrites a redirect to the instance's own port as a path on the host", () 
 async function upgrade({ host = {}, connection = {}, headers = {}, isPublic = true, traceRatio = 1 }) {
   let trace = ''
   const ignore = (): void => {}
-  const forwarded = (_socket: unknown, _nodeId: string, passed: string[]): never => {
+  const traced = (_socket: unknown, passed: string[]): void => {
     trace = passed[passed.indexOf('traceparent') + 1] ?? ''
+  }
+  const forwarded = (): never => {
     throw new Error('This test has no instance')
   }
   const proxy = new GatewayProxy({
@@ -124,7 +126,7 @@ async function upgrade({ host = {}, connection = {}, headers = {}, isPublic = tr
     random: systemRandom,
     assets: { applyHosts: ignore },
     admission: { headersOf: () => [] },
-    traffic: { socketOpened: ignore, responded: ignore, failed: ignore, forwarded },
+    traffic: { socketOpened: ignore, responded: ignore, failed: ignore, traced, forwarded },
     tunnels: { take: () => ({ stream: Object.assign(new PassThrough(), { close: ignore }) }), allowCut: ignore },
   } as unknown as GatewayProxyNeeds)
   const name = 'shop.example'

@@ -14,23 +14,27 @@ const LINE: RequestLine = {
   hasFailed: false,
   service: 'shop',
   nodeId: 'worker-1',
-  traceId: '4bf92f3577b34da6a3ce929d0e0e4736',
+  trace: { header: '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01', isOfClient: false, beganMs: 0 },
 }
 
 test('logs one line per request without the query, and a warning with the reason for a failure', () => {
   const { log, lines } = collectedLines()
-  const requests = new RequestLog({ clock: new ManualClock(), log })
+  const clock = new ManualClock()
+  const startMs = clock.wallMs() - clock.nowMs()
+  const trace = { trace_id: '4bf92f3577b34da6a3ce929d0e0e4736', span_id: '00f067aa0ba902b7', start_ms: startMs }
+  clock.advance(20)
+  const requests = new RequestLog({ clock, log })
   requests.write(LINE)
   requests.write({ ...LINE, status: 503, hasFailed: true, reason: 'it runs nowhere' })
   const common = { host: 'shop.example', client: '203.0.113.9', service: 'shop', node: 'worker-1' }
   assert.deepEqual(
     lines.map(({ level, message, fields }) => ({ level, message, fields })),
     [
-      { level: 'INFO', message: 'GET /reset 200', fields: { status: 200, ms: 12, ...common, trace_id: LINE.traceId } },
+      { level: 'INFO', message: 'GET /reset 200', fields: { status: 200, ms: 12, ...common, ...trace } },
       {
         level: 'WARNING',
         message: 'GET /reset 503',
-        fields: { status: 503, ms: 12, ...common, reason: 'it runs nowhere', trace_id: LINE.traceId },
+        fields: { status: 503, ms: 12, ...common, reason: 'it runs nowhere', ...trace },
       },
     ],
   )

@@ -43,7 +43,8 @@ function answering({ clock, traffic }: ReturnType<typeof startTraffic>, closed: 
     await buffer((asked as IncomingMessage).pipe(body))
     traffic.waits(response)
     const trace = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'
-    traffic.forwarded(response, 'worker-1', ['host', 'shop.example', 'traceparent', trace])
+    traffic.traced(response, ['host', 'shop.example', 'x-note', 'traceparent', 'traceparent', trace])
+    traffic.forwarded(response, 'worker-1')
     clock.advance(30)
     response.statusCode = 201
     ;(response as NodeJS.WritableStream).write('hello ')

@@ -1,6 +1,7 @@
+import { Link } from '@tanstack/react-router'
 import { Fragment, type ReactNode } from 'react'
 import type { ProblemParts as Parts } from '../../../../src/telemetry/contract/problem.ts'
-import { labelledParts } from '../../../../src/telemetry/contract/problem-parts.ts'
+import { type LabelledPart, labelledParts } from '../../../../src/telemetry/contract/problem-parts.ts'
 import { escapeInvisible } from '../visible-text.ts'
 import { Advice } from './advice.tsx'
 import { reasonSentence } from './reason.ts'
@@ -17,11 +18,7 @@ export function ProblemParts({ parts }: { parts: Parts }): ReactNode {
             <dd className={label === 'What to do' ? 'next-step' : undefined}>
               {lines.map((line) => (
                 <p key={line}>
-                  {label === 'Cause' || label === 'Evidence' ? (
-                    escapeInvisible(reasonSentence(line))
-                  ) : (
-                    <Advice text={line} />
-                  )}
+                  <PartLine label={label} line={line} traceId={parts.trace_id} />
                 </p>
               ))}
             </dd>
@@ -29,5 +26,17 @@ export function ProblemParts({ parts }: { parts: Parts }): ReactNode {
         ))}
       </dl>
     </>
+  )
+}
+
+function PartLine(props: { label: LabelledPart['label']; line: string; traceId: string | undefined }): ReactNode {
+  const { label, line, traceId = '' } = props
+  if (label === 'Cause' || label === 'Evidence') return escapeInvisible(reasonSentence(line))
+  if (label !== 'Example') return <Advice text={line} />
+
+  return (
+    <Link className="link" to="/traces/$traceId" params={{ traceId }}>
+      View a trace
+    </Link>
   )
 }

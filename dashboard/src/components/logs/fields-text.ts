@@ -1,4 +1,5 @@
 import type { ApiLogLine } from '../../../../src/api/types.ts'
+import { SPAN_FIELDS } from '../../../../src/telemetry/contract/log-line.ts'
 
 /** Pino and Bunyan add these to every line. */
 const ROUTINE_FIELDS: ReadonlySet<string> = new Set(['pid', 'hostname', 'v'])
@@ -19,9 +20,10 @@ export function messageText({ message, fields }: ApiLogLine): string {
 }
 
 /** Formats the other fields on one line: `node_id=worker-1 took_ms=4`. The error's stack and the routine fields come last. */
-export function fieldsText({ fields }: ApiLogLine, charactersMax: number): string {
+export function fieldsText({ fields, trace_id: traceId }: ApiLogLine, charactersMax: number): string {
   const { field, error } = errorOf(fields) ?? {}
-  const entries = Object.entries(fields ?? {}).filter(([name]) => name !== field)
+  const isShown = (name: string): boolean => name !== field && (traceId === undefined || !SPAN_FIELDS.has(name))
+  const entries = Object.entries(fields ?? {}).filter(([name]) => isShown(name))
   const stack = Array.isArray(error?.stack) ? ` ${error.stack.join(' ')}` : ''
 
   const format = (isRoutine: boolean): string => {

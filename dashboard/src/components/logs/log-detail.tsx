@@ -1,3 +1,4 @@
+import { Link } from '@tanstack/react-router'
 import type { ApiLogLine } from '../../../../src/api/types.ts'
 import { StyledButton } from '../confirm-button.tsx'
 import { CopyButton } from '../copy-button.tsx'
@@ -21,6 +22,11 @@ export function LogDetail(props: { line: ApiLogLine; onClose: () => void; onTrac
             <StyledButton appearance="link" onClick={() => onTrace(traceId)}>
               Show all lines of this trace
             </StyledButton>
+          )}
+          {traceId !== undefined && (
+            <Link className="link" to="/traces/$traceId" params={{ traceId }}>
+              View trace
+            </Link>
           )}
           <CopyButton text={JSON.stringify(line)} />
           <StyledButton appearance="link" onClick={onClose}>

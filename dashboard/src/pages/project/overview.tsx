@@ -12,6 +12,7 @@ import { ProjectLoss } from '../../components/projects/project-loss.tsx'
 import { ProjectUpdates } from '../../components/projects/project-updates.tsx'
 import { ProjectRepository } from '../../components/repositories/project-repository.tsx'
 import { Section } from '../../components/section.tsx'
+import { FlowMap } from '../../components/traces/flow-map.tsx'
 import { useOpenProject } from '../../live/use-open-project.ts'
 import { MissingReleases } from '../../components/projects/missing-releases.tsx'
 
@@ -62,6 +63,7 @@ export function OverviewTab() {
           )}
           {!project.preview && project.services.length > 0 && <ProjectLoss project={name} />}
         </Section>
+        {project.services.length > 0 && <FlowMap needsCalls />}
         {!project.preview && project.services.length > 0 && <ProjectLimits project={name} />}
         {!project.preview && project.services.length > 0 && <ProjectUpdates />}
         <Previews project={project} />

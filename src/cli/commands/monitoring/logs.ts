@@ -1,7 +1,6 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { ApiQuery, ApiLogLine, ApiLogs } from '../../../api/types.ts'
 import { ROWS_MAX } from '../../../base/services/bounds.ts'
-import { isLoggedError, loggedErrorText } from '../../../base/logging/log-error.ts'
 import { LOG_LEVELS } from '../../../base/logging/log.ts'
 import type { CliContext } from '../../../client/context.ts'
 import {
@@ -14,26 +13,17 @@ import {
   withOutput,
 } from '../../../client/options.ts'
 import { show } from '../../../client/terminal/show.ts'
-import { type Format, plain, styler } from '../../../client/terminal/style.ts'
+import { plain, styler } from '../../../client/terminal/style.ts'
 import { requestFor } from '../../../client/session/api-client.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { findProject } from '../../../client/session/find-project.ts'
 import { checkFollow, followList } from '../../../client/session/follow/follow-list.ts'
 import { parseRange } from '../../../client/session/parse-time.ts'
+import { lineText } from '../../output/log-text.ts'
 
 type LogQuery = ApiQuery<'GET /api/logs'>
 
 type LogFlags = FlagsOf<typeof logsCommand>
-
-const LEVEL_STYLES: Readonly<Record<string, Format>> = {
-  DEBUG: 'dim',
-  WARNING: 'yellow',
-  ERROR: 'red',
-  CRITICAL: 'redBright',
-}
-
-/** Lines at these levels are printed with their trace ID, so that users can find the other log lines of the same call. */
-const SERIOUS: ReadonlySet<string> = new Set(['WARNING', 'ERROR', 'CRITICAL'])
 
 /** Upper bound for `--limit`, because all lines are held in memory. */
 const LINES_MAX = 100_000
@@ -68,7 +58,7 @@ Examples:
   p2p logs --host shop.example --level WARNING    failed HTTP requests
   p2p logs --node worker-1 --level ERROR --since 10m
   p2p logs --grep "suspect worker-1" --logger Gossip --output json
-  p2p logs --trace 4bf92f3577b34da6a3ce929d0e0e4736   trace one call across nodes
+  p2p logs --trace 4bf92f3577b34da6a3ce929d0e0e4736   the lines of one request on all nodes
 `,
     )
 
@@ -162,25 +152,4 @@ async function follow(
     keyOf: (line) => `${line.node_id} ${line.seq} ${line.message}`,
   })
   for await (const lines of followed) write(lines)
-}
-
-function lineText(line: ApiLogLine, style: ReturnType<typeof styler>): string {
-  const { error } = line.fields
-  // The trace ID is printed separately at the end of the line.
-  const shown = Object.entries(line.fields).filter(([, value]) => value === undefined || value !== line.trace_id)
-  const fields = shown.map(([name, value]) => ` ${style('dim', `${plain(name)}=`)}${valueText(value)}`)
-  const format = LEVEL_STYLES[line.level]
-  const level = plain(line.level).padEnd(8)
-  const shownLevel = format ? style(format, level) : level
-  const place = `${style('cyan', plain(line.node_id))} ${plain(line.logger_name)}`
-  const head = `${plain(line.timestamp)} ${shownLevel} ${place}: ${plain(line.message)}`
-  const isTraced = line.trace_id !== undefined && SERIOUS.has(line.level)
-  const trace = isTraced ? style('dim', ` trace=${plain(line.trace_id ?? '')}`) : ''
-  const frames = isLoggedError(error) && Array.isArray(error.stack) ? error.stack : []
-  return `${head}${fields.join('')}${trace}\n${frames.map((frame) => style('dim', `    ${plain(String(frame))}\n`)).join('')}`
-}
-
-function valueText(value: unknown): string {
-  if (isLoggedError(value)) return plain(loggedErrorText(value))
-  return plain(typeof value === 'string' ? value : (JSON.stringify(value) ?? ''))
 }

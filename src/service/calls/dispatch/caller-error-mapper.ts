@@ -1,10 +1,16 @@
 import { type ErrorDetails, ERROR_CODES, type ErrorCode, messageOf, P2PError, RpcError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import type { Logger } from '../../../base/logging/log.ts'
+import { isLoggedError } from '../../../base/logging/log-error.ts'
+import { redactFields } from '../../../base/logging/log-redaction.ts'
 import { jsonDetails } from '../../../rpc/index.ts'
 import { permissionRemedy } from '../../definition/permission-remedy.ts'
 import { SERVICE_ERROR } from '../../sdk/symbols.ts'
 import type { Invocation } from '../invocation.ts'
+import { STACK_DETAIL } from '../thrown-at.ts'
+
+/** Formatting a stack costs more than a call, and few of a flood of failures are kept. */
+const STACKS_PER_S_MAX = 100
 
 /**
  * Converts errors thrown by methods into errors for callers. A `ServiceError` is passed on. Any other error is replaced by a message that
@@ -13,8 +19,12 @@ import type { Invocation } from '../invocation.ts'
 export class CallerErrorMapper {
   readonly #log: Logger
   readonly #nodeId: NodeId
+  readonly #reportsStacks: boolean
+  #stacks = { second: 0, count: 0 }
 
-  constructor(log: Logger, nodeId: NodeId) {
+  /** @param reportsStacks set in a service's process, whose node removes them */
+  constructor(log: Logger, nodeId: NodeId, reportsStacks = false) {
+    this.#reportsStacks = reportsStacks
     this.#log = log
     this.#nodeId = nodeId
   }
@@ -34,7 +44,12 @@ export class CallerErrorMapper {
     const { method } = invocation
     if (isServiceError(error)) {
       const ownDetails = jsonDetails(error)
-      const details = { method: method.name, ...ownDetails, reason: error.reason }
+      const details = {
+        method: method.name,
+        ...ownDetails,
+        reason: error.reason,
+        ...this.#stackDetail(error, invocation),
+      }
       return new RpcError('P2P_RPC_SERVICE_FAILED', error.message, details, { cause: error })
     }
     if (error instanceof P2PError) {
@@ -52,10 +67,21 @@ export class CallerErrorMapper {
     return this.#hiddenError(error, invocation)
   }
 
-  #hiddenError(error: unknown, { method, traceId }: Invocation): P2PError {
+  #stackDetail(error: unknown, { startedMs }: Invocation): object | undefined {
+    if (!this.#reportsStacks) return undefined
+
+    const second = Math.floor(startedMs / 1_000)
+    if (second > this.#stacks.second) this.#stacks = { second, count: 0 }
+    if (this.#stacks.count++ >= STACKS_PER_S_MAX) return undefined
+
+    const { error: logged } = redactFields({ error })
+    return isLoggedError(logged) ? { [STACK_DETAIL]: logged.stack } : undefined
+  }
+
+  #hiddenError(error: unknown, { method, traceId, spanId }: Invocation): P2PError {
     const remedy = permissionRemedy(error)
     const log = method.mask?.logger(this.#log) ?? this.#log
-    log.error('Method failed', { method: method.name, traceId, error, ...(remedy && { remedy }) })
+    log.error('Method failed', { method: method.name, traceId, spanId, error, ...(remedy && { remedy }) })
     const message = `${method.name} failed on node ${this.#nodeId}. For details, run: p2p logs --trace ${traceId}`
     return new RpcError(
       'P2P_RPC_SERVICE_FAILED',

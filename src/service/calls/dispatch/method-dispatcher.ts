@@ -29,6 +29,7 @@ import { checkedParams, namedParams, parsedParams, parsedResult } from '../../de
 import type { ServiceScopes } from '../scopes/service-scopes.ts'
 import type { Schema } from '../../sdk/schema.ts'
 import { type SpanListener, spanError } from '../call-span.ts'
+import { removedStackOf } from '../thrown-at.ts'
 
 /** Maximum number of concurrent calls on this node, including cancelled calls whose methods are still running. */
 export const INVOCATIONS_MAX = 16_384
@@ -83,7 +84,7 @@ export class MethodDispatcher {
   constructor(needs: MethodDispatcherNeeds, nodeId: NodeId) {
     this.#needs = needs
     this.#nodeId = nodeId
-    this.#errors = new CallerErrorMapper(needs.log, nodeId)
+    this.#errors = new CallerErrorMapper(needs.log, nodeId, needs.isAccessChecked)
     this.#privilegedCalls = needs.audit && new PrivilegedCalls(needs.audit, needs.clock)
     this.#timer = new DeadlineTimer(needs.clock, (nowMs) => this.#cancelExpired(nowMs))
   }
@@ -128,7 +129,8 @@ export class MethodDispatcher {
     const nowMs = this.#needs.clock.nowMs()
     const deadlineMs = Math.min(origin.deadlineMs, nowMs + method.descriptor.timeoutMs)
     const invocation = new Invocation(method, origin, deadlineMs, nowMs, this.#needs.random, reply)
-    if (this.#needs.spans?.wants(origin.traceId, origin.isSampled)) invocation.isTraced = true
+    if (this.#needs.spans?.wants(origin.traceId, origin.isSampled, method.descriptor.service))
+      invocation.isTraced = true
     const peer = peerOf(origin, this.#nodeId)
     if (peer !== undefined) invocation.share = this.#shares.of(peer)
     const guard = this.#guards.size > 0 ? this.#guards.get(method) : undefined
@@ -328,9 +330,21 @@ export class MethodDispatcher {
 
   #reportSpan(invocation: Invocation, durationMs: number, failure: unknown): void {
     if (!invocation.isTraced) return
-    const { method, traceId, spanId, parentSpanId, caller } = invocation
-    const error = spanError(failure)
-    this.#needs.spans?.ended({ method: method.name, traceId, spanId, parentSpanId, caller, durationMs, error })
+    const { method, traceId, spanId, parentSpanId, isSampled, caller, startedMs } = invocation
+    this.#needs.spans?.ended({
+      kind: 'call',
+      service: method.descriptor.service,
+      method: method.name,
+      traceId,
+      spanId,
+      parentSpanId,
+      isSampled,
+      caller,
+      startedMs,
+      durationMs,
+      error: spanError(failure),
+      stack: removedStackOf(failure),
+    })
   }
 
   /** @returns the outcome, or a promise of it */

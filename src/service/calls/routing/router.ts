@@ -227,8 +227,8 @@ export class Router implements Caller, UnreadCaller {
 
   /** Never throws. */
   #callElsewhere(call: RoutedCall): void {
-    const { peers, remote, clock, random, spans } = this.#needs
-    const spanId = spans?.wants(call.request.traceId, call.request.isSampled) ? newSpanId(random) : undefined
+    const { peers, remote, clock } = this.#needs
+    const spanId = this.#newSpanId(call)
     let outgoing: OutgoingRequest
     let route: Route
     let candidate: Candidate
@@ -265,16 +265,35 @@ export class Router implements Caller, UnreadCaller {
     }
   }
 
-  /** @returns a function that reports the span when this attempt finishes */
-  #spanOf({ method, request }: RoutedCall, spanId: string, calledNode: NodeId): (failure: unknown) => void {
+  /** @returns undefined if the call is not traced */
+  #newSpanId({ method, request }: RoutedCall): string | undefined {
+    const { random, spans } = this.#needs
+    return spans?.wants(request.traceId, request.isSampled, serviceOf(method)) ? newSpanId(random) : undefined
+  }
+
+  /**
+   * @param calledNode undefined if no node runs the method
+   * @returns a function that reports the span when this attempt finishes
+   */
+  #spanOf({ method, request }: RoutedCall, spanId: string, calledNode?: NodeId): (failure: unknown) => void {
     const { clock, spans } = this.#needs
-    const { traceId, parentSpanId, caller } = request
+    const { traceId, parentSpanId, isSampled, caller } = request
     const startedMs = clock.nowMs()
-    return (failure) => {
-      const durationMs = clock.nowMs() - startedMs
-      const error = spanError(failure)
-      spans?.ended({ method, traceId, spanId, parentSpanId, caller, calledNode, durationMs, error })
-    }
+    return (failure) =>
+      spans?.ended({
+        kind: calledNode === undefined ? 'unrouted' : 'sent',
+        service: serviceOf(method),
+        method,
+        traceId,
+        spanId,
+        parentSpanId,
+        isSampled,
+        caller,
+        calledNode,
+        startedMs,
+        durationMs: clock.nowMs() - startedMs,
+        error: spanError(failure),
+      })
   }
 
   /** Retries a failed call if that is safe and an instance is available; otherwise reports the error. Never rejects. */
@@ -339,6 +358,9 @@ export class Router implements Caller, UnreadCaller {
     const { method, request, reply } = call
     const waitMs = neverRan(error) ? this.#routes.returnsWithinMs(call) : 0
     if (waitMs === 0) {
+      const spanId = call.tried ? undefined : this.#newSpanId(call)
+      if (spanId !== undefined) this.#spanOf(call, spanId)(error)
+
       reply.reject(error)
       return
     }

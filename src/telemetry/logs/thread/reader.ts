@@ -2,12 +2,18 @@ import { DatabaseSync, type SQLInputValue } from 'node:sqlite'
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import { DATABASE_BUSY_MS, numberFrom, prepareDatabase } from '../../../base/services/prepare-database.ts'
 import { MINUTE_MS } from '../../../base/time.ts'
-import { type LogFilter, type LogPageRequest, type LogSources, LOG_TOTAL_MAX } from '../../contract/log-line.ts'
+import {
+  type LogFilter,
+  type LogPageRequest,
+  type LogSources,
+  LOG_TOTAL_MAX,
+  traceLineKindOf,
+} from '../../contract/log-line.ts'
 import { LOG_LEVELS } from '../../../base/logging/log.ts'
 import { fieldOfHost, loggersOfServices, wordsMatcher, wordsQuery } from '../search-words.ts'
 import { failureOf } from './failure.ts'
 import type { LineRow, ReaderCalls } from './messages.ts'
-import { SERIOUS_RANK, SERVICE_OF_LINE, WORDS_SCHEMA, WORDS_VERSION } from './schema.ts'
+import { IS_TRACE_LINE, SERIOUS_RANK, SERVICE_OF_LINE, WORDS_SCHEMA, WORDS_VERSION } from './schema.ts'
 
 /** Number of lines that one indexing step adds to the index or checks for removal. Queries wait for the current step to finish. */
 const STEP_LINES = 500
@@ -32,9 +38,11 @@ interface Conditions {
   values: SQLInputValue[]
 }
 
+type Order = 'ASC' | 'DESC'
+
 /** A subset of the matching lines. */
 interface Part {
-  newestFirst(): Iterable<StoredLine>
+  inOrder(): Iterable<StoredLine>
   /** Counts the lines, up to `max`. */
   count(max: number): number
 }
@@ -78,9 +86,9 @@ export class LineReader {
     const rows: LineRow[] = []
     let characters = 0
     let total = 0
-    for (const part of this.#parts(filter, conditions)) {
+    for (const part of this.#parts(filter, conditions, page.isOldestFirst ? 'ASC' : 'DESC')) {
       let passed = 0
-      for (const line of part.newestFirst()) {
+      for (const line of part.inOrder()) {
         if (rows.length >= limit || characters >= PAGE_CHARACTERS_MAX) {
           passed = part.count(LOG_TOTAL_MAX - total)
           break
@@ -123,7 +131,8 @@ export class LineReader {
         'SELECT DISTINCT l.name AS name FROM store.loggers l JOIN store.nodes n ON n.id = l.node WHERE n.name = coalesce(?, n.name) ORDER BY 1 LIMIT ?',
       )
       .all(nodeId ?? null, SOURCES_MAX) as { name: string }[]
-    return { nodes: nodes.map(({ name }) => name), loggers: loggers.map(({ name }) => name) }
+    const names = loggers.map(({ name }) => name).filter((name) => traceLineKindOf(name) === undefined)
+    return { nodes: nodes.map(({ name }) => name), loggers: names }
   }
 
   /** Indexes the next lines, or removes index entries for deleted lines. @returns whether it did any work */
@@ -204,29 +213,29 @@ export class LineReader {
   }
 
   /**
-   * Splits the matching lines into parts, newest first. A word search has two parts: the lines that are not indexed yet, then the indexed
-   * lines.
+   * Splits the matching lines into parts. A word search has two parts: the newest lines, which are not indexed yet, and the indexed lines.
    */
-  #parts(filter: LogFilter, conditions: Conditions): Part[] {
+  #parts(filter: LogFilter, conditions: Conditions, order: Order): Part[] {
     const query = wordsQuery(filter)
     if (query === undefined) {
       const from = `store.lines l ${indexHint(filter)}`
-      return [this.#part({ from, order: 'l.id DESC', ...conditions })]
+      return [this.#part({ from, order: `l.id ${order}`, ...conditions })]
     }
     const indexed = numberFrom(this.#db, 'SELECT indexed FROM progress')
     const found = {
       from: 'words w CROSS JOIN store.lines l ON l.id = w.rowid',
-      order: 'w.rowid DESC',
+      order: `w.rowid ${order}`,
       sql: ['w.words MATCH ?', ...conditions.sql],
       values: [query, ...conditions.values],
     }
-    return [this.#freshPart(wordsMatcher(filter.search), conditions, indexed), this.#part(found)]
+    const parts = [this.#freshPart(wordsMatcher(filter.search), conditions, indexed, order), this.#part(found)]
+    return order === 'DESC' ? parts : parts.toReversed()
   }
 
   #part({ from, order, sql, values }: Conditions & { from: string; order: string }): Part {
     const where = sql.length > 0 ? `WHERE ${sql.join(' AND ')}` : ''
     return {
-      newestFirst: () =>
+      inOrder: () =>
         this.#select(`${from} CROSS JOIN store.nodes n ON n.id = l.node ${where} ORDER BY ${order}`, values),
       count: (max) => {
         const counted = `SELECT count(*) AS lines FROM (SELECT 1 FROM ${from} ${where} LIMIT ?)`
@@ -235,14 +244,19 @@ export class LineReader {
     }
   }
 
-  #freshPart(hasWords: ReturnType<typeof wordsMatcher>, { sql, values }: Conditions, indexed: number): Part {
+  #freshPart(
+    hasWords: ReturnType<typeof wordsMatcher>,
+    { sql, values }: Conditions,
+    indexed: number,
+    order: Order,
+  ): Part {
     const fresh = { sql: [...sql, 'l.id > ?'], values: [...values, indexed] }
-    const newestFirst = (): Iterable<StoredLine> =>
-      this.#lines(fresh, 'DESC').filter((line) => hasWords(line.message, line.fields))
-    return { newestFirst, count: (max) => [...Iterator.from(newestFirst()).take(max)].length }
+    const inOrder = (): Iterable<StoredLine> =>
+      this.#lines(fresh, order).filter((line) => hasWords(line.message, line.fields))
+    return { inOrder, count: (max) => [...Iterator.from(inOrder()).take(max)].length }
   }
 
-  #lines({ sql, values }: Conditions, order: 'ASC' | 'DESC'): IteratorObject<StoredLine> {
+  #lines({ sql, values }: Conditions, order: Order): IteratorObject<StoredLine> {
     const where = sql.length > 0 ? `WHERE ${sql.join(' AND ')}` : ''
     return this.#select(
       `store.lines l CROSS JOIN store.nodes n ON n.id = l.node ${where} ORDER BY l.id ${order}`,
@@ -266,6 +280,8 @@ export class LineReader {
       if (!node) return undefined
       add(conditions, 'l.node = ?', node.id)
     }
+    if (filter.kind === undefined) conditions.sql.push(`NOT ${IS_TRACE_LINE}`)
+    else add(conditions, 'l.logger GLOB ?', `*.$${filter.kind}`)
     const rank = level === undefined ? 0 : LOG_LEVELS.indexOf(level)
     // Repeat the partial index's condition literally, so that the query planner can use the index.
     if (rank >= SERIOUS_RANK) conditions.sql.push(`l.level >= ${SERIOUS_RANK}`)

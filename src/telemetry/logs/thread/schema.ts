@@ -39,6 +39,12 @@ export const SERVICE_OF_LINE = `CASE
   WHEN l.logger GLOB 'Service.*' THEN substr(l.logger, 9, instr(substr(l.logger, 9) || '.', '.') - 1)
 END`
 
+/** Whether `traceLineKindOf` is defined for a line. */
+export const IS_TRACE_LINE = "(logger GLOB '*.$span' OR logger GLOB '*.$trace')"
+
+/** Added in release 3.20. Earlier releases maintain this index without using it. */
+export const TRACES_SCHEMA = `CREATE INDEX IF NOT EXISTS lines_of_traces ON lines (logger) WHERE ${IS_TRACE_LINE}`
+
 /** Estimated bytes that each row needs in addition to its strings. This covers numbers, page entries and index entries. */
 export const ROW_BYTES = 96
 export const BYTES_OF_LINE = `${ROW_BYTES} + octet_length(l.logger) + octet_length(l.message) + octet_length(l.fields)`

@@ -11,6 +11,7 @@ import { MINUTE_MS } from '../../../base/time.ts'
 import type { CommitJob, CommitResult, Eviction, LineCounts, LineRow, StoreState } from './messages.ts'
 import { type LineCondition, LineShares } from './line-shares.ts'
 import { LINES_SCHEMA, ROW_BYTES, SCHEMA_VERSION } from './schema.ts'
+import { excessTraceLines } from './trace-lines.ts'
 import { ProjectIndex } from '../../../base/services/project-index.ts'
 
 /** Number of epochs (node process IDs) tracked per node. A node never goes back to an earlier epoch. */
@@ -110,8 +111,17 @@ export class LineWriter {
       : { removed: [], evictions: [] }
   }
 
-  /** Deletes one chunk of the oldest lines received before the given time, and counts a chunk of those that an older release has stored. */
+  /** Deletes one chunk of the lines that are too old or, after those, of the traces that exceed their budget. */
   expire(beforeMs: number): LineCounts & { isDone: boolean } {
+    const old = this.#removeOld(beforeMs)
+    if (!old.isDone) return old
+
+    const excess = excessTraceLines(this.#db, this.projects, this.#bytesMax)
+    return excess ? { removed: [...old.removed, ...this.#remove(excess)], isDone: false } : old
+  }
+
+  /** Deletes one chunk of the oldest lines received before the given time, and counts a chunk of those that an older release has stored. */
+  #removeOld(beforeMs: number): LineCounts & { isDone: boolean } {
     const isCounted = this.#transaction(() => {
       this.#db.exec('DELETE FROM minutes WHERE last < (SELECT min(id) FROM lines)')
       return this.#shares.count(COUNT_LINES)

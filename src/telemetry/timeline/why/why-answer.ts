@@ -92,10 +92,12 @@ function remedyOfCause(subject: object, { code, likely = code, text, remedy }: W
 /** Uses the problem's parts if the cause quotes it, and it has more than one. */
 function partsOfCause({ text }: WhyCause, problem: Problem | undefined, remedy = ''): ProblemParts {
   const { symptom, reason, evidence = [] } = problem && text.includes(problem.detail) ? partsOf(problem) : {}
+  const traceId = problem?.parts?.trace_id
+  const steps = { ...(traceId !== undefined && { trace_id: traceId }), ...stepsOf(remedy) }
   if (symptom === undefined || (reason === undefined && evidence.length === 0))
-    return { reason: sentence(text), evidence: [], ...stepsOf(remedy) }
+    return { reason: sentence(text), evidence: [], ...steps }
 
-  return { symptom, ...(reason !== undefined && { reason }), evidence, ...stepsOf(remedy) }
+  return { symptom, ...(reason !== undefined && { reason }), evidence, ...steps }
 }
 
 /** Selects the events leading up to the cause, always including the `background` event. If there is no cause, selects the latest events. */

@@ -33,7 +33,7 @@ async function send(world: TrialWorld, { status = 200, waitS = 0, client = 0, ..
   const request = Object.assign(new IncomingMessage(new Socket()), { method: 'GET', ...fields })
   const response = new ServerResponse(request)
   world.traffic.began(SHOP, request, response, `203.0.113.${client}`)
-  world.traffic.forwarded(response, 'w1', [])
+  world.traffic.forwarded(response, 'w1')
   await world.run(waitS)
   if (status !== 499) response.writeHead(status).end()
   response.emit('close')

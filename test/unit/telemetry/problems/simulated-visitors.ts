@@ -74,7 +74,7 @@ export class SimulatedVisitors {
     const request = { method: uploadMs === undefined ? 'GET' : 'POST', url, headers: {} } as GatewayRequest
     const response = new SimulatedResponse() as unknown as ServerResponse
     traffic.began(SHOP, request, response, `203.0.113.${Math.floor(200 * this.random.float())}`)
-    traffic.forwarded(response, 'w1', [])
+    traffic.forwarded(response, 'w1')
 
     if (uploadMs !== undefined) {
       const body: { bytes: number; endedMs?: number } = { bytes: 500_000 }

@@ -187,7 +187,7 @@ export class TrialWorld {
     const request = { method: 'GET', url, headers: { host: HOST, ...headers } } as GatewayRequest
     const response = Object.assign(new SimulatedResponse(), { statusCode: status, headers: responseHeaders })
     this.traffic.began(SHOP, request, response as unknown as ServerResponse, address)
-    this.traffic.forwarded(response as unknown as ServerResponse, 'w1', [])
+    this.traffic.forwarded(response as unknown as ServerResponse, 'w1')
     response.end()
     response.emit('close')
     if (status >= 500) this.#failedMs = this.clock.nowMs()

@@ -55,7 +55,8 @@ export function registerTraceRoutes(app: App, needs: RouteNeeds): void {
       params: TRACE_PARAMS,
       response: responses({ 200: TRACE }),
     },
-    handler: async (request) => request.rights.withoutForeignNames(await tracesFor(request).get(request.params.id)),
+    handler: async (request) =>
+      request.rights.withoutForeignNames(await tracesFor(request).getSettled(request.params.id)),
   })
 
   app.route({

@@ -18,8 +18,6 @@ interface Question<Answer> {
   method: string
   params: object
   answer: z.ZodType<Answer>
-  /** Defaults to all that are online. */
-  isAsked?: (member: Member) => boolean
   signal?: AbortSignal
 }
 
@@ -35,7 +33,7 @@ const NAMES_SHOWN_MAX = 8
 /** Calls one of `traceMethods` on every node at once. Never rejects. */
 export async function askNodes<Answer>(needs: AskNodesNeeds, question: Question<Answer>): Promise<Answers<Answer>> {
   const { membership, calls } = needs
-  const { method, params, answer, isAsked = () => true, signal = new AbortController().signal } = question
+  const { method, params, answer, signal = new AbortController().signal } = question
   const answers: [NodeId, Answer][] = []
   const without: NodeId[] = []
   const silent: NodeId[] = []
@@ -49,7 +47,7 @@ export async function askNodes<Answer>(needs: AskNodesNeeds, question: Question<
       lacking.push(nodeId)
     }
   }
-  await Promise.all(membership.members().filter(isOnline).filter(isAsked).map(ask))
+  await Promise.all(membership.members().filter(isOnline).map(ask))
 
   const notes = [
     ...noteOn(without, 'No calls are recorded on NODES, because of an older release or keep_traces: false.'),

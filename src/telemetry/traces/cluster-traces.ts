@@ -1,15 +1,14 @@
-import type { Member } from '../../base/cluster/member.ts'
 import { addHistogram, percentileMs } from '../../base/duration-histogram.ts'
-import { RpcError } from '../../base/errors.ts'
+import { codeOf, RpcError } from '../../base/errors.ts'
 import { tryParseJson } from '../../base/json/parse-json.ts'
 import { roundTo } from '../../base/text/rounded.ts'
-import { isoTime } from '../../base/time.ts'
+import { delay, isoTime } from '../../base/time.ts'
 import { isAppLine, type LogFilter, type LogLine, type LogReader, serviceOfLogger } from '../contract/log-line.ts'
 import type { Flow, Flows, KeptTrace, Trace, TracesQuery } from '../contract/trace-schemas.ts'
 import { askNodes, type AskNodesNeeds } from './ask-nodes.ts'
 import type { NodeFlow } from './node-flows.ts'
 import { requestOfLine, REQUESTS_LOGGER } from './request-line.ts'
-import { MARK, type Mark, MARK_MESSAGE, ownerOf, SPAN } from './span.ts'
+import { MARK, type TraceMark, MARK_MESSAGE, ownerOf, SPAN } from './span.ts'
 import type { PlacedRequest, PlacedSpan } from './step-tree.ts'
 import { NODE_FLOWS, NODE_SPANS } from './trace-methods.ts'
 import { LOG_DELAY_MS, waterfallOf } from './waterfall.ts'
@@ -33,6 +32,8 @@ const GUESSES_MAX = 3
 const GUESSED_LINES_MAX = 10
 /** A trace has a mark for each service in which it failed. */
 const MARKS_PER_TRACE = 5
+/** A log line usually reaches the store within this time. */
+const SETTLE_MS = 600
 /** An older gateway does not say when a request began, and logs it up to this long after its end. */
 const OLDER_GATEWAY_DELAY_MS = 100
 
@@ -57,6 +58,21 @@ export class ClusterTraces {
     })
     const traces = [...Map.groupBy(marks, ({ line }) => line.traceId).values()].map(keptTraceOf)
     return traces.sort((a, b) => b.timestamp.localeCompare(a.timestamp)).slice(0, limit)
+  }
+
+  /** Like {@link get}, but waits for the log lines of a request that may have only just ended. */
+  async getSettled(traceId: string): Promise<Trace> {
+    const { clock } = this.#needs
+    try {
+      const trace = await this.get(traceId)
+      const ageMs = clock.wallMs() - Date.parse(trace.timestamp) - trace.duration_ms
+      if (Math.abs(ageMs) >= SETTLE_MS) return trace
+    } catch (error) {
+      if (codeOf(error) !== 'P2P_SERVICE_TRACE_NOT_FOUND') throw error
+    }
+
+    await delay(clock, SETTLE_MS)
+    return this.get(traceId)
   }
 
   /** @throws {RpcError} P2P_SERVICE_TRACE_NOT_FOUND, also if the reader may see none of it */
@@ -95,9 +111,7 @@ export class ClusterTraces {
     const isVisible = (name: string | undefined): boolean => name === undefined || (visible?.includes(name) ?? true)
     const services = service?.split(',').filter(isVisible) ?? visible
 
-    const isAsked = ({ record }: Member): boolean =>
-      record.services.some(({ name }) => services?.includes(name) ?? true)
-    const question = { method: 'get_flows', params: { services }, answer: NODE_FLOWS, isAsked }
+    const question = { method: 'get_flows', params: { services }, answer: NODE_FLOWS }
     const { answers, notes } = await askNodes(this.#needs, question)
 
     const ofNodes = answers.flatMap(([, { flows }]) => flows).filter(({ from, to }) => isVisible(from) && isVisible(to))
@@ -134,7 +148,7 @@ export class ClusterTraces {
 }
 
 /** A request is the outermost step, and otherwise a caller takes longer than what it calls. */
-function keptTraceOf(marks: readonly (Mark & { line: LogLine })[]): KeptTrace {
+function keptTraceOf(marks: readonly (TraceMark & { line: LogLine })[]): KeptTrace {
   const innermostFirst = marks.toSorted(
     (a, b) => Number(a.host !== undefined) - Number(b.host !== undefined) || a.duration_ms - b.duration_ms,
   )

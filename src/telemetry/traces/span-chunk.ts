@@ -25,6 +25,7 @@ export class SpanChunk {
   /** 1 once a span has been offered to the store. */
   readonly taken = new Uint8Array(CHUNK_SPANS)
   readonly #names = Array.from({ length: CHUNK_SPANS }, () => '')
+  readonly #peers = Array.from<string | undefined>({ length: CHUNK_SPANS })
   readonly #kinds = new Uint8Array(CHUNK_SPANS)
   readonly #ids = new Int32Array(CHUNK_SPANS * WORDS)
 
@@ -52,6 +53,7 @@ export class SpanChunk {
     this.errors[at] = error
     this.taken[at] = 0
     this.#names[at] = span.method
+    this.#peers[at] = span.calledNode
     this.#kinds[at] = kind === 'call' ? 0 : SPAN_KINDS.indexOf(kind)
   }
 
@@ -81,6 +83,7 @@ export class SpanChunk {
   spanAt(at: number, wallOffsetMs: number): Span {
     const parentId = this.#spanIdAt(at * WORDS + PARENT_AT)
     const caller = this.callers[at]
+    const peer = this.#peers[at]
     const error = this.errors[at]
     return {
       kind: this.kindAt(at),
@@ -89,6 +92,7 @@ export class SpanChunk {
       name: this.nameAt(at),
       service: this.services[at] as string,
       ...(caller !== undefined && { caller }),
+      ...(peer !== undefined && { peer }),
       start_ms: roundTo((this.startsMs[at] as number) + wallOffsetMs, 2),
       duration_ms: roundTo(this.durationsMs[at] as number, 2),
       ...(error && { error }),

@@ -8,7 +8,7 @@ import { KEEP_REASONS } from '../contract/trace-schemas.ts'
 
 const ERROR_CHARACTERS_MAX = 400
 /** The query of a URL or a path in a message. */
-const QUERY = /\?[^\s?"'=]*=[^\s"']*/g
+const QUERY = /\?[^\s"'.,)][^\s"']*/g
 /** The latest time that a Date can represent, with room for a duration. */
 const TIME_MS_MAX = 4e15
 
@@ -24,6 +24,8 @@ export const SPAN = z.object({
   service: NAME,
   /** The calling service. Absent if a user made the call. */
   caller: NAME.optional(),
+  /** The node to which the call was sent. */
+  peer: NAME.optional(),
   start_ms: TIME_MS,
   duration_ms: TIME_MS,
   error: z.object({ code: NAME, message: TEXT, stack: z.array(TEXT).max(100).optional() }).optional(),
@@ -41,7 +43,7 @@ export const MARK = z.object({
   duration_ms: TIME_MS,
   error: TEXT.optional(),
 })
-export type Mark = z.infer<typeof MARK>
+export type TraceMark = z.infer<typeof MARK>
 
 /** The message of a mark's line. Searching for it uses the word index. */
 export const MARK_MESSAGE = 'Trace kept'

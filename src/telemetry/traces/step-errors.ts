@@ -6,12 +6,13 @@ import { safeErrorText, type Span } from './span.ts'
 
 const FRAMES_MAX = 50
 const FRAME_CHARACTERS_MAX = 500
+/** As a program prints it. */
 const PYTHON_FRAME = /File "([^"]+)", line (\d+)/
 /** A file and line as JavaScript, Java, Go, Ruby and PHP print them. */
 const FRAME = /(?:^|[\s(])([^\s()]+\.[a-z]{1,4})[:(](\d+)/
 const LIBRARY = /node_modules\/|^node:|site-packages\/|\/lib\/python\d|\/gems\/|\/vendor\/|\/pkg\/mod\/|^</
 /** The folder of a bundle, or of a sandbox or container, which means nothing to the code's author. */
-const INSTALLED_AT = /^(?:file:\/\/)?(?:.*\/[\da-f]{32,}[^/]*\/|\/app\/)?/
+const INSTALLED_AT = /(?<=^|[\s("])(?:file:\/\/)?(?:\/[^\s()"]*\/[\da-f]{32,}[^/]*\/|\/app\/)/
 
 /** Returns the error in a log line, if it has a stack trace. Pino calls that field `err`. */
 export function thrownErrorOf({ fieldsJson }: Pick<LogLine, 'fieldsJson'>): StepError | undefined {
@@ -32,7 +33,8 @@ export function stepErrorOf({ code, message, stack }: NonNullable<Span['error']>
   return { ...(code && { code }), message: message || code, ...(stack?.length && placeOf(stack)) }
 }
 
-function placeOf(stack: string[]): Pick<StepError, 'location' | 'stack'> {
+function placeOf(frames: readonly string[]): Pick<StepError, 'location' | 'stack'> {
+  const stack = frames.map((frame) => frame.replace(INSTALLED_AT, ''))
   const location = locationOf(stack)
   return { ...(location !== undefined && { location }), stack }
 }
@@ -48,5 +50,5 @@ function locationOf(stack: readonly string[]): string | undefined {
     return file === undefined ? [] : { file, line }
   })
   const place = places.find(({ file }) => !LIBRARY.test(file)) ?? places[0]
-  return place && `${place.file.replace(INSTALLED_AT, '')}:${place.line}`
+  return place && `${place.file}:${place.line}`
 }

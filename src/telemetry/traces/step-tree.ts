@@ -8,7 +8,7 @@ export type PlacedSpan = Span & { nodeId: string }
 export type PlacedRequest = LoggedRequest & { nodeId: string; startMs: number }
 
 /** A step while the trace is put together. Its times are on the clock of `clockOf`. */
-export interface Step extends Pick<TraceStep, 'kind' | 'name' | 'service' | 'host' | 'status'> {
+export interface TreeStep extends Pick<TraceStep, 'kind' | 'name' | 'service' | 'host' | 'status'> {
   spanId: string
   parentId: string | undefined
   caller: string | undefined
@@ -20,12 +20,12 @@ export interface Step extends Pick<TraceStep, 'kind' | 'name' | 'service' | 'hos
   /** Set if it only leads to a call, with which it is shown as one step. */
   isWrapper: boolean
   isOfClient: boolean
-  parent: Step | undefined
-  children: Step[]
+  parent: TreeStep | undefined
+  children: TreeStep[]
   lines: LogLine[]
 }
 
-const STEP_KINDS: Record<Span['kind'], Step['kind']> = {
+const STEP_KINDS: Record<Span['kind'], TreeStep['kind']> = {
   call: 'call',
   sent: 'call',
   unrouted: 'call',
@@ -38,7 +38,7 @@ const SKEW_MS = 50
 /** Spans come from other nodes, and may form a chain of any length. Real calls nest at most 32 deep, with three spans each. */
 const DEPTH_MAX = 128
 
-export function stepOfSpan(span: PlacedSpan): Step {
+export function stepOfSpan(span: PlacedSpan): TreeStep {
   const { kind, name, service, caller, nodeId, error } = span
   return {
     kind: STEP_KINDS[kind],
@@ -47,7 +47,7 @@ export function stepOfSpan(span: PlacedSpan): Step {
     spanId: span.span_id,
     parentId: span.parent_id,
     caller,
-    nodeId,
+    nodeId: span.peer ?? nodeId,
     clockOf: nodeId,
     startMs: span.start_ms,
     durationMs: span.duration_ms,
@@ -60,7 +60,7 @@ export function stepOfSpan(span: PlacedSpan): Step {
   }
 }
 
-export function stepOfRequest(request: PlacedRequest): Step {
+export function stepOfRequest(request: PlacedRequest): TreeStep {
   const { route, service, host, status, nodeId, startMs, error } = request
   return {
     kind: 'request',
@@ -85,12 +85,12 @@ export function stepOfRequest(request: PlacedRequest): Step {
   }
 }
 
-export function endOf({ startMs, durationMs }: Step): number {
+export function endOf({ startMs, durationMs }: TreeStep): number {
   return startMs + durationMs
 }
 
 /** Links steps to their parents. @returns the roots, earliest first. Steps in a cycle are left out */
-export function buildTree(unsorted: readonly Step[]): Step[] {
+export function buildTree(unsorted: readonly TreeStep[]): TreeStep[] {
   const steps = unsorted.toSorted((a, b) => a.startMs - b.startMs || b.durationMs - a.durationMs)
   const byId = Map.groupBy(steps, ({ spanId }) => spanId)
   const requests = steps.filter(({ kind }) => kind === 'request')
@@ -104,17 +104,18 @@ export function buildTree(unsorted: readonly Step[]): Step[] {
 }
 
 /** A visitor can send any ID, so a request is part of another step only if that was running when it began. */
-function enclosingRequest(request: Step, named: readonly Step[]): Step | undefined {
+function enclosingRequest(request: TreeStep, named: readonly TreeStep[]): TreeStep | undefined {
   const earlier = named.includes(request) ? named.slice(0, named.indexOf(request)) : named
   return earlier.find((step) => !step.isOfClient && step.startMs <= request.startMs && request.startMs < endOf(step))
 }
 
-function parentOf(step: Step, named: readonly Step[], requests: readonly Step[]): Step | undefined {
-  const [first] = named
-  if (first && first.kind !== 'request') return first
+function parentOf(step: TreeStep, named: readonly TreeStep[], requests: readonly TreeStep[]): TreeStep | undefined {
+  const parent = named.find((candidate) => candidate.kind !== 'request' && mayLeadTo(candidate, step))
+  if (parent) return parent
 
   // A program with its own tracing names a span that is unknown here, and an older gateway logs none.
-  const ofCaller = (candidates: readonly Step[]): Step[] => candidates.filter(({ service }) => service === step.caller)
+  const ofCaller = (candidates: readonly TreeStep[]): TreeStep[] =>
+    candidates.filter(({ service }) => service === step.caller)
   const known = ofCaller(named)
   if (known.length === 1) return known[0]
 
@@ -125,8 +126,13 @@ function parentOf(step: Step, named: readonly Step[], requests: readonly Step[])
   )
 }
 
+/** A service can name any span as its parent, but only its node says who made the call. */
+function mayLeadTo(parent: TreeStep, step: TreeStep): boolean {
+  return parent.isWrapper ? parent.name === step.name : parent.service === step.caller
+}
+
 /** Returns a step and its descendants, depth first. */
-export function flatten(step: Step, depth = 0): { step: Step; depth: number }[] {
+export function flatten(step: TreeStep, depth = 0): { step: TreeStep; depth: number }[] {
   const children = depth < DEPTH_MAX ? step.children : []
   return [{ step, depth }, ...children.flatMap((child) => flatten(child, depth + 1))]
 }
@@ -135,7 +141,7 @@ export function flatten(step: Step, depth = 0): { step: Step; depth: number }[] 
  * Moves steps into their parents where two nodes' clocks disagree, as Jaeger does. An event or a task may outlast its parent, but cannot begin
  * before it.
  */
-export function alignClocks(root: Step): void {
+export function alignClocks(root: TreeStep): void {
   const shifts = new Map([[root.clockOf, 0]])
 
   for (const { step } of flatten(root)) {
@@ -155,7 +161,7 @@ export function alignClocks(root: Step): void {
 }
 
 /** Shows a task, its way to another node and its call as one step, with the time that the caller saw. */
-export function mergeWrappers(root: Step): void {
+export function mergeWrappers(root: TreeStep): void {
   for (const { step } of flatten(root).toReversed()) {
     const [inner, other] = step.children
     if (!step.isWrapper || !inner || other || inner.name !== step.name) continue

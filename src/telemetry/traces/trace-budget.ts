@@ -1,6 +1,6 @@
 import { shareLimit } from '../../base/services/fair-share.ts'
 import { type Clock, MINUTE_MS } from '../../base/time.ts'
-import type { Mark } from './span.ts'
+import type { TraceMark } from './span.ts'
 
 /** Traces per minute for one route or method, so that a frequent failure leaves room for a rare one. */
 const OF_NAME_MAX = { failed: 40, slow: 10 }
@@ -24,7 +24,7 @@ export class TraceBudget {
     this.#clock = clock
   }
 
-  takeTrace(project: string, { reason, name, host }: Mark): boolean {
+  takeTrace(project: string, { reason, name, host }: TraceMark): boolean {
     this.#renew()
     const group = `${project} ${reason} ${host === undefined ? 'calls' : 'requests'}`
     return this.#take([

@@ -11,7 +11,7 @@ import { traceLogger, type TraceLineKind } from '../contract/log-line.ts'
 import { traceOf } from '../logs/line-text.ts'
 import { flowsOf, NODE_FLOWS_MAX, type NodeFlow } from './node-flows.ts'
 import { requestOfLine, REQUESTS_LOGGER } from './request-line.ts'
-import { type Mark, MARK_MESSAGE, ownerOf, safeErrorText, type Span } from './span.ts'
+import { type TraceMark, MARK_MESSAGE, ownerOf, safeErrorText, type Span } from './span.ts'
 import type { SpanChunk } from './span-chunk.ts'
 import { SpanMemory } from './span-memory.ts'
 import { SpanQuota } from './span-quota.ts'
@@ -172,7 +172,7 @@ export class TraceRecorder implements SpanListener {
    * Stores why a trace is kept, from which the leader learns to have the other nodes keep it too.
    * @param payer the service whose project's budget is used. It is the caller, so that nobody can use up the budget of another project
    */
-  #mark(traceId: string, payer: string, mark: Mark): void {
+  #mark(traceId: string, payer: string, mark: TraceMark): void {
     const project = this.#needs.projects().of(payer)
     const key = `${mark.service} ${mark.reason} ${mark.host === undefined}`
     const known = this.#current(traceId)

@@ -14,7 +14,7 @@ import {
   mergeWrappers,
   type PlacedRequest,
   type PlacedSpan,
-  type Step,
+  type TreeStep,
   stepOfRequest,
   stepOfSpan,
 } from './step-tree.ts'
@@ -42,7 +42,8 @@ export function waterfallOf({ requests, spans, lines }: TraceParts): Waterfall {
 
   // Whoever learns a trace ID can send it again. That must not add to a trace that a gateway has started.
   const isOurs = allRoots.some(({ kind, isOfClient }) => kind === 'request' && !isOfClient)
-  const roots = allRoots.filter(({ isOfClient }) => !isOurs || !isOfClient)
+  const genuine = allRoots.filter(({ isOfClient }) => !isOurs || !isOfClient)
+  const roots = genuine.toSorted((a, b) => Number(isOrphan(a)) - Number(isOrphan(b)))
   for (const root of roots) {
     alignClocks(root)
     mergeWrappers(root)
@@ -64,8 +65,10 @@ export function waterfallOf({ requests, spans, lines }: TraceParts): Waterfall {
 }
 
 /** Gives each line to the step that wrote it. @returns the others */
-function placeLines(steps: readonly Step[], lines: readonly LogLine[]): LogLine[] {
-  const running = steps.filter(({ isWrapper }) => !isWrapper).sort((a, b) => a.startMs - b.startMs)
+function placeLines(steps: readonly TreeStep[], lines: readonly LogLine[]): LogLine[] {
+  const running = steps
+    .filter(({ isWrapper, children }) => !isWrapper || children.length === 0)
+    .sort((a, b) => a.startMs - b.startMs)
   const ofServices = Map.groupBy(running, ({ service }) => service)
 
   return lines.filter((line) => {
@@ -83,22 +86,29 @@ function namedService({ service, method }: Record<string, unknown>): string {
   return typeof name === 'string' ? (name.split('/', 1)[0] as string) : ''
 }
 
-/** Programs, inline services and older releases log no span ID. Their lines go to the latest step that was running. */
-function writerOf({ nodeId, timeMs, traceId }: LogLine, spanId: unknown, steps: readonly Step[]): Step | undefined {
+/** Programs, inline services and older releases log no span ID. Their lines are placed by time. */
+function writerOf(
+  { nodeId, timeMs, traceId, level }: LogLine,
+  spanId: unknown,
+  steps: readonly TreeStep[],
+): TreeStep | undefined {
   const named = steps.filter((step) => step.spanId === spanId)
   if (named.length === 1) return named[0]
 
   // A line that names a call which was not kept must not go to another call.
-  const isCandidate = ({ kind, error }: Step): boolean =>
+  const isCandidate = ({ kind, error }: TreeStep): boolean =>
     traceId === '' ? kind === 'request' && error !== undefined : spanId === undefined || kind === 'request'
   const begun = steps.filter((step) => step.nodeId === nodeId && step.startMs <= timeMs + 1 && isCandidate(step))
-  return (
-    begun.findLast((step) => timeMs <= endOf(step)) ?? begun.findLast((step) => timeMs <= endOf(step) + LOG_DELAY_MS)
-  )
+  const running = begun.filter((step) => timeMs <= endOf(step))
+  const recent = running.length > 0 ? running : begun.filter((step) => timeMs <= endOf(step) + LOG_DELAY_MS)
+  if (level === 'INFO' || level === 'DEBUG') return recent.at(-1)
+
+  // An error may be logged after its step has ended, and while another one runs.
+  return begun.findLast((step) => step.error && timeMs <= endOf(step) + LOG_DELAY_MS) ?? recent.at(-1)
 }
 
 /** A caller is told only that a method failed. What was thrown, and where, is in the step's log. */
-function addThrownError(step: Step): void {
+function addThrownError(step: TreeStep): void {
   if (!step.error || step.error.stack) return
 
   const certainFirst = step.lines.toReversed().sort((a, b) => Number(a.traceId === '') - Number(b.traceId === ''))
@@ -133,7 +143,7 @@ function failedChildOf(steps: readonly TraceStep[], parentAt: number): number | 
   return latest?.at
 }
 
-function stepWire(step: Step, depth: number, traceStartMs: number): TraceStep {
+function stepWire(step: TreeStep, depth: number, traceStartMs: number): TraceStep {
   const { kind, name, service, host, status, error } = step
   return {
     span_id: step.spanId,
@@ -150,7 +160,11 @@ function stepWire(step: Step, depth: number, traceStartMs: number): TraceStep {
   }
 }
 
-function notesOn(spans: readonly PlacedSpan[], roots: readonly Step[], replays: number): string[] {
+function isOrphan({ caller, parentId }: TreeStep): boolean {
+  return caller !== undefined && parentId !== undefined
+}
+
+function notesOn(spans: readonly PlacedSpan[], roots: readonly TreeStep[], replays: number): string[] {
   const notes: string[] = []
 
   const cut = [...new Set(spans.filter((span) => span.is_last).map(({ name }) => name))]
@@ -159,7 +173,7 @@ function notesOn(spans: readonly PlacedSpan[], roots: readonly Step[], replays: 
       `The trace reached its size limit, so later steps may be missing: ${cut.slice(0, NAMES_SHOWN_MAX).join(', ')}.`,
     )
 
-  const orphans = roots.filter(({ caller, parentId }) => caller !== undefined && parentId !== undefined)
+  const orphans = roots.filter(isOrphan)
   if (orphans.length > 0)
     notes.push(
       `The caller of ${plural(orphans.length, 'step')} is not shown. It is still running, was not recorded, or belongs to another project.`,

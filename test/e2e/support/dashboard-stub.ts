@@ -1263,6 +1263,8 @@ export async function startDashboardStub(t: Cleanup, chosen: Partial<StubOptions
         ],
       })
     if (pathname === '/api/logs') return json(200, logPage(written, searchParams))
+    if (pathname === '/api/traces') return json(200, { traces: [] })
+    if (pathname === '/api/flows') return json(200, { flows: [], notes: [] })
     if (pathname === '/api/events') {
       const kind = searchParams.get('kind')
       return json(200, { events: events.filter((event) => kind === null || event.kind === kind) })

@@ -58,7 +58,7 @@ export function requestsFor(key: string, project: string): Request[] {
     node: ['worker-1'],
     port: ['http'],
     session: ['1-000000'],
-    id: ['1', '2', '3', '4', '5', '6'],
+    id: pattern.includes('traces') ? ['a'.repeat(32)] : ['1', '2', '3', '4', '5', '6'],
   }
   let paths = [pattern]
   for (const [field, name = ''] of pattern.matchAll(/\{(\w+)\}/g))

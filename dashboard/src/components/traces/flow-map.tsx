@@ -10,7 +10,7 @@ import { escapeInvisible } from '../visible-text.ts'
 import { BOX, LABEL, layOut, type Point } from './flow-layout.ts'
 import './traces.css'
 
-const EVERY_MS = 5_000
+const EVERY_MS = 10_000
 /** No service or host has this name. */
 const USERS = 'API users'
 const NAME_CHARACTERS_MAX = 21

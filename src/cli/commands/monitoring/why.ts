@@ -146,12 +146,13 @@ function diagnosisText(cli: CliContext, answer: WhyAnswer): string {
   const style = styler(cli.output, cli.environment)
   const since = answer.cause?.since
   const when = since === undefined ? '' : ` (${relativeTime(Date.parse(since), cli.wallMs())})`
-  const { symptom, reason, evidence, next_step: step, advice } = partsOfAnswer(answer)
+  const { symptom, reason, evidence, trace_id: traceId, next_step: step, advice } = partsOfAnswer(answer)
 
   const sections = Object.entries({
     Problem: [symptom],
     [answer.state === 'well' ? 'Last problem' : 'Cause']: [reason],
     Evidence: evidence,
+    Example: [traceId && `p2p trace ${traceId}`],
     'What to do': [step, advice],
   })
   return sections

@@ -241,9 +241,6 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'GET /api/why/{kind}/{name}': () => ({ path: '/api/why/node/worker-1' }),
   'GET /api/logs': () => ({ path: '/api/logs' }),
   'GET /api/logs/sources': () => ({ path: '/api/logs/sources' }),
-  'GET /api/traces': () => ({ path: '/api/traces' }),
-  'GET /api/traces/{id}': () => ({ path: `/api/traces/${'a'.repeat(32)}`, status: 404 }),
-  'GET /api/flows': () => ({ path: '/api/flows' }),
   'DELETE /api/logs': () => ({ path: '/api/logs', init: { method: 'DELETE' } }),
   'GET /api/ca': () => ({ path: '/api/ca' }),
   'GET /api/ca/rotation': () => ({ path: '/api/ca/rotation' }),
@@ -678,6 +675,10 @@ const STREAMS = [
   'POST /p2p/v1/channel',
   'GET /cluster/events',
   'GET /api/logs/events',
+  // These need a log store, and are tested in test/e2e/telemetry/traces.test.ts.
+  'GET /api/traces',
+  'GET /api/traces/{id}',
+  'GET /api/flows',
   'GET /api/events/follow',
   'GET /api/deployments/{service}/rollout/events',
 ] as const

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { readdirSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { DatabaseSync } from 'node:sqlite'
 import { describe, test, type TestContext } from 'node:test'
 import { codeOf, StorageError } from '../../../../src/base/errors.ts'
 import type { Clock } from '../../../../src/base/time.ts'
@@ -13,6 +14,8 @@ import {
   storeThreads,
 } from '../../../../src/telemetry/coordinator/index.ts'
 import { lineMatcher, type LogStore, type ReceivedBatch } from '../../../../src/telemetry/index.ts'
+import type { LineRow } from '../../../../src/telemetry/logs/thread/messages.ts'
+import { LineWriter } from '../../../../src/telemetry/logs/thread/writer.ts'
 import { withBadPart } from '../../../support/bad-parts.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { RecordingLogger } from '../../../support/recording-logger.ts'
@@ -622,4 +625,44 @@ test("a query and a stream within some services have their lines and their reque
     assert.deepEqual(messagesOf(await all(store, { within })), expected)
     assert.deepEqual(messagesOf((await all(store, {})).filter(lineMatcher({ within }))), expected)
   }
+})
+
+describe('lines of traces', () => {
+  const spanOf = (service: string) => ({ logger_name: `Service.${service}.$span`, message: 'Span', level: 'DEBUG' })
+
+  test('are read only by those who ask for them, oldest first if they like', async (t) => {
+    const store = await openStore(t)
+    await store.add('n1', batch(1, ['ordinary', spanOf('shop-a'), spanOf('shop-b')]))
+
+    const loggersOf = async (filter: LogFilter, isOldestFirst = false): Promise<string[]> =>
+      (await store.query(filter, { limit: 10, isOldestFirst })).lines.map(({ logger }) => logger)
+    assert.equal((await loggersOf({})).length, 1)
+    assert.deepEqual((await store.sources()).loggers, await loggersOf({}))
+    assert.deepEqual(await loggersOf({ kind: 'span', within: ['shop-b'] }), ['Service.shop-b.$span'])
+    for (const search of ['', 'span'])
+      assert.deepEqual(await loggersOf({ kind: 'span', search }, true), [
+        'Service.shop-a.$span',
+        'Service.shop-b.$span',
+      ])
+  })
+
+  test('fill a tenth of the store, and the service with the most loses its oldest', (t) => {
+    const path = join(temporaryDirectory(t, 'p2p-log-store-'), 'lines.db')
+    const writer = new LineWriter(path, 4_000_000)
+    t.after(() => writer.close())
+    const loggers = ['Service.blog.$span', ...Array(3_000).fill('Service.shop.$span'), 'Service.shop']
+    const rows = loggers.map((logger, at): LineRow => [at + 1, 'n1', at + 1, 1, 1, 0, 0, logger, 'Span', '{}', ''])
+    writer.commit([{ nodeId: 'n1', epoch: EPOCH, last: rows.length, rows }])
+
+    for (let isDone = false; !isDone; ) isDone = writer.expire(0).isDone
+
+    const db = new DatabaseSync(path, { readOnly: true })
+    t.after(() => db.close())
+    const left = db.prepare('SELECT logger, count(*) AS lines, min(id) AS first FROM lines GROUP BY 1').all()
+    assert.deepEqual(left.map(Object.values), [
+      ['Service.blog.$span', 1, 1],
+      ['Service.shop', 1, 3_002],
+      ['Service.shop.$span', 999, 2_003],
+    ])
+  })
 })

@@ -387,7 +387,7 @@ suite('export by OTLP/HTTP', () => {
     const { exporter } = startExporter(t, 'http://127.0.0.1:1')
     const span = { traceId: TRACE, spanId: '00f067aa0ba902b7', parentSpanId: undefined, caller: ADMIN, durationMs: 1 }
     for (const name of ['log_collector/add_logs', 'metrics_dashboard/report_metrics', 'log_collector/get_logs']) {
-      exporter.spans.ended({ ...span, method: name, error: undefined })
+      exporter.spans.ended({ ...span, kind: 'call', service: '', startedMs: 0, method: name, error: undefined })
     }
     assert.equal(exporter.stats().spans.waiting, 1)
   })

@@ -1,9 +1,10 @@
 import type { NodeFeature } from '../../base/cluster/member.ts'
 import { DeployError } from '../../base/errors.ts'
+import { usesMethods } from '../../base/services/uses.ts'
 import { derivesKeyIds, encodesSecrets } from '../../runtime/index.ts'
 import { CONTAINER_OPTIONS, type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployPlan } from '../contract/deployment.ts'
-import { outdatedText, type PlanNode, type ServicePlan, isEligible } from '../plan/index.ts'
+import { outdatedRemedy, outdatedText, type PlanNode, type ServicePlan, isEligible } from '../plan/index.ts'
 
 /** Lists the features that a node needs to run a deployment. A node of an earlier release would silently ignore them. */
 export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}, isBuilt = false): NodeFeature[] {
@@ -37,12 +38,14 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     physicalBackups: false,
     portVariables: manifest.container?.portVariables !== undefined,
     previews: deployment.callsOnly !== undefined,
+    programCalls: usesMethods(deployment),
     programFolders: manifest.exec?.volumes !== undefined || Boolean(manifest.scratch?.length),
     // Only coordinators need this.
     projectLimits: false,
     projectVariables: deployment.inherited !== undefined,
     // This is a setting of gateways.
     proxyProtocol: false,
+    pythonServices: manifest.pythonService === true,
     rateLimits: false,
     release: deployment.release !== undefined,
     // This depends on the project.
@@ -101,8 +104,12 @@ export function outdatedRefusals(
     needsAll ||
     dataNodes.has(node.nodeId) ||
     (isEligible(node, { placement }) && (count === 'every' || current.has(node.nodeId)))
-  const texts = nodes
+  const outdated = nodes
     .filter((node) => (node.status === 'alive' || dataNodes.has(node.nodeId)) && isNeeded(node))
-    .flatMap((node) => outdatedText(node, deployment) ?? [])
-  return texts.length === 0 ? [] : [{ code: 'P2P_DEPLOY_REFUSED', message: `${texts.join('; ')}: run p2p upgrade` }]
+    .filter((node) => outdatedText(node, deployment) !== undefined)
+  if (outdated.length === 0) return []
+
+  const texts = outdated.map((node) => outdatedText(node, deployment))
+  const remedy = outdatedRemedy(outdated, deployment).replace(/^./, (first) => first.toLowerCase())
+  return [{ code: 'P2P_DEPLOY_REFUSED', message: `${texts.join('; ')}: ${remedy}` }]
 }

@@ -171,6 +171,7 @@ export class NodeServiceHost implements ServiceHost {
 
   async describe(spec: ServiceSpec): Promise<ServiceContract> {
     if (runsProgram(spec.kind)) return { methods: [] }
+    if (spec.manifest.pythonService) await this.#drivers.prepare(spec, undefined)
     const driver = this.#drivers.of({ ...spec, kind: 'process' })
     return describeService({ driver, clock: this.#needs.clock }, spec)
   }
@@ -240,7 +241,7 @@ export class NodeServiceHost implements ServiceHost {
     checkSpec(spec)
     const { name } = spec
     if (this.#needs.isBuiltin(name)) throw nameTaken(name, 'a built-in service')
-    if (spec.kind === 'container') await this.#drivers.prepare(spec, options.signal)
+    if (spec.kind === 'container' || spec.manifest.pythonService) await this.#drivers.prepare(spec, options.signal)
     await this.#held.get(name)
     await this.#leaving.get(name)
     const known = this.#pools.get(name)
@@ -362,7 +363,7 @@ export class NodeServiceHost implements ServiceHost {
     // As in a container, a command sees what the instance has written beside its code.
     const [instance = `${name}#0`] = spec.isFolderWritable ? readyIds : []
     const runSpec = this.#factory.runSpecOf(spec, instance)
-    const mask = new SecretMask(Object.values(spec.secrets))
+    const mask = command.mask ?? new SecretMask(Object.values(spec.secrets))
     const { exit } = await this.#drivers
       .execCommand(runSpec, { ...command, ports, mask }, run)
       .catch((error: unknown) => {

@@ -12,6 +12,9 @@ import { STACK_DETAIL } from '../thrown-at.ts'
 /** Formatting a stack costs more than a call, and few of a flood of failures are kept. */
 const STACKS_PER_S_MAX = 100
 
+/** An error about a call's own parameters or result, which a method in another language has found. It is not that of a nested call. */
+export class OwnCallError extends RpcError {}
+
 /**
  * Converts errors thrown by methods into errors for callers. A `ServiceError` is passed on. Any other error is replaced by a message that
  * refers to the log.
@@ -53,7 +56,8 @@ export class CallerErrorMapper {
       return new RpcError('P2P_RPC_SERVICE_FAILED', error.message, details, { cause: error })
     }
     if (error instanceof P2PError) {
-      const isRetained = method.forward || method.isBuiltin || PASSED_ON.has(error.code)
+      const isRetained =
+        method.forward || method.isBuiltin || PASSED_ON.has(error.code) || error instanceof OwnCallError
       if (isRetained) return error
       // An error from a nested call must not look like an error of this call.
       const message = `${method.name} failed because a nested call failed: ${error.message}`

@@ -1,7 +1,7 @@
 /*
- * Measures what keeping traces costs. Two clusters of two real nodes take turns, one with `keep_traces: false`. The figure is the CPU time of all
+ * Measures what keeping traces costs. Two clusters of two real nodes work at the same time, one with `keep_traces: false`. The figure is the CPU time of all
  * their processes for one call or page, which stays meaningful on a busy machine. `--control` turns traces off in both, to show the noise.
- *   node --conditions=source bench/traces.ts [--rounds 15] [--seconds 0.7] [--control]
+ *   node --conditions=source bench/traces.ts [--rounds 15] [--seconds 1] [--control]
  */
 import './support/prepare.ts'
 import assert from 'node:assert/strict'
@@ -22,11 +22,11 @@ import { spread } from './support/spread.ts'
 const { values: flags } = parseArgs({
   options: {
     rounds: { type: 'string', default: '15' },
-    seconds: { type: 'string', default: '0.7' },
+    seconds: { type: 'string', default: '1' },
     control: { type: 'boolean', default: false },
   },
 })
-const WARM_UP_SECONDS = 3
+const WARM_UP_SECONDS = 8
 
 const ECHO = `import { defineService, method } from 'p2p-core/service'
 export default defineService({
@@ -129,16 +129,14 @@ await withCleanup(async (cleanup) => {
   const sides = [await startSide(cleanup, !flags.control), await startSide(cleanup, false)]
 
   for (const scenario of SCENARIOS) {
-    for (const side of sides) await cpuUsPerUnit(side, scenario, WARM_UP_SECONDS)
+    const measure = (seconds: number) => Promise.all(sides.map((side) => cpuUsPerUnit(side, scenario, seconds)))
+    await measure(WARM_UP_SECONDS)
 
-    const [kept, baseline] = [[] as number[], [] as number[]] as const
-    for (let round = 0; round < Number(flags.rounds); round++) {
-      for (const index of round % 2 === 0 ? [0, 1] : [1, 0]) {
-        const results = index === 0 ? kept : baseline
-        results.push(await cpuUsPerUnit(sides[index] as Side, scenario, Number(flags.seconds)))
-      }
-    }
+    const rounds: number[][] = []
+    while (rounds.length < Number(flags.rounds)) rounds.push(await measure(Number(flags.seconds)))
 
+    const kept = rounds.map(([cpuUs = 0]) => cpuUs)
+    const baseline = rounds.map(([, cpuUs = 0]) => cpuUs)
     const ratios = kept.map((cpuUs, round) => cpuUs / (baseline[round] as number))
     const load = loadavg()[0]?.toFixed(1)
     console.log(

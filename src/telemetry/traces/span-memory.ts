@@ -43,7 +43,7 @@ export class SpanMemory {
     if (last && last.length < CHUNK_SPANS) return last
 
     const chunk = this.#freeChunk(known, nowMs)
-    chunk.length = 0
+    chunk.length = chunk.searched = 0
 
     const spans = known ?? { service, chunks: [], sinceMs: Math.max(this.#startMs, this.#emptiedMs) }
     spans.chunks.push(chunk)
@@ -55,14 +55,29 @@ export class SpanMemory {
     return this.#services.values()
   }
 
-  /** Visits the spans of some traces, each service's oldest first. */
-  visit(traceIds: Iterable<string>, visitor: SpanVisitor, { skipsTaken = false } = {}): void {
+  /** Visits the spans of a trace, each service's oldest first. */
+  visit(traceId: string, visitor: SpanVisitor): void {
+    this.#search([traceId], visitor, () => 0)
+  }
+
+  /**
+   * Visits the spans of the kept traces.
+   * @param areSame whether the last search was complete and had all of these traces, so that only newer spans can match
+   */
+  visitKept(traceIds: Iterable<string>, areSame: boolean, visitor: SpanVisitor): void {
+    this.#search(traceIds, visitor, (chunk) => {
+      const first = areSame ? chunk.searched : 0
+      chunk.searched = chunk.length
+      return first
+    })
+  }
+
+  #search(traceIds: Iterable<string>, visitor: SpanVisitor, firstOf: (chunk: SpanChunk) => number): void {
     const wanted = Map.groupBy(traceIds, traceKeyOf)
 
     for (const { service, chunks } of this.#services.values()) {
       for (const chunk of chunks) {
-        for (let at = 0; at < chunk.length; at++) {
-          if (skipsTaken && chunk.taken[at] === 1) continue
+        for (let at = firstOf(chunk); at < chunk.length; at++) {
           const traceId = wanted.get(chunk.traceKeyAt(at))?.find((id) => chunk.isOfTrace(at, id))
           if (traceId !== undefined) visitor(chunk, at, traceId, service)
         }

@@ -33,8 +33,8 @@ const STEP_KINDS: Record<Span['kind'], TreeStep['kind']> = {
   task: 'task',
   'event-task': 'task',
 }
-/** How much the clocks of two nodes may differ when a parent is found by time. */
-const SKEW_MS = 50
+/** How wrong a request's times may be when it is found to be a parent by them. */
+const SKEW_MS = 200
 /** Spans come from other nodes, and may form a chain of any length. Real calls nest at most 32 deep, with three spans each. */
 const DEPTH_MAX = 128
 
@@ -119,7 +119,8 @@ function parentOf(step: TreeStep, named: readonly TreeStep[], requests: readonly
   const known = ofCaller(named)
   if (known.length === 1) return known[0]
 
-  const candidates = known.length > 0 ? known : ofCaller(requests)
+  const isRunning = (request: TreeStep): boolean => step.startMs <= endOf(request) + SKEW_MS
+  const candidates = known.length > 0 ? known : ofCaller(requests).filter(isRunning)
   return (
     candidates.findLast(({ startMs }) => startMs <= step.startMs + 1) ??
     candidates.find(({ startMs }) => startMs <= step.startMs + SKEW_MS)

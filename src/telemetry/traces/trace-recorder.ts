@@ -64,6 +64,8 @@ export class TraceRecorder implements SpanListener {
   /** The one that expires next comes first. */
   readonly #kept = new Map<string, Kept>()
   #timer: Timer | undefined
+  /** Whether the whole memory has been searched for all kept traces. */
+  #isSearched = true
   #wallOffsetMs = 0
 
   constructor(needs: TraceRecorderNeeds) {
@@ -112,7 +114,7 @@ export class TraceRecorder implements SpanListener {
     const quota = new SpanQuota()
     const spans: Span[] = []
 
-    this.#memory.visit([traceId], (chunk, at, _traceId, owner) => {
+    this.#memory.visit(traceId, (chunk, at, _traceId, owner) => {
       if (spans.length >= SPANS_SENT_MAX || (owners && !owners.includes(owner))) return
 
       const left = takeFrom(quota, projects.of(owner), chunk, at)
@@ -191,6 +193,7 @@ export class TraceRecorder implements SpanListener {
     if (!kept) {
       const untilMs = this.#needs.clock.nowMs() + FOLLOW_MS
       kept = { untilMs, payers: new Set(), marks: new Set(), explained: new Set(), quota: new SpanQuota() }
+      this.#isSearched = false
       this.#kept.delete(traceId)
       this.#kept.set(traceId, kept)
       if (this.#kept.size > KEPT_MAX) this.#kept.delete(this.#kept.keys().next().value as string)
@@ -222,7 +225,7 @@ export class TraceRecorder implements SpanListener {
     let stored = 0
 
     const storeSpan = (chunk: SpanChunk, at: number, traceId: string, owner: string): void => {
-      if (stored >= spansMax) return
+      if (stored >= spansMax || chunk.taken[at] === 1) return
       chunk.taken[at] = 1
 
       const { quota, payers, untilMs } = this.#kept.get(traceId) as Kept
@@ -239,8 +242,10 @@ export class TraceRecorder implements SpanListener {
       const span = { ...chunk.spanAt(at, offsetMs), ...((left === 1 || !isPaid) && { is_last: true }) }
       this.#store(owner, 'span', 'Span', { ...span, trace_id: traceId })
     }
-    this.#memory.visit(this.#kept.keys(), storeSpan, { skipsTaken: true })
-    return stored < spansMax
+    this.#memory.visitKept(this.#kept.keys(), this.#isSearched, storeSpan)
+
+    this.#isSearched = stored < spansMax
+    return this.#isSearched
   }
 
   #forgetExpired(): void {

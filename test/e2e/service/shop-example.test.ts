@@ -1,28 +1,13 @@
 /* Deploys examples/shop to production and staging. */
 import assert from 'node:assert/strict'
-import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { request } from 'node:http'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { isLeftOut } from '../support/left-out.ts'
 import { eventually, makeHome, p2pRunner } from '../support/node-process.ts'
+import { copyShop } from '../support/shop-example.ts'
 import { startVisitedNode } from '../support/visited-node.ts'
-
-const root = resolve(import.meta.dirname, '../../..')
-
-function copyShop(folder: string): void {
-  cpSync(join(root, 'examples/shop'), folder, { recursive: true })
-
-  // In place of `npm install pg`.
-  writeFileSync(join(folder, 'package.json'), JSON.stringify({ dependencies: { pg: '^8' } }))
-  mkdirSync(join(folder, 'node_modules'), { recursive: true })
-  symlinkSync(join(root, 'node_modules/pg'), join(folder, 'node_modules/pg'))
-
-  // The test machines have this version installed.
-  const file = join(folder, 'p2p.yaml')
-  writeFileSync(file, readFileSync(file, 'utf8').replace('postgres:17', 'postgres:15'))
-}
 
 /** Submits the web app's form. @returns the status and the page */
 function order(port: number, host: string, item: string): Promise<string> {

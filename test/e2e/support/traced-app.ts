@@ -48,7 +48,7 @@ export default defineService({
     })
   },
   methods: {
-    ship: method({ description: 'For tests', handler: () => {} }),
+    ship: method({ description: 'For tests', public: true, handler: () => {} }),
     reserve: method({ description: 'For tests',
       public: true,
       async handler({ item }, { service }) {

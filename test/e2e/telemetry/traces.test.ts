@@ -101,7 +101,9 @@ test('a request can be followed', async (t) => {
   })
 
   await t.test('a slow request and a failed event are kept, and a sampled flag keeps nothing', async () => {
-    const [fine, unheard, slow] = [await order('lamp'), await order('unheard'), await order('slow')]
+    const fine = await order('lamp')
+    const unheard = await order('unheard')
+    const slow = await order('slow')
     const listed = await eventually(
       () => kept('--project', 'shop'),
       (traces) => traces.some(({ trace_id: id, host }) => id === slow && host !== undefined),
@@ -149,7 +151,8 @@ test('a request can be followed', async (t) => {
       const token = await send<{ access_token: string }>(admin, 'POST', '/auth/token', user)
       return { ...admin, accessToken: token.access_token }
     }
-    const [own, other] = [await memberOf('shop'), await memberOf('blog')]
+    const own = await memberOf('shop')
+    const other = await memberOf('blog')
 
     assert.deepEqual(outline(await getJson<Trace>(own, `/api/traces/${failedId}`)).sort(), failedOutline)
     assert.match(await answer(other, ['GET', `/api/traces/${failedId}`]), /^404 .*P2P_SERVICE_TRACE_NOT_FOUND/)

@@ -43,6 +43,7 @@ function serviceNamed(name: Service): ServiceDefinition {
   return defineService({
     name,
     version: '1.0.0',
+    description: 'Performs generated work',
     initialize: (service) => void service.events.subscribe(`to.${name}`, (work) => perform(work as Work, service)),
     methods: {
       run: method({
@@ -94,7 +95,7 @@ test('a trace is stored whole if any step fails, and otherwise not at all', asyn
     const forBlog = await readerOf({ visible: ['blog-d'] })
       .get(TRACE)
       .catch(() => undefined)
-    assert.ok((forBlog?.steps.length ?? 0) <= ofBlog.length + Number(work.service === 'blog-d'))
+    assert.equal(forBlog?.steps.length ?? 0, ofBlog.length, 'its own steps, and the calls that it sent')
     assert.ok(forBlog?.steps.every(({ service, error }) => service === 'blog-d' || !error?.stack) ?? true)
 
     const edges = all.filter(({ from, service, kind }) => from !== service || kind === 'event')

@@ -53,7 +53,12 @@ export async function startTracedCluster(services: readonly ServiceDefinition[][
     const nodeId = `n${index}`
     const store = (entry: LogEntry): void => logs.add(nodeId, entry)
     const spans = new TraceRecorder({ clock, projects: () => ProjectIndex.EMPTY, store })
-    const collector = defineService({ name: 'log_collector', version: '1.0.0', methods: traceMethods(spans) })
+    const collector = defineService({
+      name: 'log_collector',
+      version: '1.0.0',
+      description: 'Spans',
+      methods: traceMethods(spans),
+    })
     const role = index === 0 ? 'coordinator' : 'worker'
     recorders.push(spans)
     nodes.push(

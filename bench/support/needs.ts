@@ -54,6 +54,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   tables: [],
   'task-backlog': [SERVERS],
   tasks: [...ENGINE, NAMESPACES, ETCD, SERVERS, 'bubblewrap', 'restic 0.14', 'postgis, pgvector'],
+  traces: [],
   uses: [SERVERS],
   'write-watch': ENGINE,
 }

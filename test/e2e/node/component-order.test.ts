@@ -27,7 +27,7 @@ const API = 'revoked access tokens, sign-ins, http'
 const CONTROL_PLANE = `
   recovery, certificate authority, bans, enrolment, acme server, token-issuer, people,
   machine installer, uploads, built-in services, authority record,
-  kept members, CA rotation, orchestrator, upgrades, cluster-tasks, gateway admin, site watch, timeline-sources, alerts,
+  kept members, CA rotation, orchestrator, upgrades, cluster-tasks, gateway admin, site watch, timeline-sources, kept-traces, alerts,
   unrecorded certificates, state files, repositories, templates, update checks`
 const COORDINATOR_STORES = 'timeline, history copier, log-store, metric-store, built-in services, artifact repository'
 

@@ -9,6 +9,8 @@ import { KEEP_REASONS } from '../contract/trace-schemas.ts'
 const ERROR_CHARACTERS_MAX = 400
 /** The query of a URL or a path in a message. */
 const QUERY = /\?[^\s"'.,)][^\s"']*/g
+/** Whoever reads a trace needs no pointer to it. */
+const POINTER = / For details, run: p2p logs --trace [\da-f]{32}/g
 /** The latest time that a Date can represent, with room for a duration. */
 const TIME_MS_MAX = 4e15
 
@@ -56,5 +58,5 @@ export function ownerOf({ kind, service, caller }: Pick<Span, 'kind' | 'service'
 /** Shortens an error message, and removes query strings and secrets of a known form. */
 export function safeErrorText(message: string): string {
   const head = message.slice(0, 4 * ERROR_CHARACTERS_MAX)
-  return cutText(redactMessage(head.replace(QUERY, '?…')), ERROR_CHARACTERS_MAX)
+  return cutText(redactMessage(head.replace(POINTER, '').replace(QUERY, '?…')), ERROR_CHARACTERS_MAX)
 }

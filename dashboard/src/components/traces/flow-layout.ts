@@ -1,7 +1,7 @@
 /** Places a graph of callers in rows, from the top down. All lengths are in pixels. */
 
-export const BOX = { width: 168, height: 36 }
-export const LABEL = { width: 168, height: 34 }
+export const BOX = { width: 160, height: 36 }
+export const LABEL = { width: 160, height: 34 }
 const COLUMN_WIDTH = BOX.width + 16
 const ROW_HEIGHT = 62
 

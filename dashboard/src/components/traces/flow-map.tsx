@@ -13,7 +13,7 @@ import './traces.css'
 const EVERY_MS = 10_000
 /** No service or host has this name. */
 const USERS = 'API users'
-const NAME_CHARACTERS_MAX = 21
+const NAME_CHARACTERS_MAX = 19
 
 interface Edge extends Pick<Flow, 'to' | 'per_s' | 'error_ratio'> {
   from: string

@@ -23,7 +23,6 @@ const REASONS = [
 const COLUMNS: Column<KeptTrace>[] = [
   {
     title: 'Request',
-    kind: 'fits',
     cell: ({ trace_id: traceId, name }) => (
       <Link className="link" to="/traces/$traceId" params={{ traceId }}>
         {escapeInvisible(name)}

@@ -10,11 +10,6 @@ const WORDS = 8
 const OWN_AT = 4
 const PARENT_AT = 6
 const WORD_DIGITS = 8
-const SHARED_NAMES_MAX = 4_096
-
-type Names = Pick<CallSpan, 'method' | 'service'>
-
-const sharedNames = new Map<string, Names>()
 
 /**
  * Some consecutive spans of one service. Every call adds one, so they are held in columns: objects and ID strings that outlive their call would
@@ -44,7 +39,6 @@ export class SpanChunk {
   add(span: CallSpan, kind: SpanKind, caller: string | undefined, error: Span['error']): void {
     const at = this.length++
     const { traceId, spanId, parentSpanId } = span
-    const names = kind === 'sent' ? sharedNamesOf(span) : span
     const ids = this.#ids
     const first = at * WORDS
 
@@ -56,11 +50,11 @@ export class SpanChunk {
 
     this.startsMs[at] = span.startedMs
     this.durationsMs[at] = span.durationMs
-    this.services[at] = names.service
+    this.services[at] = span.service
     this.callers[at] = caller
     this.errors[at] = error
     this.taken[at] = 0
-    this.#names[at] = names.method
+    this.#names[at] = span.method
     this.#peers[at] = span.calledNode
     this.#kinds[at] = kind === 'call' ? 0 : SPAN_KINDS.indexOf(kind)
   }
@@ -111,16 +105,6 @@ export class SpanChunk {
     const digits = (word: number): string => ((this.#ids[word] as number) >>> 0).toString(16).padStart(WORD_DIGITS, '0')
     return digits(first) + digits(first + 1)
   }
-}
-
-/** The router builds these strings anew for each call. Keeping them would make the garbage collector copy every one. */
-function sharedNamesOf({ method, service }: CallSpan): Names {
-  let names = sharedNames.get(method)
-  if (!names) {
-    if (sharedNames.size >= SHARED_NAMES_MAX) sharedNames.clear()
-    sharedNames.set(method, (names = { method, service }))
-  }
-  return names
 }
 
 /** Returns the last 32 bits of a trace ID, which are random in every format. */

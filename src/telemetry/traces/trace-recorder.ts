@@ -27,6 +27,7 @@ export interface TraceRecorderNeeds {
 /** For this long, the later spans of a kept trace are stored too, such as those of its tasks. */
 const FOLLOW_MS = 2 * MINUTE_MS
 const KEPT_MAX = 4_096
+const NAME_CHARACTERS_MAX = 256
 /** Spans are stored in batches, because finding them scans the memory. */
 const STORE_AFTER_MS = 200
 const SPANS_PER_TURN = 500
@@ -142,7 +143,11 @@ export class TraceRecorder implements SpanListener {
     const isRefused = error !== undefined && REFUSALS.has(error.code)
     const kind = isRefused && span.kind === 'call' ? 'unrouted' : span.kind
     // Anybody can invent the name of a method, or fail to sign in.
-    if ((isRefused || kind === 'unrouted') && (caller === undefined || !isServiceName(service))) return
+    if (
+      (isRefused || kind === 'unrouted') &&
+      (caller === undefined || !isServiceName(service) || name.length > NAME_CHARACTERS_MAX)
+    )
+      return
 
     const owner = ownerOf({ kind, service, caller })
     const hasFailed = error !== undefined && !HARMLESS.has(error.code)

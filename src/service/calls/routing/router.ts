@@ -34,6 +34,7 @@ import {
   RETRY,
 } from './resilience.ts'
 import { ExpectedServices } from './expected-services.ts'
+import { MethodNames } from './method-names.ts'
 import { type Candidate, type Route, Routes } from './routes.ts'
 import type { UnreadCaller } from '../rpc-endpoint.ts'
 import { serviceOf } from '../scopes/service-scopes.ts'
@@ -89,6 +90,7 @@ export class Router implements Caller, UnreadCaller {
   readonly #needs: RouterNeeds
   readonly #self: NodeIdentity
   readonly #routes: Routes
+  readonly #names = new MethodNames()
   /** Services that are unavailable because the nodes that run them are restarting. */
   readonly #returning: ExpectedServices
 
@@ -273,21 +275,24 @@ export class Router implements Caller, UnreadCaller {
   /** @returns undefined if the call is not traced */
   #newSpanId({ method, request }: RoutedCall): string | undefined {
     const { random, spans } = this.#needs
-    return spans?.wants(request.traceId, request.isSampled, serviceOf(method)) ? newSpanId(random) : undefined
+    return spans?.wants(request.traceId, request.isSampled, this.#names.of(method).service)
+      ? newSpanId(random)
+      : undefined
   }
 
   /**
    * @param calledNode undefined if no node runs the method
    * @returns a function that reports the span when this attempt finishes
    */
-  #spanOf({ method, request }: RoutedCall, spanId: string, calledNode?: NodeId): (failure: unknown) => void {
+  #spanOf(call: RoutedCall, spanId: string, calledNode?: NodeId): (failure: unknown) => void {
     const { clock, spans } = this.#needs
-    const { traceId, parentSpanId, isSampled, caller } = request
+    const { method, service } = this.#names.of(call.method)
+    const { traceId, parentSpanId, isSampled, caller } = call.request
     const startedMs = clock.nowMs()
     return (failure) =>
       spans?.ended({
         kind: calledNode === undefined ? 'unrouted' : 'sent',
-        service: serviceOf(method),
+        service,
         method,
         traceId,
         spanId,

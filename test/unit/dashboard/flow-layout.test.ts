@@ -4,7 +4,7 @@ import { BOX, layOut } from '../../../dashboard/src/components/traces/flow-layou
 import { fc } from '../../support/fast-check.ts'
 
 test('no box or label of a map covers another, even if services call each other in cycles', () => {
-  const name = fc.constantFrom(...'abcdefg')
+  const name = fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f', 'g')
   const edge = fc.record({ from: name, to: name }).filter(({ from, to }) => from !== to)
 
   fc.assert(

@@ -110,6 +110,11 @@ const REPORT = z.discriminatedUnion('type', [
       .regex(/^[\da-f]{32}$/)
       .optional()
       .catch(undefined),
+    spanId: z
+      .string()
+      .regex(/^[\da-f]{16}$/)
+      .optional()
+      .catch(undefined),
   }),
   USAGE.extend({ type: z.literal('pong') }),
   z.object({ type: z.literal('crashed'), reason: REASON }),

@@ -34,6 +34,7 @@ import {
   RETRY,
 } from './resilience.ts'
 import { ExpectedServices } from './expected-services.ts'
+import { MethodNames } from './method-names.ts'
 import { type Candidate, type Route, Routes } from './routes.ts'
 import type { UnreadCaller } from '../rpc-endpoint.ts'
 import { serviceOf } from '../scopes/service-scopes.ts'
@@ -89,6 +90,7 @@ export class Router implements Caller, UnreadCaller {
   readonly #needs: RouterNeeds
   readonly #self: NodeIdentity
   readonly #routes: Routes
+  readonly #names = new MethodNames()
   /** Services that are unavailable because the nodes that run them are restarting. */
   readonly #returning: ExpectedServices
 
@@ -232,8 +234,8 @@ export class Router implements Caller, UnreadCaller {
 
   /** Never throws. */
   #callElsewhere(call: RoutedCall): void {
-    const { peers, remote, clock, random, spans } = this.#needs
-    const spanId = spans?.wants(call.request.traceId, call.request.isSampled) ? newSpanId(random) : undefined
+    const { peers, remote, clock } = this.#needs
+    const spanId = this.#newSpanId(call)
     let outgoing: OutgoingRequest
     let route: Route
     let candidate: Candidate
@@ -270,16 +272,38 @@ export class Router implements Caller, UnreadCaller {
     }
   }
 
-  /** @returns a function that reports the span when this attempt finishes */
-  #spanOf({ method, request }: RoutedCall, spanId: string, calledNode: NodeId): (failure: unknown) => void {
+  /** @returns undefined if the call is not traced */
+  #newSpanId({ method, request }: RoutedCall): string | undefined {
+    const { random, spans } = this.#needs
+    return spans?.wants(request.traceId, request.isSampled, this.#names.of(method).service)
+      ? newSpanId(random)
+      : undefined
+  }
+
+  /**
+   * @param calledNode undefined if no node runs the method
+   * @returns a function that reports the span when this attempt finishes
+   */
+  #spanOf(call: RoutedCall, spanId: string, calledNode?: NodeId): (failure: unknown) => void {
     const { clock, spans } = this.#needs
-    const { traceId, parentSpanId, caller } = request
+    const { method, service } = this.#names.of(call.method)
+    const { traceId, parentSpanId, isSampled, caller } = call.request
     const startedMs = clock.nowMs()
-    return (failure) => {
-      const durationMs = clock.nowMs() - startedMs
-      const error = spanError(failure)
-      spans?.ended({ method, traceId, spanId, parentSpanId, caller, calledNode, durationMs, error })
-    }
+    return (failure) =>
+      spans?.ended({
+        kind: calledNode === undefined ? 'unrouted' : 'sent',
+        service,
+        method,
+        traceId,
+        spanId,
+        parentSpanId,
+        isSampled,
+        caller,
+        calledNode,
+        startedMs,
+        durationMs: clock.nowMs() - startedMs,
+        error: spanError(failure),
+      })
   }
 
   /** Retries a failed call if that is safe and an instance is available; otherwise reports the error. Never rejects. */
@@ -344,6 +368,9 @@ export class Router implements Caller, UnreadCaller {
     const { method, request, reply } = call
     const waitMs = neverRan(error) ? this.#routes.returnsWithinMs(call) : 0
     if (waitMs === 0) {
+      const spanId = call.tried ? undefined : this.#newSpanId(call)
+      if (spanId !== undefined) this.#spanOf(call, spanId)(error)
+
       reply.reject(error)
       return
     }

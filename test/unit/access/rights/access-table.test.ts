@@ -675,6 +675,10 @@ const STREAMS = [
   'POST /p2p/v1/channel',
   'GET /cluster/events',
   'GET /api/logs/events',
+  // These need a log store, and are tested in test/e2e/telemetry/traces.test.ts.
+  'GET /api/traces',
+  'GET /api/traces/{id}',
+  'GET /api/flows',
   'GET /api/events/follow',
   'GET /api/deployments/{service}/rollout/events',
 ] as const

@@ -68,7 +68,7 @@ test('Python services are created, tested, built, deployed, called and updated',
     assert.deepEqual(await call('greeter/greet', 'name=Ada'), { greeting: 'Hello Ada' })
     assert.match(await failure('call', 'greeter/greet'), /name: is missing/)
     assert.match(await run('types', 'greeter'), /name: string[^]*greeting: string/)
-    assert.match(JSON.stringify(await getJson(api, '/openapi.json')), /greeter\/greet.*"greeting"/)
+    assert.match(JSON.stringify(await getJson(api, '/openapi.json')), /"greeter\.greet\.result":.{0,99}"greeting"/)
   })
 
   await t.test('a broken or incompatible version leaves the running one', async () => {
@@ -85,7 +85,7 @@ test('Python services are created, tested, built, deployed, called and updated',
   for (const [name, build] of [['installed', undefined] as const, ['built', true] as const]) {
     await t.test(`a project whose packages are ${name}`, async () => {
       const release = `python3 -c 'import main, tiny; print("release sees", tiny.VERSION)'`
-      const stock = { path: 'stock', build, release, secrets: ['KEY'], env: { MODE: name }, config: { unit: 'kg' } }
+      const stock = { path: 'stock', build, release, secrets: { KEY: 'key' }, env: { MODE: name }, config: { unit: 'kg' } }
       const services = { stock: { ...stock, 'healthy-for': '0s' }, orders: { path: 'orders', 'healthy-for': '0s' } }
       await writeFolder(join(cwd, name), {
         'p2p.yaml': stringify({ name, services }),
@@ -94,7 +94,7 @@ test('Python services are created, tested, built, deployed, called and updated',
         'stock/requirements.txt': '--no-index\n--find-links .\ntiny==7\n',
       })
       await wheelOf(join(cwd, name, 'stock'), '7')
-      await p2p(['secrets', 'set', `${name}-KEY`], { cwd, input: 'sesame-seed' })
+      await p2p(['secrets', 'set', `${name}/key`], { cwd, input: 'sesame-seed' })
       const deployed = await run('deploy', name)
       t.diagnostic(deployed)
 

@@ -1,6 +1,7 @@
 /*
  * Compares a Python method on a real, sandboxed node with the same function in FastAPI, on uvicorn with uvloop and httptools. Both validate
  * their input and output, in one Python process. The method is called by another service, and over HTTPS with a token.
+ * It is open to viewers, because a user's call of any other method waits for the audit log.
  *   node --conditions=source bench/python.ts [--rounds 5] [--seconds 2] [--in-flight 32]
  */
 import './support/prepare.ts'
@@ -44,7 +45,7 @@ class Order:
 const SERVICE = `from layers.service import BaseService, service_method
 ${ORDER}
 class Run(BaseService):
-    @service_method
+    @service_method(required_role="viewer")
     async def echo(self, order: Order) -> Order:
         return order
 `

@@ -171,8 +171,9 @@ class Host:
             sys.path.insert(1, request["packages"])
             site.addsitedir(request["packages"])
 
-        cls = self._class = _import_service(request["folder"])
-        self._methods = {name: Method(cls, name, function) for name, function in marked_methods(cls).items()}
+        folder = request["folder"]
+        cls = self._class = _import_service(folder)
+        self._methods = {name: Method(cls, name, it, folder) for name, it in marked_methods(cls).items()}
         loaded: Message = {"methods": [method.describe() for method in self._methods.values()]}
         if isinstance(getattr(cls, "SERVICE_NAME", None), str):
             loaded["name"] = getattr(cls, "SERVICE_NAME")  # noqa: B009

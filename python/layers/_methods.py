@@ -14,8 +14,9 @@ from ._values import BadValue, to_json
 
 
 class Method:
-    def __init__(self, cls: type, name: str, function: Any) -> None:
+    def __init__(self, cls: type, name: str, function: Any, folder: str) -> None:
         self.name = name
+        self._folder = folder
         self.definition = inspect.getattr_static(cls, name)
         self._options = function._service_method
         self._function = inspect.unwrap(function)
@@ -61,7 +62,7 @@ class Method:
     @property
     def _place(self) -> str:
         code = self._function.__code__
-        return f"{os.path.relpath(code.co_filename)}:{code.co_firstlineno}"
+        return f"{code.co_filename.removeprefix(self._folder + os.sep)}:{code.co_firstlineno}"
 
     def _parameters(self, has_self: bool) -> tuple[list[Field], Any]:
         """Returns the named parameters, and the hint of `**kwargs`."""

@@ -66,6 +66,8 @@ export async function packSource(
   }
   const { manifest } = await readService(absolute, { name: service, project: await standIn(absolute, project) })
   await addSecretVariables(manifest, options, true)
+  const isProgram = (project.command ?? (await writtenManifest(absolute, project)).exec) !== undefined
+  if (!isProgram && hasPythonService(absolute)) manifest.pythonService = true
   if (manifest.startTimeoutMs === undefined && runtimesOf(absolute).includes('java')) {
     manifest.startTimeoutMs = JAVA_START_MS
     project = { ...project, manifest: { ...project.manifest, startTimeoutMs: JAVA_START_MS } }

@@ -66,7 +66,7 @@ export class Drivers {
 
   /** @throws {RpcError} P2P_SERVICE_LOAD_FAILED if this node cannot run services of that kind */
   of({ kind: own, name, manifest }: ServiceSpec): Driver {
-    const kind = manifest.pythonService ? 'python' : own
+    const kind = own === 'process' && manifest.pythonService ? 'python' : own
     const known = this.#instances.get(kind)
     if (known) return known
     const inner = withUses(kind === 'python' ? this.#pythonOf(name) : this.#make(kind, name), this.#needs.uses)

@@ -65,8 +65,9 @@ function checkProgramFolders(manifest: CombinedFields, report: ReportIssue): voi
   if (nesting !== undefined) report('exec.volumes', nesting)
 }
 
-function checkPython({ pythonService, kind = 'process', web }: CombinedFields, report: ReportIssue): void {
-  if (!pythonService) return
+function checkPython({ pythonService, kind = 'process', web, exec }: CombinedFields, report: ReportIssue): void {
+  // Until it is built, a source has a stand-in for its command.
+  if (!pythonService || exec) return
 
   if (kind !== 'process') report('kind', `cannot be "${kind}" for a Python service. Remove it`)
   if (web) report('web', 'does not apply to a Python service, which has only methods. Run a web app as a program')

@@ -1,15 +1,16 @@
-import { isDeepStrictEqual } from 'node:util'
 import { ownValue } from '../../base/json/own-value.ts'
 import { recordOf } from '../../base/json/parse-json.ts'
+import { cutText } from '../../base/text/cut-text.ts'
 import type { Schema, SchemaIssue } from '../sdk/schema.ts'
 import type { JsonSchema } from './descriptor.ts'
 
 /*
- * Validates JSON against a schema that a service has sent. This runs in the node, so the schema is untrusted: it is not compiled, `pattern`
- * is left to the service, and the work is bounded.
+ * Validates JSON against a schema that a service has sent. This runs in the node, so the schema is untrusted: it is not compiled, constraints
+ * such as `pattern` are left to the service, and the work is bounded.
  */
 
 const ISSUES_MAX = 20
+const NAME_CHARACTERS_MAX = 100
 const DEPTH_MAX = 256
 /** A message of 8 MiB has at most four million values. */
 const STEPS_MAX = 4_200_000
@@ -76,12 +77,14 @@ class SchemaCheck {
     const schema = isObject(provided) ? provided : ANYTHING
     const { $ref, anyOf = schema['oneOf'], type } = schema
     if (typeof $ref === 'string') {
+      this.#spend($ref.length / STEPS_PER_VALUE)
       const definition = ownValue(recordOf(this.#root['$defs']), $ref.replace('#/$defs/', ''))
       return this.#check(definition, value, depth + 1)
     }
     if (Array.isArray(anyOf)) return this.#union(anyOf, value, depth + 1)
 
     const types = type === undefined || Array.isArray(type) ? (type as unknown[] | undefined) : [type]
+    if (types && types.length > 1) this.#spend(types.length)
     if (types && !types.some((each) => hasType(value, each))) return [wrongType(types, value)]
 
     const choices = 'const' in schema ? [schema['const']] : schema['enum']
@@ -109,12 +112,10 @@ class SchemaCheck {
 
   #choice(choices: readonly unknown[], value: unknown): readonly Issue[] {
     this.#spend(choices.length / STEPS_PER_VALUE)
-    if (choices.includes(value)) return VALID
+    const isCompound = (each: unknown): boolean => typeof each === 'object' && each !== null
+    if (choices.includes(value) || (isCompound(value) && choices.some(isCompound))) return VALID
 
-    this.#spend(choices.length)
-    if (typeof value === 'object' && choices.some((choice) => isDeepStrictEqual(choice, value))) return VALID
-
-    const shown = choices.slice(0, ISSUES_MAX).map((choice) => JSON.stringify(choice))
+    const shown = choices.slice(0, ISSUES_MAX).map(shortText)
     return [issue(`expected one of ${shown.join(', ')}`)]
   }
 
@@ -184,6 +185,11 @@ function collect(issues: Issue[], key: string | number, found: readonly Issue[])
 function wrongType(types: readonly unknown[], value: unknown): Issue {
   const names = types.slice(0, ISSUES_MAX).filter((type) => typeof type === 'string')
   return { ...issue(`expected ${names.join(' or ')}, received ${typeOf(value)}`), types: names }
+}
+
+function shortText(value: unknown): string {
+  if (typeof value === 'string') return JSON.stringify(cutText(value, NAME_CHARACTERS_MAX))
+  return typeof value === 'object' ? typeOf(value) : JSON.stringify(value)
 }
 
 function typeOf(value: unknown): string {

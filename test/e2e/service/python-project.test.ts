@@ -26,7 +26,7 @@ async def record(self, item: str):
 @service_method
 async def look(self, path: str): return [os.path.exists(path), [name for _, name in socket.if_nameindex()]]
 @service_method
-def write(self, own: bool): open(os.path.join(self.data_directory if own else ".", "file"), "w").close()
+def write(self, own: bool): open("file" if own else __file__ + ".bak", "w").close()
 @service_method(cache_ttl=600)
 async def random(self): return os.urandom(8).hex()`
 
@@ -68,7 +68,7 @@ test('Python services are created, tested, built, deployed, called and updated',
     assert.deepEqual(await call('greeter/greet', 'name=Ada'), { greeting: 'Hello Ada' })
     assert.match(await failure('call', 'greeter/greet'), /name: is missing/)
     assert.match(await run('types', 'greeter'), /name: string[^]*greeting: string/)
-    assert.match(JSON.stringify(await getJson(api, '/openapi.json')), /"greeter\.greet\.result":.{0,99}"greeting"/)
+    assert.match(JSON.stringify(await getJson(api, '/openapi.json')), /"rpc\.greeter\.greet\.result":.{0,99}"greeting"/)
   })
 
   await t.test('a broken or incompatible version leaves the running one', async () => {
@@ -85,7 +85,14 @@ test('Python services are created, tested, built, deployed, called and updated',
   for (const [name, build] of [['installed', undefined] as const, ['built', true] as const]) {
     await t.test(`a project whose packages are ${name}`, async () => {
       const release = `python3 -c 'import main, tiny; print("release sees", tiny.VERSION)'`
-      const stock = { path: 'stock', build, release, secrets: { KEY: 'key' }, env: { MODE: name }, config: { unit: 'kg' } }
+      const stock = {
+        path: 'stock',
+        build,
+        release,
+        secrets: { KEY: 'key' },
+        env: { MODE: name },
+        config: { unit: 'kg' },
+      }
       const services = { stock: { ...stock, 'healthy-for': '0s' }, orders: { path: 'orders', 'healthy-for': '0s' } }
       await writeFolder(join(cwd, name), {
         'p2p.yaml': stringify({ name, services }),
@@ -95,8 +102,7 @@ test('Python services are created, tested, built, deployed, called and updated',
       })
       await wheelOf(join(cwd, name, 'stock'), '7')
       await p2p(['secrets', 'set', `${name}/key`], { cwd, input: 'sesame-seed' })
-      const deployed = await run('deploy', name)
-      t.diagnostic(deployed)
+      assert.doesNotMatch(await run('deploy', name), /warning/i)
 
       assert.deepEqual(await call(`${name}-orders/place`), ['lamp', '7', 'sesame-seed', name, 'kg'])
       const logged = (key: string, pattern: RegExp) =>
@@ -107,7 +113,7 @@ test('Python services are created, tested, built, deployed, called and updated',
       await logged('orders', /confirmed lamp/)
       const output = await logged('stock', /release sees 7/)
       assert.equal(output.includes('Installing the packages'), !build)
-      assert.match(await failure('call', `${name}-stock/reserve`, 'item=a'), /not public|private|not found/i)
+      assert.match(await failure('call', `${name}-stock/reserve`, 'item=a'), /has no method "reserve"/)
       assert.equal(await call(`${name}-stock/random`), await call(`${name}-stock/random`))
 
       assert.deepEqual(await call(`${name}-stock/look`, `path=${cluster.operatorFile}`), [false, ['lo']])

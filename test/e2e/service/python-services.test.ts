@@ -9,6 +9,8 @@ import { pythonService, wheelOf } from '../support/python-service.ts'
 import { type ServiceNode, startServices } from '../support/service-node.ts'
 
 const skip = isLeftOut('python tools')
+// The part's pydantic is compiled for this interpreter.
+process.env['PATH'] = `/usr/bin:${process.env['PATH']}`
 
 async function start(...args: Parameters<typeof startServices>): Promise<ServiceNode> {
   const node = await startServices(...args)
@@ -26,6 +28,7 @@ test('a service that cannot start says why, with its file and line', { skip }, a
     syntax: [pythonService('def a(self:\n  pass'), /^SyntaxError: .* \(main\.py:[45]\)$/],
     module: [pythonService(method, 'import absent'), /No module named 'absent'.*requirements\.txt \(main\.py:2\)$/],
     nested: [pythonService(method, 'from .part import x'), /^ZeroDivisionError: .* \(part\.py:1\)$/],
+    relative: [pythonService(method, 'open("prices.json")'), /starts at self\.data_directory.* \(main\.py:2\)$/],
     classless: ['from layers.service import BaseService', /must define a class Run/],
     starting: [pythonService('async def initialize(self):\n  {}["db"]'), /^KeyError: 'db' \(main\.py:5\)$/],
     option: [pythonService('@service_method(timeoutMs=1)\nasync def a(self): pass'), /timeoutMs.* \(main\.py:4\)$/],

@@ -149,7 +149,8 @@ export class PythonDriver implements Driver {
       instance: id,
       // The service's folder and this release are read-only, so bytecode cannot be stored.
       command: [python, '-B', join(own, 'host.py')],
-      cwd: load.folder,
+      // Services from version 2 store their files at relative paths.
+      cwd: load.dataDirectory,
       env: { PYTHONUTF8: '1', PATH: path, ...(existsSync(environment) && { PYTHONPATH: environment }), ...load.env },
       confinement: {
         ...(await childConfinement(this.#options.stateDirectory, spec, load)),

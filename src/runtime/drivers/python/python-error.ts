@@ -33,7 +33,7 @@ export function errorFromPython(value: unknown, hasNetwork: boolean, depth = 0):
   if (isErrorCode(code)) return Object.assign(new (isOwn ? OwnCallError : RpcError)(code, message, details), frames)
 
   const hasCause = Boolean(cause) && depth < CAUSES_MAX
-  const text = [message, adviceFor(name, errno, hasNetwork)].filter(Boolean).join('. ')
+  const text = [message, adviceFor({ name, message, errno }, hasNetwork)].filter(Boolean).join('. ')
   const error = new Error(text, hasCause ? { cause: errorFromPython(cause, hasNetwork, depth + 1) } : undefined)
   return Object.assign(error, { name }, frames)
 }
@@ -44,9 +44,15 @@ function lineOf({ function: name, file, line }: z.infer<typeof FRAME>): string {
   return `    at ${name} (${path}:${line})`
 }
 
-function adviceFor(name: string, errno: string | undefined, hasNetwork: boolean): string | undefined {
+function adviceFor(
+  { name, message, errno }: { name: string; message: string; errno: string | undefined },
+  hasNetwork: boolean,
+): string | undefined {
   if (name === 'ModuleNotFoundError') return 'If it is a package, add it to requirements.txt'
   if (errno === 'EROFS') return 'Write to self.data_directory instead'
+  if (errno === 'ENOENT' && /: '[^/']+(\/[^']*)?'$/.test(message)) {
+    return "A relative path starts at self.data_directory. The service's own files are in Path(__file__).parent"
+  }
   if (hasNetwork || !OFFLINE_CODES.has(errno)) return undefined
   return 'Request the permission in manifest.json: "permissions": { "net": true }'
 }

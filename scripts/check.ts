@@ -29,7 +29,7 @@ if (hasCommand('shellcheck'))
 else console.error('SKIPPED: shell scripts (shellcheck is not installed)')
 
 if (existsSync(PYTHON_TOOLS)) {
-  const ruff = join(PYTHON_TOOLS, 'bin/ruff')
+  const ruff = join(PYTHON_TOOLS, 'bin', 'ruff')
   const mypy = ['-m', 'mypy', '--config-file=python/pyproject.toml', '--cache-dir=node_modules/.cache/mypy', 'python']
   CHECKS.push(
     ['Python lint', ruff, ['check', '--quiet', '--no-cache', 'python']],

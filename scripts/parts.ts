@@ -459,6 +459,7 @@ export const PARTS: readonly Part[] = [
     isThere: () => existsSync(PYTHON_TOOLS) && hasPackages(['python3-pip']),
     debianPackages: ['python3-pip'],
     build: fetchPythonTools,
+    builtIn: PYTHON_TOOLS,
   },
   {
     name: 'curl',

@@ -15,7 +15,7 @@ import type { KnownProgram } from '../detect/project.ts'
 import { invalidFolder } from './invalid-folder.ts'
 import { withAssumedPort } from './pack-container.ts'
 import { completeSettings, detectCommand, type ProjectSettings, withSettings } from './project-settings.ts'
-import { versionInSource } from './version-in-source.ts'
+import { versionInPython, versionInSource } from './version-in-source.ts'
 
 export interface ReadOptions {
   /** Service name to use instead of the folder's own. */
@@ -104,18 +104,19 @@ function resolveVersion(
   packageJson: Record<string, unknown>,
   isDetected: boolean,
 ): string {
-  const main = isDetected ? undefined : MAIN_FILES.find((name) => existsSync(join(folder, name)))
+  const mainFiles = raw['pythonService'] ? [PYTHON_MAIN] : MAIN_FILES
+  const main = isDetected ? undefined : mainFiles.find((name) => existsSync(join(folder, name)))
   const written =
     raw['version'] ??
     packageJson['version'] ??
-    (raw['pythonService'] ? pythonVersionOf(folder) : versionOf(folder, main))
+    versionOf(folder, main)
   const version = typeof written === 'string' ? semanticVersion(written) : undefined
   if (version !== undefined) return version
 
   const sentence = `has an invalid version ${JSON.stringify(written)}: expected a string such as 1.4.2, 15.18 or 2.0.0-rc.1, in quotes.`
   if ('version' in raw) throw invalidFolder('version', 'manifest.json', sentence)
   if ('version' in packageJson) throw invalidFolder('version', 'package.json', sentence)
-  throw invalidFolder('version', raw['pythonService'] ? PYTHON_MAIN : main, sentence)
+  throw invalidFolder('version', main, sentence)
 }
 
 /** Takes the name from the options, or else from the manifest, or else from the folder. */
@@ -178,19 +179,14 @@ function programManifest({ exec, files }: KnownProgram, raw: RawManifest): RawMa
 /** Determines the version when the manifest does not specify one. Only SDK services are required to have a version. */
 function versionOf(folder: string, main: string | undefined): string {
   if (main === undefined) return UNVERSIONED
-  const version = versionInSource(readFileSync(join(folder, main), 'utf8'))
+  const source = readFileSync(join(folder, main), 'utf8')
+  const version = main === PYTHON_MAIN ? versionInPython(source) : versionInSource(source)
   if (version !== undefined) return version
   throw invalidFolder(
     'version',
     main,
     'has no "version", and neither does manifest.json or package.json. Add a version such as 1.0.0.',
   )
-}
-
-/** Reads `self.info.version = "1.2.0"`. The default is that of `BaseService`. */
-function pythonVersionOf(folder: string): string {
-  const source = readFileSync(join(folder, PYTHON_MAIN), 'utf8')
-  return /^[ \t]*self\.info\.version\s*=\s*(['"])([^'"\n]+)\1/m.exec(source)?.[2] ?? '1.0.0'
 }
 
 /**

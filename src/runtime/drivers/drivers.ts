@@ -107,7 +107,7 @@ export class Drivers {
       runSpec.spec.manifest.pythonService &&
       (await this.#pythonOf(runSpec.spec.name).importPath(runSpec.spec, request.signal))
     const id = `${runSpec.id}.${++this.#commands}`
-    const uses = new RunUses(this.#needs.uses, runSpec.spec)
+    const uses = new RunUses(this.#needs.uses, runSpec.spec, request.mask)
     const exit =
       runSpec.spec.kind === 'container'
         ? runInNewContainer(this.#containerNeeds(runSpec.spec.name), { ...runSpec, uses }, request)
@@ -220,7 +220,7 @@ export class Drivers {
 function withUses(driver: Driver, listeners: UseListeners | undefined): Driver {
   return {
     start(runSpec, events) {
-      const uses = new RunUses(listeners, runSpec.spec)
+      const uses = new RunUses(listeners, runSpec.spec, runSpec.mask)
       const ended: typeof events.ended = (end) => {
         uses.release()
         events.ended(end)

@@ -37,7 +37,7 @@ export function whyNoService(folder: string, { files, manifest }: FolderContents
   const python = files.find((name) => name === PYTHON_MAIN) ?? files.find((name) => name.endsWith('.py'))
   if (python !== undefined)
     return {
-      why: `it has ${python}, but a Python service needs a main.py that imports layers.service, and no "layers" of its own`,
+      why: `${python} is Python, but a service needs a main.py that imports layers.service, and no "layers" of its own`,
       remedy: 'see docs/reference/python.md, or run it as a program with "exec" in manifest.json',
     }
   const scripts = files.filter((name) => SCRIPT.test(name) && !NO_MAIN.test(name))

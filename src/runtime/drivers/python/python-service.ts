@@ -24,7 +24,7 @@ import type { ServiceEvent } from '../../../service/sdk/service-events.ts'
 import type { ServiceRuntime } from '../../../service/sdk/service-runtime.ts'
 import { USAGE } from '../parse-report.ts'
 import { errorFromPython } from './python-error.ts'
-import { type Message, PythonLink, type PythonLinkNeeds } from './python-link.ts'
+import { type LinkMessage, PythonLink, type PythonLinkNeeds } from './python-link.ts'
 import { INITIALIZED, LOADED, type PythonMethod, SERVICE_MESSAGE, type ServiceMessage } from './python-messages.ts'
 
 /** The node has a lower limit. This one bounds the subscriptions that it has refused. */
@@ -100,7 +100,7 @@ export class PythonService {
   #create(runtime: ServiceRuntime, { manifest, nodeId, role }: LoadRequest, methods: LoadedMethod[]): LoadedService {
     this.#runtime = runtime
     const { name, dataDirectory } = runtime
-    const settings = (): Message => ({ config: runtime.config, secrets: runtime.secrets })
+    const settings = (): LinkMessage => ({ config: runtime.config, secrets: runtime.secrets })
     let info: z.infer<typeof INITIALIZED> = { version: '', description: '', metadata: {} }
     let isInitialising = false
 
@@ -126,7 +126,7 @@ export class PythonService {
   }
 
   /** Runs a step of the lifecycle. Its error is shown without its name, which in Python is half of the message. */
-  #step(request: Message): Promise<unknown> {
+  #step(request: LinkMessage): Promise<unknown> {
     return this.#link.request(request).catch((error: Error) => {
       if (!(error instanceof P2PError)) error.message = [error.name, error.message].filter(Boolean).join(': ')
       throw error
@@ -219,7 +219,7 @@ async function callThroughProxy(
   { proxy }: ServiceRuntime,
   { type: _type, service, target, method, params, ...options }: Extract<ServiceMessage, { type: 'call' }>,
   signal: AbortSignal,
-): Promise<Message | AsyncIterator<unknown>> {
+): Promise<LinkMessage | AsyncIterator<unknown>> {
   if (options.delayMs !== undefined && target !== 'later') {
     throw new RpcError('P2P_RPC_INVALID_REQUEST', `delay applies only to tasks. Call proxy.${service}.later.${method}`)
   }

@@ -15,7 +15,7 @@ function said(folder: string, files: string[], manifest?: string): string | unde
 }
 
 test('explains what an unusable folder is missing', () => {
-  assert.match(said('old', ['main.py', 'requirements.txt']) ?? '', /^main\.py is Python.*"exec".*migration\.md/)
+  assert.match(said('old', ['main.py', 'requirements.txt']) ?? '', /^main\.py is Python.*python\.md.*"exec"/)
   assert.match(said('old', ['__init__.py', 'worker.py']) ?? '', /is Python/)
   assert.match(said('shop', ['index.js', 'lib.js']) ?? '', /found index\.js; rename it to main\.js/)
   assert.match(said('shop', ['a.js', 'main.mjs']) ?? '', /found main\.mjs; rename it to main\.js/)
@@ -26,6 +26,7 @@ test('explains what an unusable folder is missing', () => {
 })
 
 test('does not warn about valid services or tool directories', () => {
+  assert.ok(holdsService({ files: ['main.py'], manifest: undefined, pythonMain: 'import layers.service' }))
   assert.ok(holdsService({ files: ['main.js'], manifest: undefined }))
   assert.ok(holdsService({ files: ['main.py', 'manifest.json'], manifest: '{"exec":{"command":"python3"}}' }))
   for (const folder of ['.git', 'node_modules', '__pycache__']) assert.equal(said(folder, ['x.js']), undefined)

@@ -85,7 +85,7 @@ function packPython(folder: string, found: readonly FolderFile[], manifest: Json
 
   const service = textOf(manifest['name']) ?? folder
   const version = versionOf(manifest['version'] ?? versionInPython(main))
-  const full = { kind: 'process', ...manifest, pythonService: true, name: service, version }
+  const full = { ...manifest, pythonService: true, name: service, version, kind: manifest['kind'] ?? 'process' }
   return pack({ service, version, kind: full.kind, manifest: full }, files)
 }
 

@@ -106,10 +106,7 @@ function resolveVersion(
 ): string {
   const mainFiles = raw['pythonService'] ? [PYTHON_MAIN] : MAIN_FILES
   const main = isDetected ? undefined : mainFiles.find((name) => existsSync(join(folder, name)))
-  const written =
-    raw['version'] ??
-    packageJson['version'] ??
-    versionOf(folder, main)
+  const written = raw['version'] ?? packageJson['version'] ?? versionOf(folder, main)
   const version = typeof written === 'string' ? semanticVersion(written) : undefined
   if (version !== undefined) return version
 

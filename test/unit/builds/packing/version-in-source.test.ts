@@ -40,3 +40,15 @@ test('uses the version from the code unless the manifest has one', async (t) => 
     assert.equal((await packFolder('shop', chosen)).digest, packed.digest, 'the dashboard produces the same bundle')
   }
 })
+
+test('packs a Python service with the version from its code, even beside a Dockerfile or a web framework', async (t) => {
+  const top = temporaryDirectory(t)
+  const main = `from layers.service import BaseService\nfrom fastapi import FastAPI\n        self.info.version = "1.4"\n`
+  const files = { 'main.py': main, 'requirements.txt': 'fastapi\nuvicorn\n', Dockerfile: 'FROM scratch\n' }
+  await writeFolder(join(top, 'shop'), files)
+
+  const packed = await packBundle(join(top, 'shop'), join(top, 'bundle'))
+  assert.deepEqual(packed.manifest.manifest, { name: 'shop', version: '1.4.0', kind: 'process', pythonService: true })
+  const chosen = Object.entries(files).map(([path, text]) => ({ path, file: new File([text], path) }))
+  assert.equal((await packFolder('shop', chosen)).digest, packed.digest, 'the dashboard produces the same bundle')
+})

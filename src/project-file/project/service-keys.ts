@@ -194,6 +194,7 @@ const {
   renamedFrom: _renamedFrom,
   instances: _instances,
   detectedScratch: _detected,
+  pythonService: _python,
   managedDatabase: _managed,
   managedBucket: _bucket,
   ...fields

@@ -96,15 +96,15 @@ export class PythonDriver implements Driver {
     const label = `service ${id}`
     const gone = `the process exited. For details, run: p2p why ${spec.name}`
 
-    let link: ChildChannel | undefined
+    const link: { channel?: ChildChannel } = {}
     const request = await this.#spawnRequest(runSpec, load, packages)
-    const child = await spawnProcess(await processes.needs(), { ...request, log, takeLink: (it) => link?.receive(it) })
+    const child = await spawnProcess(await processes.needs(), { ...request, log, takeLink: (it) => link.channel?.receive(it) })
     const { socket, web } = child
     if (!socket || !web) throw new Error('service process has no link socket')
 
     const onControl = (message: unknown): void => service.receive(message)
     const toPython = new ChildChannel({ label, pipe: socketPipe(socket), onCall: () => {}, onControl })
-    link = toPython
+    link.channel = toPython
     closeWithSocket(socket, toPython, gone)
 
     let toNode: ChildChannel

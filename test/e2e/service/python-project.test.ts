@@ -123,7 +123,7 @@ test('Python services are created, tested, built, deployed, called and updated',
         () => run('logs', '--trace', trace),
         (text) => text.includes('Read-only'),
       )
-      assert.match(traced, /self\.data_directory[^]*main\.py:15/)
+      assert.match(traced, /OSError: .*self\.data_directory[^]*main\.py:15/)
     })
   }
 

@@ -98,7 +98,11 @@ export class PythonDriver implements Driver {
 
     const link: { channel?: ChildChannel } = {}
     const request = await this.#spawnRequest(runSpec, load, packages)
-    const child = await spawnProcess(await processes.needs(), { ...request, log, takeLink: (it) => link.channel?.receive(it) })
+    const child = await spawnProcess(await processes.needs(), {
+      ...request,
+      log,
+      takeLink: (it) => link.channel?.receive(it),
+    })
     const { socket, web } = child
     if (!socket || !web) throw new Error('service process has no link socket')
 

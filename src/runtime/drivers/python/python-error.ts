@@ -33,7 +33,9 @@ export function errorFromPython(value: unknown, hasNetwork: boolean, depth = 0):
   if (isErrorCode(code)) return Object.assign(new (isOwn ? OwnCallError : RpcError)(code, message, details), frames)
 
   const hasCause = Boolean(cause) && depth < CAUSES_MAX
-  const text = [message, adviceFor({ name, message, errno }, hasNetwork)].filter(Boolean).join('. ')
+  // Without its name, a message may be as short as a dictionary's key.
+  const named = [name, message].filter(Boolean).join(': ')
+  const text = [named, adviceFor({ name, message, errno }, hasNetwork)].filter(Boolean).join('. ')
   const error = new Error(text, hasCause ? { cause: errorFromPython(cause, hasNetwork, depth + 1) } : undefined)
   return Object.assign(error, { name }, frames)
 }

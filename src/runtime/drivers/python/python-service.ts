@@ -1,6 +1,6 @@
 import { basename } from 'node:path'
 import { z } from 'zod'
-import { P2PError, RpcError } from '../../../base/errors.ts'
+import { RpcError } from '../../../base/errors.ts'
 import type { Logger, LogLevel } from '../../../base/logging/log.ts'
 import type { Clock } from '../../../base/time.ts'
 import { isStream } from '../../../rpc/index.ts'
@@ -79,7 +79,9 @@ export class PythonService {
   async load(request: LoadRequest, log: Logger): Promise<ServiceSource> {
     const { folder, manifest } = request
     this.#log = log
-    const response = LOADED.safeParse(await this.#step({ type: 'load', folder, packages: this.#options.packages }))
+    const response = LOADED.safeParse(
+      await this.#link.request({ type: 'load', folder, packages: this.#options.packages }),
+    )
     if (!response.success) throw loadError(`invalid option of @service_method: ${z.prettifyError(response.error)}`)
 
     const loaded = response.data
@@ -109,13 +111,13 @@ export class PythonService {
       initialize: async () => {
         isInitialising = true
         const request = { type: 'initialize', name, nodeId, role, dataDirectory, ...settings() }
-        info = INITIALIZED.parse(await this.#step(request).finally(() => (isInitialising = false)))
+        info = INITIALIZED.parse(await this.#link.request(request).finally(() => (isInitialising = false)))
       },
       cleanup: async () => {
         // An `initialize` that has timed out may be blocking the process.
-        if (!isInitialising) await this.#step({ type: 'cleanup' })
+        if (!isInitialising) await this.#link.request({ type: 'cleanup' })
       },
-      reconfigure: async () => void (await this.#step({ type: 'reconfigure', ...settings() })),
+      reconfigure: async () => void (await this.#link.request({ type: 'reconfigure', ...settings() })),
       info: () => ({
         version: manifest.version ?? info.version,
         description: info.description || (manifest.description ?? ''),
@@ -123,14 +125,6 @@ export class PythonService {
       }),
       remote: { poll: () => this.#poll(), metrics: () => this.#usage.metrics },
     }
-  }
-
-  /** Runs a step of the lifecycle. Its error is shown without its name, which in Python is half of the message. */
-  #step(request: LinkMessage): Promise<unknown> {
-    return this.#link.request(request).catch((error: Error) => {
-      if (!(error instanceof P2PError)) error.message = [error.name, error.message].filter(Boolean).join(': ')
-      throw error
-    })
   }
 
   /** A queue of calls that each block the event loop delays the ping, so their responses count too. */

@@ -2,10 +2,11 @@ import { nearServiceName } from '../../../src/base/services/service-name.ts'
 import { UNVERSIONED } from '../../../src/bundles/contract/artifact.ts'
 import { credentialIn } from '../../../src/service/definition/credential-content.ts'
 import { isPlainSite, SITE_PAGE, sourceOfPage } from '../../../src/service/definition/plain-site.ts'
+import { isPythonService, PYTHON_MAIN } from '../../../src/service/definition/python-service.ts'
 import { findServerCode, serverCodeText } from '../../../src/service/definition/server-code.ts'
 import { isWebAppManifest } from '../../../src/service/definition/web-app-manifest.ts'
 import { BUNDLE_MANIFEST_NAME, exclusionOf } from '../../../src/bundles/archive/exclusions.ts'
-import { versionInSource } from '../../../src/builds/packing/version-in-source.ts'
+import { versionInPython, versionInSource } from '../../../src/builds/packing/version-in-source.ts'
 import { TAR_BLOCK_BYTES, tarHeader } from '../../../src/bundles/archive/tar-header.ts'
 
 /** A file in a folder that the user dropped or selected. */
@@ -42,7 +43,11 @@ export async function packFolder(folder: string, found: readonly FolderFile[]): 
   const named = isWebAppManifest(written) ? {} : written
   const page = await found.find(({ path }) => path === SITE_PAGE)?.file.text()
   const script = await found.find(({ path }) => path === 'main.js')?.file.text()
-  const isSite = isPlainSite(named, [...new Set(found.map(({ path }) => path.replace(/\/.*/, '')))], page, script)
+  const entries = [...new Set(found.map(({ path }) => path.replace(/\/.*/, '')))]
+  const python = (await found.find(({ path }) => path === PYTHON_MAIN)?.file.text()) ?? ''
+  if (named['exec'] === undefined && isPythonService(entries, python)) return packPython(folder, found, named, python)
+
+  const isSite = isPlainSite(named, entries, page, script)
   if (isSite && sourceOfPage(page ?? '') !== undefined) {
     throw new Error('This folder contains the source of a site. Build it and choose the output folder, such as dist.')
   }
@@ -63,10 +68,7 @@ export async function packFolder(folder: string, found: readonly FolderFile[]): 
       throw new Error('This is not a service folder: it has no main.ts, no main.js and no "exec" in manifest.json.')
     }
   }
-  const bytes = files.reduce((sum, { file }) => sum + file.size, 0)
-  if (bytes > BYTES_MAX || files.length > FILES_MAX) {
-    throw new Error('This folder is too large to pack in the browser. Use the command below.')
-  }
+  checkSize(files)
   const main = isSite ? undefined : files.find(({ path }) => path === 'main.ts' || path === 'main.js')
   const own = main ? versionInSource(await main.file.text()) : UNVERSIONED
   const metadata = {
@@ -75,6 +77,23 @@ export async function packFolder(folder: string, found: readonly FolderFile[]): 
   }
   const full = { ...manifest, name: metadata.service, version: metadata.version, kind }
   return pack({ ...metadata, kind, manifest: full }, files)
+}
+
+function packPython(folder: string, found: readonly FolderFile[], manifest: Json, main: string): Promise<PackedFolder> {
+  const files = selectListedFiles(found, manifest['files'])
+  checkSize(files)
+
+  const service = textOf(manifest['name']) ?? folder
+  const version = versionOf(manifest['version'] ?? versionInPython(main))
+  const full = { ...manifest, pythonService: true, name: service, version, kind: manifest['kind'] ?? 'process' }
+  return pack({ service, version, kind: full.kind, manifest: full }, files)
+}
+
+function checkSize(files: readonly FolderFile[]): void {
+  const bytes = files.reduce((sum, { file }) => sum + file.size, 0)
+  if (bytes > BYTES_MAX || files.length > FILES_MAX) {
+    throw new Error('This folder is too large to pack in the browser. Use the command below.')
+  }
 }
 
 /** @throws {Error} if a static site would publish server code or credentials */

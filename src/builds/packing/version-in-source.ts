@@ -23,3 +23,8 @@ export function versionInSource(source: string): string | undefined {
   }
   return ASSIGNED.exec(source)?.[2]
 }
+
+/** Reads `self.info.version = "1.2.0"`. The default is that of Python's `BaseService`. */
+export function versionInPython(source: string): string {
+  return /^[ \t]*self\.info\.version\s*=\s*(['"])([^'"\n]+)\1/m.exec(source)?.[2] ?? '1.0.0'
+}

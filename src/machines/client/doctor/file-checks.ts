@@ -142,7 +142,8 @@ export async function checkServices({ servicesDirectory }: NodeConfig): Promise<
     const folder = join(servicesDirectory, name)
     const files = await readdir(folder).catch(() => undefined)
     if (!files) continue
-    const contents = { files, manifest: await readFile(join(folder, 'manifest.json'), 'utf8').catch(() => undefined) }
+    const textOf = (file: string) => readFile(join(folder, file), 'utf8').catch(() => undefined)
+    const contents = { files, manifest: await textOf('manifest.json'), pythonMain: await textOf('main.py') }
     if (holdsService(contents)) {
       services.push(name)
       continue

@@ -5,7 +5,7 @@ import type { ChildChannel } from '../../../service/child/child-channel.ts'
 import { describeForPython } from './python-error.ts'
 
 /** A message of the protocol in docs/reference/python.md. What a service sends is untrusted. */
-export type Message = Record<string, unknown>
+export type LinkMessage = Record<string, unknown>
 
 /** Maximum number of a service's own requests and streams that are open at once. */
 const SERVED_MAX = 16_384
@@ -16,14 +16,14 @@ export interface PythonLinkNeeds {
    * Handles a request or a notification of the service, in the scope of the call that it is part of.
    * @returns the fields of the response, or a stream
    */
-  serve(message: Message, signal: () => AbortSignal): Promise<Message | AsyncIterator<unknown>> | undefined
+  serve(message: LinkMessage, signal: () => AbortSignal): Promise<LinkMessage | AsyncIterator<unknown>> | undefined
   /** Converts the error object of a response. */
   errorOf(described: unknown): Error
   /** Called for each response, which shows that the service's event loop is running. */
   onResponse(): void
 }
 
-interface SentRequest extends PromiseWithResolvers<Message> {
+interface SentRequest extends PromiseWithResolvers<LinkMessage> {
   readonly cause: CallCause | undefined
 }
 
@@ -48,7 +48,7 @@ export class PythonLink {
    * @param cause the call or event that it is for. Its cancellation is passed on, and the service's own calls continue it
    * @returns the response's value, or its stream
    */
-  async request(message: Message, cause?: CallCause): Promise<unknown> {
+  async request(message: LinkMessage, cause?: CallCause): Promise<unknown> {
     const id = ++this.#lastId
     const { value, isStream } = await this.#exchange(id, message, cause)
     return isStream === true ? this.#streamOf(id, cause) : value
@@ -64,9 +64,9 @@ export class PythonLink {
     callScope.run(cause as CallCause, () => void this.#serve(message))
   }
 
-  async #exchange(id: number, message: Message, cause: CallCause | undefined): Promise<Message> {
+  async #exchange(id: number, message: LinkMessage, cause: CallCause | undefined): Promise<LinkMessage> {
     this.#needs.channel.sendControl({ id, ...message })
-    const { promise, resolve, reject } = Promise.withResolvers<Message>()
+    const { promise, resolve, reject } = Promise.withResolvers<LinkMessage>()
     this.#sent.set(id, { promise, resolve, reject, cause })
 
     const cancel = (): void => this.#notify({ type: 'cancel', id })
@@ -99,7 +99,7 @@ export class PythonLink {
     return items
   }
 
-  #settle(response: Message): void {
+  #settle(response: LinkMessage): void {
     const request = this.#sent.get(response['id'] as number)
     if (!request) return
 
@@ -110,7 +110,7 @@ export class PythonLink {
   }
 
   /** Never rejects. */
-  async #serve(message: Message): Promise<void> {
+  async #serve(message: LinkMessage): Promise<void> {
     const { id } = message
     let controller: AbortController | undefined
     try {
@@ -141,7 +141,7 @@ export class PythonLink {
     this.#served.set(id, cancel)
   }
 
-  async #next({ stream }: Message): Promise<Message> {
+  async #next({ stream }: LinkMessage): Promise<LinkMessage> {
     const { done = false, value } = (await this.#servedStreams.get(stream)?.next()) ?? { done: true }
     if (done) return { isDone: true }
     return { value: value instanceof Uint8Array ? Buffer.from(value).toString('base64') : (value as unknown) }
@@ -157,7 +157,7 @@ export class PythonLink {
     this.#servedStreams.delete(id)
   }
 
-  #notify(message: Message): void {
+  #notify(message: LinkMessage): void {
     try {
       this.#needs.channel.sendControl(message)
     } catch {

@@ -1,6 +1,6 @@
 import { basename } from 'node:path'
 import { z } from 'zod'
-import { P2PError, RpcError } from '../../../base/errors.ts'
+import { RpcError } from '../../../base/errors.ts'
 import type { Logger, LogLevel } from '../../../base/logging/log.ts'
 import type { Clock } from '../../../base/time.ts'
 import { isStream } from '../../../rpc/index.ts'
@@ -24,7 +24,7 @@ import type { ServiceEvent } from '../../../service/sdk/service-events.ts'
 import type { ServiceRuntime } from '../../../service/sdk/service-runtime.ts'
 import { USAGE } from '../parse-report.ts'
 import { errorFromPython } from './python-error.ts'
-import { type Message, PythonLink, type PythonLinkNeeds } from './python-link.ts'
+import { type LinkMessage, PythonLink, type PythonLinkNeeds } from './python-link.ts'
 import { INITIALIZED, LOADED, type PythonMethod, SERVICE_MESSAGE, type ServiceMessage } from './python-messages.ts'
 
 /** The node has a lower limit. This one bounds the subscriptions that it has refused. */
@@ -79,7 +79,9 @@ export class PythonService {
   async load(request: LoadRequest, log: Logger): Promise<ServiceSource> {
     const { folder, manifest } = request
     this.#log = log
-    const response = LOADED.safeParse(await this.#step({ type: 'load', folder, packages: this.#options.packages }))
+    const response = LOADED.safeParse(
+      await this.#link.request({ type: 'load', folder, packages: this.#options.packages }),
+    )
     if (!response.success) throw loadError(`invalid option of @service_method: ${z.prettifyError(response.error)}`)
 
     const loaded = response.data
@@ -100,7 +102,7 @@ export class PythonService {
   #create(runtime: ServiceRuntime, { manifest, nodeId, role }: LoadRequest, methods: LoadedMethod[]): LoadedService {
     this.#runtime = runtime
     const { name, dataDirectory } = runtime
-    const settings = (): Message => ({ config: runtime.config, secrets: runtime.secrets })
+    const settings = (): LinkMessage => ({ config: runtime.config, secrets: runtime.secrets })
     let info: z.infer<typeof INITIALIZED> = { version: '', description: '', metadata: {} }
     let isInitialising = false
 
@@ -109,13 +111,13 @@ export class PythonService {
       initialize: async () => {
         isInitialising = true
         const request = { type: 'initialize', name, nodeId, role, dataDirectory, ...settings() }
-        info = INITIALIZED.parse(await this.#step(request).finally(() => (isInitialising = false)))
+        info = INITIALIZED.parse(await this.#link.request(request).finally(() => (isInitialising = false)))
       },
       cleanup: async () => {
         // An `initialize` that has timed out may be blocking the process.
-        if (!isInitialising) await this.#step({ type: 'cleanup' })
+        if (!isInitialising) await this.#link.request({ type: 'cleanup' })
       },
-      reconfigure: async () => void (await this.#step({ type: 'reconfigure', ...settings() })),
+      reconfigure: async () => void (await this.#link.request({ type: 'reconfigure', ...settings() })),
       info: () => ({
         version: manifest.version ?? info.version,
         description: info.description || (manifest.description ?? ''),
@@ -123,14 +125,6 @@ export class PythonService {
       }),
       remote: { poll: () => this.#poll(), metrics: () => this.#usage.metrics },
     }
-  }
-
-  /** Runs a step of the lifecycle. Its error is shown without its name, which in Python is half of the message. */
-  #step(request: Message): Promise<unknown> {
-    return this.#link.request(request).catch((error: Error) => {
-      if (!(error instanceof P2PError)) error.message = [error.name, error.message].filter(Boolean).join(': ')
-      throw error
-    })
   }
 
   /** A queue of calls that each block the event loop delays the ping, so their responses count too. */
@@ -219,7 +213,7 @@ async function callThroughProxy(
   { proxy }: ServiceRuntime,
   { type: _type, service, target, method, params, ...options }: Extract<ServiceMessage, { type: 'call' }>,
   signal: AbortSignal,
-): Promise<Message | AsyncIterator<unknown>> {
+): Promise<LinkMessage | AsyncIterator<unknown>> {
   if (options.delayMs !== undefined && target !== 'later') {
     throw new RpcError('P2P_RPC_INVALID_REQUEST', `delay applies only to tasks. Call proxy.${service}.later.${method}`)
   }

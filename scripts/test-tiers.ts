@@ -52,6 +52,7 @@ const FEW_SEEDS: Record<string, number> = {
 const DATA_FILES = [
   'test/e2e/access/delete-project.test.ts',
   'test/e2e/access/owners.test.ts',
+  'test/e2e/backups/bucket-history.test.ts',
   'test/e2e/backups/bucket-objects.test.ts',
   'test/e2e/backups/ca-backup.test.ts',
   'test/e2e/backups/postgres-log.test.ts',

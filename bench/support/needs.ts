@@ -7,6 +7,7 @@ const SERVERS = 'nginx, mosquitto, gunicorn, postgres'
 export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   backups: [NAMESPACES, SERVERS, 'bubblewrap', 'current restic'],
   'bucket-uploads': ['garage'],
+  'bucket-backups': ['garage', 'restic 0.14'],
   buckets: [...ENGINE, NAMESPACES, ETCD, 'bubblewrap', 'garage', 'restic 0.14', 'postgis, pgvector'],
   builds: ['new-nextjs', 'uv, pip', 'go', 'maven', 'bubblewrap'],
   commands: [],

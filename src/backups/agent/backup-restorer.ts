@@ -18,7 +18,7 @@ import { isolated, isolationGap, NO_PRIVATE_NETWORK } from '../../databases/engi
 import { openPrivateNetwork } from '../../databases/engines/private-network.ts'
 import { checkTestRestore } from './restore-check.ts'
 import { TemporaryServer, type TemporaryServerNeeds } from '../../databases/engines/temporary-server.ts'
-import { loadObjects, testObjects } from './object-backups.ts'
+import { loadObjects, type ObjectSources, testObjects } from './object-backups.ts'
 
 const COPY_PREFIX = 'p2p-restore-'
 const INIT_SCRIPTS = '/docker-entrypoint-initdb.d'
@@ -36,6 +36,9 @@ export interface BackupRestorerNeeds extends TemporaryServerNeeds {
 export interface Restore extends RecoveryInput {
   spec: ServiceSpec
   sizeBytes?: number | undefined
+  /** Set if a bucket needs other backups too. */
+  objects?: ObjectSources | undefined
+  onNotes?: (notes: readonly string[]) => void
   isIsolated: boolean
   /** Runs in the temporary server after the load. */
   check?: (server: TemporaryServer) => Promise<void>
@@ -179,7 +182,8 @@ export class BackupRestorer {
   #unpackObjects(restore: Restore, incoming: DataImport): Promise<void> {
     const { clock, data } = this.#needs
     return this.#withEmptyDirectory(restore, async (directory) => {
-      await loadObjects(this.#needs, restore, directory)
+      const { notes } = await loadObjects(this.#needs, withSources(restore), directory)
+      restore.onNotes?.(notes)
       if (await incoming.take(directory)) return
 
       const archive = data.archive(directory, () => {})
@@ -197,7 +201,9 @@ export class BackupRestorer {
   /** @returns what was tested */
   verify(restore: Restore, mayStart: boolean): Promise<string> {
     if (restore.task.format === 'objects')
-      return this.#withEmptyDirectory(restore, (directory) => testObjects(this.#needs, restore, directory, mayStart))
+      return this.#withEmptyDirectory(restore, (directory) =>
+        testObjects(this.#needs, withSources(restore), directory, mayStart),
+      )
 
     return this.#withWorkspace(restore, async (workspace) => {
       const { task, spec, signal } = restore
@@ -317,6 +323,10 @@ export function restoreOfFile(
   const nothing = async (): Promise<undefined> => undefined
   const fixed = { isOtherService: false, isIsolated: true, isSelfContained: true }
   return { ...fixed, task, spec, read, signal, requireBackup: nothing, openLog: nothing }
+}
+
+function withSources(restore: Restore): Restore & ObjectSources {
+  return { ...restore, archives: [{ isWhole: true, read: restore.read }], ...restore.objects }
 }
 
 /** Names the temporary server for a data directory. A node deletes whatever begins like this when it starts. */

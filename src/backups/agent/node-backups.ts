@@ -44,7 +44,8 @@ import { IdleLogs, type IdleLogsNeeds } from './idle-logs.ts'
 import { withLogDeadline, withQueryDeadline } from './log-deadlines.ts'
 import { WRITE_AHEAD_LOG } from '../../databases/engines/engines.ts'
 import type { TemporaryServer } from '../../databases/engines/temporary-server.ts'
-import { backUpObjects } from './object-backups.ts'
+import { writeMarkOf } from '../../buckets/agent/objects/write-mark.ts'
+import { BucketBackups } from './bucket-backups.ts'
 
 const OPENING: TaskProgress = { phase: 'opening', bytes: 0 }
 /** A backup that stops the services lets a job finish first, because both are often scheduled for the same hour. */
@@ -80,6 +81,7 @@ export class NodeBackups {
   readonly #idleLogs: IdleLogs
   readonly restorer: BackupRestorer
   readonly #upgrades: MajorUpgrades
+  readonly #buckets: BucketBackups
   readonly #stopping = new AbortController()
   /** The last task of each directory. A new leader's task waits until the previous leader's has been undone. */
   readonly #running = new Map<string | symbol, RunningTask>()
@@ -92,9 +94,11 @@ export class NodeBackups {
     this.#idleLogs = new IdleLogs(needs)
     this.restorer = new BackupRestorer(needs)
     this.#upgrades = new MajorUpgrades(needs, this.restorer)
+    this.#buckets = new BucketBackups(needs)
   }
 
   async load(): Promise<void> {
+    await this.#buckets.indexes.load()
     await this.restorer.discardLeftovers().catch((error: unknown) => {
       this.#needs.log.warning('Failed to delete the data of an interrupted restore', { reason: messageOf(error) })
     })
@@ -108,6 +112,7 @@ export class NodeBackups {
   async stop(): Promise<void> {
     this.#stopping.abort(new Error('The node is stopping'))
     await Promise.all(this.#running.values().map(({ outcome }) => outcome))
+    this.#buckets.indexes.stop()
   }
 
   /** @param id lets the leader resume the task */
@@ -168,6 +173,7 @@ export class NodeBackups {
   async #perform(task: BackupTask, run: Run): Promise<TaskResult> {
     if (task.action === 'probe') return this.#probe(run.signal)
     if (task.action === 'survey') return this.#survey(task)
+    if (task.action === 'survey_bucket') return this.#surveyBucket(task, run.signal)
     if (task.action === 'try') return { trial: await (await this.#database(task.service, run.signal)).try(run.signal) }
     if (task.action === 'dump_old' || task.action === 'load_new') {
       const { service } = task
@@ -232,6 +238,11 @@ export class NodeBackups {
     return { survey: await data.live.survey(directory, entriesMax) }
   }
 
+  async #surveyBucket({ service }: TaskOf<'survey_bucket'>, signal: AbortSignal): Promise<TaskResult> {
+    const { spec } = await this.#needs.planned(service, signal)
+    return { write_mark: await writeMarkOf(this.#needs, spec, signal) }
+  }
+
   async #probe(signal: AbortSignal): Promise<TaskResult> {
     const restic = startRestic(this.#needs.clock, ['version'], { env: {}, retriesMax: 0, signal })
     const [version] = await Promise.all([text(restic.stdout), restic.done])
@@ -263,6 +274,8 @@ export class NodeBackups {
     const { directory, format } = task
     if (format !== 'dump' && !(await this.#needs.data.has(directory))) return {}
     if (format === 'files' && !task.is_live) await this.#untilNoJobRuns(directory, run)
+    if (format === 'objects') return this.#backUpBucket(task, open, run)
+
     // This fails before the service is stopped if the destination is unavailable.
     await open.repository.unlock()
     const dump = format === 'files' ? undefined : await this.#prepareDump(task, run.signal)
@@ -283,16 +296,27 @@ export class NodeBackups {
         throw new Error('The dump command printed nothing. It must write the data to standard output')
     })
     const backup = stored.server ? { ...stored, ended: isoTime(endedMs) } : stored
+    const checked = await this.#checkStored(open, backup, progress.bytes, run)
+    return { ...checked, notes, ...(dump?.hasSetLimit && { has_set_limit: true }) }
+  }
+
+  async #backUpBucket(task: TaskOf<'backup'>, open: OpenRepository, run: Run): Promise<TaskResult> {
+    const { repository } = open
+    const { spec } = await this.#needs.planned(task.service, run.signal)
+    const progress = enter(run, 'storing')
+    const { backup, ...texts } = await this.#buckets.store(repository, spec, task, progress)
+
+    // Checking the repository's files would cost as much as a full backup.
+    const checked = await this.#checkStored(task.interim ? { repository } : open, backup, progress.bytes, run)
+    return { ...texts, ...checked }
+  }
+
+  async #checkStored(open: OpenRepository, backup: ServiceBackup, sentBytes: number, run: Run): Promise<TaskResult> {
     try {
       const beganMs = this.#needs.clock.nowMs()
-      const warning = await this.#readBack(open, backup, progress.bytes, run)
-      return {
-        backup,
-        notes,
-        ...(dump?.hasSetLimit && { has_set_limit: true }),
-        check_ms: Math.round(this.#needs.clock.nowMs() - beganMs),
-        ...(warning !== undefined && { warning }),
-      }
+      const warning = await this.#readBack(open, backup, sentBytes, run)
+      const checkMs = Math.round(this.#needs.clock.nowMs() - beganMs)
+      return { backup, check_ms: checkMs, ...(warning !== undefined && { warning }) }
     } catch (error) {
       run.signal.throwIfAborted()
       return { backup, unreadable: cutReason(messageOf(error)) }
@@ -300,15 +324,7 @@ export class NodeBackups {
   }
 
   async #prepareDump(task: TaskOf<'backup'>, signal: AbortSignal): Promise<PreparedDump> {
-    const { service, format } = task
-    if (format !== 'objects') return (await this.#database(service, signal, true)).prepare(task, signal)
-
-    const { spec } = await this.#needs.planned(service, signal)
-    const notes: string[] = []
-    const produce: PreparedDump['produce'] = async (write, gone) => {
-      notes.push(...(await backUpObjects(this.#needs, spec, write, gone)))
-    }
-    return { format, notes, produce }
+    return (await this.#database(task.service, signal, true)).prepare(task, signal)
   }
 
   async #untilNoJobRuns(directory: string, run: Run): Promise<void> {
@@ -373,10 +389,13 @@ export class NodeBackups {
       throw new Error(`The repository at ${task.repository.to} no longer has backup ${task.id}`)
     }
     let failure: unknown
-    async function* read(): AsyncGenerator<Uint8Array> {
-      const progress = enter(run, 'restoring')
+    let progress: TaskProgress | undefined
+    async function* read(backup: Pick<ServiceBackup, 'id' | 'is_interim'> = task): AsyncGenerator<Uint8Array> {
+      // The backups of a bucket count together.
+      if (!progress || !task.objects) progress = { phase: 'restoring', bytes: 0 }
+      run.progress = progress
       try {
-        for await (const chunk of repository.read(task)) {
+        for await (const chunk of repository.read({ ...backup, format: task.format })) {
           progress.bytes += chunk.length
           yield chunk
         }
@@ -391,8 +410,15 @@ export class NodeBackups {
       log && WRITE_AHEAD_LOG.open(log.repository, task, (damage) => (run.logDamage = damage))
     const isOtherService = task.repository.name !== task.directory
     const isIsolated = task.action === 'verify' || !task.without_isolation
+    const notes: string[] = []
+    const objects = task.objects && {
+      until: task.objects.until,
+      archives: task.objects.backups.map((each) => ({ isWhole: each.parent === undefined, read: () => read(each) })),
+    }
     const restore = {
       task,
+      objects,
+      onNotes: (more: readonly string[]) => void notes.push(...more),
       spec,
       sizeBytes: task.size_bytes,
       isOtherService,
@@ -405,7 +431,6 @@ export class NodeBackups {
     }
     try {
       if (task.action === 'verify') return { notes: [await this.restorer.verify(restore, task.may_start)] }
-      const notes: string[] = []
       const check = async (copy: TemporaryServer): Promise<void> =>
         void notes.push(...(await checkRestore(copy.run, restore)))
       return await this.#needs.exclusively(task, async () =>

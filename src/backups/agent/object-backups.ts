@@ -2,81 +2,84 @@
 import type { WriteChunk } from '../../base/binary/bytes.ts'
 import { plural } from '../../base/text/plural.ts'
 import { LAYOUT_FILE } from '../../buckets/agent/bucket-spec.ts'
-import { fillStore, type FillStoreNeeds } from '../../buckets/agent/objects/fill-store.ts'
-import { readObjects, writeObjects } from '../../buckets/agent/objects/object-archive.ts'
-import { ObjectClient, type ObjectClientNeeds, quoteKey } from '../../buckets/agent/objects/object-client.ts'
-import { downloadAll } from '../../buckets/agent/objects/transfer-objects.ts'
+import { type FilledStore, fillStore, type FillStoreNeeds } from '../../buckets/agent/objects/fill-store.ts'
+import { type RemovedObject, writeObjects } from '../../buckets/agent/objects/object-archive.ts'
+import { type BucketObject, ObjectClient, type ObjectClientNeeds } from '../../buckets/agent/objects/object-client.ts'
+import { downloadAll, type SkippedObjects } from '../../buckets/agent/objects/transfer-objects.ts'
 import { writeInBlocks } from '../../data/directories/chunks.ts'
 import { notEnoughSpace } from '../../data/directories/data-directories.ts'
 import type { ServiceData } from '../../data/directories/service-data.ts'
 import type { ServiceSpec } from '../../runtime/index.ts'
+import { type ObjectArchive, ObjectHistory } from './object-history.ts'
+import type { ObjectComparison } from './object-indexes.ts'
 
 /** The live bucket usually shares the disk, so a temporary store may take only this much of the free space. */
 const FREE_SHARE_MAX = { restore: 0.9, test: 0.5 }
+/** About what an object takes besides its bytes. */
+const OVERHEAD_BYTES = 2_048
 
 interface ObjectRestoreNeeds extends FillStoreNeeds {
   data: Pick<ServiceData, 'measure' | 'discardFile'>
 }
 
-interface ObjectRestore {
+/** The backups that make up a bucket. */
+export interface ObjectSources {
+  /** The one that counts most comes first. */
+  archives: readonly ObjectArchive[]
+  /** Set for a restore to a time. */
+  until?: string | undefined
+}
+
+interface ObjectRestore extends ObjectSources {
   spec: ServiceSpec
   /** Unknown for a backup that was found by a scan. */
   sizeBytes?: number | undefined
-  read(): AsyncIterable<Uint8Array>
   signal: AbortSignal
 }
 
-/** @returns warnings */
+/** Writes the objects that the comparison finds changed. @throws {DamagedObject} see {@link downloadAll} */
 export async function backUpObjects(
   needs: ObjectClientNeeds,
-  spec: ServiceSpec,
+  { spec, comparison, skipped }: { spec: ServiceSpec; comparison: ObjectComparison; skipped: SkippedObjects },
   write: WriteChunk,
   signal: AbortSignal,
-): Promise<string[]> {
-  const encrypted = { count: 0, example: '' }
+): Promise<void> {
   using client = new ObjectClient(needs, spec, signal)
-  const objects = downloadAll(client, (key) => {
-    encrypted.count++
-    encrypted.example = quoteKey(key)
-  })
-  await writeInBlocks(writeObjects(objects), write)
-
-  if (encrypted.count === 0) return []
-  return [
-    `Warning: the backup lacks ${plural(encrypted.count, 'object')}, such as ${encrypted.example}, that only the app's own key can read (SSE-C). Encrypt them in the app instead`,
-  ]
+  const entries = downloadAll(needs.clock, client, comparison.changesIn(client.pages()), skipped)
+  await writeInBlocks(writeObjects(comparison.parent === undefined ? withoutRemovals(entries) : entries), write)
 }
 
-/** Builds the store of a single copy in an empty data directory. @returns the number of objects */
+/** Builds the store of a single copy in an empty data directory. @returns what the user should know about its objects */
 export async function loadObjects(
   needs: ObjectRestoreNeeds,
   restore: ObjectRestore,
   directory: string,
-): Promise<number> {
-  const { spec, sizeBytes = 0, signal } = restore
+): Promise<FilledStore & { notes: string[] }> {
+  const { spec, sizeBytes = 0, until, signal } = restore
+  const history = new ObjectHistory(until === undefined ? undefined : Date.parse(until))
   const { freeBytes } = await needs.data.measure(directory)
   const requireRoom = (bytes: number): void => {
     const neededBytes = Math.ceil(bytes / FREE_SHARE_MAX.restore)
     if (neededBytes > freeBytes) throw notEnoughSpace(spec.name, neededBytes, freeBytes)
   }
-  async function* whileItFits(): AsyncGenerator<Uint8Array> {
-    let readBytes = 0
-    for await (const chunk of restore.read()) {
-      readBytes += chunk.length
-      requireRoom(readBytes)
-      yield chunk
+  async function* whileItFits(): AsyncGenerator<BucketObject> {
+    let storedBytes = 0
+    for await (const object of history.objectsIn(restore.archives)) {
+      storedBytes += object.sizeBytes + OVERHEAD_BYTES
+      requireRoom(storedBytes)
+      yield object
     }
   }
 
   requireRoom(sizeBytes)
-  const count = await fillStore(needs, { name: directory, original: spec }, readObjects(whileItFits()), signal)
+  const store = await fillStore(needs, { name: directory, original: spec }, whileItFits(), signal)
 
   // If its node dies after the swap, the other copies continue. The server must then be able to start, to be refilled.
   await needs.data.discardFile(directory, LAYOUT_FILE)
-  return count
+  return { ...store, notes: notesOn(spec.name, store, history) }
 }
 
-/** @returns what was tested */
+/** @returns what was tested @throws if a restore would lose an object */
 export async function testObjects(
   needs: ObjectRestoreNeeds,
   restore: ObjectRestore,
@@ -84,14 +87,36 @@ export async function testObjects(
   mayStart: boolean,
 ): Promise<string> {
   const { freeBytes } = await needs.data.measure(directory)
-  if (mayStart && (restore.sizeBytes ?? 0) <= freeBytes * FREE_SHARE_MAX.test)
-    return `Restored into a temporary server, which has ${plural(await loadObjects(needs, restore, directory), 'object')}`
+  if (mayStart && (restore.sizeBytes ?? 0) <= freeBytes * FREE_SHARE_MAX.test) {
+    const { count, refused, notes } = await loadObjects(needs, restore, directory)
+    const [loss] = refused.notes((objects) => `A restore would lack ${objects}`)
+    if (loss !== undefined) throw new Error(loss)
+    return [`Restored into a temporary server, which has ${plural(count, 'object')}`, ...notes].join('. ')
+  }
 
   let count = 0
-  for await (const { content } of readObjects(restore.read())) {
+  for await (const { content } of new ObjectHistory().objectsIn(restore.archives)) {
     for await (const _ of content) restore.signal.throwIfAborted()
     count++
   }
   const reason = mayStart ? 'it would take more than half of the free disk space' : 'verify is set to read'
   return `Read ${plural(count, 'object')} completely. No temporary server was started, because ${reason}`
+}
+
+/** Earlier releases must be able to read a full backup. */
+async function* withoutRemovals(entries: AsyncIterable<BucketObject | RemovedObject>): AsyncGenerator<BucketObject> {
+  for await (const entry of entries) if (!('removedMs' in entry)) yield entry
+}
+
+function notesOn(name: string, { refused, stripped }: FilledStore, history: ObjectHistory): string[] {
+  return [
+    ...refused.notes((objects) => `Warning: ${name} lacks ${objects} that its server refused, and only the backup has`),
+    ...stripped.notes((objects) => `Warning: ${name} has ${objects} without headers and metadata`),
+    ...history.undeleted.notes((objects) => `${name} keeps ${objects} deleted around that time, perhaps before it`),
+    ...history.reverted.notes((objects) => `${name} has the last backed-up version of ${objects} overwritten later`),
+    ...history.newer.notes(
+      (objects) =>
+        `${name} leaves out ${objects} written soon after that time, of which no backup has an earlier version`,
+    ),
+  ]
 }

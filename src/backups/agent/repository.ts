@@ -29,6 +29,8 @@ const FILE_NAMES: Readonly<Record<BackupFormat, string>> = {
 
 /** Snapshots without this tag belong to other programs, and are neither listed nor removed. */
 const TAG = '--tag=p2p'
+/** A bucket's interim backups have another tag and file name. So retention policies do not count them, and no earlier release mistakes one for a full backup. */
+const INTERIM = { tag: '--tag=p2p-interim', file: 'changes.tar' }
 
 const KEEP_FLAGS: Readonly<Record<string, string>> = { h: 'hourly', d: 'daily', w: 'weekly', m: 'monthly', y: 'yearly' }
 const OPEN_MS_MAX = 2 * MINUTE_MS
@@ -166,7 +168,9 @@ export class Repository implements LogRepository {
   }
 
   async #snapshots(): Promise<Snapshot[]> {
-    return snapshotsOf(SNAPSHOTS.parse(JSON.parse(await this.#run(['snapshots', '--no-lock', '--json', TAG]))))
+    return snapshotsOf(
+      SNAPSHOTS.parse(JSON.parse(await this.#run(['snapshots', '--no-lock', '--json', TAG, INTERIM.tag]))),
+    )
   }
 
   /**
@@ -207,14 +211,20 @@ export class Repository implements LogRepository {
   }
 
   async store(
-    backup: { name: string } & Pick<ServiceBackup, 'time' | 'format' | 'restore_point' | 'server' | 'tables'>,
+    backup: { name: string } & Pick<
+      ServiceBackup,
+      'time' | 'format' | 'restore_point' | 'server' | 'tables' | 'is_interim' | 'parent' | 'has_times'
+    >,
     produce: Produce,
   ): Promise<ServiceBackup> {
     const { name, format, restore_point: point, server, tables } = backup
     const time = isoTime(Date.parse(`${backup.time.slice(0, 19)}Z`))
-    const tags = { 'restore-point': point, tables, ...server }
-    const stored = await this.storeFile({ host: name, file: FILE_NAMES[format], time, tags }, produce)
-    return { ...stored, time, format, ...(server && { server }), ...(tables !== undefined && { tables }) }
+    const { parent, has_times: hasTimes } = backup
+    const tags = { 'restore-point': point, tables, ...server, parent, times: hasTimes && 1 }
+    const file = fileOf(backup)
+    const stored = await this.storeFile({ host: name, file, time, tags }, produce)
+    const details = { ...(server && { server }), ...(tables !== undefined && { tables }) }
+    return { ...stored, time, format, ...details, ...chainFields(file, parent, hasTimes === true) }
   }
 
   /** Stores a stream as a snapshot with one file. If `produce` fails, no snapshot is made. */
@@ -227,7 +237,8 @@ export class Repository implements LogRepository {
     // A comma would separate two tags.
     for (const [name, value] of Object.entries(tags))
       if (value !== undefined) args.push(`--tag=${name}=${escape(String(value)).replaceAll('%3A', ':')}`)
-    const restic = this.#start(['backup', '--json', '--quiet', TAG, ...args], RETRIES_MAX.transfer)
+    const tag = file === INTERIM.file ? INTERIM.tag : TAG
+    const restic = this.#start(['backup', '--json', '--quiet', tag, ...args], RETRIES_MAX.transfer)
     const output = textOf(restic)
     const gone = new AbortController()
     output.then(
@@ -252,8 +263,8 @@ export class Repository implements LogRepository {
     }
   }
 
-  read({ id, format }: Pick<ServiceBackup, 'id' | 'format'>): AsyncGenerator<Uint8Array> {
-    return this.readFile(id, FILE_NAMES[format])
+  read(backup: Pick<ServiceBackup, 'id' | 'format' | 'is_interim'>): AsyncGenerator<Uint8Array> {
+    return this.readFile(backup.id, fileOf(backup))
   }
 
   /** restic authenticates every part. It takes no lock, so a full or read-only destination can be restored from. */
@@ -314,6 +325,18 @@ export class Repository implements LogRepository {
   }
 }
 
+function fileOf({ format, is_interim: isInterim }: Pick<ServiceBackup, 'format' | 'is_interim'>): string {
+  return isInterim ? INTERIM.file : FILE_NAMES[format]
+}
+
+function chainFields(file: string, parent: string | undefined, hasTimes: boolean): Partial<ServiceBackup> {
+  return {
+    ...(file === INTERIM.file && { is_interim: true }),
+    ...(parent !== undefined && { parent }),
+    ...(hasTimes && { has_times: true }),
+  }
+}
+
 function snapshotsOf(listed: z.infer<typeof SNAPSHOTS>): Snapshot[] {
   return (listed ?? []).map(({ id, time, paths, tags }) => ({
     id: id.slice(0, 8),
@@ -328,7 +351,8 @@ function snapshotsOf(listed: z.infer<typeof SNAPSHOTS>): Snapshot[] {
 function backupsOf(snapshots: readonly Snapshot[]): ServiceBackup[] {
   const backups = snapshots.map(({ id, time, file, tags }): ServiceBackup => {
     // A snapshot with another name is listed too, because the retention policy counts it.
-    const format = (Object.keys(FILE_NAMES) as BackupFormat[]).find((each) => FILE_NAMES[each] === file) ?? 'dump'
+    const named = (Object.keys(FILE_NAMES) as BackupFormat[]).find((each) => FILE_NAMES[each] === file)
+    const format = file === INTERIM.file ? 'objects' : (named ?? 'dump')
     const point = BACKUP_ID.safeParse(tags['restore-point']).data
     const numbers = { major_version: Number(tags['major_version']), lsn: Number(tags['lsn']) }
     const server = COPIED_SERVER.safeParse({ ...tags, ...numbers }).data
@@ -340,6 +364,7 @@ function backupsOf(snapshots: readonly Snapshot[]): ServiceBackup[] {
       ...(point && { restore_point: point }),
       ...(server && { server }),
       ...(tables !== undefined && { tables }),
+      ...chainFields(file, BACKUP_ID.safeParse(tags['parent']).data, tags['times'] !== undefined),
     }
   })
   return backups.sort((a, b) => b.time.localeCompare(a.time)).slice(0, BACKUPS_MAX)

@@ -50,6 +50,13 @@ const SOURCE = {
   tables: z.int().optional(),
   /** Only for the objects of a bucket. */
   size_bytes: z.number().optional(),
+  /** All backups that make up a bucket, with the one that counts most first. Objects that were written after `until` are left out. */
+  objects: z
+    .strictObject({
+      backups: z.array(SERVICE_BACKUP.pick({ id: true, is_interim: true, parent: true })).min(1),
+      until: TIME.optional(),
+    })
+    .optional(),
   /** Replays the log after a physical backup that was complete at `from`. The log's last change is known to be at `changed` or later. */
   replay: z.strictObject({ repository: REPOSITORY, from: TIME, until: TIME, changed: TIME.optional() }).optional(),
 }
@@ -87,10 +94,13 @@ export const BACKUP_TASK = z.discriminatedUnion('action', [
     dump: z.string().optional(),
     is_live: z.boolean(),
     restore_point: BACKUP_ID.optional(),
+    /** Stores only the objects that have changed since `parent`, if the node can tell which. */
+    interim: z.strictObject({ parent: BACKUP_ID.optional() }).optional(),
     /** Keeps the log after a physical backup. It continues `chain` if the server still has its slot, and otherwise begins `next`. */
     log: z.strictObject({ chain: LOG_CHAIN.optional(), next: LOG_CHAIN }).optional(),
   }),
   z.strictObject({ action: z.literal('survey'), directory: DIRECTORY_NAME, entries_max: z.int().min(1) }),
+  z.strictObject({ action: z.literal('survey_bucket'), service: DIRECTORY_NAME }),
   /** The halves of a major upgrade. The service is held, and has its old image for the first and its new one for the second. */
   z.strictObject({ action: z.literal('dump_old'), service: DIRECTORY_NAME }),
   z.strictObject({ action: z.literal('load_new'), service: DIRECTORY_NAME }),
@@ -169,6 +179,8 @@ const TASK_RESULT = z.object({
   log_ends: z.record(LOG_CHAIN, TIME).optional(),
   /** See `LiveData.survey`. */
   survey: z.object({ entries: z.number(), bytes: z.number(), fingerprint: z.string().max(64) }).optional(),
+  /** Changes whenever the node's copy of a bucket does. */
+  write_mark: z.string().max(64).optional(),
   check_ms: z.number().optional(),
   warning: TEXT.optional(),
   notes: z.array(TEXT).max(32).optional(),

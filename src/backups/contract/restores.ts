@@ -29,7 +29,7 @@ export const RESTORE_REQUEST = z.strictObject({
   ),
   at: describe(
     z.iso.datetime().optional(),
-    'The time to which a continuous backup returns the database. Without it and `id`, as late as possible',
+    'The time to which buckets, and databases with continuous backups, return. Without it and `id`, as late as possible',
   ),
   into: describe(NAME.optional(), 'Another service or project that receives the data'),
   backups: describe(

@@ -146,13 +146,28 @@ export const BACKUP_ID = describe(
   "Short ID of restic's snapshot",
 )
 
+export const LACKS_CHARACTERS_MAX = 400
+
 export const SERVICE_BACKUP = z
   .object({
     id: BACKUP_ID,
     time: describe(TIME, 'When the backup began'),
     format: BACKUP_FORMAT,
     restore_point: describe(BACKUP_ID.optional(), 'Shared by the backups of a project that were started together'),
-    ended: describe(TIME.optional(), 'When a physical backup was complete'),
+    ended: describe(TIME.optional(), 'When a physical backup, or that of a bucket, was complete'),
+    is_interim: describe(z.literal(true).optional(), "Set for a bucket's backups between the scheduled ones"),
+    parent: describe(
+      BACKUP_ID.optional(),
+      'Set if it holds only the changes since that backup, which a restore reads too',
+    ),
+    has_times: describe(z.literal(true).optional(), "Set if it says when each of a bucket's objects was written"),
+    lacks: describe(
+      z
+        .string()
+        .max(2 * LACKS_CHARACTERS_MAX)
+        .optional(),
+      'The objects that could not be read',
+    ),
     server: describe(COPIED_SERVER.optional(), 'Set for a physical backup'),
     major_version: describe(z.int().optional(), 'Of PostgreSQL, for a physical backup'),
     unusable: describe(z.string().optional(), 'Why the service, as it is deployed now, cannot be restored from it'),
@@ -228,9 +243,12 @@ export const SERVICE_BACKUP_STATUS = z
     ),
     recoverable: describe(
       z.array(z.object({ from: TIME, to: TIME })).optional(),
-      'The periods to which continuous backups can return the database, newest first',
+      'The periods to which a database with continuous backups, or a bucket, can return; newest first',
     ),
-    latest_recoverable: describe(TIME.optional(), 'The time to which a restore without an ID returns the data'),
+    latest_recoverable: describe(
+      TIME.optional(),
+      'The time to which a restore without an ID returns the data. For an idle bucket, its last check for changes',
+    ),
     log_problem: describe(
       z.string().optional(),
       'Set if the continuous backup lags, has lost its repository, or has had a gap in the last day',

@@ -19,6 +19,8 @@ export interface BackupMakerNeeds {
   leader: NodeId
   /** Returns an online node that can open the directory's repository, even if the directory's own node is lost. */
   reachableNode(directory: DataDirectory): NodeId
+  /** Lists the nodes whose copies of a bucket answer requests. */
+  servingNodes(directory: DataDirectory): NodeId[]
   /** Waits for a node that can read a bucket's objects. */
   bucketReader(directory: DataDirectory, signal: AbortSignal): Promise<NodeId>
   continuousBackups(): {

@@ -19,15 +19,16 @@ import {
 } from '../contract/backup-task.ts'
 import { engineOfFormat, physicalBackupsOf } from '../../databases/engines/engines.ts'
 import type { BackupWork } from './backup-work.ts'
-import { type BackupRecord, type LogRecord, withFailedAttempt } from './backup-records.ts'
+import { awaitsRestore, type BackupRecord, type LogRecord, withFailedAttempt } from './backup-records.ts'
 import { formatOf } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { hasChains, isContinuous, logRepository } from './log-periods.ts'
 import { databaseFolderOf, databaseFolderText } from './left-out.ts'
 import { configureBackups, type ConfigureRequest } from './configure-backups.ts'
 import type { BackupMakerNeeds } from './backup-maker-needs.ts'
-import { surveyFiles, wantsInterimBackups } from './interim-policy.ts'
-import { INTERIM_KEPT, pruneInterimBackups } from './prune-interim-backups.ts'
+import { surveyBucket, surveyFiles, wantsInterimBackups } from './interim-policy.ts'
+import { INTERIM_KEPT, pruneChains, pruneInterimBackups } from './prune-interim-backups.ts'
+import { neededLinks, nextParent } from '../plan/object-chains.ts'
 import { canCopy } from './backup-method.ts'
 import {
   isAt,
@@ -195,7 +196,7 @@ export class BackupMaker {
     // Any other cause fails the backup itself again.
     const record = this.#record(name)
     const attempt = { ...run, directory, settings, repository, format, nodeId, pruner }
-    if (record.failure && record.backups.length > 1)
+    if (record.failure && record.backups.length > 1 && !(format === 'objects' && run.isInterim))
       await this.#prune(attempt, (record.unfinished ?? 0) + 1, operation).catch(() => operation.signal.throwIfAborted())
 
     return this.#runAttempt(attempt, operation)
@@ -247,9 +248,7 @@ export class BackupMaker {
     if (hasLog) await this.#needs.continuousBackups().prepare(directory, nodeId, operation)
 
     // A file that changes during the backup must cause another one, so the fingerprint is taken first.
-    const survey = wantsInterimBackups(before)
-      ? await surveyFiles(tasks, directory, operation).catch(() => {})
-      : undefined
+    const fingerprint = await this.#fingerprintOf(directory, operation)
     const result = await this.#runBackupTask(attempt, hasLog, operation)
     const { backup, unreadable, warning, notes = [] } = result
     if (!backup) return this.#skipEmpty(name, operation)
@@ -265,7 +264,7 @@ export class BackupMaker {
     }
 
     await this.#recordBackup(attempt, before, backup, warning)
-    if (survey) await records.updateInterim(name, { fingerprint: survey.fingerprint })
+    if (fingerprint !== undefined) await records.updateInterim(name, { fingerprint, fingerprintOf: backup.id })
     if (hasLog) {
       await this.#recordChain(name, result)
       // A new primary can continue the chain only from a piece that follows this backup.
@@ -280,6 +279,17 @@ export class BackupMaker {
     }
 
     return storedText(name, backup)
+  }
+
+  /** @returns undefined if the directory gets no interim backups, or its node cannot tell */
+  async #fingerprintOf(directory: DataDirectory, operation: BackupWork): Promise<string | undefined> {
+    const { tasks } = this.#needs
+    if (!wantsInterimBackups(this.#record(directory.name), directory)) return undefined
+    if (directory.deployment.bucket)
+      return surveyBucket(tasks, directory, this.#needs.servingNodes(directory), operation)
+
+    const survey = await surveyFiles(tasks, directory, operation).catch(() => {})
+    return survey?.fingerprint
   }
 
   /** @param hasLog whether the server must keep its write-ahead log from this backup on */
@@ -297,6 +307,10 @@ export class BackupMaker {
       is_live: settings.live === true,
     }
     if (tasks.supports(nodeId, 'stagedRestore')) details.restore_point = point
+    if (format === 'objects' && attempt.isInterim && tasks.supports(nodeId, 'bucketHistory')) {
+      const record = this.#record(name)
+      details.interim = { parent: awaitsRestore(record) ? undefined : nextParent(record.backups) }
+    }
     if (hasLog) details.log = { chain: this.#record(name).log?.chain, next: toHex(random.bytes(CHAIN_BYTES)) }
 
     return this.#needs.withService(nodeId, service, operation.signal, () =>
@@ -323,14 +337,18 @@ export class BackupMaker {
     if (backup.server) update.server = { artifact: deployment.artifact, majorVersion: backup.server.major_version }
 
     // A node must not get an earlier backup pruned by reporting its ID again.
-    if (isInterim && before.backups.every(({ id }) => id !== backup.id))
+    if (isInterim && format !== 'objects' && before.backups.every(({ id }) => id !== backup.id))
       update.interim = { ...before.interim, ids: [backup.id, ...(before.interim?.ids ?? [])] }
+
+    // Storing a few changes does not show that a full backup would succeed, or that the repository is intact.
+    const isPartial = backup.parent !== undefined
+    const hasFailedSchedule = isPartial && (before.failedAttempts ?? 0) > 0
 
     return this.#needs.records.update(name, {
       ...update,
-      failure: undefined,
+      failure: hasFailedSchedule ? before.failure : undefined,
       begunMs: undefined,
-      warning,
+      warning: isPartial ? before.warning : warning,
       isEmpty: false,
       isRelocated: undefined,
     })
@@ -359,8 +377,17 @@ export class BackupMaker {
   async #prune(attempt: BackupAttempt, unfinished: number, operation: BackupWork): Promise<undefined> {
     const { directory, pruner, repository, isScheduled } = attempt
     const record = this.#record(directory.name)
+    if (attempt.format === 'objects') {
+      // Only a new chain makes an earlier one obsolete.
+      if (!attempt.isInterim || record.backups[0]?.parent === undefined)
+        await pruneChains(this.#needs, attempt, operation)
+      if (!attempt.isInterim)
+        return this.#applyRetention(pruner, repository, { ...this.#record(directory.name), unfinished }, operation)
+      return void (await this.#needs.records.update(directory.name, { unfinished: unfinished - 1 }))
+    }
+
     const interimCount = record.interim?.ids?.length ?? 0
-    if (isScheduled || interimCount === 0 || !wantsInterimBackups(record)) {
+    if (isScheduled || interimCount === 0 || !wantsInterimBackups(record, directory)) {
       await pruneInterimBackups(this.#needs, attempt, 0, operation)
       return this.#applyRetention(pruner, repository, { ...this.#record(directory.name), unfinished }, operation)
     }
@@ -375,7 +402,7 @@ export class BackupMaker {
     nodeId: NodeId,
     repository: RepositoryAccess,
     {
-      backups: known,
+      backups: all,
       inherited = [],
       unlisted = [],
       unfinished = 1,
@@ -383,9 +410,12 @@ export class BackupMaker {
     }: ConfiguredRecord,
     operation: BackupWork,
   ): Promise<undefined> {
-    const { records, tasks } = this.#needs
+    const { clock, records, tasks } = this.#needs
     const { name } = repository
-    let backups = known
+    // The policy does not see a bucket's interim backups.
+    const known = all.filter((backup) => !backup.is_interim)
+    const interim = all.filter((backup) => backup.is_interim)
+    let backups = all
     if (known.length + unfinished - 1 > (typeof keep === 'number' ? keep : 1)) {
       const { backups: found = [], expired = [] } = await tasks.run(
         nodeId,
@@ -402,14 +432,16 @@ export class BackupMaker {
       // No policy can have removed the backup that was the newest until now.
       if (known[1] && !ids.has(known[1].id))
         throw new Error(`Backup ${known[1].id} has disappeared. Check the destination ${accept}`)
-      const removed = expired.filter((id) => !inherited.includes(id)).slice(-PRUNED_MAX)
+      const needed = neededLinks(all, clock.wallMs(), [...inherited, ...interim.map(({ id }) => id)])
+      const removed = expired.filter((id) => !needed.has(id)).slice(-PRUNED_MAX)
       backups = withSizes(found, known).filter(({ id }) => !removed.includes(id))
+      if (interim.length > 0) backups = [...backups, ...interim].sort((a, b) => b.time.localeCompare(a.time))
       if (removed.length > 0) {
         await records.update(name, { backups, unlisted: removed })
         await tasks.run(nodeId, { action: 'prune', repository, ids: removed }, operation)
       }
     }
-    await records.update(name, { backups, unfinished: backups === known ? unfinished - 1 : 0 })
+    await records.update(name, { backups, unfinished: backups === all ? unfinished - 1 : 0 })
     return undefined
   }
 }

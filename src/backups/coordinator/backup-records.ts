@@ -81,16 +81,24 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   /** How a database is read, and why if that is not the best way. Absent for schedules from before 3.5, which keep their dumps. */
   method?: { kind: 'physical' | 'logical' | 'files'; reason?: string | undefined } | undefined
   log?: LogRecord | undefined
-  /** Set for volumes whose default schedule began with 3.18 or later. */
+  /** Set for buckets, and for volumes whose default schedule began with 3.18 or later. */
   interim?: InterimRecord | undefined
+  /** The last times at which a bucket got other data, oldest first. */
+  replacedMs?: number[]
 }
 
 /** The state of the backups between the scheduled ones. */
 interface InterimRecord {
-  /** The backups that the next scheduled one replaces, newest first. */
+  /** The backups of a volume that the next scheduled one replaces, newest first. */
   ids?: string[]
-  /** Of the files, just before the newest backup began. */
+  /** Of the files or objects, just before the newest backup began. */
   fingerprint?: string | undefined
+  /** The backup of a bucket that the fingerprint belongs to. */
+  fingerprintOf?: string
+  /** Set if a bucket should not wait for its next check. */
+  isDue?: true | undefined
+  /** When a bucket was last found to be as it is in this backup. */
+  unchanged?: { id: string; time: string } | undefined
   /** Why there are none, as a clause. */
   obstacle?: string | undefined
 }

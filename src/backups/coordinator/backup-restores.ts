@@ -6,6 +6,8 @@ import type { BackupMakerNeeds } from './backup-maker-needs.ts'
 import type { BackupWork } from './backup-work.ts'
 import { engineOfFormat, physicalBackupsOf } from '../../databases/engines/engines.ts'
 import type { TaskOf } from '../contract/backup-task.ts'
+import type { ServiceBackup } from '../contract/service-backups.ts'
+import { chainOf } from '../plan/object-chains.ts'
 import { completedAt, logRepository } from './log-periods.ts'
 import { engineOfSoleUser, refusal } from './data-directories.ts'
 import type { RestorePart } from './plan-restore.ts'
@@ -13,6 +15,8 @@ import type { RestorePart } from './plan-restore.ts'
 /** A backup with the record of its repository. */
 export interface BackupToRead extends RestorePart {
   record: ConfiguredRecord
+  /** The backups from which a bucket returns to the time in `replay`. */
+  around?: readonly ServiceBackup[] | undefined
 }
 
 /** The leader's steps in staging backups and testing them. */
@@ -62,7 +66,8 @@ export class BackupRestores {
   }
 
   /** @throws {DeployError} if the directory cannot receive such a backup */
-  source({ name, record, backup, target, nodeId, replay }: BackupToRead) {
+  source(part: BackupToRead) {
+    const { name, record, backup, target, nodeId } = part
     const { artifacts, tasks } = this.#needs
     const { id, format, server, tables } = backup
     const database = engineOfFormat(format)
@@ -83,6 +88,7 @@ export class BackupRestores {
     const isCurrent = tasks.supports(nodeId, 'physicalBackups')
     if (physicalBackupsOf(format) && !isCurrent)
       throw refusal(name, `Node ${nodeId} runs an earlier release, which cannot read backup ${id}. Run p2p upgrade`)
+    const replay = format === 'objects' ? undefined : part.replay
     const repository = tasks.access(
       name,
       backup.stored_at ? { to: backup.stored_at } : record.settings,
@@ -96,8 +102,34 @@ export class BackupRestores {
       format,
       load: record.load,
       ...(isCurrent && { server, tables }),
-      ...(format === 'objects' && { size_bytes: backup.size_bytes }),
+      ...(format === 'objects' && this.#objectSources(part)),
       ...(replay && { replay: { ...replay, repository: logRepository(repository), from: completedAt(backup) } }),
     }
+  }
+
+  #objectSources({
+    name,
+    record,
+    backup,
+    nodeId,
+    replay,
+    around,
+  }: BackupToRead): Pick<TaskOf<'stage'>, 'objects' | 'size_bytes'> {
+    const chain = chainOf(record.backups, backup)
+    if (!chain)
+      throw refusal(name, `Backup ${backup.id} builds on one that is gone. Choose another from: p2p backups ${name}`)
+
+    const sizes = chain.flatMap((link) => link.size_bytes ?? [])
+    // Later backups may replace the objects of earlier ones, so only the largest is a size that the bucket has had.
+    const size = { size_bytes: sizes.length === 0 ? undefined : Math.max(...sizes) }
+    if (!backup.is_interim && !replay) return size
+    if (!this.#needs.tasks.supports(nodeId, 'bucketHistory'))
+      throw refusal(
+        name,
+        `Node ${nodeId} runs an earlier release, which restores only a full backup by its ID. Run p2p upgrade`,
+      )
+
+    const backups = (around ?? chain).map(({ id, is_interim, parent }) => ({ id, is_interim, parent }))
+    return { ...size, objects: { backups, until: replay?.until } }
   }
 }

@@ -28,7 +28,7 @@ export function backupStep(
     const { notes } = work.status
     switch (request.type) {
       case 'backup':
-        await untilDatabasesAreStored(facts.directory(name), work)
+        if (!request.isInterim) await untilDatabasesAreStored(facts.directory(name), work)
         await relocations.relocate(name, work, true)
         return maker.backUp(facts.directory(name), { ...request, isScheduled: by === SCHEDULE }, work)
       case 'verify': {

@@ -35,6 +35,7 @@ export function createClusterBackups(needs: ClusterBackupsNeeds) {
   const shared = {
     ...base,
     reachableNode: facts.reachableNode.bind(facts),
+    servingNodes: facts.servingNodes.bind(facts),
     bucketReader: facts.bucketReader.bind(facts),
     withService: facts.withService.bind(facts),
     majorVersionOf: facts.majorVersionOf.bind(facts),

@@ -32,10 +32,18 @@ export function createRestores(backups: ClusterBackups, replacements: DataReplac
     if (limit) for (const part of parts) requireOwn(part, facts, limit)
     for (const part of parts) backups.requireRestorable(part)
     const replaced = parts.map(
-      ({ name: source, backup: { id, time }, target, nodeId, replay }): Replacement => ({
+      ({ name: source, backup: { id, time, format }, target, nodeId, replay }): Replacement => ({
         directory: target.name,
         nodeId,
-        backup: { name: source, id, time, withoutIsolation, until: replay?.until, isLatest: request.at === undefined },
+        backup: {
+          name: source,
+          id,
+          time,
+          withoutIsolation,
+          until: replay?.until,
+          isLatest: request.at === undefined,
+          ...(format === 'objects' && { isBucket: true }),
+        },
       }),
     )
     return { replaced, texts, ids: Object.fromEntries(parts.map((part) => [part.name, part.backup.id])) }

@@ -6,6 +6,7 @@ import type { BackupWork } from './backup-work.ts'
 import type { BackupRecord } from './backup-records.ts'
 import { engineIn, formatOf } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
+import { intervalText } from './interim-policy.ts'
 import { hasChains, logRepository } from './log-periods.ts'
 import { databaseFolderOf, databaseFolderText, fallbackText, leftOutOf, omissionsOf } from './left-out.ts'
 import type { BackupMakerNeeds } from './backup-maker-needs.ts'
@@ -193,7 +194,8 @@ function methodNotes(
   const notes: string[] = []
 
   if (method.reason !== undefined) notes.push(`Warning: ${fallbackText(name, method)}`)
-  if (continuous && hasData && !engineIn(directory, artifacts)?.log)
+  if (directory.deployment.bucket) notes.push(intervalText(name))
+  else if (continuous && hasData && !engineIn(directory, artifacts)?.log)
     notes.push(`${name} is not PostgreSQL, so it is backed up on the schedule only, not continuously`)
   if (directory.deployment.bucket && (files || dump !== undefined))
     notes.push(`${name} is a bucket, so --files and --dump do not apply to it`)

@@ -79,4 +79,6 @@ export interface BackupSource {
   /** The time up to which its log is replayed. With `isLatest`, staging replaces it with the time that the log reaches then. */
   until?: string | undefined
   isLatest?: boolean
+  /** A bucket has no log. With `until`, staging chooses the backups around that time. */
+  isBucket?: true
 }

@@ -81,7 +81,11 @@ function restoreResult(state: DesiredState, operation: StoredOperation): string 
       const staged = stepsOf(operation, 'stage').find((step) => step.directory === directory && step.copy)
       const { until } = staged?.backup ?? backup
       const log = until === undefined ? '' : ` and its log up to ${until}`
-      return `backup ${backup.id} of ${backup.name}${log}${backup.name === directory ? '' : ` into ${directory}`} on ${nodeId}`
+      const isRewound = backup.isBucket && until !== undefined
+      const what = isRewound
+        ? `the objects of ${backup.name} as of ${until}`
+        : `backup ${backup.id} of ${backup.name}${log}`
+      return `${what}${backup.name === directory ? '' : ` into ${directory}`} on ${nodeId}`
     })
     const stopped = stepsOf(operation, 'resume').flatMap(({ service }) => {
       const plan = state.plan(service)

@@ -17,7 +17,7 @@ import type { BackupStores } from './backup-stores.ts'
 import type { BackupTasks } from './backup-tasks.ts'
 import { engineIn, holdsVolumes, refusal } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
-import { interimText } from './interim-policy.ts'
+import { interimText, intervalText } from './interim-policy.ts'
 import { databaseFolderOf, liveBackupText } from './left-out.ts'
 import { LOG_SUFFIX } from './log-periods.ts'
 
@@ -255,7 +255,8 @@ export class DefaultBackups {
     const to = record?.location ? settings.to : this.#destinationFor(settings.to, nodes)
     const reason = this.#destinationReason(to, settings, nodes)
     const note = `${name} will be backed up ${settings.continuous ? 'continuously ' : ''}to ${to}, ${reason}`
-    return database || isBucket ? note : `${note}. ${interimText(name, settings)}. ${liveBackupText(name)}`
+    if (isBucket) return `${note}. ${intervalText(name)}`
+    return database ? note : `${note}. ${interimText(name, settings)}. ${liveBackupText(name)}`
   }
 
   #destinationReason(chosen: string, { to: preferred }: BackupSettings, nodes: readonly NodeId[]): string {

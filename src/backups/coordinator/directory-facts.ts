@@ -28,7 +28,7 @@ import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { BackupOperationsNeeds } from './backup-operations.ts'
 import { bestSource, copyAdvice, hasEnoughCopies, survivingCopies } from '../plan/best-source.ts'
-import { isUpToDate, reportsOn, withSingleCopy } from '../../buckets/plan/bucket-copies.ts'
+import { isUpToDate, reportsOn, servingNodes, withSingleCopy } from '../../buckets/plan/bucket-copies.ts'
 import { untilServing } from '../../buckets/coordinator/serving-nodes.ts'
 
 const PLAN_WAIT = { pollMs: 50, msMax: 15_000 }
@@ -167,6 +167,12 @@ export class DirectoryFacts {
 
   bucketReader(directory: DataDirectory, signal: AbortSignal): Promise<NodeId> {
     return untilServing(this.#needs, directory.plan.service, this.#onlineCopies(directory), signal)
+  }
+
+  /** Lists the nodes whose copies of a bucket answer requests. */
+  servingNodes({ plan, deployment }: DataDirectory): NodeId[] {
+    if (deployment.isStopped) return []
+    return servingNodes(plan, reportsOn(plan.service, this.#needs.reconciler.reports()))
   }
 
   /** Lists the online nodes of a bucket's layout, with the best for its backups and restores first. */

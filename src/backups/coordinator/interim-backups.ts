@@ -1,13 +1,14 @@
 import { messageOf } from '../../base/errors.ts'
-import { MINUTE_MS } from '../../base/time.ts'
+import { isoTime, MINUTE_MS } from '../../base/time.ts'
+import { withWholeChains } from '../plan/object-chains.ts'
 import type { BackupParts } from './backup-parts.ts'
-import { awaitsRestore } from './backup-records.ts'
+import { awaitsRestore, type BackupRecord } from './backup-records.ts'
 import { newBackupWork } from './backup-work.ts'
-import { interimObstacle, surveyFiles, wantsInterimBackups } from './interim-policy.ts'
+import { bucketObstacle, interimObstacle, surveyBucket, surveyFiles, wantsInterimBackups } from './interim-policy.ts'
 
 const EVERY_MS = 5 * MINUTE_MS
 
-/** Looks for changed volumes, one at a time, and starts their backups. */
+/** Looks for changed buckets and volumes, one at a time, and starts their backups. */
 export class InterimBackups {
   readonly #parts: BackupParts
   readonly #isFullyBusy: () => boolean
@@ -31,27 +32,34 @@ export class InterimBackups {
 
   /** Never rejects. */
   async #checkAll(): Promise<void> {
-    const { needs, records } = this.#parts
+    const { needs, facts, records } = this.#parts
     const lastMs = (name: string): number => this.#checkedMs.get(name) ?? records.all.get(name)?.sinceMs ?? 0
-    const wanted = [...records.all].flatMap(([name, record]) => (wantsInterimBackups(record) ? name : []))
+    const wanted = [...records.all.keys()].filter((name) => this.#isWanted(name))
 
     // The one that has waited longest comes first, so that none is starved on a busy cluster.
     for (const name of wanted.sort((a, b) => lastMs(a) - lastMs(b))) {
-      const isDue = Math.abs(needs.clock.wallMs() - lastMs(name)) >= EVERY_MS
+      const isDue = records.all.get(name)?.interim?.isDue || Math.abs(needs.clock.wallMs() - lastMs(name)) >= EVERY_MS
       if (!isDue || !this.#mayStart(name)) continue
 
       this.#checkedMs.set(name, needs.clock.wallMs())
-      await this.#check(name).catch((error: unknown) =>
-        needs.log.warning('Failed to look for changes to a volume', { service: name, reason: messageOf(error) }),
+      const isBucket = facts.directory(name).deployment.bucket !== undefined
+      await (isBucket ? this.#checkBucket(name) : this.#checkVolume(name)).catch((error: unknown) =>
+        needs.log.warning('Failed to look for changes to back up', { service: name, reason: messageOf(error) }),
       )
     }
+  }
+
+  #isWanted(name: string): boolean {
+    const record = this.#parts.records.all.get(name)
+    const directory = this.#parts.facts.directories().get(name)
+    return record !== undefined && directory !== undefined && wantsInterimBackups(record, directory)
   }
 
   #mayStart(name: string): boolean {
     const { facts, records, operations, stores, lost } = this.#parts
     const record = records.all.get(name)
     const directory = facts.directories().get(name)
-    if (!record || !directory || !wantsInterimBackups(record) || this.#stopping.signal.aborted) return false
+    if (!record || !directory || !this.#isWanted(name) || this.#stopping.signal.aborted) return false
     // A backup of empty data would hide the one that the user is about to restore.
     if (record.isPending || awaitsRestore(record) || lost.isLost(directory)) return false
 
@@ -60,7 +68,29 @@ export class InterimBackups {
     return !facts.isUnavailable(directory) && !stores.isUnavailable(record) && !this.#isFullyBusy()
   }
 
-  async #check(name: string): Promise<void> {
+  async #checkBucket(name: string): Promise<void> {
+    const { needs, facts, records, tasks, operations } = this.#parts
+    const directory = facts.directory(name)
+    const nodes = facts.servingNodes(directory)
+    // A bucket that answers no requests takes no writes. It is checked as soon as it answers again.
+    if (nodes.length === 0) return void this.#checkedMs.set(name, 0)
+
+    const time = isoTime(needs.clock.wallMs())
+    const work = newBackupWork('backup', '', this.#stopping.signal)
+    const fingerprint = await surveyBucket(tasks, directory, nodes, work)
+
+    const { interim, backups } = records.all.get(name) as BackupRecord
+    const obstacle = bucketObstacle(tasks, nodes)
+    const id = withWholeChains(backups)[0]?.id
+    const isUnchanged = fingerprint !== undefined && fingerprint === interim?.fingerprint
+    const unchanged = isUnchanged && id !== undefined && id === interim.fingerprintOf ? { id, time } : undefined
+    await records.updateInterim(name, { obstacle, isDue: undefined, ...(unchanged && { unchanged }) })
+
+    if (!unchanged && obstacle === undefined && this.#mayStart(name))
+      operations.startUnattended(name, { type: 'backup', isInterim: true }, 'interim backup')
+  }
+
+  async #checkVolume(name: string): Promise<void> {
     const { facts, records, tasks, operations } = this.#parts
     const { signal } = this.#stopping
     const work = newBackupWork('backup', '', signal)

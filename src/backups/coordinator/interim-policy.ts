@@ -1,5 +1,7 @@
-/* Small volumes with a default schedule are also backed up between the scheduled times, whenever their files have changed. */
+/* Buckets, and small volumes with a default schedule, are also backed up between the scheduled times, whenever they have changed. */
+import { hash } from 'node:crypto'
 import { formatBytes } from '../../base/binary/bytes.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import type { TaskResult } from '../contract/backup-task.ts'
 import { type BackupSettings, destinationOf } from '../contract/service-backups.ts'
@@ -11,15 +13,47 @@ const ENTRIES_MAX = 20_000
 /** Each backup reads all files and then the repository, which a provider of object storage may charge for. */
 const BYTES_MAX = { ownDisk: 512 * 2 ** 20, remote: 16 * 2 ** 20 }
 
-export function wantsInterimBackups({ isScheduled, isDefault, interim, settings }: BackupRecord): boolean {
+export function wantsInterimBackups(record: BackupRecord, { deployment }: DataDirectory): boolean {
+  const { isScheduled, isDefault, interim, settings } = record
+  if (deployment.bucket) return isScheduled === true
   return isScheduled === true && isDefault === true && interim !== undefined && settings?.live === true
 }
 
 /** Says how often a volume is backed up. @param obstacle why that is only at its scheduled times */
 export function interimText(name: string, settings: BackupSettings, obstacle?: string): string {
-  if (obstacle !== undefined)
-    return `${name} is backed up only on its schedule, and not every 5 minutes, because ${obstacle}`
-  return `Changes to ${name} are backed up every 5 minutes, as long as it holds at most ${formatBytes(bytesMaxAt(settings))}`
+  if (obstacle !== undefined) return intervalText(name, obstacle)
+  return `${intervalText(name)}, as long as it holds at most ${formatBytes(bytesMaxAt(settings))}`
+}
+
+/** Says how often changes are backed up. @param obstacle why that is only at its scheduled times */
+export function intervalText(name: string, obstacle?: string): string {
+  if (obstacle === undefined) return `Changes to ${name} are backed up every 5 minutes`
+  return `${name} is backed up only on its schedule, and not every 5 minutes, because ${obstacle}`
+}
+
+/** Says why a bucket gets no interim backups, if so. @param nodes those whose copies answer requests */
+export function bucketObstacle(tasks: BackupTasks, nodes: readonly NodeId[]): string | undefined {
+  const older = nodes.find((nodeId) => !tasks.supports(nodeId, 'bucketHistory'))
+  return older && `${older} runs an earlier release. Run p2p upgrade`
+}
+
+/**
+ * Returns a fingerprint that changes with every write to a bucket. One copy may miss a confirmed write, but two cannot.
+ * @param nodes those whose copies answer requests
+ * @returns undefined if that is unknown
+ */
+export async function surveyBucket(
+  tasks: BackupTasks,
+  { deployment: { service, bucket }, plan }: DataDirectory,
+  nodes: readonly NodeId[],
+  work: BackupWork,
+): Promise<string | undefined> {
+  const nodesMin = bucket?.copies && plan.bucketLayout?.phase === 'joined' ? 2 : 1
+  if (nodes.length < nodesMin || bucketObstacle(tasks, nodes) !== undefined) return undefined
+
+  const ask = (nodeId: NodeId) => tasks.run(nodeId, { action: 'survey_bucket', service }, work)
+  const results = await Promise.all(nodes.toSorted().map(ask)).catch(() => void work.signal.throwIfAborted())
+  return results && hash('sha256', results.map((result) => result.write_mark).join())
 }
 
 /** Asks a directory's node for the size and fingerprint of its files. @returns undefined if that node cannot tell */

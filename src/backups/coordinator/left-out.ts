@@ -10,7 +10,7 @@ import {
 import { engineOfFormat, physicalBackupsOf } from '../../databases/engines/engines.ts'
 import type { Deployment } from '../../deploy/contract/deployment.ts'
 import type { BackupRecord } from './backup-records.ts'
-import { interimText } from './interim-policy.ts'
+import { interimText, intervalText } from './interim-policy.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 
 /** Returns the folder of the node in which a database's container keeps its files. No backup can restore those. */
@@ -40,6 +40,7 @@ export function adviceFor(
   format: BackupFormat,
   { method, isFromFile, isDefault, settings, interim }: BackupRecord,
 ): string | undefined {
+  if (format === 'objects') return intervalText(name, interim?.obstacle)
   if (isDefault && settings?.live && interim)
     return `${interimText(name, settings, interim.obstacle)}. ${liveBackupText(name)}`
   if (isDefault && settings?.live) return liveBackupText(name)

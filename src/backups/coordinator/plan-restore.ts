@@ -8,6 +8,7 @@ import { separateDataText } from './backup-maker.ts'
 import { hasSeparateData, noBackups, refusal } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { isAfter } from './log-periods.ts'
+import { type BucketTimeline, planRewind } from './plan-rewind.ts'
 import { baseFor, periodOf, type Recoverable } from './recoverable.ts'
 import { type BackupsByName, chooseBackups } from './restore-points.ts'
 
@@ -30,6 +31,7 @@ export interface RestoreFacts {
    * @param isFlushed whether the period of a running server reaches the present
    */
   recoverable(name: string, target: DataDirectory, isFlushed?: boolean): Recoverable
+  bucketTimeline(name: string): BucketTimeline
   /** Lists the variables that hold a database's accounts, if they differ between two directories' services. */
   differingAccounts(source: DataDirectory, target: DataDirectory): string[]
   /** Says how a database that is restored from a backup of this format differs from the original. */
@@ -44,7 +46,7 @@ export interface RestorePart {
   backup: ServiceBackup
   target: DataDirectory
   nodeId: NodeId
-  /** Set if the log is replayed after the backup. */
+  /** Set if the log is replayed after the backup, or a bucket returns to a time. */
   replay?: { until: string; changed?: string | undefined } | undefined
 }
 
@@ -82,9 +84,15 @@ export function planRestore(
   const choices = new Map(
     [...available.keys()].map((each) => [each, facts.recoverable(each, targetOf(each), at !== undefined)]),
   )
+  const buckets = [...available].flatMap(([each, [newest]]) => (newest?.format === 'objects' ? each : []))
+  const rewinds = new Map(
+    at === undefined
+      ? []
+      : buckets.map((each) => [each, planRewind(each, facts.bucketTimeline(each), at, facts.wallMs)]),
+  )
   const chosen =
     at !== undefined
-      ? chooseAt(name, choices, at)
+      ? chooseAt(name, choices, rewinds, at)
       : id !== undefined
         ? chooseBackups(available, id)
         : new Map([...choices].map(([each, choice]) => [each, { backup: latestOf(each, choice), isGuess: false }]))
@@ -104,18 +112,21 @@ export function planRestore(
     const choice = facts.recoverable(source, target, at !== undefined)
     if (choice.unusable.has(backup.id)) throw unusableBackup(source, choice, backup.id)
     const period = periodOf(choice, backup)
-    const until = id === undefined && period ? (at ?? period.to) : undefined
+    const rewind = rewinds.get(source)
+    const until = id === undefined && (period || rewind) ? (at ?? period?.to) : undefined
     const part = { name: source, backup, target, nodeId, replay: until === undefined ? until : { until } }
     const age = ageText(facts, [part])
-    const what = `backup ${backup.id}${until === undefined ? '' : ` and its log up to ${until}`}`
+    const log = until === undefined ? '' : ` and its log up to ${until}`
+    const what = rewind ? `its objects as of ${until}` : `backup ${backup.id}${log}`
     parts.push(part)
     consequences.push(
       source === target.name
         ? `${source} goes back to ${what}, and loses the changes of the last ${age}`
-        : `All data of ${target.name} is replaced with ${what} of ${source}, which is ${age} old`,
+        : `All data of ${target.name} is replaced with ${rewind ? 'the objects' : what} of ${source}, which ${rewind ? 'are' : 'is'} ${age} old`,
       ...facts.differences(target, backup.format, source !== target.name),
     )
     for (const text of unloggedNotes(source, backup.server)) warn(`Warning: ${text}`)
+    for (const text of rewind?.warnings ?? []) warn(text)
   }
   for (const [source, { backup, isGuess }] of [...chosen].sort(([a], [b]) => a.localeCompare(b))) {
     const target = targetOf(source)
@@ -133,6 +144,7 @@ export function planRestore(
         `${target.name} continues with one copy on ${nodeId}, from which two other nodes are then filled, if they are online`,
       )
   }
+  if (at === undefined) for (const text of laggingBuckets(facts, parts)) warn(text)
   const mentioned = new Set(parts.map(({ target }) => target.name))
   for (const { target, nodeId } of parts.slice()) {
     const isAvailable = !facts.isUnavailable(target)
@@ -167,6 +179,22 @@ export function planRestore(
   return { parts, consequences, summary, warnings }
 }
 
+/** A database's log reaches further than a bucket's last backup. */
+function laggingBuckets(facts: RestoreFacts, parts: readonly RestorePart[]): string[] {
+  return parts.flatMap(({ name, backup, target }) => {
+    if (backup.format !== 'objects') return []
+
+    const { latest } = facts.recoverable(name, target)
+    const time = latest?.backup.id === backup.id ? latest.time : backup.time
+    const isBehind = parts.some(({ replay }) => replay && isAfter(replay.until, time))
+    return isBehind ? `Warning: ${laggingText(name, time)}` : []
+  })
+}
+
+export function laggingText(bucket: string, time: string): string {
+  return `${bucket} lacks any object that was uploaded after ${time}, although restored rows may name those`
+}
+
 /** A working bucket with copies stays on its nodes, even if the rest of its project is restored on another. */
 function nodeFor(facts: RestoreFacts, target: DataDirectory, requested: NodeId | undefined): NodeId {
   if (requested === undefined) return facts.onlineNode(target)
@@ -184,19 +212,23 @@ function ageText({ wallMs }: RestoreFacts, parts: readonly RestorePart[]): strin
   return spanText(Math.max(0, ...parts.map(({ backup, replay }) => wallMs - Date.parse(replay?.until ?? backup.time))))
 }
 
-/** A directory without continuous backups gets its last backup before the time, or else its first. */
+/** A directory that is no bucket and has no continuous backups gets its last backup before the time, or else its first. */
 function chooseAt(
   name: string,
   choices: ReadonlyMap<string, Recoverable>,
+  rewinds: ReadonlyMap<string, { backup: ServiceBackup }>,
   at: string,
 ): ReturnType<typeof chooseBackups> {
   const hasLog = ({ periods, unusable }: Recoverable): boolean => periods.length > 0 || unusable.size > 0
-  if (![...choices.values()].some(hasLog))
+  if (rewinds.size === 0 && ![...choices.values()].some(hasLog))
     throw refusal(
       name,
-      `${name} has no continuous backup, which --at needs and only PostgreSQL can have. Choose a backup from: p2p backups ${name}`,
+      `${name} has no continuous backup, which --at needs and only PostgreSQL and buckets can have. Choose a backup from: p2p backups ${name}`,
     )
   const chosen = [...choices].map(([each, choice]) => {
+    const rewind = rewinds.get(each)
+    if (rewind) return [each, { backup: rewind.backup, isGuess: false }] as const
+
     const earlier = choice.backups.find(({ time }) => Date.parse(time) <= Date.parse(at)) ?? choice.backups.at(-1)
     const backup = hasLog(choice) ? baseFor(choice, at) : earlier
     if (!backup) throw outsidePeriods(each, at, choice)

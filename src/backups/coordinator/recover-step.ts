@@ -7,7 +7,7 @@ import { deploymentOf } from '../../deploy/plan/index.ts'
 import { groupPlans } from '../../deploy/plan/move-group.ts'
 import { holdsData, refusal } from './data-directories.ts'
 import { type DataDirectory, dataDirectories } from '../../deploy/coordinator/data-directories.ts'
-import { latestOf, switchOffText } from './plan-restore.ts'
+import { laggingText, latestOf, switchOffText } from './plan-restore.ts'
 import { periodOf } from './recoverable.ts'
 import { withBuiltBundle } from '../../builds/coordinator/build-results.ts'
 import type { DataStepNeeds } from './data-steps.ts'
@@ -159,6 +159,7 @@ async function restore(needs: DataStepNeeds, name: string, nodeId: NodeId, conte
   return [
     ...staged.notes,
     ...unloggedNotes(name, latest.server).map((text) => `Warning: ${text}`),
+    ...(latest.format === 'objects' ? [`Warning: ${laggingText(name, choice.latest?.time ?? latest.time)}`] : []),
     `Restored ${name} on ${nodeId} from backup ${latest.id}, as it was ${age} ago`,
   ]
 }

@@ -1,4 +1,5 @@
 import type { ServiceBackup } from '../contract/service-backups.ts'
+import { withWholeChains } from '../plan/object-chains.ts'
 import type { BackupRecord, LogEnd } from './backup-records.ts'
 import { completedAt, isAfter, latest, retainedChains } from './log-periods.ts'
 
@@ -29,7 +30,7 @@ export interface Recoverable {
 }
 
 export interface RecoverableFacts {
-  record: Pick<BackupRecord, 'backups' | 'inherited' | 'log'>
+  record: Pick<BackupRecord, 'backups' | 'inherited' | 'log' | 'interim'>
   /** How far the log of each chain is stored. */
   ends: Readonly<Record<string, LogEnd>>
   /** The service that would receive the data, and its major version of PostgreSQL if that is known. */
@@ -40,6 +41,8 @@ export interface RecoverableFacts {
 }
 
 export function recoverable({ record, ends, receiver, nowMs, openUntil }: RecoverableFacts): Recoverable {
+  if (record.backups[0]?.format === 'objects') return recoverableObjects(record)
+
   const unusable = new Map<string, string>()
   for (const { id, server, major_version: major = server?.major_version } of record.backups) {
     if (major !== undefined && receiver.majorVersion !== undefined && major !== receiver.majorVersion)
@@ -73,6 +76,18 @@ export function recoverable({ record, ends, receiver, nowMs, openUntil }: Recove
       ? { backup: last.bases[0] as ServiceBackup, time: last.to }
       : newest && { backup: newest, time: newest.time },
   }
+}
+
+/** A bucket has no log, but its backups say when each object was written. */
+function recoverableObjects({ backups: all, interim }: RecoverableFacts['record']): Recoverable {
+  const backups = withWholeChains(all)
+  const [newest] = backups
+  const none = { backups, unusable: new Map<string, string>(), periods: [], shown: [] }
+  if (!newest) return { ...none, latest: undefined }
+
+  const to = interim?.unchanged?.id === newest.id ? latest(newest.time, interim.unchanged.time) : newest.time
+  const from = backups.findLast((backup) => backup.has_times)?.time
+  return { ...none, shown: from === undefined ? [] : [{ from, to }], latest: { backup: newest, time: to } }
 }
 
 /** Finds the physical backup from which the log reaches a time. */

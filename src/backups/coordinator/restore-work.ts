@@ -10,6 +10,7 @@ import { differencesOf } from './left-out.ts'
 import { delaysFailover } from './offline-node.ts'
 import { replayFor, type RestoreFacts, type RestorePart } from './plan-restore.ts'
 import type { BackupParts } from './backup-parts.ts'
+import { bucketReplaced, bucketTimeline, stageBucket } from './bucket-rewinds.ts'
 import type { BackupSource } from './data-actions.ts'
 
 /** What restores, recoveries and major upgrades need from the backups. */
@@ -30,6 +31,7 @@ export function restoreWork(parts: BackupParts) {
       isUnavailable: (directory) => facts.isUnavailable(directory),
       groupOf: (directory) => facts.groupOf(directory),
       recoverable: facts.recoverable.bind(facts),
+      bucketTimeline: (name) => bucketTimeline(parts, name),
       differingAccounts: (source, target) => differingAccounts(source, target, needs),
       differences: (target, format, isOtherService) =>
         differencesOf(target, needs.artifacts.get(target.deployment.artifact), format, isOtherService),
@@ -60,6 +62,12 @@ export function restoreWork(parts: BackupParts) {
       const record = facts.configured(name)
       const backup = record.backups.find((each) => each.id === id)
       if (!backup) throw new Error(`Backup ${id} of ${name} has been pruned`)
+      if (backup.format === 'objects') {
+        const receiver = { target: facts.directory(directory), nodeId }
+        copy = await stageBucket(parts, { name, backup, until, isHeld, ...receiver }, operation)
+        return `The objects ${copy === undefined ? 'wait for their services to stop' : 'are staged'}`
+      }
+
       if (until !== undefined) await continuous.flush(facts.directories().get(name), operation.signal)
       if (isLatest && !backup.stored_at) await continuous.scan(name, nodeId, operation)
       const target = facts.directory(directory)
@@ -147,6 +155,7 @@ export function restoreWork(parts: BackupParts) {
     if (isFinal) await lost.markSeen(name)
     if (facts.record(name)?.hasUnrestored) await records.update(name, { hasUnrestored: undefined })
     await continuous.replaced(name)
+    await bucketReplaced(parts, name, backup)
     if (backup?.name === name && facts.record(name)?.inherited?.includes(backup.id))
       await records.update(name, { inherited: undefined })
   }

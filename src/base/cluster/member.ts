@@ -48,6 +48,7 @@ export const LISTED_ACCOUNTS_MAX = 50
 export const NODE_FEATURES = {
   appProbes: 'asking an app for its settings',
   backupResume: 'resuming a backup after a lost connection',
+  bucketHistory: 'backing up the changes to a bucket, and restoring it to a time',
   buckets: 'the key "bucket"',
   buildKit: 'building a Dockerfile with secrets',
   builds: 'builds',

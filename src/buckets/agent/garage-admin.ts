@@ -56,6 +56,12 @@ export class GarageAdmin {
     return text.includes('fully operational') ? 'whole' : 'degraded'
   }
 
+  /** Returns them in Prometheus's format, or nothing if the server was built without them. */
+  async metrics(): Promise<string> {
+    const { status, text } = await this.#send('/metrics')
+    return status === 200 ? text : ''
+  }
+
   async cluster(): Promise<GarageCluster> {
     return CLUSTER.parse(await this.call('GetClusterStatus'))
   }

@@ -12,6 +12,8 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     // The leader checks this for each backup.
     appProbes: false,
     backupResume: false,
+    // The leader checks this for each backup.
+    bucketHistory: false,
     buckets: manifest.managedBucket !== undefined || derivesKeyIds(manifest),
     // The leader checks this for each build.
     buildKit: false,

@@ -11,10 +11,12 @@ import { buffer } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 import { GARAGE, OLD_GARAGE, RESTIC } from '../../../scripts/parts.ts'
 import { backUpObjects, loadObjects, testObjects } from '../../../src/backups/agent/object-backups.ts'
+import { ObjectHistory } from '../../../src/backups/agent/object-history.ts'
+import { ObjectComparison } from '../../../src/backups/agent/object-indexes.ts'
 import { Repository } from '../../../src/backups/agent/repository.ts'
 import { importFiles, volumeItems } from '../../../src/buckets/agent/objects/import-files.ts'
-import { readObjects } from '../../../src/buckets/agent/objects/object-archive.ts'
 import { ObjectClient, type ObjectClientNeeds } from '../../../src/buckets/agent/objects/object-client.ts'
+import { ObjectNames } from '../../../src/buckets/agent/objects/object-names.ts'
 import { LiveData } from '../../../src/data/directories/live-data.ts'
 import { VolumeData } from '../../../src/data/directories/volume-data.ts'
 import { systemClock } from '../../../src/platform/index.ts'
@@ -58,22 +60,32 @@ async function start(t: TestContext, { freeBytes = Infinity, quotaMb = 0, progra
     discardFile: async (name: string, path: string) => rmSync(join(root, name, path)),
   }
   const put = (key: string, body: Buffer | string) => host.send('live', 'PUT', key, { body: Buffer.from(body) })
-  return { root, host, put, needs: { clock: systemClock, host, data } }
+  return { root, host, put, needs: { clock: systemClock, host, data, root } }
 }
 
 /** @param meanwhile runs once the backup has written its first block */
-async function archiveOf(needs: ObjectClientNeeds, meanwhile?: () => Promise<void>) {
+async function archiveOf(needs: ObjectClientNeeds & { root: string }, meanwhile?: () => Promise<void>) {
   const blocks: Buffer[] = []
   const write = async (block: Uint8Array): Promise<void> => {
     if (blocks.push(Buffer.from(block)) === 1) await meanwhile?.()
   }
-  const notes = await backUpObjects(needs, LIVE, write, signal)
-  return { notes, archive: Buffer.concat(blocks) }
+  const source = sourceIn(needs.root)
+  await backUpObjects(needs, source, write, signal)
+  return { notes: source.skipped.encrypted.notes(String), archive: Buffer.concat(blocks) }
+}
+
+function sourceIn(folder: string) {
+  const skipped = { encrypted: new ObjectNames(), damaged: new Set<string>() }
+  return { spec: LIVE, comparison: new ObjectComparison(systemClock, folder, undefined), skipped }
+}
+
+function whole(read: () => AsyncIterable<Uint8Array>) {
+  return [{ isWhole: true, read }]
 }
 
 async function objectsIn(archive: Buffer): Promise<Map<string, Buffer>> {
   const objects = new Map<string, Buffer>()
-  for await (const { key, content } of readObjects(Readable.from([archive])))
+  for await (const { key, content } of new ObjectHistory().objectsIn(whole(() => Readable.from([archive]))))
     objects.set(key, await buffer(Readable.from(content)))
   return objects
 }
@@ -92,11 +104,15 @@ test('generated objects come back from restic with their keys, headers, bytes an
   await repository.list('create')
   const backup = await repository.store(
     { name: 'live', time: '2026-03-01T03:00:00.000Z', format: 'objects' },
-    async (write, gone) => assert.deepEqual(await backUpObjects(needs, LIVE, write, gone), []),
+    (write, gone) => backUpObjects(needs, sourceIn(root), write, gone),
   )
 
   // The objects exceed the receiver's quota.
-  await loadObjects(needs, { spec: specOf('live', 1), read: () => repository.read(backup), signal }, 'restored')
+  await loadObjects(
+    needs,
+    { spec: specOf('live', 1), archives: whole(() => repository.read(backup)), signal },
+    'restored',
+  )
   await host.serve(specOf('restored'))
   assert.deepEqual(await contentsOf(host, 'restored'), await contentsOf(host, 'live'))
 
@@ -121,7 +137,7 @@ for (const [part, program] of Object.entries({ garage: GARAGE, 'old garage': OLD
     }
 
     const { archive } = await archiveOf(needs)
-    await loadObjects(needs, { spec: LIVE, read: () => Readable.from([archive]), signal }, 'restored')
+    await loadObjects(needs, { spec: LIVE, archives: whole(() => Readable.from([archive])), signal }, 'restored')
     await host.serve(specOf('restored'))
     assert.deepEqual(await contentsOf(host, 'restored'), await contentsOf(host, 'live'))
   })
@@ -155,12 +171,12 @@ test(
     const objects = await objectsIn(archive)
     assert.deepEqual([...objects.keys()], ['a', 'grown'])
     assert.ok(objects.values().every((content) => content.equals(large)))
-    assert.match(notes.join(), /lacks 1 object, such as "private"/)
+    assert.match(notes.join(), /^1 object: "private"$/)
   },
 )
 
 test('an interrupted download continues, unless its object has changed', OPTIONS, async (t) => {
-  const { host, put } = await start(t)
+  const { root, host, put } = await start(t)
   const large = bytesOf('a', 8 * MIB)
   await put('a', large)
   const proxy = createServer((client) => {
@@ -173,7 +189,7 @@ test('an interrupted download continues, unless its object has changed', OPTIONS
   t.after(() => proxy.close())
   await once(proxy, 'listening')
   const instances = [{ state: 'running', ports: { s3: (proxy.address() as AddressInfo).port } }]
-  const needs = { clock: systemClock, host: { stateOf: () => ({ name: 'live', instances }) as never } }
+  const needs = { root, clock: systemClock, host: { stateOf: () => ({ name: 'live', instances }) as never } }
 
   assert.ok((await objectsIn((await archiveOf(needs)).archive)).get('a')?.equals(large))
 
@@ -190,7 +206,7 @@ test(
       spec: LIVE,
       sizeBytes,
       signal,
-      read: () => Readable.from([archive]),
+      archives: whole(() => Readable.from([archive])),
     })
     assert.match(await testObjects(needs, restoreOf((await archiveOf(needs)).archive), 'empty', true), /has 0 objects/)
 

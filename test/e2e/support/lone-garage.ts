@@ -101,6 +101,10 @@ export class GarageHost {
     return states as unknown as ServiceState[]
   }
 
+  pidOf(name: string): number {
+    return this.#servers.get(name)?.child.pid ?? assert.fail(`${name} is not running`)
+  }
+
   portOf(name: string, port = 's3'): number {
     return this.#servers.get(name)?.ports[port] ?? assert.fail(`${name} is not running`)
   }

@@ -1,4 +1,6 @@
 import { messageOf } from '../../../base/errors.ts'
+import { systemCode } from '../../../base/system/system-errors.ts'
+import { cutText } from '../../../base/text/cut-text.ts'
 import { type Clock, MINUTE_MS } from '../../../base/time.ts'
 import type { ServiceHost, ServiceSpec } from '../../../runtime/index.ts'
 import { type Manifest, RESTART_DEFAULT } from '../../../service/index.ts'
@@ -7,10 +9,24 @@ import { GarageAdmin } from '../garage-admin.ts'
 import { startAlone } from '../garage-layout.ts'
 import { setUpBucket } from '../set-up-bucket.ts'
 import { type BucketObject, ObjectClient, serverPort } from './object-client.ts'
+import { ObjectNames } from './object-names.ts'
+import { S3Refusal } from './s3-connection.ts'
 import { uploadAll } from './transfer-objects.ts'
 
 /** The node may have to load the image first. */
 const START_MS_MAX = 10 * MINUTE_MS
+/** With more, the fault is hardly that of the objects. */
+const REFUSED_MAX = 100
+const REASON_CHARACTERS_MAX = 120
+/** The errors of a header or key that cannot be put into a request. */
+const UNSENDABLE = /^ERR_(?:INVALID_CHAR|INVALID_HTTP_TOKEN|UNESCAPED_CHARACTERS)$/
+
+export interface FilledStore {
+  count: number
+  /** The objects that the server took only without their metadata. */
+  stripped: ObjectNames
+  refused: ObjectNames
+}
 
 export interface FillStoreNeeds {
   clock: Clock
@@ -20,14 +36,13 @@ export interface FillStoreNeeds {
 /**
  * Creates a store with these objects, through a temporary server that has no connection to the bucket's copies.
  * @param name of that server and its data directory
- * @returns the number of objects
  */
 export async function fillStore(
   needs: FillStoreNeeds,
   { name, original }: { name: string; original: ServiceSpec },
   objects: AsyncIterable<BucketObject>,
   signal: AbortSignal,
-): Promise<number> {
+): Promise<FilledStore> {
   const { host } = needs
   const spec = bucketSpec(temporarySpec(name, original), name)
   host.setHidden(name, true)
@@ -47,23 +62,62 @@ export async function fillStore(
   }
 }
 
-async function storeAll(client: ObjectClient, objects: AsyncIterable<BucketObject>): Promise<number> {
-  const sent = { count: 0, bytes: 0 }
-  await uploadAll(objects, (object) => {
-    sent.count++
-    sent.bytes += object.sizeBytes
-    return client.put(object)
+async function storeAll(client: ObjectClient, objects: AsyncIterable<BucketObject>): Promise<FilledStore> {
+  const store: FilledStore = { count: 0, stripped: new ObjectNames(), refused: new ObjectNames() }
+  let sentBytes = 0
+  await uploadAll(objects, async (object) => {
+    if (!(await storeOne(client, object, store))) return
+    store.count++
+    sentBytes += object.sizeBytes
   })
 
   const listed = { count: 0, bytes: 0 }
-  for await (const { sizeBytes } of client.list()) {
-    listed.count++
-    listed.bytes += sizeBytes
+  for await (const page of client.pages()) {
+    listed.count += page.length
+    for (const { sizeBytes } of page) listed.bytes += sizeBytes
   }
-  if (listed.count === sent.count && listed.bytes === sent.bytes) return sent.count
+  if (listed.count === store.count && listed.bytes === sentBytes) return store
   throw new Error(
-    `The restored bucket has ${listed.count} objects with ${listed.bytes} bytes, but its backup has ${sent.count} with ${sent.bytes}`,
+    `The restored bucket has ${listed.count} objects with ${listed.bytes} bytes, but its backup has ${store.count} with ${sentBytes}`,
   )
+}
+
+/** Gives up an object's metadata, and then the object, rather than the restore. @returns whether it was stored */
+async function storeOne(client: ObjectClient, object: BucketObject, store: FilledStore): Promise<boolean> {
+  // A stream can be sent only once, so an empty object goes ahead to find out what the server takes.
+  const isStream = !Array.isArray(object.content)
+  const trial = isStream ? { ...object, sizeBytes: 0, parts: undefined, content: [] } : object
+  let { headers } = object
+
+  const problem = await refusalOf(client.put(trial))
+  if (problem !== undefined) {
+    headers = {}
+    const reason = await refusalOf(client.put({ ...trial, headers }))
+    if (reason !== undefined) {
+      store.refused.add(object.key, reason)
+      if (store.refused.count > REFUSED_MAX) throw new Error(`Over ${REFUSED_MAX} objects were refused: ${reason}`)
+
+      for await (const _ of object.content) continue
+      return false
+    }
+    store.stripped.add(object.key, problem)
+  }
+
+  if (isStream) await client.put({ ...object, headers })
+  return true
+}
+
+/** @returns why a request was refused, if it was @throws if the fault is the server's, and not the object's */
+async function refusalOf(upload: Promise<void>): Promise<string | undefined> {
+  try {
+    await upload
+    return undefined
+  } catch (error) {
+    const { cause } = error as Error
+    const isRefused = cause instanceof S3Refusal ? cause.status < 500 : UNSENDABLE.test(systemCode(cause) ?? '')
+    if (!isRefused) throw error
+    return cutText(messageOf(cause), REASON_CHARACTERS_MAX)
+  }
 }
 
 function temporarySpec(name: string, original: ServiceSpec): ServiceSpec {

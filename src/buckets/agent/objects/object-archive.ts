@@ -2,6 +2,7 @@
 import { hash } from 'node:crypto'
 import { z } from 'zod'
 import { tryParseJson } from '../../../base/json/parse-json.ts'
+import { isoTime } from '../../../base/time.ts'
 import { ByteStreamReader, TAR_BLOCK_BYTES } from '../../../bundles/index.ts'
 import { bytePathOf } from '../../../data/directories/data-entries.ts'
 import { archiveError, headers as tarEntries } from '../../../data/directories/read-archive.ts'
@@ -17,36 +18,56 @@ const METADATA = z.object({
   key: z.string().min(1),
   headers: z.record(z.string().regex(STORED_HEADER), z.string()),
   parts: z.array(z.int().nonnegative()).optional(),
+  modified: z.iso.datetime().optional(),
 })
+const REMOVAL = z.object({ key: z.string().min(1), removed: z.iso.datetime() })
+const DESCRIPTION = z.union([METADATA, REMOVAL])
 
-/** The archive has no times, so that restic stores unchanged objects only once. @param objects in the order of their keys */
-export async function* writeObjects(objects: AsyncIterable<BucketObject>): AsyncGenerator<Uint8Array> {
+/** An object that an earlier backup has, and that was gone at this time. Only an interim backup records those. */
+export interface RemovedObject {
+  key: string
+  removedMs: number
+}
+
+/** An unchanged object gets the same bytes each time, so that restic stores it only once. @param objects in the order of their keys */
+export async function* writeObjects(objects: AsyncIterable<BucketObject | RemovedObject>): AsyncGenerator<Uint8Array> {
   let prefixes: string[] = []
-  for await (const { key, headers, parts, sizeBytes, content } of objects) {
+  for await (const object of objects) {
+    const { key } = object
+    const digest = hash('sha256', key)
+    if ('removedMs' in object) {
+      yield* jsonEntry(`removed/${digest}.json`, { key, removed: isoTime(object.removedMs) })
+      continue
+    }
+
     // A bucket can hold both `a` and `a/b`, but a folder cannot.
     prefixes = [...prefixes.filter((earlier) => key.startsWith(earlier)), key]
     const isBelowFile = prefixes.some((earlier) => key[earlier.length] === '/')
-    const digest = hash('sha256', key)
     const path = isFilePath(key) && !isBelowFile ? `objects/${bytePathOf(key)}` : `other/${digest}`
 
-    const metadata = Buffer.from(`${JSON.stringify({ key, headers, parts })}\n`)
-    yield* entryOf(`metadata/${digest}.json`, metadata.length, [metadata])
+    const { headers, parts, modifiedMs, sizeBytes, content } = object
+    const modified = modifiedMs === undefined ? undefined : isoTime(modifiedMs)
+    yield* jsonEntry(`metadata/${digest}.json`, { key, headers, parts, modified })
     yield* entryOf(path, sizeBytes, content)
   }
   yield Buffer.alloc(2 * TAR_BLOCK_BYTES)
 }
 
 /** An object's content must be read before the next object. @throws {DeployError} P2P_DEPLOY_INVALID */
-export async function* readObjects(archive: AsyncIterable<Uint8Array>): AsyncGenerator<BucketObject> {
+export async function* readArchive(archive: AsyncIterable<Uint8Array>): AsyncGenerator<BucketObject | RemovedObject> {
   const reader = new ByteStreamReader(archive)
   let metadata: z.infer<typeof METADATA> | undefined
   try {
     for await (const { sizeBytes } of tarEntries(reader)) {
       if (metadata) {
-        yield { ...metadata, sizeBytes, content: contentOf(reader, sizeBytes) }
+        const { modified, ...fields } = metadata
+        const modifiedMs = modified === undefined ? undefined : Date.parse(modified)
+        yield { ...fields, modifiedMs, sizeBytes, content: contentOf(reader, sizeBytes) }
         metadata = undefined
       } else {
-        metadata = await readMetadata(reader, sizeBytes)
+        const description = await readDescription(reader, sizeBytes)
+        if ('removed' in description) yield { key: description.key, removedMs: Date.parse(description.removed) }
+        else metadata = description
       }
       await reader.take(paddingOf(sizeBytes), undefined)
     }
@@ -58,11 +79,11 @@ export async function* readObjects(archive: AsyncIterable<Uint8Array>): AsyncGen
   }
 }
 
-async function readMetadata(reader: ByteStreamReader, sizeBytes: number): Promise<z.infer<typeof METADATA>> {
+async function readDescription(reader: ByteStreamReader, sizeBytes: number): Promise<z.infer<typeof DESCRIPTION>> {
   if (sizeBytes > METADATA_BYTES_MAX) throw invalidArchive("an object's metadata is too large")
 
   const json = Buffer.from(await reader.take(sizeBytes, undefined)).toString()
-  const { data } = METADATA.safeParse(tryParseJson(json))
+  const { data } = DESCRIPTION.safeParse(tryParseJson(json))
   if (!data) throw invalidArchive("an object's metadata is corrupt")
   return data
 }
@@ -73,6 +94,11 @@ async function* contentOf(reader: ByteStreamReader, sizeBytes: number): AsyncGen
   } catch (error) {
     throw archiveError(error)
   }
+}
+
+function jsonEntry(path: string, value: object): AsyncGenerator<Uint8Array> {
+  const json = Buffer.from(`${JSON.stringify(value)}\n`)
+  return entryOf(path, json.length, [json])
 }
 
 async function* entryOf(path: string, sizeBytes: number, content: Content): AsyncGenerator<Uint8Array> {

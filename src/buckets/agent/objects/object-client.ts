@@ -28,7 +28,23 @@ export interface BucketObject {
   sizeBytes: number
   /** The sizes of a multipart upload's parts, which determine its ETag. */
   parts?: number[] | undefined
+  /** When its upload began. Backups before 3.20 lack this, and a server cannot be told it. */
+  modifiedMs?: number | undefined
   content: Content
+}
+
+export interface ListedObject extends ObjectVersion {
+  modifiedMs: number
+}
+
+/** The server lists an object, but cannot deliver its bytes. */
+export class DamagedObject extends Error {
+  readonly key: string
+
+  constructor(key: string, cause: unknown) {
+    super(objectError('read', key, cause).message, { cause })
+    this.key = key
+  }
 }
 
 export interface ObjectClientNeeds {
@@ -50,18 +66,17 @@ export class ObjectClient implements Disposable {
     this.#connection = new S3Connection(clock, server, this.#signal)
   }
 
-  /** Lists the objects in the order of their keys. */
-  async *list(): AsyncGenerator<Pick<BucketObject, 'key' | 'sizeBytes'>> {
-    const query: Record<string, string> = { 'list-type': '2', 'encoding-type': 'url', 'max-keys': `${KEYS_PER_PAGE}` }
-    for (;;) {
-      const page = await this.#retrying(async () => textOf(await this.#connection.send({ method: 'GET', query })))
-      for (const entry of page.split('<Contents>').slice(1)) {
-        const key = decodeURIComponent(required(entry, 'Key'))
-        yield { key, sizeBytes: Number(required(entry, 'Size')) }
-      }
+  /** Lists the objects in the order of their keys. The server prepares each page while the caller works on the one before. */
+  async *pages(): AsyncGenerator<ListedObject[]> {
+    const first = { 'list-type': '2', 'encoding-type': 'url', 'max-keys': `${KEYS_PER_PAGE}` }
+    const request = (query: Record<string, string>): Promise<string> =>
+      awaitedLater(this.#retrying(async () => textOf(await this.#connection.send({ method: 'GET', query }))))
 
-      if (required(page, 'IsTruncated') === 'false') return
-      query['continuation-token'] = required(page, 'NextContinuationToken')
+    for (let next: Promise<string> | undefined = request(first); next; ) {
+      const page: string = await next
+      const isLast = required(page, 'IsTruncated') === 'false'
+      next = isLast ? undefined : request({ ...first, 'continuation-token': required(page, 'NextContinuationToken') })
+      yield page.split('<Contents>').slice(1).map(listedIn)
     }
   }
 
@@ -75,14 +90,15 @@ export class ObjectClient implements Disposable {
     }
   }
 
-  /** Opens one version of an object. It is `encrypted` if only the client that uploaded it has its key (SSE-C). */
-  async get(key: string): Promise<BucketObject | 'deleted' | 'encrypted'> {
+  /** Opens one version of an object. It is `encrypted` if only the client that uploaded it has its key (SSE-C). @throws {DamagedObject} */
+  async get(listed: ListedObject): Promise<BucketObject | 'deleted' | 'encrypted'> {
+    const { key } = listed
     try {
-      return await this.#retrying(() => this.#open(key))
+      return await this.#retrying(() => this.#open(listed))
     } catch (error) {
       if (error instanceof S3Refusal && error.status === 404) return 'deleted'
       if (error instanceof S3Refusal && error.status === 400 && /encrypted/i.test(error.message)) return 'encrypted'
-      throw objectError('read', key, error)
+      throw await this.#readError(key, error)
     }
   }
 
@@ -101,7 +117,8 @@ export class ObjectClient implements Disposable {
     this.#connection[Symbol.dispose]()
   }
 
-  async #open(key: string): Promise<BucketObject> {
+  async #open(listed: ListedObject): Promise<BucketObject> {
+    const { key } = listed
     const response = await this.#connection.send({ method: 'GET', key })
     const chunks: Buffer[] = []
     let readBytes = 0
@@ -116,7 +133,11 @@ export class ObjectClient implements Disposable {
     const headers = Object.fromEntries(stored) as Record<string, string>
     const version = { key, etag, sizeBytes: Number(length) }
     const parts = await this.#partsOf(version)
-    return { key, headers, sizeBytes: version.sizeBytes, parts, content: this.#download(version, chunks, response) }
+    const content = this.#download(version, chunks, response)
+
+    // The header has only seconds, but is the later time if the object has changed since it was listed.
+    const modifiedMs = Math.max(listed.modifiedMs, Date.parse(response.headers['last-modified'] ?? '') || 0)
+    return { key, headers, sizeBytes: version.sizeBytes, parts, modifiedMs, content }
   }
 
   /** Continues an interrupted download for as long as the object stays the same, and each attempt brings more of it. */
@@ -139,13 +160,19 @@ export class ObjectClient implements Disposable {
       } catch (error) {
         const hasChanged = error instanceof S3Refusal && [404, 412].includes(error.status)
         if (hasChanged) throw objectError('read', key, 'it changed while its download was interrupted. Try again')
-        if (attempt >= ATTEMPTS_MAX) throw objectError('read', key, error)
+        if (attempt >= ATTEMPTS_MAX) throw await this.#readError(key, error)
 
         response = undefined
         await delay(this.#clock, backoffMs(RETRY, attempt), this.#signal)
       }
     }
     first.resume()
+  }
+
+  /** Blames the object if the server still answers for it. */
+  async #readError(key: string, cause: unknown): Promise<Error> {
+    const headers = await this.#headersOf({ method: 'HEAD', key }).catch(() => undefined)
+    return headers ? new DamagedObject(key, cause) : objectError('read', key, cause)
   }
 
   /** Without its parts, an object only gets another ETag when it is restored, so a failure here is ignored. */
@@ -213,6 +240,21 @@ export function serverPort(host: ObjectClientNeeds['host'], service: string, nam
 
 export function quoteKey(key: string): string {
   return JSON.stringify(cutText(key, SHOWN_KEY_CHARACTERS_MAX))
+}
+
+/** Keeps an early failure from counting as an unhandled rejection. */
+export function awaitedLater<T>(work: Promise<T>): Promise<T> {
+  work.catch(() => {})
+  return work
+}
+
+function listedIn(entry: string): ListedObject {
+  return {
+    key: decodeURIComponent(required(entry, 'Key')),
+    etag: required(entry, 'ETag').replace(/"|&quot;/g, ''),
+    sizeBytes: Number(required(entry, 'Size')),
+    modifiedMs: Date.parse(required(entry, 'LastModified')),
+  }
 }
 
 function objectError(action: 'read' | 'store', key: string, cause: unknown): Error {

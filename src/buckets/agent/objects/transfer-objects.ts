@@ -1,29 +1,64 @@
 /* Small objects are transferred several at a time, because each waits for a disk or another node. Large ones are streamed in turn. */
-import type { BucketObject, ObjectClient } from './object-client.ts'
+import type { Clock } from '../../../base/time.ts'
+import type { RemovedObject } from './object-archive.ts'
+import {
+  awaitedLater,
+  type BucketObject,
+  DamagedObject,
+  type ListedObject,
+  type ObjectClient,
+} from './object-client.ts'
+import type { ObjectNames } from './object-names.ts'
 
 const IN_FLIGHT_MAX = 8
 const SMALL_BYTES_MAX = 2 ** 20
+/** With more, the fault is hardly that of the objects. */
+const DAMAGED_MAX = 32
+
+/** Learns of the objects that cannot be read. */
+export interface SkippedObjects {
+  encrypted: ObjectNames
+  /** Those that are in it already are not tried. */
+  damaged: Set<string>
+}
+
+type Entry = BucketObject | RemovedObject
 
 /**
- * Reads a bucket that is in use. Each object is one whole version, and those that are deleted meanwhile are left out.
- * An object's content must be read before the next object.
+ * Reads objects of a bucket that is in use. Each is one whole version. An object's content must be read before the next object.
+ * @throws {DamagedObject} from the content of an object that fails after its first megabyte
  */
 export async function* downloadAll(
+  clock: Clock,
   client: ObjectClient,
-  onEncrypted: (key: string) => void,
-): AsyncGenerator<BucketObject> {
-  const pending: { key: string; opening: ReturnType<ObjectClient['get']> }[] = []
-  async function* drainTo(count: number): AsyncGenerator<BucketObject> {
-    for (const { key, opening } of pending.splice(0, Math.max(0, pending.length - count))) {
-      const object = await opening
-      if (object === 'encrypted') onEncrypted(key)
-      else if (object !== 'deleted') yield object
+  wanted: AsyncIterable<ListedObject | RemovedObject>,
+  { encrypted, damaged }: SkippedObjects,
+): AsyncGenerator<Entry> {
+  const pending: Promise<Entry | undefined>[] = []
+  async function open(listed: ListedObject): Promise<Entry | undefined> {
+    const { key } = listed
+    try {
+      const object = await client.get(listed)
+      if (object === 'encrypted') encrypted.add(key)
+      return typeof object === 'string' ? { key, removedMs: clock.wallMs() } : object
+    } catch (error) {
+      if (!(error instanceof DamagedObject) || damaged.size >= DAMAGED_MAX) throw error
+      return void damaged.add(key)
+    }
+  }
+  async function* drainTo(count: number): AsyncGenerator<Entry> {
+    for (const opening of pending.splice(0, Math.max(0, pending.length - count))) {
+      const entry = await opening
+      if (entry) yield entry
     }
   }
 
-  for await (const { key, sizeBytes } of client.list()) {
-    pending.push({ key, opening: awaitedLater(client.get(key)) })
-    yield* drainTo(sizeBytes > SMALL_BYTES_MAX ? 0 : IN_FLIGHT_MAX - 1)
+  for await (const entry of wanted) {
+    if ('removedMs' in entry) pending.push(Promise.resolve(entry))
+    else if (!damaged.has(entry.key)) pending.push(awaitedLater(open(entry)))
+
+    const isLarge = 'sizeBytes' in entry && entry.sizeBytes > SMALL_BYTES_MAX
+    yield* drainTo(isLarge ? 0 : IN_FLIGHT_MAX - 1)
   }
   yield* drainTo(0)
 }
@@ -46,10 +81,4 @@ export async function uploadAll<Item extends BucketObject>(
     if (pending.length >= IN_FLIGHT_MAX) await pending.shift()
   }
   await Promise.all(pending)
-}
-
-/** Keeps an early failure from counting as an unhandled rejection. */
-function awaitedLater<T>(work: Promise<T>): Promise<T> {
-  work.catch(() => {})
-  return work
 }

@@ -24,7 +24,10 @@ const restoreCommand = (command: Command) =>
       .arguments('<name> [id]')
       .description('Replace the data of a service or project with a backup, by default the newest'),
   )
-    .option('--at <time>', 'with continuous backups: how long ago, such as 10m, or a time such as 2026-01-02T03:04:05Z')
+    .option(
+      '--at <time>',
+      'for buckets and continuous backups: how long ago, such as 10m, or a time such as 2026-01-02T03:04:05Z',
+    )
     .option('--node <id>', 'node to run the service on afterwards, if its own is lost')
     .option('--into <name>', 'another service or project that receives the data, such as a staging environment')
     .option('--without-isolation', "let the temporary server that loads a dump keep the service's grants and uses")

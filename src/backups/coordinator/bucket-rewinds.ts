@@ -1,0 +1,107 @@
+/* Returns a bucket to a time. Its live objects are backed up first, so the restore reads only backups, and can be repeated for another time. */
+import { messageOf } from '../../base/errors.ts'
+import { cutReason } from '../../base/text/cut-text.ts'
+import type { ServiceBackup } from '../contract/service-backups.ts'
+import { chainOf, objectsAt } from '../plan/object-chains.ts'
+import type { BackupParts } from './backup-parts.ts'
+import { awaitsRestore } from './backup-records.ts'
+import { type BackupWork, newBackupWork } from './backup-work.ts'
+import type { BackupSource } from './data-actions.ts'
+import { type BucketTimeline, gapText, noObjectsAt } from './plan-rewind.ts'
+import type { RestorePart } from './plan-restore.ts'
+
+const REPLACEMENTS_MAX = 32
+
+type BucketPart = Omit<RestorePart, 'replay'> & { until: string | undefined; isHeld: boolean }
+
+export function bucketTimeline({ facts, tasks, lost }: BackupParts, name: string): BucketTimeline {
+  const record = facts.configured(name)
+  const directory = facts.directories().get(name)
+  const known = { backups: record.backups, replacedMs: record.replacedMs ?? [] }
+  const completeUntil = facts.recoverable(name, directory).latest?.time
+
+  // A backup of a new, empty bucket would hide the one that the user is about to restore.
+  const isGone = !directory || facts.isUnavailable(directory) || lost.isLost(directory) || awaitsRestore(record)
+  if (isGone) return { ...known, completeUntil, live: 'gone' }
+  if (directory.deployment.isStopped) return { ...known, completeUntil, live: 'stopped' }
+
+  const isCurrent = directory.nodes.every(
+    (nodeId) => !facts.isOnline(nodeId) || tasks.supports(nodeId, 'bucketHistory'),
+  )
+  return { ...known, completeUntil, live: isCurrent ? 'readable' : 'outdated' }
+}
+
+/** @returns the ID of the directory that holds the objects, or undefined if their services must be held first */
+export async function stageBucket(parts: BackupParts, part: BucketPart, work: BackupWork): Promise<string | undefined> {
+  const { facts, restores } = parts
+  const { name, until, isHeld } = part
+  const { notes } = work.status
+  const options = { is_held: isHeld }
+
+  if (until === undefined) {
+    const record = facts.configured(name)
+    notes.push(...lackNotes(name, chainOf(record.backups, part.backup) ?? []))
+    return restores.stage({ ...part, record }, options, work)
+  }
+
+  const failure = isHeld ? undefined : await backUpLiveObjects(parts, name, work)
+  const timeline = bucketTimeline(parts, name)
+  const around = objectsAt(timeline.backups, Date.parse(until), timeline.replacedMs)
+  if (failure !== undefined && !around.after)
+    throw new Error(
+      `The objects that only ${name} itself has could not be backed up first. ${failure}. Fix that, or restore a backup by its ID`,
+    )
+  if (failure !== undefined)
+    notes.push(cutReason(`Warning: the newest objects of ${name} were not backed up. ${failure}`))
+
+  const backup = around.before ?? around.after ?? around.read[0]
+  if (!backup) throw noObjectsAt(name, until)
+
+  const staged = { ...part, backup, record: facts.configured(name), replay: { until }, around: around.read }
+  const copy = await restores.stage(staged, options, work)
+  if (copy !== undefined) notes.push(...lackNotes(name, around.read), ...gapText(name, until, around, timeline))
+  return copy
+}
+
+/** Call it when a directory has got other data. */
+export async function bucketReplaced(
+  { needs, facts, records }: BackupParts,
+  name: string,
+  source: BackupSource | undefined,
+): Promise<void> {
+  const record = records.all.get(name)
+  if (!record || !facts.directories().get(name)?.deployment.bucket) return
+
+  const replacedMs = [...(record.replacedMs ?? []), needs.clock.wallMs()].slice(-REPLACEMENTS_MAX)
+  await records.update(name, { replacedMs })
+
+  // The newest backup is now that of the objects which the user has just given up.
+  if (source?.until !== undefined) await records.updateInterim(name, { isDue: true })
+}
+
+/** @returns why that failed, if it did */
+async function backUpLiveObjects(
+  parts: BackupParts,
+  name: string,
+  { signal }: BackupWork,
+): Promise<string | undefined> {
+  if (bucketTimeline(parts, name).live !== 'readable') return undefined
+
+  try {
+    const work = newBackupWork('backup', '', signal)
+    await parts.maker.backUp(parts.facts.directory(name), { isScheduled: false, isInterim: true }, work)
+    return undefined
+  } catch (error) {
+    signal.throwIfAborted()
+    return messageOf(error)
+  }
+}
+
+function lackNotes(name: string, backups: readonly ServiceBackup[]): string[] {
+  const lacking = backups.filter(({ lacks }) => lacks !== undefined)
+  const [first] = lacking
+  if (!first) return []
+
+  const others = lacking.length > 1 ? `, and so do ${lacking.length - 1} more of its backups` : ''
+  return [`Warning: backup ${first.id} of ${name} lacks ${first.lacks}${others}`]
+}

@@ -2,6 +2,7 @@
  * The backups of a large bucket with one copy: the first, those of 100 new objects, and the check that finds an idle bucket unchanged.
  * Each backup is read back, as on a node. Objects have 2 KiB, which makes the first backup as cheap as it can be.
  *   node --conditions=source bench/bucket-backups.ts --objects 10000   # the short mode
+ * --garage PATH measures another build of Garage.
  */
 import './support/prepare.ts'
 import { randomBytes, randomUUID } from 'node:crypto'
@@ -15,7 +16,11 @@ import { eventually } from '../test/e2e/support/node-process.ts'
 import { withCleanup } from '../test/support/cleanup.ts'
 
 const { values } = parseArgs({
-  options: { objects: { type: 'string', default: '100000' }, rounds: { type: 'string', default: '5' } },
+  options: {
+    objects: { type: 'string', default: '100000' },
+    rounds: { type: 'string', default: '5' },
+    garage: { type: 'string' },
+  },
 })
 const NEW_OBJECTS = 100
 const OBJECT_BYTES = 2_048
@@ -25,7 +30,7 @@ const CHECK_EVERY_SECONDS = 300
 const DAY_SECONDS = 86_400
 
 await withCleanup(async (cleanup) => {
-  const bucket = await startLoneBackups(cleanup)
+  const bucket = await startLoneBackups(cleanup, { program: values.garage })
   using client = new ObjectClient(bucket.needs, specOf('live'), new AbortController().signal)
 
   /** Random keys spread the new objects over the whole listing. */

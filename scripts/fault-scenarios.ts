@@ -92,6 +92,7 @@ const WHOLE = {
   'bucket-power': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage', 'loop devices']],
   'bucket-power-containers': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage', 'loop devices']],
   'bucket-backups': ['bucket-backups', [...ROUND_TRIP, 'bubblewrap', 'garage']],
+  'rows-and-uploads': ['rows-and-uploads', [...POSTGRES_COPIES, 'garage', 'loop devices']],
   'task-ledger': ['task-ledger', POSTGRES_COPIES],
   'copies-failover': ['database-copies', POSTGRES_COPIES],
   'copies-faults15': ['database-copies', COPIES],

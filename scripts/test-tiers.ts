@@ -76,6 +76,7 @@ const DATA_FILES = [
   'test/e2e/storage/etcd-restore.test.ts',
   'test/e2e/storage/vault-crash.test.ts',
   'test/faults/backups/bucket-backups.test.ts',
+  'test/faults/backups/rows-and-uploads.test.ts',
   'test/faults/backups/continuous-backups.test.ts',
   'test/faults/backups/continuous-copies.test.ts',
   'test/faults/backups/round-trip.test.ts',

@@ -76,6 +76,7 @@ function configuration({ manifest }: ServiceSpec, layout: BucketLayout | undefin
     'rpc_secret = "{secret:p2p.rpc}"',
     `admin.api_bind_addr = "${address('admin')}"`,
     'admin.admin_token = "{secret:p2p.admin}"',
+    'admin.metrics_token = "{secret:p2p.admin}"',
     'admin.metrics_require_token = true',
     `s3_api.s3_region = "${BUCKET_REGION}"`,
   ]

@@ -56,7 +56,7 @@ export class GarageAdmin {
     return text.includes('fully operational') ? 'whole' : 'degraded'
   }
 
-  /** Returns them in Prometheus's format, or nothing if the server was built without them. */
+  /** Returns them in Prometheus's format, or nothing if the server does not offer them. */
   async metrics(): Promise<string> {
     const { status, text } = await this.#send('/metrics')
     return status === 200 ? text : ''

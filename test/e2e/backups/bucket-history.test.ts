@@ -87,13 +87,11 @@ test('generated writes come back as of every backup, and as of every time betwee
   )
 
   for (const [index, { before, then, at, after, backup }] of rounds.entries()) {
-    await restore(`backup${index}`, chainOf(scanned, backup) ?? assert.fail())
-    assert.deepEqual(await objectsOf(host, `backup${index}`), after)
-    await host.remove(`backup${index}`)
+    await restore('restored', chainOf(scanned, backup) ?? assert.fail())
+    assert.deepEqual(await objectsOf(host, 'restored'), after)
 
-    const notes = (await restore(`time${index}`, objectsAt(scanned, Date.parse(at)).read, at)).join('\n')
-    const restored = await objectsOf(host, `time${index}`)
-    await host.remove(`time${index}`)
+    const notes = (await restore('restored', objectsAt(scanned, Date.parse(at)).read, at)).join('\n')
+    const restored = await objectsOf(host, 'restored')
 
     for (const key of new Set([...before.keys(), ...then.keys(), ...after.keys(), ...restored.keys()])) {
       const wanted = then.get(key)

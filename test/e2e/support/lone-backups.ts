@@ -49,8 +49,11 @@ export async function startLoneBackups(cleanup: Cleanup, { program = GARAGE, clo
       backups.unshift(result.backup)
       return result
     },
-    /** Starts another bucket with the result. @returns the notes for the user */
+    /** Starts another bucket with the result, in place of any earlier one. @returns the notes for the user */
     async restore(name: string, from: readonly ServiceBackup[], until?: string): Promise<string[]> {
+      await host.remove(name)
+      rmSync(join(root, name), { recursive: true, force: true })
+
       const archives = from.map((backup) => ({ isWhole: !backup.parent, read: () => repository.read(backup) }))
       const { notes } = await loadObjects(needs, { spec: LIVE, archives, until, signal }, name)
       await host.serve(specOf(name))

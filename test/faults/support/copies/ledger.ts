@@ -40,6 +40,7 @@ export class Ledger {
   readonly isRedis: boolean
   /** The keys of the database in p2p.yaml. */
   keys: object = {}
+  otherServices: object = {}
   confirmed: Append[] = []
   readonly #machines: Machines
   readonly #kind: Server
@@ -113,7 +114,7 @@ export class Ledger {
       hosts: [this.#host],
       env: { DATABASE_URL: '{url:db}' },
     }
-    const file = { name: this.name, services: { db: this.keys, web } }
+    const file = { name: this.name, services: { db: this.keys, web, ...this.otherServices } }
     write(join(cli.cwd, this.name), { 'p2p.yaml': JSON.stringify(file), 'web/app.cjs': APP.outputFiles[0]?.text ?? '' })
     return run('deploy', this.name, '--healthy-for', '1s')
   }

@@ -2,7 +2,7 @@
 import { startEngine, startEngineOn } from '../../../e2e/support/engine.ts'
 import assert from 'node:assert/strict'
 import { execFile, execFileSync } from 'node:child_process'
-import { rmSync, statfsSync } from 'node:fs'
+import { appendFileSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { promisify } from 'node:util'
@@ -213,6 +213,27 @@ export async function startMachines(
       cutDisks(nodeIds)
       const starts = nodeIds.map((nodeId) => cutPower(nodeId))
       return () => Promise.all(starts.map((start) => start()))
+    },
+    /** @returns a function that loses every machine with its disk, and restores this backup on `a` as docs/reference/recovery.md says */
+    async backUpCoordinator(): Promise<() => Promise<void>> {
+      const config = cluster.files['a'] as string
+      const { recoveryKey } = await cluster.coordinator.event('vault-created')
+      const onA = p2pRunner({ ...cli, prefix: hostOf('a').prefix, env: { P2P_RECOVERY_KEY: recoveryKey } })
+      await p2pRunner({ ...cli, prefix: hostOf('a').prefix })('storage', 'backup', 'saved.vault', '--config', config)
+
+      return async () => {
+        for (const nodeId of NODES) cutPower(nodeId)
+        await Promise.all(NODES.map(async (nodeId) => cluster.nodes[nodeId]?.exited))
+        const disk = join(home.directory, 'new-disk')
+        writeFileSync(config, readFileSync(config, 'utf8').replace(diskOf['a'] as string, disk))
+        appendFileSync(config, 'plot_file: new-plot\n')
+        await onA('storage', 'restore', 'saved.vault', '--config', config)
+        await onA('storage', 'rekey', '--new-plot', 'new-plot', '--config', config)
+
+        hostOf('a').setLink('eth0', 'up')
+        const { operatorFile = '' } = await cluster.launch('a').ready()
+        await run('login', `https://${hostOf('a').address}:${cluster.port}`, '--credential-file', operatorFile)
+      }
     },
     /** Sends SIGTERM to every process of a machine at once, and switches it off when its node has exited. */
     async terminateAll(nodeId: string): Promise<Repair> {

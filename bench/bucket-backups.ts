@@ -1,6 +1,6 @@
 /*
  * The backups of a large bucket with one copy: the first, those of 100 new objects, and the check that finds an idle bucket unchanged.
- * Each backup is read back, as on a node. Objects have 2 KiB, which makes the first backup as cheap as it can be.
+ * Each backup is read back, as on a node. The first one's cost grows with --kilobytes, and the later ones' hardly does.
  *   node --conditions=source bench/bucket-backups.ts --objects 10000   # the short mode
  * --garage PATH measures another build of Garage.
  */
@@ -18,12 +18,13 @@ import { withCleanup } from '../test/support/cleanup.ts'
 const { values } = parseArgs({
   options: {
     objects: { type: 'string', default: '100000' },
+    kilobytes: { type: 'string', default: '32' },
     rounds: { type: 'string', default: '5' },
     garage: { type: 'string' },
   },
 })
 const NEW_OBJECTS = 100
-const OBJECT_BYTES = 2_048
+const OBJECT_BYTES = 1_024 * Number(values.kilobytes)
 const UPLOADERS = 8
 const CHECKS = 20
 const CHECK_EVERY_SECONDS = 300
@@ -69,7 +70,7 @@ await withCleanup(async (cleanup) => {
   await upload(Number(values.objects))
   const first = await measure(() => backUp('full'))
   report(
-    `First backup of ${values.objects} objects: ${first.seconds.toFixed(1)} s (CPU ${first.cpuSeconds.toFixed(1)} s)`,
+    `First backup of ${values.objects} objects of ${values.kilobytes} KiB: ${first.seconds.toFixed(1)} s (CPU ${first.cpuSeconds.toFixed(1)} s)`,
   )
 
   for (let round = 0; round < Number(values.rounds); round++) {

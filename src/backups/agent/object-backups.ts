@@ -2,6 +2,7 @@
 import type { WriteChunk } from '../../base/binary/bytes.ts'
 import { plural } from '../../base/text/plural.ts'
 import { LAYOUT_FILE } from '../../buckets/agent/bucket-spec.ts'
+import { withDeletionTimes } from '../../buckets/agent/objects/deletion-times.ts'
 import { type FilledStore, fillStore, type FillStoreNeeds } from '../../buckets/agent/objects/fill-store.ts'
 import { type RemovedObject, writeObjects } from '../../buckets/agent/objects/object-archive.ts'
 import { type BucketObject, ObjectClient, type ObjectClientNeeds } from '../../buckets/agent/objects/object-client.ts'
@@ -45,7 +46,8 @@ export async function backUpObjects(
   signal: AbortSignal,
 ): Promise<void> {
   using client = new ObjectClient(needs, spec, signal)
-  const entries = downloadAll(needs.clock, client, comparison.changesIn(client.pages()), skipped)
+  const changes = withDeletionTimes(needs, spec, comparison.changesIn(client.pages()), signal)
+  const entries = downloadAll(needs.clock, client, changes, skipped)
   await writeInBlocks(writeObjects(comparison.parent === undefined ? withoutRemovals(entries) : entries), write)
 }
 
@@ -112,7 +114,8 @@ function notesOn(name: string, { refused, stripped }: FilledStore, history: Obje
   return [
     ...refused.notes((objects) => `Warning: ${name} lacks ${objects} that its server refused, and only the backup has`),
     ...stripped.notes((objects) => `Warning: ${name} has ${objects} without headers and metadata`),
-    ...history.undeleted.notes((objects) => `${name} keeps ${objects} deleted around that time, perhaps before it`),
+    ...history.undeleted.notes((objects) => `${name} gets back ${objects} deleted soon after that time`),
+    ...history.doubtful.notes((objects) => `${name} keeps ${objects} deleted around that time, perhaps before it`),
     ...history.reverted.notes((objects) => `${name} has the last backed-up version of ${objects} overwritten later`),
     ...history.newer.notes(
       (objects) =>

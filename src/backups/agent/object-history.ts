@@ -14,12 +14,14 @@ export interface ObjectArchive {
 }
 
 /** What the archives so far have said about a key. Only `settled` is final. */
-type KeyState = 'settled' | 'written later' | 'removed later'
+type KeyState = 'settled' | 'written later' | 'removed later' | 'removed sometime'
 
 /** Chooses, for each key, the newest version that is no later than a time. */
 export class ObjectHistory {
-  /** They were deleted around that time, perhaps before it. */
+  /** They were deleted soon after that time. */
   readonly undeleted = new ObjectNames()
+  /** They were deleted around that time, perhaps before it. */
+  readonly doubtful = new ObjectNames()
   /** They were overwritten around that time, perhaps more than once. */
   readonly reverted = new ObjectNames()
   /** They were written soon after that time, and no backup has an earlier version. */
@@ -37,7 +39,7 @@ export class ObjectHistory {
 
     for (const archive of archives) {
       for await (const entry of readArchive(archive.read())) {
-        const state = states.get(entry.key) ?? (isPastWhole ? 'removed later' : undefined)
+        const state = states.get(entry.key) ?? (isPastWhole ? 'removed sometime' : undefined)
         const next = state === 'settled' ? state : this.#stateAfter(entry)
         if (next !== state) states.set(entry.key, next)
         if ('removedMs' in entry) continue
@@ -48,6 +50,7 @@ export class ObjectHistory {
         }
 
         if (state === 'removed later') this.undeleted.add(entry.key)
+        if (state === 'removed sometime') this.doubtful.add(entry.key)
         if (state === 'written later') this.reverted.add(entry.key)
         yield entry
       }
@@ -58,8 +61,9 @@ export class ObjectHistory {
   }
 
   #stateAfter(entry: BucketObject | RemovedObject): KeyState {
-    if ('removedMs' in entry) return entry.removedMs > this.#untilMs ? 'removed later' : 'settled'
-    return (entry.modifiedMs ?? 0) > this.#untilMs ? 'written later' : 'settled'
+    if (!('removedMs' in entry)) return (entry.modifiedMs ?? 0) > this.#untilMs ? 'written later' : 'settled'
+    if (entry.removedMs <= this.#untilMs) return 'settled'
+    return entry.isExact ? 'removed later' : 'removed sometime'
   }
 }
 

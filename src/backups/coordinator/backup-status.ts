@@ -92,7 +92,10 @@ export function backupStatus(parts: BackupParts) {
     if (isMissing) return status
 
     const { shown, latest } = facts.recoverable(name, directory)
-    if (shown.length > 0) status.recoverable = shown
+    // A restore to a time first backs up what a running bucket has.
+    const isOpen = directory?.deployment.bucket && facts.servingNodes(directory).length > 0
+    if (shown.length > 0)
+      status.recoverable = shown.map(({ from, to }) => ({ from, to: isOpen ? isoTime(needs.clock.wallMs()) : to }))
     if (latest) status.latest_recoverable = latest.time
     return status
   }

@@ -1,4 +1,5 @@
 import { toSnakeCase } from '../../base/json/field-names.ts'
+import { listedBackups } from '../contract/listed-backups.ts'
 import type { RestoreRequest } from '../contract/restores.ts'
 import type { RestoreLimit, Restores } from '../contract/restore-operations.ts'
 import type { DataReplacements, Replacement } from './data-replacements.ts'
@@ -52,7 +53,8 @@ export function createRestores(backups: ClusterBackups, replacements: DataReplac
     restorePoints(name) {
       const facts = backups.restoreFacts()
       const names = directoriesNamed(facts, name)
-      return restorePoints(new Map([...facts.backups].filter(([each]) => names.includes(each))))
+      const own = [...facts.backups].filter(([each]) => names.includes(each))
+      return restorePoints(new Map(own.map(([each, all]) => [each, listedBackups(all)])))
     },
     planRestore(request, limit) {
       const { replaced, texts, ids } = plan(request, limit)

@@ -40,7 +40,7 @@ export function adviceFor(
   format: BackupFormat,
   { method, isFromFile, isDefault, settings, interim }: BackupRecord,
 ): string | undefined {
-  if (format === 'objects') return intervalText(name, interim?.obstacle)
+  if (format === 'objects') return interim?.obstacle && intervalText(name, interim.obstacle)
   if (isDefault && settings?.live && interim)
     return `${interimText(name, settings, interim.obstacle)}. ${liveBackupText(name)}`
   if (isDefault && settings?.live) return liveBackupText(name)

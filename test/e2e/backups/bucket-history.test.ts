@@ -68,7 +68,11 @@ test('generated writes come back as of every backup, and as of every time betwee
     const before = new Map(objects)
     // Every round has each of the cases that a restore must tell apart.
     const own = (...names: string[]) => names.map((name) => ({ key: `${name}${index}`, isDeletion: false }))
-    const then = await write([...early, ...own('kept', 'doomed', 'changing')])
+    const then = await write([
+      ...early,
+      ...own('kept', 'doomed', 'changing'),
+      { key: `kept${index - 1}`, isDeletion: true },
+    ])
     const at = await moment()
     const doomed = { key: `doomed${index - 1}`, isDeletion: true }
     const after = await write([...late, ...own('new'), doomed, { key: `changing${index - 1}`, isDeletion: false }])
@@ -76,7 +80,7 @@ test('generated writes come back as of every backup, and as of every time betwee
     if (kind === 'without index') rmSync(join(root, 'bucket-indexes'), { recursive: true })
     const { backup } = await backUp(kind === 'full' ? kind : 'interim')
     assert.equal(backup.parent !== undefined, kind === 'interim')
-    rounds.push({ before, then, at, after, backup })
+    rounds.push({ before, then, at, after, backup, touchedLater: new Set(late.map(({ key }) => key)) })
   }
 
   // After the loss of all servers, only the repository is left.
@@ -86,7 +90,7 @@ test('generated writes come back as of every backup, and as of every time betwee
     backups.map(({ ended: _ended, size_bytes: _size, added_bytes: _added, ...rest }) => rest),
   )
 
-  for (const [index, { before, then, at, after, backup }] of rounds.entries()) {
+  for (const [index, { before, then, at, after, backup, touchedLater }] of rounds.entries()) {
     await restore('restored', chainOf(scanned, backup) ?? assert.fail())
     assert.deepEqual(await objectsOf(host, 'restored'), after)
 
@@ -97,9 +101,11 @@ test('generated writes come back as of every backup, and as of every time betwee
       const wanted = then.get(key)
       const isNamed = notes.includes(JSON.stringify(key))
       const facts = JSON.stringify({ index, key, notes })
+      const isKnownAsDeleted = backup.parent !== undefined && !then.has(key) && !touchedLater.has(key)
       const isInBackup = wanted !== undefined && [before.get(key), after.get(key)].includes(wanted)
 
       if (isInBackup) assert.equal(restored.get(key), wanted, facts)
+      else if (isKnownAsDeleted) assert.equal(restored.get(key), undefined, facts)
       // Otherwise the last backup before that time is the best that is known.
       else assert.equal(restored.get(key), before.get(key), facts)
 

@@ -171,7 +171,7 @@ async function undoDamage({ machines, shop }: Stage, restore: (command: string[]
     if (photo === 'intact') intact.push(rows.has(number) ? order : { number, sentMs, uploadedMs })
   }
 
-  const isNamed = told.includes(`"${keyOf(unwanted.number)}"`)
+  const isNamed = /perhaps before it: (.*)/.exec(told)?.[1]?.includes(`"${keyOf(unwanted.number)}"`)
   assert.ok(isNamed || (await shop.photo(unwanted.number)) === 'missing', 'a deleted photo is back without a word')
   shop.orders = intact
 }

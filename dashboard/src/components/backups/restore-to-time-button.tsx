@@ -7,8 +7,10 @@ import { Dialog } from '../dialog.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { RestoreForm } from './restore-form.tsx'
 
-/** Returns a continuously backed up database to a time. The coordinator refuses one outside its periods. */
-export function RestoreToTimeButton({ status: { name, project, recoverable = [] } }: { status: ServiceBackupStatus }) {
+type Subject = Pick<ServiceBackupStatus, 'name' | 'project' | 'recoverable'>
+
+/** Returns a bucket, a continuously backed up database or their project to a time. The coordinator refuses one outside its periods. */
+export function RestoreToTimeButton({ status: { name, project, recoverable = [] } }: { status: Subject }) {
   const [time, setTime] = useState<string>()
   const close = (): void => setTime(undefined)
   return (
@@ -21,7 +23,7 @@ export function RestoreToTimeButton({ status: { name, project, recoverable = [] 
               type="datetime-local"
               step={1}
               label="Time in UTC"
-              description={`The log covers ${periodsText(recoverable)}.`}
+              description={`The backups cover ${periodsText(recoverable)}.`}
               value={time}
               onChange={(event) => setTime(event.currentTarget.value)}
             />

@@ -2,6 +2,7 @@ import { useQueryClient } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
 import type { ServiceBackup, ServiceBackupStatus } from '../../../../src/backups/contract/service-backups.ts'
 import { periodsText } from '../../../../src/backups/contract/backup-progress.ts'
+import { listedBackups } from '../../../../src/backups/contract/listed-backups.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { isBusy, useBackupDetails, useBackups } from '../../live/use-backups.ts'
 import { reasonSentence } from '../alerts/reason.ts'
@@ -31,7 +32,7 @@ export function ServiceBackups({ service }: { service: string }) {
 const COLUMNS: Column<ServiceBackup>[] = [
   { title: 'Time', cell: ({ time }) => <ShortTime at={time} /> },
   { title: 'ID', cell: ({ id }) => <span className="mono">{id}</span> },
-  { title: 'Format', kind: 'wide', cell: ({ format }) => format },
+  { title: 'Format', kind: 'wide', cell: ({ format, parent }) => (parent === undefined ? format : 'changes') },
   { title: 'Size', kind: 'num', cell: ({ size_bytes: size }) => bytes(size) },
   { title: 'New data', kind: 'num wide', cell: ({ added_bytes: added }) => bytes(added) },
 ]
@@ -60,7 +61,7 @@ function DirectoryBackups({ name }: { name: string }) {
         <ScheduleHint status={details} />
         <DataTable
           label={`List of the backups of ${escapeInvisible(name)}`}
-          rows={details.backups}
+          rows={listedBackups(details.backups)}
           keyOf={({ id }) => id}
           columns={isDeployed && mayRestore ? [...COLUMNS, restore] : COLUMNS}
           empty={<Empty title="No backups yet" />}
@@ -78,6 +79,8 @@ function factsOf(status: ServiceBackupStatus): [string, ReactNode][] {
     ['Last verified restore', <LastVerified status={status} />],
   ]
   if (status.recoverable) facts.push(['Can be restored to', periodsText(status.recoverable)])
+  if (status.format === 'objects' && settings && !status.advice)
+    facts.push(['Changes are backed up', 'Every 5 minutes'])
   if (next !== undefined) facts.push(['Next backup', <Ago at={next} />])
   if (settings) facts.push(['Destination', escapeInvisible(settings.to)])
   if (services.length > 1) facts.push(['Used by', escapeInvisible(services.join(', '))])

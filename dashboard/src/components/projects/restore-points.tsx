@@ -3,8 +3,10 @@ import { useState } from 'react'
 import type { RestorePoint } from '../../../../src/backups/contract/restores.ts'
 import { call } from '../../api/http.ts'
 import { pollEvery } from '../../api/polling.ts'
+import { useBackups } from '../../live/use-backups.ts'
 import { useOwns } from '../../live/use-rights.ts'
 import { RestoreForm } from '../backups/restore-form.tsx'
+import { RestoreToTimeButton } from '../backups/restore-to-time-button.tsx'
 import { StyledButton } from '../confirm-button.tsx'
 import { type Column, DataTable } from '../data-table.tsx'
 import { Dialog } from '../dialog.tsx'
@@ -38,6 +40,9 @@ export function RestorePoints({ project }: { project: string }) {
     queryFn: ({ signal }) => call('GET /api/backups/{name}/restore-points', { params: { name: project }, signal }),
     refetchInterval: pollEvery(EVERY_MS),
   })
+  const own = useBackups().data?.filter((each) => each.project === project && each.recoverable) ?? []
+  // A bucket can return to any time that a database's log reaches.
+  const { recoverable } = own.find(({ format }) => format !== 'objects') ?? own[0] ?? {}
   if (!data?.restore_points.length) return null
   const close = (): void => setChosen(undefined)
   const action: Column<RestorePoint> = {
@@ -50,7 +55,10 @@ export function RestorePoints({ project }: { project: string }) {
     ),
   }
   return (
-    <Section title="Restore points">
+    <Section
+      title="Restore points"
+      actions={mayRestore && recoverable && <RestoreToTimeButton status={{ name: project, project, recoverable }} />}
+    >
       <DataTable
         label="Restore points"
         rows={data.restore_points}

@@ -20,13 +20,15 @@ const METADATA = z.object({
   parts: z.array(z.int().nonnegative()).optional(),
   modified: z.iso.datetime().optional(),
 })
-const REMOVAL = z.object({ key: z.string().min(1), removed: z.iso.datetime() })
+const REMOVAL = z.object({ key: z.string().min(1), removed: z.iso.datetime(), exact: z.boolean().optional() })
 const DESCRIPTION = z.union([METADATA, REMOVAL])
 
 /** An object that an earlier backup has, and that was gone at this time. Only an interim backup records those. */
 export interface RemovedObject {
   key: string
   removedMs: number
+  /** Set if it was deleted at that very time. */
+  isExact?: boolean | undefined
 }
 
 /** An unchanged object gets the same bytes each time, so that restic stores it only once. @param objects in the order of their keys */
@@ -36,7 +38,7 @@ export async function* writeObjects(objects: AsyncIterable<BucketObject | Remove
     const { key } = object
     const digest = hash('sha256', key)
     if ('removedMs' in object) {
-      yield* jsonEntry(`removed/${digest}.json`, { key, removed: isoTime(object.removedMs) })
+      yield* jsonEntry(`removed/${digest}.json`, { key, removed: isoTime(object.removedMs), exact: object.isExact })
       continue
     }
 
@@ -66,7 +68,8 @@ export async function* readArchive(archive: AsyncIterable<Uint8Array>): AsyncGen
         metadata = undefined
       } else {
         const description = await readDescription(reader, sizeBytes)
-        if ('removed' in description) yield { key: description.key, removedMs: Date.parse(description.removed) }
+        if ('removed' in description)
+          yield { key: description.key, removedMs: Date.parse(description.removed), isExact: description.exact }
         else metadata = description
       }
       await reader.take(paddingOf(sizeBytes), undefined)

@@ -3,6 +3,7 @@ import { formatBytes } from '../../../base/binary/bytes.ts'
 import type { ApiResult } from '../../../api/types.ts'
 import { CliError, DeployError } from '../../../base/errors.ts'
 import type { BackupOperation, BackupSettings, ServiceBackupStatus } from '../../../backups/contract/service-backups.ts'
+import { listedBackups } from '../../../backups/contract/listed-backups.ts'
 import { periodsText } from '../../../backups/contract/backup-progress.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { unlessMissing } from '../../../client/session/unless-missing.ts'
@@ -114,7 +115,10 @@ async function list(cli: CliContext, name: string | undefined, flags: FlagsOf<ty
       const ids = unusable.map(({ id }) => id).join(', ')
       if (reason !== undefined) cli.stderr.write(`${ids} can be restored only with --into: ${plain(reason)}\n`)
     }
-    rows.push(...backups.map((backup) => ({ ...backup, name: each })))
+    const listed = flags.output === 'table' ? listedBackups(backups) : backups
+    if (listed.length < backups.length)
+      cli.stderr.write(`${plain(each)} has ${backups.length - listed.length} more interim backups, which --at uses\n`)
+    rows.push(...listed.map((backup) => ({ ...backup, name: each })))
     if (failure)
       cli.stderr.write(`The last backup of ${plain(each)} failed ${ago(failure.time)}. ${plain(failure.reason)}\n`)
     else if (warning !== undefined) cli.stderr.write(`Warning: ${plain(warning)}\n`)
@@ -129,7 +133,7 @@ async function list(cli: CliContext, name: string | undefined, flags: FlagsOf<ty
       { title: 'NAME', value: (row) => row.name },
       { title: 'TIME', value: (row) => `${row.time.slice(0, 19)}Z` },
       { title: 'AGE', value: (row) => ago(row.time) },
-      { title: 'FORMAT', value: (row) => row.format },
+      { title: 'FORMAT', value: (row) => (row.parent === undefined ? row.format : 'changes') },
       { title: 'SIZE', value: (row) => (row.size_bytes === undefined ? '' : formatBytes(row.size_bytes)) },
     ],
     `${plain(name)} has no backups`,
@@ -145,6 +149,11 @@ function printNotes(cli: CliContext, status: ServiceBackupStatus): void {
     status.is_unavailable && `Warning: the backups of ${name} at ${status.settings?.to ?? cover?.to} are unavailable`,
     cover?.state === 'same-machine' && `Warning: the data of ${name} and its backups are both on ${cover.node_id}`,
     advice,
+    status.format === 'objects' &&
+      status.settings &&
+      recoverable &&
+      !advice &&
+      `Changes to ${name} are backed up every 5 minutes`,
     recoverable && `${name} can be restored to any time from ${periodsText(recoverable)}`,
   ]
   for (const line of lines) if (line) cli.stderr.write(`${plain(line)}\n`)

@@ -6,6 +6,7 @@ const SERVERS = 'nginx, mosquitto, gunicorn, postgres'
 /** The benchmarks that need a build or other programs, with the names of those programs in scripts/parts.ts. */
 export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   backups: [NAMESPACES, SERVERS, 'bubblewrap', 'current restic'],
+  'bucket-backups': ['garage', 'old garage', 'restic 0.14'],
   'bucket-uploads': ['garage'],
   'bucket-backups': ['garage', 'restic 0.14'],
   buckets: [...ENGINE, NAMESPACES, ETCD, 'bubblewrap', 'garage', 'restic 0.14', 'postgis, pgvector'],

@@ -4,7 +4,7 @@ import { cutReason } from '../../base/text/cut-text.ts'
 import type { ServiceBackup } from '../contract/service-backups.ts'
 import { chainOf, objectsAt } from '../plan/object-chains.ts'
 import type { BackupParts } from './backup-parts.ts'
-import { awaitsRestore } from './backup-records.ts'
+import { awaitsRestore, type BackupRecord, mayBeForeign } from './backup-records.ts'
 import { type BackupWork, newBackupWork } from './backup-work.ts'
 import type { BackupSource } from './data-actions.ts'
 import { type BucketTimeline, gapText, noObjectsAt } from './plan-rewind.ts'
@@ -14,10 +14,13 @@ const REPLACEMENTS_MAX = 32
 
 type BucketPart = Omit<RestorePart, 'replay'> & { until: string | undefined; isHeld: boolean }
 
-export function bucketTimeline({ facts, tasks, lost }: BackupParts, name: string): BucketTimeline {
+export function bucketTimeline({ facts, tasks, lost }: BackupParts, name: string, at: string): BucketTimeline {
   const record = facts.configured(name)
   const directory = facts.directories().get(name)
-  const known = { backups: record.backups, replacedMs: record.replacedMs ?? [] }
+  const { backups, isEarlier } = backupsOfEra(record, directory?.deployment.project, Date.parse(at))
+  const known = { backups, replacedMs: record.replacedMs ?? [] }
+  if (isEarlier) return { ...known, completeUntil: undefined, live: 'gone' }
+
   const completeUntil = facts.recoverable(name, directory).latest?.time
 
   // A backup of a new, empty bucket would hide the one that the user is about to restore.
@@ -29,6 +32,21 @@ export function bucketTimeline({ facts, tasks, lost }: BackupParts, name: string
     (nodeId) => !facts.isOnline(nodeId) || tasks.supports(nodeId, 'bucketHistory'),
   )
   return { ...known, completeUntil, live: isCurrent ? 'readable' : 'outdated' }
+}
+
+/** A repository may also have the backups of an earlier bucket with this name, whose objects must never be mixed with this one's. */
+function backupsOfEra(
+  record: BackupRecord,
+  project: string | undefined,
+  atMs: number,
+): { backups: ServiceBackup[]; isEarlier: boolean } {
+  const { earlier = [], own = [] } = Object.groupBy(record.backups, ({ id }) =>
+    mayBeForeign(record, id, project) ? 'earlier' : 'own',
+  )
+  const oldest = own.at(-1)
+  const hasBegun = oldest !== undefined && atMs >= Math.min(Date.parse(oldest.time), record.sinceMs)
+  const isEarlier = earlier.length > 0 && !hasBegun
+  return { backups: isEarlier ? earlier : own, isEarlier }
 }
 
 /** @returns the ID of the directory that holds the objects, or undefined if their services must be held first */
@@ -44,8 +62,9 @@ export async function stageBucket(parts: BackupParts, part: BucketPart, work: Ba
     return restores.stage({ ...part, record }, options, work)
   }
 
-  const failure = isHeld ? undefined : await backUpLiveObjects(parts, name, work)
-  const timeline = bucketTimeline(parts, name)
+  const isReadable = !isHeld && bucketTimeline(parts, name, until).live === 'readable'
+  const failure = isReadable ? await backUpLiveObjects(parts, name, work) : undefined
+  const timeline = bucketTimeline(parts, name, until)
   const around = objectsAt(timeline.backups, Date.parse(until), timeline.replacedMs)
   if (failure !== undefined && !around.after)
     throw new Error(
@@ -85,8 +104,6 @@ async function backUpLiveObjects(
   name: string,
   { signal }: BackupWork,
 ): Promise<string | undefined> {
-  if (bucketTimeline(parts, name).live !== 'readable') return undefined
-
   try {
     const work = newBackupWork('backup', '', signal)
     await parts.maker.backUp(parts.facts.directory(name), { isScheduled: false, isInterim: true }, work)

@@ -7,12 +7,15 @@ import { newBackupWork } from './backup-work.ts'
 import { bucketObstacle, interimObstacle, surveyBucket, surveyFiles, wantsInterimBackups } from './interim-policy.ts'
 
 const EVERY_MS = 5 * MINUTE_MS
+/** Buckets have a limit of their own, because the nightly backups of other data can take hours. */
+const BUSY_BUCKETS_MAX = 2
 
 /** Looks for changed buckets and volumes, one at a time, and starts their backups. */
 export class InterimBackups {
   readonly #parts: BackupParts
   readonly #isFullyBusy: () => boolean
   readonly #checkedMs = new Map<string, number>()
+  readonly #started = new Set<string>()
   readonly #stopping = new AbortController()
   #checking: Promise<void> | undefined
 
@@ -65,7 +68,14 @@ export class InterimBackups {
 
     const { hold, move } = directory.plan
     if (hold || move || facts.isRestoring(name) || operations.running(name) > 0) return false
-    return !facts.isUnavailable(directory) && !stores.isUnavailable(record) && !this.#isFullyBusy()
+    if (facts.isUnavailable(directory) || stores.isUnavailable(record)) return false
+    return directory.deployment.bucket ? this.#busyBuckets() < BUSY_BUCKETS_MAX : !this.#isFullyBusy()
+  }
+
+  /** Counts the buckets whose interim backups are running. */
+  #busyBuckets(): number {
+    for (const name of this.#started) if (this.#parts.operations.running(name) === 0) this.#started.delete(name)
+    return this.#started.size
   }
 
   async #checkBucket(name: string): Promise<void> {
@@ -79,15 +89,19 @@ export class InterimBackups {
     const work = newBackupWork('backup', '', this.#stopping.signal)
     const fingerprint = await surveyBucket(tasks, directory, nodes, work)
 
-    const { interim, backups } = records.all.get(name) as BackupRecord
+    const { interim, backups, failure, failedAttempts } = records.all.get(name) as BackupRecord
     const obstacle = bucketObstacle(tasks, nodes)
     const id = withWholeChains(backups)[0]?.id
     const isUnchanged = fingerprint !== undefined && fingerprint === interim?.fingerprint
     const unchanged = isUnchanged && id !== undefined && id === interim.fingerprintOf ? { id, time } : undefined
     await records.updateInterim(name, { obstacle, isDue: undefined, ...(unchanged && { unchanged }) })
 
-    if (!unchanged && obstacle === undefined && this.#mayStart(name))
-      operations.startUnattended(name, { type: 'backup', isInterim: true }, 'interim backup')
+    // Only a success ends the report of a failure. The schedule repeats its own.
+    const isWanted = !unchanged || (failure !== undefined && !failedAttempts)
+    if (!isWanted || obstacle !== undefined || !this.#mayStart(name)) return
+
+    this.#started.add(name)
+    operations.startUnattended(name, { type: 'backup', isInterim: true }, 'interim backup')
   }
 
   async #checkVolume(name: string): Promise<void> {

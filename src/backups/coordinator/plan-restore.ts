@@ -31,7 +31,7 @@ export interface RestoreFacts {
    * @param isFlushed whether the period of a running server reaches the present
    */
   recoverable(name: string, target: DataDirectory, isFlushed?: boolean): Recoverable
-  bucketTimeline(name: string): BucketTimeline
+  bucketTimeline(name: string, at: string): BucketTimeline
   /** Lists the variables that hold a database's accounts, if they differ between two directories' services. */
   differingAccounts(source: DataDirectory, target: DataDirectory): string[]
   /** Says how a database that is restored from a backup of this format differs from the original. */
@@ -88,7 +88,7 @@ export function planRestore(
   const rewinds = new Map(
     at === undefined
       ? []
-      : buckets.map((each) => [each, planRewind(each, facts.bucketTimeline(each), at, facts.wallMs)]),
+      : buckets.map((each) => [each, planRewind(each, facts.bucketTimeline(each, at), at, facts.wallMs)]),
   )
   const chosen =
     at !== undefined

@@ -31,7 +31,7 @@ export function restoreWork(parts: BackupParts) {
       isUnavailable: (directory) => facts.isUnavailable(directory),
       groupOf: (directory) => facts.groupOf(directory),
       recoverable: facts.recoverable.bind(facts),
-      bucketTimeline: (name) => bucketTimeline(parts, name),
+      bucketTimeline: (name, at) => bucketTimeline(parts, name, at),
       differingAccounts: (source, target) => differingAccounts(source, target, needs),
       differences: (target, format, isOtherService) =>
         differencesOf(target, needs.artifacts.get(target.deployment.artifact), format, isOtherService),

@@ -54,6 +54,7 @@ const DATA_FILES = [
   'test/e2e/access/owners.test.ts',
   'test/e2e/backups/bucket-history.test.ts',
   'test/e2e/backups/bucket-objects.test.ts',
+  'test/e2e/backups/bucket-rewind.test.ts',
   'test/e2e/backups/ca-backup.test.ts',
   'test/e2e/backups/postgres-log.test.ts',
   'test/e2e/backups/postgres-timelines.test.ts',

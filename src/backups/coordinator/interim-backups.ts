@@ -36,7 +36,7 @@ export class InterimBackups {
   /** Never rejects. */
   async #checkAll(): Promise<void> {
     const { needs, facts, records } = this.#parts
-    const lastMs = (name: string): number => this.#checkedMs.get(name) ?? records.all.get(name)?.sinceMs ?? 0
+    const lastMs = (name: string): number => this.#lastMs(name)
     const wanted = [...records.all.keys()].filter((name) => this.#isWanted(name))
 
     // The one that has waited longest comes first, so that none is starved on a busy cluster.
@@ -50,6 +50,18 @@ export class InterimBackups {
         needs.log.warning('Failed to look for changes to back up', { service: name, reason: messageOf(error) }),
       )
     }
+  }
+
+  /** Returns when a directory was last checked. For a bucket, any backup counts too. */
+  #lastMs(name: string): number {
+    const { needs, facts, records } = this.#parts
+    const { sinceMs = 0, backups = [], interim } = records.all.get(name) ?? {}
+    if (!facts.directories().get(name)?.deployment.bucket) return this.#checkedMs.get(name) ?? sinceMs
+
+    // A schedule from before 3.20 begins its first interval now, so that an upgrade does not set off a backup of every bucket.
+    if (!interim && !this.#checkedMs.has(name)) this.#checkedMs.set(name, needs.clock.wallMs())
+    const backupMs = backups[0] ? Date.parse(backups[0].time) : 0
+    return Math.max(this.#checkedMs.get(name) ?? sinceMs, backupMs > needs.clock.wallMs() ? 0 : backupMs)
   }
 
   #isWanted(name: string): boolean {

@@ -8,7 +8,6 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   backups: [NAMESPACES, SERVERS, 'bubblewrap', 'current restic'],
   'bucket-backups': ['garage', 'old garage', 'restic 0.14'],
   'bucket-uploads': ['garage'],
-  'bucket-backups': ['garage', 'restic 0.14'],
   buckets: [...ENGINE, NAMESPACES, ETCD, 'bubblewrap', 'garage', 'restic 0.14', 'postgis, pgvector'],
   builds: ['new-nextjs', 'uv, pip', 'go', 'maven', 'bubblewrap'],
   commands: [],

@@ -326,7 +326,7 @@ export function restoreOfFile(
 }
 
 function withSources(restore: Restore): Restore & ObjectSources {
-  return { ...restore, archives: [{ isWhole: true, read: restore.read }], ...restore.objects }
+  return { ...restore, archives: [{ isWhole: true, read: () => restore.read() }], ...restore.objects }
 }
 
 /** Names the temporary server for a data directory. A node deletes whatever begins like this when it starts. */

@@ -68,7 +68,7 @@ test('generated writes come back as of every backup, and as of every time betwee
     const before = new Map(objects)
     // Every round has each of the cases that a restore must tell apart.
     const own = (...names: string[]) => names.map((name) => ({ key: `${name}${index}`, isDeletion: false }))
-    const then = await write([
+    const atTime = await write([
       ...early,
       ...own('kept', 'doomed', 'changing'),
       { key: `kept${index - 1}`, isDeletion: true },
@@ -80,7 +80,7 @@ test('generated writes come back as of every backup, and as of every time betwee
     if (kind === 'without index') rmSync(join(root, 'bucket-indexes'), { recursive: true })
     const { backup } = await backUp(kind === 'full' ? kind : 'interim')
     assert.equal(backup.parent !== undefined, kind === 'interim')
-    rounds.push({ before, then, at, after, backup, touchedLater: new Set(late.map(({ key }) => key)) })
+    rounds.push({ before, atTime, at, after, backup, touchedLater: new Set(late.map(({ key }) => key)) })
   }
 
   // After the loss of all servers, only the repository is left.
@@ -90,18 +90,18 @@ test('generated writes come back as of every backup, and as of every time betwee
     backups.map(({ ended: _ended, size_bytes: _size, added_bytes: _added, ...rest }) => rest),
   )
 
-  for (const [index, { before, then, at, after, backup, touchedLater }] of rounds.entries()) {
+  for (const [index, { before, atTime, at, after, backup, touchedLater }] of rounds.entries()) {
     await restore('restored', chainOf(scanned, backup) ?? assert.fail())
     assert.deepEqual(await objectsOf(host, 'restored'), after)
 
     const notes = (await restore('restored', objectsAt(scanned, Date.parse(at)).read, at)).join('\n')
     const restored = await objectsOf(host, 'restored')
 
-    for (const key of new Set([...before.keys(), ...then.keys(), ...after.keys(), ...restored.keys()])) {
-      const wanted = then.get(key)
+    for (const key of new Set([...before.keys(), ...atTime.keys(), ...after.keys(), ...restored.keys()])) {
+      const wanted = atTime.get(key)
       const isNamed = notes.includes(JSON.stringify(key))
       const facts = JSON.stringify({ index, key, notes })
-      const isKnownAsDeleted = backup.parent !== undefined && !then.has(key) && !touchedLater.has(key)
+      const isKnownAsDeleted = backup.parent !== undefined && !atTime.has(key) && !touchedLater.has(key)
       const isInBackup = wanted !== undefined && [before.get(key), after.get(key)].includes(wanted)
 
       if (isInBackup) assert.equal(restored.get(key), wanted, facts)

@@ -97,7 +97,6 @@ test('a bucket returns to a time, and then to others', { skip: missing && `needs
   await page.getByLabel('Time in UTC').fill(first.slice(0, 19).replace(/:00$/, ''))
   //SHOTS
   await page.getByText('are lost in').waitFor()
-  const other = await page.context().newPage().catch(() => undefined)
   for (const [n, width, colorScheme] of [[1, 1280, 'light'], [2, 390, 'dark']] as const) {
     await page.setViewportSize({ width, height: 850 }); await page.emulateMedia({ colorScheme })
     await page.screenshot({ path: `/tmp/rw-dialog${n}.png` })

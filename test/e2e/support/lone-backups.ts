@@ -42,7 +42,7 @@ export async function startLoneBackups(cleanup: Cleanup, { program = GARAGE, clo
     repository,
     backups,
     writeMark: () => writeMarkOf(needs, LIVE, signal),
-    async backUp(kind: 'full' | 'interim') {
+    backUp: async (kind: 'full' | 'interim') => {
       const interim = kind === 'interim' ? { parent: nextParent(backups) } : undefined
       const task = { directory: 'live', time: new Date().toISOString(), interim }
       const result = await buckets.store(repository, LIVE, task, { bytes: 0 })
@@ -50,7 +50,7 @@ export async function startLoneBackups(cleanup: Cleanup, { program = GARAGE, clo
       return result
     },
     /** Starts another bucket with the result, in place of any earlier one. @returns the notes for the user */
-    async restore(name: string, from: readonly ServiceBackup[], until?: string): Promise<string[]> {
+    restore: async (name: string, from: readonly ServiceBackup[], until?: string): Promise<string[]> => {
       await host.remove(name)
       rmSync(join(root, name), { recursive: true, force: true })
 

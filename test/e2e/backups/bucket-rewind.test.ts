@@ -95,24 +95,6 @@ test('a bucket returns to a time, and then to others', { skip: missing && `needs
   await page.goto(`${new URL(page.url()).origin}/dashboard/projects/shop/data`)
   await page.getByRole('button', { name: 'Restore to a time…' }).click()
   await page.getByLabel('Time in UTC').fill(first.slice(0, 19).replace(/:00$/, ''))
-  //SHOTS
-  await page.getByText('are lost in').waitFor()
-  for (const [n, width, colorScheme] of [[1, 1280, 'light'], [2, 390, 'dark']] as const) {
-    await page.setViewportSize({ width, height: 850 }); await page.emulateMedia({ colorScheme })
-    await page.screenshot({ path: `/tmp/rw-dialog${n}.png` })
-  }
-  await page.getByRole('button', { name: 'Cancel' }).click()
-  await page.getByRole('dialog').waitFor({ state: 'hidden' })
-  await page.screenshot({ path: '/tmp/rw-data2.png', fullPage: true })
-  const here = page.url()
-  await page.setViewportSize({ width: 1280, height: 850 }); await page.emulateMedia({ colorScheme: 'light' })
-  await page.goto(`${new URL(here).origin}/dashboard/services/shop-files?tab=backups`)
-  await page.getByText('Every 5 minutes').waitFor()
-  await page.screenshot({ path: '/tmp/rw-service1.png', fullPage: true })
-  await page.goto(here)
-  await page.getByRole('button', { name: 'Restore to a time…' }).click()
-  await page.getByLabel('Time in UTC').fill(first.slice(0, 19).replace(/:00$/, ''))
-  //END
   await page.getByRole('dialog').getByRole('button', { name: 'Replace the data' }).click()
   await eventually(contents, (text) => text === 'early=1 edited=1 late=1 live=1')
 })

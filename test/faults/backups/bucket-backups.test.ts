@@ -70,6 +70,7 @@ async function restoreAndReturn({ run, get }: Machines, uploads: Uploads): Promi
 
 /** Runs only what the operation advises. The machine that returns must not change the outcome. */
 async function loseRestoringMachine(machines: Machines, uploads: Uploads, step: number): Promise<void> {
+  await backUpWithoutLater(machines, uploads)
   await addLater(uploads)
   const nodeId = await machines.leader()
   const earlier = await lastRestore(machines)
@@ -104,6 +105,8 @@ async function loseEveryCopy(machines: Machines, uploads: Uploads): Promise<void
   const startEmpty = () => machines.run('move', uploads.service, 'a', '--without-data', '--yes')
   await assert.rejects(startEmpty(), /it has copies/)
 
+  await backUpWithoutLater(machines, uploads)
+  await addLater(uploads)
   const status = await emptyAllDisks(machines, uploads)
   await machines.run(...(adviceIn(status) ?? assert.fail('the status advises no restore')))
   await uploads.whole()
@@ -121,6 +124,15 @@ async function emptyAllDisks({ faults }: Machines, uploads: Uploads): ReturnType
     () => uploads.status(),
     (status) => status?.copies.every(({ state }) => state === 'lost') === true,
   )
+}
+
+/** The next interim backup is then five minutes away, so this one stays the newest. */
+async function backUpWithoutLater({ run }: Machines, uploads: Uploads): Promise<void> {
+  await eventually(
+    () => uploads.send('a', 'DELETE', '/later'),
+    ({ status }) => status === 204,
+  )
+  await run('backups', 'run', uploads.service)
 }
 
 async function addLater(uploads: Uploads): Promise<void> {

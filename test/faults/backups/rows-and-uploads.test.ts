@@ -195,7 +195,10 @@ async function loseAllServers({ machines, shop }: Stage): Promise<void> {
   await shop.takeOrders(3)
 
   await restoreCoordinator()
-  await machines.run('recovery', 'confirm', '--yes')
+  const { stderr } = await machines.attempt('recovery', 'confirm', '--yes')
+  const [, advice = ''] = /p2p (recovery confirm .*)/.exec(stderr) ?? assert.fail(stderr)
+  await machines.run(...advice.split(' '), '--yes')
+
   const told = await shop.deploy(1, 'a')
   note(told)
 

@@ -199,6 +199,10 @@ async function loseAllServers({ machines, shop }: Stage): Promise<void> {
   const [, advice = ''] = /p2p (recovery confirm .*)/.exec(stderr) ?? assert.fail(stderr)
   await machines.run(...advice.split(' '), '--yes')
 
+  await eventually(
+    () => machines.attempt('why', 'shop-db'),
+    ({ stdout }) => stdout.includes('Deploy or push shop again'),
+  )
   const told = await shop.deploy(1, 'a')
   note(told)
 

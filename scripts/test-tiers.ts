@@ -52,7 +52,9 @@ const FEW_SEEDS: Record<string, number> = {
 const DATA_FILES = [
   'test/e2e/access/delete-project.test.ts',
   'test/e2e/access/owners.test.ts',
+  'test/e2e/backups/bucket-history.test.ts',
   'test/e2e/backups/bucket-objects.test.ts',
+  'test/e2e/backups/bucket-rewind.test.ts',
   'test/e2e/backups/ca-backup.test.ts',
   'test/e2e/backups/postgres-log.test.ts',
   'test/e2e/backups/postgres-timelines.test.ts',
@@ -75,6 +77,7 @@ const DATA_FILES = [
   'test/e2e/storage/etcd-restore.test.ts',
   'test/e2e/storage/vault-crash.test.ts',
   'test/faults/backups/bucket-backups.test.ts',
+  'test/faults/backups/rows-and-uploads.test.ts',
   'test/faults/backups/continuous-backups.test.ts',
   'test/faults/backups/continuous-copies.test.ts',
   'test/faults/backups/round-trip.test.ts',

@@ -1,4 +1,5 @@
 import { toSnakeCase } from '../../base/json/field-names.ts'
+import { listedBackups } from '../contract/listed-backups.ts'
 import type { RestoreRequest } from '../contract/restores.ts'
 import type { RestoreLimit, Restores } from '../contract/restore-operations.ts'
 import type { DataReplacements, Replacement } from './data-replacements.ts'
@@ -32,10 +33,18 @@ export function createRestores(backups: ClusterBackups, replacements: DataReplac
     if (limit) for (const part of parts) requireOwn(part, facts, limit)
     for (const part of parts) backups.requireRestorable(part)
     const replaced = parts.map(
-      ({ name: source, backup: { id, time }, target, nodeId, replay }): Replacement => ({
+      ({ name: source, backup: { id, time, format }, target, nodeId, replay }): Replacement => ({
         directory: target.name,
         nodeId,
-        backup: { name: source, id, time, withoutIsolation, until: replay?.until, isLatest: request.at === undefined },
+        backup: {
+          name: source,
+          id,
+          time,
+          withoutIsolation,
+          until: replay?.until,
+          isLatest: request.at === undefined,
+          ...(format === 'objects' && { isBucket: true }),
+        },
       }),
     )
     return { replaced, texts, ids: Object.fromEntries(parts.map((part) => [part.name, part.backup.id])) }
@@ -44,7 +53,8 @@ export function createRestores(backups: ClusterBackups, replacements: DataReplac
     restorePoints(name) {
       const facts = backups.restoreFacts()
       const names = directoriesNamed(facts, name)
-      return restorePoints(new Map([...facts.backups].filter(([each]) => names.includes(each))))
+      const own = [...facts.backups].filter(([each]) => names.includes(each))
+      return restorePoints(new Map(own.map(([each, all]) => [each, listedBackups(all)])))
     },
     planRestore(request, limit) {
       const { replaced, texts, ids } = plan(request, limit)

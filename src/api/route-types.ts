@@ -215,6 +215,10 @@ export interface RouteSchemas {
   'POST /api/data/{service}/{id}/restore': { body: typeof servicesIn.RESTORE_DATA_BODY }
   'DELETE /api/data/{service}/{id}': object
   'POST /api/buckets/{service}/import': { body: typeof IMPORT_VOLUME; response: typeof OPERATION }
+  'POST /api/deployments/{service}/data/keep/plan': {
+    body: typeof servicesIn.KEEP_DATA_BODY
+    response: typeof servicesIn.KEEP_DATA_PREVIEW
+  }
   'POST /api/deployments/{service}/data/keep': { body: typeof servicesIn.KEEP_DATA_BODY; response: typeof OPERATION }
   'POST /api/deployments/{service}/data/export': { body: typeof servicesIn.TRANSFER_DATA_BODY }
   'POST /api/deployments/{service}/data/import': { body: typeof servicesIn.TRANSFER_DATA_BODY }

@@ -1,4 +1,5 @@
 export type { MoveItem } from './directories/copy-ahead.ts'
+export { receiveFolder, sendFolder } from './directories/copy-folder.ts'
 export { notEnoughSpace } from './directories/data-directories.ts'
 export type { DataPosition } from './directories/data-stream.ts'
 export { installationId } from './directories/installation.ts'

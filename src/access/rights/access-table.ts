@@ -204,6 +204,7 @@ export const ACCESS = {
   'GET /api/volumes': { ...OPERATORS, scope: 'handler', tokens: ['deploy'] }, // reads the disks of all nodes
   'GET /api/data': { ...OPERATORS, scope: 'handler' }, // reads the disks of all nodes
   'POST /api/data/{service}/{id}/restore': { ...OWNERS, scope: 'data', job: 'restore unused data' },
+  'POST /api/deployments/{service}/data/keep/plan': { ...OPERATORS, scope: 'service', job: 'move data into volumes' },
   'POST /api/deployments/{service}/data/keep': { ...OPERATORS, scope: 'service', job: 'move data into volumes' }, // deletes nothing
   'DELETE /api/data/{service}/{id}': ADMINS,
   'GET /api/deployments/{service}/rollback': { ...OPERATORS, scope: 'service', tokens: ['deploy'] }, // shows the values of variables

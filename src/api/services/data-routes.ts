@@ -20,7 +20,13 @@ import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { linesOf } from './exec-route.ts'
-import { KEEP_DATA_BODY, UNUSED_DATA_QUERY, RESTORE_DATA_BODY, TRANSFER_DATA_BODY } from './requests.ts'
+import {
+  KEEP_DATA_BODY,
+  KEEP_DATA_PREVIEW,
+  UNUSED_DATA_QUERY,
+  RESTORE_DATA_BODY,
+  TRANSFER_DATA_BODY,
+} from './requests.ts'
 import type { DumpOptions } from '../../databases/contract/database-schemas.ts'
 import { toSnakeCase } from '../../base/json/field-names.ts'
 import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
@@ -126,12 +132,25 @@ function registerKeepRoute(app: App, needs: RouteNeeds): void {
   const operations = coordinatorPart(needs.operations, needs.membership, 'manage deployments')
   app.route({
     method: 'POST',
+    url: '/api/deployments/:service/data/keep/plan',
+    schema: {
+      operationId: 'previewKeepData',
+      summary: 'Preview which files would be moved into volumes, and what that would cost',
+      tags: ['deployments'],
+      params: z.object({ service: SERVICE_NAME }),
+      body: KEEP_DATA_BODY,
+      response: responses({ 200: KEEP_DATA_PREVIEW }),
+    },
+    handler: ({ params, body }) => operations().previewKeep(params.service, body.from),
+  })
+  app.route({
+    method: 'POST',
     url: '/api/deployments/:service/data/keep',
     schema: {
       operationId: 'keepData',
       summary: 'Move the databases and uploads that a service has written into volumes',
       description:
-        'The service restarts. Without `from`, it keeps the files of a running instance, or else the largest set that was set aside.',
+        'The service restarts. The files of its instances are merged. If they cannot be, nothing changes, unless `from` chooses one instance.',
       tags: ['deployments'],
       params: z.object({ service: SERVICE_NAME }),
       body: KEEP_DATA_BODY,

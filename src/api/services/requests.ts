@@ -64,6 +64,8 @@ export const UNUSED_DATA_QUERY = z.strictObject({ service: SERVICE_NAME.optional
 
 export const KEEP_DATA_BODY = z.strictObject({ from: UNUSED_DATA_ID.optional() })
 
+export const KEEP_DATA_PREVIEW = z.object({ notes: z.array(z.string()), warnings: z.array(z.string()) })
+
 export const RESTORE_DATA_BODY = z.strictObject({
   from: z.string().refine(isNodeId, 'is not a valid node ID').optional().register(SCHEMA_DOCS, {
     description:

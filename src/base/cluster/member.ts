@@ -63,6 +63,7 @@ export const NODE_FEATURES = {
   keptPaths: 'the key "keep" and p2p data keep',
   largePlans: 'the plans of a large cluster',
   logTimelines: 'continuing a continuous backup on a new primary',
+  mergedFiles: 'merging the files of several instances',
   name: '--name',
   pageChecks: 'the key "check"',
   physicalBackups: 'physical and continuous backups of PostgreSQL',

@@ -61,6 +61,15 @@ export class AgentClient {
     >
   }
 
+  async readWritten(
+    from: NodeId,
+    set: { service: string; key: string },
+    signal: AbortSignal,
+  ): Promise<AsyncIterable<Uint8Array>> {
+    const context = contextOfNode(this.#needs, this.#needs.identity, AGENT_SERVICE, DATA_IDLE_MS_MAX, signal)
+    return (await this.#needs.calls.call('deploy_agent/read_written', set, context, from)) as AsyncIterable<Uint8Array>
+  }
+
   async renewLease({ id }: Lease, witness: NodeId): Promise<boolean> {
     const { signal } = new AbortController()
     const context = contextOfNode(this.#needs, this.#needs.identity, AGENT_SERVICE, CALL_TIMEOUT_MS, signal)

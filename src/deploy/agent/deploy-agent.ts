@@ -215,7 +215,7 @@ class VaultDeployAgent implements DeployAgent {
         load: () => this.#load(),
         featureMethods: {
           ...this.#tasks.methods,
-          ...(writes && writtenDataMethods({ writes, membership, users, exclusively })),
+          ...(writes && writtenDataMethods({ writes, membership, client, users, exclusively })),
         },
         removeBuildCaches: needs.removeBuildCaches,
         take: (signed) => this.#planQueue.run(() => this.#plan.accept(signed)),

@@ -1,5 +1,8 @@
 import { z } from 'zod'
+import { isNodeId, type NodeId } from '../../base/cluster/identity.ts'
 import type { Membership } from '../../base/cluster/member.ts'
+import { DeployError } from '../../base/errors.ts'
+import { receiveFolder, sendFolder } from '../../data/index.ts'
 import {
   INSPECTED_DATA,
   VOLUME_FILL,
@@ -7,17 +10,23 @@ import {
   WRITTEN_DATA_CALL_MS_MAX,
   type WrittenData,
 } from '../../runtime/contract/written-data.ts'
-import { fillVolume, restoreVolume, type WriteWatch } from '../../runtime/index.ts'
-import { method, requireLeader, type ServiceDefinition } from '../../service/index.ts'
+import { type FetchSet, fillVolume, restoreVolume, type WriteWatch } from '../../runtime/index.ts'
+import { method, requireLeader, requireService, type ServiceDefinition } from '../../service/index.ts'
 import { SERVICE_NAME } from '../contract/deployment-schemas.ts'
+import type { AgentClient } from './agent-client.ts'
 import type { DataUsers } from './data-users.ts'
 
 /** Keeps a node's report far below the size limit of a message. */
 const REPORTED_CHARACTERS_MAX = 128 * 1_024
+const READERS_MAX = 256
+
+const NODE = z.string().refine(isNodeId)
+const SET = { service: SERVICE_NAME, key: WRITTEN_DATA.shape.key }
 
 interface WrittenDataNeeds {
   writes: WriteWatch
   membership: Membership
+  client: Pick<AgentClient, 'readWritten'>
   users: Pick<DataUsers, 'whileStopped'>
   /** See `NodeUnusedDataNeeds`. */
   exclusively(service: string, work: () => Promise<void>): Promise<void>
@@ -27,6 +36,18 @@ interface WrittenDataNeeds {
 export function writtenDataMethods(needs: WrittenDataNeeds): ServiceDefinition['methods'] {
   const { writes, membership, users } = needs
   const access = { public: true, requiredRole: 'admin', timeoutMs: WRITTEN_DATA_CALL_MS_MAX } as const
+  /** By the key of a set, the node that the leader has allowed to read it. */
+  const readers = new Map<string, NodeId>()
+
+  const fetcher =
+    (service: string, signal: AbortSignal): FetchSet =>
+    async (nodeId, key, directory) => {
+      const bytesMax = await writes.store.usableBytes()
+      await receiveFolder(await needs.client.readWritten(nodeId, { service, key }, signal), directory, {
+        service,
+        bytesMax,
+      })
+    }
 
   return {
     inspect_written: method({
@@ -36,23 +57,71 @@ export function writtenDataMethods(needs: WrittenDataNeeds): ServiceDefinition['
       result: INSPECTED_DATA,
       async handler({ service }, { caller }) {
         requireLeader(caller, 'deploy_agent/inspect_written', 'orchestrator', membership)
-        return { sets: await writes.inspect(service), availableBytes: await writes.store.availableBytes() }
+        return { sets: await writes.inspect(service), ...(await writes.room()) }
+      },
+    }),
+    list_written: method({
+      ...access,
+      description: 'Streams the paths and digests of such data, and lets another node read it; called by the leader',
+      stream: true,
+      params: z.strictObject({ ...SET, reader: NODE }),
+      async *handler({ service, key, reader }, { caller }) {
+        requireLeader(caller, 'deploy_agent/list_written', 'orchestrator', membership)
+        readers.delete(key)
+        readers.set(key, reader)
+        for (const oldest of [...readers.keys()].slice(0, -READERS_MAX)) readers.delete(oldest)
+
+        yield* await writes.listFiles(service, key)
+      },
+    }),
+    read_written: method({
+      ...access,
+      description: 'Streams files that were set aside; called by the node that merges them',
+      stream: true,
+      params: z.strictObject(SET),
+      handler({ service, key }, { caller }) {
+        requireService(caller, 'deploy_agent/read_written', 'deploy_agent')
+        const set = writes.store.get(key)
+        if (set?.service === service && readers.get(key) === caller.nodeId)
+          return sendFolder(writes.store.directoryOf(set))
+        throw new DeployError(
+          'P2P_DEPLOY_REFUSED',
+          `The leader has not offered these files of ${service} to ${caller.nodeId}`,
+        )
+      },
+    }),
+    mark_written: method({
+      ...access,
+      description: 'Records that volumes have all the files of a set; called by the leader',
+      params: z.strictObject(SET),
+      result: z.object({}),
+      async handler({ service, key }, { caller }) {
+        requireLeader(caller, 'deploy_agent/mark_written', 'orchestrator', membership)
+        await writes.markCopied(service, key)
+        return {}
       },
     }),
     fill_volume: method({
       ...access,
       description: 'Copies files that were set aside to a volume, or undoes that; called by the leader',
       params: z.strictObject({
-        service: SERVICE_NAME,
-        key: WRITTEN_DATA.shape.key,
+        ...SET,
+        others: z
+          .array(z.strictObject({ nodeId: NODE, key: SET.key }))
+          .max(READERS_MAX)
+          .optional(),
         operation: z.int().min(0),
         volume: VOLUME_FILL,
         isUndo: z.boolean(),
       }),
       result: z.object({}),
-      async handler({ isUndo, ...request }, { caller }) {
+      async handler({ isUndo, ...request }, { caller, signal }) {
         requireLeader(caller, 'deploy_agent/fill_volume', 'orchestrator', membership)
-        const change = (): Promise<void> => (isUndo ? restoreVolume : fillVolume)(writes, request)
+        const change = async (): Promise<void> => {
+          if (isUndo) return restoreVolume(writes, request)
+          await fillVolume(writes, request, fetcher(request.service, signal))
+          await writes.markCopied(request.service, request.key)
+        }
 
         // Other services may share an existing volume.
         const { isNew, directory } = request.volume

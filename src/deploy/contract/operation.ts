@@ -68,10 +68,14 @@ export interface ServiceRoutes {
   ): Promise<OperationStatus>
 }
 
+export type KeepPreview = Record<'notes' | 'warnings', string[]>
+
 export interface DataKeeping {
+  /** Says what {@link keepData} would do, or refuses as it would. */
+  previewKeep(service: string, from: string | undefined): Promise<KeepPreview>
   /**
    * Begins the operation that moves a service's data into volumes.
-   * @param from the ID of the data; by default that of a running instance, or else the largest
+   * @param from the ID of the data that wins if that of several instances cannot be merged
    * @throws {DeployError} P2P_DEPLOY_REFUSED, P2P_DEPLOY_BUSY
    */
   keepData(service: string, from: string | undefined, by: string): Promise<OperationStatus>

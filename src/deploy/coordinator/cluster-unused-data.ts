@@ -16,11 +16,12 @@ import { listVolumes, type VolumeListNeeds } from './list-volumes.ts'
 import type { OperationStatus } from '../contract/operation.ts'
 import type { ServiceMover, ServiceMoverNeeds } from './service-mover.ts'
 import { standbyOn } from '../../databases/contract/replication.ts'
-import { INSPECTED_DATA, WRITTEN_DATA_CALL_MS_MAX } from '../../runtime/contract/written-data.ts'
+import { INSPECTED_DATA, type ListedFile, WRITTEN_DATA_CALL_MS_MAX } from '../../runtime/contract/written-data.ts'
 import type { FillRequest } from '../../runtime/index.ts'
 import { notDataDirectory } from '../contract/outside-data.ts'
 
 const LISTED = z.object({ copies: z.array(UNUSED_DIRECTORY) })
+const LISTED_FILES = z.array(z.tuple([z.string(), z.string()]))
 const MEASURED = z.object({ size_bytes: z.number(), has_data: z.boolean().optional() })
 /** Data in use that is not measured within this time is listed without a size. */
 const MEASURE_MS_MAX = 20_000
@@ -121,6 +122,19 @@ export class ClusterUnusedData implements UnusedDataAdmin {
 
   async inspectWrittenOn(nodeId: NodeId, service: string): Promise<z.infer<typeof INSPECTED_DATA>> {
     return INSPECTED_DATA.parse(await this.#call(nodeId, 'inspect_written', { service }, WRITTEN_DATA_CALL_MS_MAX))
+  }
+
+  /** Lists the files of an instance or a set, page by page, and lets `reader` fetch them. */
+  async *listWrittenOn(
+    nodeId: NodeId,
+    request: { service: string; key: string; reader: NodeId },
+  ): AsyncGenerator<ListedFile[]> {
+    const pages = (await this.#call(nodeId, 'list_written', request, WRITTEN_DATA_CALL_MS_MAX)) as AsyncIterable<string>
+    for await (const page of pages) yield LISTED_FILES.parse(JSON.parse(page))
+  }
+
+  async markWrittenOn(nodeId: NodeId, service: string, key: string): Promise<void> {
+    await this.#call(nodeId, 'mark_written', { service, key }, DATA_LIST_MS_MAX)
   }
 
   async fillVolumeOn(nodeId: NodeId, request: FillRequest & { isUndo: boolean }): Promise<void> {

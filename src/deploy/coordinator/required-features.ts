@@ -30,6 +30,8 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     interimBackups: false,
     largePlans: false,
     logTimelines: false,
+    // The leader checks this for each merge.
+    mergedFiles: false,
     // A program does not know its own service name.
     name: manifest.renamedFrom !== undefined && !programOf(manifest),
     pageChecks: Boolean(deployment.check),

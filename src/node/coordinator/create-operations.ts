@@ -147,6 +147,7 @@ export function createOperations(needs: OperationsNeeds): {
     ended: (id) => runner.ended(id),
     cancel: (id, cancellation) => runner.cancel(id, cancellation),
     routeAfter: (...request) => changes.routeAfter(...request),
+    previewKeep: (...request) => keeping.previewKeep(...request),
     keepData: (...request) => keeping.keepData(...request),
     importVolume: (...request) => volumeImports.importVolume(...request),
     moveProblem: (route) => needs.visits.moveProblem(route),

@@ -42,10 +42,21 @@ export const WRITTEN_DATA = z.object({
   memoryDatabase: z.string().max(512).optional(),
   /** Set once the files have been copied to volumes. */
   isCopied: z.boolean().optional(),
+  /** Set if the files that the build has shipped in the same folders were too large to be set aside too. */
+  lacksShipped: z.literal(true).optional(),
 })
 export type WrittenData = z.infer<typeof WRITTEN_DATA>
 
-export type DataFindings = Pick<WrittenData, 'items' | 'unlisted' | 'sizeBytes' | 'omissions'>
+export type DataFindings = Pick<WrittenData, 'items' | 'unlisted' | 'sizeBytes' | 'omissions' | 'lacksShipped'> & {
+  /** The size of the shipped files that were copied too. */
+  shippedBytes?: number | undefined
+}
+
+/** A path, and a digest that is equal exactly if two instances have the same there. A link's digest is {@link LINK_DIGEST} and its target. */
+export type ListedFile = [path: string, digest: string]
+export const LINK_DIGEST = 'link:'
+/** The leader holds the lists of all instances in memory. */
+export const LISTED_FILES_MAX = 100_000
 
 const FOLDER_NAME = z.string().regex(/^\w[\w.-]{0,62}$/)
 
@@ -62,4 +73,10 @@ export type VolumeFill = z.infer<typeof VOLUME_FILL>
 /** Time limit for examining a service's files, or for setting them aside and copying them to volumes. */
 export const WRITTEN_DATA_CALL_MS_MAX = 10 * MINUTE_MS
 
-export const INSPECTED_DATA = z.object({ sets: z.array(WRITTEN_DATA), availableBytes: z.number() })
+export const INSPECTED_DATA = z.object({
+  sets: z.array(WRITTEN_DATA),
+  /** How much more can be set aside. */
+  availableBytes: z.number(),
+  /** How much can be copied to volumes. Absent before 3.20. */
+  freeBytes: z.number().optional(),
+})

@@ -11,7 +11,7 @@ import { servicesStateOf, watchedRunsOf } from '../processes/service-directories
 import { examineChanges } from './container-layers.ts'
 import { findingsOf, runTool, runToolInEngine } from './run-tool.ts'
 import type { StoredSet } from './set-aside-store.ts'
-import type { Layers, ToolRequest } from './tool/examine.ts'
+import type { Layers, ToolFindings, ToolRequest } from './tool/examine.ts'
 
 /** A run whose files have yet to be set aside. It is stored, so that the next node process can finish that. */
 export interface WatchedRun {
@@ -25,7 +25,7 @@ export interface WatchedRun {
 
 export const NO_FINDINGS: DataFindings = { items: [], unlisted: 0, sizeBytes: 0, omissions: [] }
 
-export type Examination = Pick<ToolRequest, 'entriesMax' | 'copy'>
+export type Examination = Pick<ToolRequest, 'entriesMax' | 'copy' | 'lists'>
 
 /** Reaches the files of runs, wherever they are. */
 export class RunSources {
@@ -42,8 +42,8 @@ export class RunSources {
     runs: readonly WatchedRun[],
     examination: Examination,
     signal: AbortSignal,
-  ): Promise<Map<WatchedRun, DataFindings>> {
-    const found = new Map<WatchedRun, DataFindings>()
+  ): Promise<Map<WatchedRun, ToolFindings>> {
+    const found = new Map<WatchedRun, ToolFindings>()
     const layered = runs.filter(({ layers }) => layers)
 
     for (const [isProgram, group] of Map.groupBy(layered, ({ container }) => container === undefined)) {
@@ -94,8 +94,8 @@ export class RunSources {
     return run.container === undefined ? removeFolder(this.#parkedPathOf(run)) : this.#engine.remove(run.container)
   }
 
-  #requestFor(run: WatchedRun, { entriesMax, copy }: Examination): ToolRequest {
-    const request = { ...(run.layers as Layers), base: run.data.base, entriesMax, copy }
+  #requestFor(run: WatchedRun, { entriesMax, copy, lists }: Examination): ToolRequest {
+    const request = { ...(run.layers as Layers), base: run.data.base, entriesMax, copy, lists }
     if (run.container !== undefined || !copy) return request
     return { ...request, upper: this.#parkedPathOf(run), copy: { ...copy, mayLink: true } }
   }

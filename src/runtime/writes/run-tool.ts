@@ -5,8 +5,7 @@ import { startChild } from '../../platform/os/index.ts'
 import { releaseDirectory, writesToolPath } from '../../platform/release-files.ts'
 import type { ContainerEngine } from '../containers/container-engine.ts'
 import { type NodeProgram, runNodeContainer } from '../containers/node-container.ts'
-import type { DataFindings } from '../contract/written-data.ts'
-import type { ToolRequest } from './tool/examine.ts'
+import type { ToolFindings, ToolRequest } from './tool/examine.ts'
 import type { ExaminationResult } from './tool/main.ts'
 
 const RELEASE_MOUNT = '/p2p'
@@ -29,7 +28,7 @@ export async function runToolInEngine(
   signal: AbortSignal,
 ): Promise<ExaminationResult[]> {
   const stores = new Set(requests.map(({ upper }) => layerStoreOf(upper)))
-  const targets = requests.flatMap(({ copy }) => copy?.directory ?? [])
+  const targets = requests.flatMap(({ copy }) => [copy?.directory ?? [], copy?.shipped?.directory ?? []].flat())
   const entry = join(RELEASE_MOUNT, relative(releaseDirectory(), writesToolPath()))
 
   const settings = {
@@ -57,7 +56,7 @@ export function layerStoreOf(upper: string): string {
 }
 
 /** @throws {Error} if the request has failed */
-export function findingsOf(result: ExaminationResult | undefined): DataFindings {
+export function findingsOf(result: ExaminationResult | undefined): ToolFindings {
   if (result && !('failure' in result)) return result
   throw new Error(result?.failure ?? 'The files were not examined')
 }

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs'
 import { mkdir, readdir, readFile, rename, statfs, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { z } from 'zod'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
 import { removeFolder, runChild } from '../../platform/os/index.ts'
 import {
@@ -12,27 +13,31 @@ import {
   type WrittenData,
 } from '../contract/written-data.ts'
 import { servicesStateOf, watchedRunsOf } from '../processes/service-directories.ts'
+import { allowedBytes, runMsOf, type Shelf, surplusOf, usableBytes } from './set-aside-budget.ts'
 
-const SETS_PER_SERVICE_MAX = 20
-const COPY_BYTES_MAX = 20 * 1_024 ** 3
-/** Copies leave this much of the disk to the node and its services. */
-const RESERVED_BYTES = 256 * 1_024 ** 2
-/** Even of less space, this share is usable, so that a small database survives on a disk that is nearly full. */
-const SCARCE_SHARE = 0.2
 const DESCRIPTION_FILE = 'description.json'
-const FILES_FOLDER = 'files'
+/** Within a set's directory: what the instance has written, and what its build has shipped in the same folders. */
+export const SET_FOLDERS = { files: 'files', shipped: 'shipped' } as const
+/** Of the sets whose files are gone, so that a crash loop cannot leave any number of them. */
+const NOTICES_PER_SERVICE_MAX = 3
+const NOTICE_CHARACTERS_MAX = 900
 
 /** `base` is a program's folder among the files. */
-const STORED_SET = WRITTEN_DATA.extend({ base: z.string().optional() })
-export type StoredSet = WrittenData & { base?: string | undefined }
+const STORED_SET = WRITTEN_DATA.extend({ base: z.string().optional(), shippedBytes: z.number().optional() })
+export type StoredSet = WrittenData & { base?: string | undefined; shippedBytes?: number | undefined }
+
+export type SetDirectories = Record<keyof typeof SET_FOLDERS, string>
 
 /** The files that ended instances have left. Each set is one of its service's unused directories in `p2p data`. */
 export class SetAsideStore {
   readonly #root: string
+  readonly #freeBytes: () => Promise<number>
   readonly #sets = new Map<string, StoredSet>()
+  readonly #pruning = new SerialQueue()
 
-  constructor(stateDirectory: string) {
+  constructor(stateDirectory: string, freeBytes = () => freeBytesIn(stateDirectory)) {
     this.#root = servicesStateOf(stateDirectory)
+    this.#freeBytes = freeBytes
   }
 
   async load(): Promise<void> {
@@ -55,37 +60,40 @@ export class SetAsideStore {
     return this.#sets.get(key)
   }
 
-  filesOf(set: WrittenData): string {
-    return join(this.#directoryOf(set), FILES_FOLDER)
+  directoryOf({ service, key }: WrittenData): string {
+    return join(this.#root, service, WRITTEN_DATA_PREFIX + key)
   }
 
-  /** Returns how much one copy may take. */
-  async availableBytes(): Promise<number> {
-    const { bavail, bsize } = await statfs(dirname(this.#root))
-    const freeBytes = bavail * bsize
-    const usableBytes = Math.max(freeBytes - RESERVED_BYTES, freeBytes * SCARCE_SHARE)
-    return Math.min(COPY_BYTES_MAX, usableBytes / 2)
+  /** Returns how much a new set may take. @param heldKeys see {@link Shelf} */
+  async availableBytes(heldKeys: ReadonlySet<string>, run?: StoredSet): Promise<number> {
+    return allowedBytes(await this.#shelf(heldKeys), run)
+  }
+
+  /** Returns how much may be copied to volumes, which are not part of the budget. */
+  async usableBytes(): Promise<number> {
+    return usableBytes(await this.#freeBytes())
   }
 
   /**
    * Stores a set, which appears only once it is on disk.
-   * @param fill copies the files into an empty directory
+   * @param fill copies the files into two empty directories
    * @returns undefined if there was nothing to store
    */
-  async add(run: StoredSet, fill: (directory: string) => Promise<DataFindings>): Promise<StoredSet | undefined> {
+  async add(run: StoredSet, fill: (into: SetDirectories) => Promise<DataFindings>): Promise<StoredSet | undefined> {
     const partial = join(watchedRunsOf(dirname(this.#root)), `${run.key}.partial`)
     await removeFolder(partial)
-    await mkdir(join(partial, FILES_FOLDER), { recursive: true, mode: 0o700 })
+    const into = { files: join(partial, SET_FOLDERS.files), shipped: join(partial, SET_FOLDERS.shipped) }
+    for (const directory of Object.values(into)) await mkdir(directory, { recursive: true, mode: 0o700 })
     try {
-      const set = { ...run, ...(await fill(join(partial, FILES_FOLDER))) }
+      const set = { ...run, ...(await fill(into)) }
       if (set.items.length + set.omissions.length === 0) return undefined
 
       await writeFile(join(partial, DESCRIPTION_FILE), JSON.stringify(set))
-      await mkdir(dirname(this.#directoryOf(set)), { recursive: true, mode: 0o700 })
+      await mkdir(dirname(this.directoryOf(set)), { recursive: true, mode: 0o700 })
       await runChild('sync', ['-f', partial])
       // The user may have mounted another disk at the service's directory.
-      await runChild('mv', ['-T', partial, this.#directoryOf(set)])
-      await runChild('sync', [dirname(this.#directoryOf(set))])
+      await runChild('mv', ['-T', partial, this.directoryOf(set)])
+      await runChild('sync', [dirname(this.directoryOf(set))])
       this.#sets.set(set.key, set)
       return set
     } finally {
@@ -95,46 +103,75 @@ export class SetAsideStore {
 
   async markCopied(set: StoredSet): Promise<void> {
     set.isCopied = true
-    await writeJson(join(this.#directoryOf(set), DESCRIPTION_FILE), set)
+    await writeJson(join(this.directoryOf(set), DESCRIPTION_FILE), set)
   }
 
   forgetDeleted(service: string): void {
     for (const set of this.#sets.values()) {
-      if (set.service === service && !existsSync(this.#directoryOf(set))) this.#sets.delete(set.key)
+      if (set.service === service && !existsSync(this.directoryOf(set))) this.#sets.delete(set.key)
     }
   }
 
-  /** Deletes the sets that have expired, or exceed their service's limit. @returns those sets */
-  async prune(wallMs: number): Promise<StoredSet[]> {
-    const isExpired = ({ endedMs = 0 }: StoredSet): boolean => wallMs >= endedMs + WRITTEN_DATA_TTL_MS
-    const current = this.list().filter((set) => !isExpired(set))
-    const surplus = [...Map.groupBy(current, ({ service }) => service).values()].flatMap(surplusOf)
-    const pruned = [...this.list().filter(isExpired), ...surplus]
+  /** Deletes the sets that have expired, or exceed their service's limit or the node's budget. @returns those sets */
+  prune(
+    wallMs: number,
+    heldKeys: ReadonlySet<string> = new Set(),
+  ): Promise<Record<'expired' | 'surplus', StoredSet[]>> {
+    return this.#pruning.run(async () => {
+      const isExpired = ({ key, endedMs = 0 }: StoredSet): boolean =>
+        wallMs >= endedMs + WRITTEN_DATA_TTL_MS && !heldKeys.has(key)
+      const expired = this.list().filter(isExpired)
+      for (const set of expired) await this.#delete(set)
 
-    for (const set of pruned) {
-      // The description goes last, so that an interrupted deletion is repeated.
-      await removeFolder(this.filesOf(set))
-      await removeFolder(this.#directoryOf(set))
-      this.#sets.delete(set.key)
-    }
-    return pruned
+      const surplus = surplusOf(await this.#shelf(heldKeys))
+      for (const set of surplus) await (set.isCopied ? this.#delete(set) : this.#replaceWithNotice(set))
+
+      const notices = this.list().filter(({ items }) => items.length === 0)
+      for (const own of Map.groupBy(notices, ({ service }) => service).values()) {
+        own.sort((a, b) => runMsOf(b) - runMsOf(a))
+        for (const notice of own.slice(NOTICES_PER_SERVICE_MAX)) await this.#delete(notice)
+      }
+      return { expired, surplus }
+    })
   }
 
-  #directoryOf({ service, key }: WrittenData): string {
-    return join(this.#root, service, WRITTEN_DATA_PREFIX + key)
+  async #shelf(heldKeys: ReadonlySet<string>): Promise<Shelf<StoredSet>> {
+    const freeBytes = await this.#freeBytes()
+    return { sets: this.list().filter(({ items }) => items.length > 0), freeBytes, heldKeys }
+  }
+
+  /** The description goes last, so that an interrupted deletion is repeated. */
+  async #delete(set: StoredSet): Promise<void> {
+    await this.#deleteFiles(set)
+    await removeFolder(this.directoryOf(set))
+    this.#sets.delete(set.key)
+  }
+
+  /** The files may have been the only copy, so the service's problem names them until they would have expired. */
+  async #replaceWithNotice(set: StoredSet): Promise<void> {
+    const paths = set.items.map(({ path }) => path).join(', ')
+    const omissions = [`${paths.slice(0, NOTICE_CHARACTERS_MAX)} (deleted early, to make room for other such files)`]
+    const notice = { ...set, items: [], unlisted: 0, sizeBytes: 0, shippedBytes: 0, omissions }
+
+    // The disk may be too full for the notice until the files are gone.
+    this.#sets.set(set.key, notice)
+    await this.#deleteFiles(set)
+    await writeJson(join(this.directoryOf(set), DESCRIPTION_FILE), notice)
+  }
+
+  async #deleteFiles(set: StoredSet): Promise<void> {
+    for (const folder of Object.values(SET_FOLDERS)) await removeFolder(join(this.directoryOf(set), folder))
   }
 }
 
-/**
- * Chooses which sets of one service to give up. A crash loop leaves many from short runs, which must not displace the
- * one that users have filled.
- * @param sets newest first
- */
-function surplusOf(sets: readonly StoredSet[]): StoredSet[] {
-  const runMs = ({ startedMs, endedMs = startedMs }: StoredSet): number => endedMs - startedMs
-  const [largest] = sets.toSorted((a, b) => b.sizeBytes - a.sizeBytes)
-  const candidates = sets.slice(1, -1).filter((set) => set !== largest)
-  return candidates.sort((a, b) => runMs(a) - runMs(b)).slice(0, Math.max(0, sets.length - SETS_PER_SERVICE_MAX))
+/** Reads `base` from the directory of a set. */
+export async function baseOfSet(directory: string): Promise<string> {
+  return STORED_SET.parse(await readJson(join(directory, DESCRIPTION_FILE))).base ?? ''
+}
+
+async function freeBytesIn(directory: string): Promise<number> {
+  const { bavail, bsize } = await statfs(directory)
+  return bavail * bsize
 }
 
 export function namesIn(directory: string): Promise<string[]> {

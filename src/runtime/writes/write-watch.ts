@@ -11,7 +11,7 @@ import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import { type Clock, MINUTE_MS, type Timer, untilAborted } from '../../base/time.ts'
 import type { ContainerEngine } from '../containers/container-engine.ts'
-import type { DataFindings, WrittenData } from '../contract/written-data.ts'
+import { type DataFindings, LISTED_FILES_MAX, type WrittenData } from '../contract/written-data.ts'
 import type { ServiceLog } from '../processes/output/service-log.ts'
 import type { ProgramLayout } from '../processes/program-layout.ts'
 import { watchedRunFileOf, watchedRunsOf } from '../processes/service-directories.ts'
@@ -20,8 +20,17 @@ import { survivorsOf } from '../shim/run-record.ts'
 import type { ShimClient } from '../shim/shim-client.ts'
 import { layersOfProcess } from './container-layers.ts'
 import { memoryDatabaseInOutput, memoryDatabaseInVariables } from './memory-database.ts'
-import { NO_FINDINGS, RunSources, type WatchedRun } from './run-sources.ts'
-import { namesIn, readJson, SetAsideStore, type StoredSet, writeJson } from './set-aside-store.ts'
+import { type Examination, NO_FINDINGS, RunSources, type WatchedRun } from './run-sources.ts'
+import { findingsOf, runTool } from './run-tool.ts'
+import {
+  namesIn,
+  readJson,
+  SET_FOLDERS,
+  SetAsideStore,
+  type SetDirectories,
+  type StoredSet,
+  writeJson,
+} from './set-aside-store.ts'
 
 /** Leaves a busy node time to report new data within two minutes. */
 export const SCAN_INTERVAL_MS = 75_000
@@ -38,6 +47,10 @@ const ATTEMPTS_MAX = 10
 const STOP_MS_MAX = 5_000
 /** An app names its database while it starts. */
 const START_LINES_MAX = 500
+/** A build can be repeated, so more of its files are set aside only for `p2p data keep`. */
+const SHIPPED_BYTES_MAX = 16 * 1_024 ** 2
+/** Long enough for `p2p data keep` to stop the service and copy its files. */
+const HOLD_MS = 30 * MINUTE_MS
 
 export interface WriteWatchNeeds {
   clock: Clock
@@ -83,6 +96,8 @@ export class WriteWatch implements Component {
   readonly #records = new Map<WatchedRun, SerialQueue>()
   readonly #listeners = new Listeners()
   readonly #stopping = new AbortController()
+  /** By key, until when the files of a run are needed. */
+  readonly #holds = new Map<string, number>()
   #timer: Timer | undefined
   #isChecking = false
   #slowScanDueMs = 0
@@ -186,7 +201,48 @@ export class WriteWatch implements Component {
         Object.assign(run.data, found.get(run) ?? (await this.#sources.examineAlone(run, COPY_LIMITS, this.#signal())))
     })
     this.#listeners.emit()
-    return this.list().filter((data) => data.service === service)
+
+    // An instance that has no data yet may get some before it stops.
+    const sets = this.list().filter((data) => data.service === service)
+    for (const { key } of [...sets, ...runs.map(({ data }) => data)])
+      this.#holds.set(key, this.#needs.clock.nowMs() + HOLD_MS)
+    return sets
+  }
+
+  /** Returns how much more can be set aside, and how much can be copied to volumes. */
+  async room(): Promise<{ availableBytes: number; freeBytes: number }> {
+    return {
+      availableBytes: await this.store.availableBytes(this.#heldKeys()),
+      freeBytes: await this.store.usableBytes(),
+    }
+  }
+
+  /** Lists the files of a running instance or of a set, as pages of `ListedFile`s. @throws if they cannot be read */
+  async listFiles(service: string, key: string): Promise<string[]> {
+    await this.settle(service)
+
+    const examination = { entriesMax: COPY_LIMITS.entriesMax, lists: true }
+    const set = this.store.get(key)
+    if (set?.service === service) {
+      const upper = join(this.store.directoryOf(set), SET_FOLDERS.files)
+      const items = [{ kind: 'files', path: '', folder: '', files: [] }]
+      const [result] = await runTool([{ ...examination, upper, lowers: [], base: set.base, items }], this.#signal())
+      return findingsOf(result).pages ?? []
+    }
+
+    const runs = [...this.#running].filter(({ data }) => data.service === service && data.key === key)
+    const [found] = (await this.#sources.examineLayers(runs, examination, this.#signal())).values()
+    if (found?.pages) return found.pages
+    throw new Error(`The node cannot list them, or there are more than ${LISTED_FILES_MAX}`)
+  }
+
+  /** Records that volumes have all the files of a set. */
+  async markCopied(service: string, key: string): Promise<void> {
+    const set = this.store.get(key)
+    if (set?.service !== service) return
+
+    await this.store.markCopied(set)
+    this.#listeners.emit()
   }
 
   /** Makes one attempt to set aside the files of the runs that have ended, or waits for it. Never rejects. */
@@ -305,14 +361,19 @@ export class WriteWatch implements Component {
     const known = data.items.map(({ path }) => path).join(', ')
     if (!(await this.#sources.exists(run))) return known === '' ? undefined : `${known} (already removed)`
 
-    const bytesMax = await this.store.availableBytes()
-    const into = (directory: string) => ({ ...COPY_LIMITS, copy: { ...COPY_LIMITS, directory, bytesMax } })
-    const fromLayers = async (directory: string): Promise<DataFindings> => {
-      const found = await this.#sources.examineLayers([run], into(directory), this.#signal())
+    const heldKeys = this.#heldKeys()
+    const bytesMax = await this.store.availableBytes(heldKeys, data)
+    const shippedBytesMax = heldKeys.has(data.key) ? bytesMax : SHIPPED_BYTES_MAX
+    const into = ({ files, shipped }: SetDirectories): Examination => ({
+      ...COPY_LIMITS,
+      copy: { ...COPY_LIMITS, directory: files, bytesMax, shipped: { directory: shipped, bytesMax: shippedBytesMax } },
+    })
+    const fromLayers = async (directories: SetDirectories): Promise<DataFindings> => {
+      const found = await this.#sources.examineLayers([run], into(directories), this.#signal())
       return found.get(run) ?? Promise.reject(new Error('The layers cannot be read'))
     }
-    const alone = (directory: string): Promise<DataFindings> =>
-      this.#sources.examineAlone(run, into(directory), this.#signal())
+    const alone = (directories: SetDirectories): Promise<DataFindings> =>
+      this.#sources.examineAlone(run, into(directories), this.#signal())
 
     try {
       await this.store.add(data, fromLayers).catch(() => this.store.add(data, alone))
@@ -336,13 +397,26 @@ export class WriteWatch implements Component {
   async #prune(): Promise<void> {
     const { clock, log } = this.#needs
     try {
-      for (const set of await this.store.prune(clock.wallMs())) {
-        this.#logOf(set).info('Deleted files that were set aside', { key: set.key })
+      const { expired, surplus } = await this.store.prune(clock.wallMs(), this.#heldKeys())
+      for (const set of [...expired, ...surplus]) {
+        const paths = set.items.map(({ path }) => path).join(', ')
+        if (surplus.includes(set) && !set.isCopied)
+          this.#logOf(set).warning(
+            `Deleted early, to make room for other files that were set aside: ${paths}`,
+            NODE_NOTE,
+          )
+        else this.#logOf(set).info('Deleted files that were set aside', { key: set.key })
         this.#listeners.emit()
       }
     } catch (error) {
       log.warning('Failed to delete files that were set aside', { reason: messageOf(error) })
     }
+  }
+
+  #heldKeys(): Set<string> {
+    const nowMs = this.#needs.clock.nowMs()
+    for (const [key, untilMs] of this.#holds) if (untilMs <= nowMs) this.#holds.delete(key)
+    return new Set(this.#holds.keys())
   }
 
   /** A full disk must not keep the instance from starting. */

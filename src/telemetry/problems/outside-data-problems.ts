@@ -6,23 +6,30 @@ import {
   type OutsideData,
   OWN_FOLDER_ADVICE,
 } from '../../deploy/contract/outside-data.ts'
+import { plural } from '../../base/text/plural.ts'
 import { WRITTEN_DATA_TTL_MS } from '../../runtime/contract/written-data.ts'
 import type { Finding } from '../contract/problem.ts'
 import { spanText } from './wording.ts'
 
+/** Instances that ended within this time of each other were stopped together. */
+const SAME_STOP_MS = 60_000
+
 /** Finds the problems of a service that stores data outside its volumes, or in memory. */
 export function outsideDataProblems(service: string, all: readonly OutsideData[], nowMs: number): Finding[] {
   const sets = all.toSorted(byValue)
-  const running = sets.find(({ endedMs, items }) => endedMs === undefined && items.length > 0)
+  const running = sets.filter(({ endedMs, items }) => endedMs === undefined && items.length > 0)
   const setAside = sets.filter(
     ({ endedMs, isCopied, hasVolumes }) => endedMs !== undefined && !(isCopied && hasVolumes),
   )
 
-  // Once a user has chosen which files to keep, those of the other instances are no reason for an alert.
-  const isSettled = !running && sets.some(({ isCopied }) => isCopied) && setAside.every(({ hasVolumes }) => hasVolumes)
+  // Once a user has kept some files, older ones are no reason for an alert. Those of an instance that ran until then are.
+  const kept = sets.find(({ isCopied }) => isCopied)
+  const isOlder = ({ hasVolumes, endedMs = nowMs }: OutsideData): boolean =>
+    hasVolumes && endedMs < (kept?.endedMs ?? 0) - SAME_STOP_MS
+  const isSettled = running.length === 0 && kept !== undefined && setAside.every(isOlder)
   const severity = isSettled ? 'info' : 'warning'
   const problems: Finding[] =
-    running || setAside.length > 0 ? [{ ...filesProblem(service, running, setAside, nowMs), severity }] : []
+    running.length + setAside.length > 0 ? [{ ...filesProblem(service, running, setAside, nowMs), severity }] : []
 
   const sign = sets.find(({ memoryDatabase }) => memoryDatabase !== undefined)?.memoryDatabase
   if (sign === undefined) return problems
@@ -35,7 +42,7 @@ export function outsideDataProblems(service: string, all: readonly OutsideData[]
 
 function filesProblem(
   service: string,
-  running: OutsideData | undefined,
+  [running, ...moreRunning]: readonly OutsideData[],
   setAside: readonly OutsideData[],
   nowMs: number,
 ): Omit<Finding, 'severity'> {
@@ -44,7 +51,10 @@ function filesProblem(
   const remedies: string[] = []
 
   if (running) {
-    details.push(`No volume holds ${dataText(running)}. After a restart or deploy, the app starts without these files.`)
+    const others = moreRunning.length > 0 ? `, nor the files of ${plural(moreRunning.length, 'other instance')}` : ''
+    details.push(
+      `No volume holds ${dataText(running)}${others}. After a restart or deploy, the app starts without these files.`,
+    )
     remedies.push(
       running.items.some(isKeepable) ? `To keep the files in use: p2p data keep ${service}` : OWN_FOLDER_ADVICE,
     )

@@ -432,7 +432,11 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
   ["rebuild a bucket's copy", OPERATORS, ['POST /api/buckets/{service}/rebuild']],
   ['give up two copies of a bucket', ADMINS, ['POST /api/buckets/{service}/recover']],
   ['copy a volume into a bucket', ADMINS, ['POST /api/buckets/{service}/import']],
-  ['move written data into volumes', OPERATORS, ['POST /api/deployments/{service}/data/keep']],
+  [
+    'move written data into volumes',
+    OPERATORS,
+    ['POST /api/deployments/{service}/data/keep', 'POST /api/deployments/{service}/data/keep/plan'],
+  ],
   ['list unused data', OPERATORS, ['GET /api/data']],
   [
     'restore or delete unused data',

@@ -21,8 +21,11 @@ export function KeepDataButton(props: { service: string; from: string | undefine
       onDone={() => void queries.invalidateQueries()}
     >
       {name} stops while the files are copied. It then finds them at the same paths, also after later deploys, and all
-      its instances run on the node that has them.
-      {from !== undefined && ' Whatever it has at those paths now is set aside, not merged.'}
+      its instances run on the node that has them, so it does not survive the loss of that machine. The files of its
+      instances are merged.{' '}
+      {from === undefined
+        ? 'If they cannot be, nothing changes.'
+        : 'Those that cannot be, and what its volumes hold now, are set aside.'}
     </ConfirmButton>
   )
 }

@@ -1,9 +1,17 @@
 import type { Command } from '@commander-js/extra-typings'
+import { CliError } from '../../../base/errors.ts'
+import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withChange } from '../../../client/options.ts'
 import { connect } from '../../../client/session/connect.ts'
 import { reportOperation } from '../../../client/session/follow/follow-operation.ts'
+import { unlessMissing } from '../../../client/session/unless-missing.ts'
+import { show } from '../../../client/terminal/show.ts'
+import { plain } from '../../../client/terminal/style.ts'
 import { WRITTEN_DATA_CALL_MS_MAX } from '../../../runtime/contract/written-data.ts'
+
+const EARLIER_RELEASE =
+  'The coordinator runs an earlier release, which keeps the files of only one instance. To merge them, run p2p upgrade first'
 
 export function registerKeep(command: Command, wrap: ActionWrapper): void {
   keepCommand(command).action(wrap(keepData))
@@ -15,15 +23,35 @@ const keepCommand = (command: Command) =>
       .command('keep')
       .argument('<service>')
       .description('Move the databases and uploads that a service has written into volumes, and restart it'),
-  ).option('--from <id>', 'take these files from p2p data, and set aside the ones in use')
+  )
+    .option('--from <id>', 'take these files from p2p data, and set aside those that cannot be merged with them')
+    .option('--dry-run', 'say what would be kept, and change nothing')
+    .option('-y, --yes', 'do not ask for confirmation')
 
 /** `p2p data keep SERVICE` */
 async function keepData(cli: CliContext, service: string, flags: FlagsOf<typeof keepCommand>): Promise<number> {
   const session = await connect(cli, flags)
-  const started = await session.call('POST /api/deployments/{service}/data/keep', {
-    params: { service },
-    body: { from: flags.from },
-    timeoutMs: WRITTEN_DATA_CALL_MS_MAX,
-  })
+  const request = { params: { service }, body: { from: flags.from }, timeoutMs: WRITTEN_DATA_CALL_MS_MAX }
+  const preview = await session.call('POST /api/deployments/{service}/data/keep/plan', request).catch(unlessMissing)
+  if (!preview && flags.dryRun)
+    throw new CliError(
+      'P2P_CLI_USAGE',
+      'The coordinator runs an earlier release, which has no --dry-run. Run p2p upgrade first',
+    )
+
+  const { notes, warnings } = preview ?? { notes: [], warnings: [EARLIER_RELEASE] }
+  const text = [...notes, ...warnings.map((warning) => `Warning: ${warning}`)]
+    .map((line) => `${plain(line)}\n`)
+    .join('')
+  if (flags.dryRun) {
+    await show(cli, flags.output, preview, () => text)
+    return 0
+  }
+
+  cli.stderr.write(text)
+  // Scripts have always run this command without a question.
+  if (warnings.length > 0 && cli.input.isTTY && !flags.yes) await confirm(cli, 'Continue?', '--yes')
+
+  const started = await session.call('POST /api/deployments/{service}/data/keep', request)
   return reportOperation(cli, session, started, flags)
 }

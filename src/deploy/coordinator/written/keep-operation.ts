@@ -1,12 +1,13 @@
 import type { NodeId } from '../../../base/cluster/identity.ts'
+import { messageOf } from '../../../base/errors.ts'
 import { ownValue } from '../../../base/json/own-value.ts'
 import type { ArtifactStore } from '../../../bundles/index.ts'
 import type { VolumeFill } from '../../../runtime/contract/written-data.ts'
 import type { Deployment, DeployRequest } from '../../contract/deployment.ts'
-import { type DataKeeping, type OperationStatus, targetOf } from '../../contract/operation.ts'
-import { itemsText, type OutsideData, OWN_FOLDER_ADVICE } from '../../contract/outside-data.ts'
+import { type DataKeeping, type KeepPreview, type OperationStatus, targetOf } from '../../contract/operation.ts'
+import type { OutsideData } from '../../contract/outside-data.ts'
 import { deploymentOf } from '../../plan/index.ts'
-import { type KeptPath, storedPathsOf, volumeNamesOf } from '../../plan/kept-paths.ts'
+import { isCoveredBy, type KeptPath, storedPathsOf, volumeNamesOf } from '../../plan/kept-paths.ts'
 import { groupDataOf } from '../../plan/volume-directories.ts'
 import type { ClusterUnusedData } from '../cluster-unused-data.ts'
 import { knownPlan } from '../deployed-services.ts'
@@ -27,7 +28,17 @@ import type { ProjectStore } from '../projects/project-store.ts'
 import type { Reconciler } from '../reconciler.ts'
 import { requireUpgradedCoordinators } from '../required-features.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
-import { chooseData, type KeepPlan, keepRefusal, planKeep, requireRoom } from './plan-keep.ts'
+import { keepPreview, leftAsideWarnings, resultText } from './keep-texts.ts'
+import { companionsOf, isInUse, type Merge, mergedItems, mergeSets } from './merge-sets.ts'
+import {
+  chooseData,
+  type KeepPlan,
+  keepRefusal,
+  type NodeRoom,
+  planKeep,
+  requireMerged,
+  requireRoom,
+} from './plan-keep.ts'
 import { outsideDataOf, reportedOutsideData } from './reported-data.ts'
 import type { DesiredState } from '../desired-state.ts'
 
@@ -39,6 +50,8 @@ declare module '../operations/operation.ts' {
       nodeId: NodeId
       key: string
       volumes: VolumeFill[]
+      /** The nodes and sets that were inspected, and the sets that are added to `key`. Absent before 3.20. */
+      merge?: { nodeIds: NodeId[]; knownIds: string[]; otherIds: string[] }
       change: DeployRequest
       reversal: DeployRequest
       /** The operation's message if it succeeds. */
@@ -55,7 +68,14 @@ type KeepNeeds = ResultNeeds & {
   records: ProjectStore
   partialChanges: PartialChanges
   artifacts: Pick<ArtifactStore, 'get'>
-  copies: Pick<ClusterUnusedData, 'inspectWrittenOn' | 'fillVolumeOn'>
+  copies: Pick<ClusterUnusedData, 'inspectWrittenOn' | 'listWrittenOn' | 'fillVolumeOn' | 'markWrittenOn'>
+}
+
+interface FoundData extends Merge {
+  /** The sets with files that no volume gets. */
+  rest: OutsideData[]
+  nodeIds: NodeId[]
+  knownIds: string[]
 }
 
 /** Neither change is new code, and each is made while the service is stopped. */
@@ -79,17 +99,17 @@ export class KeepOperations implements DataKeeping {
     this.#needs = needs
   }
 
-  async keepData(service: string, from: string | undefined, by: string): Promise<OperationStatus> {
-    const { state, reconciler, runner, records, partialChanges } = this.#needs
-    requireUpgradedCoordinators(reconciler.planNodes(), 'keptPaths')
-    if (deploymentOf(knownPlan(state, service)).bucket)
-      throw keepRefusal(service, 'it is a bucket, which keeps its objects without a volume')
+  async previewKeep(service: string, from: string | undefined): Promise<KeepPreview> {
+    return (await this.#plan(await this.#findData(service, from), from !== undefined)).preview
+  }
 
-    const { data, hasOthers } = await this.#findData(service, from)
+  async keepData(service: string, from: string | undefined, by: string): Promise<OperationStatus> {
+    const { state, runner, records, partialChanges } = this.#needs
+    const merge = await this.#findData(service, from)
     const target = targetOf(deploymentOf(knownPlan(state, service)))
 
     return runner.enter(target, async () => {
-      const { steps, next } = await this.#plan(data, { mayRefill: from !== undefined, hasOthers })
+      const { steps, next } = await this.#plan(merge, from !== undefined)
       const operation = { ...target, kind: 'keep', by, steps } as const
 
       const revision = partialChanges.serviceRevision(next, by)
@@ -101,34 +121,51 @@ export class KeepOperations implements DataKeeping {
     })
   }
 
-  /** Asks the nodes, because their reports may be a minute old. */
-  async #findData(service: string, from: string | undefined): Promise<{ data: OutsideData; hasOthers: boolean }> {
-    const { state, reconciler, copies } = this.#needs
+  async #findData(service: string, from: string | undefined): Promise<FoundData> {
+    const { state, reconciler } = this.#needs
+    requireUpgradedCoordinators(reconciler.planNodes(), 'keptPaths')
     const plan = knownPlan(state, service)
-    const stored = this.#storedPaths(deploymentOf(plan))
+    if (deploymentOf(plan).bucket)
+      throw keepRefusal(service, 'it is a bucket, which keeps its objects without a volume')
+
     const holders = [...plan.nodes, ...reportedOutsideData(reconciler.reports(), service)]
+    const nodeIds = [...new Set(holders.map(({ nodeId }) => nodeId))]
+    const inspected = await Promise.all(nodeIds.map((nodeId) => this.#inspect(service, nodeId)))
+    const all = inspected.flatMap(({ sets }) => sets)
 
-    const room = new Map<NodeId, number>()
-    const inspect = async (nodeId: NodeId): Promise<OutsideData[]> => {
-      const { sets, availableBytes } = await copies.inspectWrittenOn(nodeId, service)
-      room.set(nodeId, availableBytes)
-      return sets.map((set) => outsideDataOf({ ...set, service }, nodeId, stored))
-    }
-    const nodeIds = new Set(holders.map(({ nodeId }) => nodeId))
-    const all = (await Promise.all([...nodeIds].map(inspect))).flat()
+    const chosen = chooseData(service, all, from)
+    const merge = await this.#merge(chosen, companionsOf(chosen, all))
+    if (from === undefined) requireMerged(merge)
+    if (merge.merged.length > 1) requireUpgradedCoordinators(reconciler.planNodes(), 'mergedFiles')
+    requireRoom(merge.merged, new Map(inspected.map((each) => [each.nodeId, each])))
 
-    const data = chooseData(service, all, from)
-    requireRoom(data, room.get(data.nodeId) ?? 0)
-    return { data, hasOthers: all.some((other) => other !== data && other.items.length > 0 && !other.isCopied) }
+    const rest = all.filter((data) => data.items.length > 0 && !isInUse(data) && !merge.merged.includes(data))
+    return { ...merge, rest, nodeIds, knownIds: all.map(({ id }) => id) }
+  }
+
+  /** Asks the node, because its report may be a minute old. */
+  async #inspect(service: string, nodeId: NodeId): Promise<NodeRoom & { nodeId: NodeId; sets: OutsideData[] }> {
+    const stored = this.#storedPaths(deploymentOf(knownPlan(this.#needs.state, service)))
+    const { sets, ...room } = await this.#needs.copies.inspectWrittenOn(nodeId, service)
+    return { ...room, nodeId, sets: sets.map((set) => outsideDataOf({ ...set, service }, nodeId, stored)) }
+  }
+
+  #merge(chosen: OutsideData, others: readonly OutsideData[]): Promise<Merge> {
+    return mergeSets(chosen, others, ({ nodeId, service, key }) =>
+      this.#needs.copies.listWrittenOn(nodeId, { service, key, reader: chosen.nodeId }),
+    )
   }
 
   async #plan(
-    data: OutsideData,
-    { mayRefill, hasOthers }: { mayRefill: boolean; hasOthers: boolean },
-  ): Promise<{ steps: PlannedStep[]; next: Deployment }> {
+    found: FoundData,
+    mayRefill: boolean,
+  ): Promise<{ steps: PlannedStep[]; next: Deployment; preview: KeepPreview }> {
     const { state, orchestrator } = this.#needs
+    const [chosen, ...others] = found.merged as [OutsideData, ...OutsideData[]]
+    const data = { ...chosen, items: mergedItems(found.merged) }
     const { service, nodeId, key } = data
-    const current = deploymentOf(knownPlan(state, service))
+    const before = knownPlan(state, service)
+    const current = deploymentOf(before)
     const records = state.directories().filter(({ project }) => project === current.project)
     const takenNames = [...records.flatMap(({ volumes }) => Object.keys(volumes)), ...volumeNamesOf(current).keys()]
     const plan = planKeep(data, { stored: this.#storedPaths(current), takenNames, mayRefill })
@@ -151,14 +188,15 @@ export class KeepOperations implements DataKeeping {
       change,
       reversal,
       volumes: fillsOf(plan, next),
-      result: resultText(data, plan, hasOthers),
+      merge: { nodeIds: found.nodeIds, knownIds: found.knownIds, otherIds: others.map(({ id }) => id) },
+      result: resultText(data, plan),
     }
     const steps: PlannedStep[] = [
       { action: 'stop', title: `Stop ${service}`, service },
       { action: 'keep-data', title: 'Copy the files to volumes', service, ...details, needs: [0] },
     ]
     if (!current.isStopped) steps.push({ action: 'start', title: `Start ${service}`, service, needs: [1] })
-    return { steps, next }
+    return { steps, next, preview: keepPreview(found, plan, before, this.#needs.reconciler.planNodes()) }
   }
 
   #requireOneNode(next: Deployment, nodeId: NodeId): void {
@@ -186,12 +224,54 @@ export class KeepOperations implements DataKeeping {
 
     // In this order, the service never has a volume that lacks its files.
     if (isUndo) await store(step.reversal)
+    const { merged, notes } = isUndo ? { merged: [], notes: [] } : await context.complete(this.#mergeStopped(step))
+    const others = merged.slice(1)
+    const sources = others.length > 0 && { others: others.map((each) => ({ nodeId: each.nodeId, key: each.key })) }
     for (const volume of step.volumes)
-      await context.complete(copies.fillVolumeOn(nodeId, { service, key, operation: id, volume, isUndo }))
+      await context.complete(copies.fillVolumeOn(nodeId, { service, key, operation: id, volume, isUndo, ...sources }))
     if (!isUndo) await store(step.change)
 
-    const reported = reportedOutsideData(this.#needs.reconciler.reports(), service).find((each) => each.key === key)
-    return { state: 'succeeded', notes: reported?.omissions.map((omission) => `Not kept: ${omission}`) }
+    // An unmarked set only causes a needless warning.
+    for (const other of others.filter((each) => fitsVolumes(each, step.volumes)))
+      await copies.markWrittenOn(other.nodeId, service, other.key).catch(() => {})
+    return { state: 'succeeded', notes }
+  }
+
+  /**
+   * Compares the files again, because the instances kept writing until they stopped. A set that no longer fits stays
+   * set aside: failing now would start the service without any of its files.
+   */
+  async #mergeStopped(step: Step<'keep-data'>): Promise<{ merged: OutsideData[]; notes: string[] }> {
+    const { service, nodeId, key, volumes } = step
+    const { nodeIds = [nodeId], knownIds = [], otherIds = [] } = step.merge ?? {}
+    const notes: string[] = []
+    const setsOn = (each: NodeId): Promise<OutsideData[]> =>
+      this.#inspect(service, each).then(
+        ({ sets }) => sets.filter(({ items }) => items.length > 0),
+        (error: unknown) => {
+          if (each === nodeId) throw error
+          notes.push(`Warning: any files on ${each} are not kept. ${messageOf(error)}. See: p2p data ${service}`)
+          return []
+        },
+      )
+    const all = (await Promise.all(nodeIds.map(setsOn))).flat()
+    const chosen = all.find(({ id }) => id === `${nodeId}-${key}`)
+    if (!chosen) return { merged: [], notes }
+
+    const planned = otherIds.flatMap((id) => all.find((data) => data.id === id) ?? [])
+    const late = step.merge ? all.filter(({ id }) => !knownIds.includes(id)) : []
+    const { merged, apart } = await this.#merge(chosen, [...planned, ...late])
+
+    const rest = all.filter((data) => !isInUse(data) && !(merged.includes(data) && fitsVolumes(data, volumes)))
+    notes.push(...merged.flatMap(({ omissions }) => omissions.map((omission) => `Not kept: ${omission}`)))
+    if (merged.length > 1) notes.push(`Merged the files of ${merged.length} instances`)
+    notes.push(
+      ...leftAsideWarnings(
+        rest.filter((data) => data !== chosen),
+        apart,
+      ).map((text) => `Warning: ${text}`),
+    )
+    return { merged, notes }
   }
 
   /** A later deploy must not take a volume that was undone for the service's earlier data. */
@@ -242,16 +322,7 @@ function fillsOf({ added, refilled }: KeepPlan, { service, volumes = {} }: Deplo
   })
 }
 
-function resultText(
-  { service, unlisted }: OutsideData,
-  { added, refilled, left }: KeepPlan,
-  hasOthers: boolean,
-): string {
-  const places = new Set([...added, ...refilled].map(({ path, volume }) => `${path} in the volume ${volume}`))
-  const sentences = [`${service} keeps ${[...places].join(' and ')}, also after later deploys`]
-
-  if (left.length + unlisted > 0) sentences.push(`Only set aside: ${itemsText(left, unlisted)}. ${OWN_FOLDER_ADVICE}`)
-  if (hasOthers || refilled.length > 0)
-    sentences.push(`Its other files are set aside, not merged. See: p2p data ${service}`)
-  return sentences.join('. ')
+function fitsVolumes({ items, unlisted }: OutsideData, volumes: readonly VolumeFill[]): boolean {
+  const kept = volumes.flatMap(({ paths }) => paths)
+  return unlisted === 0 && items.every(({ path }) => kept.some((place) => isCoveredBy(path, place)))
 }

@@ -1,9 +1,19 @@
 import { formatBytes } from '../../../base/binary/bytes.ts'
+import type { NodeId } from '../../../base/cluster/identity.ts'
 import { DeployError } from '../../../base/errors.ts'
 import type { WrittenItem } from '../../../runtime/contract/written-data.ts'
 import { KEPT_PATH } from '../../contract/deployment-schemas.ts'
 import { byValue, itemsText, keepCommand, type OutsideData, OWN_FOLDER_ADVICE } from '../../contract/outside-data.ts'
 import { isCoveredBy, type KeptPath } from '../../plan/kept-paths.ts'
+import { type Merge, ranTogether } from './merge-sets.ts'
+
+const CHOICES_MAX = 4
+
+/** See `INSPECTED_DATA`. */
+export interface NodeRoom {
+  availableBytes: number
+  freeBytes?: number | undefined
+}
 
 export interface KeepPlan {
   /** The paths that get new volumes. */
@@ -31,21 +41,48 @@ export function chooseData(service: string, all: readonly OutsideData[], from: s
   throw keepRefusal(service, `it has no database or uploads outside its volumes${offer}`)
 }
 
-/** Refuses to stop an instance whose data could not all be copied. @throws {DeployError} */
-export function requireRoom(
-  { service, nodeId, sizeBytes, omissions, endedMs }: OutsideData,
-  availableBytes: number,
-): void {
-  const isRunning = endedMs === undefined
+/** Without an explicit choice, no instance that ran beside the chosen one may lose its files. @throws {DeployError} */
+export function requireMerged({ merged, apart }: Merge): void {
+  const chosen = merged[0] as OutsideData
+  const conflicting = apart.filter(({ data }) => ranTogether(chosen, data))
+  if (!conflicting[0]) return
+
+  const { service, endedMs } = chosen
+  const choices = [chosen, ...conflicting.map(({ data }) => data)].slice(0, CHOICES_MAX)
+  const commands = choices.map((data) => `${keepCommand(data)} (${formatBytes(data.sizeBytes)})`).join(', or ')
+  const byHand =
+    endedMs === undefined ? `Make the files agree with p2p exec ${service} --node NODE, or choose` : 'Choose'
+  throw keepRefusal(
+    service,
+    `its files cannot be merged, because ${conflicting[0].reason}. Nothing has changed. ${byHand} one instance, which leaves the others set aside for a week: ${commands}`,
+  )
+}
+
+/** Refuses to stop instances whose data could not all be copied. @param sets the first is on the node of the volumes @throws {DeployError} */
+export function requireRoom(sets: readonly OutsideData[], room: ReadonlyMap<NodeId, NodeRoom>): void {
+  const { service, nodeId: target } = sets[0] as OutsideData
   const byHand = `copy the files out with p2p exec ${service}`
-  if (isRunning && omissions.length > 0)
+  const running = sets.filter(({ endedMs }) => endedMs === undefined)
+  const omissions = running.flatMap((data) => data.omissions)
+  if (omissions.length > 0)
     throw keepRefusal(service, `it would lose ${omissions.join(', ')}. Delete what it does not need, or ${byHand}`)
 
-  // A running instance's files are copied twice, and the second copy may take only half of what the first has left.
-  const limitBytes = isRunning ? availableBytes / 1.5 : availableBytes
-  if (sizeBytes <= limitBytes) return
-  const sizes = `it takes ${formatBytes(sizeBytes)}, but ${nodeId} can copy only ${formatBytes(limitBytes)}`
-  throw keepRefusal(service, `${sizes}. Free up disk space there${isRunning ? `, or ${byHand}` : ''}`)
+  const requireBytes = (nodeId: NodeId, sizeBytes: number, limitBytes = 0): void => {
+    if (sizeBytes <= limitBytes) return
+    const sizes = `it needs ${formatBytes(sizeBytes)}, but ${nodeId} can copy only ${formatBytes(limitBytes)}`
+    throw keepRefusal(service, `${sizes}. Free up disk space there${running.length > 0 ? `, or ${byHand}` : ''}`)
+  }
+  for (const [nodeId, own] of Map.groupBy(running, (data) => data.nodeId))
+    requireBytes(nodeId, bytesOf(own), room.get(nodeId)?.availableBytes)
+
+  // Files are first set aside on that node, or fetched to it, and then copied to the volumes.
+  const arriving = sets.filter(({ nodeId, endedMs }) => nodeId !== target || endedMs === undefined)
+  const { availableBytes, freeBytes = availableBytes } = room.get(target) ?? {}
+  requireBytes(target, bytesOf(arriving) + bytesOf(sets), freeBytes)
+}
+
+function bytesOf(sets: readonly OutsideData[]): number {
+  return sets.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
 }
 
 /**

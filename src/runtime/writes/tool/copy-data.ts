@@ -28,11 +28,17 @@ export interface CopyRequest {
   durationMsMax: number
   /** Set if the upper layer is about to be deleted, so that hard links can replace copies. They need no space. */
   mayLink?: boolean
+  /** Set if the layers are the files of several instances, and not an overlay. */
+  isMerge?: boolean
+  /** Keeps the unchanged files of the image or build apart, in this empty directory. None is copied if they exceed its limit. */
+  shipped?: { directory: string; bytesMax: number }
 }
 
 /** Copies files as the instance saw them. Anyone may write to the copies, because a container's user is unknown. */
 export class DataCopy {
   sizeBytes = 0
+  /** The files that `addFolder` has left for {@link CopyRequest.shipped}. */
+  readonly shipped: LayerEntry[] = []
   readonly #overlay: LayerStack
   readonly #request: CopyRequest
   readonly #omit: OnOmission
@@ -50,7 +56,7 @@ export class DataCopy {
   }
 
   addFile(path: string): void {
-    this.#add({ layer: this.#overlay.upper, path, type: 'file' })
+    this.add({ layer: this.#overlay.upper, path, type: 'file' })
   }
 
   addFolder(folder: string): void {
@@ -58,23 +64,34 @@ export class DataCopy {
     try {
       for (const entry of walk([upper, ...lowers], folder, this.#request.entriesMax + 1)) {
         if (this.#isExhausted) return this.#omit(folder, 'too many files')
-        this.#add(entry)
+        if (this.#request.shipped && this.#isShipped(entry)) this.shipped.push(entry)
+        else this.add(entry)
       }
     } catch (error) {
       this.#omit(folder, reasonOf(error))
     }
   }
 
+  /** How much of the limit is left. */
+  get leftBytes(): number {
+    return this.#request.bytesMax - this.#usedBytes
+  }
+
+  #isShipped({ layer, path, type }: LayerEntry): boolean {
+    if (type === 'folder' || this.#handled.has(path)) return false
+    return layer !== this.#overlay.upper || this.#overlay.isUnchanged(path)
+  }
+
   get #isExhausted(): boolean {
     return this.#handled.size >= this.#request.entriesMax || performance.now() > this.#deadlineMs
   }
 
-  #add(entry: LayerEntry): void {
+  add(entry: LayerEntry): void {
     const { layer, path, type } = entry
     if (this.#handled.has(path)) return
     if (this.#isExhausted) return this.#omit(path, 'too many files')
 
-    for (const folder of enclosingFolders(path)) this.#add({ layer, path: folder, type: 'folder' })
+    for (const folder of enclosingFolders(path)) this.add({ layer, path: folder, type: 'folder' })
     this.#handled.add(path)
     if (type === 'other') return
 
@@ -97,7 +114,8 @@ export class DataCopy {
     }
 
     // With the mount option `metacopy`, the upper layer has only the attributes of an unchanged file.
-    const source = (this.#overlay.isUnchanged(path) && this.#overlay.shippedIn(path)) || layer
+    const isUnchanged = !this.#request.isMerge && this.#overlay.isUnchanged(path)
+    const source = (isUnchanged && this.#overlay.shippedIn(path)) || layer
     const mayLink = this.#request.mayLink && source === this.#overlay.upper
     source.withFile(path, (descriptor) => {
       const stats = fstatSync(descriptor)

@@ -4,6 +4,7 @@ import type { DataFindings } from '../../contract/written-data.ts'
 import { type CopyRequest, DataCopy } from './copy-data.ts'
 import { type FoundItem, findData, type OnOmission } from './find-data.ts'
 import { bytePathOf, bytesOf, Layer, LayerStack } from './layers.ts'
+import { listPages } from './list-files.ts'
 import { enclosingFolders, parentOf } from './recognise.ts'
 
 const ITEMS_LISTED_MAX = 16
@@ -25,10 +26,17 @@ export interface ToolRequest extends Layers {
   copy?: CopyRequest | undefined
   /** Takes these items instead of searching. */
   items?: FoundItem[]
+  /** Asks for the `pages`. */
+  lists?: boolean
+}
+
+export interface ToolFindings extends DataFindings {
+  /** Each is the JSON of some `ListedFile`s, so that nobody has to parse them all at once. */
+  pages?: string[]
 }
 
 /** Finds the data in an upper layer, and copies it if that is requested. It blocks, so it needs its own process. */
-export function examine(request: ToolRequest): DataFindings {
+export function examine(request: ToolRequest): ToolFindings {
   const { base, entriesMax } = request
   // A program's build may be gone if an earlier attempt has failed.
   const lowers = request.lowers.filter((path) => existsSync(path)).map((path) => new Layer(path))
@@ -45,7 +53,7 @@ export function examine(request: ToolRequest): DataFindings {
 
   // A folder is copied whole, however little of it the search has seen.
   if (request.copy) forgetWithin(omitted, new Set(items.map(({ folder }) => folder)))
-  const sizeBytes = request.copy ? copyItems(new DataCopy(overlay, request.copy, omit), items) : sizeOf(overlay, items)
+  const sizes = request.copy ? copyItems(overlay, request.copy, items, omit) : { sizeBytes: sizeOf(overlay, items) }
 
   const listed = items.slice(0, ITEMS_LISTED_MAX)
   return {
@@ -56,7 +64,8 @@ export function examine(request: ToolRequest): DataFindings {
       ...(isLinkable && { isLinkable }),
     })),
     unlisted: items.length - listed.length,
-    sizeBytes,
+    ...sizes,
+    ...(request.lists && { pages: listPages(overlay, items, shown) }),
     omissions: describeOmissions(omitted, shown),
   }
 }
@@ -68,10 +77,28 @@ function forgetWithin(omitted: Map<string, string>, folders: ReadonlySet<string 
 }
 
 /** Databases come first, so they get the space if it is short. */
-function copyItems(copy: DataCopy, items: readonly FoundItem[]): number {
+function copyItems(
+  overlay: LayerStack,
+  request: CopyRequest,
+  items: readonly FoundItem[],
+  omit: OnOmission,
+): Pick<DataFindings, 'sizeBytes' | 'shippedBytes' | 'lacksShipped'> {
+  const copy = new DataCopy(overlay, request, omit)
   for (const file of items.flatMap(({ files }) => files)) copy.addFile(file)
   for (const { folder } of items) if (folder !== undefined) copy.addFolder(folder)
-  return copy.sizeBytes
+
+  const { sizeBytes, shipped } = copy
+  if (!request.shipped || shipped.length === 0) return { sizeBytes }
+
+  const bytesMax = Math.min(request.shipped.bytesMax, copy.leftBytes)
+  const neededBytes = shipped.reduce((sum, { layer, path }) => sum + (layer.stat(path)?.size ?? 0), 0)
+  if (neededBytes > bytesMax) return { sizeBytes, lacksShipped: true }
+
+  let isComplete = true
+  const { directory } = request.shipped
+  const rest = new DataCopy(overlay, { ...request, directory, bytesMax: copy.leftBytes }, () => (isComplete = false))
+  for (const entry of shipped) rest.add(entry)
+  return { sizeBytes, shippedBytes: rest.sizeBytes, ...(!isComplete && { lacksShipped: true }) }
 }
 
 function sizeOf({ upper }: LayerStack, items: readonly FoundItem[]): number {

@@ -55,9 +55,9 @@ export function findData(search: Search): FoundItem[] {
     }
 
     const folder = uploadFolderOf(path, head, generated) ?? dataFolderOf(path, generated)
-    if (folder === undefined) continue
+    if (folder === undefined || search.overlay.isUnchanged(path)) continue
     if (uploads.has(folder)) uploads.get(folder)?.push(path)
-    else if (!search.overlay.isUnchanged(path)) uploads.set(folder, [path])
+    else uploads.set(folder, [path])
   }
 
   const uploadItems = [...uploads].map(([folder, files]) => uploadItem(search, folder, files))

@@ -1,8 +1,7 @@
 /* The process that examines what instances have written. It reads a line of requests, and writes a line of results. */
-import type { DataFindings } from '../../contract/written-data.ts'
-import { examine, type ToolRequest } from './examine.ts'
+import { examine, type ToolFindings, type ToolRequest } from './examine.ts'
 
-export type ExaminationResult = DataFindings | { failure: string }
+export type ExaminationResult = ToolFindings | { failure: string }
 
 /** One layer that has vanished must not hide the results of the others. */
 function resultOf(request: ToolRequest): ExaminationResult {

@@ -445,13 +445,12 @@ export class Cluster {
 }
 
 function stubWrites(sets: WrittenData[]): never {
-  const store = { availableBytes: async () => 2 ** 30 }
   return {
     list: () => sets,
     inspect: async () => sets,
     settle: async () => {},
     onChange: () => () => {},
-    store,
+    room: async () => ({ availableBytes: 2 ** 30, freeBytes: 2 ** 31 }),
   } as never
 }
 

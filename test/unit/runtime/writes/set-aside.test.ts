@@ -14,7 +14,15 @@ test('a crash loop does not evict the files of a long run, which expire after a 
   const state = temporaryDirectory(t)
   const leave = (number: number, startedMs: number, endedMs: number): string => {
     const key = String(number).padStart(8, '0')
-    const set: WrittenData = { ...NO_FINDINGS, service: 'web', key, generation: 1, startedMs, endedMs }
+    const set: WrittenData = {
+      ...NO_FINDINGS,
+      items: [{ kind: 'uploads', path: 'uploads' }],
+      service: 'web',
+      key,
+      generation: 1,
+      startedMs,
+      endedMs,
+    }
     const directory = join(state, 'services', 'web', WRITTEN_DATA_PREFIX + key)
     mkdirSync(directory, { recursive: true })
     writeFileSync(join(directory, 'description.json'), JSON.stringify(set))
@@ -26,7 +34,7 @@ test('a crash loop does not evict the files of a long run, which expire after a 
 
   const store = new SetAsideStore(state)
   await store.load()
-  assert.equal((await store.prune(2 * DAY_MS)).length, 5)
+  assert.equal((await store.prune(2 * DAY_MS)).surplus.length, 5)
 
   await store.prune(8 * DAY_MS - 1)
   assert.ok(existsSync(valuable))

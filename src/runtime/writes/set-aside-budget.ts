@@ -1,0 +1,108 @@
+/* Decides how much a node sets aside, and what it gives up first. */
+import { MINUTE_MS } from '../../base/time.ts'
+import type { WrittenData } from '../contract/written-data.ts'
+
+const BUDGET_BYTES_MAX = 20 * 1_024 ** 3
+/** Copies leave this much of the disk to the node and its services. */
+const RESERVED_BYTES = 256 * 1_024 ** 2
+/** A small database still survives on a disk that is nearly full. */
+const SCARCE = { bytesMax: 16 * 1_024 ** 2, share: 0.1 }
+const SETS_PER_SERVICE_MAX = 20
+/** Users are unlikely to have stored anything in a shorter run. */
+const SHORT_RUN_MS = MINUTE_MS
+
+export interface BudgetedSet extends WrittenData {
+  shippedBytes?: number | undefined
+}
+
+export interface Shelf<Set extends BudgetedSet> {
+  /** The sets that have files, newest first. */
+  sets: readonly Set[]
+  freeBytes: number
+  /** The keys of the sets that `p2p data keep` is about to read. */
+  heldKeys: ReadonlySet<string>
+}
+
+/** Returns how much of the free space a copy may take. */
+export function usableBytes(freeBytes: number): number {
+  return Math.max(freeBytes - RESERVED_BYTES, scarceBytes(freeBytes))
+}
+
+/** All the sets of a node share half of the space that would be usable without them. */
+export function budgetBytes({ sets, freeBytes }: Omit<Shelf<BudgetedSet>, 'heldKeys'>): number {
+  const bytes = freeBytes + totalBytes(sets)
+  return Math.min(BUDGET_BYTES_MAX, Math.max((bytes - RESERVED_BYTES) / 2, scarceBytes(bytes)))
+}
+
+/**
+ * Returns how much a new set may take. Less valuable ones are given up for it afterwards.
+ * @param run omitted if it is not known yet
+ */
+export function allowedBytes(shelf: Shelf<BudgetedSet>, run?: BudgetedSet): number {
+  const staying = protectedSets({ ...shelf, sets: run ? [run, ...shelf.sets] : shelf.sets })
+  const leftBytes = budgetBytes(shelf) - totalBytes([...staying].filter((set) => set !== run))
+  // One service's large set must not cost another its small database.
+  return Math.min(usableBytes(shelf.freeBytes), Math.max(leftBytes, scarceBytes(shelf.freeBytes)))
+}
+
+/** Chooses the sets to give up, so that each service has few enough and the node stays within its budget. */
+export function surplusOf<Set extends BudgetedSet>(shelf: Shelf<Set>): Set[] {
+  const staying = protectedSets(shelf)
+  const isSpare = (set: Set): boolean => !staying.has(set)
+  const byService = [...Map.groupBy(shelf.sets, ({ service }) => service).values()]
+  const surplus = byService.flatMap((sets) => {
+    const [largest] = sets.toSorted((a, b) => b.sizeBytes - a.sizeBytes)
+    const candidates = sets.slice(1, -1).filter((set) => set !== largest && isSpare(set))
+    return candidates.sort(leastValuableFirst).slice(0, Math.max(0, sets.length - SETS_PER_SERVICE_MAX))
+  })
+
+  const budget = budgetBytes(shelf)
+  let left = shelf.sets.filter((set) => !surplus.includes(set))
+  while (totalBytes(left) > budget) {
+    const next = cheapestOf(left.filter(isSpare))
+    if (!next) break
+
+    surplus.push(next)
+    left = left.filter((set) => set !== next)
+  }
+  return surplus
+}
+
+export function runMsOf({ startedMs, endedMs = startedMs }: WrittenData): number {
+  return endedMs - startedMs
+}
+
+export function totalBytes(sets: readonly BudgetedSet[]): number {
+  return sets.reduce((sum, { sizeBytes, shippedBytes = 0 }) => sum + sizeBytes + shippedBytes, 0)
+}
+
+/** Each service keeps the set that users have most likely filled, unless volumes have it too. */
+function protectedSets<Set extends BudgetedSet>({ sets, heldKeys }: Shelf<Set>): ReadonlySet<Set> {
+  const onlyCopies = sets.filter(({ isCopied }) => !isCopied)
+  const byService = [...Map.groupBy(onlyCopies, ({ service }) => service).values()]
+  const best = byService.flatMap((own) => own.sort(leastValuableFirst).slice(-1))
+  return new Set([...best, ...sets.filter(({ key }) => heldKeys.has(key))])
+}
+
+/** Among equally valuable sets, the service that takes most gives one up. */
+function cheapestOf<Set extends BudgetedSet>(sets: readonly Set[]): Set | undefined {
+  const lowest = Math.min(...sets.map(rankOf))
+  const candidates = sets.filter((set) => rankOf(set) === lowest)
+  const byService = [...Map.groupBy(candidates, ({ service }) => service).values()]
+  const [heaviest] = byService.sort((a, b) => totalBytes(b) - totalBytes(a))
+  return heaviest?.sort(leastValuableFirst)[0]
+}
+
+function leastValuableFirst(a: WrittenData, b: WrittenData): number {
+  return rankOf(a) - rankOf(b) || runMsOf(a) - runMsOf(b)
+}
+
+function rankOf(set: WrittenData): number {
+  if (set.isCopied) return 0
+  if (set.isRelease) return 1
+  return runMsOf(set) < SHORT_RUN_MS ? 2 : 3
+}
+
+function scarceBytes(freeBytes: number): number {
+  return Math.min(SCARCE.bytesMax, freeBytes * SCARCE.share)
+}

@@ -49,11 +49,21 @@ export async function benchNodeCheck(options: { nodes: number; projects: number;
   })
   const stores = [{ to: 'node:n0', latest: new Date(0).toISOString() }]
   const data = plans.flatMap(({ service: name, data: places }) =>
-    places ? { name, stores, services: [name], nodes: places.map(({ nodeId }) => nodeId), hasData: true } : [],
+    places
+      ? {
+          name,
+          kind: 'volume' as const,
+          stores,
+          services: [name],
+          nodes: places.map(({ nodeId }) => nodeId),
+          hasData: true,
+        }
+      : [],
   )
+  const byService = new Map(plans.map((plan) => [plan.service, plan]))
   const check = new ClusterCheck({
     clock,
-    state: { plans: () => plans, leases: () => NO_LEASES },
+    state: { plans: () => plans, plan: (service) => byService.get(service), leases: () => NO_LEASES },
     reconciler: {
       planNodes: () => nodes,
       holdersOf: () => [],
@@ -65,6 +75,9 @@ export async function benchNodeCheck(options: { nodes: number; projects: number;
     backups: () => ({ backedUpData: () => data, defaults: { settings: undefined } }),
     router: () => ({ list: () => [], gateways: () => ['n0', 'n1'] }),
     neededForControl: () => [],
+    bucketStatusOf: () => ({ copies: [] }),
+    scopes: { taskDatabasesOf: () => [], hasCallers: () => false },
+    settings: { growthOf: () => undefined, declinesBackups: () => false },
   })
   const checkMs: number[] = []
   const plannerMs: number[] = []

@@ -56,6 +56,7 @@ import type { DashboardCounts, LogStats } from '../telemetry/contract/telemetry-
 import type { WatcherSlots } from './server/watcher-slots.ts'
 import type { ProblemSource } from '../telemetry/contract/problem.ts'
 import type { WhySource } from '../telemetry/contract/why-schemas.ts'
+import type { CopyGrowth } from '../machines/contract/data-safety.ts'
 import type { NodeCheck } from '../machines/contract/node-check.ts'
 import type { BucketFormOf } from '../buckets/contract/bucket-form.ts'
 import type { VolumeImporting } from '../buckets/contract/volume-import.ts'
@@ -165,6 +166,7 @@ export interface HttpApiNeeds {
   /** Whether the cluster itself uses a secret, for example for backups or single sign-on. */
   isClusterSecret?: (name: string) => boolean
   nodeCheck?: NodeCheck
+  copyGrowth?: CopyGrowth
   bucketFormOf?: BucketFormOf
   databases?: Databases
   bucketRepairs?: BucketRepairs

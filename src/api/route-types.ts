@@ -67,6 +67,7 @@ import type * as servicesIn from './services/requests.ts'
 import type * as services from './services/schemas.ts'
 import type * as timelineIn from './timeline/requests.ts'
 import type * as timeline from './timeline/schemas.ts'
+import type { DATA_SAFETY_LIST } from '../machines/contract/data-safety.ts'
 import type { NODE_CHECK, PROJECT_CHECK } from '../machines/contract/node-check.ts'
 import type * as variables from '../deploy/contract/project-variables.ts'
 import type { BUCKET_FORM, BUCKET_FORM_REQUEST } from '../buckets/contract/bucket-form.ts'
@@ -209,6 +210,9 @@ export interface RouteSchemas {
   'POST /api/backups/{name}/restore': { body: typeof backups.RESTORE_BACKUP; response: typeof backups.BACKUP_OPERATION }
   'POST /api/backups/{name}/key': { response: typeof backups.BACKUP_KEY }
   'GET /api/node-check': { response: typeof NODE_CHECK }
+  'GET /api/data-safety': { response: typeof DATA_SAFETY_LIST }
+  'POST /api/projects/{project}/copies': { response: typeof projects.PROJECT }
+  'POST /api/backups/{name}/default': { response: typeof backups.BACKUP_OPERATION }
   'GET /api/projects/{project}/loss': { response: typeof PROJECT_CHECK }
   'GET /api/volumes': { response: typeof VOLUMES }
   'GET /api/data': { query: typeof servicesIn.UNUSED_DATA_QUERY; response: typeof UNUSED_DATA_LIST }

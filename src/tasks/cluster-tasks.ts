@@ -100,6 +100,11 @@ export class ClusterTasks implements Component {
     })
   }
 
+  /** Whether every online node has said which tasks it has. */
+  knowsHoldings(): boolean {
+    return this.#onlineHoldings().length === this.#onlineNodes().length
+  }
+
   /** Returns the databases whose tasks a node has been unable to open, although they should run. */
   databaseProblems(): { service: string; problem: string }[] {
     const databases = this.#onlineHoldings().flatMap(([, holdings]) => holdings.databases)

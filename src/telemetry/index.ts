@@ -11,3 +11,4 @@ export { createMachineSampler, type MachineSource } from './metrics/measuring/ma
 export { createMetricsReporter } from './metrics/measuring/metrics-reporter.ts'
 export { OtlpExporter } from './otlp/otlp-exporter.ts'
 export { quantileMs } from './metrics/call-stats.ts'
+export { dataSafetyProblems } from './problems/data-safety-problems.ts'

@@ -2,7 +2,7 @@ import { useQuery } from '@tanstack/react-query'
 import { getRouteApi, Link } from '@tanstack/react-router'
 import type { ApiDeploymentStatus, ApiRollout } from '../../../src/api/types.ts'
 import { ApiError, call, messageOf } from '../api/http.ts'
-import { BackupSummary } from '../components/backups/backup-summary.tsx'
+import { DataSafetySummary } from '../components/backups/data-safety.tsx'
 import { ServiceBackups } from '../components/backups/service-backups.tsx'
 import { PageHeader } from '../components/page-header.tsx'
 import { DeployButton } from '../components/deploy/deploy.tsx'
@@ -246,7 +246,7 @@ function Now({
       {status && <BucketFacts status={status} />}
       <ShortLog of={{ service: name }} />
       <Instances service={name} status={status} />
-      <BackupSummary of={({ services }) => services.includes(name)} />
+      <DataSafetySummary of={({ services }) => services.includes(name)} />
       {status && (
         <div className="split">
           <Section title="Last change">

@@ -196,6 +196,7 @@ export const ACCESS = {
   'GET /api/backups/{name}/restore-points': { ...VIEWERS, scope: 'data' },
   'PUT /api/backups/{name}': ADMINS, // sends data and a secret to any destination
   'DELETE /api/backups/{name}': ADMINS,
+  'POST /api/backups/{name}/default': ADMINS,
   'POST /api/backups/{name}/run': { ...OPERATORS, scope: 'data' },
   'POST /api/backups/{name}/verify': { ...OPERATORS, scope: 'data' },
   'POST /api/backups/{name}/scan': { ...OWNERS, scope: 'data', job: 'restore or rescan backups' }, // sends the key to any node
@@ -222,6 +223,8 @@ export const ACCESS = {
   'POST /api/projects/{project}/limits': ADMINS,
   'GET /api/projects/{project}/access': { ...VIEWERS, scope: 'project' },
   'POST /api/projects/{project}/access': ADMINS,
+  'GET /api/data-safety': { ...VIEWERS, scope: 'handler', tokens: ['agent'] },
+  'POST /api/projects/{project}/copies': { ...OPERATORS, scope: 'project', job: 'add copies of data' },
   'GET /api/projects/{project}/loss': { ...VIEWERS, scope: 'project' },
   'GET /api/projects/{project}/definitions': { ...OPERATORS, scope: 'project' }, // may contain variables
   'POST /api/projects/{project}/plan': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },

@@ -1,7 +1,7 @@
 import { toSnakeCase } from '../../base/json/field-names.ts'
 import { isoTime } from '../../base/time.ts'
 import { healthOf } from './health.ts'
-import { isAdvisory } from '../../telemetry/contract/advisories.ts'
+import { DATA_REMINDERS, isAdvisory } from '../../telemetry/contract/advisories.ts'
 import type { Problem, ProblemList } from '../../telemetry/contract/problem.ts'
 import type { RouteNeeds, NodeFacts } from '../http-needs.ts'
 import { memberCounts } from './node-view.ts'
@@ -77,6 +77,7 @@ function reminderFields(problems: readonly Problem[]): Partial<ApiNodeStatus> {
   return {
     data_without_backup: unlessEmpty(serviceNames(withCause('no-service-backup'))),
     data_beside_backup: unlessEmpty(serviceNames(withCause('backup-beside-data'))),
+    data_reminders: unlessEmpty(problems.filter(({ cause }) => DATA_REMINDERS.includes(cause))),
     nodes_without_sandbox: unlessEmpty(nodeIds(unconfined)),
     nodes_needing_reboot: unlessEmpty(nodeIds(withCause('needs-reboot'))),
     nodes_needing_docker_update: unlessEmpty(nodeIds(withCause('docker-update'))),

@@ -181,6 +181,9 @@ export const NODE_STATUS = z
     data_beside_backup: z.array(z.string()).optional().register(SCHEMA_DOCS, {
       description: 'Coordinator only: services whose data and backups are on the same machine',
     }),
+    data_reminders: z.array(PROBLEM).optional().register(SCHEMA_DOCS, {
+      description: 'Leader only: the backups and copies that data lacks, each with its fix',
+    }),
     nodes_without_sandbox: z.array(z.string()).optional().register(SCHEMA_DOCS, {
       description: 'Coordinator only: Linux nodes that have no sandbox, except those that `attention` lists for it',
     }),

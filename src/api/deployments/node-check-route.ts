@@ -1,5 +1,6 @@
 import { z } from 'zod'
 import { PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
+import { DATA_SAFETY_LIST, type DataSafety } from '../../machines/contract/data-safety.ts'
 import { NODE_CHECK, PROJECT_CHECK } from '../../machines/contract/node-check.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
@@ -18,6 +19,23 @@ export function registerNodeCheckRoute(app: App, needs: RouteNeeds): void {
       response: responses({ 200: NODE_CHECK }),
     },
     handler: async () => ({ nodes: await check().run() }),
+  })
+
+  app.route({
+    method: 'GET',
+    url: '/api/data-safety',
+    schema: {
+      operationId: 'checkData',
+      summary: 'List the copies, possible losses and tested restores of all data',
+      tags: ['deployments'],
+      response: responses({ 200: DATA_SAFETY_LIST }),
+    },
+    handler: async ({ rights }) => {
+      const scope = rights.visible()
+      const isVisible = (data: DataSafety): boolean =>
+        data.kind === 'tasks' ? scope.hasProject(data.project ?? '') : scope.hasDirectory(data)
+      return { data: check().dataSafety().filter(isVisible) }
+    },
   })
 
   app.route({

@@ -19,6 +19,7 @@ const COMMON = { tags: ['deployments'], params: z.object({ project: PROJECT_NAME
 /** Routes for the changes of a project that need no file. Coordinator only. */
 export function registerProjectChangeRoutes(app: App, needs: RouteNeeds): void {
   const projects = coordinatorPart(needs.projects, needs.membership, 'manage projects')
+  const growth = coordinatorPart(needs.copyGrowth, needs.membership, 'manage projects')
   const { known } = projectRequests(needs)
 
   function migrationOf(project: string, query: z.infer<typeof MIGRATE_QUERY>, rights: Rights): ProjectRequest {
@@ -53,6 +54,22 @@ export function registerProjectChangeRoutes(app: App, needs: RouteNeeds): void {
     handler: async ({ params: { project }, query, caller, rights }, reply) => {
       const status = await projects().deploy(migrationOf(project, query, rights), NO_HOST_STEPS, principalLabel(caller))
       return reply.code(202).send(toSnakeCase(status))
+    },
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/projects/:project/copies',
+    schema: {
+      ...COMMON,
+      operationId: 'addProjectCopies',
+      summary: 'Add the copies that have become possible to the databases and buckets with `copies: auto`',
+      response: responses({ 202: PROJECT }),
+    },
+    handler: async ({ params: { project }, caller, rights }, reply) => {
+      known(project, rights)
+      const request = await growth().requestFor(project, rights.toDeploy(project))
+      return reply.code(202).send(toSnakeCase(await projects().deploy(request, NO_HOST_STEPS, principalLabel(caller))))
     },
   })
 

@@ -144,6 +144,17 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
   }
   app.route({
     method: 'POST',
+    url: '/api/backups/:name/default',
+    schema: {
+      ...STARTS,
+      operationId: 'applyDefaultBackups',
+      summary: 'Give existing data the backups that new data gets',
+    },
+    handler: async ({ params, caller }, reply) =>
+      reply.code(202).send(await api().applyDefault(params.name, principalLabel(caller))),
+  })
+  app.route({
+    method: 'POST',
     url: '/api/backups/:name/scan',
     schema: {
       ...STARTS,

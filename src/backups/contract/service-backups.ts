@@ -156,7 +156,8 @@ export const SERVICE_BACKUP = z
     server: describe(COPIED_SERVER.optional(), 'Set for a physical backup'),
     major_version: describe(z.int().optional(), 'Of PostgreSQL, for a physical backup'),
     unusable: describe(z.string().optional(), 'Why the service, as it is deployed now, cannot be restored from it'),
-    stored_at: describe(z.string().optional(), 'Set if it is on a node that the schedule has since left'),
+    stored_at: describe(z.string().optional(), 'Set if it is at a destination that the schedule has since left'),
+    is_of_deleted_project: describe(z.literal(true).optional(), 'Set if the data that has its name now is other data'),
     tables: describe(z.int().optional(), 'How many tables the database had'),
     size_bytes: describe(z.number().optional(), 'Size before deduplication and compression'),
     added_bytes: describe(z.number().optional(), 'Size of the data that the repository did not have yet'),
@@ -343,6 +344,8 @@ export interface ServiceBackups {
   /** This method and those below throw P2P_DEPLOY_UNKNOWN_SERVICE, P2P_DEPLOY_INVALID, P2P_DEPLOY_REFUSED and P2P_DEPLOY_BUSY. */
   get(name: string): z.infer<typeof SERVICE_BACKUP_DETAILS>
   set(name: string, request: z.infer<typeof SET_BACKUPS>, by: string): Promise<BackupOperation>
+  /** Gives existing data the schedule that new data gets. */
+  applyDefault(name: string, by: string): Promise<BackupOperation>
   /** Ends the schedule. The repository and its key stay, so the backups can still be restored. */
   unset(name: string, by: string): Promise<void>
   run(name: string, by: string): Promise<BackupOperation>

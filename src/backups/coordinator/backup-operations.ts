@@ -5,7 +5,8 @@ import type { Logger } from '../../base/logging/log.ts'
 import type { Step, StoredOperation } from '../../deploy/coordinator/operations/operation.ts'
 import type { OperationRunner } from '../../deploy/coordinator/operations/operation-runner.ts'
 import type { OperationStore } from '../../deploy/coordinator/operations/operation-store.ts'
-import type { BackupOperation, ServiceBackups } from '../contract/service-backups.ts'
+import type { ConfigureRequest } from './configure-backups.ts'
+import type { BackupOperation } from '../contract/service-backups.ts'
 import type { BackupTurns } from './backup-work.ts'
 
 const RUNNING_MAX = 4
@@ -16,7 +17,7 @@ export const SCHEDULE = 'schedule'
 export type BackupRequest =
   | { type: 'backup'; point?: string | undefined; isInterim?: true }
   | { type: 'scan'; nodeId: NodeId }
-  | { type: 'set'; change: Parameters<ServiceBackups['set']>[1] }
+  | { type: 'set'; change: ConfigureRequest }
   | { type: 'verify' | 'open' | 'relocate' }
 
 declare module '../../deploy/coordinator/operations/operation.ts' {

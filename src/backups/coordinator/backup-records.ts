@@ -38,7 +38,7 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   installation?: string | undefined
   /** The node whose data was on the same disk as the repository, when that was opened. */
   onDiskOf?: string | undefined
-  /** The repositories that a default schedule has left. They have the same password, and are not pruned. */
+  /** The repositories that a default schedule or a deleted project has left. They have the same password, and are not pruned. */
   former?: NodeRepository[] | undefined
   /** Set from a move to another repository until the first backup there. */
   isRelocated?: boolean | undefined
@@ -97,11 +97,35 @@ interface InterimRecord {
 
 export interface NodeRepository extends Pick<BackupRecord, 'installation' | 'backups'> {
   location: NonNullable<BackupRecord['location']>
+  /** Set for the repository of a deleted project, which need not be on a node. */
+  settings?: Pick<BackupSettings, 'to' | 'credentials'> | undefined
+}
+
+export function settingsOfFormer({ settings, location }: NodeRepository): Pick<BackupSettings, 'to' | 'credentials'> {
+  return settings ?? { to: `node:${location.node}` }
 }
 
 /** Whether the newest backup is one of earlier data. A backup of a new, empty database would hide it, just before the user restores it. */
-export function awaitsRestore({ inherited = [], backups }: BackupRecord): boolean {
-  return inherited.includes(backups[0]?.id ?? '')
+export function awaitsRestore({ inherited = [], disowned = [], backups }: BackupRecord): boolean {
+  const { id = '' } = backups[0] ?? {}
+  return inherited.includes(id) && !disowned.includes(id)
+}
+
+/** Whether the settings and backups are still those of a deleted project. */
+export function isOfDeletedProject(record: BackupRecord | undefined): boolean {
+  if (!record?.disowned || record.isScheduled || record.pausedFor !== undefined) return false
+  return lastOwnBackup(record) === undefined
+}
+
+/** Returns a record as the data that has its name now should see it. */
+export function withoutDisowned<Part extends Pick<BackupRecord, 'backups' | 'disowned' | 'verification'>>(
+  record: Part,
+): Part {
+  const { backups, disowned, verification } = record
+  if (!disowned) return record
+
+  const own = backups.filter(({ id }) => !disowned.includes(id))
+  return { ...record, backups: own, verification: disowned.includes(verification?.id ?? '') ? undefined : verification }
 }
 
 /** Whether a backup may hold the data of an earlier service with the same name, which another project or cluster had. */
@@ -196,6 +220,32 @@ export class BackupRecords {
     await this.update(name, { disowned, leftBy: undefined, pausedFor: undefined })
   }
 
+  /** Lets new data begin without the settings of a deleted project. That project's repository stays readable. */
+  async succeedDeleted(name: string): Promise<void> {
+    const record = this.#records.get(name)
+    if (!record?.settings || !isOfDeletedProject(record)) return
+
+    const { location, installation, backups, log, former = [] } = record
+    const { to, credentials } = record.settings
+    const left =
+      location && backups.length > 0 ? [{ location, installation, backups, settings: { to, credentials } }] : []
+    await this.update(name, {
+      former: [...left, ...former],
+      backups: [],
+      location: undefined,
+      installation: undefined,
+      onDiskOf: undefined,
+      isFromFile: false,
+      isEmpty: false,
+      interim: undefined,
+      unfinished: 0,
+      failure: undefined,
+      warning: undefined,
+      verification: undefined,
+      log: log && { ends: log.ends },
+    })
+  }
+
   /** Its `ends` are added to those of the other chains. */
   updateLog(name: string, change: Partial<LogRecord>): Promise<void> {
     return this.#change(name, ({ log }) => ({ log: { ...log, ...change, ends: { ...log?.ends, ...change.ends } } }))
@@ -242,7 +292,15 @@ const schedules = new WeakMap<BackupRecord, Schedule>()
 export function scheduleOf(record: BackupRecord): Schedule {
   const known = schedules.get(record)
   if (known) return known
-  const { settings, sinceMs, attemptedMs = sinceMs, failedAttempts = 0, failure, verification, backups } = record
+  const {
+    settings,
+    sinceMs,
+    attemptedMs = sinceMs,
+    failedAttempts = 0,
+    failure,
+    verification,
+    backups,
+  } = withoutDisowned(record)
   const { cron = BACKUP_DEFAULTS.cron, 'time-zone': zone = BACKUP_DEFAULTS['time-zone'] } = settings ?? {}
   const after = (ms: number): number => nextRunMs(cron, zone, ms) ?? Infinity
   const goodMs = backups[0] ? Date.parse(backups[0].time) : 0

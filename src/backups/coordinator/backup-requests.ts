@@ -16,20 +16,21 @@ import type { Step, StepContext, StepResult } from '../../deploy/coordinator/ope
 import { engineIn, hasSeparateData, holdsVolumes, noBackups, refusal } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { mayBeForeign } from './backup-records.ts'
+import type { ConfigureRequest } from './configure-backups.ts'
 import { LOG_SUFFIX } from './log-periods.ts'
 import type { BackupParts } from './backup-parts.ts'
 import type { TaskContext } from './backup-work.ts'
 
 const POINT_BYTES = 4
 
-type Request<Method extends 'set' | 'scan'> = Parameters<ServiceBackups[Method]>[1]
+type ScanRequest = Parameters<ServiceBackups['scan']>[1]
 type Started = Awaited<ReturnType<ServiceBackups['startAll']>>
 
 /** Checks the requests of users and deploys, and starts their operations. */
 export function backupRequests(parts: BackupParts, open: (name: string) => void) {
   const { needs, facts, records, operations, continuous, defaults } = parts
 
-  async function set(name: string, request: Request<'set'>, by: string): Promise<BackupOperation> {
+  async function set(name: string, request: ConfigureRequest, by: string): Promise<BackupOperation> {
     const { settings } = request
     requireValid(settings)
     const directory = facts.directory(name)
@@ -38,6 +39,10 @@ export function backupRequests(parts: BackupParts, open: (name: string) => void)
     const ofProject = [...facts.directories().values()].filter((each) => project && each.deployment.project === project)
     requireLog(settings, [directory, ...ofProject])
     return operations.start(name, { type: 'set', change: request }, by)
+  }
+
+  async function applyDefault(name: string, by: string): Promise<BackupOperation> {
+    return set(name, { settings: defaults.settingsOf(facts.directory(name)), isDefault: true }, by)
   }
 
   async function unset(name: string, by: string): Promise<void> {
@@ -86,7 +91,7 @@ export function backupRequests(parts: BackupParts, open: (name: string) => void)
     return { operations: started, restore_point: point }
   }
 
-  async function scan(name: string, { node }: Request<'scan'>, by: string): Promise<BackupOperation> {
+  async function scan(name: string, { node }: ScanRequest, by: string): Promise<BackupOperation> {
     if (!facts.configured(name).location && !facts.isPending(name)) throw noBackups(name)
     open(name)
     const nodeId = node ?? facts.reachableNode(facts.directories().get(name))
@@ -191,7 +196,21 @@ export function backupRequests(parts: BackupParts, open: (name: string) => void)
     )
   }
 
-  return { set, unset, changeAll, run, verify, startAll, scan, getDefault, setDefault, release, schedule, beginPeriods }
+  return {
+    set,
+    applyDefault,
+    unset,
+    changeAll,
+    run,
+    verify,
+    startAll,
+    scan,
+    getDefault,
+    setDefault,
+    release,
+    schedule,
+    beginPeriods,
+  }
 }
 
 /** A refusal leaves the later directories untouched. */

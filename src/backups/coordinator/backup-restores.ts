@@ -3,6 +3,8 @@ import { messageOf } from '../../base/errors.ts'
 import { isoTime } from '../../base/time.ts'
 import type { ConfiguredRecord } from './backup-maker.ts'
 import type { BackupMakerNeeds } from './backup-maker-needs.ts'
+import type { BackupRecord } from './backup-records.ts'
+import type { BackupSettings } from '../contract/service-backups.ts'
 import type { BackupWork } from './backup-work.ts'
 import { engineOfFormat, physicalBackupsOf } from '../../databases/engines/engines.ts'
 import type { TaskOf } from '../contract/backup-task.ts'
@@ -85,7 +87,7 @@ export class BackupRestores {
       throw refusal(name, `Node ${nodeId} runs an earlier release, which cannot read backup ${id}. Run p2p upgrade`)
     const repository = tasks.access(
       name,
-      backup.stored_at ? { to: backup.stored_at } : record.settings,
+      backup.stored_at ? formerSettings(record, backup.stored_at) : record.settings,
       record.password,
     )
     return {
@@ -100,4 +102,8 @@ export class BackupRestores {
       ...(replay && { replay: { ...replay, repository: logRepository(repository), from: completedAt(backup) } }),
     }
   }
+}
+
+function formerSettings({ former = [] }: BackupRecord, to: string): BackupSettings {
+  return former.find(({ settings }) => settings?.to === to)?.settings ?? { to }
 }

@@ -10,7 +10,14 @@ import {
 import { backupCover, storeNode } from '../plan/backup-cover.ts'
 import { directoriesIn, groupPlans } from '../../deploy/plan/move-group.ts'
 import type { StoredOperation } from '../../deploy/coordinator/operations/operation.ts'
-import { awaitsRestore, type BackupRecord, lateSinceMs, scheduleOf } from './backup-records.ts'
+import {
+  awaitsRestore,
+  type BackupRecord,
+  isOfDeletedProject,
+  lateSinceMs,
+  scheduleOf,
+  withoutDisowned,
+} from './backup-records.ts'
 import { homeWarnings } from '../../deploy/coordinator/home-warnings.ts'
 import { formatOf, holdsData, noBackups, soleHolders } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
@@ -41,15 +48,18 @@ export function backupStatus(parts: BackupParts) {
     const directory = record ? facts.directories().get(name) : facts.directory(name)
     const group = directory ? facts.groupOf(directory).map((other) => other.name) : []
     const { unusable } = facts.recoverable(name, directory)
-    const backups = (record?.backups ?? []).map((backup) =>
-      unusable.has(backup.id) ? { ...backup, unusable: unusable.get(backup.id) } : backup,
-    )
+    const backups = (record?.backups ?? []).map((backup) => ({
+      ...backup,
+      ...(unusable.has(backup.id) && { unusable: unusable.get(backup.id) }),
+      ...(directory && record?.disowned?.includes(backup.id) && { is_of_deleted_project: true as const }),
+    }))
     return { ...statusOf(name, directory), backups, group }
   }
 
   /** @param directory undefined if its services have been removed, and only the backups remain */
   function statusOf(name: string, directory: DataDirectory | undefined): ServiceBackupStatus {
-    const record = facts.record(name)
+    const stored = facts.record(name)
+    const record = directory && stored ? withoutDisowned(stored) : stored
     const recovery = recoveryStatus(name, directory, record)
     const status: ServiceBackupStatus = {
       name,
@@ -86,12 +96,13 @@ export function backupStatus(parts: BackupParts) {
     const status: RecoveryStatus = {}
 
     // A restore may still be tried, because the repository may be back.
-    const isMissing = facts.isRepositoryUnavailable(name)
+    const isMissing = facts.isRepositoryUnavailable(name) && !(directory && isOfDeletedProject(record))
     if (isMissing) status.is_unavailable = true
     if (record?.hasUnrestored && awaitsRestore(record)) status.has_unrestored = true
     if (isMissing) return status
 
-    const { shown, latest } = facts.recoverable(name, directory)
+    const receiver = { name, majorVersion: directory && facts.majorVersionOf(directory) }
+    const { shown, latest } = continuous.recoverable(name, record ?? { backups: [] }, receiver, false)
     if (shown.length > 0) status.recoverable = shown
     if (latest) status.latest_recoverable = latest.time
     return status
@@ -199,7 +210,7 @@ export function backupStatus(parts: BackupParts) {
       const cause = `${location?.node} also stores the backups of ${name}`
       return isDefault
         ? `${cause}, so they will continue on another node`
-        : `${cause}, so losing it would lose both. Choose another destination: p2p backups set ${name} --to DESTINATION`
+        : `${cause}, so losing it would lose both. For another destination, see: p2p data check ${name}`
     })
   }
 

@@ -4,7 +4,7 @@ import { type Clock, MINUTE_MS } from '../../base/time.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
-import { awaitsRestore, type BackupRecord, type NodeRepository } from './backup-records.ts'
+import { awaitsRestore, type BackupRecord, type NodeRepository, settingsOfFormer } from './backup-records.ts'
 import { soleHolders } from './data-directories.ts'
 
 /** A new repository needs a full backup, so a reboot should not cause one. A node that has shut down cleanly is more likely to return. */
@@ -46,7 +46,9 @@ export class BackupStores {
 
   /** Returns the record with the backups of its former nodes too, as far as those are available. */
   withFormer(record: BackupRecord): BackupRecord {
-    const former = record.former?.filter((each) => !this.isUnavailable(each)).flatMap(backupsIn) ?? []
+    const available = record.former?.filter((each) => !this.isUnavailable(each)).flatMap(backupsIn) ?? []
+    // New data may use the repository of a deleted project again.
+    const former = available.filter(({ id }) => !record.backups.some((backup) => backup.id === id))
     if (former.length === 0) return record
     const backups = [...record.backups, ...former].sort((a, b) => Date.parse(b.time) - Date.parse(a.time))
     return { ...record, backups }
@@ -106,6 +108,6 @@ export class BackupStores {
   }
 }
 
-function backupsIn({ location, backups }: NodeRepository): BackupRecord['backups'] {
-  return backups.map((backup) => ({ ...backup, stored_at: `node:${location.node}` }))
+function backupsIn(repository: NodeRepository): BackupRecord['backups'] {
+  return repository.backups.map((backup) => ({ ...backup, stored_at: settingsOfFormer(repository).to }))
 }

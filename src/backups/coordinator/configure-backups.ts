@@ -45,6 +45,8 @@ export async function configureBackups(
   const { name } = directory
   const { notes } = operation.status
 
+  if (!isDryRun && keySecret === undefined) await records.succeedDeleted(name)
+
   // The key is stored first, so that no repository can exist without it.
   const before = records.all.get(name) ?? (await records.blank(name, clock.wallMs()))
   if (!records.all.has(name) && !isDryRun) await records.update(name, before)
@@ -138,6 +140,8 @@ function recordUpdateFor(change: SettingsChange, clock: Clock): Partial<BackupRe
     warning: undefined,
   }
 
+  if (isDefault && settings.live) update.interim = { ...before.interim }
+
   const hasSameTimes =
     before.settings?.cron === settings.cron && before.settings?.['time-zone'] === settings['time-zone']
   if (!before.isScheduled || !hasSameTimes) {
@@ -165,7 +169,7 @@ function reportChange(change: SettingsChange, artifacts: BackupMakerNeeds['artif
 
   if (hasMoved && before.backups.length > 0)
     notes.push(`The backups at ${before.settings?.to} stay there, but are no longer listed or pruned`)
-  if (opened?.inherited?.length) notes.push(earlierBackupsText(name))
+  if (opened?.inherited?.some((id) => !before.disowned?.includes(id))) notes.push(earlierBackupsText(name))
 
   const packed = artifacts.get(deployment.artifact)
   const format = formatOf(directory, { settings, method }, artifacts)

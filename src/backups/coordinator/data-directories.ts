@@ -1,6 +1,9 @@
 import { z } from 'zod'
 import { DeployError } from '../../base/errors.ts'
 import { tryParseJson } from '../../base/json/parse-json.ts'
+import { isServiceName } from '../../base/services/service-name.ts'
+import type { DataKind } from '../plan/backup-advice.ts'
+import { LOG_SUFFIX } from './log-periods.ts'
 import type { BackupFormat } from '../contract/service-backups.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
 import type { BackupRecord } from './backup-records.ts'
@@ -28,6 +31,21 @@ export function holdsVolumes(
   const mounted = Object.values(artifacts.get(artifact)?.manifest.container?.volumes ?? {})
   const directories = [...Object.keys(volumes), ...mounted].map((volume) => volumes[volume]?.directory ?? service)
   return project !== undefined && directories.includes(name)
+}
+
+/** Says what a directory holds, and so which backups suit it. */
+export function dataKindOf(
+  directory: Pick<DataDirectory, 'name' | 'services' | 'deployment'>,
+  artifacts: Pick<OrchestratorArtifacts, 'get'>,
+): DataKind {
+  const { name, deployment } = directory
+  if (deployment.bucket) return { kind: 'bucket' }
+
+  const database = engineIn(directory, artifacts)
+  if (database) return { kind: 'database', hasLog: database.log !== undefined && isServiceName(name + LOG_SUFFIX) }
+
+  const isMounted = Object.values(deployment.volumes ?? {}).some((volume) => volume.directory === name)
+  return { kind: isMounted || holdsVolumes(directory, artifacts) ? 'volume' : 'files' }
 }
 
 /** Returns the database whose files are in the directory. A database's other directories have ordinary files. */

@@ -2,7 +2,6 @@ import { type ControlStore, jsonValue, parseJsonValue, put } from '../../base/st
 import { messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline, type Membership } from '../../base/cluster/member.ts'
-import { isServiceName } from '../../base/services/service-name.ts'
 import { abortAfter, type Clock, MINUTE_MS } from '../../base/time.ts'
 import { type BackupSettings, type DefaultSettings, destinationOf } from '../contract/service-backups.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../../deploy/contract/deployment.ts'
@@ -12,14 +11,14 @@ import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
 import type { DatabaseEngine } from '../../databases/engines/engine.ts'
 import { newBackupWork, type BackupWork } from './backup-work.ts'
-import type { BackupRecord, BackupRecords } from './backup-records.ts'
+import { type BackupRecord, type BackupRecords, isOfDeletedProject } from './backup-records.ts'
 import type { BackupStores } from './backup-stores.ts'
 import type { BackupTasks } from './backup-tasks.ts'
-import { engineIn, holdsVolumes, refusal } from './data-directories.ts'
+import { dataKindOf, engineIn, holdsVolumes, refusal } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { interimText } from './interim-policy.ts'
 import { databaseFolderOf, liveBackupText } from './left-out.ts'
-import { LOG_SUFFIX } from './log-periods.ts'
+import { backupCommand, type DataKind } from '../plan/backup-advice.ts'
 
 const KEY = 'deploy/default-backups'
 /** The check looks for this repository, and does not create it. */
@@ -52,7 +51,7 @@ interface Trial {
 }
 
 /** A data directory of the service that is being deployed. */
-interface PlannedDirectory {
+interface PlannedDirectory extends DataKind {
   name: string
   /** See {@link nodesToAvoid}. */
   nodes: readonly NodeId[]
@@ -141,6 +140,7 @@ export class DefaultBackups {
     const { clock, records } = this.#needs
     for (const { name, settings } of this.#decide(deploy)) {
       if (!settings) continue
+      await records.succeedDeleted(name)
       await records.update(name, {
         ...(records.all.get(name) ?? (await records.blank(name, clock.wallMs()))),
         settings,
@@ -154,6 +154,22 @@ export class DefaultBackups {
         failure: undefined,
       })
     }
+  }
+
+  /** Returns the settings that existing data gets from the default. @throws {DeployError} P2P_DEPLOY_REFUSED if there is none */
+  settingsOf(directory: DataDirectory): BackupSettings {
+    const { name, deployment, nodes } = directory
+    const data = dataKindOf(directory, this.#needs.artifacts)
+    if (!this.#settings) {
+      const command = backupCommand({ ...data, name }, 'DESTINATION')
+      throw refusal(
+        name,
+        `The cluster has no default destination. Set one with p2p backups default --to DESTINATION, or run: ${command}`,
+      )
+    }
+
+    const settings = settingsFor(data, this.#settings)
+    return { ...settings, to: this.#destinationFor(settings.to, nodesToAvoid(deployment, nodes)) }
   }
 
   /** Returns the settings with which a new repository is created. One that exists stays where it is, because it may hold the only copy. */
@@ -200,7 +216,11 @@ export class DefaultBackups {
       const database = engineIn({ name, services: [service], deployment }, artifacts)
       const isBucket = deployment.bucket !== undefined
       if (!database && !isBucket && !this.#coversVolumes(name, deploy)) return []
-      return this.#decideDirectory({ name, nodes, database, isBucket, record: records.all.get(name) }, deploy) ?? []
+
+      const data = dataKindOf({ name, services: [service], deployment }, artifacts)
+      const stored = records.all.get(name)
+      const record = isOfDeletedProject(stored) ? undefined : stored
+      return this.#decideDirectory({ ...data, name, nodes, database, isBucket, record }, deploy) ?? []
     })
   }
 
@@ -224,14 +244,19 @@ export class DefaultBackups {
 
     const hadCustomSettings = record?.settings !== undefined && !record.isDefault
     if (!isNew || hadCustomSettings)
-      return withoutBackups(directory, `To set them up: ${setupCommand(directory, this.#settings)}`)
+      return withoutBackups(
+        directory,
+        `To set them up: ${backupCommand(directory, this.#settings ? undefined : 'DESTINATION')}`,
+      )
     if (!this.#settings)
       return withoutBackups(
         directory,
         `To back up every new ${isBucket ? 'bucket' : 'database'}: p2p backups default --to DESTINATION`,
       )
 
-    const settings = settingsFor(directory, this.#settings)
+    // Data that was removed continues its repository.
+    const earlier = record?.location ? record.settings : undefined
+    const settings = settingsFor(directory, earlier ?? this.#settings)
     return { name: directory.name, settings, note: this.#scheduleNote(directory, settings) }
   }
 
@@ -288,28 +313,14 @@ function withoutBackups({ name, database, isBucket }: PlannedDirectory, reason: 
   return { name, note: `${name} ${database ? 'is a database' : 'has volumes'} without backups. ${reason}` }
 }
 
-function setupCommand({ name, database, isBucket }: PlannedDirectory, defaults: DefaultSettings | undefined): string {
-  let command = `p2p backups set ${name} --to ${defaults?.to ?? 'DESTINATION'}`
-  if (defaults?.credentials) command += ` --credentials ${defaults.credentials}`
-  if (!database && !isBucket) command += ' --live'
-  return command
-}
-
 /** Combines the destination and schedule with the kind of backup that suits the directory. */
-function settingsFor(
-  { name, database, isBucket, record }: PlannedDirectory,
-  defaults: DefaultSettings,
-): BackupSettings {
-  // Data that was removed continues its repository.
-  const earlier = record?.location ? record.settings : undefined
-  const base: BackupSettings = earlier ?? defaults
+function settingsFor({ kind, hasLog }: DataKind, base: BackupSettings): BackupSettings {
   const { continuous: _continuous, live: _live, verify: _verify, ...schedule } = base
-  if (isBucket) return schedule
+  if (kind === 'bucket') return schedule
 
   // An application's temporary server may not become healthy without a network, which would raise an alert that nobody
   // asked for. Its backups are therefore verified only by reading them.
-  if (!database) return { ...schedule, live: true, verify: 'read' }
+  if (kind !== 'database') return { ...schedule, live: true, verify: 'read' }
 
-  const canStoreLog = database.log !== undefined && isServiceName(name + LOG_SUFFIX)
-  return canStoreLog ? { ...schedule, continuous: true } : schedule
+  return hasLog ? { ...schedule, continuous: true } : schedule
 }

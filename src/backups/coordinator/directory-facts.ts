@@ -12,12 +12,19 @@ import type { ConfiguredRecord } from './backup-maker.ts'
 import type { BackupMakerNeeds } from './backup-maker-needs.ts'
 import { majorVersionOf } from '../../databases/engines/recognition.ts'
 import { type Step, stepsOf, type StoredOperation } from '../../deploy/coordinator/operations/operation.ts'
-import type { BackupRecord, BackupRecords } from './backup-records.ts'
+import {
+  type BackupRecord,
+  type BackupRecords,
+  isOfDeletedProject,
+  lateSinceMs,
+  settingsOfFormer,
+  withoutDisowned,
+} from './backup-records.ts'
 import type { BackupToRead } from './backup-restores.ts'
 import type { BackupStores } from './backup-stores.ts'
 import type { LostData } from './lost-data.ts'
 import type { BackupTasks, BackupTasksNeeds } from './backup-tasks.ts'
-import { engineIn, holdsData, refusal } from './data-directories.ts'
+import { dataKindOf, engineIn, holdsData, refusal } from './data-directories.ts'
 import { type DataDirectory, dataDirectories } from '../../deploy/coordinator/data-directories.ts'
 import type { ContinuousBackups } from './continuous-backups.ts'
 import { isContinuous } from './log-periods.ts'
@@ -84,7 +91,7 @@ export class DirectoryFacts {
   configured(name: string): ConfiguredRecord {
     const record = this.record(name)
     if (record?.settings) return record as ConfiguredRecord
-    throw refusal(name, `${name} has no backups. Set them up with: p2p backups set ${name} --to DESTINATION`)
+    throw unscheduled(name)
   }
 
   isPending(name: string): boolean {
@@ -250,27 +257,44 @@ export class DirectoryFacts {
     return { name, record, backup, target, nodeId: this.onlineNode(target), replay }
   }
 
-  /** Returns the input of `backupCover` for every deployed data directory. */
+  /** Returns the input of `backupCover` and `dataSafety` for every deployed data directory. */
   backedUpData(): BackedUpData[] {
+    const { artifacts, clock, lost } = this.#needs
     return [...this.directories().values()].map((directory) => {
       const { name, services, nodes } = directory
-      const record = this.record(name)
-      const schedule = record?.isScheduled
-        ? { isDefault: record.isDefault === true, isContinuous: isContinuous(record) }
-        : undefined
-      const stores = this.storesOf(name, directory)
-      return { name, services, nodes, schedule, stores, hasData: holdsData(directory, record) }
+      const stored = this.record(name)
+      const record = stored && withoutDisowned(stored)
+      const data: BackedUpData = {
+        ...dataKindOf(directory, artifacts),
+        name,
+        services,
+        nodes,
+        stores: this.storesOf(name, directory),
+        hasData: holdsData(directory, record),
+        isLost: directory.isLost || lost.isLost(directory),
+        verification: record?.verification,
+      }
+
+      if (!record?.isScheduled)
+        return { ...data, isUnset: record?.settings !== undefined && !isOfDeletedProject(stored) }
+      const isLate = data.hasData && lateSinceMs(record, clock.wallMs(), true) !== undefined
+      const { isDefault = false, isFromFile } = record
+      const isFailing = record.failure !== undefined || isLate
+      return { ...data, schedule: { isDefault, isFromFile, isFailing, isContinuous: isContinuous(record) } }
     })
   }
 
+  /** The backups of a deleted project protect no deployed data. */
   storesOf(name: string, directory: DataDirectory | undefined): BackupStore[] {
     const record = this.#needs.records.all.get(name)
-    if (!record?.settings) return []
+    if (!record?.settings || (directory && isOfDeletedProject(record))) return []
     const receiver = { name, majorVersion: directory && this.majorVersionOf(directory) }
-    const former = (record.former ?? []).map((each) => ({ ...record, ...each, to: `node:${each.location.node}` }))
+    const former = (record.former ?? []).map((each) => ({ ...record, ...each, to: settingsOfFormer(each).to }))
     return [{ ...record, to: record.settings.to }, ...former].map((each) => ({
       to: each.to,
-      latest: this.#needs.continuousBackups().recoverable(name, each, receiver, false).latest?.time,
+      latest: this.#needs
+        .continuousBackups()
+        .recoverable(name, directory ? withoutDisowned(each) : each, receiver, false).latest?.time,
       isMissing: this.#needs.tasks.isMissing(name, { to: each.to }) || this.#needs.stores.isReinstalled(each),
       onDiskOf: each.onDiskOf,
     }))
@@ -288,7 +312,7 @@ export class DirectoryFacts {
   /** @throws {DeployError} if the directory cannot be backed up now */
   requireRunnable(name: string): void {
     this.directory(name)
-    this.configured(name)
+    if (isOfDeletedProject(this.configured(name))) throw unscheduled(name)
     const restore = this.restoresOf(name).find(({ state }) => state === 'running')
     if (restore) throw busyError(restore)
   }
@@ -313,4 +337,8 @@ export class DirectoryFacts {
       takeBack()
     }
   }
+}
+
+function unscheduled(name: string): DeployError {
+  return refusal(name, `${name} has no backups. For the command that sets them up, run: p2p data check ${name}`)
 }

@@ -50,10 +50,11 @@ export async function openRepository(
 /** Keeps only the keys of a record's repositories, for a schedule that the user moves elsewhere. */
 export function withEarlierKeys(record: BackupRecord): Pick<BackupRecord, 'earlierKeys' | 'former'> {
   const { password, former = [], earlierKeys = [] } = record
-  const left = [record, ...former].flatMap(({ location, backups }) =>
+  const ofDeleted = former.filter(({ settings }) => settings !== undefined)
+  const left = [record, ...former.filter((each) => !ofDeleted.includes(each))].flatMap(({ location, backups }) =>
     location && backups.length > 0 ? { ...location, password } : [],
   )
-  return { earlierKeys: [...left, ...earlierKeys], former: undefined }
+  return { earlierKeys: [...left, ...earlierKeys], former: ofDeleted.length > 0 ? ofDeleted : undefined }
 }
 
 /** Whether a recorded location is the repository that `access` opens. */

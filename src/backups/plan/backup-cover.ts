@@ -1,6 +1,7 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'
-import { type BackupCover, destinationOf } from '../contract/service-backups.ts'
+import { type BackupCover, destinationOf, type ServiceBackupStatus } from '../contract/service-backups.ts'
+import type { DataKind } from './backup-advice.ts'
 import type { PlanNode } from '../../deploy/plan/plan-node.ts'
 
 /** One repository of a data directory. */
@@ -16,14 +17,21 @@ export interface BackupStore {
 }
 
 /** A data directory and its backups. */
-export interface BackedUpData {
+export interface BackedUpData extends DataKind {
   name: string
   services: readonly string[]
   /** The nodes that have the data. */
   nodes: readonly NodeId[]
   hasData: boolean
   /** Absent if no backups are scheduled. A default schedule changes its node automatically, to stay apart from the data. */
-  schedule?: { isDefault: boolean; isContinuous: boolean } | undefined
+  schedule?:
+    | { isDefault: boolean; isContinuous: boolean; isFromFile?: boolean | undefined; isFailing?: boolean }
+    | undefined
+  /** Set if a user has ended its schedule. */
+  isUnset?: boolean
+  /** Set if its node no longer has it. */
+  isLost?: boolean
+  verification?: ServiceBackupStatus['verification']
   /** The current repository first, then earlier ones. */
   stores: readonly BackupStore[]
 }

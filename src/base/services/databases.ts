@@ -94,3 +94,15 @@ export function newDatabaseText(database: string): string {
 export function canHoldTasks(server: { kind: string } | undefined): boolean {
   return server?.kind === TASK_DATABASE_KIND
 }
+
+/** Says why the keys of a service let `copies: auto` add none, as a clause. */
+export function fileObstacleToCopies(
+  { volumes = [], ports = {} }: { volumes?: string | readonly string[] | undefined; ports?: object | undefined },
+  environment: string | undefined,
+): string | undefined {
+  if (![undefined, 'production', 'prod'].includes(environment)) return 'its environment is not production'
+  if (volumes.length > 0) return 'it has "volumes", which other services may share'
+  // Its clients would lose it whenever the primary changes.
+  if (Object.values(ports).some((port) => port !== 0)) return 'it has a fixed port'
+  return undefined
+}

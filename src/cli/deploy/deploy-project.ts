@@ -106,9 +106,9 @@ export async function deployProject(
     if (exitCode !== INTERRUPTED) exitCode = (await applyBackups(cli, session, prepared.members)) || exitCode
   }
   if (exitCode !== 0 || flags.detach) return exitCode
-  const { addsData, withVolumes, routed, withNewAccess } = additionsOf(plan.services, body.services)
+  const { addsData, routed, withNewAccess } = additionsOf(plan.services)
   if (project.preview) exitCode = await waitUntilSeeded(cli, session, project.name)
-  else if (addsData) await reportNewBackups(cli, session, project.name, withVolumes)
+  else if (addsData) await reportNewBackups(cli, session, project.name)
   if (exitCode !== 0) return exitCode
   // A bucket has no page to open.
   const services = body.services.filter((each) => !requestsBucket(each)).map(({ service }) => service)

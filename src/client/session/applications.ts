@@ -26,6 +26,7 @@ type ClusterProblems = Pick<
   | 'cluster_status'
   | 'data_without_backup'
   | 'data_beside_backup'
+  | 'data_reminders'
   | 'nodes_without_sandbox'
   | 'nodes_needing_reboot'
   | 'nodes_needing_docker_update'
@@ -92,6 +93,7 @@ export async function readApplications(
     notices: leader.notices,
     outdated_services: leader.outdated_services,
     data_beside_backup: leader.data_beside_backup,
+    data_reminders: leader.data_reminders,
     nodes_without_sandbox,
     nodes_needing_reboot: leader.nodes_needing_reboot,
     nodes_needing_docker_update: leader.nodes_needing_docker_update,

@@ -1,6 +1,6 @@
 import { CliError, codeOf, DeployError } from '../../base/errors.ts'
 import { earlierBackupsText, type ServiceBackupStatus } from '../../backups/contract/service-backups.ts'
-import { missingBackupLines } from '../../backups/contract/missing-backups.ts'
+import { dataNamed, type DataRisk, riskLines } from '../../machines/contract/data-safety.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../terminal/style.ts'
 import type { Session } from './connect.ts'
@@ -32,14 +32,8 @@ export async function findDirectories(session: Session, name: string): Promise<S
 
 /**
  * After the first deploy of a service or volume, reports the default backups that it has begun, and the data without backups. Never rejects, because the deploy has succeeded.
- * @param withVolumes the services that mount volumes, which count even while they are empty
  */
-export async function reportNewBackups(
-  cli: CliContext,
-  session: Session,
-  name: string,
-  withVolumes: readonly string[] = [],
-): Promise<void> {
+export async function reportNewBackups(cli: CliContext, session: Session, name: string): Promise<void> {
   const directories = await findDirectories(session, name).catch(() => [])
   for (const {
     name: each,
@@ -53,5 +47,17 @@ export async function reportNewBackups(
       await followBackup(cli, session, each, opening).catch(() => {})
     else if (isDefault && hasUnrestored) cli.stderr.write(`${earlierBackupsText(plain(each))}\n`)
   }
-  for (const line of missingBackupLines(directories, name, withVolumes)) cli.stderr.write(`${plain(line)}\n`)
+  await printRisks(cli, session, name, ['no-backup'])
+}
+
+/** Prints some risks of the data of a project or service, or of all data. Never rejects, because they only add to a result. */
+export async function printRisks(
+  cli: CliContext,
+  session: Session,
+  name: string | undefined,
+  causes: readonly DataRisk['cause'][],
+): Promise<void> {
+  const { data } = await session.call('GET /api/data-safety').catch(() => ({ data: [] }))
+  for (const line of riskLines(name === undefined ? data : dataNamed(data, name), causes))
+    cli.stderr.write(`${plain(line)}\n`)
 }

@@ -29,12 +29,15 @@ export function singleCopyReason(request: Request, cluster: Cluster): string | u
   const deployed = plan && deploymentOf(plan).database
   if (deployed?.copies) return undefined
 
-  const { replication } = serverOf(request.kind)
-  if (!replication || Number.parseInt(request.version, 10) < (replication.oldestMajor ?? 0))
-    return `${databaseTitle(request)} cannot have more`
+  if (!canHaveCopies(request)) return `${databaseTitle(request)} cannot have more`
   if (request.autoCopies.obstacle !== undefined) return request.autoCopies.obstacle
   if (plan?.data && deployed?.version !== request.version) return 'its version is changing'
   return clusterObstacle({ ...request, feature: 'databaseCopies', installedLabel: serverLabel(request) }, cluster)
+}
+
+export function canHaveCopies({ kind, version }: Pick<Request, 'kind' | 'version'>): boolean {
+  const { replication } = serverOf(kind)
+  return replication !== undefined && Number.parseInt(version, 10) >= (replication.oldestMajor ?? 0)
 }
 
 /** Returns why the cluster cannot hold three copies of a database or a bucket, as a clause. */

@@ -1,5 +1,6 @@
 import { z } from 'zod'
 import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
+import type { DataSafety } from './data-safety.ts'
 
 const strings = (description: string) => describe(z.array(z.string()), description)
 
@@ -54,4 +55,6 @@ export interface NodeCheck {
   /** Returns a row for every online node, and for every offline node that something is waiting for. */
   run(): Promise<NodeLoss[]>
   ofProject(project: string): Promise<ProjectLoss | undefined>
+  /** Says whether each database, bucket, volume and task queue is safe, apart from those of previews. */
+  dataSafety(): DataSafety[]
 }

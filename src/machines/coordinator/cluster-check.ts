@@ -4,10 +4,10 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'
 import { nodeList } from '../../base/cluster/peer-paths.ts'
 import type { Clock } from '../../base/time.ts'
-import type { DeployPlan } from '../../deploy/contract/deployment.ts'
+import type { Deployment, DeployPlan } from '../../deploy/contract/deployment.ts'
 import type { HostRouter } from '../../deploy/contract/host-steps.ts'
 import type { NodeCheck, NodeLoss, ProjectLoss } from '../contract/node-check.ts'
-import type { AssignmentReport } from '../../deploy/model.ts'
+import type { AssignmentReport, PlanReport } from '../../deploy/model.ts'
 import { storesData } from '../../deploy/plan/data-affinity.ts'
 import { deploymentOf, type ServicePlan } from '../../deploy/plan/index.ts'
 import { isPreview } from '../../deploy/plan/plan-node.ts'
@@ -19,6 +19,12 @@ import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { HeldTasks } from '../../tasks/contract/task-holdings.ts'
+import type { BucketStatus } from '../../buckets/contract/bucket-schemas.ts'
+import type { ReplicationStatus } from '../../databases/contract/database-schemas.ts'
+import type { ProjectScopes } from '../../deploy/coordinator/scopes/project-scopes.ts'
+import type { DataSafety } from '../contract/data-safety.ts'
+import { dataSafety, type SafetyFacts } from '../plan/data-safety.ts'
+import type { FileProtection } from './file-protection.ts'
 import { describeLoss, type LossFacts } from './describe-loss.ts'
 import { projectLoss } from './project-loss.ts'
 
@@ -27,15 +33,16 @@ const SLICE_MS = 2
 
 export interface ClusterCheckNeeds {
   clock: Pick<Clock, 'nowMs' | 'wallMs'>
-  state: Pick<DesiredState, 'plans' | 'leases'>
+  state: Pick<DesiredState, 'plan' | 'plans' | 'leases'>
   reconciler: Pick<Reconciler, 'planNodes' | 'holdersOf' | 'hasHeardFromNodes' | 'reports' | 'spares'>
   artifacts: Pick<OrchestratorArtifacts, 'get'>
   backups: () => Pick<ClusterBackups, 'backedUpData'> & { defaults: Pick<DefaultBackups, 'settings'> }
   router: () => Pick<HostRouter, 'list' | 'gateways' | 'zones'> | undefined
   neededForControl: () => readonly NodeId[]
-  heldTasks?: () => readonly HeldTasks[]
-  /** Says where the tasks that a project queues would wait. Undefined if it can queue none. */
-  taskPlaceOf?: (project: string) => 'database' | 'disk' | undefined
+  bucketStatusOf: (service: string) => BucketStatus
+  tasks?: { held(): readonly HeldTasks[]; knowsHoldings(): boolean } | undefined
+  scopes: Pick<ProjectScopes, 'taskDatabasesOf' | 'hasCallers'>
+  settings: Pick<FileProtection, 'growthOf' | 'declinesBackups'>
 }
 
 /** Predicts the loss of each node from the leader's current state. */
@@ -77,46 +84,74 @@ export class ClusterCheck implements NodeCheck {
 
     const { facts, predictor } = this.#present()
     const losses = await this.#inSlices(facts.nodes, ({ nodeId }) => predictor.predict(nodeId))
-    return projectLoss(project, losses, facts, this.#needs.taskPlaceOf?.(project) === 'disk')
+    const queuesOnDisk = facts.queues.some((queue) => queue.project === project && queue.database === undefined)
+    return projectLoss(project, losses, facts, queuesOnDisk)
+  }
+
+  dataSafety(): DataSafety[] {
+    return dataSafety(this.#safetyFacts())
   }
 
   #isInformed(): boolean {
     return this.#needs.reconciler.hasHeardFromNodes() && this.#needs.router() !== undefined
   }
 
-  #present(): { facts: LossFacts; predictor: LossPredictor } {
-    const { clock, reconciler } = this.#needs
+  #present(): { facts: LossFacts & SafetyFacts; predictor: LossPredictor } {
     const input = this.#input()
-    const backups = this.#needs.backups()
-    const deployments = new Map(input.plans.map((plan) => [plan.service, deploymentOf(plan)]))
-    const reports = reconciler.reports()
-    const reportOf = (service: string, nodeId: NodeId): AssignmentReport | undefined =>
-      reports.get(nodeId)?.assignments.find((each) => each.service === service)
-    const statusOf = (plan: ServicePlan) =>
-      replicationStatus(
-        plan,
-        (nodeId) => reportOf(plan.service, nodeId),
-        (nodeId) => reports.has(nodeId),
-      )
-    const previews = new Set([...deployments.values()].filter(isPreview).map(({ project }) => project))
-    const facts = {
-      ...input,
-      copies: new Map(
-        input.plans.filter(({ replication }) => replication).map((plan) => [plan.service, statusOf(plan)]),
-      ),
-      deployments,
-      wallMs: clock.wallMs(),
-      data: backups
-        .backedUpData()
-        .filter(({ hasData, services: [user = ''] }) => hasData && !isPreview(deployments.get(user) ?? {})),
-      defaultDestination: backups.defaults.settings?.to,
-      tasks: (this.#needs.heldTasks?.() ?? []).filter(({ project }) => !previews.has(project)),
-    }
+    const safety = this.#safetyFacts()
+    const reports = this.#needs.reconciler.reports()
     const predictor = new LossPredictor({
       ...input,
-      copyReports: (service) => ({ report: (nodeId) => reportOf(service, nodeId)?.replica }),
+      copyReports: (service) => ({ report: (nodeId) => reportIn(reports, service, nodeId)?.replica }),
     })
-    return { facts, predictor }
+    return { facts: { ...input, ...safety, data: safety.directories.filter(({ hasData }) => hasData) }, predictor }
+  }
+
+  #safetyFacts(): SafetyFacts {
+    const { clock, state, reconciler, tasks, scopes, settings } = this.#needs
+    const backups = this.#needs.backups()
+    const plans = state.plans()
+    const nodes = reconciler.planNodes()
+    const deployments = new Map(plans.map((plan) => [plan.service, deploymentOf(plan)]))
+
+    const reports = reconciler.reports()
+    const isReporting = (nodeId: NodeId): boolean => reports.has(nodeId)
+    const copies = new Map<string, ReplicationStatus | undefined>()
+    const buckets = new Map<string, BucketStatus>()
+    for (const plan of plans) {
+      const { service } = plan
+      const reportOf = (nodeId: NodeId): AssignmentReport | undefined => reportIn(reports, service, nodeId)
+      if (plan.replication) copies.set(service, replicationStatus(plan, reportOf, isReporting))
+      if (deploymentOf(plan).bucket?.copies) buckets.set(service, this.#needs.bucketStatusOf(service))
+    }
+
+    const projectsOf = (some: readonly Deployment[]): Set<string> =>
+      new Set(some.flatMap(({ project }) => project ?? []))
+    const previews = projectsOf([...deployments.values()].filter(isPreview))
+    const projects = projectsOf([...deployments.values()]).difference(previews)
+    const queues = [...projects].flatMap((project) => {
+      const database = scopes.taskDatabasesOf(project).find(({ isFormer }) => !isFormer)?.service
+      return database !== undefined || scopes.hasCallers(project) ? { project, database } : []
+    })
+
+    return {
+      nodes,
+      deployments,
+      copies,
+      buckets,
+      queues,
+      wallMs: clock.wallMs(),
+      isInformed: reconciler.hasHeardFromNodes(),
+      planOf: (service) => state.plan(service),
+      directories: backups
+        .backedUpData()
+        .filter(({ services: [user = ''] }) => !isPreview(deployments.get(user) ?? {})),
+      defaultDestination: backups.defaults.settings?.to,
+      tasks: (tasks?.held() ?? []).filter(({ project = '' }) => !previews.has(project)),
+      knowsTasks: tasks?.knowsHoldings() ?? true,
+      growthOf: (service) => settings.growthOf(service, nodes),
+      declinesBackups: (service) => settings.declinesBackups(service),
+    }
   }
 
   /**
@@ -189,6 +224,14 @@ export class ClusterCheck implements NodeCheck {
     }
     return results
   }
+}
+
+function reportIn(
+  reports: ReadonlyMap<NodeId, PlanReport>,
+  service: string,
+  nodeId: NodeId,
+): AssignmentReport | undefined {
+  return reports.get(nodeId)?.assignments.find((each) => each.service === service)
 }
 
 /** What a prediction depends on. Most deploys change only the code, and need none. */

@@ -1,9 +1,6 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'
 import { nodeList } from '../../base/cluster/peer-paths.ts'
-import { spanText } from '../../base/text/relative-time.ts'
-import { completeNodes } from '../../buckets/contract/layout.ts'
-import type { ReplicationStatus } from '../../databases/contract/database-schemas.ts'
 import type { Deployment } from '../../deploy/contract/deployment.ts'
 import type { NodeLoss } from '../contract/node-check.ts'
 import { settingTextOf } from '../../deploy/contract/setting-text.ts'
@@ -16,15 +13,17 @@ import { isPreview } from '../../deploy/plan/plan-node.ts'
 import type { DownCause, LossInput, PredictedLoss } from '../plan/predict-loss.ts'
 import { DATABASE_COPIES } from '../../base/services/databases.ts'
 import { serverOf } from '../../databases/engines/engines.ts'
-import { type TaskRiskFacts, taskRisks } from './task-risks.ts'
+import { backupFix, costOfLosing, type DataFacts } from '../plan/data-loss.ts'
+import { copiesFix, type SafetyFacts } from '../plan/data-safety.ts'
+import { type TaskRiskFacts, taskRisks } from '../plan/task-risks.ts'
 
-export interface LossFacts extends Pick<LossInput, 'plans' | 'nodes' | 'routed'>, TaskRiskFacts {
-  wallMs: number
-  /** The directories that hold data, apart from those of previews. */
+export interface LossFacts
+  extends Pick<LossInput, 'plans' | 'routed'>,
+    DataFacts,
+    TaskRiskFacts,
+    Pick<SafetyFacts, 'growthOf'> {
+  /** The directories that hold data. */
   data: readonly BackedUpData[]
-  defaultDestination: string | undefined
-  /** The status of each database with copies. */
-  copies?: ReadonlyMap<string, ReplicationStatus | undefined>
 }
 
 const COORDINATORS_WANTED = 3
@@ -110,44 +109,20 @@ function dataRisks(
   for (const data of facts.data) {
     const { name, nodes, stores } = data
     if (!nodes.includes(nodeId) && !stores.some((store) => storeNode(store) === nodeId)) continue
-    const { state, latest } = backupCover(data, others)
-    const { bucketLayout } = facts.plans.find(({ service }) => service === name) ?? {}
-    if (!nodes.includes(nodeId) || completeNodes(bucketLayout).some((other) => other !== nodeId)) {
-      if (state !== 'elsewhere' && backupCover(data, facts.nodes).state === 'elsewhere') uncovered.push(name)
-    } else if (facts.plans.some(({ service, replication }) => service === name && replication?.isProtected)) {
-      const { kind } = facts.deployments.get(name)?.database ?? {}
-      if (kind && serverOf(kind).replication?.mayLose) risks.push({ name, text: `the last seconds of ${name}` })
-      else if (
-        facts.copies
-          ?.get(name)
-          ?.copies.some((copy) => copy.nodeId === nodeId && copy.state === 'serving' && copy.problem)
-      )
-        risks.push({ name, text: `the last commits of ${name}` })
-    } else if (nodes.length > 1 && !bucketLayout) risks.push({ name, text: `this node's part of ${name}` })
-    else if (state === 'elsewhere' && latest !== undefined) {
-      const age = spanText(Math.max(0, facts.wallMs - Date.parse(latest)))
-      risks.push({ name, since: latest, text: `the last ${age} of ${name}` })
-    } else {
-      risks.push({ name, text: `all of ${name}` })
-      fixes.push(backupFix(data, nodeId, facts))
-    }
+
+    const { extent, since, text } = costOfLosing(nodeId, data, facts)
+    if (extent !== 'nothing') risks.push({ name, ...(since !== undefined && { since }), text: `${text} of ${name}` })
+    if (extent === 'all') fixes.push(backupFix(data, [nodeId], facts))
+
+    const losesBackups =
+      backupCover(data, others).state !== 'elsewhere' && backupCover(data, facts.nodes).state === 'elsewhere'
+    if (extent === 'nothing' && losesBackups) uncovered.push(name)
   }
   return {
     risks,
     fixes,
     causes: uncovered.length > 0 ? [`${nodeId} stores the only backups of ${nodeList(uncovered)}`] : [],
   }
-}
-
-function backupFix({ name, schedule, stores: [store] }: BackedUpData, nodeId: NodeId, facts: LossFacts): string {
-  const others = otherNodes(nodeId, facts)
-  const isApart = (to: NodeId | undefined): boolean =>
-    to === undefined || (to !== nodeId && isOnline(facts.nodes.find((node) => node.nodeId === to)))
-  if (schedule && store?.isMissing) return `The backups of ${name} are missing. For the cause, run: p2p backups ${name}`
-  if (schedule && store && isApart(storeNode(store))) return `Back up ${name} now: p2p backups run ${name}`
-  const destinations = [facts.defaultDestination ?? [], others.map((other) => `node:${other}`)].flat()
-  const to = destinations.find((each) => each !== store?.to && isApart(storeNode({ to: each }))) ?? 'DESTINATION'
-  return `Back up ${name} to another machine: p2p backups set ${name} --to ${to}`
 }
 
 function controlFix({ nodes }: LossFacts): string {
@@ -166,8 +141,7 @@ function fixFor(cause: DownCause, deployment: Deployment, nodeId: NodeId, facts:
   switch (cause) {
     case 'data': {
       const canHaveCopies = bucket ?? (database && serverOf(database.kind).replication)
-      if (canHaveCopies && otherNodes(nodeId, facts).length + 1 >= DATABASE_COPIES)
-        return [`Add "copies: ${DATABASE_COPIES}" to ${service} in p2p.yaml, so that another machine takes over`]
+      if (canHaveCopies && otherNodes(nodeId, facts).length + 1 >= DATABASE_COPIES) return [copiesFix(service, facts)]
       const names = Object.values(volumes ?? {}).map(({ name }) => name)
       const files = names.length > 0 ? `the volume ${names.join(', ')}` : service
       return [

@@ -5,7 +5,7 @@ import { DATABASE_COPIES } from '../../base/services/databases.ts'
 import type { NodeLoss, ProjectLoss } from '../contract/node-check.ts'
 import type { PredictedLoss } from '../plan/predict-loss.ts'
 import { describeLoss, type LossFacts } from './describe-loss.ts'
-import { taskFix } from './task-risks.ts'
+import { taskFix } from '../plan/task-risks.ts'
 
 /**
  * Sums up in one line the loss that would harm a project most, and its first fix. It names no other project's services.

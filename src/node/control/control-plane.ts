@@ -1,3 +1,4 @@
+import { dataSafetyProblems } from '../../telemetry/index.ts'
 import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
 import type { HttpApiNeeds } from '../../api/index.ts'
@@ -167,6 +168,7 @@ export async function buildControlPlane(
         ...gateways.findings(),
         ...pushes.findings(),
         ...updates.findings(),
+        ...deployments.admin.nodeCheck.dataSafety().flatMap(dataSafetyProblems),
         ...deployments.admin.databases.collations.findings(),
         ...deployments.admin.projects.limits.excesses().map(limitProblem),
         ...limitUses().filter(isNearlyFull).map(nearlyFullProblem),

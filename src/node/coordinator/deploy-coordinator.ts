@@ -57,6 +57,9 @@ import { ManagedSecrets } from '../../deploy/coordinator/managed-secrets.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
 import { createOrchestratorService } from '../../deploy/coordinator/orchestrator-service.ts'
 import { ClusterCheck } from '../../machines/coordinator/cluster-check.ts'
+import { FileProtection, type FileProtectionNeeds } from '../../machines/coordinator/file-protection.ts'
+import type { CopyGrowth } from '../../machines/contract/data-safety.ts'
+import type { BucketStatus } from '../../buckets/contract/bucket-schemas.ts'
 import type { NodeCheck } from '../../machines/contract/node-check.ts'
 import { createOperations, withOperations } from './create-operations.ts'
 import type { OperationRunner } from '../../deploy/coordinator/operations/operation-runner.ts'
@@ -131,7 +134,8 @@ export interface DeployCoordinatorNeeds extends Pick<ClusterUpgradesNeeds, 'prep
   members?: ProjectMembers
   deployers?: Deployers
   /** Absent if the nodes have no tasks. */
-  tasks?: TaskCounts & { held(): HeldTasks[] }
+  tasks?: TaskCounts & { held(): HeldTasks[]; knowsHoldings(): boolean }
+  repack?: FileProtectionNeeds['repack']
   /** Whether a service account has this name, although gossip does not list it. */
   isUnlistedAccount?: (name: string) => boolean
 }
@@ -157,6 +161,7 @@ export interface DeployCoordinator extends Component {
   startOperations(router: HostRouter): void
   readonly upgrades: ClusterUpgrades
   readonly nodeCheck: NodeCheck
+  readonly copyGrowth: CopyGrowth
   readonly scopes: Pick<ProjectScopes, 'withTasks' | 'isStopped' | 'hasOwnCode' | 'removedTaskDatabases'> & {
     /** Also knows the services that a project no longer has. */
     projectOf(service: string): string | undefined
@@ -305,21 +310,25 @@ export function createDeployCoordinator(
     runner.ended((await replacements.begin(() => [replacement], by)).id)
   const requireStableData = (service: string): void => imports.requireStableData(service)
   const copies = new ClusterUnusedData({ ...moverNeeds, mover, lastBackupOf, replace, requireStableData }, identity)
-  const nodeCheck = new ClusterCheck({
+  const originalOf = (project: string): string | undefined => previewStore.previews.get(project)?.project
+  const limitStore = new LimitStore(store)
+  const limitChecks = new LimitChecks({ state, records, reconciler, store: limitStore, originalOf, members })
+  const { repack = () => Promise.reject(new Error('This coordinator cannot change bundles')) } = needs
+  const fileProtection = new FileProtection({ state, records, reconciler, artifacts, limitChecks, scopes, repack })
+  const nodeCheck: ClusterCheck = new ClusterCheck({
     ...moverNeeds,
     artifacts,
     backups: (): ClusterBackups => serviceBackups,
     router: () => hosts,
-    heldTasks: () => needs.tasks?.held() ?? [],
-    taskPlaceOf: (project) => scopes.taskPlaceOf(project),
+    scopes,
+    settings: fileProtection,
+    tasks: needs.tasks,
+    bucketStatusOf: (service): BucketStatus => orchestrator.get(service).bucket ?? { copies: [] },
     neededForControl: needs.neededForControl ?? (() => [identity.nodeId]),
   })
   const reviewPlan: ClusterCheck['withNote'] = async (previews, plans) =>
     withWaitingTasks(needs.tasks, await nodeCheck.withNote(previews, plans))
-  const originalOf = (project: string): string | undefined => previewStore.previews.get(project)?.project
   const variableNeeds = { records, secrets: secretStore, originalOf }
-  const limitStore = new LimitStore(store)
-  const limitChecks = new LimitChecks({ state, records, reconciler, store: limitStore, originalOf, members })
   const meter = new UsageMeter({ ...moverNeeds, identity, copies })
   const limits = new StoredLimits({ clock, log, reconciler, meter, store: limitStore, checks: limitChecks })
   const orchestrator = new StoredOrchestrator({
@@ -491,6 +500,7 @@ export function createDeployCoordinator(
     runner,
     upgrades,
     nodeCheck,
+    copyGrowth: fileProtection,
     scopes: {
       withTasks: (project) => scopes.withTasks(project),
       isStopped: (service) => scopes.isStopped(service),

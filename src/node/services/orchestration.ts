@@ -1,3 +1,5 @@
+import { join } from 'node:path'
+import { repackBundle } from '../../updates/coordinator/replace-images.ts'
 import { isReservedName } from '../../base/services/service-name.ts'
 import type { Component } from '../../base/component.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
@@ -18,6 +20,8 @@ import type { ControlPlaneNeeds } from '../control/coordinator-parts.ts'
 import type { NodeOptions } from '../options.ts'
 
 /** The leader's deployment components, which create the plans and run upgrades. */
+const REPACK_MS_MAX = 60_000
+
 export interface Orchestration {
   /** Built-in services. They load the stored state when they start. */
   definitions: ServiceDefinition[]
@@ -47,6 +51,7 @@ export interface Orchestration {
     proposals: DeployCoordinator['proposals']
     operations: DeployCoordinator['operations']
     nodeCheck: DeployCoordinator['nodeCheck']
+    copyGrowth: DeployCoordinator['copyGrowth']
     secrets: Secrets
     isClusterSecret: (name: string) => boolean
     bucketRepairs: DeployCoordinator['bucketRepairs']
@@ -62,7 +67,7 @@ export interface Orchestration {
 export function createOrchestration(
   {
     node,
-    coordinator: { artifacts: repository, metrics },
+    coordinator: { artifacts: repository, metrics, checkouts },
     authority: { ca, recovery, people },
     term,
   }: ControlPlaneNeeds,
@@ -118,6 +123,14 @@ export function createOrchestration(
       members: () => people.admin.projectsByMember(),
       deployers: projectDeployers(people.users, Object.values(config.oidc?.roles ?? {})),
       tasks,
+      repack: (bundle, change) =>
+        repackBundle(
+          // No repository can have this name.
+          { bundles: store, uploads: repository, directory: join(checkouts, '.copies') },
+          bundle,
+          (metadata) => ({ ...metadata, manifest: change(metadata.manifest) }),
+          AbortSignal.timeout(REPACK_MS_MAX),
+        ),
       isUnlistedAccount: (name) => people.users.serviceAccounts('unlisted').some((account) => account.name === name),
       isReserved: isReservedName,
       configuredUseOf(name) {
@@ -153,6 +166,7 @@ export function createOrchestration(
       proposals: coordinator.proposals,
       operations: coordinator.operations,
       nodeCheck: coordinator.nodeCheck,
+      copyGrowth: coordinator.copyGrowth,
       secrets: coordinator.secrets,
       isClusterSecret: (name) => coordinator.clusterUseOf(name) !== undefined,
       bucketRepairs: coordinator.bucketRepairs,

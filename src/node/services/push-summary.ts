@@ -1,4 +1,4 @@
-import { missingBackupLines } from '../../backups/contract/missing-backups.ts'
+import { dataNamed, riskLines } from '../../machines/contract/data-safety.ts'
 import { earlierBackupsText, type ServiceBackups } from '../../backups/contract/service-backups.ts'
 import type { Membership } from '../../base/cluster/member.ts'
 import { toSnakeCase } from '../../base/json/field-names.ts'
@@ -29,7 +29,7 @@ interface SummaryNeeds {
   deployments: Pick<Orchestrator, 'list'>
   serviceBackups: Pick<ServiceBackups, 'list'>
   gatewayAdmin: Pick<GatewayAdmin, 'hosts' | 'gateways' | 'certificateOf'>
-  nodeCheck: Pick<NodeCheck, 'ofProject'>
+  nodeCheck: Pick<NodeCheck, 'ofProject' | 'dataSafety'>
   zones: Pick<Zones, 'list'>
   logs: ControlPlaneNeeds['coordinator']['logs']
 }
@@ -80,11 +80,11 @@ function siteText({ projects, deployments, gatewayAdmin }: SummaryNeeds, project
 }
 
 function adviceText(needs: SummaryNeeds, { request, plan }: PlannedPush): string {
-  const { addsData, withVolumes, routed, withNewAccess } = additionsOf(toSnakeCase(plan.services), request.services)
+  const { addsData, routed, withNewAccess } = additionsOf(toSnakeCase(plan.services))
   const hosts = needs.gatewayAdmin.hosts()
 
   const added = hosts.filter(({ service = '' }) => routed.includes(service))
-  const ofBackups = addsData && !request.preview ? backupLines(needs, request.project, withVolumes) : []
+  const ofBackups = addsData && !request.preview ? backupLines(needs, request.project) : []
   const lines = [
     ...ofBackups,
     ...added.map((host) => `${formatHost(host)} routes to ${host.service}`),
@@ -95,14 +95,14 @@ function adviceText(needs: SummaryNeeds, { request, plan }: PlannedPush): string
   return lines.map((line) => `${line}\n`).join('') + loginWarnings(rules, withNewAccess)
 }
 
-function backupLines({ serviceBackups }: SummaryNeeds, project: string, withVolumes: string[]): string[] {
+function backupLines({ serviceBackups, nodeCheck }: SummaryNeeds, project: string): string[] {
   const directories = serviceBackups.list().filter((each) => each.project === project)
   const ofDefaults = directories
     .filter((each) => each.is_default)
     .map(({ name, has_unrestored: hasUnrestored }) =>
       hasUnrestored ? earlierBackupsText(name) : `${name} gets the default backups. Check them with: p2p backups`,
     )
-  return [...ofDefaults, ...missingBackupLines(directories, project, withVolumes)]
+  return [...ofDefaults, ...riskLines(dataNamed(nodeCheck.dataSafety(), project), ['no-backup'])]
 }
 
 function dnsLines({ gatewayAdmin, zones, membership }: SummaryNeeds, hosts: readonly Host[]): string[] {

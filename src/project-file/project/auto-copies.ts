@@ -1,8 +1,6 @@
-import { DATABASE_COPIES } from '../../base/services/databases.ts'
+import { DATABASE_COPIES, fileObstacleToCopies } from '../../base/services/databases.ts'
 import type { AutoCopies } from '../../databases/contract/database-schemas.ts'
 import type { ResolvedKeys } from './service-keys.ts'
-
-const PRODUCTION_ENVIRONMENTS = [undefined, 'production', 'prod']
 
 interface AutoCopiesContext {
   file: { services: Readonly<Record<string, ResolvedKeys>> }
@@ -22,13 +20,5 @@ export function autoCopiesOf({ file, flags, names }: AutoCopiesContext, keys: Re
       cpus,
     }),
   )
-  return { services, obstacle: obstacleOf(keys, flags.environment) }
-}
-
-function obstacleOf({ volumes = [], ports = {} }: ResolvedKeys, environment: string | undefined): string | undefined {
-  if (!PRODUCTION_ENVIRONMENTS.includes(environment)) return 'its environment is not production'
-  if (volumes.length > 0) return 'it has "volumes", which other services may share'
-  // Its clients would lose it whenever the primary changes.
-  if (Object.values(ports).some((port) => port !== 0)) return 'it has a fixed port'
-  return undefined
+  return { services, obstacle: fileObstacleToCopies(keys, flags.environment) }
 }

@@ -618,6 +618,7 @@ function definitionOf(keys: ServiceKeys): object {
     ...own,
     quota: keys.quota,
     s3: keys.s3,
+    ...(keys.backup === false && { backup: false }),
     ...Object.fromEntries(manifest),
     ...(env.length > 0 && { env: Object.fromEntries(env) }),
     ...(secrets.length > 0 && { secrets: Object.fromEntries(secrets) }),

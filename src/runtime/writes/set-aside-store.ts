@@ -64,6 +64,10 @@ export class SetAsideStore {
     return join(this.#root, service, WRITTEN_DATA_PREFIX + key)
   }
 
+  filesOf(set: WrittenData): string {
+    return join(this.directoryOf(set), SET_FOLDERS.files)
+  }
+
   /** Returns how much a new set may take. @param heldKeys see {@link Shelf} */
   async availableBytes(heldKeys: ReadonlySet<string>, run?: StoredSet): Promise<number> {
     return allowedBytes(await this.#shelf(heldKeys), run)

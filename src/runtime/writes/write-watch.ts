@@ -22,15 +22,7 @@ import { layersOfProcess } from './container-layers.ts'
 import { memoryDatabaseInOutput, memoryDatabaseInVariables } from './memory-database.ts'
 import { type Examination, NO_FINDINGS, RunSources, type WatchedRun } from './run-sources.ts'
 import { findingsOf, runTool } from './run-tool.ts'
-import {
-  namesIn,
-  readJson,
-  SET_FOLDERS,
-  SetAsideStore,
-  type SetDirectories,
-  type StoredSet,
-  writeJson,
-} from './set-aside-store.ts'
+import { namesIn, readJson, SetAsideStore, type SetDirectories, type StoredSet, writeJson } from './set-aside-store.ts'
 
 /** Leaves a busy node time to report new data within two minutes. */
 export const SCAN_INTERVAL_MS = 75_000
@@ -224,7 +216,7 @@ export class WriteWatch implements Component {
     const examination = { entriesMax: COPY_LIMITS.entriesMax, lists: true }
     const set = this.store.get(key)
     if (set?.service === service) {
-      const upper = join(this.store.directoryOf(set), SET_FOLDERS.files)
+      const upper = this.store.filesOf(set)
       const items = [{ kind: 'files', path: '', folder: '', files: [] }]
       const [result] = await runTool([{ ...examination, upper, lowers: [], base: set.base, items }], this.#signal())
       return findingsOf(result).pages ?? []

@@ -62,6 +62,7 @@ export const PROBLEM_CAUSE = z
     'service-backup',
     'no-service-backup',
     'backup-beside-data',
+    'copies-possible',
     'project-limit',
     'cluster-limit',
     'image-advisory',

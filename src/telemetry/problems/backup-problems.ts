@@ -11,26 +11,11 @@ export function backupProblems(status: ServiceBackupStatus, nowMs: number): Find
   if (service === undefined) return []
   const id = `service-backup/${name}`
   const about = { cause: 'service-backup', service, severity: 'warning' } as const
-  if (!settings) {
-    if (!status.has_data) return []
-    const title = `The data of ${name} is not backed up`
-    const detail = 'It is lost if its disk or its machine is.'
-    return [{ ...about, id: `${id}/missing`, cause: 'no-service-backup', severity: 'info', title, detail }]
-  }
+  if (!settings) return []
   const destination = destinationOf(settings.to)
   const ofStore = destination.kind === 'node' ? [`node/${destination.nodeId}`] : []
   const causedBy = [`node/${status.node_id}`, ...ofStore]
   const found: Finding[] = []
-  if (status.cover?.state === 'same-machine' || (good && settings.to === `node:${status.node_id}`)) {
-    found.push({
-      ...about,
-      id: `${id}/same-machine`,
-      cause: 'backup-beside-data',
-      severity: 'info',
-      title: `The data of ${name} and its backups are both on ${status.node_id}`,
-      detail: 'Losing that machine loses both.',
-    })
-  }
   if (status.has_unrestored) {
     found.push({
       ...about,
@@ -51,7 +36,7 @@ export function backupProblems(status: ServiceBackupStatus, nowMs: number): Find
         ofStore.length > 0
           ? 'That node is offline or removed, or has lost the repository.'
           : 'The repository is missing.',
-      remedy: `Bring the destination back, or choose another: p2p backups set ${name} --to DESTINATION`,
+      remedy: `Bring the destination back, or choose another: p2p backups set ${name} --to DESTINATION${settings.continuous ? ' --continuous' : ''}${settings.live ? ' --live' : ''}`,
       causedBy: ofStore,
       isTransient: true,
     })

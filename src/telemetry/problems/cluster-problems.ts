@@ -235,11 +235,7 @@ export class ClusterProblems implements ProblemSource {
         const { wanted = 0, healthy = 0 } = deployed.get(loop.service ?? '') ?? {}
         return wanted > 1 && healthy > 0 ? { ...loop, severity: 'warning' } : loop
       })
-    const ofBackups = backups
-      .flatMap((status) => backupProblems(status, nowMs))
-      .filter(
-        ({ cause, service = '' }) => cause !== 'no-service-backup' || !deployed.get(service)?.deployment.callsOnly,
-      )
+    const ofBackups = backups.flatMap((status) => backupProblems(status, nowMs))
     const ofNodes = [...this.#absent.findings(nowMs), ...this.#shortages.findings(nowMs)]
     const withHangs = this.#hangs.explain(reported, nowMs)
     const found = [...withHangs, ...ofDeployments, ...ofBackups, ...crashLoops, ...ofNodes, ...spikes]

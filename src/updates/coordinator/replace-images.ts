@@ -20,10 +20,20 @@ type Metadata = Omit<BundleManifest, 'format' | 'files'>
  * upload, so the next deploy finds nothing to change.
  * @returns the copy's digest
  */
-export async function replaceImages(
+export function replaceImages(
   needs: ReplaceNeeds,
   bundle: string,
   images: readonly PulledImage[],
+  signal: AbortSignal,
+): Promise<string> {
+  return repackBundle(needs, bundle, (metadata) => withImages(metadata, images), signal)
+}
+
+/** Stores a copy of a bundle with the same files. @returns the copy's digest */
+export async function repackBundle(
+  needs: ReplaceNeeds,
+  bundle: string,
+  change: (metadata: Metadata) => Metadata,
   signal: AbortSignal,
 ): Promise<string> {
   const { uploads } = needs
@@ -34,7 +44,7 @@ export async function replaceImages(
     const { metadata, files } = await unpack(needs, bundle, directory, signal)
     const output = join(directory, 'output')
     const segmenting = metadata.isSource && {}
-    const { digest, sizeBytes } = await packFiles(files, withImages(metadata, images), output, signal, segmenting)
+    const { digest, sizeBytes } = await packFiles(files, change(metadata), output, signal, segmenting)
 
     const { artifact, offset } = await uploads.begin({ digest, sizeBytes })
     if (artifact) return digest

@@ -1076,7 +1076,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     await dialog.getByRole('button', { name: 'Cancel' }).click()
 
     await openTab(page, 'Data')
-    await page.getByRole('row', { name: /^tickets-db backed up 5 h/ }).waitFor()
+    await page.getByRole('row', { name: /^tickets-db safe 3 of 3 nothing the last 4 s 5 h/ }).waitFor()
     await page.getByRole('button', { name: 'Restore…' }).first().click()
     await dialog.getByText('The changes of the last 2 d are lost').waitFor()
     await dialog.getByText('was not backed up together').waitFor()

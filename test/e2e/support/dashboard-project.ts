@@ -196,6 +196,65 @@ const DIRECTORIES: BackupDetails[] = [
   directory('payments', ['payments'], [], 'files'),
 ]
 
+type DataSafety = ApiResult<'GET /api/data-safety'>['data'][number]
+
+const SAFE_DATABASE: DataSafety = {
+  name: 'tickets-db',
+  kind: 'database',
+  project: 'tickets',
+  services: ['tickets-db'],
+  has_data: true,
+  state: 'safe',
+  copies: { complete: 3, wanted: 3, nodes: [] },
+  machine_loss: { extent: 'nothing', text: 'nothing' },
+  total_loss: { extent: 'recent', text: 'the last 4 s' },
+  tested_restore: { time: hoursAgo(5), is_good: true },
+  risks: [],
+  lacks: [],
+  offers: [],
+}
+const ONE_COPY = {
+  ...SAFE_DATABASE,
+  kind: 'volume',
+  state: 'at-risk',
+  copies: { complete: 1, wanted: 1, nodes: [] },
+} satisfies DataSafety
+
+const DATA_SAFETY: DataSafety[] = [
+  SAFE_DATABASE,
+  { ...SAFE_DATABASE, name: 'tickets/tasks', kind: 'tasks', services: [], stored_in: 'tickets-db' },
+  {
+    ...ONE_COPY,
+    name: 'tickets_volumes',
+    services: PROJECT.services.slice(1),
+    machine_loss: { extent: 'recent', text: 'the last 2 days' },
+    total_loss: { extent: 'recent', text: 'the last 2 days' },
+    risks: [
+      {
+        cause: 'backup-failing',
+        text: 'The backups of tickets_volumes are failing, late or unavailable',
+        fix: 'For the cause, run: p2p backups tickets_volumes',
+      },
+    ],
+  },
+  {
+    ...ONE_COPY,
+    name: 'payments',
+    project: undefined,
+    services: ['payments'],
+    machine_loss: { extent: 'all', text: 'all' },
+    total_loss: { extent: 'all', text: 'all' },
+    tested_restore: undefined,
+    risks: [
+      {
+        cause: 'no-backup',
+        text: 'The data of payments is not backed up',
+        fix: 'Back up payments to another machine: p2p backups set payments',
+      },
+    ],
+  },
+]
+
 export const HOSTILE_BRANCH = 'fix/<img/src=x/onerror=window.wasRun=true>\u202e'
 
 export const REPOSITORY: ApiResult<'GET /api/repos'>['repositories'][number] = {
@@ -343,5 +402,6 @@ export const PROJECT_ROUTES = {
   },
   '/api/databases/tickets-db': { version: '17.6', size_bytes: 894 * MIB, connections: 12, connections_max: 100 },
   '/api/backups': { directories: DIRECTORIES },
+  '/api/data-safety': { data: DATA_SAFETY },
   ...Object.fromEntries(DIRECTORIES.map((details) => [`/api/backups/${details.name}`, details])),
 }

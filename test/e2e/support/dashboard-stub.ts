@@ -868,6 +868,7 @@ function answersOf(options: StubOptions): Record<string, unknown> {
     '/api/previews': { previews: [], settings: [] },
     '/api/operations': { operations: [] },
     '/api/backups': { directories: [] },
+    '/api/data-safety': { data: [] },
     '/api/ca/rotation': { rotation: null },
     '/api/nodes/banned': {
       banned: [

@@ -77,7 +77,7 @@ export const FOR_AGENTS = [
   'GET /services',
   'GET /services/{name}',
   ...[
-    ...'logs logs/events logs/sources events events/follow why/{kind}/{name} alerts default-backups proposals outdated'.split(
+    ...'logs logs/events logs/sources events events/follow why/{kind}/{name} alerts default-backups data-safety proposals outdated'.split(
       ' ',
     ),
     ...['history', 'rollout', 'rollout/events'].map((path) => `deployments/{service}/${path}`),
@@ -384,6 +384,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       'GET /api/domain-grants',
       'GET /api/backups',
       'GET /api/default-backups',
+      'GET /api/data-safety',
       'GET /api/backups/{name}',
       'GET /api/backups/{name}/restore-points',
     ],
@@ -406,7 +407,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       'POST /api/restores/plan',
       'PUT /api/backups/{name}',
       'DELETE /api/backups/{name}',
-      ...['scan', 'restore', 'key'].map((verb) => `POST /api/backups/{name}/${verb}`),
+      ...['scan', 'restore', 'key', 'default'].map((verb) => `POST /api/backups/{name}/${verb}`),
     ],
   ],
   ["list all data within the token's limits", DEPLOYERS, ['GET /api/volumes']],
@@ -454,6 +455,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     OPERATORS,
     ['GET /api/projects/{project}/migrate', 'POST /api/projects/{project}/migrate'],
   ],
+  ["add copies of a project's data", OPERATORS, ['POST /api/projects/{project}/copies']],
   ["preview a change of a project's host", OPERATORS, ['GET /api/projects/{project}/host-comparison']],
   ['list secrets', OPERATORS, ['GET /api/secrets']],
   ['set a secret that a service uses', OPERATORS, ['PUT /api/secrets', 'PUT /api/secrets/{name}']],
@@ -604,6 +606,9 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['deploy_agent/renew_lease', { id: 'x' }],
       ['deploy_agent/restore_copy', COPY],
       ['deploy_agent/inspect_written', { service: 'x' }],
+      ['deploy_agent/list_written', { service: 'x', key: '00000000', reader: 'x' }],
+      ['deploy_agent/read_written', { service: 'x', key: '00000000' }],
+      ['deploy_agent/mark_written', { service: 'x', key: '00000000' }],
       [
         'deploy_agent/fill_volume',
         {

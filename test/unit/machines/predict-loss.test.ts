@@ -61,6 +61,8 @@ function withoutA(plans: ServicePlan[], more: Partial<LossInput> = {}) {
     wallMs: 0,
     data: [],
     defaultDestination: undefined,
+    planOf: () => undefined,
+    growthOf: () => undefined,
   })
   return { ...row, down: Object.fromEntries(loss.down), advice: row.fixes.join('\n') }
 }

@@ -1,10 +1,8 @@
 import type { ServiceBackupStatus } from '../../../../src/backups/contract/service-backups.ts'
 import { isBusy } from '../../live/use-backups.ts'
-import { CopyButton } from '../copy-button.tsx'
 import { State } from '../state.tsx'
 import type { Tone } from '../tone.ts'
 import { Ago } from '../time.tsx'
-import { escapeInvisible } from '../visible-text.ts'
 
 type Props = { status: ServiceBackupStatus }
 
@@ -42,17 +40,5 @@ export function LastVerified({ status: { verification } }: Props) {
       {!verification.is_good && 'failed '}
       <Ago at={verification.time} />
     </span>
-  )
-}
-
-/** Says how to schedule backups. Renders nothing if they are scheduled. */
-export function ScheduleHint({ status: { name, settings } }: Props) {
-  if (settings) return null
-  const command = `p2p backups set ${name} --to DESTINATION`
-  return (
-    <p className="wrap">
-      To schedule backups of {escapeInvisible(name)}, an admin runs <code>{escapeInvisible(command)}</code>{' '}
-      <CopyButton text={command} />
-    </p>
   )
 }

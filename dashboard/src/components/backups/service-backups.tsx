@@ -14,7 +14,8 @@ import { Facts, Section } from '../section.tsx'
 import { Ago, ShortTime } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { BackupProgress } from './backup-progress.tsx'
-import { BackupState, LastGood, LastVerified, ScheduleHint } from './backup-state.tsx'
+import { BackupState, LastGood, LastVerified } from './backup-state.tsx'
+import { ScheduleHint } from './data-safety.tsx'
 import { RestoreButton } from './restore-button.tsx'
 import { RestoreToTimeButton } from './restore-to-time-button.tsx'
 import { useMayOperate, useOwns } from '../../live/use-rights.ts'
@@ -57,7 +58,7 @@ function DirectoryBackups({ name }: { name: string }) {
         <BackupProgress operations={details.operations} />
         <Problems status={details} />
         <Facts facts={factsOf(details)} />
-        <ScheduleHint status={details} />
+        <ScheduleHint name={name} />
         <DataTable
           label={`List of the backups of ${escapeInvisible(name)}`}
           rows={details.backups}

@@ -1,5 +1,5 @@
 import { Link } from '@tanstack/react-router'
-import { BackupSummary } from '../../components/backups/backup-summary.tsx'
+import { DataSafetySummary } from '../../components/backups/data-safety.tsx'
 import { LatestOperation } from '../../components/operation-progress.tsx'
 import { AddDatabaseButton } from '../../components/project-file/add-database-button.tsx'
 import { RestorePoints } from '../../components/projects/restore-points.tsx'
@@ -51,7 +51,7 @@ export function DataTab() {
           ),
       )}
       {buckets.map(({ name, status }) => status && <BucketFacts key={name} status={status} />)}
-      <BackupSummary of={({ project: owner }) => owner === project.name} />
+      <DataSafetySummary of={({ project: owner }) => owner === project.name} />
       {(project.services.length > 0 || project.deploy) && <RestorePoints project={project.name} />}
     </div>
   )

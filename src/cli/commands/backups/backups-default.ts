@@ -6,6 +6,7 @@ import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { facts, show } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
+import { printRisks } from '../../../client/session/backup-directories.ts'
 import { connect } from '../../../client/session/connect.ts'
 import { PREPARATION_MS_MAX } from '../../../client/session/deployment-path.ts'
 
@@ -59,7 +60,7 @@ async function run(cli: CliContext, flags: DefaultFlags): Promise<void> {
       'P2P_CLI_USAGE',
       'The coordinator runs an earlier release, which has no default backups. Run p2p upgrade first',
     )
-  const { settings, notes, unscheduled, unscheduled_volumes: volumes = [] } = result
+  const { settings, notes } = result
   const shown = settings && { ...BACKUP_DEFAULTS, ...settings }
   await show(cli, flags.output, result, () =>
     shown
@@ -71,20 +72,6 @@ async function run(cli: CliContext, flags: DefaultFlags): Promise<void> {
         ])
       : 'New databases get no backups. To change that: p2p backups default --to DESTINATION\n',
   )
-  const options = Object.entries(settings ?? { to: 'DESTINATION' }).map(
-    ([key, value]) => `--${key} ${/^[\w/:.,@-]+$/.test(String(value)) ? value : `'${value}'`}`,
-  )
-  // The engines load most of a node, which would double the start time of every other subcommand.
-  const { engineOfFormat } = await import('../../../databases/engines/engines.ts')
-  const lines = [
-    ...notes,
-    ...(unscheduled.length > 0 ? ['These databases already exist, and have no backups. To set them up:'] : []),
-    ...unscheduled.map(
-      ({ name, database }) =>
-        `p2p backups set ${name} ${options.join(' ')}${engineOfFormat(database)?.log ? ' --continuous' : ''}`,
-    ),
-    ...(volumes.length > 0 ? ['These volumes already exist, and have no backups. To set them up:'] : []),
-    ...volumes.map((name) => `p2p backups set ${name} ${options.join(' ')} --live`),
-  ]
-  for (const line of lines) cli.stderr.write(`${plain(line)}\n`)
+  for (const note of notes) cli.stderr.write(`${plain(note)}\n`)
+  await printRisks(cli, session, undefined, ['no-backup'])
 }

@@ -10,11 +10,31 @@ import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '..
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { facts, show, showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
-import { backupDirectories, findDirectories } from '../../../client/session/backup-directories.ts'
+import { backupDirectories, findDirectories, printRisks } from '../../../client/session/backup-directories.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { followBackup } from '../../../client/session/follow/follow-backup.ts'
+import { applyDefaultBackups, readDataSafety } from '../../../client/session/protect-data.ts'
 import { registerDefault, scheduleOf, withSchedule } from './backups-default.ts'
 import { registerRestore } from './backups-restore.ts'
+
+/** Without any of these, `p2p backups set` applies the default. */
+const SETTING_FLAGS = [
+  'to',
+  'credentials',
+  'cron',
+  'timeZone',
+  'keep',
+  'dump',
+  'load',
+  'continuous',
+  'logical',
+  'files',
+  'live',
+  'verify',
+  'keySecret',
+  'newRepository',
+] as const
+const SHOWN_RISKS = ['no-backup', 'backup-beside-data'] as const
 
 export function register(command: Command, wrap: ActionWrapper): void {
   listCommand(command).action(wrap(list))
@@ -34,7 +54,8 @@ coordinator's own state, see "p2p storage". The nodes need restic 0.14 or later.
 
 Examples:
   p2p backups default --to node:office
-  p2p backups set postgres --to node:office
+  p2p backups set postgres
+  p2p backups set postgres --to node:office --continuous
   p2p backups set shop --to s3:https://s3.example.com/backups --credentials backups/s3
   p2p backups run postgres
   p2p backups restore postgres --node worker-2
@@ -44,7 +65,9 @@ Examples:
 }
 
 const listCommand = (command: Command) =>
-  withOutput(withConnection(command.argument('[name]'))).option('--scan', 'read the list from the repository first')
+  withOutput(withConnection(command.argument('[name]')))
+    .option('--scan', 'read the list from the repository first')
+    .option('--deleted', 'list those of a deleted project with the same name instead')
 const named = (command: Command, name: string, description: string) =>
   withConnection(command.command(name).argument('<name>').description(description))
 const startCommand = (command: Command, name: string, description: string) =>
@@ -53,7 +76,9 @@ const runCommand = (command: Command) => startCommand(command, 'run', 'Make a ba
 const keyCommand = (command: Command) =>
   withOutput(named(command, 'key', 'Print the repository and its password, for restic'))
 const setCommand = (command: Command) =>
-  withSchedule(named(command, 'set', 'Schedule backups, replacing all earlier settings'))
+  withSchedule(
+    named(command, 'set', 'Schedule backups, replacing all earlier settings; without --to, as the default does'),
+  )
     .option('--dump <command>', 'shell command that prints the data')
     .option('--load <command>', 'shell command that reads what --dump printed')
     .option('--continuous', "also store PostgreSQL's write-ahead log, for restores to any time")
@@ -71,8 +96,8 @@ const setCommand = (command: Command) =>
 
 /** `p2p backups [NAME]` */
 async function list(cli: CliContext, name: string | undefined, flags: FlagsOf<typeof listCommand>): Promise<number> {
-  if (name === undefined && flags.scan)
-    throw new CliError('P2P_CLI_USAGE', '--scan needs the name of a service or project')
+  if (name === undefined && (flags.scan || flags.deleted))
+    throw new CliError('P2P_CLI_USAGE', `${flags.scan ? '--scan' : '--deleted'} needs the name of a service or project`)
   const session = await connect(cli, flags)
   const ago = (time: string): string => relativeTime(Date.parse(time), cli.wallMs())
   if (name === undefined) {
@@ -98,6 +123,7 @@ async function list(cli: CliContext, name: string | undefined, flags: FlagsOf<ty
       'No service has data',
     )
     for (const row of rows) printNotes(cli, row)
+    await printRisks(cli, session, name, SHOWN_RISKS)
     return 0
   }
   const rows = []
@@ -108,7 +134,10 @@ async function list(cli: CliContext, name: string | undefined, flags: FlagsOf<ty
       if ((await followBackup(cli, session, each, scan)).state === 'failed') return 1
     }
     const details = await session.call('GET /api/backups/{name}', { params })
-    const { backups, failure, warning } = details
+    const { failure, warning } = details
+    const backups = details.backups.filter((backup) => backup.is_of_deleted_project === flags.deleted)
+    if (!flags.deleted && backups.length < details.backups.length)
+      cli.stderr.write(`A deleted project has left backups too: p2p backups ${plain(each)} --deleted\n`)
     printNotes(cli, details)
     for (const [reason, unusable] of Map.groupBy(backups, (backup) => backup.unusable)) {
       const ids = unusable.map(({ id }) => id).join(', ')
@@ -134,6 +163,7 @@ async function list(cli: CliContext, name: string | undefined, flags: FlagsOf<ty
     ],
     `${plain(name)} has no backups`,
   )
+  await printRisks(cli, session, name, SHOWN_RISKS)
   return 0
 }
 
@@ -143,7 +173,6 @@ function printNotes(cli: CliContext, status: ServiceBackupStatus): void {
     ...leftOut.map((text) => `Warning: ${text}`),
     problem && `Warning: the continuous backup of ${name} is incomplete. ${problem}`,
     status.is_unavailable && `Warning: the backups of ${name} at ${status.settings?.to ?? cover?.to} are unavailable`,
-    cover?.state === 'same-machine' && `Warning: the data of ${name} and its backups are both on ${cover.node_id}`,
     advice,
     recoverable && `${name} can be restored to any time from ${periodsText(recoverable)}`,
   ]
@@ -169,6 +198,8 @@ function stateText({
 
 /** `p2p backups set NAME` */
 async function set(cli: CliContext, name: string, flags: FlagsOf<typeof setCommand>): Promise<number> {
+  if (SETTING_FLAGS.every((flag) => flags[flag] === undefined)) return setDefault(cli, await connect(cli, flags), name)
+
   const { dump, load, files, live, verify, keySecret } = flags
   const settings: BackupSettings = {
     ...scheduleOf(flags),
@@ -222,6 +253,19 @@ async function set(cli: CliContext, name: string, flags: FlagsOf<typeof setComma
     cli.stderr.write('The log is stored from the first physical backup on, which starts by itself\n')
   cli.stderr.write(`${when}To make one now: p2p backups run ${plain(name)}\n`)
   return 0
+}
+
+/** `p2p backups set NAME` without settings */
+async function setDefault(cli: CliContext, session: Session, name: string): Promise<number> {
+  const all = await readDataSafety(session)
+  const directories = await findDirectories(session, name)
+  // Most services of a project have no data.
+  const withData = directories.filter((each) => all.some((data) => data.name === each.name))
+  const chosen = withData.length > 0 ? withData : directories
+
+  let exitCode = 0
+  for (const each of chosen) if (!(await applyDefaultBackups(cli, session, each.name))) exitCode = 1
+  return exitCode
 }
 
 function onlyDirectory(directories: ServiceBackupStatus[], name: string, flag: string): ServiceBackupStatus {
@@ -313,7 +357,7 @@ async function select(
   if (selected.length > 0) return selected
   throw new DeployError(
     'P2P_DEPLOY_REFUSED',
-    `${name} has no backups. Set them up with: p2p backups set ${name} --to DESTINATION`,
+    `${name} has no backups. For the command that sets them up, run: p2p data check ${name}`,
   )
 }
 

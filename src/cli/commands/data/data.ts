@@ -12,6 +12,7 @@ import { INTERRUPTED } from '../../../client/session/follow/follow-rollout.ts'
 import { sendInput } from '../services/command-input.ts'
 import { registerUnusedData } from './unused-data.ts'
 import { registerUpgrade } from './data-upgrade.ts'
+import { registerCheck } from './data-check.ts'
 import { registerKeep } from './data-keep.ts'
 
 /** Idle timeout. The node sends a heartbeat every few seconds. */
@@ -25,6 +26,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
   registerUnusedData(command, wrap)
   registerUpgrade(command, wrap)
   registerKeep(command, wrap)
+  registerCheck(command, wrap)
   command.addHelpText(
     'after',
     `
@@ -37,6 +39,7 @@ ends in .gz or .tgz is compressed, and an import accepts gzip. The service start
 if the command is interrupted. A failed import leaves the data in use unchanged.
 
 Examples:
+  p2p data check shop
   p2p data postgres
   p2p data restore postgres worker-1-3fa9c2d1
   p2p data keep shop-web

@@ -80,8 +80,7 @@ function clusterFacts(cli: CliContext, all: Status): string {
       'Updates',
       all.outdated_services && `newer builds for ${plural(all.outdated_services.length, 'service')}: p2p outdated`,
     ],
-    ['Service data', withoutBackupText(all)],
-    ['Service data', besideBackupText(all)],
+    ...dataLines(all),
     ['Sandbox', withoutSandboxText(all)],
     ...installationLines(all),
     ['Reboot', rebootText(all)],
@@ -181,15 +180,18 @@ function noticeLines({ notices = [] }: ApiNodeStatus): [string, string][] {
   })
 }
 
-function withoutBackupText({ data_without_backup: names }: ApiNodeStatus): string | undefined {
-  return names && `no backups of ${firstNames(names)}: p2p backups set NAME --to DESTINATION`
-}
+/** Lists the protection that data lacks, each with its fix. */
+function dataLines(status: ApiNodeStatus): [string, string][] {
+  const { data_reminders: reminders, data_without_backup: without, data_beside_backup: beside } = status
+  // A leader before 3.20 sends only names.
+  const lines = reminders?.map(({ title, remedy }) => `${title}. ${remedy}`) ?? [
+    ...(without ? [`no backups of ${firstNames(without)}. See: p2p backups default`] : []),
+    ...(beside ? [`on the same machine as its backups: ${firstNames(beside)}. See: p2p backups`] : []),
+  ]
 
-function besideBackupText({ data_beside_backup: names }: ApiNodeStatus): string | undefined {
-  return (
-    names &&
-    `on the same machine as its backups: ${firstNames(names)}. To change that: p2p backups set NAME --to DESTINATION`
-  )
+  const more = lines.length - PROBLEMS_SHOWN
+  const shown = [...lines.slice(0, PROBLEMS_SHOWN), ...(more > 0 ? [`and ${more} more: p2p data check`] : [])]
+  return shown.map((line) => ['Service data', plain(line)])
 }
 
 function withoutSandboxText({ nodes_without_sandbox: names }: ApiNodeStatus): string | undefined {

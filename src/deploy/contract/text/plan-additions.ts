@@ -3,23 +3,17 @@ import type { ShownPlan } from './shown-types.ts'
 /** What a deploy has added that the user may need advice about. The lists name services. */
 interface Additions {
   addsData: boolean
-  withVolumes: string[]
   routed: string[]
   /** Those with a new host or login. */
   withNewAccess: string[]
 }
 
-export function additionsOf(
-  plans: readonly ShownPlan[],
-  wanted: readonly { service: string; request: { volumes?: object | undefined } }[],
-): Additions {
+export function additionsOf(plans: readonly ShownPlan[]): Additions {
   const setting = (pattern: RegExp): string[] =>
     plans.flatMap(({ service, changes }) => (changes.some(({ path, to }) => pattern.test(path) && to) ? service : []))
-  const mounting = wanted.filter(({ request: { volumes = {} } }) => Object.keys(volumes).length > 0)
 
   return {
     addsData: plans.some(addsData),
-    withVolumes: mounting.map(({ service }) => service),
     routed: setting(/^host$/),
     withNewAccess: setting(/^(host|login)\b/),
   }

@@ -74,7 +74,7 @@ function afterDeletion(needs: ReusedNameNeeds, project: string): string[] {
   const warnings = [`An earlier project ${project} was deleted on ${day}. Kept from it: ${kept.join('; ')}`]
   for (const backups of listed('The backups of', earlier.names.filter(needs.hasBackups)))
     warnings.push(
-      `${backups} are those of the deleted project, and only an admin can restore them. Continuous backups wait for the first new one: p2p backups run ${project}`,
+      `${backups} are those of the deleted project, and only an admin can restore them. List them with: p2p backups ${project} --deleted`,
     )
   return warnings
 }

@@ -262,7 +262,7 @@ export class StoredProjects implements Projects {
     if ((request.afterRevision ?? current) !== current)
       throw new DeployError(
         'P2P_DEPLOY_STALE_PROPOSAL',
-        `${project} has just changed. ${(request.undoes ?? request.updates) ? 'Try again' : 'Ask for a new proposal'}`,
+        `${project} has just changed. ${request.undoes || keepsFile(request) ? 'Try again' : 'Ask for a new proposal'}`,
       )
     const replaced = operations.workingOn(target)
     if (replaced) {

@@ -88,12 +88,6 @@ export class ProjectScopes {
     return this.#deploymentsOf(project).some((deployment) => this.hasOwnCode(deployment))
   }
 
-  /** Says where the tasks that a project queues would wait. Undefined if it can queue none. */
-  taskPlaceOf(project: string): 'database' | 'disk' | undefined {
-    if (this.taskDatabasesOf(project).some(({ isFormer }) => !isFormer)) return 'database'
-    return this.hasCallers(project) ? 'disk' : undefined
-  }
-
   isStopped(service: string): boolean {
     const plan = this.#needs.state.plan(service)
     return plan !== undefined && (deploymentOf(plan).isStopped || deploymentOf(plan).count === 0)

@@ -6,6 +6,7 @@ import type { RouteArguments } from '../../../client/session/api-client.ts'
 import { type Access, LeaderFinder } from '../../../client/session/leader-finder.ts'
 import type { OperatorCredential } from '../../../client/session/sign-in/credential-file.ts'
 import { withinLimit } from '../../../client/session/within-limit.ts'
+import type { DataSafety } from '../../contract/data-safety.ts'
 
 /** The parts of a cluster's state that decide what setup does. */
 export interface SetupClusterState {
@@ -18,6 +19,8 @@ export interface SetupClusterState {
   defaultDomain?: string | undefined
   /** Undefined if the release has no default backups. */
   defaultBackups: Pick<ApiResult<'GET /api/default-backups'>, 'settings'> | undefined
+  /** Undefined if the release cannot say whether data is safe. */
+  data?: readonly DataSafety[] | undefined
 }
 
 const TOKEN_TTL_S = 2 * 3_600
@@ -92,7 +95,12 @@ export class Cluster {
       gateways: (await this.call('GET /api/gateways')).gateways.map(({ node_id: id }) => id),
       defaultDomain: (await this.call('GET /api/hosts')).default_domain,
       defaultBackups: await this.call('GET /api/default-backups').catch(unlessMissing),
+      data: await this.dataSafety(),
     }
+  }
+
+  async dataSafety(): Promise<DataSafety[] | undefined> {
+    return (await this.call('GET /api/data-safety').catch(unlessMissing))?.data
   }
 
   async #access(): Promise<Access> {

@@ -3,6 +3,8 @@ import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { type Login, readLogin } from '../../../client/session/sign-in/login-file.ts'
+import { protectionLines } from '../../../client/session/protect-data.ts'
+import { addProtection, plannedProtection, waitForCopies } from './existing-data.ts'
 import { setUpAlerts } from './alert-target.ts'
 import { SetupRun, urlOf } from './apply.ts'
 import { clusterOf, leadOf, noClusterText, noQuorumText, ownershipProblems, systemProblems } from './checks.ts'
@@ -96,7 +98,11 @@ async function setUpMachines(
   const signInProblem = isSignedIn ? undefined : signInProblemOf(target, credentials)
   refuse([...plan.problems, ...reach.problems, signInProblem])
 
-  const changes = describeChanges(plan, target, isSignedIn)
+  const protection = plannedProtection(target.isRestore ? undefined : running?.view, {
+    nodeIds: plan.machines.map(({ nodeId }) => nodeId),
+    setsDefault: defaultToSet(request, plan.backupNode, running?.view) !== undefined,
+  })
+  const changes = describeChanges(plan, target, isSignedIn, protectionLines(protection))
   if (changes === undefined) {
     cli.stderr.write('Nothing to change\n')
   } else {
@@ -127,6 +133,10 @@ async function setUpMachines(
   )
 
   const trialTasks = await tryMachines(plan.machines, connectionOf)
+
+  await addProtection(cli, cluster, protection, request.profile)
+  // After a restore, the data returns with the next deploy.
+  if (changes !== undefined && !target.isRestore) await waitForCopies(cli, cluster)
 
   cli.stderr.write('\n')
   cli.output.write(
@@ -210,7 +220,12 @@ function signInProblemOf({ running, isRestore }: SetupTarget, credentials: Setup
 }
 
 /** Returns the plan for the user to confirm, or undefined if there is nothing to change. */
-function describeChanges(plan: SetupPlan, target: SetupTarget, isSignedIn: boolean): string | undefined {
+function describeChanges(
+  plan: SetupPlan,
+  target: SetupTarget,
+  isSignedIn: boolean,
+  ofData: readonly string[],
+): string | undefined {
   const { request, running, repair } = target
   const view = running?.view
   const databasesTo = defaultToSet(request, plan.backupNode, view)?.to
@@ -218,10 +233,10 @@ function describeChanges(plan: SetupPlan, target: SetupTarget, isSignedIn: boole
   const changesDomain = request.domain !== undefined && request.domain !== view?.defaultDomain
   const changesCluster = plan.isNewCluster || repair !== undefined || databasesTo !== undefined || changesDomain
   const changesMachines = plan.machines.some((one) => changesOf(one).length > 0)
-  if (isSignedIn && !changesCluster && !changesMachines) return undefined
+  if (isSignedIn && !changesCluster && !changesMachines && ofData.length === 0) return undefined
 
   const signIn = isSignedIn ? undefined : signInText(target)
-  return planText(plan, request, { signIn, databasesTo, repairs: repair?.lines })
+  return planText(plan, request, { signIn, databasesTo, ofData, repairs: repair?.lines })
 }
 
 function signInText({ request, clusterId, isRestore, login }: SetupTarget): string {

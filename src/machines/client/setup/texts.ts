@@ -7,6 +7,7 @@ import { DOCKER_PROTECTS_LOOPBACK } from '../doctor/engine-check.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import type { SetupClusterState } from './cluster.ts'
 import { settingsAt } from './database-backups.ts'
+import { dataTasks, lackingCopies } from './existing-data.ts'
 import { CONFIG_FILE, type Machine } from './machine.ts'
 import { LETS_ENCRYPT, LOCAL_BACKUPS, type SharedSettings } from './node-settings.ts'
 import { etcdPortOf, firewallRulesOf, type SetupPlan, usesDocker } from './plan.ts'
@@ -107,6 +108,7 @@ function roleChanges({ becomesGateway, becomesCoordinator, isCoordinator, succes
 
 /**
  * @param signIn describes the sign-in, if one is needed
+ * @param ofData what existing data gets
  * @param databasesTo the new default for the backups of databases
  */
 export function planText(
@@ -116,7 +118,13 @@ export function planText(
     signIn,
     databasesTo,
     repairs = [],
-  }: { repairs?: readonly string[] | undefined; signIn?: string | undefined; databasesTo?: string | undefined },
+    ofData = [],
+  }: {
+    ofData?: readonly string[]
+    repairs?: readonly string[] | undefined
+    signIn?: string | undefined
+    databasesTo?: string | undefined
+  },
 ): string {
   const lines = machines.flatMap((plan) => {
     const { destination, system, processor, memoryMb } = plan.machine
@@ -133,6 +141,7 @@ export function planText(
   const dropped = [before?.to ?? []].flat().filter((place) => ![shared.backup.to].flat().includes(place))
   if (dropped.length > 0) lines.push(`It is no longer backed up to ${dropped.join(', ')}.`)
   if (databasesTo !== undefined) lines.push(`New databases and volumes are backed up to ${databasesTo}.`)
+  lines.push(...ofData)
   if (request.domain !== undefined) lines.push(`New projects get the host PROJECT.${request.domain}.`)
   if (request.acme && shared.acme) {
     const { directory } = shared.acme
@@ -192,8 +201,12 @@ export function summaryText(
     machines.some(isMeant) ? [text(names(machines.filter(isMeant)))] : []
   const profile = request.profile === 'default' ? '' : ` --profile ${request.profile}`
   const databasesTo = view.defaultBackups?.settings?.to
+  // After a restore, its own tasks say how the data returns.
+  const data = request.restore === undefined ? (view.data ?? []) : []
+  const lacking = lackingCopies(data).map(({ name }) => name)
   const tasks = [
     ...repairTasks,
+    ...dataTasks(data, profile),
     ...trialTasks,
     ...view.nodes.flatMap(({ id, isAlive }) =>
       isAlive
@@ -262,7 +275,9 @@ export function summaryText(
     `Add a second factor (p2p account totp${profile}), as the production checklist describes.`,
   ].filter((task) => typeof task === 'string')
   const lines = [
-    `The cluster is ready at ${url}, and you are signed in as ${request.admin}.`,
+    lacking.length === 0
+      ? `The cluster is ready at ${url}, and you are signed in as ${request.admin}.`
+      : `The cluster runs at ${url}, and you are signed in as ${request.admin}. Copies of ${lacking.join(', ')} are still missing, so do not take a machine down. To follow them: p2p data check${profile}`,
     `Dashboard: ${url}/dashboard. Your browser warns about its certificate, which comes from the cluster's own CA.`,
     ...(request.replace
       ? []

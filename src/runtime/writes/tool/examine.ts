@@ -94,11 +94,11 @@ function copyItems(
   const neededBytes = shipped.reduce((sum, { layer, path }) => sum + (layer.stat(path)?.size ?? 0), 0)
   if (neededBytes > bytesMax) return { sizeBytes, lacksShipped: true }
 
-  let isComplete = true
+  const failures: string[] = []
   const { directory } = request.shipped
-  const rest = new DataCopy(overlay, { ...request, directory, bytesMax: copy.leftBytes }, () => (isComplete = false))
+  const rest = new DataCopy(overlay, { ...request, directory, bytesMax: copy.leftBytes }, (path) => failures.push(path))
   for (const entry of shipped) rest.add(entry)
-  return { sizeBytes, shippedBytes: rest.sizeBytes, ...(!isComplete && { lacksShipped: true }) }
+  return { sizeBytes, shippedBytes: rest.sizeBytes, ...(failures.length > 0 && { lacksShipped: true }) }
 }
 
 function sizeOf({ upper }: LayerStack, items: readonly FoundItem[]): number {

@@ -70,6 +70,7 @@ const WORKER_METHODS: ReadonlySet<string> = new Set([
   'deploy_agent/read_files',
   'deploy_agent/read_upload',
   'deploy_agent/read_volume',
+  'deploy_agent/read_written',
   'deploy_agent/renew_lease',
   'deploy_agent/use_repository',
   'gateway/dial_gateway',

@@ -1,3 +1,4 @@
+import { DATA_REMINDERS } from '../../contract/advisories.ts'
 import type { LogLine, LogReader } from '../../contract/log-line.ts'
 import { messageOf } from '../../../base/errors.ts'
 import type { Membership } from '../../../base/cluster/member.ts'
@@ -257,5 +258,5 @@ function fullDisksOf({ all }: ProblemList, nodeIds: readonly string[] = []): Pro
 
 /** Data without a backup explains no failure. */
 function problemsOf({ all }: Pick<ProblemList, 'all'>): Problem[] {
-  return all.filter(({ cause }) => cause !== 'no-service-backup' && cause !== 'backup-beside-data')
+  return all.filter(({ cause }) => !DATA_REMINDERS.includes(cause))
 }

@@ -82,7 +82,8 @@ function startCoordinator(): Promise<StubNode> {
       create: async () => ({ passwords: {}, reused: [] }),
     },
     updates: { list: async () => [], check: async () => {}, prepare: async () => ({ updates: [], items: [] }) },
-    nodeCheck: { run: async () => [], ofProject: async () => undefined },
+    nodeCheck: { run: async () => [], ofProject: async () => undefined, dataSafety: () => [] },
+    copyGrowth: { requestFor: async (project) => ({ project, rights: 'admin', services: [] }) },
     operations: stubOperations(new StubDeployments()),
     serviceBackups: stubBackups,
     artifacts: new StubUploads(),
@@ -302,6 +303,10 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     path: '/api/deployments/shop/data/keep',
     init: jsonBody({}),
     status: 202,
+  }),
+  'POST /api/deployments/{service}/data/keep/plan': () => ({
+    path: '/api/deployments/shop/data/keep/plan',
+    init: jsonBody({}),
   }),
   'POST /api/data/upgrades': () => ({
     path: '/api/data/upgrades',
@@ -586,6 +591,17 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     status: 202,
   }),
   'GET /api/projects/{project}/loss': () => ({ path: '/api/projects/shop/loss' }),
+  'GET /api/data-safety': () => ({ path: '/api/data-safety' }),
+  'POST /api/projects/{project}/copies': () => ({
+    path: '/api/projects/shop/copies',
+    init: { method: 'POST' },
+    status: 202,
+  }),
+  'POST /api/backups/{name}/default': () => ({
+    path: '/api/backups/shop/default',
+    init: { method: 'POST' },
+    status: 202,
+  }),
   'GET /api/node-check': () => ({ path: '/api/node-check' }),
   'GET /api/operations': () => ({ path: '/api/operations' }),
   'GET /api/operations/{id}': () => ({ path: '/api/operations/1' }),

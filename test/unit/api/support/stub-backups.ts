@@ -13,6 +13,7 @@ export const stubBackups: ServiceBackups = {
   list: () => [],
   get: (name) => ({ name, services: [name], has_data: false, format: 'files', operations: [], backups: [], group: [] }),
   set: started('set'),
+  applyDefault: started('set'),
   unset: async () => {},
   run: started('backup'),
   verify: started('verify'),

@@ -502,6 +502,7 @@ export function stubOperations(
     planRepair: () => ({ directories: [] }),
     planRestore: () => ({ backups: {}, services: [], consequences: [], summary: '', warnings: [] }),
     restore: async () => OPERATION,
+    previewKeep: async () => ({ notes: [], warnings: [] }),
     keepData: async () => OPERATION,
     importVolume: async () => OPERATION,
     upgradeData: async () => OPERATION,

@@ -73,6 +73,8 @@ class Cluster {
       deployments: new Map([['db', database()]]),
       data: [],
       defaultDestination: undefined,
+      planOf: () => undefined,
+      growthOf: () => undefined,
       copies: new Map([['db', this.status]]),
     })
   }

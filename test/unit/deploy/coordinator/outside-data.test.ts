@@ -39,8 +39,14 @@ test('a database of the release command is a problem, but is never preferred to 
 })
 
 test('an instance is not stopped if its data could not be kept', () => {
-  assert.throws(() => requireRoom(RUNNING, 120), /Free up disk space/)
-  assert.throws(() => requireRoom({ ...RUNNING, omissions: ['/x (too many files)'] }, 1e9), /would lose \/x/)
+  const room = (availableBytes: number, freeBytes: number) => new Map([['a', { availableBytes, freeBytes }]])
+  assert.doesNotThrow(() => requireRoom([RUNNING], room(100, 200)))
+  assert.throws(() => requireRoom([RUNNING], room(99, 1e9)), /Free up disk space/)
+  assert.throws(() => requireRoom([RUNNING], room(100, 199)), /Free up disk space/)
+  assert.throws(
+    () => requireRoom([{ ...RUNNING, omissions: ['/x (too many files)'] }], room(1e9, 1e9)),
+    /would lose \/x/,
+  )
 
   const items = [...RUNNING.items, { kind: 'Redis', path: '/app/dump.rdb' }]
   assert.throws(() => planKeep({ ...RUNNING, items }, CONTEXT), /dump\.rdb\. Make the app write to a folder/)

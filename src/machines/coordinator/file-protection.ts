@@ -1,0 +1,133 @@
+import { z } from 'zod'
+import { DeployError } from '../../base/errors.ts'
+import { tryParseJson } from '../../base/json/parse-json.ts'
+import { GARAGE_LABEL } from '../../base/services/buckets.ts'
+import { DATABASE_COPIES, fileObstacleToCopies } from '../../base/services/databases.ts'
+import { canHaveCopies, clusterObstacle, singleCopyReason } from '../../databases/coordinator/auto-copies.ts'
+import type { Deployment } from '../../deploy/contract/deployment.ts'
+import type { ProjectRequest, RequestedService } from '../../deploy/contract/project.ts'
+import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
+import type { LimitChecks } from '../../deploy/coordinator/limits/limit-checks.ts'
+import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
+import { plansOf } from '../../deploy/coordinator/projects/project-services.ts'
+import type { ProjectStore } from '../../deploy/coordinator/projects/project-store.ts'
+import { requestFor } from '../../deploy/coordinator/projects/rollback-request.ts'
+import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
+import type { ProjectScopes } from '../../deploy/coordinator/scopes/project-scopes.ts'
+import { deploymentOf, type PlanNode } from '../../deploy/plan/index.ts'
+import type { Manifest } from '../../service/index.ts'
+import type { CopyGrowth } from '../contract/data-safety.ts'
+
+/** The keys of a service's last deploy that decide on its protection. */
+const DEFINITION = z.object({
+  copies: z.unknown().optional(),
+  backup: z.unknown().optional(),
+  volumes: z.union([z.string(), z.array(z.string())]).optional(),
+  ports: z.record(z.string(), z.unknown()).optional(),
+})
+
+export interface FileProtectionNeeds {
+  state: Pick<DesiredState, 'plan' | 'plans'>
+  records: Pick<ProjectStore, 'get' | 'revisions'>
+  reconciler: Pick<Reconciler, 'planNodes'>
+  artifacts: Pick<OrchestratorArtifacts, 'get'>
+  limitChecks: Pick<LimitChecks, 'wouldFit'>
+  scopes: Pick<ProjectScopes, 'ruleScopeOf'>
+  /** Stores a copy of a bundle with another manifest. @returns its digest */
+  repack(bundle: string, change: (manifest: Manifest) => Manifest): Promise<string>
+}
+
+/** Reads which protection the file of a project has asked for, and adds the copies that its next deploy would add. */
+export class FileProtection implements CopyGrowth {
+  readonly #needs: FileProtectionNeeds
+
+  constructor(needs: FileProtectionNeeds) {
+    this.#needs = needs
+  }
+
+  declinesBackups(service: string): boolean {
+    const plan = this.#needs.state.plan(service)
+    return plan !== undefined && this.#definitionOf(deploymentOf(plan)).backup === false
+  }
+
+  /** See `SafetyFacts.growthOf`. */
+  growthOf(service: string, nodes: readonly PlanNode[]): 'possible' | 'later' | undefined {
+    const plan = this.#needs.state.plan(service)
+    const deployment = plan && deploymentOf(plan)
+    if (!deployment || !this.#awaitsCopies(deployment)) return undefined
+
+    const isRunning = !deployment.isStopped && plan.rollout.state !== 'running'
+    return isRunning && nodes.length >= DATABASE_COPIES && this.#fitsCluster(deployment, nodes) ? 'possible' : 'later'
+  }
+
+  async requestFor(project: string, rights: ProjectRequest['rights']): Promise<ProjectRequest> {
+    const { records, reconciler, repack } = this.#needs
+    const nodes = reconciler.planNodes()
+    const growing = this.#deploymentsOf(project).filter(({ service }) => this.growthOf(service, nodes) === 'possible')
+    if (growing.length === 0) {
+      const message = `${project} has no database or bucket that can get more copies now. See: p2p data check ${project}`
+      throw new DeployError('P2P_DEPLOY_REFUSED', message, { project })
+    }
+
+    // The request repeats each service's settings, so a change in between would be lost.
+    const afterRevision = records.revisions(project)[0]?.number
+    const services: RequestedService[] = []
+    for (const deployment of growing) {
+      const artifact = await repack(deployment.artifact, withCopies)
+      services.push({ service: deployment.service, request: { ...requestFor(deployment), artifact } })
+    }
+    return { kind: 'service', project, rights, services, afterRevision, reason: 'added copies' }
+  }
+
+  /** Whether it has one copy, and its file lets the cluster add more. */
+  #awaitsCopies(deployment: Deployment): boolean {
+    const { database, bucket, project = '' } = deployment
+    const server = database ?? bucket
+    if (!server || server.copies || (database && !canHaveCopies(database))) return false
+
+    const { copies, volumes, ports } = this.#definitionOf(deployment)
+    if (copies !== 'auto') return false
+
+    // Before 3.20, only the name of an environment's project was stored.
+    const { environment, production, isPreview } = this.#needs.scopes.ruleScopeOf(project)
+    const name = environment ?? (production && project.slice(production.length + 1))
+    return !isPreview && fileObstacleToCopies({ volumes, ports }, name) === undefined
+  }
+
+  #fitsCluster(deployment: Deployment, nodes: readonly PlanNode[]): boolean {
+    const { state, artifacts, limitChecks } = this.#needs
+    const { service, project = '', database, placement, artifact } = deployment
+    const services = this.#deploymentsOf(project).map((each) => {
+      const hasCopies = (each.database ?? each.bucket)?.copies !== undefined || this.#awaitsCopies(each)
+      return { ...each.reserve, service: each.service, count: hasCopies ? DATABASE_COPIES : each.count }
+    })
+
+    const cluster = { plans: state.plans(), nodes, fitsLimits: limitChecks.wouldFit(project, services) }
+    const request = { service, labels: placement.labels, autoCopies: { services } }
+    if (database) return singleCopyReason({ ...request, ...database }, cluster) === undefined
+
+    const form = artifacts.get(artifact)?.manifest.container ? 'container' : 'program'
+    return (
+      clusterObstacle({ ...request, form, feature: 'buckets', installedLabel: GARAGE_LABEL }, cluster) === undefined
+    )
+  }
+
+  #deploymentsOf(project: string): Deployment[] {
+    return plansOf(project, this.#needs.state.plans()).map((plan) => deploymentOf(plan))
+  }
+
+  #definitionOf({ project, service }: Deployment): z.infer<typeof DEFINITION> {
+    const { definitions = [] } = project === undefined ? {} : this.#needs.records.get(project)
+    const { definition = '' } = definitions.find((each) => each.service === service) ?? {}
+    return DEFINITION.safeParse(tryParseJson(definition)).data ?? {}
+  }
+}
+
+/** The keys keep the order of a deploy's, so that the next deploy finds nothing to change. */
+function withCopies(manifest: Manifest): Manifest {
+  const { managedDatabase: database, managedBucket: bucket } = manifest
+  if (database) return { ...manifest, managedDatabase: { ...database, copies: DATABASE_COPIES } }
+
+  const { access, ...rest } = bucket as NonNullable<typeof bucket>
+  return { ...manifest, managedBucket: { access, copies: DATABASE_COPIES, ...rest } }
+}

@@ -1,0 +1,27 @@
+import type { DataRisk, DataSafety } from '../../machines/contract/data-safety.ts'
+import type { Finding } from '../contract/problem.ts'
+
+/** The other risks have problems of their own, which say more. */
+const REMINDERS: Partial<Record<DataRisk['cause'], { cause: Finding['cause']; suffix: string; detail: string }>> = {
+  'no-backup': { cause: 'no-service-backup', suffix: 'missing', detail: 'It is lost if its disk or its machine is.' },
+  'backup-beside-data': {
+    cause: 'backup-beside-data',
+    suffix: 'same-machine',
+    detail: 'Losing that machine loses both.',
+  },
+  'copies-possible': { cause: 'copies-possible', suffix: 'copies', detail: 'It is down while its machine is.' },
+}
+
+/** Reminds users of data that lacks a protection, although nothing has failed. */
+export function dataSafetyProblems({ name, services, has_data: hasData, risks }: DataSafety): Finding[] {
+  const service = services.includes(name) ? name : services[0]
+  if (service === undefined || !hasData) return []
+
+  return risks.flatMap(({ cause: risk, text: title, fix: remedy }) => {
+    const reminder = REMINDERS[risk]
+    if (!reminder) return []
+
+    const { cause, suffix, detail } = reminder
+    return { id: `service-backup/${name}/${suffix}`, cause, severity: 'info', service, title, detail, remedy }
+  })
+}

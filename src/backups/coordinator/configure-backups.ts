@@ -154,6 +154,7 @@ function recordUpdateFor(change: SettingsChange, clock: Clock): Partial<BackupRe
     update.sinceMs = clock.wallMs()
     update.failure = undefined
     update.verification = undefined
+    if (isDefault) update.attemptedMs = undefined
     Object.assign(update, withEarlierKeys(before))
   }
 

@@ -29,6 +29,8 @@ export interface SafetyFacts extends DataFacts, TaskRiskFacts {
 type Copies = DataSafety['copies'] & { problem?: { text: string; remedy: string } | undefined }
 
 const UNKNOWN_LOSS: DataLoss = { extent: 'unknown', text: 'unknown' }
+/** Nodes do not watch volumes, so one that was empty may have got files since. */
+const EMPTY_LOSS: DataLoss = { extent: 'unknown', text: 'nothing if it is still empty' }
 const WORST_FIRST: readonly DataLoss['extent'][] = ['all', 'part', 'unknown', 'recent', 'nothing']
 
 export function dataSafety(facts: SafetyFacts): DataSafety[] {
@@ -68,7 +70,7 @@ function safetyOfDirectory(data: BackedUpData, facts: SafetyFacts): DataSafety {
 
   const lacksBackups = wantsDefaultBackups(data, facts)
   const mayGetBackups = lacksBackups && facts.defaultDestination !== undefined && copies.complete !== 0
-  const totalLoss = costOfTotalLoss(data, facts)
+  const totalLoss = seemsEmpty(data) ? EMPTY_LOSS : costOfTotalLoss(data, facts)
   const isUnknown = copies.complete === undefined || totalLoss.extent === 'unknown'
   return {
     name,
@@ -79,7 +81,7 @@ function safetyOfDirectory(data: BackedUpData, facts: SafetyFacts): DataSafety {
     state: risks.length > 0 ? 'at-risk' : isUnknown ? 'unknown' : 'safe',
     copies,
     machine_loss: facts.isInformed ? worstLoss(data, facts) : UNKNOWN_LOSS,
-    total_loss: hasData ? totalLoss : NO_LOSS,
+    total_loss: totalLoss,
     backups_to: schedule && stores[0]?.to,
     tested_restore: verification && { time: verification.time, is_good: verification.is_good },
     risks,
@@ -92,8 +94,12 @@ function protections(hasBackups: boolean, hasCopies: boolean): DataSafety['offer
   return [...(hasBackups ? ['backups' as const] : []), ...(hasCopies ? ['copies' as const] : [])]
 }
 
+function seemsEmpty({ kind, hasData }: BackedUpData): boolean {
+  return kind === 'volume' && !hasData
+}
+
 function worstLoss(data: BackedUpData, facts: SafetyFacts): DataLoss {
-  if (!data.hasData) return NO_LOSS
+  if (seemsEmpty(data)) return EMPTY_LOSS
   const losses = data.nodes.map((nodeId) => costOfLosing(nodeId, data, facts))
   return losses.sort((a, b) => WORST_FIRST.indexOf(a.extent) - WORST_FIRST.indexOf(b.extent))[0] ?? UNKNOWN_LOSS
 }
@@ -128,7 +134,7 @@ function copyRisks(name: string, { complete, wanted, problem }: Copies): DataRis
 }
 
 function backupRisks(data: BackedUpData, copies: Copies, facts: SafetyFacts): DataRisk[] {
-  const { name, schedule, verification, hasData, stores } = data
+  const { name, schedule, verification, stores } = data
   // Data with several copies outlives any one node, so each may store its backups.
   const holders: readonly NodeId[] = copies.wanted > 1 ? [] : data.nodes
   if (!schedule)
@@ -144,7 +150,7 @@ function backupRisks(data: BackedUpData, copies: Copies, facts: SafetyFacts): Da
       text: `The backups of ${name} are failing, late or unavailable`,
       fix: seeBackups,
     })
-  else if (cover.state === 'none' && hasData)
+  else if (cover.state === 'none' && !seemsEmpty(data))
     risks.push({
       cause: 'first-backup',
       text: `${name} has no backup yet`,

@@ -29,7 +29,7 @@ export function usableBytes(freeBytes: number): number {
 }
 
 /** All the sets of a node share half of the space that would be usable without them. */
-export function budgetBytes({ sets, freeBytes }: Omit<Shelf<BudgetedSet>, 'heldKeys'>): number {
+function budgetBytes({ sets, freeBytes }: Omit<Shelf<BudgetedSet>, 'heldKeys'>): number {
   const bytes = freeBytes + totalBytes(sets)
   return Math.min(BUDGET_BYTES_MAX, Math.max((bytes - RESERVED_BYTES) / 2, scarceBytes(bytes)))
 }
@@ -72,7 +72,7 @@ export function runMsOf({ startedMs, endedMs = startedMs }: WrittenData): number
   return endedMs - startedMs
 }
 
-export function totalBytes(sets: readonly BudgetedSet[]): number {
+function totalBytes(sets: readonly BudgetedSet[]): number {
   return sets.reduce((sum, { sizeBytes, shippedBytes = 0 }) => sum + sizeBytes + shippedBytes, 0)
 }
 

@@ -151,7 +151,7 @@ test('service backups', lacks('restic 0.14'), async (t) => {
   const nas = join(cwd, 'nas')
 
   await t.test('refuses bad settings, and mentions data without backups', async () => {
-    await shows(/no backups of notes/, 'status')
+    await shows(/The data of notes is not backed up/, 'status')
     await assert.rejects(run('backups', 'set', 'notes', '--to', 'nas'), /absolute directory/)
     await assert.rejects(run('backups', 'set', 'notes', '--to', nas), /does not exist\. Mount or create it/)
     await assert.rejects(run('backups', 'set', 'notes', '--to', 'node:nowhere'), /nowhere is unknown/)

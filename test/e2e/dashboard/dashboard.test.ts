@@ -1341,7 +1341,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
   await t.test('shows failed, late and missing backups, and lets an operator back up but not restore', async (t) => {
     const own = await startDashboardStub(t, { isCalm: true, hasProject: true, role: 'operator' })
     const { page, complaints } = await enter(t, browser, own, '/services/payments')
-    await page.getByText('p2p backups set payments --to DESTINATION').waitFor()
+    await page.getByText('p2p backups set payments').waitFor()
     await page.goto(`${own.url}/dashboard/services/tickets-web?tab=backups`)
     await page.getByRole('alert').filter({ hasText: 'The destination is full' }).waitFor()
     await page.getByText('A backup was due 1 d').waitFor()

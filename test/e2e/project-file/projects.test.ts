@@ -84,7 +84,7 @@ test('a project of a web process, a worker, a job and a database', async (t) => 
     ).trim()
     const { ca_fingerprint: P2P_FINGERPRINT } = await json('ca', 'show')
     const ci = p2pRunner({ cwd: folder, includesStderr: true, env: { P2P_URL: url, P2P_TOKEN, P2P_FINGERPRINT } })
-    assert.match(await ci('deploy'), /The data of shop is not backed up/)
+    assert.match(await ci('deploy'), /The data of shop\S* is not backed up/)
     await shows('one|rows of secret|from-worker')
     await assert.rejects(ci('deploy', '--name', 'blog'), /limited to the project shop/)
     await assert.rejects(ci('remove', 'shop', '--yes'), /P2P_RPC_ACCESS_DENIED/)

@@ -63,9 +63,11 @@ test('p2p backups default prints the command for each database that it does not 
   const settings = { to: '/my nas', keep: 3 }
   const unscheduled = [{ name: 'shop-db', database: 'postgres' }]
   node.answers['PUT /api/default-backups'] = { body: { settings, unscheduled, notes: [] } }
+  const risks = [{ cause: 'no-backup', text: 'It is not backed up', fix: 'Back it up: p2p backups set shop-db' }]
+  node.answers['GET /api/data-safety'] = { body: { data: [{ name: 'shop-db', risks }] } }
   const { output, stderr } = await user.run('backups', 'default', '--to', '/my nas', '--keep', '3')
   assert.match(output, /Destination:? +\/my nas\n/)
-  assert.match(stderr, /p2p backups set shop-db --to '\/my nas' --keep 3 --continuous\n$/)
+  assert.match(stderr, /p2p backups set shop-db\n$/)
   assert.match((await user.run('backups', 'default', '--keep', '3')).stderr, /destination is missing/)
   assert.match((await user.run('backups', 'default', '--clear', '--to', '/nas')).stderr, /takes no settings/)
 })

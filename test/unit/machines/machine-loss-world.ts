@@ -184,8 +184,14 @@ export class LossWorld extends Shop {
       .flatMap((each) => (each.name === name || each.services.includes(name) ? each.name : []))
     const commands: Record<string, () => unknown> = {
       restore: () => operations.restore({ name, node: value }, 'ada'),
-      set: () =>
-        serviceBackups.changeAll({ names, set: { settings: { to: value === 'DESTINATION' ? '/nas' : value } } }, 'ada'),
+      set: () => {
+        if (rest.length === 0) return serviceBackups.applyDefault(name, 'ada')
+        const settings = {
+          to: value === 'DESTINATION' ? '/nas' : value,
+          ...(rest.includes('--live') && { live: true }),
+        }
+        return serviceBackups.changeAll({ names, set: { settings } }, 'ada')
+      },
       run: () => serviceBackups.run(name, 'ada'),
       move: () => orchestrator.move(name, { to: rest[0] ?? '', withoutData: value === '--without-data' }, 'ada'),
       call: () => this.cluster.call(name, Object.fromEntries(rest.map((pair) => pair.split('='))), PERSON),

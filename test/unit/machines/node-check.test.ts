@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { dataSafety, type SafetyFacts } from '../../../src/machines/plan/data-safety.ts'
 import { CopiedShop } from '../databases/replication/copied-shop.ts'
 import { Shop, type ShopFile } from '../deploy/coordinator/shop-file.ts'
 
@@ -49,4 +50,43 @@ test('a project is told its own worst loss and the next fix, until it survives a
   await shop.cluster.killWorker(shop.primary ?? '')
   await shop.wait(40)
   assert.match(await line(), /would stop shop-db, shop-web until you act.*Bring back all copies of shop-db/)
+})
+
+test('tasks are as safe as their database, and those on a disk are unknown until every node has reported', () => {
+  const facts: SafetyFacts = {
+    wallMs: 0,
+    nodes: [],
+    isInformed: true,
+    knowsTasks: true,
+    defaultDestination: undefined,
+    deployments: new Map(),
+    directories: [
+      { name: 'shop-db', kind: 'database', services: ['shop-db'], nodes: ['a'], hasData: true, stores: [] },
+    ],
+    queues: [
+      { project: 'shop', database: 'shop-db' },
+      { project: 'blog', database: undefined },
+    ],
+    tasks: [
+      { nodeId: 'a', project: 'blog', count: 2 },
+      { nodeId: 'b', project: 'blog', count: 5 },
+    ],
+    planOf: () => undefined,
+    growthOf: () => undefined,
+    declinesBackups: () => false,
+  }
+  const queues = (more: Partial<SafetyFacts>) =>
+    dataSafety({ ...facts, ...more })
+      .filter(({ kind }) => kind === 'tasks')
+      .map((each) => [each.name, each.stored_in, each.machine_loss.text, each.total_loss.text])
+
+  assert.deepEqual(queues({}), [
+    ['blog/tasks', undefined, '5 tasks', '7 tasks'],
+    ['shop/tasks', 'shop-db', 'all', 'all'],
+  ])
+  assert.deepEqual(queues({ knowsTasks: false })[0], ['blog/tasks', undefined, 'unknown', 'unknown'])
+  assert.deepEqual(
+    dataSafety({ ...facts, isInformed: false }).map(({ copies }) => copies.complete),
+    [undefined, undefined, undefined],
+  )
 })

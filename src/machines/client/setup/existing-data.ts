@@ -56,6 +56,11 @@ export async function waitForCopies(cli: CliContext, cluster: Cluster): Promise<
   const alive = (await cluster.nodes()).flatMap(({ id, isAlive }) => (isAlive ? id : []))
   if (alive.length < DATABASE_COPIES) return
 
+  // A new leader knows no copies at first.
+  await pollData(cli, cluster, OFFER_MS_MAX, (all) =>
+    all.every(({ kind, copies }) => kind === 'tasks' || copies.complete !== undefined),
+  )
+
   let shown = ''
   await pollData(cli, cluster, COPYING_MS_MAX, (all) => {
     const filling = lackingCopies(all).filter(
@@ -64,9 +69,7 @@ export async function waitForCopies(cli: CliContext, cluster: Cluster): Promise<
     const text = filling.map(({ name, copies }) => `${name} (${copies.complete} of ${copies.wanted})`).join(', ')
     if (text !== shown && text !== '') cli.stderr.write(`Waiting for the copies of ${plain(text)}\n`)
     shown = text
-    return (
-      filling.length === 0 && all.every(({ machine_loss: loss, kind }) => kind === 'tasks' || loss.extent !== 'unknown')
-    )
+    return filling.length === 0
   })
 }
 

@@ -22,6 +22,7 @@ async function start(t: TestContext) {
   const cluster = new Cluster()
   t.after(() => cluster.stop())
   const repositories = new Map<string, { password: string; backups: ServiceBackup[] }>()
+  let made = 0
   const withoutRestic = new Set<string>()
   const perform = (nodeId: string, task: BackupTask): TaskEvent => {
     if (withoutRestic.has(nodeId)) return { failure: 'restic is not installed' }
@@ -34,7 +35,7 @@ async function start(t: TestContext) {
     if (own !== password) return { failure: 'The repository has a different key' }
     if (task.action !== 'backup') return { result: { backups } }
     const server = task.log && { ...SERVER, chain: task.log.next }
-    backups.unshift({ id: String(backups.length).repeat(8), time: task.time, format: task.format, server })
+    backups.unshift({ id: String(made++).padStart(8, '0'), time: task.time, format: task.format, server })
     return { result: { backup: backups[0] } }
   }
   cluster.backupTask = async function* (nodeId, task) {
@@ -57,7 +58,12 @@ async function start(t: TestContext) {
     repositories,
     withoutRestic,
     settle,
+    leader,
     backups: () => leader().serviceBackups,
+    safety: (name: string) =>
+      leader()
+        .nodeCheck.dataSafety()
+        .find((data) => data.name === name),
     setDefault: (to: string) => cluster.awaited(leader().serviceBackups.setDefault({ to }, 'ada')),
     /** @returns the plan's notes */
     deploy: async (service: string, command = 'redis-server', version?: string): Promise<string> => {
@@ -89,7 +95,7 @@ test('a new database is backed up as soon as it is healthy, and an earlier one i
   const { backups, deploy, setDefault } = await start(t)
   assert.match(await deploy('old'), /^old is a database without backups\. .*p2p backups default/)
   assert.deepEqual((await setDefault('/nas')).unscheduled, [{ name: 'old', database: 'redis' }])
-  assert.match(await deploy('old', 'redis-server', '2.0.0'), /without backups\. .*p2p backups set old --to \/nas$/)
+  assert.match(await deploy('old', 'redis-server', '2.0.0'), /without backups\. .*p2p backups set old$/)
   assert.equal(await deploy('cache'), 'cache will be backed up to /nas, by default')
   assert.equal(await deploy('db', 'postgres'), 'db will be backed up continuously to /nas, by default')
   assert.equal(await deploy('web', 'nginx'), '')
@@ -197,3 +203,86 @@ test('a service of which only backups remain returns only when asked to start em
   await cluster.reinstall('w1')
   await assert.rejects(deploy('queue'), /only its backups remain/)
 })
+
+test('an existing database is offered the default, and then gets continuous backups', async (t) => {
+  const { cluster, backups, deploy, safety, setDefault, settle } = await start(t)
+  await deploy('db', 'postgres')
+  storeFile(cluster, 'db')
+  await settle()
+  assert.match(safety('db')?.risks[0]?.fix ?? '', /: p2p backups set db --to node:\S+ --continuous$/)
+  assert.deepEqual([safety('db')?.lacks, safety('db')?.offers], [['backups'], []])
+  await assert.rejects(backups().applyDefault('db', 'ada'), /no default destination/)
+
+  await setDefault('node:w1')
+  assert.match(safety('db')?.risks[0]?.fix ?? '', /: p2p backups set db$/)
+  assert.deepEqual(safety('db')?.offers, ['backups'])
+
+  await cluster.awaited(backups().applyDefault('db', 'ada'))
+  await settle()
+  const { settings, is_default: isDefault, cover } = backups().get('db')
+  assert.deepEqual([settings?.continuous, isDefault, cover?.state], [true, true, 'elsewhere'])
+
+  await backups().unset('db', 'ada')
+  assert.deepEqual([safety('db')?.risks[0]?.cause, safety('db')?.lacks], ['no-backup', []])
+})
+
+test('only a backup outside the cluster counts against a total loss', async (t) => {
+  const { cluster, backups, deploy, safety, setDefault, settle } = await start(t)
+  await deploy('cache')
+  storeFile(cluster, 'cache')
+
+  const lossesWith = async (to: string) => {
+    await setDefault(to)
+    await cluster.awaited(backups().applyDefault('cache', 'ada'))
+    await settle()
+    const { state, machine_loss: one, total_loss: all } = safety('cache') ?? {}
+    return [state, one?.extent, all?.extent]
+  }
+  assert.deepEqual(await lossesWith('node:w2'), ['at-risk', 'recent', 'all'])
+  assert.deepEqual(await lossesWith('/nas'), ['unknown', 'recent', 'unknown'])
+  assert.deepEqual(await lossesWith('s3:https://s3.example/backups'), ['safe', 'recent', 'recent'])
+
+  await cluster.killWorker('w1')
+  assert.deepEqual([safety('cache')?.copies.complete, safety('cache')?.risks[0]?.cause], [0, 'missing-copies'])
+})
+
+for (const earlier of ['/own', '/nas']) {
+  test(`a new project inherits nothing from a deleted one that was backed up to ${earlier}`, async (t) => {
+    const { cluster, backups, deployProject, leader, safety, setDefault, settle } = await start(t)
+    const deleteShop = () =>
+      cluster.awaited(
+        leader().deletions.delete(
+          { project: 'shop', by: 'ada', knownProjects: [], belongings: [], access: () => [] },
+          { deletesData: true },
+        ),
+      )
+    storeFile(cluster, 'shop-db')
+    await deployProject(true, { 'shop-db': { to: earlier, cron: '0 0 1 1 *' } })
+    await cluster.awaited(backups().run('shop-db', 'ada'))
+    await settle()
+    const { id } = backups().get('shop-db').last_good ?? assert.fail()
+    await deleteShop()
+    assert.equal(backups().get('shop-db').last_good?.id, id)
+
+    await deployProject(true, { 'shop-db': null })
+    const { last_good: good, cover, latest_recoverable: latest } = backups().get('shop-db')
+    assert.deepEqual([good, cover?.state, latest], [undefined, 'none', undefined])
+    assert.deepEqual(safety('shop-db')?.lacks, ['backups'])
+    await assert.rejects(backups().run('shop-db', 'ada'), /has no backups/)
+    await deleteShop()
+
+    await setDefault('/nas')
+    await deployProject(true, { 'shop-db': null })
+    const details = backups().get('shop-db')
+    assert.deepEqual([details.settings, details.has_unrestored], [{ to: '/nas' }, undefined])
+    assert.deepEqual(
+      details.backups.map((backup) => [backup.id === id, backup.is_of_deleted_project, backup.stored_at]),
+      [
+        [false, undefined, undefined],
+        [true, true, earlier === '/nas' ? undefined : earlier],
+      ],
+    )
+    const plan = leader().operations.planRestore({ name: 'shop-db', id })
+    assert.deepEqual(plan.backups, { 'shop-db': id })
+  })
+}

@@ -11,6 +11,7 @@ import { encodeHeaders } from '../../../../src/data/directories/tar-format.ts'
 import { createServiceData } from '../../../../src/data/index.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'
 import type { Manifest } from '../../../../src/service/index.ts'
+import { dataSafetyProblems } from '../../../../src/telemetry/index.ts'
 import { backupProblems } from '../../../../src/telemetry/problems/backup-problems.ts'
 import { VAULT_PATH } from '../../storage/support.ts'
 import { Cluster } from '../../deploy/coordinator/cluster.ts'
@@ -89,6 +90,11 @@ async function start(t: TestContext, to: string | undefined) {
     return { project: 'shop', services, isComplete: true, rights: 'operator' as const, emptyVolumes }
   }
   if (to !== undefined) await cluster.awaited(backups().setDefault({ to }, 'ada'))
+  const reminders = (name: string) =>
+    leader()
+      .nodeCheck.dataSafety()
+      .filter((data) => data.name === name)
+      .flatMap(dataSafetyProblems)
   return {
     cluster,
     repositories,
@@ -100,7 +106,9 @@ async function start(t: TestContext, to: string | undefined) {
     request,
     fileOf,
     covers: () => DIRECTORIES.map((name) => backups().get(name).cover).map((each) => `${each?.state} ${each?.to}`),
-    problems: (name: string) => backupProblems(backups().get(name), 0).map(({ title }) => title),
+    reminders,
+    problems: (name: string) =>
+      [...reminders(name), ...backupProblems(backups().get(name), 0)].map(({ title }) => title),
     /** @returns the state and the message of the operation */
     deploy: async (...options: Parameters<typeof request>): Promise<string> => {
       const { operation } = await cluster.awaited(leader().projects.deploy(request(...options), HOSTS, 'ci'))
@@ -150,13 +158,13 @@ test('the volumes of a new project get live backups, and an existing project is 
   assert.deepEqual(fresh.backups().get('shop_volumes').settings, { to: '/nas', live: true, verify: 'read' })
   assert.deepEqual(fresh.covers(), ['elsewhere /nas', 'elsewhere /nas'])
 
-  const { cluster, backups, deploy, leader, request } = await start(t, undefined)
+  const { cluster, backups, deploy, leader, reminders, request } = await start(t, undefined)
   await deploy()
   const { unscheduled_volumes: listed } = await cluster.awaited(backups().setDefault({ to: '/nas' }, 'ada'))
   assert.deepEqual(listed, ['shop_volumes'])
-  assert.match(JSON.stringify(await leader().projects.plan(request('2.0.0'))), /set shop_volumes --to \/nas --live/)
+  assert.match(JSON.stringify(await leader().projects.plan(request('2.0.0'))), /p2p backups set shop_volumes"/)
   await deploy('2.0.0')
-  const [problem] = backupProblems(backups().get('shop_volumes'), 0)
+  const [problem] = reminders('shop_volumes')
   assert.deepEqual([problem?.cause, problem?.service], ['no-service-backup', 'shop-web'])
 })
 

@@ -63,5 +63,4 @@ test('a backup that never ran becomes a problem, although nothing failed', () =>
     problems({ settings: { to: '/nas' }, latest_recoverable: undefined }).join(),
     /^warning: No backup of db fits/,
   )
-  assert.match(problems({}).join(), /^info: The data of db is not backed up/)
 })

@@ -89,9 +89,10 @@ test('the problem ends once the files are in a volume', () => {
     outsideDataProblems('web', sets, 2).map(({ severity }) => severity)
   assert.deepEqual(severities(EARLIER), ['warning'])
   assert.deepEqual(severities({ ...EARLIER, hasVolumes: true }), ['warning'])
-  assert.deepEqual(severities({ ...EARLIER, hasVolumes: true }, { ...EARLIER, hasVolumes: true, isCopied: true }), [
-    'info',
-  ])
+
+  const kept = { ...EARLIER, hasVolumes: true, isCopied: true }
+  assert.deepEqual(severities({ ...EARLIER, hasVolumes: true }, kept), ['warning'], 'one that ran beside the kept one')
+  assert.deepEqual(severities({ ...EARLIER, hasVolumes: true }, { ...kept, endedMs: 3_600_000 }), ['info'])
   assert.deepEqual(severities({ ...EARLIER, hasVolumes: true, isCopied: true }), [])
   assert.deepEqual(severities({ ...RUNNING, items: [], memoryDatabase: 'A variable' }), ['warning'])
 })

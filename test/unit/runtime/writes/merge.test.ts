@@ -25,7 +25,7 @@ const LIMITS = { entriesMax: 1_000, bytesMax: 1e9, durationMsMax: Infinity }
 
 const UPLOAD = fc.tuple(
   fc.constantFrom('uploads', 'uploads/2024', 'media'),
-  fc.oneof({ weight: 4, arbitrary: fc.nat(99).map((n) => `photo ${n}`) }, fc.constantFrom('default', 'größe', 'same')),
+  fc.oneof({ weight: 1, arbitrary: fc.nat(99).map((n) => `photo ${n}`) }, fc.constantFrom('default', 'größe', 'same')),
   // Equal sizes and times must not pass for equal content.
   fc.constantFrom('one', 'two'),
 )
@@ -94,7 +94,7 @@ async function endInstances(root: string, instances: readonly { nodeId: string; 
 
 test('the volumes get the files of every instance, or the merge is refused', async (t) => {
   const parent = temporaryDirectory(t)
-  const seen = { merged: 0, acrossNodes: 0, refused: 0, databases: 0 }
+  const seen = { merged: 0, acrossNodes: 0, files: 0, databases: 0 }
 
   const check = async (generated: (typeof INSTANCE extends fc.Arbitrary<infer T> ? T : never)[]): Promise<void> => {
     const instances = generated.map(({ nodeId, uploads, database }) => ({
@@ -110,7 +110,7 @@ test('the volumes get the files of every instance, or the merge is refused', asy
     })
     if (instances.some((a) => instances.some((b) => disagree(a.tree, b.tree)))) {
       assert.throws(() => requireMerged(merge), /cannot be merged.*Nothing has changed.*p2p data keep web --from/)
-      seen.refused++
+      if (merge.apart.some(({ reason }) => reason.includes('different content'))) seen.files++
       if (merge.apart.some(({ reason }) => reason.includes('SQLite database'))) seen.databases++
     } else {
       assert.equal(merge.merged.length, sets.length)
@@ -159,9 +159,14 @@ test('the volumes get the files of every instance, or the merge is refused', asy
     uploads: [['uploads', nodeId, 'one']] as never,
     database: null,
   }))
+  const twoVersions = ['one', 'two'].map((text) => ({
+    nodeId: 'a' as const,
+    uploads: [['uploads', 'same', text]] as never,
+    database: null,
+  }))
   await fc.assert(fc.asyncProperty(fc.array(INSTANCE, { minLength: 2, maxLength: 3 }), check), {
     numRuns: 20,
-    examples: [[twoDatabases], [twoNodes]],
+    examples: [[twoDatabases], [twoNodes], [twoVersions]],
   })
 
   t.diagnostic(JSON.stringify(seen))

@@ -51,19 +51,24 @@ export class FileProtection implements CopyGrowth {
   }
 
   /** See `SafetyFacts.growthOf`. */
-  growthOf(service: string, nodes: readonly PlanNode[]): 'possible' | 'later' | undefined {
+  growthOf(service: string, nodes: readonly PlanNode[]): { obstacle: string | undefined } | undefined {
     const plan = this.#needs.state.plan(service)
     const deployment = plan && deploymentOf(plan)
     if (!deployment || !this.#awaitsCopies(deployment)) return undefined
 
-    const isRunning = !deployment.isStopped && plan.rollout.state !== 'running'
-    return isRunning && nodes.length >= DATABASE_COPIES && this.#fitsCluster(deployment, nodes) ? 'possible' : 'later'
+    if (nodes.length < DATABASE_COPIES) return { obstacle: `the cluster has fewer than ${DATABASE_COPIES} nodes` }
+    if (deployment.isStopped) return { obstacle: 'it is stopped' }
+    if (plan.rollout.state === 'running') return { obstacle: 'it is being changed' }
+    return { obstacle: this.#clusterObstacle(deployment, nodes) }
   }
 
   async requestFor(project: string, rights: ProjectRequest['rights']): Promise<ProjectRequest> {
     const { records, reconciler, repack } = this.#needs
     const nodes = reconciler.planNodes()
-    const growing = this.#deploymentsOf(project).filter(({ service }) => this.growthOf(service, nodes) === 'possible')
+    const growing = this.#deploymentsOf(project).filter(({ service }) => {
+      const growth = this.growthOf(service, nodes)
+      return growth !== undefined && growth.obstacle === undefined
+    })
     if (growing.length === 0) {
       const message = `${project} has no database or bucket that can get more copies now. See: p2p data check ${project}`
       throw new DeployError('P2P_DEPLOY_REFUSED', message, { project })
@@ -94,7 +99,7 @@ export class FileProtection implements CopyGrowth {
     return !isPreview && fileObstacleToCopies({ volumes, ports }, name) === undefined
   }
 
-  #fitsCluster(deployment: Deployment, nodes: readonly PlanNode[]): boolean {
+  #clusterObstacle(deployment: Deployment, nodes: readonly PlanNode[]): string | undefined {
     const { state, artifacts, limitChecks } = this.#needs
     const { service, project = '', database, placement, artifact } = deployment
     const services = this.#deploymentsOf(project).map((each) => {
@@ -104,12 +109,10 @@ export class FileProtection implements CopyGrowth {
 
     const cluster = { plans: state.plans(), nodes, fitsLimits: limitChecks.wouldFit(project, services) }
     const request = { service, labels: placement.labels, autoCopies: { services } }
-    if (database) return singleCopyReason({ ...request, ...database }, cluster) === undefined
+    if (database) return singleCopyReason({ ...request, ...database }, cluster)
 
     const form = artifacts.get(artifact)?.manifest.container ? 'container' : 'program'
-    return (
-      clusterObstacle({ ...request, form, feature: 'buckets', installedLabel: GARAGE_LABEL }, cluster) === undefined
-    )
+    return clusterObstacle({ ...request, form, feature: 'buckets', installedLabel: GARAGE_LABEL }, cluster)
   }
 
   #deploymentsOf(project: string): Deployment[] {

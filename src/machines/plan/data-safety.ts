@@ -20,8 +20,8 @@ export interface SafetyFacts extends DataFacts, TaskRiskFacts {
   queues: readonly { project: string; database: string | undefined }[]
   /** Whether every online node has reported the tasks on its disk. */
   knowsTasks: boolean
-  /** `possible` if `copies: auto` would add copies now, and `later` if the cluster does not allow that yet. */
-  growthOf(service: string): 'possible' | 'later' | undefined
+  /** Undefined unless the service has one copy and `copies: auto`. The obstacle is a clause, and absent if it can get more now. */
+  growthOf(service: string): { obstacle: string | undefined } | undefined
   /** Whether a service's file says `backup: false`. */
   declinesBackups(service: string): boolean
 }
@@ -50,9 +50,8 @@ export function copiesFix(
 ): string {
   const growth = growthOf(service)
   const { project } = deployments.get(service) ?? {}
-  if (growth === 'possible') return `Add the copies, which restarts each server once: p2p data protect ${project}`
-  if (growth === 'later')
-    return `To see why ${service} cannot have copies yet, run in the folder of ${project}: p2p deploy --dry-run`
+  if (growth?.obstacle !== undefined) return `${service} cannot get more copies now, because ${growth.obstacle}`
+  if (growth) return `Add the copies, which restarts each server once: p2p data protect ${project}`
   return `Add "copies: ${DATABASE_COPIES}" to ${service} in p2p.yaml, so that another machine takes over`
 }
 
@@ -60,8 +59,9 @@ function safetyOfDirectory(data: BackedUpData, facts: SafetyFacts): DataSafety {
   const { name, kind, services, schedule, verification, hasData, stores } = data
   const { problem, ...copies } = copiesOf(data, facts)
   const growth = facts.growthOf(name)
+  const mayGrow = growth !== undefined && growth.obstacle === undefined
   const risks = [...copyRisks(name, { ...copies, problem }), ...backupRisks(data, copies, facts)]
-  if (growth === 'possible')
+  if (mayGrow)
     risks.push({
       cause: 'copies-possible',
       text: `${name} has one copy, and could have ${DATABASE_COPIES}`,
@@ -86,7 +86,7 @@ function safetyOfDirectory(data: BackedUpData, facts: SafetyFacts): DataSafety {
     tested_restore: verification && { time: verification.time, is_good: verification.is_good },
     risks,
     lacks: protections(lacksBackups, growth !== undefined),
-    offers: protections(mayGetBackups, growth === 'possible'),
+    offers: protections(mayGetBackups, mayGrow),
   }
 }
 

@@ -75,7 +75,7 @@ export const WRITTEN_DATA_CALL_MS_MAX = 10 * MINUTE_MS
 
 export const INSPECTED_DATA = z.object({
   sets: z.array(WRITTEN_DATA),
-  /** How much more can be set aside. */
+  /** How much the running instances can set aside. */
   availableBytes: z.number(),
   /** How much can be copied to volumes. Absent before 3.20. */
   freeBytes: z.number().optional(),

@@ -34,12 +34,17 @@ function budgetBytes({ sets, freeBytes }: Omit<Shelf<BudgetedSet>, 'heldKeys'>):
   return Math.min(BUDGET_BYTES_MAX, Math.max((bytes - RESERVED_BYTES) / 2, scarceBytes(bytes)))
 }
 
-/**
- * Returns how much a new set may take. Less valuable ones are given up for it afterwards.
- * @param run omitted if it is not known yet
- */
-export function allowedBytes(shelf: Shelf<BudgetedSet>, run?: BudgetedSet): number {
-  const staying = protectedSets({ ...shelf, sets: run ? [run, ...shelf.sets] : shelf.sets })
+/** Returns how much a run may set aside for `p2p data keep`, which needs the other half for the volumes. */
+export function heldBytesMax(freeBytes: number): number {
+  return Math.min(BUDGET_BYTES_MAX, usableBytes(freeBytes) / 2)
+}
+
+/** Returns how much a new set may take. Less valuable ones are given up for it afterwards. */
+export function allowedBytes(shelf: Shelf<BudgetedSet>, run: BudgetedSet): number {
+  // The leader has checked that all the held runs of this node fit.
+  if (shelf.heldKeys.has(run.key)) return Math.min(BUDGET_BYTES_MAX, usableBytes(shelf.freeBytes))
+
+  const staying = protectedSets({ ...shelf, sets: [run, ...shelf.sets] })
   const leftBytes = budgetBytes(shelf) - totalBytes([...staying].filter((set) => set !== run))
   // One service's large set must not cost another its small database.
   return Math.min(usableBytes(shelf.freeBytes), Math.max(leftBytes, scarceBytes(shelf.freeBytes)))

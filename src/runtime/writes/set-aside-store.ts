@@ -13,7 +13,7 @@ import {
   type WrittenData,
 } from '../contract/written-data.ts'
 import { servicesStateOf, watchedRunsOf } from '../processes/service-directories.ts'
-import { allowedBytes, runMsOf, type Shelf, surplusOf, usableBytes } from './set-aside-budget.ts'
+import { allowedBytes, heldBytesMax, runMsOf, type Shelf, surplusOf, usableBytes } from './set-aside-budget.ts'
 
 const DESCRIPTION_FILE = 'description.json'
 /** Within a set's directory: what the instance has written, and what its build has shipped in the same folders. */
@@ -69,8 +69,12 @@ export class SetAsideStore {
   }
 
   /** Returns how much a new set may take. @param heldKeys see {@link Shelf} */
-  async availableBytes(heldKeys: ReadonlySet<string>, run?: StoredSet): Promise<number> {
+  async availableBytes(heldKeys: ReadonlySet<string>, run: StoredSet): Promise<number> {
     return allowedBytes(await this.#shelf(heldKeys), run)
+  }
+
+  async heldBytesMax(): Promise<number> {
+    return heldBytesMax(await this.#freeBytes())
   }
 
   /** Returns how much may be copied to volumes, which are not part of the budget. */

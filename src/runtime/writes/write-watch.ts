@@ -201,10 +201,10 @@ export class WriteWatch implements Component {
     return sets
   }
 
-  /** Returns how much more can be set aside, and how much can be copied to volumes. */
+  /** Returns how much `p2p data keep` can set aside, and how much can be copied to volumes. */
   async room(): Promise<{ availableBytes: number; freeBytes: number }> {
     return {
-      availableBytes: await this.store.availableBytes(this.#heldKeys()),
+      availableBytes: await this.store.heldBytesMax(),
       freeBytes: await this.store.usableBytes(),
     }
   }
@@ -355,7 +355,7 @@ export class WriteWatch implements Component {
 
     const heldKeys = this.#heldKeys()
     const bytesMax = await this.store.availableBytes(heldKeys, data)
-    const shippedBytesMax = heldKeys.has(data.key) ? bytesMax : SHIPPED_BYTES_MAX
+    const shippedBytesMax = heldKeys.has(data.key) ? bytesMax / 2 : SHIPPED_BYTES_MAX
     const into = ({ files, shipped }: SetDirectories): Examination => ({
       ...COPY_LIMITS,
       copy: { ...COPY_LIMITS, directory: files, bytesMax, shipped: { directory: shipped, bytesMax: shippedBytesMax } },

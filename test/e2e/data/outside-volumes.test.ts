@@ -176,17 +176,25 @@ test('data outside volumes', { skip: NO_ENGINE, concurrency: true }, async (t) =
     assert.equal((await shell('ls store')).stdout, 'orders\n')
   })
 
-  await t.test('a service on two nodes continues on the one that has the files', async () => {
+  await t.test('the files of instances on two nodes are merged, unless they conflict', async () => {
     await (await cluster.addWorker('worker-1', {})).event('joined')
     const app = { path: '.', build: true, grant: ['net'], command: 'sh app.sh', health: { kind: 'none' }, count: 2 }
     const services = { app: { ...app, 'healthy-for': '0s' } }
     writeFileSync(join(cwd, 'program', 'p2p.yaml'), stringify({ name: 'pair', services }))
     await run('deploy', 'program', '--yes')
 
-    await run('exec', 'pair-app', '--node', 'worker-1', '--', 'touch', 'uploads/photo')
-    await run('data', 'keep', 'pair-app')
+    const shell = (node: string, line: string) => outputOf('exec', 'pair-app', '--node', node, '--', 'sh', '-ec', line)
+    await shell('worker-1', 'touch uploads/photo; echo one >uploads/same')
+    await shell('coordinator-1', 'mkdir media; touch media/film uploads/scan; echo two >uploads/same')
+    const refused = await p2p(['data', 'keep', 'pair-app'], { cwd })
+    assert.match(refused.stderr, /different content in uploads\/same\. Nothing has changed/)
 
-    assert.equal(await outputOf('exec', 'pair-app', '--', 'ls', 'uploads'), 'default\nphoto\n')
+    // It fails if the instance has been restarted.
+    await shell('coordinator-1', 'rm uploads/same')
+    assert.match(await run('data', 'keep', 'pair-app'), /pair will not survive the loss of that machine/)
+
+    const listed = await outputOf('exec', 'pair-app', '--', 'sh', '-c', 'echo media/* uploads/*')
+    assert.equal(listed, 'media/film uploads/default uploads/photo uploads/same uploads/scan\n')
     assert.match(await run('restart', 'pair-app'), /2 of 2/)
   })
 })

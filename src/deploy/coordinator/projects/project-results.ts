@@ -157,7 +157,8 @@ export async function finishRevision(needs: ResultNeeds, operation: StoredOperat
   if (revision.isProvisional) revision.deployments = plansOf(subject, state.plans()).map((plan) => deploymentOf(plan))
   await records.saveRevision(subject, revision)
 
-  if (revision.kind === 'update') {
+  // Both give services other bundles without changing how they were made.
+  if (revision.kind === 'update' || (revision.kind === 'service' && isShownAsDeploy(operation))) {
     const { definitions } = revision.state === 'succeeded' ? revision : records.get(subject)
     await records.update(subject, () => ({ deploy, definitions }))
   } else if (isShownAsDeploy(operation))

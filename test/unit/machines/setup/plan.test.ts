@@ -7,6 +7,8 @@ import { leadOf, ownershipProblems, systemProblems } from '../../../../src/machi
 import type { SetupClusterState } from '../../../../src/machines/client/setup/cluster.ts'
 import { profileProblem } from '../../../../src/machines/client/setup/credentials.ts'
 import { defaultToSet, s3Secret } from '../../../../src/machines/client/setup/database-backups.ts'
+import { plannedProtection } from '../../../../src/machines/client/setup/existing-data.ts'
+import type { DataSafety } from '../../../../src/machines/contract/data-safety.ts'
 import { CONFIG_FILE, type Machine, machineOf } from '../../../../src/machines/client/setup/machine.ts'
 import { changedConfig, newConfig } from '../../../../src/machines/client/setup/node-settings.ts'
 import { planSetup } from '../../../../src/machines/client/setup/plan.ts'
@@ -428,4 +430,46 @@ test("reboots only a node's own machine, and only if the node will start again",
   assert.match(problem({}, 'boot-1', 'boot-1'), /runs on this computer/)
   assert.match(problem({ config: newConfig('b', 'a:8001', { lables: 1 }) }), /would not start again.*lables/)
   assert.match(problem({ enabled: 'disabled' }), /systemctl enable p2p/)
+})
+
+const DATABASE: DataSafety = {
+  name: 'shop-db',
+  kind: 'database',
+  services: ['shop-db'],
+  has_data: true,
+  state: 'at-risk',
+  copies: { complete: 1, wanted: 1, nodes: ['a'] },
+  machine_loss: { extent: 'all', text: 'all' },
+  total_loss: { extent: 'all', text: 'all' },
+  risks: [],
+  lacks: ['backups', 'copies'],
+  offers: [],
+}
+
+test('existing data is offered backups with a second machine, and copies with a third', () => {
+  const offered = (nodeIds: string[]): number[] => {
+    const view = { ...viewOf('a'), data: [DATABASE] }
+    const { backups, copies } = plannedProtection(view, { nodeIds, setsDefault: nodeIds.length > 1 })
+    return [backups.length, copies.length]
+  }
+  assert.deepEqual(offered(['a']), [0, 0])
+  assert.deepEqual(offered(['a', 'b']), [1, 0])
+  assert.deepEqual(offered(['a', 'b', 'c']), [1, 1])
+})
+
+test('the cluster is not ready while copies are missing', () => {
+  const machine = empty('a')
+  const plan = planSetup([machine], machine, undefined, REQUEST)
+  const summaryWith = (risks: DataSafety['risks']): string =>
+    summaryText(plan, REQUEST, {
+      view: { ...viewOf('a'), data: [{ ...DATABASE, risks }] },
+      url: '',
+      secretFiles: [],
+      backupWarnings: [],
+    })
+  assert.match(summaryWith([]), /^The cluster is ready/)
+
+  const summary = summaryWith([{ cause: 'missing-copies', text: 'shop-db has 2 of 3 copies', fix: 'Wait' }])
+  assert.doesNotMatch(summary, /\bready\b/)
+  assert.match(summary, /Left for you:\n {2}- shop-db has 2 of 3 copies/)
 })

@@ -34,7 +34,7 @@ export interface FileProtectionNeeds {
   limitChecks: Pick<LimitChecks, 'wouldFit'>
   scopes: Pick<ProjectScopes, 'ruleScopeOf'>
   /** Stores a copy of a bundle with another manifest. @returns its digest */
-  repack(bundle: string, change: (manifest: Manifest) => Manifest): Promise<string>
+  repack: (bundle: string, change: (manifest: Manifest) => Manifest) => Promise<string>
 }
 
 /** Reads which protection the file of a project has asked for, and adds the copies that its next deploy would add. */

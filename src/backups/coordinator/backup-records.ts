@@ -308,7 +308,9 @@ export function scheduleOf(record: BackupRecord): Schedule {
     failure && failedAttempts > 0 && failedAttempts <= RETRY.countMax ? attemptedMs + RETRY.afterMs : Infinity
   const verifiedMs = verification ? Date.parse(verification.time) : sinceMs
   // The first backup is tested as soon as the schedule has made one, and so is the next one after a failed test.
-  const isTestPending = !verification?.is_good && attemptedMs > verifiedMs && goodMs > verifiedMs
+  // Existing data that gets the default has its first backup by request.
+  const hasRun = attemptedMs > verifiedMs || (record.isDefault === true && !verification)
+  const isTestPending = !verification?.is_good && hasRun && goodMs > verifiedMs
   const isFirst = record.isRelocated || (record.isDefault && (record.isPending || backups.length === 0))
   const isFirstDue = isFirst && record.attemptedMs === undefined
   // A volume is usually empty at its first deploy, and should not wait for the night once it has files.

@@ -169,7 +169,7 @@ function backupRisks(data: BackedUpData, copies: Copies, facts: SafetyFacts): Da
     const text = `The data of ${name} and its backups are both on ${storedOn}`
     risks.push({ cause: 'backup-beside-data', text, fix: backupFix(data, holders, facts) })
   } else if (storedOn !== undefined) {
-    const text = `The backups of ${name} are on ${storedOn}, so losing all machines would lose them`
+    const text = `The backups on ${storedOn} would not survive the loss of all machines`
     risks.push({ cause: 'backup-in-cluster', text, fix: outsideFix(data, facts) })
   }
   return risks

@@ -7,6 +7,7 @@ import { plansOf } from './project-services.ts'
 import { deploymentIn, type ProjectState } from './project-state.ts'
 import type { ReplacedValues, Revision, StoredBuild } from './project-store.ts'
 import { runningRevision } from './revisions.ts'
+import { copiesOf } from '../undo/change-effects.ts'
 import type { ChangeEffect } from '../../contract/undo-verdict.ts'
 
 /** The part of a revision that comes from the project's code and file, and that a rollback returns to. */
@@ -72,6 +73,9 @@ function repeatedContent(base: Revision | undefined, { kind, current, next }: St
     // A newer build of a published image counts as other code, but the file still names it.
     const compared = kind === 'update' ? deploymentIn(current, specified.service) : actual
     if (!actual || !compared || codeOf(compared) !== codeOf(specified)) return specified
+
+    // Copies follow the cluster, and the file still says `auto`.
+    if (copiesOf(actual) !== copiesOf(specified)) return actual
     return { ...specified, artifact: actual.artifact, code: actual.code }
   }
   // A rollback may return to this revision, so it must not hold versions that have been refused.

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { NO_HOST_STEPS } from '../../../src/deploy/contract/host-steps.ts'
+import type { ProjectRequest } from '../../../src/deploy/contract/project.ts'
 import { dataSafety, type SafetyFacts } from '../../../src/machines/plan/data-safety.ts'
 import { CopiedShop } from '../databases/replication/copied-shop.ts'
 import { Shop, type ShopFile } from '../deploy/coordinator/shop-file.ts'
@@ -89,4 +91,39 @@ test('tasks are as safe as their database, and those on a disk are unknown until
     dataSafety({ ...facts, isInformed: false }).map(({ copies }) => copies.complete),
     [undefined, undefined, undefined],
   )
+})
+
+test('a database with "copies: auto" gets its copies without a deploy once a third machine has joined', async (t) => {
+  const shop = await CopiedShop.create(t, 2)
+  const { cluster, leader } = shop
+  const deploy = async (request: ProjectRequest): Promise<void> => {
+    const { operation } = await cluster.awaited(leader.projects.deploy(request, NO_HOST_STEPS, 'ada'))
+    assert.equal(await shop.ended(operation?.id ?? 0), 'succeeded')
+  }
+  const withAuto = (request: ProjectRequest): ProjectRequest => ({
+    ...request,
+    services: request.services.map((each) => ({ ...each, definition: JSON.stringify({ copies: 'auto' }) })),
+  })
+  const database = () => leader.nodeCheck.dataSafety().find(({ name }) => name === 'shop-db') ?? assert.fail()
+
+  await deploy(withAuto(shop.request({ db: { database: 'postgres' }, web: { url: 'db' } })))
+  assert.deepEqual([database().lacks, database().offers], [['backups', 'copies'], []])
+  await assert.rejects(leader.copyGrowth.requestFor('shop', 'admin'), /no database or bucket that can get more copies/)
+
+  await shop.startWorker()
+  assert.deepEqual(database().offers, ['copies'])
+  assert.match(database().risks.at(-1)?.fix ?? '', /: p2p data protect shop$/)
+
+  await deploy(await leader.copyGrowth.requestFor('shop', 'admin'))
+  const { copies, offers, machine_loss: loss } = database()
+  assert.deepEqual([copies.complete, offers, loss.extent], [3, [], 'nothing'])
+
+  // The same file, as a client would send it now, changes nothing.
+  const { artifact } = leader.orchestrator.get('shop-db').deployment
+  const same = shop.request({ db: { database: 'postgres', copies: 3 }, web: { url: 'db' } })
+  const services = same.services.map((each) =>
+    each.service === 'shop-db' ? { ...each, request: { ...each.request, artifact } } : each,
+  )
+  await cluster.awaited(leader.projects.deploy({ ...same, services }, NO_HOST_STEPS, 'ada'))
+  assert.equal(leader.projects.revisions('shop').length, 2)
 })

@@ -134,6 +134,11 @@ export class Cluster {
         membership: this.members,
         calls: this.#callsOf(identity),
         artifacts: this.#artifacts(),
+        repack: async (bundle, change) => {
+          const uploaded = this.uploaded.get(bundle) as Uploaded
+          this.uploaded.set(`${bundle}-repacked`, { ...uploaded, manifest: change(uploaded.manifest) })
+          return `${bundle}-repacked`
+        },
         isReserved: (name) => name === 'system',
         configuredUseOf: (name) => this.configuredSecrets.get(name),
         deployers: {

@@ -26,6 +26,7 @@ const ONLY_IN_FULL = [
   'test/cluster/*/{membership,membership-bench,two-years}.test.ts',
   'test/unit/bundles/{store/patches,archive/{redeploy,spare-folders}}.test.ts',
   'test/unit/{deploy/coordinator/{generated-changes,generated-operations,generated-undo,moves,project-variables,unused-data,volumes},machines/machine-loss,data/directories/{archive,read-archive}}.test.ts',
+  'test/unit/runtime/writes/merge.test.ts',
   'test/unit/databases/replication/{interrupted-operations,simulation}.test.ts',
   'test/unit/backups/coordinator/{lost-machines,restores}.test.ts',
   'test/unit/{cli/deploy,project-file/init-from}.test.ts',

@@ -156,7 +156,7 @@ test('service backups', lacks('restic 0.14'), async (t) => {
     await assert.rejects(run('backups', 'set', 'notes', '--to', nas), /does not exist\. Mount or create it/)
     await assert.rejects(run('backups', 'set', 'notes', '--to', 'node:nowhere'), /nowhere is unknown/)
     await assert.rejects(run('backups', 'set', 'notes', '--to', nas, '--dump', 'cat'), /dump needs load/)
-    await assert.rejects(run('backups', 'run', 'notes'), /has no backups\. Set them up/)
+    await assert.rejects(run('backups', 'run', 'notes'), /has no backups\. .*p2p data check notes/)
   })
 
   await t.test('does not take a broken connection for a missing repository', async (own) => {

@@ -56,7 +56,10 @@ test("a container's files are set aside", { skip: NO_ENGINE }, async (t) => {
       await end()
       const folder = join(watch.store.filesOf(setOf(source)), 'app')
       assert.equal(readFileSync(join(folder, 'uploads/"{a}'), 'utf8'), 'page\n')
-      assert.equal(existsSync(join(folder, 'media/shipped')), source === 'layers')
+
+      const shipped = join(watch.store.directoryOf(setOf(source)), 'shipped/app')
+      assert.equal(existsSync(join(shipped, 'media/shipped')), source === 'layers')
+      assert.ok(!existsSync(join(shipped, 'media/deleted')))
       for (const path of ['main.js', 'media/deleted', 'uploads/link']) assert.ok(!existsSync(join(folder, path)), path)
       assert.equal(docker('ps', '--all', '--quiet'), '')
     })

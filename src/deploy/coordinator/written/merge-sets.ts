@@ -2,7 +2,8 @@
 import { messageOf } from '../../../base/errors.ts'
 import { cutText } from '../../../base/text/cut-text.ts'
 import { plain } from '../../../base/text/plain.ts'
-import { LINK_DIGEST, type ListedFile, type WrittenItem } from '../../../runtime/contract/written-data.ts'
+import { LINK_DIGEST, type ListedFile } from '../../../runtime/contract/listed-files.ts'
+import type { WrittenItem } from '../../../runtime/contract/written-data.ts'
 import { byValue, itemsText, type OutsideData } from '../../contract/outside-data.ts'
 import { isCoveredBy } from '../../plan/kept-paths.ts'
 

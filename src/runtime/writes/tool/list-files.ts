@@ -1,6 +1,6 @@
 import { createHash, hash } from 'node:crypto'
 import { readlinkSync, readSync } from 'node:fs'
-import { LINK_DIGEST, LISTED_FILES_MAX, type ListedFile } from '../../contract/written-data.ts'
+import { LINK_DIGEST, LISTED_FILES_MAX, type ListedFile } from '../../contract/listed-files.ts'
 import type { FoundItem } from './find-data.ts'
 import { type Layer, type LayerEntry, type LayerStack, walk } from './layers.ts'
 import { companionsOf, databaseFormatOf, enclosingFolders } from './recognise.ts'

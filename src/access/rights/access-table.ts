@@ -199,6 +199,7 @@ export const ACCESS = {
   'GET /api/backups/{name}/restore-points': { ...VIEWERS, scope: 'data' },
   'PUT /api/backups/{name}': ADMINS, // sends data and a secret to any destination
   'DELETE /api/backups/{name}': ADMINS,
+  'POST /api/backups/{name}/default': ADMINS,
   'POST /api/backups/{name}/run': { ...OPERATORS, scope: 'data' },
   'POST /api/backups/{name}/verify': { ...OPERATORS, scope: 'data' },
   'POST /api/backups/{name}/scan': { ...OWNERS, scope: 'data', job: 'restore or rescan backups' }, // sends the key to any node
@@ -207,6 +208,7 @@ export const ACCESS = {
   'GET /api/volumes': { ...OPERATORS, scope: 'handler', tokens: ['deploy'] }, // reads the disks of all nodes
   'GET /api/data': { ...OPERATORS, scope: 'handler' }, // reads the disks of all nodes
   'POST /api/data/{service}/{id}/restore': { ...OWNERS, scope: 'data', job: 'restore unused data' },
+  'POST /api/deployments/{service}/data/keep/plan': { ...OPERATORS, scope: 'service', job: 'move data into volumes' },
   'POST /api/deployments/{service}/data/keep': { ...OPERATORS, scope: 'service', job: 'move data into volumes' }, // deletes nothing
   'DELETE /api/data/{service}/{id}': ADMINS,
   'GET /api/deployments/{service}/rollback': { ...OPERATORS, scope: 'service', tokens: ['deploy'] }, // shows the values of variables
@@ -224,6 +226,8 @@ export const ACCESS = {
   'POST /api/projects/{project}/limits': ADMINS,
   'GET /api/projects/{project}/access': { ...VIEWERS, scope: 'project' },
   'POST /api/projects/{project}/access': ADMINS,
+  'GET /api/data-safety': { ...VIEWERS, scope: 'handler', tokens: ['agent'] },
+  'POST /api/projects/{project}/copies': { ...OPERATORS, scope: 'project', job: 'add copies of data' },
   'GET /api/projects/{project}/loss': { ...VIEWERS, scope: 'project' },
   'GET /api/projects/{project}/definitions': { ...OPERATORS, scope: 'project' }, // may contain variables
   'POST /api/projects/{project}/plan': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },

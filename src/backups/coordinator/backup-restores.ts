@@ -3,6 +3,8 @@ import { messageOf } from '../../base/errors.ts'
 import { isoTime } from '../../base/time.ts'
 import type { ConfiguredRecord } from './backup-maker.ts'
 import type { BackupMakerNeeds } from './backup-maker-needs.ts'
+import type { BackupRecord } from './backup-records.ts'
+import type { BackupSettings } from '../contract/service-backups.ts'
 import type { BackupWork } from './backup-work.ts'
 import { engineOfFormat, physicalBackupsOf } from '../../databases/engines/engines.ts'
 import type { TaskOf } from '../contract/backup-task.ts'
@@ -91,7 +93,7 @@ export class BackupRestores {
     const replay = format === 'objects' ? undefined : part.replay
     const repository = tasks.access(
       name,
-      backup.stored_at ? { to: backup.stored_at } : record.settings,
+      backup.stored_at ? formerSettings(record, backup.stored_at) : record.settings,
       record.password,
     )
     return {
@@ -132,4 +134,8 @@ export class BackupRestores {
     const backups = (around ?? chain).map(({ id, is_interim, parent }) => ({ id, is_interim, parent }))
     return { ...size, objects: { backups, until: replay?.until } }
   }
+}
+
+function formerSettings({ former = [] }: BackupRecord, to: string): BackupSettings {
+  return former.find(({ settings }) => settings?.to === to)?.settings ?? { to }
 }

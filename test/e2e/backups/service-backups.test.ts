@@ -151,12 +151,12 @@ test('service backups', lacks('restic 0.14'), async (t) => {
   const nas = join(cwd, 'nas')
 
   await t.test('refuses bad settings, and mentions data without backups', async () => {
-    await shows(/no backups of notes/, 'status')
+    await shows(/The data of notes is not backed up/, 'status')
     await assert.rejects(run('backups', 'set', 'notes', '--to', 'nas'), /absolute directory/)
     await assert.rejects(run('backups', 'set', 'notes', '--to', nas), /does not exist\. Mount or create it/)
     await assert.rejects(run('backups', 'set', 'notes', '--to', 'node:nowhere'), /nowhere is unknown/)
     await assert.rejects(run('backups', 'set', 'notes', '--to', nas, '--dump', 'cat'), /dump needs load/)
-    await assert.rejects(run('backups', 'run', 'notes'), /has no backups\. Set them up/)
+    await assert.rejects(run('backups', 'run', 'notes'), /has no backups\. .*p2p data check notes/)
   })
 
   await t.test('does not take a broken connection for a missing repository', async (own) => {

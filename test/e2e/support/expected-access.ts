@@ -77,7 +77,7 @@ export const FOR_AGENTS = [
   'GET /services',
   'GET /services/{name}',
   ...[
-    ...'logs logs/events logs/sources traces traces/{id} flows events events/follow why/{kind}/{name} alerts default-backups proposals outdated'.split(
+    ...'logs logs/events logs/sources traces traces/{id} flows events events/follow why/{kind}/{name} alerts default-backups data-safety proposals outdated'.split(
       ' ',
     ),
     ...['history', 'rollout', 'rollout/events'].map((path) => `deployments/{service}/${path}`),
@@ -387,6 +387,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       'GET /api/domain-grants',
       'GET /api/backups',
       'GET /api/default-backups',
+      'GET /api/data-safety',
       'GET /api/backups/{name}',
       'GET /api/backups/{name}/restore-points',
     ],
@@ -409,7 +410,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       'POST /api/restores/plan',
       'PUT /api/backups/{name}',
       'DELETE /api/backups/{name}',
-      ...['scan', 'restore', 'key'].map((verb) => `POST /api/backups/{name}/${verb}`),
+      ...['scan', 'restore', 'key', 'default'].map((verb) => `POST /api/backups/{name}/${verb}`),
     ],
   ],
   ["list all data within the token's limits", DEPLOYERS, ['GET /api/volumes']],
@@ -435,7 +436,11 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
   ["rebuild a bucket's copy", OPERATORS, ['POST /api/buckets/{service}/rebuild']],
   ['give up two copies of a bucket', ADMINS, ['POST /api/buckets/{service}/recover']],
   ['copy a volume into a bucket', ADMINS, ['POST /api/buckets/{service}/import']],
-  ['move written data into volumes', OPERATORS, ['POST /api/deployments/{service}/data/keep']],
+  [
+    'move written data into volumes',
+    OPERATORS,
+    ['POST /api/deployments/{service}/data/keep', 'POST /api/deployments/{service}/data/keep/plan'],
+  ],
   ['list unused data', OPERATORS, ['GET /api/data']],
   [
     'restore or delete unused data',
@@ -453,6 +458,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     OPERATORS,
     ['GET /api/projects/{project}/migrate', 'POST /api/projects/{project}/migrate'],
   ],
+  ["add copies of a project's data", OPERATORS, ['POST /api/projects/{project}/copies']],
   ["preview a change of a project's host", OPERATORS, ['GET /api/projects/{project}/host-comparison']],
   ['list secrets', OPERATORS, ['GET /api/secrets']],
   ['set a secret that a service uses', OPERATORS, ['PUT /api/secrets', 'PUT /api/secrets/{name}']],
@@ -607,6 +613,9 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['deploy_agent/sync_bucket', NAMED],
       ['deploy_agent/restore_copy', COPY],
       ['deploy_agent/inspect_written', { service: 'x' }],
+      ['deploy_agent/list_written', { service: 'x', key: '00000000', reader: 'x' }],
+      ['deploy_agent/read_written', { service: 'x', key: '00000000' }],
+      ['deploy_agent/mark_written', { service: 'x', key: '00000000' }],
       [
         'deploy_agent/fill_volume',
         {

@@ -134,6 +134,11 @@ export class Cluster {
         membership: this.members,
         calls: this.#callsOf(identity),
         artifacts: this.#artifacts(),
+        repack: async (bundle, change) => {
+          const uploaded = this.uploaded.get(bundle) as Uploaded
+          this.uploaded.set(`${bundle}-repacked`, { ...uploaded, manifest: change(uploaded.manifest) })
+          return `${bundle}-repacked`
+        },
         isReserved: (name) => name === 'system',
         configuredUseOf: (name) => this.configuredSecrets.get(name),
         deployers: {
@@ -446,13 +451,12 @@ export class Cluster {
 }
 
 function stubWrites(sets: WrittenData[]): never {
-  const store = { availableBytes: async () => 2 ** 30 }
   return {
     list: () => sets,
     inspect: async () => sets,
     settle: async () => {},
     onChange: () => () => {},
-    store,
+    room: async () => ({ availableBytes: 2 ** 30, freeBytes: 2 ** 31 }),
   } as never
 }
 

@@ -19,7 +19,7 @@ import {
 } from '../contract/backup-task.ts'
 import { engineOfFormat, physicalBackupsOf } from '../../databases/engines/engines.ts'
 import type { BackupWork } from './backup-work.ts'
-import { awaitsRestore, type BackupRecord, type LogRecord, withFailedAttempt } from './backup-records.ts'
+import { type BackupRecord, type LogRecord, withFailedAttempt } from './backup-records.ts'
 import { formatOf } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { hasChains, isContinuous, logRepository } from './log-periods.ts'
@@ -308,8 +308,10 @@ export class BackupMaker {
     }
     if (tasks.supports(nodeId, 'stagedRestore')) details.restore_point = point
     if (format === 'objects' && attempt.isInterim && tasks.supports(nodeId, 'bucketHistory')) {
-      const record = this.#record(name)
-      details.interim = { parent: awaitsRestore(record) ? undefined : nextParent(record.backups) }
+      const { backups, inherited = [] } = this.#record(name)
+      // A chain never continues the backups of earlier data, such as a deleted project's.
+      const isEarlier = inherited.includes(backups[0]?.id ?? '')
+      details.interim = { parent: isEarlier ? undefined : nextParent(backups) }
     }
     if (hasLog) details.log = { chain: this.#record(name).log?.chain, next: toHex(random.bytes(CHAIN_BYTES)) }
 

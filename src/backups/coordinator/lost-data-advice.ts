@@ -47,6 +47,8 @@ export function createLostDataAdvice({ needs, facts }: Pick<BackupParts, 'needs'
   }
 
   function bestCopyOf(directory: DataDirectory, dating: BackupDating): string | undefined {
+    if (facts.awaitsDeploy(directory)) return `If the data is lost, ${deployAdvice(directory)}`
+
     const source = facts.bestSource(directory)
     const standby = copyAdvice(directory.plan, source)
     if (standby === undefined) return setAsideAdvice(directory) ?? restoreAdvice(directory, dating)
@@ -69,8 +71,7 @@ export function createLostDataAdvice({ needs, facts }: Pick<BackupParts, 'needs'
     const unavailable = directoriesOf(service).filter((directory) => facts.isUnavailable(directory))
     const [first] = unavailable
     if (!first) return undefined
-    if (unavailable.some((directory) => facts.awaitsDeploy(directory)))
-      return `deploy or push ${first.deployment.project} again, which restores its latest backups first`
+    if (unavailable.some((directory) => facts.awaitsDeploy(directory))) return deployAdvice(first)
 
     const advice = bestCopy(service, dating)
     if (advice === undefined) return undefined
@@ -80,4 +81,8 @@ export function createLostDataAdvice({ needs, facts }: Pick<BackupParts, 'needs'
   }
 
   return { bestCopy, remedy }
+}
+
+function deployAdvice({ deployment }: DataDirectory): string {
+  return `deploy or push ${deployment.project} again, which restores its latest backups first`
 }

@@ -166,7 +166,7 @@ export class ReplicaRunner {
     this.#isLookDue = false
     if (this.#isStopped) return
     const before = this.replica.report()?.state
-    if (this.#spec) await this.replica.observe(this.#server)
+    await (this.#spec ? this.replica.observe(this.#server) : this.#lookForData())
     const state = this.replica.report()?.state
     if (state === 'missing' && before !== state) this.#needs.wake()
     if (state === 'streaming' || this.replica.admitsApps()) this.#resume()
@@ -179,6 +179,12 @@ export class ReplicaRunner {
     const sinceMs = this.#needs.clock.nowMs() - this.#changed.atMs
     const maxMs = this.#idleWatch.isIdle ? IDLE.pollMs : POLL.maxMs
     this.#lookAfter(Math.min(maxMs, Math.max(POLL.minMs, sinceMs / POLL.divisor)))
+  }
+
+  /** Without its bundle, the server is never prepared, but the leader must still learn whether this copy has data. Never rejects. */
+  async #lookForData(): Promise<void> {
+    const exist = (): Promise<boolean> => this.#needs.data.has(this.#service).catch(() => true)
+    await this.replica.lookForData({ exist })
   }
 
   /** Never rejects. */

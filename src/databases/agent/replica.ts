@@ -118,8 +118,8 @@ export class Replica implements ReplicaRoutes {
       await (standby
         ? this.#copy(standby, epoch, files)
         : this.#needs.saveMark({ epoch, dataId: primary.dataId, state: 'complete' }))
+    await this.lookForData(files)
     const mark = this.#needs.mark()
-    if (mark?.state === 'complete' && phase !== 'adopting' && !(await files.exist())) this.#lostId = mark.dataId
     if (mark && mark.epoch < epoch) await this.#amend(mark, { epoch })
     // An import restarts the server itself, to check the new data.
     if (this.#dataState(replication) !== 'missing' && (standby || !replication.change)) return true
@@ -127,6 +127,13 @@ export class Replica implements ReplicaRoutes {
     await files.stop()
     this.#activity = 'stopped'
     return false
+  }
+
+  /** The mark can outlive the data: a disk may be emptied, and a coordinator's backup includes the marks of its own node. */
+  async lookForData(files: Pick<ReplicaFiles, 'exist'>): Promise<void> {
+    const mark = this.#needs.mark()
+    if (mark?.state !== 'complete' || this.#accepted()?.phase === 'adopting') return
+    if (!(await files.exist())) this.#lostId = mark.dataId
   }
 
   /** Asks the running server for its state, and promotes it if it is to be the primary. Never rejects. */

@@ -68,6 +68,10 @@ export class ClusterActivities implements DatabaseActivities {
   async #call(service: string, method: string, params: object): Promise<unknown> {
     const needs = this.#needs
     const { deployment, instances } = needs.orchestrator.get(service)
+    if (!needs.artifacts.get(deployment.artifact)) {
+      const message = `Cannot read the sessions of ${service}, because its bundle is missing. Deploy it again`
+      throw new DeployError('P2P_DEPLOY_INVALID', message, { service })
+    }
     if (!this.supports(service)) {
       const advice = deployment.database ? `. Use its own client: p2p db shell ${service} --admin` : ''
       const message = `Sessions and queries are available only for PostgreSQL, which ${service} does not run${advice}`

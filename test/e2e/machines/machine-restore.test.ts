@@ -65,7 +65,7 @@ describe('restores of lost machines', { concurrency: true }, () => {
     const bucket = await startBucket(t, servers, laptop)
     const { run, attempt, refusal, openShop, contents, recoveryKey, assertThreeCoordinators } = shopOwner(laptop)
     await run(...setupOf(servers, '--backup-to', bucket))
-    const filled = await openShop()
+    const filled = await openShop(3)
     // The last backup comes from a coordinator that began as a worker.
     await a.must(['systemctl', 'restart', 'p2p'])
     await backUpCoordinator(laptop)

@@ -76,8 +76,9 @@ export function shopOwner(laptop: Laptop) {
     },
     recoveryKey: (): string => readFileSync(globSync(join(laptop.cwd, 'xdg/p2p/recovery-key-*')).join(), 'utf8').trim(),
     /** Deploys the shop, fills it and backs it up. @returns its contents */
-    openShop: async (): Promise<string> => {
-      await writeFolder(join(laptop.cwd, 'shop'), SHOP)
+    openShop: async (databaseCopies: 1 | 3 = 1): Promise<string> => {
+      const file = SHOP['p2p.yaml'].replace('"postgres:15"', `$&, copies: ${databaseCopies}`)
+      await writeFolder(join(laptop.cwd, 'shop'), { ...SHOP, 'p2p.yaml': file })
       await run('deploy', 'shop')
       await run(...inApp(`touch "$UPLOADS/photo"; ${PSQL} 'CREATE TABLE orders AS SELECT 42'`))
       await run('jobs', 'run', 'shop-report')

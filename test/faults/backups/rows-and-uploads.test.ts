@@ -201,7 +201,7 @@ async function loseAllServers({ machines, shop }: Stage): Promise<void> {
 
   await eventually(
     () => machines.attempt('why', 'shop-db'),
-    ({ stdout }) => stdout.includes('Deploy or push shop again'),
+    ({ stdout }) => stdout.includes('deploy or push shop again'),
   )
   const told = await shop.deploy(1, 'a')
   note(told)

@@ -8,6 +8,8 @@ export interface TypedService extends DescribedService {
 }
 
 const RESERVED_TYPES = ['ClusterServices', 'ProjectServices', 'OnNodes', 'CallOptions', 'ServiceTasks']
+/** A property without `?` in the type of a method's parameters. */
+const REQUIRED_MEMBER = /^ {4}(?:[\w$]+|"(?:[^"\\]|\\.)*"): /m
 
 /**
  * Generates a TypeScript file that types the service proxy: `const services = this.proxy as ClusterServices`. Keys need no cast.
@@ -74,7 +76,7 @@ export function methodMember(method: ApiMethodDetails): string {
   const result = stream ? (method.item ?? null) : method.result
   const resultType = result === null ? 'unknown' : typeOfSchema(result, { isInput: false, indent: '  ' })
   const provided = params === null ? 'object' : typeOfSchema(params, { isInput: true, indent: '  ' })
-  const isOptional = params === null || !/^ {4}\S+[^?\n]: /m.test(provided) ? '?' : ''
+  const isOptional = params === null || !REQUIRED_MEMBER.test(provided) ? '?' : ''
   const resultText = stream ? `AsyncIterable<${resultType}>` : resultType
   return `${docComment(description, '  ')}  ${memberName(name)}(params${isOptional}: ${provided}, options?: CallOptions): Promise<${resultText}>\n`
 }

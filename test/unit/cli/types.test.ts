@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { z } from 'zod'
 import type { DescribedService } from '../../../src/client/session/find-service.ts'
 import type { ApiJsonSchema } from '../../../src/api/types.ts'
-import { clientTypes } from '../../../src/cli/typescript/client-types.ts'
+import { clientTypes, methodMember } from '../../../src/cli/typescript/client-types.ts'
 import { docComment, typeOfSchema } from '../../../src/cli/typescript/type-of-schema.ts'
 
 const root = resolve(import.meta.dirname, '../../..')
@@ -81,6 +81,16 @@ const details = (name: string, methods: Partial<DescribedService['method_details
     cache_ttl_ms: 0,
     ...method,
   })),
+})
+
+test('requires the parameters if any of them is required, whatever its name', () => {
+  for (const name of ['n', '$', 'id', 'two words', 'why?', 'a": b']) {
+    const isRequired = (schema: z.ZodType): boolean => {
+      const params = z.toJSONSchema(z.object({ [name]: schema }), { io: 'input' }) as ApiJsonSchema
+      return details('a', [{ params }]).method_details.map(methodMember).join('').includes('(params: ')
+    }
+    assert.deepEqual([z.int(), z.int().optional(), z.int().default(1)].map(isRequired), [true, false, false], name)
+  }
 })
 
 test('generates a file that compiles and types calls, targets, tasks and keys', (t) => {

@@ -7,6 +7,7 @@ type Style = ReturnType<typeof styler>
 const BAR_CELLS = 24
 const NAME_WIDTH_MAX = 60
 const INDENTS_MAX = 12
+const UNTRACED = ' (no trace ID: may be of another request)'
 const NOT_KEPT = 'This trace is not stored, so the nodes forget its calls within minutes.'
 
 export function durationText(ms: number): string {
@@ -73,7 +74,10 @@ function factsOf({ kind, service, node_id: nodeId, host, status, error }: TraceS
 }
 
 function detailsOf({ error, logs }: TraceStep, isCause: boolean, style: Style): string[] {
-  const lines = logs.map((line) => `${levelText(line, style)} ${messageText(line, style)}`)
+  const lines = logs.map((line) => {
+    const doubt = line.trace_id === undefined ? style('dim', UNTRACED) : ''
+    return `${levelText(line, style)} ${messageText(line, style)}${doubt}`
+  })
   if (!error) return lines
 
   const guess = error.is_guess ? ' (logged during this request, without a trace ID)' : ''

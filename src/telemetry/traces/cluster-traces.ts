@@ -1,6 +1,6 @@
 import { addHistogram, percentileMs } from '../../base/duration-histogram.ts'
 import { codeOf, RpcError } from '../../base/errors.ts'
-import { tryParseJson } from '../../base/json/parse-json.ts'
+import { recordOf, tryParseJson } from '../../base/json/parse-json.ts'
 import { roundTo } from '../../base/text/rounded.ts'
 import { delay, isoTime } from '../../base/time.ts'
 import { isAppLine, type LogFilter, type LogLine, type LogReader, serviceOfLogger } from '../contract/log-line.ts'
@@ -9,6 +9,7 @@ import { askNodes, type AskNodesNeeds } from './ask-nodes.ts'
 import type { NodeFlow } from './node-flows.ts'
 import { requestOfLine, REQUESTS_LOGGER } from './request-line.ts'
 import { MARK, type TraceMark, MARK_MESSAGE, ownerOf, SPAN } from './span.ts'
+import { thrownErrorOf } from './step-errors.ts'
 import type { PlacedRequest, PlacedSpan } from './step-tree.ts'
 import { NODE_FLOWS, NODE_SPANS } from './trace-methods.ts'
 import { LOG_DELAY_MS, waterfallOf } from './waterfall.ts'
@@ -22,6 +23,8 @@ export interface ClusterTracesNeeds extends AskNodesNeeds {
   historyStartMs: (service: string) => number
 }
 
+type StoredMark = TraceMark & { line: LogLine }
+
 const SPANS_MAX = 2_000
 const REQUESTS_MAX = 100
 const LINES_MAX = 500
@@ -30,6 +33,8 @@ const SERIOUS_LINES_MAX = 100
 /** For this many failed requests, the errors that their program logged without a trace ID are looked up. */
 const GUESSES_MAX = 3
 const GUESSED_LINES_MAX = 10
+/** The errors of a listed trace that are searched for the one that failed it. */
+const LISTED_ERRORS_MAX = 5
 /** A trace has a mark for each service in which it failed. */
 const MARKS_PER_TRACE = 5
 /** A log line usually reaches the store within this time. */
@@ -57,7 +62,14 @@ export class ClusterTraces {
       return data && (reason === undefined || data.reason === reason) ? { ...data, line } : []
     })
     const traces = [...Map.groupBy(marks, ({ line }) => line.traceId).values()].map(keptTraceOf)
-    return traces.sort((a, b) => b.timestamp.localeCompare(a.timestamp)).slice(0, limit)
+    const newest = traces.sort((a, b) => b.trace.timestamp.localeCompare(a.trace.timestamp)).slice(0, limit)
+
+    return Promise.all(
+      newest.map(async ({ trace, failed }) => {
+        const message = failed && (await this.#messageOf(failed))
+        return { ...trace, ...(message !== undefined && { message }) }
+      }),
+    )
   }
 
   /** Like {@link get}, but waits for the log lines of a request that may have only just ended. */
@@ -120,6 +132,16 @@ export class ClusterTraces {
     return { flows: sorted.map(([, flows]) => sumOfFlows(flows)), notes }
   }
 
+  /** A mark has what the caller was told, which may be only that the method failed. What it threw is in its log. */
+  async #messageOf({ name, service, host, error, line: { traceId } }: StoredMark): Promise<string | undefined> {
+    if (host !== undefined) return error
+
+    const page = { limit: LISTED_ERRORS_MAX, isOldestFirst: true }
+    const { lines } = await this.#needs.logs.query({ traceId, service, level: 'ERROR' }, page)
+    const logged = lines.find(({ fieldsJson }) => recordOf(tryParseJson(fieldsJson))['method'] === name)
+    return (logged && thrownErrorOf(logged)?.message) ?? error
+  }
+
   async #recentSpans(traceId: string): Promise<{ spans: PlacedSpan[]; notes: string[] }> {
     const { visible, historyStartMs } = this.#needs
     const params = { trace_id: traceId, services: visible }
@@ -148,13 +170,13 @@ export class ClusterTraces {
 }
 
 /** A request is the outermost step, and otherwise a caller takes longer than what it calls. */
-function keptTraceOf(marks: readonly (TraceMark & { line: LogLine })[]): KeptTrace {
+function keptTraceOf(marks: readonly StoredMark[]): { trace: KeptTrace; failed: StoredMark | undefined } {
   const innermostFirst = marks.toSorted(
     (a, b) => Number(a.host !== undefined) - Number(b.host !== undefined) || a.duration_ms - b.duration_ms,
   )
-  const { line, name, service, host, duration_ms: durationMs } = innermostFirst.at(-1) as (typeof marks)[number]
+  const { line, name, service, host, duration_ms: durationMs } = innermostFirst.at(-1) as StoredMark
   const failed = innermostFirst.find(({ reason }) => reason === 'failed')
-  return {
+  const trace: KeptTrace = {
     trace_id: line.traceId,
     timestamp: isoTime(line.timeMs),
     reason: failed ? 'failed' : 'slow',
@@ -162,8 +184,8 @@ function keptTraceOf(marks: readonly (TraceMark & { line: LogLine })[]): KeptTra
     service,
     ...(host !== undefined && { host }),
     duration_ms: durationMs,
-    ...(failed?.error !== undefined && { message: failed.error }),
   }
+  return { trace, failed }
 }
 
 function placedRequestOf({

@@ -1,6 +1,7 @@
 import { z } from 'zod'
 import { redactMessage } from '../../base/logging/log-redaction.ts'
 import { SPAN_KINDS } from '../../base/logging/span-kind.ts'
+import { redactSecrets } from '../../base/secrets/redact-secrets.ts'
 import { cutText } from '../../base/text/cut-text.ts'
 import { KEEP_REASONS } from '../contract/trace-schemas.ts'
 
@@ -11,6 +12,7 @@ const ERROR_CHARACTERS_MAX = 400
 const QUERY = /\?[^\s"'.,)][^\s"']*/g
 /** Whoever reads a trace needs no pointer to it. */
 const POINTER = / For details, run: p2p logs --trace [\da-f]{32}/g
+const LINE_BREAKS = /[\r\n]\s*/g
 /** The latest time that a Date can represent, with room for a duration. */
 const TIME_MS_MAX = 4e15
 
@@ -55,8 +57,9 @@ export function ownerOf({ kind, service, caller }: Pick<Span, 'kind' | 'service'
   return kind === 'call' || kind === 'event' || kind === 'event-task' ? service : (caller ?? service)
 }
 
-/** Shortens an error message, and removes query strings and secrets of a known form. */
+/** Shortens an error message to one line, and removes query strings and secrets of a known form. */
 export function safeErrorText(message: string): string {
   const head = message.slice(0, 4 * ERROR_CHARACTERS_MAX)
-  return cutText(redactMessage(head.replace(POINTER, '').replace(QUERY, '?…')), ERROR_CHARACTERS_MAX)
+  const line = redactSecrets(head).replace(LINE_BREAKS, ' ')
+  return cutText(redactMessage(line.replace(POINTER, '').replace(QUERY, '?…')), ERROR_CHARACTERS_MAX)
 }

@@ -13,6 +13,7 @@ const FRAME = /(?:^|[\s(])([^\s()]+\.[a-z]{1,4})[:(](\d+)/
 const LIBRARY = /node_modules\/|^node:|site-packages\/|\/lib\/python\d|\/gems\/|\/vendor\/|\/pkg\/mod\/|^</
 /** The folder of a bundle, or of a sandbox or container, which means nothing to the code's author. */
 const INSTALLED_AT = /(?<=^|[\s("])(?:file:\/\/)?(?:\/[^\s()"]*\/[\da-f]{32,}[^/]*\/|\/app\/)/
+const BEFORE_PYTHON_PACKAGES = /(?<=^|[\s("])[^\s()"]*\/(?=site-packages\/)/
 
 /** Returns the error in a log line, if it has a stack trace. Pino calls that field `err`. */
 export function thrownErrorOf({ fieldsJson }: Pick<LogLine, 'fieldsJson'>): StepError | undefined {
@@ -34,7 +35,7 @@ export function stepErrorOf({ code, message, stack }: NonNullable<Span['error']>
 }
 
 function placeOf(frames: readonly string[]): Pick<StepError, 'location' | 'stack'> {
-  const stack = frames.map((frame) => frame.replace(INSTALLED_AT, ''))
+  const stack = frames.map((frame) => frame.replace(INSTALLED_AT, '').replace(BEFORE_PYTHON_PACKAGES, ''))
   const location = locationOf(stack)
   return { ...(location !== undefined && { location }), stack }
 }

@@ -111,8 +111,12 @@ function writerOf(
 function addThrownError(step: TreeStep): void {
   if (!step.error || step.error.stack) return
 
-  const certainFirst = step.lines.toReversed().sort((a, b) => Number(a.traceId === '') - Number(b.traceId === ''))
-  for (const line of certainFirst) {
+  const certain = step.lines.filter(({ traceId }) => traceId !== '').reverse()
+  // A program logs a request's error as it responds. The other errors are those of earlier or later requests.
+  const distanceOf = ({ timeMs }: LogLine): number => Math.abs(timeMs - endOf(step))
+  const guesses = step.lines.filter(({ traceId }) => traceId === '').sort((a, b) => distanceOf(a) - distanceOf(b))
+
+  for (const line of [...certain, ...guesses]) {
     const thrown = thrownErrorOf(line)
     if (!thrown) continue
 

@@ -97,6 +97,7 @@ export function StepLines({ lines }: { lines: readonly ApiLogLine[] }) {
           </span>{' '}
           {escapeInvisible(messageText(line))}
           <span className="muted">{escapeInvisible(fieldsText(withoutRepeats(line), FIELDS_CHARACTERS_MAX))}</span>
+          {line.trace_id === undefined && <span className="muted"> (no trace ID: may be of another request)</span>}
         </li>
       ))}
     </ul>

@@ -12,8 +12,8 @@ export interface StreamHooks {
   checked(item: unknown): unknown
   /** Converts an error thrown by the method into an error that is safe to show to the reader. */
   methodError(error: unknown): unknown
-  /** Called when the method has returned. */
-  returned(isError: boolean): void
+  /** Called when the method has returned. @param failure undefined if the stream was complete or cancelled */
+  returned(isError: boolean, failure?: unknown): void
 }
 
 interface Reader {
@@ -123,12 +123,13 @@ export class LocalStream implements AsyncIterableIterator<unknown, undefined> {
     this.#hasEnded = true
     const reader = this.#takeReader()
     if (hasReturned) {
-      reader?.reject(this.#hooks.methodError(error))
-      this.#hooks.returned(true)
+      const failure = this.#hooks.methodError(error)
+      reader?.reject(failure)
+      this.#hooks.returned(true, failure)
     } else {
       // The item was invalid. The method itself is still running, so it must be stopped.
       reader?.reject(error)
-      this.#stopMethod(true)
+      this.#stopMethod(true, error)
     }
     this.#invocation.streamEnded()
   }
@@ -153,8 +154,8 @@ export class LocalStream implements AsyncIterableIterator<unknown, undefined> {
   }
 
   /** Asks the method to stop. A hung generator counts as running until it returns. */
-  #stopMethod(isError: boolean): void {
-    const onReturned = (): void => this.#hooks.returned(isError)
+  #stopMethod(isError: boolean, failure?: unknown): void {
+    const onReturned = (): void => this.#hooks.returned(isError, failure)
     try {
       const stopped = this.#inScope(() => this.#items.return?.())
       Promise.resolve(stopped).then(onReturned, onReturned)

@@ -437,7 +437,7 @@ export class MethodDispatcher {
       },
       checked: (item) => (method.forward ? item : checkedValue(method, method.item, item)),
       methodError: (error) => this.#errors.of(error, invocation),
-      returned: (isError) => this.#returned(invocation, isError),
+      returned: (isError, failure) => this.#returned(invocation, isError, failure),
     })
     invocation.whenEnded(() => this.#open.delete(invocation))
     return stream

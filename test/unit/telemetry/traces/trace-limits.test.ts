@@ -2,7 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { systemRandom } from '../../../../src/platform/index.ts'
 import { newSpanId, newTraceId } from '../../../../src/rpc/index.ts'
-import type { CallSpan } from '../../../../src/service/index.ts'
+import { type CallSpan, defineService, method } from '../../../../src/service/index.ts'
+import { ServiceError, z } from '../../../../src/service/sdk/index.ts'
 import type { TraceRecorder } from '../../../../src/telemetry/index.ts'
 import { fc } from '../../../support/fast-check.ts'
 import { ADMIN, call, TRACE } from '../../service/support/node.ts'
@@ -150,4 +151,44 @@ test('every ID comes back from memory as it went in', async () => {
       assert.deepEqual([span?.span_id, span?.parent_id], [spanId, parentSpanId])
     }),
   )
+})
+
+test('a stream that fails is kept with its error, and one that its reader leaves is not', async () => {
+  const count = method({
+    description: 'Counts',
+    public: true,
+    stream: true,
+    params: z.object({ ending: z.string() }),
+    item: z.int(),
+    async *handler({ ending }) {
+      yield 1
+      if (ending === 'throw') throw new ServiceError('PLANNED', 'It was to fail')
+      yield 1.5
+    },
+  })
+  const service = defineService({ name: 'a', version: '1.0.0', description: 'Streams', methods: { count } })
+
+  for (const [ending, expected] of Object.entries({ throw: /^It was to fail$/, invalid: /schema/, leave: /^$/ })) {
+    const { leader, settle, readerOf } = await startTracedCluster([[service]])
+    const items = ((await call(leader, 'a/count', { ending })) as AsyncIterable<unknown>)[Symbol.asyncIterator]()
+    await items.next()
+    if (ending === 'leave') await items.return?.()
+    else await assert.rejects(items.next())
+    await settle()
+
+    const kept = await readerOf().list(LISTED)
+    assert.match(kept.map(({ message }) => message).join(), expected)
+  }
+})
+
+test('the list says what a method threw, which its caller was not told', async () => {
+  const { record, settle, readerOf, logs, clock } = await startRecorder()
+  const { traceId, method: name } = record('shop-stock/count', { error: FAILED })
+  const error = { name: 'KeyError', message: '1', stack: ['at count (main.py:3)'] }
+  const entry = { timeMs: clock.wallMs(), level: 'ERROR', logger: 'Service.shop-stock', message: 'Failed' } as const
+  logs.add('n0', { ...entry, fields: { traceId, error: { ...error, message: 'handled' } } })
+  logs.add('n0', { ...entry, fields: { traceId, method: name, error } })
+  await settle()
+
+  assert.equal((await readerOf().list(LISTED))[0]?.message, 'KeyError: 1')
 })

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { traceText } from '../../../../src/cli/output/trace-text.ts'
 import { TRACE } from '../../../../src/telemetry/contract/trace-schemas.ts'
 import { safeErrorText } from '../../../../src/telemetry/traces/span.ts'
 import { thrownErrorOf } from '../../../../src/telemetry/traces/step-errors.ts'
@@ -7,6 +8,7 @@ import type { PlacedSpan } from '../../../../src/telemetry/traces/step-tree.ts'
 import { waterfallOf } from '../../../../src/telemetry/traces/waterfall.ts'
 import { SPAN_KINDS } from '../../../../src/base/logging/span-kind.ts'
 import { fc } from '../../../support/fast-check.ts'
+import { StoredLines } from './traced-cluster.ts'
 
 const START_MS = Date.UTC(2026, 0, 1)
 
@@ -44,6 +46,23 @@ test("a program's own span IDs do not separate its calls from its request", () =
 
   const { steps, notes } = waterfallOf({ requests, spans, lines: [] })
   assert.deepEqual([steps.map(({ depth }) => depth), notes], [[0, 1], []])
+})
+
+test('of the errors without a trace ID, a request gets the one nearest to its response, as a guess', () => {
+  const request = { route: 'GET /', service: 'web', host: 'shop.example', status: 500, ms: 50, error: 'It failed' }
+  const requests = [{ ...request, span_id: '1', nodeId: 'n1', startMs: START_MS }]
+  const logs = new StoredLines()
+  for (const [message, atMs] of Object.entries({ earlier: 2, own: 53, later: 400 })) {
+    const fields = { error: { name: 'Error', message, stack: ['at /app/server.js:4:1'] } }
+    logs.add('n1', { timeMs: START_MS + atMs, level: 'ERROR', logger: 'Service.web', message: 'Failed', fields })
+  }
+
+  const trace = { trace_id: '', is_kept: true, ...waterfallOf({ requests, spans: [], lines: logs.lines }) }
+  assert.partialDeepStrictEqual(trace.steps[0]?.error, { message: 'Error: own', is_guess: true })
+  assert.match(
+    traceText(trace, (_format, text) => text),
+    /error=later \(no trace ID: may be of another request\)/,
+  )
 })
 
 test('any spans, with cycles and repeated IDs, give a valid trace', () => {
@@ -91,5 +110,6 @@ test("the location is the innermost frame of the application's own code", () => 
 test("an error's text loses query strings and passwords, but not questions", () => {
   assert.equal(safeErrorText('GET /pay?card=1&cvc=2 failed. Is it up?'), 'GET /pay?… failed. Is it up?')
   assert.equal(safeErrorText('GET https://a.example/reset?s3cret failed'), 'GET https://a.example/reset?… failed')
+  assert.equal(safeErrorText('bad row\r\n  DETAIL: C:\\new'), 'bad row DETAIL: C:\\new')
   assert.doesNotMatch(safeErrorText('Cannot reach postgres://app:hunter2hunter2@db/shop'), /hunter2/)
 })

@@ -1,3 +1,6 @@
+/** The message with which the node logs an error that a method has thrown. The service survives it. */
+export const METHOD_FAILED = 'Method failed'
+
 /** An error as it appears in a log entry. */
 export interface LoggedError {
   name: string

@@ -1,4 +1,5 @@
 import { constants } from 'node:os'
+import { METHOD_FAILED } from '../../base/logging/log-error.ts'
 import { errorLines, joinBlocks } from '../../base/services/error-lines.ts'
 import type { ChildExit } from '../../platform/os/index.ts'
 import type { ExitCause } from '../supervision/restart-policy.ts'
@@ -57,8 +58,12 @@ export function exitText(
   if (exit.isMemoryShortage) return MEMORY_SHORTAGE
   if (isOutOfMemory(exit, tail)) return outOfMemory(memoryMb, limitName)
   const how = signal === null ? `exited with code ${code}` : `killed by ${signal}`
-  const reason = causeOf(exit) === 'fault' ? reasonIn(tail) : undefined
+  const reason = causeOf(exit) === 'fault' ? reasonIn(tail.filter(mayExplainExit)) : undefined
   return reason === undefined ? how : `${how}: ${reason}`
+}
+
+function mayExplainExit({ text }: LastLine): boolean {
+  return !text.startsWith(`${METHOD_FAILED}: `)
 }
 
 /** Like {@link exitText}, for a program whose heap is not sized by the node. A higher memory limit may not enlarge that heap. */

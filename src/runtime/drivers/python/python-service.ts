@@ -2,6 +2,7 @@ import { basename } from 'node:path'
 import { z } from 'zod'
 import { RpcError } from '../../../base/errors.ts'
 import type { Logger, LogLevel } from '../../../base/logging/log.ts'
+import { METHOD_FAILED } from '../../../base/logging/log-error.ts'
 import type { Clock } from '../../../base/time.ts'
 import { isStream } from '../../../rpc/index.ts'
 import { OwnCallError } from '../../../service/calls/dispatch/caller-error-mapper.ts'
@@ -163,7 +164,7 @@ export class PythonService {
 
       const name = `${service}/${method}`
       const refusal = new OwnCallError(error.code, `${name}: ${error.message}`, { method: name, ...error.details })
-      if (error.code === 'P2P_RPC_INVALID_RESULT') this.#log?.error('Method failed', { method: name, error: refusal })
+      if (error.code === 'P2P_RPC_INVALID_RESULT') this.#log?.error(METHOD_FAILED, { method: name, error: refusal })
       throw refusal
     })
   }

@@ -1,7 +1,7 @@
 import { type ErrorDetails, ERROR_CODES, type ErrorCode, messageOf, P2PError, RpcError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import type { Logger } from '../../../base/logging/log.ts'
-import { isLoggedError } from '../../../base/logging/log-error.ts'
+import { isLoggedError, METHOD_FAILED } from '../../../base/logging/log-error.ts'
 import { redactFields } from '../../../base/logging/log-redaction.ts'
 import { jsonDetails } from '../../../rpc/index.ts'
 import { permissionRemedy } from '../../definition/permission-remedy.ts'
@@ -85,7 +85,7 @@ export class CallerErrorMapper {
   #hiddenError(error: unknown, { method, traceId, spanId }: Invocation): P2PError {
     const remedy = permissionRemedy(error)
     const log = method.mask?.logger(this.#log) ?? this.#log
-    log.error('Method failed', { method: method.name, traceId, spanId, error, ...(remedy && { remedy }) })
+    log.error(METHOD_FAILED, { method: method.name, traceId, spanId, error, ...(remedy && { remedy }) })
     const message = `${method.name} failed on node ${this.#nodeId}. For details, run: p2p logs --trace ${traceId}`
     return new RpcError(
       'P2P_RPC_SERVICE_FAILED',

@@ -98,3 +98,8 @@ test('falls back to the last lines if the program logged no warning or error', (
   assert.equal(withLastOutput(ended([]), 'connecting'), 'exited with code 3. Its last output was: connecting')
   assert.equal(withLastOutput(ended(said), 'four'), ended(said))
 })
+
+test('a method that failed earlier is not the reason for an exit', () => {
+  const tail: LastLine[] = [{ level: 'ERROR', text: 'Method failed: KeyError: 1', hasTrace: true }]
+  assert.equal(exitText({ code: null, signal: 'SIGSEGV' }, tail, undefined), 'killed by SIGSEGV')
+})

@@ -90,7 +90,9 @@ export class DevScreen {
   /** Prints the stack frames in the service's own files, and the source around the first frame. */
   #place(logged: string, error: unknown, fields: Readonly<Record<string, unknown>>, folder: string): void {
     const { name, message, stack } = (error ?? {}) as { name?: unknown; message?: unknown; stack?: unknown }
-    const title = `${valueText(name)}: ${valueText(message)}`
+    const prefix = `${valueText(name)}: `
+    // The message of a Python service's error already begins with its name.
+    const title = valueText(message).startsWith(prefix) ? valueText(message) : prefix + valueText(message)
     if (message !== undefined && !logged.includes(title)) this.say(`  ${this.#style('red', plain(title))}`)
     const frames = Array.isArray(stack) ? stack.map(String) : []
     const own = frames.filter((frame) => locationIn(frame, folder) !== undefined)

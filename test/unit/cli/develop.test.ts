@@ -88,6 +88,12 @@ suite('p2p dev shows', () => {
     assert.doesNotMatch(said.text, /node:internal/)
   })
 
+  test('the name of a Python error once', (t) => {
+    const { said, screen } = screenOf(t)
+    screen.line(line({ level: 'ERROR', fields: { error: { name: 'KeyError', message: 'KeyError: 1', stack: [] } } }))
+    assert.equal(said.text.match(/KeyError/g)?.length, 1)
+  })
+
   test('why a reload failed, once, and that the previous version is still running', (t) => {
     const { said, screen } = screenOf(t)
     screen.reloading()

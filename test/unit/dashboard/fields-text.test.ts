@@ -19,3 +19,8 @@ test('an error that the message already quotes adds only its stack', () => {
   assert.equal(rowOf('Error: boom', { error }), 'Error: boom at a at b')
   assert.equal(rowOf('Failed', { error: 'timeout' }), 'Failed error=timeout')
 })
+
+test('a Python error is named once, and stays on its row', () => {
+  const error = { name: 'CheckViolation', message: 'CheckViolation: bad row\nDETAIL: -1' }
+  assert.equal(rowOf('Method failed', { error }), 'Method failed: CheckViolation: bad row DETAIL: -1')
+})

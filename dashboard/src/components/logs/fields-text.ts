@@ -16,7 +16,9 @@ interface LoggedError {
 export function messageText({ message, fields }: ApiLogLine): string {
   const { type, name = type, message: text } = errorOf(fields)?.error ?? {}
   if (typeof text !== 'string' || message.includes(text)) return message
-  return `${message}: ${typeof name === 'string' ? `${name}: ` : ''}${text}`
+
+  const named = typeof name === 'string' && !text.startsWith(`${name}: `) ? `${name}: ${text}` : text
+  return `${message}: ${named.replaceAll(/[\r\n]\s*/g, ' ')}`
 }
 
 /** Formats the other fields on one line: `node_id=worker-1 took_ms=4`. The error's stack and the routine fields come last. */

@@ -50,6 +50,10 @@ class Refusal(CallError):
 
 def describe_error(error: BaseException, depth: int = 0) -> dict[str, Any]:
     """Converts an exception to the protocol's error object."""
+    members = _members_of(error)
+    if members[0] is not error:
+        return _describe_group(error, members, depth)
+
     try:
         message = str(error.msg if isinstance(error, SyntaxError) else error)
     except Exception:
@@ -72,6 +76,24 @@ def describe_error(error: BaseException, depth: int = 0) -> dict[str, Any]:
     cause = error.__cause__ or (None if error.__suppress_context__ else error.__context__)
     if cause is not None and depth < CAUSES_MAX:
         described["cause"] = describe_error(cause, depth + 1)
+    return described
+
+
+def _members_of(error: BaseException) -> list[BaseException]:
+    """Returns the errors in an exception group, such as that of a `TaskGroup`. Any other error is its own member."""
+    # Before Python 3.11, the class comes from a package.
+    if not any(cls.__name__ == "BaseExceptionGroup" for cls in type(error).__mro__):
+        return [error]
+    return [member for inner in getattr(error, "exceptions") for member in _members_of(inner)]  # noqa: B009
+
+
+def _describe_group(group: BaseException, members: list[BaseException], depth: int) -> dict[str, Any]:
+    """A group's own message says nothing. An unexpected member comes first, because only that is logged."""
+    unexpected = [it for it in members if not isinstance(it, (ServiceError, CallError))]
+    described = describe_error((unexpected or members)[0], depth)
+    described["stack"] = [*described["stack"], *_frames_of(group)][:FRAMES_MAX]
+    if unexpected and len(members) > 1:
+        described["message"] += f" (one of {len(members)} errors in a group)"
     return described
 
 

@@ -122,6 +122,11 @@ class Host:
             if call.is_cancelled and isinstance(error, asyncio.CancelledError):
                 raise
             self._fail(call.id, error)
+        except SystemExit as error:
+            # Python exits without a traceback, so nothing else says where.
+            if error.code:
+                logging.getLogger(__name__).critical("The service called sys.exit", exc_info=error)
+            raise
 
     def _finished(self, number: int, task: asyncio.Task[None]) -> None:
         del self._running[number]
@@ -170,6 +175,9 @@ class Host:
         if "packages" in request:
             sys.path.insert(1, request["packages"])
             site.addsitedir(request["packages"])
+            # A Python process that the service starts needs them too.
+            paths = (request["packages"], os.environ.get("PYTHONPATH"))
+            os.environ["PYTHONPATH"] = os.pathsep.join(path for path in paths if path)
 
         folder = request["folder"]
         cls = self._class = _import_service(folder)

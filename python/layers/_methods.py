@@ -72,6 +72,9 @@ class Method:
             hint = self._hints.get(it.name, Any)
             if it.kind is it.POSITIONAL_ONLY:
                 raise TypeError(f"{self.name} must accept its parameter {it.name} by name ({self._place})")
+            if any(cls.__name__ == "FieldInfo" for cls in type(it.default).__mro__):
+                fix = f"Write {it.name}: Annotated[TYPE, Field(...)] = DEFAULT"
+                raise TypeError(f"{self.name} has pydantic's Field as the default of {it.name}. {fix} ({self._place})")
             if it.kind is it.VAR_KEYWORD:
                 rest = hint
             elif it.kind is not it.VAR_POSITIONAL:

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, readdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { runChild } from '../../../src/platform/os/index.ts'
 import { stringify } from 'yaml'
 import { SANDBOX } from '../../../scripts/parts.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
@@ -69,6 +70,17 @@ test('Python services are created, tested, built, deployed, called and updated',
     assert.match(await failure('call', 'greeter/greet'), /name: is missing/)
     assert.match(await run('types', 'greeter'), /name: string[^]*greeting: string/)
     assert.match(JSON.stringify(await getJson(api, '/openapi.json')), /"rpc\.greeter\.greet\.result":.{0,99}"greeting"/)
+  })
+
+  await t.test('p2p test uses the virtual environment, or says how to create one', async () => {
+    await run('init', 'tested', '--python')
+    await writeFolder(join(cwd, 'tested'), { 'test_package.py': 'import tiny' })
+    assert.match(await failure('test', 'tested'), /No module named 'tiny'[^]*python3 -m venv \.venv/)
+
+    const create =
+      'import glob, venv; venv.create(".venv"); open(glob.glob(".venv/lib/*/site-packages")[0] + "/tiny.py", "w")'
+    await runChild('python3', ['-c', create], { cwd: join(cwd, 'tested') })
+    assert.match(await run('test', 'tested'), /Ran 2 tests/)
   })
 
   await t.test('a broken or incompatible version leaves the running one', async () => {

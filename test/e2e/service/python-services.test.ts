@@ -4,6 +4,7 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { PYTHON_TOOLS } from '../../../scripts/parts.ts'
+import { thrownErrorOf } from '../../../src/telemetry/traces/step-errors.ts'
 import { isLeftOut } from '../support/left-out.ts'
 import { pythonService, wheelOf } from '../support/python-service.ts'
 import { type ServiceNode, startServices } from '../support/service-node.ts'
@@ -36,6 +37,10 @@ test('a service that cannot start says why, with its file and line', { skip }, a
     pattern: [pythonService('def initialize(self):\n  self.events.subscribe("a b", print)'), /a b/],
     exiting: [pythonService(method, 'import os; print("no licence", flush=True); os._exit(3)'), /code 3.*no licence/],
     packages: [pythonService(method), /^cannot install requirements\.txt: .*absent-package.* \(requirements\.txt:2\)$/],
+    field: [
+      pythonService('@service_method\nasync def a(self, n: int = FieldInfo()): pass', 'class FieldInfo: pass'),
+      /Write n: Annotated.* \(main\.py:4\)$/,
+    ],
     threaded: [pythonService(method), /kind: cannot be "thread" for a Python service/],
   }
   const node = await start(t, {
@@ -150,6 +155,56 @@ test('a process that dies fails its call, and is restarted', { skip }, async (t)
   })
   await assert.rejects(node.call('a/die'), /the process exited/)
   await node.until(() => node.instances('a').some(({ restarts, state }) => restarts === 1 && state === 'running'))
+})
+
+test('an exit or a group of errors names the line that caused it', { skip }, async (t) => {
+  const source = pythonService(
+    `async def divide(self): 1 / 0
+async def refuse(self): raise ServiceError("SOLD_OUT", "None left")
+@service_method
+async def group(self, names: list[str]):
+  async with asyncio.TaskGroup() as group:
+    for name in names: group.create_task(getattr(self, name)())
+@service_method
+def leave(self): sys.exit(3)`,
+    'import asyncio, sys',
+  )
+  const node = await start(t, { 'a/main.py': source })
+
+  await assert.rejects(node.call('a/group', { names: ['refuse'] }), { message: 'None left' })
+  await assert.rejects(node.call('a/group', { names: ['refuse', 'divide'] }), /a\/group failed/)
+  await logged(node, /ZeroDivisionError: division by zero \(one of 2 errors in a group\).*at divide .*main\.py:4/)
+
+  await assert.rejects(node.call('a/leave'), /the process exited/)
+  await logged(node, /called sys\.exit.*at leave .*main\.py:11/)
+  await logged(node, /exited with code 3: The service called sys\.exit/)
+})
+
+test('a subprocess finds the packages, and their frames are not taken for own code', { skip }, async (t) => {
+  const source = pythonService(
+    `@service_method
+def fail(self): tiny.fail()
+@service_method
+def read(self): return subprocess.check_output([sys.executable, "-c", "import tiny; print(tiny.VERSION)"], text=True)`,
+    'import subprocess, sys, tiny',
+  )
+  const node = await start(t, {})
+  node.write({
+    'v1/main.py': source,
+    'v1/manifest.json': '{"name":"a","pythonService":true}',
+    'v1/requirements.txt': '--no-index\n--find-links .\ntiny==1\n',
+  })
+  await wheelOf(join(node.directory, 'v1'), '1')
+  await node.manager.host.deploy(node.spec('v1'))
+
+  assert.equal(await node.call('a/read'), '1\n')
+
+  await assert.rejects(node.call('a/fail'))
+  await logged(node, /Method failed/)
+  const failure = node.log.find(({ message }) => message === 'Method failed')
+  const thrown = thrownErrorOf({ fieldsJson: JSON.stringify(failure?.fields) })
+  assert.match(thrown?.location ?? '', /main\.py:5$/)
+  assert.equal(thrown?.stack?.[0], 'at fail (site-packages/tiny.py:2)')
 })
 
 test('the configuration is checked, and changes with the secrets while the service runs', { skip }, async (t) => {

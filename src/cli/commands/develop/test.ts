@@ -1,4 +1,5 @@
-import { delimiter, resolve } from 'node:path'
+import { existsSync } from 'node:fs'
+import { delimiter, join, resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
 import { CliError, usageError } from '../../../base/errors.ts'
 import { hasPythonService } from '../../../builds/detect/detect-service.ts'
@@ -13,6 +14,10 @@ import { type ActionWrapper, type FlagsOf, inspectOption } from '../../../client
 const KILLED_BY_SIGNAL = 1
 
 const INSPECT_PORT = 9_229
+
+const PACKAGES_ADVICE = `Tests do not install requirements.txt. If a module is missing, run this in the service's folder:
+  python3 -m venv .venv && .venv/bin/pip install -r requirements.txt
+`
 
 /**
  * The default test file patterns of Node.js, extended to TypeScript files. Early versions of the test runner do not find TypeScript tests by
@@ -64,10 +69,17 @@ async function testPython(cli: CliContext, folder: string, flags: FlagsOf<typeof
 
   const PYTHONPATH = [pythonDirectory(), cli.environment['PYTHONPATH']].filter(Boolean).join(delimiter)
   const env = { ...cli.environment, PYTHONPATH }
-  const child = startChild('python3', ['-B', '-m', 'unittest'], { cwd: folder, env, stdio: 'inherit' })
-  return exitCodeOf(cli, child).catch((error: unknown) => {
+  const ownPython = join(folder, '.venv/bin/python3')
+  const hasEnvironment = existsSync(ownPython)
+  const python = hasEnvironment ? ownPython : 'python3'
+
+  const child = startChild(python, ['-B', '-m', 'unittest'], { cwd: folder, env, stdio: 'inherit' })
+  const code = await exitCodeOf(cli, child).catch((error: unknown) => {
     throw new CliError('P2P_CLI_TOOL_FAILED', 'Cannot run python3. Install Python 3.9 or later', {}, { cause: error })
   })
+
+  if (code !== 0 && !hasEnvironment && existsSync(join(folder, 'requirements.txt'))) cli.stderr.write(PACKAGES_ADVICE)
+  return code
 }
 
 async function exitCodeOf(cli: CliContext, child: Child): Promise<number> {

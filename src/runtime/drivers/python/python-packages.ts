@@ -16,6 +16,8 @@ import { servicePath } from '../../processes/service-path.ts'
 import type { BuildProcess, ServiceSpec } from '../../service-spec.ts'
 
 const REQUIREMENTS = 'requirements.txt'
+/** Stack traces are read by this name: a frame below it is not the service's own code. */
+const SITE_PACKAGES = 'site-packages'
 const INSTALL_MS_MAX = 15 * 60_000
 const INSTALL_MEMORY_MB = 2_048
 const OUTPUT_LINES_MAX = 200
@@ -56,12 +58,13 @@ export class PythonPackages {
     const inputs = [requirements, realpathSync(python), LOCAL_REQUIREMENT.test(requirements) && folder]
     const key = hash('sha256', JSON.stringify(inputs)).slice(0, 16)
     const target = join(pythonPackagesOf(realpathSync(this.#stateDirectory), name), key)
-    if (existsSync(target)) return target
+    const packages = join(target, SITE_PACKAGES)
+    if (existsSync(packages)) return packages
 
     const installed = this.#installing.get(target) ?? this.#install(name, realpathSync(folder), python, target)
     this.#installing.set(target, installed)
     await installed.finally(() => this.#installing.delete(target))
-    return target
+    return packages
   }
 
   /** Keeps a folder from being deleted. @returns a function that releases it */
@@ -87,14 +90,15 @@ export class PythonPackages {
 
     try {
       await this.#runPip(folder, python, work)
-      await rename(join(work, 'packages'), target)
+      await mkdir(target, { recursive: true })
+      await rename(join(work, 'packages'), join(target, SITE_PACKAGES))
     } finally {
       await rm(work, { recursive: true, force: true })
     }
 
     for (const name of await readdir(dirname(target))) {
       const path = join(dirname(target), name)
-      const isNeeded = this.#users.has(path) || this.#installing.has(path.replace(/\.new$/, ''))
+      const isNeeded = this.#users.has(join(path, SITE_PACKAGES)) || this.#installing.has(path.replace(/\.new$/, ''))
       if (!isNeeded) await rm(path, { recursive: true, force: true })
     }
   }

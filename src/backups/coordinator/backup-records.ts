@@ -60,6 +60,8 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   leftBy?: { project: string | undefined; ids: string[] } | undefined
   /** The backups of a deleted project. Only an admin may restore them, whichever project has its name now. */
   disowned?: string[]
+  /** When that project was deleted. The repositories in `earlierKeys` may have backups of it that are not listed. */
+  disownedMs?: number
   /** The backups of the last pruning. They leave the list first, so the repository still has them if it was interrupted. */
   unlisted?: string[]
   /** When the schedule began. */
@@ -220,12 +222,12 @@ export class BackupRecords {
   }
 
   /** Keeps the backups of a deleted project and their key, but ends that project's claim to them. */
-  async disown(name: string): Promise<void> {
+  async disown(name: string, nowMs: number): Promise<void> {
     const record = this.#records.get(name)
     if (!record) return
 
     const disowned = [record, ...(record.former ?? [])].flatMap(({ backups }) => backups.map(({ id }) => id))
-    await this.update(name, { disowned, leftBy: undefined, pausedFor: undefined })
+    await this.update(name, { disowned, disownedMs: nowMs, leftBy: undefined, pausedFor: undefined })
   }
 
   /** Lets new data begin without the settings of a deleted project. That project's repository stays readable. */

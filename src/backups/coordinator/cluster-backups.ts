@@ -82,7 +82,7 @@ export function createClusterBackups(needs: ClusterBackupsNeeds) {
     advice: createLostDataAdvice(parts),
     standbyAdvice: (name: string) => facts.standbyAdvice(name),
     record: (name: string) => facts.record(name),
-    disown: (name: string) => records.disown(name),
+    disown: (name: string) => records.disown(name, needs.clock.wallMs()),
     flushLog: (name: string, signal: AbortSignal) => continuous.flush(facts.directories().get(name), signal),
     backedUpData: () => facts.backedUpData(),
     restoreNode: (directory: DataDirectory) => facts.restoreNode(directory),

@@ -171,7 +171,8 @@ function reportChange(change: SettingsChange, artifacts: BackupMakerNeeds['artif
 
   if (hasMoved && before.backups.length > 0)
     notes.push(`The backups at ${before.settings?.to} stay there, but are no longer listed or pruned`)
-  if (opened?.inherited?.some((id) => !before.disowned?.includes(id))) notes.push(earlierBackupsText(name))
+  const disowned = opened?.disowned ?? before.disowned
+  if (opened?.inherited?.some((id) => !disowned?.includes(id))) notes.push(earlierBackupsText(name))
 
   const packed = artifacts.get(deployment.artifact)
   const format = formatOf(directory, { settings, method }, artifacts)

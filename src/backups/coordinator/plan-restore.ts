@@ -31,6 +31,7 @@ export interface RestoreFacts {
    * @param isFlushed whether the period of a running server reaches the present
    */
   recoverable(name: string, target: DataDirectory, isFlushed?: boolean): Recoverable
+  isOfDeletedProject(name: string, id: string): boolean
   bucketTimeline(name: string, at: string): BucketTimeline
   /** Lists the variables that hold a database's accounts, if they differ between two directories' services. */
   differingAccounts(source: DataDirectory, target: DataDirectory): string[]
@@ -125,6 +126,8 @@ export function planRestore(
         : `All data of ${target.name} is replaced with ${rewind ? 'the objects' : what} of ${source}, which ${rewind ? 'are' : 'is'} ${age} old`,
       ...facts.differences(target, backup.format, source !== target.name),
     )
+    if (facts.isOfDeletedProject(source, backup.id))
+      warn(`Warning: this is the data of an earlier ${source}, whose project was deleted`)
     for (const text of unloggedNotes(source, backup.server)) warn(`Warning: ${text}`)
     for (const text of rewind?.warnings ?? []) warn(text)
   }

@@ -9,7 +9,10 @@ import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts
 import type { BackupMakerNeeds } from './backup-maker-needs.ts'
 
 /** The fields of a record that are read from its repository. */
-export type OpenedRepository = Pick<BackupRecord, 'location' | 'installation' | 'onDiskOf' | 'backups' | 'inherited'>
+export type OpenedRepository = Pick<
+  BackupRecord,
+  'location' | 'installation' | 'onDiskOf' | 'backups' | 'inherited' | 'disowned'
+>
 
 /** Opens or creates a repository. */
 export async function openRepository(
@@ -44,7 +47,20 @@ export async function openRepository(
     onDiskOf: isOnDataDisk ? nodeId : undefined,
     backups: withSizes(backups, record.backups),
     inherited,
+    ...withDisowned(backups, record, repository),
   }
+}
+
+/** Recognises a deleted project's backups in a repository that it had left before its deletion. */
+function withDisowned(
+  found: readonly ServiceBackup[],
+  { disowned = [], disownedMs, earlierKeys = [] }: BackupRecord,
+  repository: RepositoryAccess,
+): Pick<BackupRecord, 'disowned'> {
+  if (disownedMs === undefined || !earlierKeys.some((location) => isAt(location, repository))) return {}
+
+  const left = found.filter(({ time }) => Date.parse(time) <= disownedMs).map(({ id }) => id)
+  return { disowned: [...new Set([...disowned, ...left])] }
 }
 
 /** Keeps only the keys of a record's repositories, for a schedule that the user moves elsewhere. */

@@ -31,6 +31,7 @@ export function restoreWork(parts: BackupParts) {
       isUnavailable: (directory) => facts.isUnavailable(directory),
       groupOf: (directory) => facts.groupOf(directory),
       recoverable: facts.recoverable.bind(facts),
+      isOfDeletedProject: (name, id) => facts.record(name)?.disowned?.includes(id) === true,
       bucketTimeline: (name, at) => bucketTimeline(parts, name, at),
       differingAccounts: (source, target) => differingAccounts(source, target, needs),
       differences: (target, format, isOtherService) =>

@@ -284,5 +284,32 @@ for (const earlier of ['/own', '/nas']) {
     )
     const plan = leader().operations.planRestore({ name: 'shop-db', id })
     assert.deepEqual(plan.backups, { 'shop-db': id })
+    assert.match(plan.warnings.join(), /an earlier shop-db, whose project was deleted/)
   })
 }
+
+test('a new project inherits nothing from a destination that a deleted one had left', async (t) => {
+  const { cluster, backups, deployProject, leader, setDefault, settle } = await start(t)
+  storeFile(cluster, 'shop-db')
+  await setDefault('/nas')
+  await deployProject(true, { 'shop-db': null })
+  const { id } = backups().get('shop-db').last_good ?? assert.fail()
+  await cluster.awaited(backups().set('shop-db', { settings: { to: '/own' } }, 'ada'))
+  await settle()
+  await cluster.awaited(
+    leader().deletions.delete(
+      { project: 'shop', by: 'ada', knownProjects: [], belongings: [], access: () => [] },
+      { deletesData: true },
+    ),
+  )
+
+  await deployProject(true, { 'shop-db': null })
+  const listed = backups().get('shop-db').backups
+  assert.deepEqual(
+    listed.map((backup) => [backup.id === id, backup.is_of_deleted_project]),
+    [
+      [false, undefined],
+      [true, true],
+    ],
+  )
+})

@@ -2,7 +2,7 @@ import { CliError } from '../../base/errors.ts'
 import { parseDuration } from '../../config/duration.ts'
 
 /** A date with an optional time, seconds and zone. A space may replace the `T`. */
-const TIME = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d(?::?\d\d)?)?)?$/i
+const TIME = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|UTC|[+-]\d\d(?::?\d\d)?)?)?$/i
 
 /**
  * Parses a time (UTC unless it has a zone) or a duration relative to the local clock, and returns an ISO timestamp.
@@ -56,6 +56,6 @@ function timeMs(flag: string, text: string): number {
   if (day === undefined) return NaN
   if (new Date(day).toJSON()?.slice(0, 10) !== day)
     throw new CliError('P2P_CLI_USAGE', `Invalid ${flag} "${text}": the date ${day} does not exist`)
-  const offset = /^z$/i.test(zone) ? 'Z' : `${zone.slice(0, 3)}:${zone.length > 3 ? zone.slice(-2) : '00'}`
+  const offset = /^(z|utc)$/i.test(zone) ? 'Z' : `${zone.slice(0, 3)}:${zone.length > 3 ? zone.slice(-2) : '00'}`
   return Date.parse(`${day}T${time}${offset}`)
 }

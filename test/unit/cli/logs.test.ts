@@ -96,6 +96,7 @@ test('parses a time in the displayed format as UTC in any local time zone', asyn
     '2026-03-04': '2026-03-04T00:00:00.000Z',
     '2026-03-04 05:06:07.912678+01': '2026-03-04T04:06:07.912Z',
     '2026-03-04 05:06:07 +0530': '2026-03-03T23:36:07.000Z',
+    '2026-03-04 05:06:07 UTC': '2026-03-04T05:06:07.000Z',
     '2028-02-29t05:06:07z': '2028-02-29T05:06:07.000Z',
   }
   for (const [typed, meant] of Object.entries(times)) {

@@ -49,7 +49,7 @@ async function check(cli: CliContext, name: string | undefined, flags: FlagsOf<t
       { title: 'ALL LOST', value: (row) => row.total_loss.text },
       { title: 'RESTORE TESTED', value: testedText },
     ],
-    name === undefined ? 'No service has data' : `${plain(name)} has no data`,
+    `${name === undefined ? 'The cluster' : plain(name)} has no data to protect. That of previews is disposable`,
   )
   for (const line of riskLines(rows)) cli.stderr.write(`${plain(line)}\n`)
 }

@@ -12,7 +12,10 @@ export const RESTORE_POINTS = z.object({
         id: BACKUP_ID,
         time: describe(SERVICE_BACKUP.shape.time, 'When the first of its backups began'),
         backups: z.array(z.object({ ...SERVICE_BACKUP.shape, name: NAME })),
-        missing: describe(z.array(NAME), 'Directories that have other backups only. A restore uses their nearest'),
+        missing: describe(
+          z.array(NAME),
+          'Directories that have other backups only. A restore uses their log, or else their nearest',
+        ),
       }),
     ),
     'Newest first',

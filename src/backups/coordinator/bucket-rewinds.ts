@@ -7,7 +7,7 @@ import type { BackupParts } from './backup-parts.ts'
 import { awaitsRestore, type BackupRecord, mayBeForeign } from './backup-records.ts'
 import { type BackupWork, newBackupWork } from './backup-work.ts'
 import type { BackupSource } from './data-actions.ts'
-import { type BucketTimeline, gapText, noObjectsAt } from './plan-rewind.ts'
+import { type BucketTimeline, gapText, lackNotes, noObjectsAt } from './plan-rewind.ts'
 import type { RestorePart } from './plan-restore.ts'
 
 const REPLACEMENTS_MAX = 32
@@ -112,13 +112,4 @@ async function backUpLiveObjects(
     signal.throwIfAborted()
     return messageOf(error)
   }
-}
-
-function lackNotes(name: string, backups: readonly ServiceBackup[]): string[] {
-  const lacking = backups.filter(({ lacks }) => lacks !== undefined)
-  const [first] = lacking
-  if (!first) return []
-
-  const others = lacking.length > 1 ? `, and so do ${lacking.length - 1} more of its backups` : ''
-  return [`Warning: backup ${first.id} of ${name} lacks ${first.lacks}${others}`]
 }

@@ -42,7 +42,7 @@ export function createRestores(backups: ClusterBackups, replacements: DataReplac
           time,
           withoutIsolation,
           until: replay?.until,
-          isLatest: request.at === undefined,
+          isLatest: request.at === undefined && request.id === undefined,
           ...(format === 'objects' && { isBucket: true }),
         },
       }),

@@ -4,11 +4,13 @@ import { spanText } from '../../base/text/relative-time.ts'
 import { periodsText } from '../contract/backup-progress.ts'
 import type { RestorePlan, RestoreRequest } from '../contract/restores.ts'
 import { type BackupFormat, type ServiceBackup, unloggedNotes } from '../contract/service-backups.ts'
+import { engineOfFormat } from '../../databases/engines/engines.ts'
+import { chainOf } from '../plan/object-chains.ts'
 import { separateDataText } from './backup-maker.ts'
 import { hasSeparateData, noBackups, refusal } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { isAfter } from './log-periods.ts'
-import { type BucketTimeline, planRewind } from './plan-rewind.ts'
+import { type BucketTimeline, lackNotes, planRewind } from './plan-rewind.ts'
 import { baseFor, periodOf, type Recoverable } from './recoverable.ts'
 import { type BackupsByName, chooseBackups } from './restore-points.ts'
 
@@ -82,8 +84,9 @@ export function planRestore(
   if (available.size === 0) throw noBackups(name)
   const targetOf = (source: string): DataDirectory =>
     facts.directory(into ? counterpart(facts, source, into, available.size) : source)
+  const isFlushed = at !== undefined || id !== undefined
   const choices = new Map(
-    [...available.keys()].map((each) => [each, facts.recoverable(each, targetOf(each), at !== undefined)]),
+    [...available.keys()].map((each) => [each, facts.recoverable(each, targetOf(each), isFlushed)]),
   )
   const buckets = [...available].flatMap(([each, [newest]]) => (newest?.format === 'objects' ? each : []))
   const rewinds = new Map(
@@ -91,11 +94,11 @@ export function planRestore(
       ? []
       : buckets.map((each) => [each, planRewind(each, facts.bucketTimeline(each, at), at, facts.wallMs)]),
   )
-  const chosen =
+  const chosen: ReturnType<typeof chooseBackups> =
     at !== undefined
       ? chooseAt(name, choices, rewinds, at)
       : id !== undefined
-        ? chooseBackups(available, id)
+        ? chooseBackups(available, id, choices)
         : new Map([...choices].map(([each, choice]) => [each, { backup: latestOf(each, choice), isGuess: false }]))
   if (!chosen) throw unknownBackup(name, id)
   const consequences = id !== undefined && chosen.size > 1 ? [`The backups of ${id} have IDs of their own`] : []
@@ -110,11 +113,11 @@ export function planRestore(
     const backup = facts.backups.get(source)?.find((each) => each.id === confirmed)
     if (!backup) throw unknownBackup(source, confirmed)
     requireSameAccounts(facts, source, backup, target)
-    const choice = facts.recoverable(source, target, at !== undefined)
+    const choice = facts.recoverable(source, target, isFlushed)
     if (choice.unusable.has(backup.id)) throw unusableBackup(source, choice, backup.id)
     const period = periodOf(choice, backup)
     const rewind = rewinds.get(source)
-    const until = id === undefined && (period || rewind) ? (at ?? period?.to) : undefined
+    const until = id === undefined && (period || rewind) ? (at ?? period?.to) : chosen.get(source)?.until
     const part = { name: source, backup, target, nodeId, replay: until === undefined ? until : { until } }
     const age = ageText(facts, [part])
     const log = until === undefined ? '' : ` and its log up to ${until}`
@@ -129,7 +132,8 @@ export function planRestore(
     if (facts.isOfDeletedProject(source, backup.id))
       warn(`Warning: this is the data of an earlier ${source}, whose project was deleted`)
     for (const text of unloggedNotes(source, backup.server)) warn(`Warning: ${text}`)
-    for (const text of rewind?.warnings ?? []) warn(text)
+    const chain = chainOf(facts.backups.get(source) ?? [], backup) ?? []
+    for (const text of rewind?.warnings ?? lackNotes(source, chain)) warn(text)
   }
   for (const [source, { backup, isGuess }] of [...chosen].sort(([a], [b]) => a.localeCompare(b))) {
     const target = targetOf(source)
@@ -182,14 +186,17 @@ export function planRestore(
   return { parts, consequences, summary, warnings }
 }
 
-/** A database's log reaches further than a bucket's last backup. */
+/** A database's log or backup may be later than a bucket's backup. */
 function laggingBuckets(facts: RestoreFacts, parts: readonly RestorePart[]): string[] {
+  const databases = parts.filter(({ backup }) => engineOfFormat(backup.format))
+  const rowTimes = databases.map(({ backup, replay }) => replay?.until ?? backup.time)
+
   return parts.flatMap(({ name, backup, target }) => {
     if (backup.format !== 'objects') return []
 
     const { latest } = facts.recoverable(name, target)
     const time = latest?.backup.id === backup.id ? latest.time : backup.time
-    const isBehind = parts.some(({ replay }) => replay && isAfter(replay.until, time))
+    const isBehind = rowTimes.some((rows) => isAfter(rows, time))
     return isBehind ? `Warning: ${laggingText(name, time)}` : []
   })
 }

@@ -5,6 +5,8 @@ import { type ObjectsAt, objectsAt } from '../plan/object-chains.ts'
 import { refusal } from './data-directories.ts'
 import { isAfter, latest } from './log-periods.ts'
 
+const LACK_NOTES_MAX = 20
+
 /** What is known about a bucket's past. */
 export interface BucketTimeline {
   /** Newest first. */
@@ -47,7 +49,19 @@ export function planRewind(
 
   // Staging makes the backup that is missing, and reports the gap that then remains.
   const isComplete = around.after !== undefined || (needsLive && live === 'readable')
-  return { backup, warnings: isComplete ? [] : gapText(name, at, around, timeline) }
+  const gap = isComplete ? [] : gapText(name, at, around, timeline)
+  return { backup, warnings: [...lackNotes(name, around.read), ...gap] }
+}
+
+/** Names the objects that these backups have skipped. An interim backup names only those that changed since its parent. */
+export function lackNotes(name: string, backups: readonly ServiceBackup[]): string[] {
+  const lacking = backups.filter(({ lacks }) => lacks !== undefined)
+  const distinct = lacking.filter(({ lacks }, index) => lacking.findIndex((each) => each.lacks === lacks) === index)
+  const notes = distinct.map(({ id, lacks }) => `Warning: backup ${id} of ${name} lacks ${lacks}`)
+  if (notes.length <= LACK_NOTES_MAX) return notes
+
+  const rest = `Warning: earlier backups of ${name} lack further objects`
+  return [...notes.slice(0, LACK_NOTES_MAX), rest]
 }
 
 /** Says which objects the backups cannot know of. */

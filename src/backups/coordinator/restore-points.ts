@@ -1,9 +1,17 @@
 import { hash } from 'node:crypto'
 import type { RestorePoint } from '../contract/restores.ts'
 import type { ServiceBackup } from '../contract/service-backups.ts'
+import { baseFor, type Recoverable } from './recoverable.ts'
 
 /** The backups of several data directories, each newest first. */
 export type BackupsByName = ReadonlyMap<string, readonly ServiceBackup[]>
+
+interface ChosenBackup {
+  backup: ServiceBackup
+  isGuess: boolean
+  /** Set if its log is replayed up to the time of the restore point. */
+  until?: string
+}
 
 /** Directories whose schedules are due at the same time get the same ID without knowing of each other. */
 export function scheduledPointId(owner: string, dueMs: number): string {
@@ -23,23 +31,28 @@ export function restorePoints(byName: BackupsByName): RestorePoint[] {
 }
 
 /**
- * Chooses a backup for each directory: that of the restore point, or else the one nearest to it in time.
+ * Chooses a backup for each directory: that of the restore point, or else one whose log reaches its time, or else the nearest.
  * @param id a restore point or one of its backups. Without one, each directory gets its newest backup
  * @returns undefined if the ID is unknown
  */
 export function chooseBackups(
   byName: BackupsByName,
   id: string | undefined,
-): Map<string, { backup: ServiceBackup; isGuess: boolean }> | undefined {
+  logs: ReadonlyMap<string, Recoverable>,
+): Map<string, ChosenBackup> | undefined {
   const isNamed = (each: { id: string }): boolean => each.id === id
   const point = restorePoints(byName).find((each) => isNamed(each) || each.backups.some(isNamed))
   if (id !== undefined && !point) return undefined
   const distance = ({ time }: ServiceBackup): number =>
     point ? Math.abs(Date.parse(time) - Date.parse(point.time)) : 0
-  const chosen = [...byName].flatMap(([name, backups]) => {
+  const chosen = [...byName].flatMap(([name, backups]): [string, ChosenBackup][] => {
     const own = backups.find(isNamed) ?? point?.backups.find((backup) => backup.name === name)
+    const log = logs.get(name)
+    const base = point && log && !own ? baseFor(log, point.time) : undefined
+    if (point && base) return [[name, { backup: base, isGuess: false, until: point.time }]]
+
     const backup = own ?? backups.toSorted((a, b) => distance(a) - distance(b))[0]
-    return backup ? [[name, { backup, isGuess: point !== undefined && !own }] as const] : []
+    return backup ? [[name, { backup, isGuess: point !== undefined && !own }]] : []
   })
   return new Map(chosen)
 }

@@ -131,7 +131,7 @@ export class ClusterCheck implements NodeCheck {
     const projects = projectsOf([...deployments.values()]).difference(previews)
     const queues = [...projects].flatMap((project) => {
       const database = scopes.taskDatabasesOf(project).find(({ isFormer }) => !isFormer)?.service
-      return database !== undefined || scopes.hasCallers(project) ? { project, database } : []
+      return database !== undefined || scopes.hasCallers(project, { needsBundle: true }) ? { project, database } : []
     })
 
     return {

@@ -34,8 +34,13 @@ const EMPTY_LOSS: DataLoss = { extent: 'unknown', text: 'nothing if it is still 
 const WORST_FIRST: readonly DataLoss['extent'][] = ['all', 'part', 'unknown', 'recent', 'nothing']
 
 export function dataSafety(facts: SafetyFacts): DataSafety[] {
+  // A restored coordinator may lack the bundle by which a database is recognised.
+  const directories = facts.directories.map((data) =>
+    facts.deployments.get(data.name)?.database ? { ...data, kind: 'database' as const } : data,
+  )
+
   // Most services never write to their own data directory.
-  const used = facts.directories.filter(({ kind, hasData }) => kind !== 'files' || hasData)
+  const used = directories.filter(({ kind, hasData }) => kind !== 'files' || hasData)
   const stored = used.map((data) => safetyOfDirectory(data, facts))
 
   const projects = new Set([...facts.queues, ...(facts.tasks ?? [])].map(({ project }) => project))
@@ -80,7 +85,7 @@ function safetyOfDirectory(data: BackedUpData, facts: SafetyFacts): DataSafety {
     has_data: hasData,
     state: risks.length > 0 ? 'at-risk' : isUnknown ? 'unknown' : 'safe',
     copies,
-    machine_loss: facts.isInformed ? worstLoss(data, facts) : UNKNOWN_LOSS,
+    machine_loss: facts.isInformed ? worstLoss(data, copies, facts) : UNKNOWN_LOSS,
     total_loss: totalLoss,
     backups_to: schedule && stores[0]?.to,
     tested_restore: verification && { time: verification.time, is_good: verification.is_good },
@@ -98,8 +103,11 @@ function seemsEmpty({ kind, hasData }: BackedUpData): boolean {
   return kind === 'volume' && !hasData
 }
 
-function worstLoss(data: BackedUpData, facts: SafetyFacts): DataLoss {
+function worstLoss(data: BackedUpData, { complete, wanted }: Copies, facts: SafetyFacts): DataLoss {
   if (seemsEmpty(data)) return EMPTY_LOSS
+  // The plan still lists copies, but none of them is known to have the data.
+  if (wanted > 1 && complete === 0) return UNKNOWN_LOSS
+
   const losses = data.nodes.map((nodeId) => costOfLosing(nodeId, data, facts))
   return losses.sort((a, b) => WORST_FIRST.indexOf(a.extent) - WORST_FIRST.indexOf(b.extent))[0] ?? UNKNOWN_LOSS
 }

@@ -93,6 +93,35 @@ test('tasks are as safe as their database, and those on a disk are unknown until
   )
 })
 
+test('without bundles and copies, a database is still one, and no loss is called harmless', () => {
+  const data = { nodes: ['a', 'b', 'c'], hasData: true, stores: [] }
+  const offline = data.nodes.map((nodeId) => ({ nodeId, state: 'offline' }))
+  const facts = {
+    wallMs: 0,
+    nodes: [],
+    isInformed: true,
+    deployments: new Map(Object.entries({ db: { database: { copies: 3 } }, files: { bucket: { copies: 3 } } })),
+    directories: [
+      { ...data, name: 'db', kind: 'volume', services: ['db'] },
+      { ...data, name: 'files', kind: 'bucket', services: ['files'] },
+    ],
+    copies: new Map([['db', { copies: offline }]]),
+    buckets: new Map([['files', { copies: offline }]]),
+    queues: [],
+    planOf: (name: string) => (name === 'db' ? { replication: { isProtected: true } } : undefined),
+    growthOf: () => undefined,
+    declinesBackups: () => false,
+  } as unknown as SafetyFacts
+
+  assert.deepEqual(
+    dataSafety(facts).map((each) => [each.kind, each.copies.complete, each.machine_loss.extent]),
+    [
+      ['database', 0, 'unknown'],
+      ['bucket', 0, 'unknown'],
+    ],
+  )
+})
+
 test('a database with "copies: auto" gets its copies without a deploy once a third machine has joined', async (t) => {
   const shop = await CopiedShop.create(t, 2)
   const { cluster, leader } = shop

@@ -84,8 +84,11 @@ export class ProjectScopes {
     return this.makesCalls(deployment) && !isWholeSite(this.#needs.artifacts.get(deployment.artifact)?.manifest ?? {})
   }
 
-  hasCallers(project: string): boolean {
-    return this.#deploymentsOf(project).some((deployment) => this.hasOwnCode(deployment) || usesMethods(deployment))
+  /** A service whose bundle is missing counts as a caller, unless `needsBundle` is set. */
+  hasCallers(project: string, { needsBundle = false } = {}): boolean {
+    const counts = ({ artifact }: Deployment): boolean =>
+      !needsBundle || this.#needs.artifacts.get(artifact) !== undefined
+    return this.#deploymentsOf(project).some((each) => (counts(each) && this.hasOwnCode(each)) || usesMethods(each))
   }
 
   isStopped(service: string): boolean {

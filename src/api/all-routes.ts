@@ -34,6 +34,7 @@ import { registerMetricsRoute } from './metrics/metrics-route.ts'
 import { registerOidcRoutes } from './users/oidc-routes.ts'
 import { registerPasskeyRoutes } from './users/passkey-routes.ts'
 import { registerPreviewRoutes } from './deployments/preview-routes.ts'
+import { registerRehearsalRoutes } from './deployments/rehearsal-routes.ts'
 import { registerRecoveryRoutes } from './deployments/recovery-routes.ts'
 import { registerProposalRoutes } from './deployments/proposal-routes.ts'
 import { registerRepositoryRoutes } from './deployments/repository-routes.ts'
@@ -83,6 +84,7 @@ export function registerRoutes(app: App, needs: RouteNeeds, openApi: OpenApiSour
   registerBucketImportRoute(app, needs)
   registerBucketRepairRoutes(app, needs)
   registerPreviewRoutes(app, needs)
+  registerRehearsalRoutes(app, needs)
   registerProposalRoutes(app, needs)
   registerRepositoryRoutes(app, needs)
   registerTemplateRoutes(app, needs)

@@ -41,7 +41,7 @@ import type { TrialOutlooks } from '../deploy/contract/trial.ts'
 import type { Projects } from '../deploy/contract/project.ts'
 import type { Orchestrator } from '../deploy/contract/orchestrator.ts'
 import type { ClusterRecovery } from '../deploy/contract/recovery.ts'
-import type { GatewayAdmin } from '../gateway/contract/gateway-admin.ts'
+import type { GatewayAdmin, PrivateGateways } from '../gateway/contract/gateway-admin.ts'
 import type { GatewayTraffic } from '../gateway/contract/host-traffic.ts'
 import type { Zones } from '../gateway/contract/zones.ts'
 import type { HostRecovery } from '../gateway/contract/host-recovery.ts'
@@ -175,6 +175,7 @@ export interface HttpApiNeeds {
   zones?: Zones
   hostRecovery?: HostRecovery
   gatewayAdmin?: GatewayAdmin
+  privateGateways?: PrivateGateways
   hostSignIns?: HostSignIns
 }
 

@@ -44,6 +44,7 @@ import type * as builds from '../builds/contract/build.ts'
 import type { DATABASE_ACTIVITY, ENDED_SESSION } from '../databases/contract/activity.ts'
 import type * as databases from '../databases/contract/database-schemas.ts'
 import type * as previews from '../pushes/contract/preview-schemas.ts'
+import type { REHEARSAL_DATA } from '../pushes/contract/rehearsals.ts'
 import type * as reach from '../deploy/contract/project-access.ts'
 import type * as limits from '../deploy/contract/limit-schemas.ts'
 import type * as deletion from '../deploy/contract/project-deletion.ts'
@@ -246,6 +247,8 @@ export interface RouteSchemas {
   'PUT /api/previews/{project}': { body: typeof previews.ALLOW_PREVIEWS; response: typeof previews.PREVIEW_SETTINGS }
   'DELETE /api/previews/{project}': object
   'DELETE /api/previews/{project}/{name}': { response: typeof previews.PREVIEW }
+  'POST /api/previews/{project}/{name}/examine': { response: typeof REHEARSAL_DATA }
+  'POST /api/previews/{project}/{name}/restart': { response: typeof OPERATION }
   'POST /api/projects': { body: typeof deployIn.CREATE_PROJECT_BODY }
   'GET /api/projects': { response: typeof projects.PROJECTS }
   'GET /api/projects/{project}': { query: typeof WATCH_QUERY; response: typeof projects.PROJECT }

@@ -58,6 +58,12 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/deploy/plan.ts'),
     },
     {
+      name: 'try',
+      usage: '[options] [folder]',
+      summary: 'Rehearse a project with its test, in a preview that is then deleted',
+      load: () => import('./commands/deploy/try.ts'),
+    },
+    {
       name: 'migrate',
       usage: '[options] <project>',
       summary: 'Run the release commands that restored data lacks',

@@ -4,21 +4,19 @@ import type { Component } from '../base/component.ts'
 import type { RevocationList } from '../base/secrets/credentials.ts'
 import type { NodeIdentity } from '../base/cluster/identity.ts'
 import type { Logger } from '../base/logging/log.ts'
-import { ADDRESSES_MAX, isOnline, type Membership } from '../base/cluster/member.ts'
-import { pausedOn } from '../base/services/planned-stop.ts'
+import { ADDRESSES_MAX, type Membership } from '../base/cluster/member.ts'
 import type { Recovery } from '../base/cluster/recovery.ts'
 import { SerialQueue } from '../base/async/serial-queue.ts'
 import type { Clock, Timer } from '../base/time.ts'
 import { requireLeader, requireService, defineService, method, type ServiceDefinition } from '../service/index.ts'
-import { formatHostPort, type Transport } from '../transport/index.ts'
+import type { Transport } from '../transport/index.ts'
 import type { GatewayPlan } from './contract/gateway-admin.ts'
-import type { GatewaySettings, ServiceNode } from './contract/gateway-settings.ts'
-import { DASHBOARD } from './dashboard-host.ts'
+import type { GatewaySettings } from './contract/gateway-settings.ts'
 import type { GatewayProcess } from './gateway-process.ts'
 import { PlanStore, type PlanStoreNeeds } from './plan-store.ts'
 import { forwardOwnGateway, type TunnelForwarderNeeds } from './tunnel/tunnel-forwarder.ts'
 import type { TunnelServer } from './tunnel/tunnel-server.ts'
-import { parseTarget } from './tunnel/tunnel-target.ts'
+import { settingsOfGateway } from './gateway-settings.ts'
 import { decodePlan, encodePlan } from './plan-message.ts'
 
 const RETRY_MS = 5_000
@@ -215,46 +213,13 @@ class GatewayAgent implements Component {
     // Do not serve a plan that was restored from a backup of this node's vault: it may lack a password that was set after the backup.
     const isRestored = (this.#plan?.recovery ?? 0) < this.#needs.recovery.backupNumber
     const isCurrent = !isRestored && !this.#isOutdated
-    const settings = this.#plan && !this.#plan.isDrained && isCurrent ? this.#settings(this.#plan) : undefined
+    const served = this.#plan?.isDrained || !isCurrent ? undefined : this.#plan
+    const settings =
+      served && settingsOfGateway(this.#needs, served, { cluster: this.#cluster, traceRatio: this.#traceRatio })
     // The plan can have megabytes, and is replaced rather than changed.
     const rest = JSON.stringify({ ...settings, plan: undefined })
     if (rest === this.#sent?.rest && settings?.plan === this.#sent.plan) return
     this.#sent = { plan: settings?.plan, rest }
     this.#needs.process.applySettings(settings)
   }
-
-  #settings(plan: GatewayPlan): GatewaySettings {
-    const members = this.#needs.membership.members()
-    const alive = members.filter(isOnline)
-    const hasLostAll = alive.length <= 1 && members.some(({ status }) => status === 'dead')
-    const { host, port } = this.#needs.transport.address()
-    const nodes = new Map<string, ServiceNode[]>()
-    for (const { nodeId, addresses: announced, services } of alive.map(({ record }) => record)) {
-      // A machine without a network advertises no address but can still reach itself.
-      const isAlone = announced.length === 0 && nodeId === plan.gateway.nodeId
-      const addresses = isAlone ? [`127.0.0.1:${port}`] : announced
-      if (nodeId === plan.signIn?.coordinator) nodes.set(DASHBOARD, [{ nodeId, addresses, version: '' }])
-      for (const { name, version, health } of services) {
-        if (name === DASHBOARD || !TAKES_REQUESTS.has(health)) continue
-        nodes.set(name, [...(nodes.get(name) ?? []), { nodeId, addresses, version }])
-      }
-    }
-    const paused = new Set(members.flatMap(pausedOn))
-    return {
-      cluster: this.#cluster,
-      traceRatio: this.#traceRatio,
-      plan,
-      paused: Object.keys(plan.permits).filter((target) => paused.has(parseTarget(target).service)),
-      isCutOff: hasLostAll || !alive.some(({ record }) => record.role === 'coordinator'),
-      ownNodeAddress: formatHostPort(host === '::' || host === '0.0.0.0' ? '127.0.0.1' : host, port),
-      addresses: this.#needs.membership
-        .self()
-        .record.addresses.map((address) => address.replace(/:\d+$/, `:${plan.gateway.httpsPort}`)),
-      services: Object.fromEntries(
-        Object.keys(plan.permits).map((target) => [target, nodes.get(parseTarget(target).service) ?? []]),
-      ),
-    }
-  }
 }
-
-const TAKES_REQUESTS: ReadonlySet<string> = new Set(['healthy', 'failing'])

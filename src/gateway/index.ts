@@ -10,6 +10,12 @@ export { createSignInRelay, type SignInRelayNeeds } from './sign-in-relay.ts'
 export { OpenTunnels } from './tunnel/open-tunnels.ts'
 export { createTunnelServer } from './tunnel/tunnel-server.ts'
 export { acceptTunnels } from './tunnel/upgrade-to-tunnels.ts'
-export { connectForward, PORT_FORWARD_PROTOCOL, forwardConnection, serveForward } from './uses/port-forward.ts'
+export {
+  connectForward,
+  PORT_FORWARD_PROTOCOL,
+  forwardConnection,
+  openForward,
+  serveForward,
+} from './uses/port-forward.ts'
 export { createUseTunnels, type MethodServer, type PortConnector } from './uses/use-tunnels.ts'
 export { httpsPortOf } from './https-port.ts'

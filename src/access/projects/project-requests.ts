@@ -71,6 +71,12 @@ export function projectRequests(needs: ProjectRequestNeeds) {
       return { project, isAgent, rights: rights.toDeploy(project) }
     }
     rights.own().requirePreviews(preview.project)
+    // Until an admin allows previews, only those who may deploy the project itself may rehearse it.
+    const isAllowed = previews()
+      .settings()
+      .some((settings) => settings.project === preview.project)
+    if (preview.isRehearsal && !isAllowed && !isAgent)
+      rights.own().requireProject(preview.project, projects().servicesOf(preview.project))
     // A preview has the same limits whoever deploys it. `confine` completes them.
     return { project, isAgent, rights: { services: [], expectedProjects: expectedProjects(needs) } }
   }

@@ -274,6 +274,9 @@ export const ACCESS = {
   'PUT /api/previews/{project}': ADMINS, // may hand out another project's data
   'DELETE /api/previews/{project}': ADMINS,
   'DELETE /api/previews/{project}/{name}': { ...OPERATORS, scope: 'handler', tokens: ['previews'] },
+  'GET /api/previews/{project}/{name}/site': { ...OPERATORS, scope: 'handler', tokens: ['previews'] },
+  'POST /api/previews/{project}/{name}/examine': { ...OPERATORS, scope: 'handler', tokens: ['previews'] },
+  'POST /api/previews/{project}/{name}/restart': { ...OPERATORS, scope: 'handler', tokens: ['previews'] },
   'GET /api/proposals': { ...VIEWERS, scope: 'handler', tokens: ['agent'] }, // values only for operators
   'POST /api/proposals/{project}/{id}/approve': { ...OPERATORS, scope: 'project' }, // never a service account
   'DELETE /api/proposals/{project}/{id}': { ...OPERATORS, scope: 'project' },

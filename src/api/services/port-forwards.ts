@@ -1,4 +1,6 @@
+import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
+import { createConnection } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { RpcError } from '../../base/errors.ts'
 import { principalLabel } from '../../base/cluster/identity.ts'
@@ -11,36 +13,45 @@ import { problemOf } from '../server/problem.ts'
 import { refuseUpgrade } from '../server/refuse-upgrade.ts'
 import { recordRejectedToken } from '../server/rejected-tokens.ts'
 import { traceIdOf } from '../server/trace.ts'
+import { rehearsalOf } from '../../access/projects/rehearsal-rights.ts'
+import { previewProjectOf } from '../../pushes/contract/previews.ts'
 import { Rights } from '../../access/rights/rights.ts'
 
-const ROUTE = 'GET /services/{name}/forward/{port}'
-const PATH = /^\/services\/([\w-]{1,63})\/forward\/([\w.-]{1,63})$/
+const PORT_PATH = /^\/services\/([\w-]{1,63})\/forward\/([\w.-]{1,63})$/
+const SITE_PATH = /^\/api\/previews\/([\w-]{1,63})\/([\w-]{1,63})\/site$/
 
-/** Authorises, audits and serves a connection of `p2p forward`. Never rejects. */
+type Connect = Parameters<typeof serveForward>[2]
+
+/** What a path asks for. */
+interface Forward {
+  route: 'GET /services/{name}/forward/{port}' | 'GET /api/previews/{project}/{name}/site'
+  /** As the audit log names it. */
+  target: string
+  /** Checks the caller's rights. @param cleanups are disposed of when the connection ends */
+  open(rights: Rights, cleanups: DisposableStack): Promise<Connect>
+}
+
+/** Authorises, audits and serves a connection of `p2p forward` or `p2p try`. Never rejects. */
 export async function acceptForward(needs: RouteNeeds, request: IncomingMessage, socket: Duplex): Promise<void> {
-  const { gate, transport, random, audit, counts, watchers, membership, deployments, connectToPort, clock, feed } =
-    needs
+  const { gate, transport, random, audit, counts, watchers, clock, feed } = needs
   const { headers, url: path = '' } = request
   const connection = transport.facts(request)
-  const [, service, written = ''] = PATH.exec(path) ?? []
+  const forward = portForward(needs, path) ?? siteForward(needs, path)
+  const { route = 'GET /services/{name}/forward/{port}', target = '' } = forward ?? {}
   const traceId = traceIdOf(headers, random)
-  const action = { act: ROUTE, from: connection.remoteAddress, traceId, target: `${service}:${written}` }
+  const action = { act: route, from: connection.remoteAddress, traceId, target }
   socket.on('error', () => {})
   const cleanups = new DisposableStack()
   let who: string | undefined
   try {
-    if (service === undefined) throw new RpcError('P2P_HTTP_NOT_FOUND', 'Expected /services/NAME/forward/PORT')
-    const caller = await gate.admit(ROUTE, { headers, connection })
+    if (!forward) throw new RpcError('P2P_HTTP_NOT_FOUND', 'Expected /services/NAME/forward/PORT')
+    const caller = await gate.admit(route, { headers, connection })
     who = principalLabel(caller)
-    new Rights(needs, caller).requireTarget(ROUTE, service)
-    if (!deployments || !connectToPort) throw coordinatorOnly(membership, 'forward ports')
-    const port = portOf(deployments.get(service), written)
     cleanups.use(watchers.take(caller))
+    const connect = await forward.open(new Rights(needs, caller), cleanups)
     const end = await audit?.begin({ ...action, who })
     end?.('succeeded', '101')
-    counts.add(ROUTE, 101)
-    // The service may move or restart while the connection is open.
-    const connect = async () => connectToPort(`${service}:${port}`, nodesOf(deployments.get(service)))
+    counts.add(route, 101)
     const take = (): void => {
       const session = serveForward(socket, clock, connect)
       const close = (): void => session.destroy(new Error('the forward has ended'))
@@ -58,8 +69,48 @@ export async function acceptForward(needs: RouteNeeds, request: IncomingMessage,
       audit?.refused({ ...action, who: who ?? String(error.details['caller']) }, error.code)
     else recordRejectedToken(audit, error, action)
     const problem = problemOf(error, { path, traceId })
-    counts.add(service === undefined ? undefined : ROUTE, problem.status)
+    counts.add(forward?.route, problem.status)
     refuseUpgrade(socket, problem)
+  }
+}
+
+function portForward({ membership, deployments, connectToPort }: RouteNeeds, path: string): Forward | undefined {
+  const [, service, written = ''] = PORT_PATH.exec(path) ?? []
+  if (service === undefined) return undefined
+
+  const route = 'GET /services/{name}/forward/{port}'
+  return {
+    route,
+    target: `${service}:${written}`,
+    async open(rights) {
+      rights.requireTarget(route, service)
+      if (!deployments || !connectToPort) throw coordinatorOnly(membership, 'forward ports')
+
+      const port = portOf(deployments.get(service), written)
+      // The service may move or restart while the connection is open.
+      return async () => connectToPort(`${service}:${port}`, nodesOf(deployments.get(service)))
+    },
+  }
+}
+
+function siteForward({ membership, previews, privateGateways }: RouteNeeds, path: string): Forward | undefined {
+  const [, project, name = ''] = SITE_PATH.exec(path) ?? []
+  if (project === undefined) return undefined
+
+  return {
+    route: 'GET /api/previews/{project}/{name}/site',
+    target: previewProjectOf(project, name),
+    async open(rights, cleanups) {
+      if (!previews || !privateGateways) throw coordinatorOnly(membership, 'manage previews')
+
+      const { hosts } = cleanups.use(previews.rehearsals.attend(rehearsalOf({ project, name }, rights)))
+      const { port } = cleanups.use(await privateGateways.open(hosts))
+      return async () => {
+        const socket = createConnection({ port, host: '127.0.0.1', allowHalfOpen: true, noDelay: true })
+        await once(socket, 'connect')
+        return socket
+      }
+    },
   }
 }
 

@@ -127,7 +127,13 @@ export const PROJECT_REQUEST = z.strictObject({
   ...CHANGE_INTENT.shape,
   reason: DEPLOY_REQUEST.shape.reason,
   preview: describe(
-    z.strictObject({ project: PROJECT_NAME, name: PREVIEW_NAME }).optional(),
+    z
+      .strictObject({
+        project: PROJECT_NAME,
+        name: PREVIEW_NAME,
+        is_rehearsal: describe(z.literal(true).optional(), 'Set by `p2p try`. No public gateway gets its hosts'),
+      })
+      .optional(),
     'Deploy a preview of this project, with the limits of previews. The path must name `PROJECT-preview-NAME`',
   ),
 })

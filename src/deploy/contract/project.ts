@@ -7,6 +7,7 @@ import type { HostSteps } from './host-steps.ts'
 import type { OperationStatus } from './operation.ts'
 import type * as schemas from './project-schemas.ts'
 import type { RevisionBuild } from '../../builds/contract/build.ts'
+import type { RehearsedHost } from '../../pushes/contract/rehearsals.ts'
 import type { DeployRights } from './rights.ts'
 import type { ProjectAccess } from './project-access.ts'
 import type { ProjectLimits } from './project-limits.ts'
@@ -61,6 +62,8 @@ export interface ProjectRequest extends Omit<SentRequest, 'services'> {
   confinement?: Pick<ProjectPlan, 'warnings' | 'refusals'> & {
     sharedSecrets: readonly string[]
     limits: { instances: number; memoryMb: number }
+    /** Set for a rehearsal, whose services get no hosts. */
+    rehearsedHosts?: readonly RehearsedHost[]
   }
   /** The agent whose proposal a user has approved. */
   proposedBy?: string

@@ -3,6 +3,7 @@ import type { NodeId, UserRole } from '../../base/cluster/identity.ts'
 import type { HostRoutes } from './route-traffic.ts'
 import type { ClientRules } from '../../base/net/client-rules.ts'
 import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
+import type { RehearsedHost } from '../../pushes/contract/rehearsals.ts'
 
 /** Maximum number of hosts and gateways in a cluster. */
 export const HOSTS_MAX = CLUSTER_LIMITS.hosts.max
@@ -271,4 +272,10 @@ export interface SetHostOptions {
   move?: boolean
   /** Checks the change without storing it. */
   dryRun?: boolean
+}
+
+/** Leader only. */
+export interface PrivateGateways {
+  /** Serves these hosts in plain HTTP at a port of 127.0.0.1, until the result is disposed of. */
+  open(hosts: readonly RehearsedHost[]): Promise<Disposable & { port: number }>
 }

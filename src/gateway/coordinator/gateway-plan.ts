@@ -37,9 +37,6 @@ export async function planOfGateway(
   const isGuarded = (host: Host): boolean =>
     table.loginOf(host.name) !== undefined || host.passwordHash !== undefined || isDashboard(host)
   const guardedHosts = forAnyVersion.filter(isGuarded)
-  const targets = new Set(hosts.filter(({ service }) => service !== undefined).map(targetOf))
-  for (const host of bucketHosts)
-    if (host.bucket?.isPublic) targets.add(targetOf({ ...host, port: PUBLIC_OBJECTS_PORT }))
   const names = new Set(hosts.map(({ name }) => name).filter((name) => !isAddress(name)))
   const certificates: HostCertificate[] = []
   for (const name of names) certificates.push(await certificateFor(name, needs))
@@ -52,11 +49,18 @@ export async function planOfGateway(
     ...(bucketHosts.length > 0 && { bucketHosts }),
     ...(guardedHosts.length > 0 && { guardedHosts, signIn: signInEndpoint(gateway, hosts, needs) }),
     certificates,
-    permits: permits.for(targets),
+    permits: permits.for(targetsOf(hosts)),
     ...(needs.cloudflare && { cloudflare: needs.cloudflare }),
     ...(isDrained && { isDrained }),
     thumbprint,
   }
+}
+
+/** Returns what a gateway needs permits for. */
+export function targetsOf(hosts: readonly Host[]): Set<string> {
+  const targets = new Set(hosts.filter(({ service }) => service !== undefined).map(targetOf))
+  for (const host of hosts) if (host.bucket?.isPublic) targets.add(targetOf({ ...host, port: PUBLIC_OBJECTS_PORT }))
+  return targets
 }
 
 function placeholderFor(original: Host): Host {

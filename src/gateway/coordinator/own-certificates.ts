@@ -88,7 +88,7 @@ export class OwnCertificates {
   }
 }
 
-function renewalMs({ issuedAtMs, notAfterMs }: OwnCertificate): number {
+export function renewalMs({ issuedAtMs, notAfterMs }: OwnCertificate): number {
   return issuedAtMs + (notAfterMs - issuedAtMs) * RENEWAL_AT
 }
 

@@ -1,1 +1,2 @@
 export { runGateway } from './main.ts'
+export { startPrivateGateway } from './private-gateway.ts'

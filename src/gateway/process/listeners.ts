@@ -30,7 +30,7 @@ const IDLE_MS_MAX = 75_000
  */
 const KEEPALIVE: [idleMs?: number, intervalMs?: number, probes?: number] =
   Socket.prototype.setKeepAlive.length > 2 ? [30_000, 10_000, 5] : []
-const HEADER_BYTES_MAX = 32 * 1024
+export const HEADER_BYTES_MAX = 32 * 1024
 const CONNECTIONS_MAX = 10_000
 /** Maximum number of connections per IPv4 address or IPv6 network. Trusted proxies are exempt. */
 const CONNECTIONS_PER_ADDRESS_MAX = 1_000

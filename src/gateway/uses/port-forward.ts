@@ -60,18 +60,24 @@ export function connectForward(clock: Clock, dial: () => Promise<Duplex>, onClos
   }
 }
 
-/**
- * Carries one local connection.
- * @param onReset called if the far side breaks the connection later
- * @throws {Error} with the reason if no instance accepts it
- */
-export async function forwardConnection(client: ForwardClient, socket: Socket, onReset: () => void): Promise<void> {
+/** Opens one connection to the target. @throws {Error} with the reason if it does not accept that */
+export async function openForward(client: ForwardClient): Promise<Http2Stream> {
   const connection = await client.connect()
   const { stream, status } = await connection.open({}).catch(async () => {
     if (connection.watch.isSilent) return (await client.connect()).open({})
     throw new Error('the connection to the coordinator was lost')
   })
   if (status !== USE_STATUS.open) throw new Error(await text(stream.end()))
+  return stream
+}
+
+/**
+ * Carries one local connection.
+ * @param onReset called if the far side breaks the connection later
+ * @throws {Error} with the reason if no instance accepts it
+ */
+export async function forwardConnection(client: ForwardClient, socket: Socket, onReset: () => void): Promise<void> {
+  const stream = await openForward(client)
   stream.once('close', () => {
     if (stream.rstCode && !socket.destroyed) onReset()
   })

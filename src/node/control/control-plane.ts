@@ -215,6 +215,7 @@ export async function buildControlPlane(
       ...(term.group && { isCoordinator: term.group.has }),
       dashboard: coordinator.metrics,
       gatewayAdmin: gateways.admin,
+      privateGateways: gateways.privateGateways,
       zones: gateways.admin.zones,
       hostRecovery: gateways.admin.recovery,
       hostSignIns: gateways.signIns,

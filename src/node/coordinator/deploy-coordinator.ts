@@ -462,6 +462,7 @@ export function createDeployCoordinator(
     runner,
     changes,
     artifacts,
+    copies,
     store: previewStore,
     secrets: secretStore,
     restores: operations,

@@ -5,12 +5,13 @@ import type { ControlStore } from '../../base/store/control-store.ts'
 import { ConfigError } from '../../base/errors.ts'
 import { formatGatewayId } from '../../base/cluster/identity.ts'
 import type { NodeConfig } from '../../config/index.ts'
-import type { GatewayAdmin, HostFinding } from '../../gateway/contract/gateway-admin.ts'
+import type { GatewayAdmin, HostFinding, PrivateGateways } from '../../gateway/contract/gateway-admin.ts'
 import type { HostSignIns } from '../../gateway/contract/host-sign-ins.ts'
 import {
   type CertificateSubject,
   CodedSignIns,
   createGatewayAdmin,
+  createPrivateGateways,
   createSignInMethods,
   type GatewayAdminNeeds,
   type OwnCertificate,
@@ -38,6 +39,7 @@ const CHECK_MS_MAX = 15_000
 export interface GatewayControl {
   /** Start this after services and gossip. */
   admin: ReturnType<typeof createGatewayAdmin>
+  privateGateways: PrivateGateways
   /** Provides the gateways and hosts for which host metrics are calculated. */
   view: NonNullable<ClusterMetricsNeeds['gatewayAdmin']>
   /** Reports the nodes that have rejoined without their gateway, and the problems of DNS zones. */
@@ -118,6 +120,20 @@ export async function createGatewayControl(
   })
   return {
     admin,
+    privateGateways: createPrivateGateways(
+      {
+        clock,
+        random,
+        log,
+        signer,
+        membership: node.gossip,
+        transport: node.transport,
+        authority: gatewayAuthority(ca),
+        revocations: ca.revocations,
+        buckets: deployedBuckets,
+      },
+      identity,
+    ),
     sites,
     ...createHostSignIns(() => admin, tokenIssuer, identity.cluster),
     checkHost: (host) => admin.check(parseHost(host), AbortSignal.timeout(CHECK_MS_MAX)),

@@ -23,7 +23,7 @@ export {
 } from './report-crash.ts'
 export { removeFolder } from './remove-folder.ts'
 export { canReplaceProcess, needsSupervisor, replaceProcess, supervise } from './replace-process.ts'
-export { runScript } from './run-script.ts'
+export { killGroup, runScript } from './run-script.ts'
 export { openWindowsGroup, type WindowsGroup } from './windows-group.ts'
 export { turnToStart } from './start-turn.ts'
 export { installedNodejs, installedNodejsVariables, nodejsDirectories } from './installed-nodejs.ts'

@@ -72,7 +72,7 @@ export function runScript(
   return promise.finally(() => signal.removeEventListener('abort', kill))
 }
 
-function killGroup(pid: number): void {
+export function killGroup(pid: number): void {
   try {
     process.kill(-pid, 'SIGKILL')
   } catch {

@@ -33,6 +33,11 @@ export function withLocalOrigins(value: string, port: number): string {
   return value.replaceAll(/\b(http|ws)s?:\/\/(\{host:[\w-]+\})(?!:)/g, `$1://$2:${port}`)
 }
 
+/** Like {@link withLocalOrigins}, for a local port that serves HTTPS. */
+export function withSecureLocalOrigins(value: string, port: number): string {
+  return value.replaceAll(/\b(http|ws)s?:\/\/(\{host:[\w-]+\})(?!:)/g, `$1s://$2:${port}`)
+}
+
 function partsOf(host: string): { name: string; path: string } {
   const [name = '', ...segments] = host.split('/')
   return { name: name.toLowerCase().replace(/\.$/, ''), path: segments.map((segment) => `/${segment}`).join('') }

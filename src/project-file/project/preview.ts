@@ -13,6 +13,7 @@ export interface PreviewChoice {
   /** The original project. */
   project: string
   name: string
+  is_rehearsal?: true
 }
 
 /** Accepts a branch as well as a name, so that a CI job can pass its branch. @throws {CliError} P2P_CLI_USAGE */

@@ -269,5 +269,7 @@ export const PROJECT_FILE = z.strictObject({
   tasks: TEXT.optional(),
   /** With `auto`, the cluster undoes a change that [fails its trial](docs/reference/trials.md). With `manual`, the default, it only reports it. */
   undo: UNDO_MODE.optional(),
+  /** A shell command that [`p2p try`](docs/guides/rehearsals.md) runs on your computer, with the site's address in `SITE_URL`. */
+  test: TEXT.optional(),
 })
 export type ProjectFile = z.input<typeof PROJECT_FILE>

@@ -2,6 +2,7 @@ import { hash } from 'node:crypto'
 import type { Internal } from '../../base/json/field-names.ts'
 import { isPreviewName, PREVIEW_NAME_LENGTH_MAX } from './preview-name.ts'
 import type * as schemas from './preview-schemas.ts'
+import type { Rehearsals } from './rehearsals.ts'
 import { repositoryIdOf } from './repository-id.ts'
 import type { ProjectRequest } from '../../deploy/contract/project.ts'
 
@@ -45,6 +46,7 @@ export function isCreatedBy(preview: Pick<PreviewStatus, 'repository'>, url: str
 
 /** Manages previews; leader only. `project` is always the original, such as `shop`. */
 export interface Previews {
+  readonly rehearsals: Rehearsals
   /** Returns the settings of each project that may have previews. */
   settings(): PreviewSettings[]
   /** Replaces the project's settings. @throws {DeployError} P2P_DEPLOY_REFUSED */

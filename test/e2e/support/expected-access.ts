@@ -55,6 +55,12 @@ const BUILD_JOB = {
 }
 const COPY = { ...NAMED, id: 'x-00000000', is_pinned: false }
 
+const REHEARSING = [
+  'GET /api/previews/{project}/{name}/site',
+  'POST /api/previews/{project}/{name}/examine',
+  'POST /api/previews/{project}/{name}/restart',
+]
+
 /** A token for previews is in no row. It gets only these routes and the open ones. */
 export const FOR_PREVIEWS = [
   ...['/install/cli', '/auth/session', '/cluster/nodes'].map((path) => `GET ${path}`),
@@ -69,6 +75,7 @@ export const FOR_PREVIEWS = [
   'POST /api/projects/{project}/plan',
   'PUT /api/projects/{project}',
   'DELETE /api/previews/{project}/{name}',
+  ...REHEARSING,
 ]
 
 /** Nor is an agent, which also reads its project and proposes a rollback. */
@@ -321,6 +328,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
   ],
   ['create a project as a member', OPERATORS, ['POST /api/projects']],
   ['remove a preview', OPERATORS, ['DELETE /api/previews/{project}/{name}']],
+  ['rehearse a project', OPERATORS, REHEARSING],
   ["widen what a project's code may reach", ADMINS, ['POST /api/projects/{project}/access']],
   ['limit a project', ADMINS, ['POST /api/projects/{project}/limits']],
   ['allow previews', ADMINS, ['PUT /api/previews/{project}', 'DELETE /api/previews/{project}']],

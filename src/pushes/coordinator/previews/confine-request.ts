@@ -1,5 +1,6 @@
 import { PREVIEW_LIMITS } from '../../contract/preview-schemas.ts'
 import { type PreviewSettings, previewPrefixOf } from '../../contract/previews.ts'
+import type { RehearsedHost } from '../../contract/rehearsals.ts'
 import type { ProjectRequest, RequestedService } from '../../../deploy/contract/project.ts'
 import { limitsOf } from '../../../deploy/contract/rights.ts'
 
@@ -19,6 +20,7 @@ export interface ConfinementFacts {
 export function confineRequest(request: ProjectRequest, name: string, facts: ConfinementFacts): ProjectRequest {
   const { settings } = facts
   const { instances = PREVIEW_LIMITS.instances, memoryMb = PREVIEW_LIMITS.memoryMb } = settings
+  const isRehearsal = request.preview?.isRehearsal
   const lowered: string[] = []
   const shared = `${previewPrefixOf(settings.project)}/`
   const own = `${request.project}/`
@@ -50,7 +52,9 @@ export function confineRequest(request: ProjectRequest, name: string, facts: Con
         ...wanted,
         request: { ...limited, ...(secrets && { secrets: renamed(secrets, resolve) }) },
         build: wanted.build && { ...wanted.build, secrets: renamed(wanted.build.secrets ?? {}, resolve) },
-        hosts: wanted.hosts?.map((host) => (isOpen ? host : { ...host, login: host.login ?? 'viewer' })),
+        hosts: isRehearsal
+          ? []
+          : wanted.hosts?.map((host) => (isOpen ? host : { ...host, login: host.login ?? 'viewer' })),
         backup: false,
         adopts: false,
       }
@@ -61,7 +65,7 @@ export function confineRequest(request: ProjectRequest, name: string, facts: Con
   const leftOut = request.services.flatMap((wanted) => {
     const { service, backup, hosts = [] } = wanted
     if (isScheduled(wanted)) return `${service}, because it runs on a schedule`
-    const isOpened = !settings.isPublic && hosts.some(({ login }) => login === null)
+    const isOpened = !isRehearsal && !settings.isPublic && hosts.some(({ login }) => login === null)
     return [...(backup ? [`the backups of ${service}`] : []), ...(isOpened ? [`"login: none" of ${service}`] : [])]
   })
   if (request.isAgent && settings.seed !== undefined) leftOut.push('the seed data, because an agent deploys it')
@@ -77,10 +81,11 @@ export function confineRequest(request: ProjectRequest, name: string, facts: Con
       project: request.project,
       expectedProjects: limitsOf(request.rights)?.expectedProjects ?? [],
     },
-    preview: { project: settings.project, name },
+    preview: { project: settings.project, name, ...(isRehearsal && { isRehearsal }) },
     confinement: {
       sharedSecrets: secrets.filter((secret) => secret.startsWith(shared) && !facts.isForeignSecret(secret)),
       limits: { instances, memoryMb },
+      ...(isRehearsal && { rehearsedHosts: request.services.flatMap(rehearsedHostsOf) }),
       warnings: [
         ...leftOut.map((text) => `Left out of the preview: ${text}`),
         ...lowered.map((text) => `The limits of previews lower ${text}`),
@@ -88,6 +93,10 @@ export function confineRequest(request: ProjectRequest, name: string, facts: Con
       refusals: problems.map((message) => ({ code: 'P2P_RPC_ACCESS_DENIED', message })),
     },
   }
+}
+
+function rehearsedHostsOf({ service, hosts = [] }: RequestedService): RehearsedHost[] {
+  return hosts.map(({ host, sticky, stripPrefix }) => ({ host, service, sticky, stripPrefix }))
 }
 
 function renamed<Name extends string | null>(

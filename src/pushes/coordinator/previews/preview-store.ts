@@ -1,5 +1,6 @@
 import type { ControlStore } from '../../../base/store/control-store.ts'
 import type { PreviewSettings, PreviewStatus } from '../../contract/previews.ts'
+import type { RehearsedHost } from '../../contract/rehearsals.ts'
 import { Records } from '../../../deploy/coordinator/records.ts'
 
 const SETTINGS = 'deploy/preview-settings/'
@@ -13,6 +14,8 @@ export interface PreviewRecord
   > {
   /** Set while only agents have deployed it. It is then never seeded. */
   isOfAgent?: true
+  /** Set for a rehearsal, which is never seeded either. */
+  rehearsal?: { hosts: readonly RehearsedHost[] } | undefined
   /** Set until it has been seeded. `operation` is the restore. */
   seed?: { from: string; operation?: number } | undefined
   /** Why it could not be seeded. Its next deploy tries again. */

@@ -3,7 +3,9 @@ import { SerialQueue } from '../../../base/async/serial-queue.ts'
 import { isServiceName } from '../../../base/services/service-name.ts'
 import type { Timer } from '../../../base/time.ts'
 import type { OperationTarget } from '../../../deploy/contract/operation.ts'
-import { PREVIEW_LIMITS } from '../../contract/preview-schemas.ts'
+import { StoredRehearsals, type StoredRehearsalsNeeds } from './stored-rehearsals.ts'
+import { toCamelCase } from '../../../base/json/field-names.ts'
+import { ALLOW_PREVIEWS, PREVIEW_LIMITS } from '../../contract/preview-schemas.ts'
 import {
   type Previews,
   type PreviewSettings,
@@ -35,10 +37,18 @@ export interface StoredPreviewsNeeds extends ProjectErasureNeeds {
   runner: OperationRunner
   restores: Pick<Restores, 'restore' | 'restorePoints'>
   changes: Pick<ServiceChanges, 'deploy'>
+  copies: StoredRehearsalsNeeds['copies']
+}
+
+/** Who deploys a preview, and for what. */
+interface Purpose {
+  isAgent?: boolean | undefined
+  isRehearsal?: boolean | undefined
 }
 
 /** Decides which previews may exist, and seeds, expires and removes them. Their deploys are those of any project. */
 export class StoredPreviews implements Previews {
+  readonly rehearsals: StoredRehearsals
   readonly #needs: StoredPreviewsNeeds
   readonly #store: PreviewStore
   readonly #changes = new SerialQueue()
@@ -52,6 +62,7 @@ export class StoredPreviews implements Previews {
   constructor(needs: StoredPreviewsNeeds) {
     this.#needs = needs
     this.#store = needs.store
+    this.rehearsals = new StoredRehearsals(needs)
   }
 
   start(): void {
@@ -72,15 +83,10 @@ export class StoredPreviews implements Previews {
   }
 
   allow(settings: PreviewSettings, by: string): Promise<void> {
-    const { records, state, router } = this.#needs
+    const { records, router } = this.#needs
     const { project } = settings
-    const prefix = previewPrefixOf(project)
     return this.#changes.run(async () => {
-      if (state.plan(prefix) ?? this.#needs.projects.get(prefix))
-        throw refusal(`Previews would share the secrets ${prefix}/… with ${prefix}. Remove or rename that first`)
-      const isWithin = (inner: string, outer: string): boolean => `${inner}-`.startsWith(`${previewPrefixOf(outer)}-`)
-      const other = this.settings().find((each) => isWithin(project, each.project) || isWithin(each.project, project))
-      if (other) throw refusal(`The names of previews of ${project} and ${other.project} would overlap. Rename one`)
+      this.#requireOwnPrefix(project)
       await this.#store.settings.set(project, settings)
       if (settings.isPublic) return
       for (const { runsAs } of this.#previewsOf(project)) {
@@ -110,8 +116,9 @@ export class StoredPreviews implements Previews {
 
   /** Records a preview just before its deploy changes anything. @throws {DeployError} like {@link confine} */
   async admit(request: ProjectRequest, by: string): Promise<void> {
-    const { project, preview, isAgent } = request
-    if (preview) await this.#renew(preview.project, preview.name, by, { isAgent })
+    const { project, preview, isAgent, confinement } = request
+    const rehearsal = confinement?.rehearsedHosts && { hosts: confinement.rehearsedHosts }
+    if (preview) await this.#renew(preview.project, preview.name, by, { isAgent, rehearsal })
     else this.#requireOrdinary(project)
   }
 
@@ -139,7 +146,10 @@ export class StoredPreviews implements Previews {
       throw new DeployError('P2P_DEPLOY_INVALID', `This preview must be deployed as the project ${runsAs}`)
     return confineRequest(request, preview.name, {
       isBucket: (artifact) => this.#needs.artifacts.get(artifact)?.manifest.managedBucket !== undefined,
-      settings: this.#check(preview.project, preview.name, request.isAgent),
+      settings: this.#check(preview.project, preview.name, {
+        isAgent: request.isAgent,
+        isRehearsal: request.preview?.isRehearsal,
+      }),
       services: projects.servicesOf(runsAs),
       hasSecret: (name) => secrets.version(name) !== undefined,
       isForeignSecret: (name) => this.isForeignSecret(preview.project, name),
@@ -163,6 +173,29 @@ export class StoredPreviews implements Previews {
     return this.#store.previews.all().filter((record) => record.project === project && !record.removal)
   }
 
+  #requireOwnPrefix(project: string): void {
+    const prefix = previewPrefixOf(project)
+    if (this.#needs.state.plan(prefix) ?? this.#needs.projects.get(prefix))
+      throw refusal(`Previews would share the secrets ${prefix}/… with ${prefix}. Remove or rename that first`)
+
+    const isWithin = (inner: string, outer: string): boolean => `${inner}-`.startsWith(`${previewPrefixOf(outer)}-`)
+    const other = this.settings().find((each) => isWithin(project, each.project) || isWithin(each.project, project))
+    if (other) throw refusal(`The names of previews of ${project} and ${other.project} would overlap. Rename one`)
+  }
+
+  /** A user's rehearsal needs no permission, because it gets no host and no data. */
+  #settingsFor(project: string, { isAgent, isRehearsal }: Purpose): PreviewSettings {
+    const allowed = this.#store.settings.get(project)
+    if (allowed) return isRehearsal ? { ...allowed, seed: undefined } : allowed
+    if (!isRehearsal || isAgent)
+      throw refusal(
+        `Previews of ${project} are not allowed. Ask an admin to run: p2p previews allow ${project} --hosts PATTERN`,
+      )
+
+    this.#requireOwnPrefix(project)
+    return { project, ...toCamelCase(ALLOW_PREVIEWS.parse({ hosts: [] })) }
+  }
+
   #requireOrdinary(project: string): void {
     const record = this.#store.previews.get(project)
     if (record) throw refusal(`${project} is a preview of ${record.project}. Deploy it with --preview ${record.name}`)
@@ -171,13 +204,10 @@ export class StoredPreviews implements Previews {
   }
 
   /** @returns the settings that apply @throws {DeployError} unless the preview may be deployed now */
-  #check(project: string, name: string, isAgent = false): PreviewSettings {
+  #check(project: string, name: string, purpose: Purpose): PreviewSettings {
+    const { isAgent, isRehearsal = false } = purpose
     const { records, state, secrets, projects, reconciler } = this.#needs
-    const settings = this.#store.settings.get(project)
-    if (!settings)
-      throw refusal(
-        `Previews of ${project} are not allowed. Ask an admin to run: p2p previews allow ${project} --hosts PATTERN`,
-      )
+    const settings = this.#settingsFor(project, purpose)
     // Any coordinator may have to take over.
     const outdated = reconciler
       .planNodes()
@@ -189,6 +219,8 @@ export class StoredPreviews implements Previews {
     const record = this.#store.previews.get(runsAs)
     if (record?.project === project && !record.removal) {
       if (isAgent) requireOfAgent(record)
+      if (isRehearsal !== (record.rehearsal !== undefined))
+        throw refusal(`${runsAs} is ${isRehearsal ? 'an ordinary preview' : 'in use by p2p try'}. Choose another name`)
       return settings
     }
     const removal = this.#removals.get(runsAs)
@@ -227,11 +259,16 @@ export class StoredPreviews implements Previews {
     project: string,
     name: string,
     by: string,
-    { branch, repository, isAgent }: { branch?: string; repository?: string; isAgent?: boolean | undefined },
+    {
+      branch,
+      repository,
+      isAgent,
+      rehearsal,
+    }: { branch?: string; repository?: string } & Pick<Purpose, 'isAgent'> & Pick<PreviewRecord, 'rehearsal'>,
   ): Promise<PreviewRecord> {
     const runsAs = previewProjectOf(project, name)
     return this.#changes.run(async () => {
-      const { expireMs, seed } = this.#check(project, name, isAgent)
+      const { expireMs, seed } = this.#check(project, name, { isAgent, isRehearsal: rehearsal !== undefined })
       const from = isAgent ? undefined : seed
       const current = this.#previewsOf(project).find((record) => record.name === name)
       if (branch !== undefined && (current?.branch ?? branch) !== branch)
@@ -249,6 +286,7 @@ export class StoredPreviews implements Previews {
         branch: branch ?? current?.branch,
         repository: creatorOf(current, repository),
         ...(isAgent && { isOfAgent: true }),
+        ...(rehearsal && { rehearsal }),
         ...(keepsData ? { seed: current.seed, problem: current.problem } : from !== undefined && { seed: { from } }),
       }
       await this.#store.previews.set(runsAs, record)
@@ -291,8 +329,10 @@ export class StoredPreviews implements Previews {
   }
 
   /** A preview that is being deployed is still wanted. */
-  #hasExpired({ runsAs, expiresAtMs }: PreviewRecord): boolean {
-    return expiresAtMs <= this.#needs.clock.wallMs() && !this.#needs.runner.workingOn(targetOf(runsAs))
+  #hasExpired({ runsAs, expiresAtMs, rehearsal }: PreviewRecord): boolean {
+    const isBusy = this.#needs.runner.workingOn(targetOf(runsAs)) !== undefined
+    if (rehearsal) return this.rehearsals.isAbandoned(runsAs, isBusy)
+    return expiresAtMs <= this.#needs.clock.wallMs() && !isBusy
   }
 
   #isDeployed(project: string): boolean {
@@ -310,6 +350,7 @@ export class StoredPreviews implements Previews {
     // A new preview may have taken the name.
     await this.#change(runsAs, (record) => record.removal === removal && this.#store.previews.delete(runsAs))
     this.#removals.delete(runsAs)
+    this.rehearsals.forget(runsAs)
     this.#needs.log.info('Preview removed', { project: runsAs, by: removal.by })
   }
 
@@ -338,7 +379,14 @@ export class StoredPreviews implements Previews {
     await save({ seed: undefined, problem: failure })
   }
 
-  #statusOf({ seed, problem, removal, isOfAgent: _isOfAgent, ...record }: PreviewRecord): PreviewStatus {
+  #statusOf({
+    seed,
+    problem,
+    removal,
+    isOfAgent: _isOfAgent,
+    rehearsal: _rehearsal,
+    ...record
+  }: PreviewRecord): PreviewStatus {
     const { hosts = [], source, deploy } = this.#needs.projects.get(record.runsAs) ?? {}
     const lost = hosts.filter(
       (host) => this.#needs.router().find(host)?.service.startsWith(`${record.runsAs}-`) === false,

@@ -585,6 +585,16 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     init: { method: 'DELETE' },
     status: 202,
   }),
+  'GET /api/previews/{project}/{name}/site': () => ({ path: '/api/previews/shop/cart/site', status: 426 }),
+  'POST /api/previews/{project}/{name}/examine': () => ({
+    path: '/api/previews/shop/cart/examine',
+    init: { method: 'POST' },
+  }),
+  'POST /api/previews/{project}/{name}/restart': () => ({
+    path: '/api/previews/shop/cart/restart',
+    init: { method: 'POST' },
+    status: 202,
+  }),
   'POST /api/deployments/{service}/hosts': () => ({
     path: '/api/deployments/shop/hosts',
     init: jsonBody({ hosts: [{ host: 'shop.example' }] }),

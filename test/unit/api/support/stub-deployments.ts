@@ -422,6 +422,11 @@ const PREVIEW: PreviewStatus = {
 }
 
 export const stubPreviews: Previews = {
+  rehearsals: {
+    attend: () => ({ hosts: [], [Symbol.dispose]: () => {} }),
+    examine: async () => ({ outsideVolumes: [] }),
+    restart: async () => OPERATION,
+  },
   settings: () => [],
   allow: async () => {},
   disallow: async () => {},

@@ -1,0 +1,96 @@
+import { once } from 'node:events'
+import { type ClientRequest, type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http'
+import { connectForward, openForward, PORT_FORWARD_PROTOCOL } from '../../api/index.ts'
+import type { CliContext } from '../../client/context.ts'
+import type { Session } from '../../client/session/connect.ts'
+import { upgradeConnection } from '../../client/session/upgrade-connection.ts'
+import { systemClock } from '../../node/index.ts'
+
+/** Only this much of a body is searched for the values that the test has written. */
+const BODY_BYTES_MAX = 1_024 * 1_024
+/** Longer than a gateway waits for an instance. */
+const RESPONSE_MS_MAX = 30_000
+const REDIAL_MS = 500
+
+export interface SiteRequest {
+  method: string
+  /** The path and the query. */
+  url: string
+  headers: IncomingHttpHeaders
+}
+
+export interface SiteResponse {
+  status: number
+  body: Buffer
+}
+
+/** Sends requests to a rehearsal's gateway. The rehearsal is not removed while this is open. */
+export class SiteClient {
+  /** Set once a connection to the leader has been lost. A failure may then have that cause. */
+  wasDisconnected = false
+  readonly #tunnels: ReturnType<typeof connectForward>
+  readonly #closing = new AbortController()
+
+  constructor(cli: CliContext, session: Session, { project, name }: { project: string; name: string }) {
+    const { signal } = this.#closing
+    const path = `/api/previews/${project}/${name}/site`
+    const dial = () => session.open((node) => upgradeConnection(node, path, PORT_FORWARD_PROTOCOL, signal), signal)
+    this.#tunnels = connectForward(systemClock, dial, () => {
+      if (signal.aborted) return
+
+      this.wasDisconnected = true
+      // If this fails, the next request tries again and reports why.
+      cli
+        .pause(REDIAL_MS, signal)
+        .then(this.#tunnels.connect)
+        .catch(() => {})
+    })
+  }
+
+  async connect(): Promise<void> {
+    await this.#tunnels.connect()
+  }
+
+  /** The caller writes the body and ends the request. */
+  async open({ method, url, headers }: SiteRequest): Promise<ClientRequest> {
+    const stream = await openForward(this.#tunnels).catch((error: unknown) => {
+      this.wasDisconnected = true
+      throw error
+    })
+
+    // A compressed body could not be searched.
+    const own = { 'x-forwarded-proto': 'https', 'accept-encoding': 'identity' }
+    const connection = headers.upgrade === undefined ? 'close' : 'upgrade'
+    return request({ createConnection: () => stream, method, path: url, headers: { ...headers, ...own, connection } })
+  }
+
+  /** Sends a request without a body. Rejects if no whole response arrives in time. */
+  async send(sent: SiteRequest, signal: AbortSignal): Promise<SiteResponse> {
+    const outgoing = await this.open(sent)
+    const until = AbortSignal.any([signal, AbortSignal.timeout(RESPONSE_MS_MAX)])
+    try {
+      const [response] = (await once(outgoing.end(), 'response', { signal: until })) as [IncomingMessage]
+      const bodyOf = collectBody(response)
+      await once(response, 'end', { signal: until })
+      return { status: response.statusCode ?? 0, body: bodyOf() }
+    } finally {
+      outgoing.on('error', () => {}).destroy()
+    }
+  }
+
+  close(): void {
+    this.#closing.abort()
+    this.#tunnels.close()
+  }
+}
+
+/** Starts to read a body. @returns a function that gives the beginning of what has arrived */
+export function collectBody(message: IncomingMessage): () => Buffer {
+  const chunks: Buffer[] = []
+  let bytes = 0
+  message.on('data', (chunk: Buffer) => {
+    if (bytes < BODY_BYTES_MAX) chunks.push(chunk)
+    bytes += chunk.length
+  })
+  return () => Buffer.concat(chunks)
+}

@@ -1,0 +1,105 @@
+import { once } from 'node:events'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { createServer, type Server } from 'node:https'
+import type { AddressInfo } from 'node:net'
+import { type Duplex, pipeline } from 'node:stream'
+import { messageOf } from '../../base/errors.ts'
+import { collectBody, type SiteClient, type SiteRequest } from './site-client.ts'
+import type { TestTraffic } from './test-traffic.ts'
+
+/** Above the gateway's limit, so that the gateway is the one to refuse. */
+const HEADER_BYTES_MAX = 64 * 1_024
+
+/** Serves a rehearsal's hosts with HTTPS on this computer, and records what passes. */
+export class SiteServer {
+  readonly #server: Server = createServer({ requestTimeout: 0, maxHeaderSize: HEADER_BYTES_MAX })
+  readonly #sockets = new Set<Duplex>()
+
+  /** Takes a port before the deploy, because variables may contain it. */
+  async listen(): Promise<number> {
+    this.#server.on('connection', (socket) =>
+      this.#sockets.add(socket.once('close', () => this.#sockets.delete(socket))),
+    )
+    await once(this.#server.listen(0, '127.0.0.1'), 'listening')
+    return (this.#server.address() as AddressInfo).port
+  }
+
+  serve(certificate: { cert: string; key: string }, client: SiteClient, traffic: TestTraffic): void {
+    this.#server.setSecureContext(certificate)
+    this.#server.on('request', (incoming, response) => {
+      passRequest(client, traffic, incoming, response).catch((error: unknown) => refuse(response, error))
+    })
+    this.#server.on('upgrade', (incoming, socket, head) => {
+      socket.on('error', () => {})
+      passWebSocket(client, traffic, incoming, socket, head).catch(() => socket.destroy())
+    })
+  }
+
+  close(): void {
+    this.#server.close()
+    for (const socket of this.#sockets) socket.destroy()
+  }
+}
+
+function requestOf({ method = 'GET', url = '/', headers }: IncomingMessage): SiteRequest {
+  return { method, url, headers }
+}
+
+async function passRequest(
+  client: SiteClient,
+  traffic: TestTraffic,
+  incoming: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  const request = requestOf(incoming)
+  const outgoing = await client.open(request)
+  const sentBody = collectBody(incoming)
+  incoming.pipe(outgoing.on('error', () => {}))
+  response.once('close', () => outgoing.destroy())
+
+  const [received] = (await once(outgoing, 'response')) as [IncomingMessage]
+  const { statusCode: status = 502, headers } = received
+  const { connection: _connection, ...passed } = headers
+  const receivedBody = collectBody(received)
+  // The test may exit as soon as it has the headers.
+  const recordBody = traffic.record(request, sentBody(), { status, type: headers['content-type'] })
+  response.writeHead(status, passed).flushHeaders()
+  pipeline(received, response, () => recordBody(receivedBody()))
+}
+
+function refuse(response: ServerResponse, error: unknown): void {
+  if (response.headersSent) response.destroy()
+  else response.writeHead(502).end(`p2p try cannot reach the rehearsal: ${messageOf(error)}\n`)
+}
+
+async function passWebSocket(
+  client: SiteClient,
+  traffic: TestTraffic,
+  incoming: IncomingMessage,
+  socket: Duplex,
+  head: Buffer,
+): Promise<void> {
+  const request = requestOf(incoming)
+  const outgoing = await client.open(request)
+  const join = (received: IncomingMessage, far: Duplex, farHead: Buffer): void => {
+    traffic.record(request, Buffer.alloc(0), { status: received.statusCode ?? 0 })
+    socket.write(Buffer.concat([Buffer.from(headOf(received), 'latin1'), farHead]))
+    far.write(head)
+    pipeline(socket, far, socket, () => {})
+  }
+
+  outgoing.once('upgrade', join)
+  outgoing.once('response', ({ statusCode: status = 502 }) => {
+    traffic.record(request, Buffer.alloc(0), { status })
+    socket.end(`HTTP/1.1 ${status} Refused\r\ncontent-length: 0\r\nconnection: close\r\n\r\n`)
+    outgoing.destroy()
+  })
+  outgoing.on('error', () => socket.destroy()).end()
+}
+
+function headOf({ statusCode, statusMessage, headersDistinct }: IncomingMessage): string {
+  const lines = Object.entries(headersDistinct).flatMap(([name, values = []]) =>
+    values.map((value) => `${name}: ${value}`),
+  )
+  return `HTTP/1.1 ${statusCode} ${statusMessage}\r\n${lines.join('\r\n')}\r\n\r\n`
+}

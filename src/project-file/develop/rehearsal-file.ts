@@ -1,0 +1,65 @@
+/* Turns a `p2p.yaml` into the file that `p2p try` deploys as a preview. */
+import { PREVIEW_ENVIRONMENT } from '../../pushes/contract/previews.ts'
+import { type ParsedFile, parseProjectFile } from '../project/project-file.ts'
+import { bucketOfS3Key } from '../project/s3-variables.ts'
+import type { ServiceKeys } from '../project/service-keys.ts'
+import { localHost, mainHostname, withSecureLocalOrigins } from './local-hosts.ts'
+
+export interface RehearsalFile {
+  file: ParsedFile
+  /** The hosts of apps, such as `localhost` and `api.localhost/v1`. The main site comes first. */
+  sites: string[]
+  /** Includes those of buckets. */
+  hostnames: string[]
+  /** A sentence for each difference from a preview. */
+  notes: string[]
+}
+
+/** Applies the environment `preview` if there is one, but keeps production's layout of hosts. @throws {CliError} P2P_CLI_USAGE */
+export function rehearsalFile(text: string, path: string, port: number): RehearsalFile {
+  const production = parseProjectFile(text, path)
+  const hasEnvironment = production.environments.includes(PREVIEW_ENVIRONMENT)
+  const written = hasEnvironment ? parseProjectFile(text, path, PREVIEW_ENVIRONMENT) : production
+  const main = mainHostname(production.services)
+
+  const notes: string[] = []
+  const services = Object.entries(written.services).map(([key, original]) => {
+    const { strategy: _strategy, watch: _watch, ...keys } = original
+    const hosts = production.services[key]?.hosts ?? keys.hosts
+    if (hosts !== undefined) keys.hosts = [hosts].flat().map((host) => localHost(host, main))
+
+    const rules = (['login', 'rate-limit', 'deny'] as const).filter((name) => keys[name] !== undefined)
+    if (rules.length > 0) notes.push(`A rehearsal does not apply these keys of ${key}: ${rules.join(', ')}`)
+    return [key, withLocalAddresses(keys, port)] as const
+  })
+
+  const hostsOf = (keys: ServiceKeys): string[] => [keys.hosts ?? []].flat().filter((host) => !host.startsWith('*'))
+  const sites = services.flatMap(([, keys]) => (keys.bucket ? [] : hostsOf(keys)))
+  const hostnames = services.flatMap(([, keys]) => hostsOf(keys).map((host) => host.replace(/\/.*/s, '')))
+  const file: ParsedFile = {
+    ...written,
+    services: Object.fromEntries(services),
+    // A preview leaves out what it inherits from production, such as an env-file. These hosts are its own.
+    inherits: (keyPath) => keyPath.at(-1) !== 'hosts' && (!hasEnvironment || written.inherits(keyPath)),
+  }
+  return { file, notes, sites: sites.toSorted((a, b) => rankOf(a) - rankOf(b)), hostnames: [...new Set(hostnames)] }
+}
+
+function rankOf(host: string): number {
+  return host.split(/[./]/).length
+}
+
+function withLocalAddresses(original: ServiceKeys, port: number): ServiceKeys {
+  const keys = { ...original }
+  const withPort = (env: NonNullable<ServiceKeys['env']>): ServiceKeys['env'] =>
+    Object.fromEntries(Object.entries(env).map(([name, value]) => [name, withSecureLocalOrigins(String(value), port)]))
+
+  if (keys.env) keys.env = withPort(keys.env)
+  if (typeof keys.build === 'object' && keys.build.env) keys.build = { ...keys.build, env: withPort(keys.build.env) }
+  // Only the user's computer can reach the bucket's host.
+  if (keys.s3 !== undefined) keys.s3 = `${bucketOfS3Key(keys.s3)}.local`
+
+  // The test watches the instances better than a pause would.
+  const isJob = keys.once === true || keys.cron !== undefined
+  return isJob ? keys : { ...keys, 'healthy-for': '0s' }
+}

@@ -78,7 +78,7 @@ test('a failed order leads to the line that threw', {
 
   await t.test('a bug in the Python service', async () => {
     assert.match(await order('sofa'), /The order has failed/)
-    await follow(/POST \/orders.*shop-delivery\/estimate/)
+    await follow(/POST \/orders.*KeyError: 'sofa'/)
 
     const location = locationIn(delivery, 'main.py', BUG)
     await failure(`Failed in shop-delivery/estimate at ${location}: KeyError: 'sofa'`)

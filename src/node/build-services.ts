@@ -18,6 +18,7 @@ import type { LazyCoordination } from './control/lazy-coordination.ts'
 import { createDeployments, type DeploymentComponents } from './services/deployments.ts'
 import { createGatewayParts, type GatewayParts } from './gateway/gateway-parts.ts'
 import { ProgramCalls } from '../api/index.ts'
+import { databaseCertificates } from './services/database-certificates.ts'
 import { programKeyOf } from './services/program-key.ts'
 import { developmentSettings } from './development.ts'
 import type { ClusterAccess } from './join-cluster.ts'
@@ -83,6 +84,10 @@ export async function buildServices(
       // Another node may open a tunnel before the services exist. It is refused, because there are no permits yet.
       services: () => services.host,
       methods: programCalls,
+      certificateOf: databaseCertificates(vault.store),
+      stateDirectory,
+      // The state directory has the node's role in its name, unlike that of a systemd service.
+      installation: process.env['RUNTIME_DIRECTORY'] ?? stateDirectory,
       permits: () => permits(),
       routesOf: (service) => routesOf(service),
       shim: shim && new ShimListeners(shim),

@@ -21,6 +21,7 @@ export { packageFolders } from './drivers/package-folders.ts'
 export { derivesKeyIds, encodesSecrets, escapePlaceholders } from './drivers/placeholders.ts'
 export { holdsService, whyNoService } from './drivers/unusable-folder.ts'
 export type { ListenerOptions, UseAddress, UseListeners } from './drivers/use-addresses.ts'
+export { createTlsAcceptor, type TlsAcceptor, type TlsIdentity } from './processes/accept-tls.ts'
 export { connectionAdvice } from './processes/app-advice.ts'
 export type { TrialResult } from './containers/engine-firewall.ts'
 export {

@@ -3,6 +3,7 @@ import type { FailureCause } from '../base/services/failure-cause.ts'
 import type { Duplex, Readable, Writable } from 'node:stream'
 import type { ServiceKind } from '../base/services/service-name.ts'
 import type { SilenceReport } from '../base/services/silence.ts'
+import type { UsedDatabases } from '../base/services/used-database.ts'
 import type { Uses } from '../base/services/uses.ts'
 import type { MethodCallers } from '../service/calls/dispatch/caller-tracker.ts'
 import type { Permissions } from '../service/contract/permissions.ts'
@@ -48,6 +49,7 @@ export interface ServiceSpec {
   env?: Readonly<Record<string, string>>
   /** The ports of other services that this service may reach. Defaults to those in the manifest. */
   uses?: Uses
+  usedDatabases?: UsedDatabases
   /** The services that this service stops before, in addition to those in `uses`. Defaults to those in the manifest. */
   dependsOn?: readonly { service: string }[]
   /** Set for a service of a preview: the preview's services. */

@@ -37,6 +37,12 @@ export const WORKER_TIMEOUT = /\bWORKER TIMEOUT \(pid:/
 export const WORKER_TIMEOUT_ADVICE =
   'A request or the start of the app took longer than gunicorn allows. For slow uploads, give it threads, and otherwise more time: set GUNICORN_CMD_ARGS to "--threads 8 --timeout 120"'
 
+/** How Redis, PostgreSQL's drivers, MySQL and MongoDB report a client without a password. */
+export const NO_PASSWORD =
+  /\bNOAUTH\b|AuthenticationError: Authentication required|no password (?:supplied|was provided)|client password must be a|\(using password: NO\)|[Cc]ommand \w+ requires authentication/
+export const NO_PASSWORD_ADVICE =
+  'The app sent no password to its database, which needs one. Give that connection the whole URL, such as "{url:db}", or make it read a variable with "{url:db.password}"'
+
 /** Recognises the errors that other people's programs and the operating system print. */
 export function causeOfOutput(output: string): FailureCause | undefined {
   // A Unix socket, such as a container engine's, is not another service.

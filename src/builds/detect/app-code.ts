@@ -44,8 +44,6 @@ const SIGNS = {
   createsTables:
     /\.create_all\b|\bAutoMigrate\(|\b(?:[sS]equelize|db)\s*\.sync\(|synchronize: *true|migrationsRun: *true|\bmigrate\.New\w*\(|[mM]igrator(?:\(\))?\.up\(|goose\.Up|\.Schema\.Create\(|generate_schemas|^[^-\n]{0,200}CREATE TABLE IF NOT EXISTS/m,
   emptiesTables: /\.sync\(\{ *force: *true/,
-  requiresTls:
-    /ssl_require *= *True|\bssl["']?:\s*(?:[^?,\n]{0,60}(?:[pP]rod|DATABASE_URL)[^?,]{0,30}\?\s*(?:false\s*:\s*)?)?(?:true\b|["']require|\{[^}]{0,80}rejectUnauthorized)|sslmode["']? *[=:] *["']?require/,
   /** A variable by which the app recognises another platform. */
   platform:
     /["'.](DYNO|RENDER|FLY_APP_NAME|RAILWAY_ENVIRONMENT|WEBSITE_HOSTNAME)(?:["']\)? +(?:not )?in os\.environ|["'][\])])/,

@@ -73,7 +73,7 @@ export async function specOf(
   const secrets = await needs.secretsOf(deployment, signal)
   const { folder, root, manifest, kind, image } = await needs.artifacts.ensure(deployment.artifact, signal, onProgress)
   signal.throwIfAborted()
-  const { env, uses, dependsOn, volumes, callsOnly, projectLimits } = deployment
+  const { env, uses, usedDatabases, dependsOn, volumes, callsOnly, projectLimits } = deployment
   const limited = withAdminLimits(
     withKeptMounts(needs.runnableManifest(manifest, image?.program), deployment),
     deployment,
@@ -104,6 +104,7 @@ export async function specOf(
     ...(env && { env }),
     ...(deployment.inherited && { projectEnv: projectEnvOf(deployment.inherited, secrets) }),
     ...(uses && { uses }),
+    ...(usedDatabases && { usedDatabases }),
     dependsOn,
     ...(volumes && { volumes }),
     ...(keptFiles.length > 0 && { keptFiles }),

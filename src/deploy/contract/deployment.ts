@@ -2,6 +2,7 @@ import type { FailureCause } from '../../base/services/failure-cause.ts'
 import type { Internal } from '../../base/json/field-names.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { NodeFeature } from '../../base/cluster/member.ts'
+import type { UsedDatabases } from '../../base/services/used-database.ts'
 import type { Uses } from '../../base/services/uses.ts'
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import type * as schemas from './deployment-schemas.ts'
@@ -39,6 +40,8 @@ export interface Deployment extends Omit<Internal<typeof schemas.DEPLOYMENT>, 'e
   inherited?: VariableSet | undefined
   /** The uses that were set by requests. They are kept when the bundle changes. */
   usesOverrides?: Uses
+  /** The databases among the targets that it first used with 3.20 or later. An earlier node ignores this. */
+  usedDatabases?: UsedDatabases
   /** Fixed ports from the manifest. Only one instance per node can listen on each port. */
   ports?: readonly number[]
   /** Set for a container in a project's network: the project's name. Such a network does not span nodes. */

@@ -195,6 +195,7 @@ const PROCESS_FIELDS = [
   'secrets',
   'secretVersions',
   'uses',
+  'usedDatabases',
   'volumes',
   'keep',
   'granted',

@@ -11,6 +11,7 @@ import { releaseSettings } from './release-command.ts'
 import { requiredFeatures } from './required-features.ts'
 import { usesDataDirectory } from './shared-data.ts'
 import { hasPlaceholder } from './unused-options.ts'
+import { withUsedDatabases } from './used-databases.ts'
 import { volumesFor, withNetwork } from './volume-checks.ts'
 import type { ServiceDatabase } from '../../databases/contract/database-schemas.ts'
 import { withInherited } from './variables/inheritance.ts'
@@ -49,7 +50,7 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
     by,
     atMs,
   })
-  const complete = withDerivedSettings(deployment, input, base)
+  const complete = withUsedDatabases(withDerivedSettings(deployment, input, base), base, manifest, input)
   return withProductionDefaults(withRequiredFeatures(complete, input), base, manifest)
 }
 

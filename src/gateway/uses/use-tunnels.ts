@@ -1,11 +1,14 @@
+import { hash } from 'node:crypto'
 import type { Http2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
+import { join } from 'node:path'
 import type { Component } from '../../base/component.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { Listeners } from '../../base/async/listeners.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { isOnline } from '../../base/cluster/member.ts'
 import { pausedOn } from '../../base/services/planned-stop.ts'
+import { canAcceptTls, type UsedDatabase } from '../../base/services/used-database.ts'
 import {
   isMethodsTarget,
   parseUse,
@@ -14,12 +17,13 @@ import {
   type UsePermit,
   type Uses,
 } from '../../base/services/uses.ts'
-import type { ListenerOptions, ShimListeners, UseAddress, UseListeners } from '../../runtime/index.ts'
+import type { ListenerOptions, ShimListeners, TlsIdentity, UseAddress, UseListeners } from '../../runtime/index.ts'
 import { type LocalTargetHost, LocalTargets } from './local-target.ts'
 import { UseConnections, type UseConnectionsNeeds } from './use-connections.ts'
-import { UseListener, type UseListenerNeeds } from './use-listener.ts'
+import { listenerKey, UseListener, type UseListenerNeeds } from './use-listener.ts'
 import { connectToTarget, type UseRouterNeeds } from './use-router.ts'
 import { UseServer, type UseServerNeeds } from './use-server.ts'
+import { UsualPorts } from './usual-ports.ts'
 import { RevocableConnections } from './revocable-connections.ts'
 
 const LOOPBACK = '127.0.0.1'
@@ -41,6 +45,11 @@ export interface UseTunnelsNeeds
   log: Logger
   shim?: ShimListeners | undefined
   methods: MethodServer
+  /** Returns the certificate of a local address, which never changes. */
+  certificateOf(address: string): Promise<TlsIdentity>
+  stateDirectory: string
+  /** Differs between the nodes of one machine. Where it is the same on all machines, an app keeps its addresses when it moves. */
+  installation: string
   /** A function, because the service runner is created after this component. */
   services: () => LocalTargetHost
   /** Returns the permits in this node's current plan. */
@@ -61,6 +70,7 @@ class UseTunnels implements UseListeners, Component {
   readonly name = 'uses'
   readonly #needs: UseTunnelsNeeds & UseRouterNeeds & UseServerNeeds
   readonly #server: UseServer
+  readonly #usualPorts: UsualPorts
   readonly #listeners = new Map<string, UseListener>()
   readonly #changes = new Listeners()
   #unsubscribe: (() => void) | undefined
@@ -76,6 +86,11 @@ class UseTunnels implements UseListeners, Component {
       permit: (target) => needs.permits().find((permit) => permit.target === target),
     }
     this.#server = new UseServer(this.#needs)
+    this.#usualPorts = new UsualPorts({
+      clock: needs.clock,
+      shim: needs.shim,
+      directory: join(needs.stateDirectory, 'taken-ports'),
+    })
   }
 
   async start(): Promise<void> {
@@ -90,32 +105,41 @@ class UseTunnels implements UseListeners, Component {
     this.#unsubscribe?.()
     this.#needs.shim?.leave()
     for (const listener of this.#listeners.values()) listener.close(true)
+    this.#usualPorts.stop()
     this.#needs.remote.stop()
     this.#server.stop()
   }
 
   async open(service: string, uses: Uses, options: ListenerOptions = {}): ReturnType<UseListeners['open']> {
-    const { host = LOOPBACK } = options
     const held = Object.entries(uses).map(([name, target]) => {
-      const key = `${service} ${target} ${host}`
+      const database = options.databases?.[target]
+      const host = this.#hostOf(service, target, options)
+      const key = listenerKey(service, target, host, this.#acceptsTls(database))
       const listener = this.#listeners.get(key) ?? this.#createListener(service, target)
-      const holder = { ...options, name }
+      const holder = { ...options, host, name }
       this.#listeners.set(key, listener)
       listener.holders.add(holder)
-      return { key, listener, holder }
+      return { key, listener, holder, database }
     })
     const release = (): void => {
       for (const { key, listener, holder } of held) {
         if (!listener.holders.delete(holder) || listener.holders.size > 0) continue
         this.#listeners.delete(key)
         listener.close()
+        this.#usualPorts.remove(listener)
         if (listener.problem !== undefined) this.#changes.emit()
       }
     }
     const addresses: [string, UseAddress][] = []
     try {
-      for (const { listener, holder } of held) {
+      for (const { listener, holder, database } of held) {
+        if (database) {
+          addresses.push([holder.name, await this.#listenForDatabase(listener, holder, database)])
+          continue
+        }
+
         const { target } = listener
+        const { host } = holder
         const secret = isMethodsTarget(target) && this.#needs.methods.secretOf(service, parseUse(target).service)
         addresses.push([holder.name, { host, port: await listener.listen(host), ...(secret && { secret }) }])
       }
@@ -152,13 +176,52 @@ class UseTunnels implements UseListeners, Component {
     return this.#changes.add(listener)
   }
 
+  /** A program that needs a database's usual port gets a loopback address for that database alone. It is derived, so that it is stable. */
+  #hostOf(service: string, target: string, { host = LOOPBACK, databases }: ListenerOptions): string {
+    if (host !== LOOPBACK || !databases?.[target]?.needsUsualPort || process.platform !== 'linux') return host
+
+    const [a = 0, b = 0, c = 0] = hash('sha256', `${this.#needs.installation} ${service} ${target}`, 'buffer')
+    return `127.${8 + (a % 240)}.${b}.${1 + (c % 254)}`
+  }
+
+  #acceptsTls(database: UsedDatabase | undefined): boolean {
+    return database?.acceptsTls === true && this.#needs.shim?.acceptsTls !== false
+  }
+
+  async #listenForDatabase(
+    listener: UseListener,
+    { host, reachedAt = host }: ListenerOptions & { host: string },
+    database: UsedDatabase,
+  ): Promise<UseAddress> {
+    const { service } = parseUse(listener.target)
+    const acceptsTls = this.#acceptsTls(database)
+    // Other containers may share the usual port, so its certificate cannot depend on this database.
+    const identity = canAcceptTls(database.port) ? await this.#needs.certificateOf(reachedAt) : undefined
+    const tls = acceptsTls ? identity : undefined
+    const port = await listener.listen(host, tls)
+
+    const warnings: string[] = []
+    if (database.acceptsTls && !acceptsTls)
+      warnings.push(
+        `${service} accepts no TLS on this node, which was upgraded without stopping its services. If the app needs TLS, restart the node`,
+      )
+
+    const reason = database.needsUsualPort && (await this.#usualPorts.add(listener, host, database.port, identity))
+    if (reason)
+      warnings.push(
+        `The app must read the port of ${service} from a variable. This node does not offer port ${database.port}, because ${reason}`,
+      )
+
+    return { host, port, ...(tls && { certificate: tls.cert }), warnings }
+  }
+
   #createListener(service: string, target: string): UseListener {
     if (parseUse(target).service === UPSTREAM) return this.#createUpstreamListener(service, target)
     if (isMethodsTarget(target)) return this.#createMethodsListener(service, target)
     const { local } = this.#needs
-    const connect: UseListenerNeeds['connect'] = (method, join) => {
-      if (!join) return connectToTarget(this.#needs, target, method)
-      const joining = { instances: () => local.instances(target), connect: () => local.join(target, join) }
+    const connect: UseListenerNeeds['connect'] = (method, joinTo) => {
+      if (!joinTo) return connectToTarget(this.#needs, target, method)
+      const joining = { instances: () => local.instances(target), connect: () => local.join(target, joinTo) }
       return connectToTarget({ ...this.#needs, local: joining }, target, method)
     }
     const isPaused = () => this.#needs.membership.members().flatMap(pausedOn).includes(parseUse(target).service)

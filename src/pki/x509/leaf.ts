@@ -1,4 +1,4 @@
-import { createHash, createPrivateKey, sign, X509Certificate } from 'node:crypto'
+import { createHash, createPrivateKey, generateKeyPairSync, type KeyObject, sign, X509Certificate } from 'node:crypto'
 import { isIPv4 } from 'node:net'
 import { assert } from '../../base/assert.ts'
 import { toHex, utf8 } from '../../base/binary/bytes.ts'
@@ -66,6 +66,8 @@ const TAG = { dnsName: 0x82, uri: 0x86, ipAddress: 0x87, keyIdentifier: 0x80, co
 const ALGORITHM = der(DER.sequence, der(DER.oid, ECDSA_WITH_SHA256))
 const CRL_VERSION_2 = derInteger(1)
 const VERSION_3 = Uint8Array.of(DER.context0, 3, DER.integer, 1, 2)
+/** RFC 5280 section 4.1.2.5. */
+const NO_EXPIRY_MS = Date.UTC(9999, 11, 31, 23, 59, 59)
 const TRUE = Uint8Array.of(DER.boolean, 1, 0xff)
 
 /**
@@ -85,11 +87,6 @@ export function createLeafSigner(issuing: CaMaterial): LeafSigner {
   const issuer = subjectOf(issuing.certificatePem)
   const issuerKeyId = keyIdOf(certificate.publicKey.export({ type: 'spki', format: 'der' }))
   const authority = extension(EXTENSION.authorityKeyIdentifier, der(DER.sequence, der(TAG.keyIdentifier, issuerKeyId)))
-  /** Signs the content of a certificate or a CRL. */
-  const signContent = (content: Uint8Array): Uint8Array => {
-    const signature = der(DER.bitString, Uint8Array.of(0), sign('sha256', content, key))
-    return der(DER.sequence, content, ALGORITHM, signature)
-  }
   return {
     sign({ publicKeyDer, identity, dnsNames, ipAddresses, serial, validity, crlUrl }) {
       const names = der(
@@ -119,7 +116,7 @@ export function createLeafSigner(issuing: CaMaterial): LeafSigner {
         publicKeyDer,
         der(DER.context3, der(DER.sequence, ...extensions)),
       )
-      return toPem('CERTIFICATE', signContent(certified))
+      return toPem('CERTIFICATE', signContent(certified, key))
     },
     signCrl({ number, thisUpdateMs, nextUpdateMs, revoked }) {
       const entries = revoked.map(({ serial, revokedAtMs, reason }) =>
@@ -143,9 +140,45 @@ export function createLeafSigner(issuing: CaMaterial): LeafSigner {
         ...(entries.length === 0 ? [] : [der(DER.sequence, ...entries)]),
         der(DER.context0, extensions),
       )
-      return signContent(list)
+      return signContent(list, key)
     },
   }
+}
+
+/**
+ * Creates a key and a self-signed certificate for a server at an address of this machine. It is not a CA, so trusting it grants nothing else.
+ * It also names `localhost`, which older versions of node-postgres verify in place of any IP address.
+ */
+export function createLocalCertificate(address: string): { key: string; cert: string } {
+  const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
+  const commonName = der(DER.sequence, der(DER.oid, COMMON_NAME), der(DER.utf8String, utf8(`Databases at ${address}`)))
+  const name = der(DER.sequence, der(DER.set, commonName))
+  const names = der(DER.sequence, der(TAG.dnsName, ascii('localhost')), der(TAG.ipAddress, addressBytes(address)))
+  const extensions = [
+    extension(EXTENSION.basicConstraints, der(DER.sequence), { isCritical: true }),
+    extension(EXTENSION.extendedKeyUsage, der(DER.sequence, keyPurpose(1))),
+    extension(EXTENSION.subjectAltName, names),
+  ]
+  const certified = der(
+    DER.sequence,
+    VERSION_3,
+    derInteger(1),
+    ALGORITHM,
+    name,
+    der(DER.sequence, time(0), time(NO_EXPIRY_MS)),
+    name,
+    publicKey.export({ type: 'spki', format: 'der' }),
+    der(DER.context3, der(DER.sequence, ...extensions)),
+  )
+
+  const key = privateKey.export({ type: 'pkcs8', format: 'pem' }).toString()
+  return { key, cert: toPem('CERTIFICATE', signContent(certified, privateKey)) }
+}
+
+/** Signs the content of a certificate or a CRL. */
+function signContent(content: Uint8Array, key: KeyObject): Uint8Array {
+  const signature = der(DER.bitString, Uint8Array.of(0), sign('sha256', content, key))
+  return der(DER.sequence, content, ALGORITHM, signature)
 }
 
 function extension(arc: number, value: Uint8Array, { isCritical = false } = {}): Uint8Array {

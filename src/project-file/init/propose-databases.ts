@@ -59,7 +59,7 @@ export function connectDatabases(
   app: AppFacts,
   image: ImageLayout | undefined,
 ): boolean {
-  const { opensDatabase, requiresTls } = app.signs
+  const { opensDatabase } = app.signs
   const hasServerDriver = [...app.drivers.keys()].some((store) => store !== 'sqlite' && useOf(store) === 'sql')
   const isFixed = hasFixedSqlite(app)
   const hasServer = !isFixed && connectServer(proposal, draft, app, 'sql')
@@ -69,10 +69,6 @@ export function connectDatabases(
     hasServer ||
     connectEmbedded(proposal, draft, app, image) ||
     ((isFixed || !hasServerDriver) && connectSqlite(sqlite))
-  if (hasServer && requiresTls && JSON.stringify(draft.keys.env ?? {}).includes('{url:'))
-    proposal.warnings.add(
-      `${requiresTls.file} may insist on TLS for the database. Turn that off, because the nodes encrypt the connection themselves`,
-    )
   if (!hasTables && opensDatabase && ![...app.drivers.keys()].some((store) => useOf(store) === 'sql')) {
     draft.singleReason ??= 'it may use SQLite'
     proposal.warnings.add(
@@ -234,11 +230,11 @@ function connectServer(proposal: Proposal, draft: Draft, app: AppFacts, use: Use
   )
   if (known) return true
   const values = Object.values(variables).join(' ')
-  for (const part of values.includes(url()) ? [] : ['port', 'password'])
-    if (!values.includes(url(`.${part}`)))
-      proposal.warnings.add(
-        `the app does not seem to read the ${part} of ${key}. Make it read a variable with "${url(`.${part}`)}"`,
-      )
+  const needsPassword = values.includes(url('.host')) || !values.includes(url())
+  if (needsPassword && !values.includes(url('.password')))
+    proposal.warnings.add(
+      `the app does not seem to read the password of ${key}${values.includes(url()) ? ' wherever it reads the host' : ''}. Make it read a variable with "${url('.password')}"`,
+    )
   for (const name of selectorsOf(app, use))
     if (!isSet(draft, name))
       proposal.warn(
@@ -295,14 +291,12 @@ function connectMongo(proposal: Proposal, draft: Draft, app: AppFacts, hasTables
 
 /** Returns the address in the form that the app's driver takes. */
 function driverUrl(app: AppFacts, kind: DatabaseKind, url: Url, example = ''): string {
-  const { drivers, dependencies, runtimes, signs } = app
+  const { drivers, dependencies, runtimes } = app
   const driver = drivers.get(kind)?.replace(/-binary$/, '') ?? ''
   if (runtimes.includes('java') && useOf(kind) === 'sql')
     return `${jdbcUrl(kind, url)}?user=${url('.user')}&password=${url('.password')}`
   if (/^(postgresql|mysql)\+\w+$/.test(example) && storeNamed(example) === kind) return urlWithScheme(example, url)
-  // In node-postgres, the URL takes precedence over the option "ssl".
-  if (driver === 'pg' && signs.requiresTls) return `${url()}?sslmode=disable`
-  // lib/pq insists on TLS, and tools for migrations use it beside other drivers.
+  // These drivers would use TLS, which adds only cost on a local address.
   if (/^(github\.com\/(lib\/pq|jackc\/pgx)|gorm\.io\/driver\/postgres)/.test(driver)) return `${url()}?sslmode=disable`
   if (/^(github\.com|gorm\.io)\/.*\/mysql$/.test(driver))
     return `${url('.user')}:${url('.password')}@tcp(${url('.host')}:${url('.port')})/${url('.name')}?parseTime=true`

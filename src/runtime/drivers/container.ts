@@ -18,11 +18,13 @@ import type { ContainerRecord, KeptRun, RunRecord } from '../shim/run-record.ts'
 import { expandPlaceholders, expandUses, expandVolumes, type Placeholders, portOf } from './placeholders.ts'
 import type { RunSpec } from './instance-run.ts'
 import { serviceVariables } from './service-variables.ts'
+import { TRUST_VARIABLE, writeTrustedCertificates } from './trusted-certificates.ts'
 import type { UseAddresses } from './use-addresses.ts'
 import { createKeptVolumes, linkContainerFiles } from '../writes/kept-files.ts'
 
 const LOOPBACK = '127.0.0.1'
 const FILES_DIRECTORY = '/run/secrets'
+const CERTIFICATES_FILE = '/run/p2p-databases.pem'
 /** The first minor version of the Engine API with subpaths. An older engine would mount the whole volume. */
 const SUBPATH_API_MINOR = 45
 
@@ -95,6 +97,8 @@ export class Container {
   #files: ExecFiles | undefined
   #values: Placeholders
   #usesAt: ContainerRecord['usesAt']
+  /** The node's file that is mounted at {@link CERTIFICATES_FILE}. */
+  #certificates: string | undefined
 
   constructor(needs: MountNeeds, runSpec: RunSpec, name: string) {
     const { spec, id } = runSpec
@@ -136,6 +140,7 @@ export class Container {
     const { mode, nodeAddress, networks } = await this.#joinNetworks(oneOff, owner)
     this.#usesAt = usesPlaceOf(nodeAddress, isPodman)
     await this.#openUses(this.#usesAt)
+    await this.#trustDatabases(image)
 
     const environment = this.#environment(oneOff)
     const bindings = this.#usesHostNetwork ? {} : this.#bindings(ports)
@@ -319,8 +324,9 @@ export class Container {
     const { portVariables = true } = this.#program
     const port = portVariables && web && portOf(this.#values.ports, web.port)
     const defaults = port ? { PORT: port, HOST: '0.0.0.0' } : {}
+    const trust = this.#certificates === undefined ? {} : { [TRUST_VARIABLE]: CERTIFICATES_FILE }
 
-    const variables = { ...defaults, ...serviceVariables(spec, this.#values), ...oneOff?.env }
+    const variables = { ...defaults, ...trust, ...serviceVariables(spec, this.#values), ...oneOff?.env }
     return Object.entries(variables).map(([name, value]) => `${name}=${value}`)
   }
 
@@ -340,8 +346,9 @@ export class Container {
     const sockets = engineSocket.map((target) => `${this.#engine.client.socketPath}:${target}`)
     const files = await this.#fileBinds()
     const volumes = await this.#volumeBinds()
+    const certificates = this.#certificates === undefined ? [] : [`${this.#certificates}:${CERTIFICATES_FILE}:ro,z`]
 
-    const binds = [...sockets, ...mounts, ...files, ...volumes]
+    const binds = [...sockets, ...mounts, ...files, ...certificates, ...volumes]
     if (this.#subpaths.length === 0) return { Binds: binds }
     return { Binds: binds, Mounts: this.#subpaths }
   }
@@ -423,11 +430,23 @@ export class Container {
   async #openUses({ host, gateway }: UsesPlace): Promise<void> {
     const { spec, uses } = this.#runSpec
     const accepts = async (from: string): Promise<boolean> => (await this.#addresses.promise).includes(from)
-    const opened = Object.entries((await uses?.open({ host, accepts })) ?? {})
+    const opened = Object.entries((await uses?.open({ host, reachedAt: gateway, accepts })) ?? {})
     if (gateway === undefined && opened.length > 0 && !spec.isIsolated)
       throw new EngineError("uses: the container's network has no IPv4 gateway. Enable IPv4 in the engine's networks")
-    const reached = opened.map(([name, at]) => [name, spec.isIsolated ? at : { ...at, host: gateway }])
+    const reached = opened.map(([name, at]) => [name, at.host === '0.0.0.0' ? { ...at, host: gateway } : at])
     this.#values = { ...this.#values, uses: Object.fromEntries(reached) as UseAddresses }
+  }
+
+  /** Prepares the certificates of the container's databases, unless its image names a file of its own. */
+  async #trustDatabases(image: string): Promise<void> {
+    const path = await writeTrustedCertificates(this.#engine.stateDirectory, this.#values.uses)
+    if (path === undefined) return
+
+    const { Config } = await this.#engine.client.call<{ Config?: { Env?: string[] | null } }>(
+      'GET',
+      `/images/${image}/json`,
+    )
+    if (!Config?.Env?.some((each) => each.startsWith(`${TRUST_VARIABLE}=`))) this.#certificates = path
   }
 
   /** The files are readable by any user in the container. Their parent directory hides them from the machine's other users. */

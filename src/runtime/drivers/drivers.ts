@@ -69,7 +69,7 @@ export class Drivers {
     const kind = own === 'process' && manifest.pythonService ? 'python' : own
     const known = this.#instances.get(kind)
     if (known) return known
-    const inner = withUses(kind === 'python' ? this.#pythonOf(name) : this.#make(kind, name), this.#needs.uses)
+    const inner = withUses(kind === 'python' ? this.#pythonOf(name) : this.#make(kind, name), this.#needs)
     const driver: Driver = {
       start: (runSpec, events) => {
         this.#recordGrants(runSpec.spec)
@@ -217,10 +217,11 @@ export class Drivers {
 }
 
 /** Gives each run of a driver its own {@link RunUses}, and releases them when the run ends. */
-function withUses(driver: Driver, listeners: UseListeners | undefined): Driver {
+function withUses(driver: Driver, needs: DriversNeeds & DriverNeeds): Driver {
   return {
     start(runSpec, events) {
-      const uses = new RunUses(listeners, runSpec.spec, runSpec.mask)
+      const warn = (message: string): void => serviceLogOf(needs, runSpec.spec.name).note(message)
+      const uses = new RunUses(needs.uses, runSpec.spec, runSpec.mask, warn)
       const ended: typeof events.ended = (end) => {
         uses.release()
         events.ended(end)

@@ -19,6 +19,7 @@ import type { ServiceLog } from '../processes/output/service-log.ts'
 import { closeWithSocket, socketPipe } from '../../service/child/socket-pipe.ts'
 import { spawnProcess } from '../processes/spawn-process.ts'
 import { systemTools } from '../processes/system-tools.ts'
+import { TRUST_VARIABLE, writeTrustedCertificates } from './trusted-certificates.ts'
 import type { TranspileCache } from './transpile-cache.ts'
 
 /** Share of `limits.memoryMb` for the JavaScript heap. The rest is for the engine and for buffers. */
@@ -61,7 +62,10 @@ export class ProcessDriver implements Driver {
     }
     const { memoryMb, cpus, processes = PROCESSES_MAX } = spec.manifest.limits ?? {}
     const earlier = load.site?.earlierFolder
+    const uses = (runSpec.isOnlyDescribed ? undefined : await runSpec.uses?.open()) ?? {}
+    const certificates = await writeTrustedCertificates(stateDirectory, uses, process.env[TRUST_VARIABLE])
     const elsewhere = [
+      ...(certificates === undefined ? [] : [certificates]),
       ...(usesNeighbours(runSpec) ? [...load.shared, ...(await packageFolders(load.folder))] : []),
       ...(earlier === undefined ? [] : [earlier]),
     ]
@@ -88,7 +92,7 @@ export class ProcessDriver implements Driver {
       instance: id,
       command: nodeCommand(nodeArgs, confinement, needs.tools),
       cwd: load.folder,
-      env: {},
+      env: certificates === undefined ? {} : { [TRUST_VARIABLE]: certificates },
       confinement,
       takeLink: (bytes) => link.channel?.receive(bytes),
       limits: { memoryMb, cpus, processes },

@@ -21,6 +21,7 @@ import { findCommand, systemTools } from '../processes/system-tools.ts'
 import { expandPlaceholders, expandUses, expandVolumes, type Placeholders, portOf } from './placeholders.ts'
 import type { RunSpec } from './instance-run.ts'
 import { serviceVariables } from './service-variables.ts'
+import { TRUST_VARIABLE, writeTrustedCertificates } from './trusted-certificates.ts'
 import { linkProgramFiles } from '../writes/kept-files.ts'
 
 /** The part of a {@link SpawnRequest} that the service determines. */
@@ -41,6 +42,7 @@ export class ProgramEnvironment {
   readonly #user: ProgramUser | undefined
   readonly #files: ExecFiles | undefined
   readonly #layout: ProgramLayout
+  readonly #certificates: string | undefined
   /** A file that the program wrote to its own directory at a time when the directory was writable; undefined if there is no such file. */
   readonly ownFile: string | undefined
   #values: Required<Placeholders>
@@ -53,11 +55,13 @@ export class ProgramEnvironment {
       user: ProgramUser | undefined
       files: ExecFiles | undefined
       layout: ProgramLayout
+      certificates: string | undefined
       ownFile: string | undefined
     },
   ) {
     this.#runSpec = runSpec
     this.#values = values
+    this.#certificates = own.certificates
     this.#stateDirectory = own.stateDirectory
     this.#user = own.user
     this.#files = own.files
@@ -95,6 +99,7 @@ export class ProgramEnvironment {
     if (user && !adopted && !known) await makeWorldReadable(spec.root ?? folder)
 
     const uses = (await runSpec.uses?.open()) ?? {}
+    const certificates = await writeTrustedCertificates(state, uses, process.env[TRUST_VARIABLE])
     const names = Object.keys(spec.manifest.exec?.files ?? {})
     const existing = adopted?.files === undefined ? undefined : new ExecFiles(adopted.files, user)
     const created = existing ?? (names.length > 0 ? await ExecFiles.create(state, user) : undefined)
@@ -117,6 +122,7 @@ export class ProgramEnvironment {
       user,
       files: created,
       layout,
+      certificates,
       ownFile,
     })
     try {
@@ -221,6 +227,7 @@ export class ProgramEnvironment {
       ...ofBuild,
       ...(pythonPath && { PYTHONPATH: pythonPath.join(delimiter) }),
       ...this.#webVariables(),
+      ...(this.#certificates !== undefined && { [TRUST_VARIABLE]: this.#certificates }),
       ...serviceVariables(this.#runSpec.spec, this.#values),
     }
   }
@@ -279,7 +286,7 @@ export class ProgramEnvironment {
         stateDirectory: this.#stateDirectory,
         executable: program,
         mainExecutable: exec && findCommand(exec.command, folder, this.#searchPath()),
-        program: [this.#files?.directory, this.#root, ...(this.#runSpec.pythonPath ?? [])].filter(
+        program: [this.#files?.directory, this.#certificates, this.#root, ...(this.#runSpec.pythonPath ?? [])].filter(
           (path) => path !== undefined,
         ),
         libraries: ownNodeFiles(),

@@ -1,6 +1,7 @@
 import { RpcError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { SecretMask } from '../../base/secrets/secret-mask.ts'
+import type { UsedDatabases } from '../../base/services/used-database.ts'
 import type { Uses } from '../../base/services/uses.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 
@@ -9,6 +10,10 @@ export interface UseAddress {
   port: number
   /** Set for a service's methods: the first segment of every request's path. */
   secret?: string
+  /** Set if the address accepts TLS: its self-signed certificate, in PEM format. */
+  certificate?: string
+  /** Describes what a database lacks at this address. */
+  warnings?: readonly string[]
 }
 
 /** The local address of each use, by name. */
@@ -21,6 +26,9 @@ const NOWHERE = { host: '127.0.0.1', port: 9 }
 export interface ListenerOptions {
   /** Address to listen on. Default: 127.0.0.1. */
   host?: string
+  /** The address that the run connects to, if `host` is the wildcard. */
+  reachedAt?: string | undefined
+  databases?: UsedDatabases | undefined
   /** Decides whether to accept a connection from an IP address. It is called for each connection, and may wait until the run's address is known. */
   accepts?: (remoteAddress: string) => boolean | Promise<boolean>
 }
@@ -45,11 +53,18 @@ export class RunUses {
   readonly #listeners: UseListeners | undefined
   readonly #spec: ServiceSpec
   readonly #mask: SecretMask | undefined
+  readonly #warn: ((message: string) => void) | undefined
   #opened: ReturnType<UseListeners['open']> | undefined
   #isReleased = false
 
   /** @param mask learns the secrets in the addresses, which programs like to print with their errors */
-  constructor(listeners: UseListeners | undefined, spec: ServiceSpec, mask?: SecretMask) {
+  constructor(
+    listeners: UseListeners | undefined,
+    spec: ServiceSpec,
+    mask?: SecretMask,
+    warn?: (message: string) => void,
+  ) {
+    this.#warn = warn
     this.#listeners = listeners
     this.#mask = mask
     this.#spec = spec
@@ -63,10 +78,13 @@ export class RunUses {
     if (!permissions.net) throw new RpcError('P2P_SERVICE_LOAD_FAILED', 'uses: requires "permissions": { "net": true }')
     if (!this.#listeners || this.#isReleased)
       throw new RpcError('P2P_SERVICE_START_FAILED', 'uses: no node is available to forward connections')
-    this.#opened ??= this.#listeners.open(name, uses, options)
+    const isFirst = this.#opened === undefined
+    this.#opened ??= this.#listeners.open(name, uses, { ...options, databases: this.#spec.usedDatabases })
 
     const { addresses } = await this.#opened
     this.#mask?.keep(Object.values(addresses).flatMap(({ secret }) => secret ?? []))
+    if (isFirst)
+      for (const { warnings = [] } of Object.values(addresses)) for (const text of warnings) this.#warn?.(text)
     return addresses
   }
 

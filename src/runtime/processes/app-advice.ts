@@ -1,8 +1,16 @@
-import { WORKER_TIMEOUT, WORKER_TIMEOUT_ADVICE } from '../../base/services/failure-cause.ts'
+import {
+  NO_PASSWORD,
+  NO_PASSWORD_ADVICE,
+  WORKER_TIMEOUT,
+  WORKER_TIMEOUT_ADVICE,
+} from '../../base/services/failure-cause.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 
 const REFUSED = /ECONNREFUSED|connection (?:to \S+ )?refused|can't (?:reach|connect to) \w+ server/i
 const LOCAL_PORT = /(?:\blocalhost|\b127\.0\.0\.1|(?<![\w:])::1)(?:[\]`]*:`?|\W{1,4}port[ =])(\d{2,5})\b/
+const TIMED_OUT = /ETIMEDOUT|timed out|timeout/i
+const PRIVATE_PORT = /\b(?:127|172|192|10)(?:\.\d+){3}(?:[\]`]*:`?|\W{1,4}port[ =])(\d{4,5})\b/
+const UNTRUSTED = /self.signed certificate(?! in)/
 const DATABASE_PORTS: Readonly<Record<string, { example: string; portName: string }>> = {
   5432: { example: 'postgres:17', portName: 'sql' },
   3306: { example: 'mysql:8.4', portName: 'sql' },
@@ -35,7 +43,7 @@ const HOST_SETTINGS: readonly [RegExp, setting: string][] = [
   [/Blocked request\. This host/, "allowedHosts in Vite's configuration"],
 ]
 
-type Settings = Pick<ServiceSpec, 'manifest' | 'uses' | 'env'>
+type Settings = Pick<ServiceSpec, 'manifest' | 'uses' | 'usedDatabases' | 'env'>
 
 /** If a line that an app has logged proves a mistake in its settings, names the setting. */
 export function appAdvice(
@@ -58,7 +66,28 @@ export function appAdvice(
 
 /** The part of {@link appAdvice} about connections to other services, which also suits a release command. */
 export function connectionAdvice(line: string, spec: Settings): string | undefined {
-  return tlsAdvice(line, spec) ?? localhostAdvice(line, spec)
+  if (NO_PASSWORD.test(line) && Object.keys(spec.uses ?? {}).length > 0) return NO_PASSWORD_ADVICE
+  return (
+    tlsAdvice(line, spec) ?? certificateAdvice(line, spec) ?? localhostAdvice(line, spec) ?? usualPortAdvice(line, spec)
+  )
+}
+
+function certificateAdvice(line: string, { uses = {}, usedDatabases = {} }: Settings): string | undefined {
+  const key = Object.keys(uses).find((name) => usedDatabases[uses[name] ?? '']?.acceptsTls)
+  if (key === undefined || !UNTRUSTED.test(line)) return undefined
+  return `If this is the connection to ${key}, the driver does not trust the node's own certificate. Turn off the driver's TLS or its verification, because the nodes encrypt the connection themselves`
+}
+
+function usualPortAdvice(line: string, { manifest, uses = {}, usedDatabases = {} }: Settings): string | undefined {
+  const [, port] = ((REFUSED.test(line) || TIMED_OUT.test(line)) && PRIVATE_PORT.exec(line)) || []
+  const key = Object.keys(uses).find((name) => {
+    const database = usedDatabases[uses[name] ?? '']
+    return database?.needsUsualPort && String(database.port) === port
+  })
+  if (key === undefined) return undefined
+
+  const firewall = manifest.container ? ", or the machine's firewall keeps containers from it" : ''
+  return `If this is the connection to ${key}, the node does not offer port ${port}, as its warning in this log explains${firewall}. Make the app read a variable with "{url:${key}.port}"`
 }
 
 function tlsAdvice(line: string, spec: Settings): string | undefined {

@@ -56,6 +56,11 @@ export function grantsFileOf(stateDirectory: string): string {
   return join(servicesStateOf(stateDirectory), '.grants')
 }
 
+/** Directory for the certificates of databases that runs are told to trust. */
+export function certificatesDirectoryOf(stateDirectory: string): string {
+  return join(servicesStateOf(stateDirectory), '.certificates')
+}
+
 /** Directory with a record of each run whose written files have yet to be set aside. */
 export function watchedRunsOf(stateDirectory: string): string {
   return join(servicesStateOf(stateDirectory), '.writes')

@@ -18,8 +18,8 @@ export function spliceTcp(a: SpliceEnd, b: SpliceEnd, readAheadBytes = 0): void 
 /** Closes a connection so that its peer sees an error. */
 export function reset(end: SpliceEnd): void {
   if (end.destroyed) return
-  // Resetting a socket that is shutting down fails, and keeps Node.js from exiting.
-  if (end instanceof Socket && !end.writableEnded) end.resetAndDestroy()
+  // Resetting a socket that is shutting down fails, and keeps Node.js from exiting. A TLS socket cannot send a reset.
+  if (end instanceof Socket && !end.writableEnded && !('encrypted' in end)) end.resetAndDestroy()
   else end.destroy(new Error('the other side of the tunnel was reset'))
 }
 

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net'
 import type { ChildExit } from '../../platform/os/index.ts'
 import type { GuardedContainer } from '../containers/container-guard.ts'
+import type { TlsIdentity } from '../processes/accept-tls.ts'
 import type { StopRule } from '../processes/process-group.ts'
 
 /*
@@ -9,7 +10,9 @@ import type { StopRule } from '../processes/process-group.ts'
  */
 
 /** Raise it with every addition, so that a node can tell what its shim supports. */
-export const SHIM_VERSION = 1
+export const SHIM_VERSION = 2
+/** The first version whose listeners accept TLS. */
+export const SHIM_VERSION_WITH_TLS = 2
 /** Tells the node process where its shim is, as `PID:SOCKET:TOKEN`. */
 export const SHIM_VARIABLE = 'P2P_SHIM'
 /** The shim always buffers this much output per stream, so a node must acknowledge before it holds as much. */
@@ -66,8 +69,12 @@ export interface ShimRequests {
   release(params: { run: string }): void
   /** Holds exactly these ports, without accepting connections. */
   bind(params: { ports: readonly number[] }): void
-  /** Accepts connections at the first free port, unless a listener with this key exists. @returns the port */
-  listen(params: { key: string; host: string; ports: readonly number[] }): number
+  /**
+   * Accepts connections at the first free port, unless a listener with this key exists. With `tls`, a connection is announced only after its
+   * first bytes, and is decrypted if those ask for TLS.
+   * @returns the port
+   */
+  listen(params: { key: string; host: string; ports: readonly number[]; tls?: TlsIdentity | undefined }): number
   unlisten(params: { key: string }): void
   /** Joins a waiting connection to a local port, to which `prefix` is written first. */
   join(params: { connection: number; port: number; prefix?: string | undefined }): void

@@ -35,6 +35,8 @@ export function hasShim(): boolean {
 export class ShimClient {
   /** Marks the containers that the shim guards. */
   label = ''
+  /** A shim keeps running through upgrades, so it may be older than the node. */
+  version = 0
   /** The runs that earlier node processes have left, oldest first. */
   survivors: readonly ShimRun[] = []
   readonly #needs: ShimClientNeeds
@@ -68,7 +70,8 @@ export class ShimClient {
     const socket = connect(`\0${name}`)
     await once(socket, 'connect')
     const client = new ShimClient(needs, socket)
-    await client.request('hello', { token, owner })
+    const { version } = await client.request('hello', { token, owner })
+    client.version = version
     return client
   }
 

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { createServer, type Socket } from 'node:net'
 import { listenOnFirstFree } from '../processes/listen-on-first-free.ts'
-import type { ShimEvent } from './protocol.ts'
+import { type ParamsOf, SHIM_VERSION_WITH_TLS, type ShimEvent } from './protocol.ts'
 import type { ShimClient } from './shim-client.ts'
 
 const TICKET_BYTES = 16
@@ -32,14 +32,18 @@ export class ShimListeners {
     shim.onEvent((event) => this.#receive(event))
   }
 
+  get acceptsTls(): boolean {
+    return this.#shim.version >= SHIM_VERSION_WITH_TLS
+  }
+
   /** @returns the port of an earlier listener with this key, or else the first free one */
   listen(
     key: string,
-    { host, ports }: { host: string; ports: readonly number[] },
+    address: Omit<ParamsOf<'listen'>, 'key'>,
     onConnection: (connection: WaitingConnection) => void,
   ): Promise<number> {
     this.#handlers.set(key, onConnection)
-    return this.#shim.request('listen', { key, host, ports })
+    return this.#shim.request('listen', { key, ...address })
   }
 
   close(key: string): void {

@@ -97,7 +97,7 @@ test('a notice that PostgreSQL skips a statement gets no advice', () => {
   assert.match(appAdvice('relation "b" does not exist', spec, true) ?? '', /lacks this table/)
 })
 
-test('the URL turns off the TLS that node-postgres would use in production', async (t) => {
+test('an app that uses TLS in production gets the plain URL', async (t) => {
   const text = await propose(t, {
     'package.json': '{"scripts":{"start":"node index.js"},"dependencies":{"express":"5","pg":"8"}}',
     'index.js': `new Pool({
@@ -105,7 +105,7 @@ test('the URL turns off the TLS that node-postgres would use in production', asy
       ssl: process.env.NODE_ENV === 'production' ? { rejectUnauthorized: false } : false,
     })`,
   })
-  assert.match(text, /DATABASE_URL: "\{url:db\}\?sslmode=disable"/)
+  assert.match(text, /DATABASE_URL: "\{url:db\}"/)
 })
 
 test("a proposal knows the installed servers from the nodes' records, and guesses nothing without them", () => {

@@ -583,7 +583,11 @@ test('recognises a database by the examples and defaults of its variables', asyn
       { web: { env: { SPRING_PROFILES_ACTIVE: 'postgres,jpa' } } },
     ],
     [nodeApp('process.env.DATABASE_URL', ['pg', 'sqlite3']), { db: { database: 'postgres:17', copies: 'auto' } }],
-    [nodeApp('new Pool({ ssl: { rejectUnauthorized: false } })', ['pg']), {}, /warning: server\.js may insist on TLS/],
+    [
+      nodeApp('process.env.REDIS_CACHE_URL, process.env.REDIS_QUEUE_HOST', ['ioredis']),
+      {},
+      /warning: the app does not seem to read the password of redis wherever it reads the host/,
+    ],
     [nodeApp('sequelize.sync({ force: true })', ['pg']), {}, /warning: server\.js may empty the database/],
     [nodeApp('new Database("./data/a.db")', ['better-sqlite3']), { web: { volumes: ['data:data'] } }],
     [

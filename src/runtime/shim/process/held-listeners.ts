@@ -1,7 +1,8 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import { connectLocally } from '../../../platform/os/index.ts'
+import { createTlsAcceptor, type TlsAcceptor } from '../../processes/accept-tls.ts'
 import { listenOnFirstFree } from '../../processes/listen-on-first-free.ts'
-import { reset } from '../../processes/splice-tcp.ts'
+import { reset, spliceTcp } from '../../processes/splice-tcp.ts'
 import type { ParamsOf, ShimEvent } from '../protocol.ts'
 import { RelayedSocket } from './relayed-socket.ts'
 
@@ -11,7 +12,10 @@ const CONNECTIONS_MAX = 4_096
 
 interface Waiting {
   key: string
+  from: string | undefined
   client: RelayedSocket
+  /** Set if the client uses TLS, and then takes its place. */
+  secured?: Socket | undefined
   limit: NodeJS.Timeout
 }
 
@@ -28,12 +32,15 @@ export class HeldListeners {
     this.#send = send
   }
 
-  listen({ key, host, ports }: ParamsOf<'listen'>): Promise<number> {
+  listen({ key, host, ports, tls }: ParamsOf<'listen'>): Promise<number> {
     this.#claimed.add(key)
     for (const [connection, waiting] of this.#waiting) if (waiting.key === key) this.#announce(connection, waiting)
     const known = this.#servers.get(key)
     if (known) return known.port
-    const server = createServer({ noDelay: true, pauseOnConnect: true }, (socket) => this.#accept(key, socket))
+    const acceptTls = tls && createTlsAcceptor(tls)
+    const server = createServer({ noDelay: true, pauseOnConnect: true }, (socket) =>
+      this.#accept(key, socket, acceptTls),
+    )
     server.maxConnections = CONNECTIONS_MAX
     server.on('error', () => {})
     const port = listenOnFirstFree(server, host, ports)
@@ -52,19 +59,27 @@ export class HeldListeners {
 
   async join({ connection, port, prefix }: ParamsOf<'join'>): Promise<void> {
     if (!this.#waiting.has(connection)) throw new Error('the connection was closed')
-    const target = new RelayedSocket(await connectLocally(port))
-    const client = this.#take(connection)
-    if (!client) {
-      target.socket.destroy()
+    const target = await connectLocally(port)
+    const waiting = this.#take(connection)
+    if (!waiting) {
+      target.destroy()
       throw new Error('the connection was closed')
     }
-    if (prefix !== undefined) target.socket.write(prefix)
-    client.join(target)
+
+    if (waiting.secured) {
+      target.allowHalfOpen = true
+      if (prefix !== undefined) target.write(prefix)
+      return spliceTcp(waiting.secured, target)
+    }
+
+    const relayed = new RelayedSocket(target)
+    if (prefix !== undefined) relayed.socket.write(prefix)
+    waiting.client.join(relayed)
   }
 
   refuse(connection: number): void {
     const waiting = this.#waiting.get(connection)
-    if (waiting) reset(waiting.client.socket)
+    if (waiting) reset(waiting.secured ?? waiting.client.socket)
   }
 
   /** Call this when a node has disconnected. */
@@ -76,24 +91,40 @@ export class HeldListeners {
     for (const key of this.#servers.keys()) if (!this.#claimed.has(key)) this.unlisten(key)
   }
 
-  #accept(key: string, accepted: Socket): void {
-    const connection = ++this.#count
+  #accept(key: string, accepted: Socket, acceptTls: TlsAcceptor | undefined): void {
     const client = new RelayedSocket(accepted)
     const { socket } = client
-    const waiting = { key, client, limit: setTimeout(reset, WAIT_MS_MAX, socket) }
+    const from = socket.remoteAddress
+    if (!acceptTls) return this.#hold({ key, from, client })
+
+    // A check whether the port is open sends nothing.
+    const close = (): void => void socket.destroy()
+    socket.once('end', close)
+    client.onFirst = (first) => {
+      socket.off('end', close)
+      const secured = acceptTls(socket, first)
+      this.#hold({ key, from, client, secured })
+      return secured !== undefined
+    }
+  }
+
+  #hold(accepted: Omit<Waiting, 'limit'>): void {
+    const connection = ++this.#count
+    const socket = accepted.secured ?? accepted.client.socket
+    const waiting = { ...accepted, limit: setTimeout(reset, WAIT_MS_MAX, socket) }
     this.#waiting.set(connection, waiting)
     socket.once('close', () => this.#take(connection) && this.#send({ type: 'closed', connection }))
-    if (this.#claimed.has(key)) this.#announce(connection, waiting)
+    if (this.#claimed.has(waiting.key)) this.#announce(connection, waiting)
   }
 
-  #announce(connection: number, { key, client }: Waiting): void {
-    this.#send({ type: 'connection', key, connection, from: client.socket.remoteAddress })
+  #announce(connection: number, { key, from }: Waiting): void {
+    this.#send({ type: 'connection', key, connection, from })
   }
 
-  #take(connection: number): RelayedSocket | undefined {
+  #take(connection: number): Waiting | undefined {
     const waiting = this.#waiting.get(connection)
     this.#waiting.delete(connection)
     clearTimeout(waiting?.limit)
-    return waiting?.client
+    return waiting
   }
 }

@@ -19,6 +19,8 @@ interface WithHandle {
 export class RelayedSocket {
   /** It emits no data. */
   readonly socket: Socket
+  /** Called once, with the first bytes. If it returns true, it has taken over the socket and those bytes. */
+  onFirst: ((first: Buffer) => boolean) | undefined
   #peer: Socket | undefined
   /** What has arrived before there was a peer. */
   #early: Buffer = Buffer.alloc(0)
@@ -52,7 +54,9 @@ export class RelayedSocket {
     const peer = this.#peer
     if (!peer) {
       this.#early = Buffer.concat([this.#early, shared.subarray(0, length)])
-      return this.#early.length < READ_BYTES
+      const { onFirst } = this
+      this.onFirst = undefined
+      return onFirst?.(this.#early) === true || this.#early.length < READ_BYTES
     }
     if (peer.destroyed) return true
     const written = peer.writableLength === 0 ? tryWrite(peer, length) : 0

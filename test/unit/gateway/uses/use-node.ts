@@ -2,6 +2,7 @@ import type { Clock } from '../../../../src/base/time.ts'
 import type { UsePermit } from '../../../../src/base/services/uses.ts'
 import { createUseTunnels } from '../../../../src/gateway/index.ts'
 import type { LocalTargetHost } from '../../../../src/gateway/uses/local-target.ts'
+import { createLocalCertificate } from '../../../../src/pki/index.ts'
 import { systemClock, systemRandom } from '../../../../src/platform/index.ts'
 import { connectLocally } from '../../../../src/platform/os/index.ts'
 import type { InstanceFacts, ServiceState } from '../../../../src/runtime/index.ts'
@@ -44,6 +45,9 @@ export async function startUseNode(authority: TestAuthority, nodeId: string, opt
     membership,
     services: options.services ?? (() => listed),
     methods: { isDraining: false, secretOf: () => '', serve: (socket) => socket.destroy() },
+    certificateOf: async (address) => createLocalCertificate(address),
+    stateDirectory: '/nonexistent',
+    installation: nodeId,
     permits: () => permits,
     targetOf: (id) => ({ nodeId: id, addresses: [addresses.get(id) ?? ''] }),
   })

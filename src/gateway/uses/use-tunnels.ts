@@ -131,10 +131,11 @@ class UseTunnels implements UseListeners, Component {
       }
     }
     const addresses: [string, UseAddress][] = []
+    const usual = new Map<string, string>()
     try {
       for (const { listener, holder, database } of held) {
         if (database) {
-          addresses.push([holder.name, await this.#listenForDatabase(listener, holder, database)])
+          addresses.push([holder.name, await this.#listenForDatabase(listener, holder, database, usual)])
           continue
         }
 
@@ -188,10 +189,12 @@ class UseTunnels implements UseListeners, Component {
     return database?.acceptsTls === true && this.#needs.shim?.acceptsTls !== false
   }
 
+  /** @param usual the target to which each usual address of this run leads */
   async #listenForDatabase(
     listener: UseListener,
     { host, reachedAt = host }: ListenerOptions & { host: string },
     database: UsedDatabase,
+    usual: Map<string, string>,
   ): Promise<UseAddress> {
     const { service } = parseUse(listener.target)
     const acceptsTls = this.#acceptsTls(database)
@@ -206,11 +209,20 @@ class UseTunnels implements UseListeners, Component {
         `${service} accepts no TLS on this node, which was upgraded without stopping its services. If the app needs TLS, restart the node`,
       )
 
-    const reason = database.needsUsualPort && (await this.#usualPorts.add(listener, host, database.port, identity))
-    if (reason)
-      warnings.push(
-        `The app must read the port of ${service} from a variable. This node does not offer port ${database.port}, because ${reason}`,
-      )
+    if (database.needsUsualPort) {
+      const address = `${host}:${database.port}`
+      const owner = usual.get(address) ?? listener.target
+      usual.set(address, owner)
+
+      const reason =
+        owner === listener.target
+          ? await this.#usualPorts.add(listener, host, database.port, identity)
+          : `it leads to ${parseUse(owner).service}`
+      if (reason !== undefined)
+        warnings.push(
+          `The app must read the port of ${service} from a variable. This node does not offer port ${database.port} for it, because ${reason}`,
+        )
+    }
 
     return { host, port, ...(tls && { certificate: tls.cert }), warnings }
   }

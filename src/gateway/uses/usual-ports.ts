@@ -10,6 +10,8 @@ import type { UseListener } from './use-listener.ts'
 
 /** A listener of our own that has just been closed is gone by then. */
 const RETRY_MS = 250
+/** A restarted node gets the connections that have waited in the shim before it has adopted all their containers. */
+const ROUTE_ATTEMPTS_MAX = 40
 
 export interface UsualPortsNeeds {
   clock: Clock
@@ -46,10 +48,6 @@ export class UsualPorts {
       try {
         const shared = this.#shared.get(key) ?? (await this.#open(host, port, tls))
         this.#shared.set(key, shared)
-
-        const rival = shared.listeners.values().find((each) => each.service === listener.service && each !== listener)
-        if (rival) return `it leads to ${rival.target}`
-
         shared.listeners.add(listener)
         return undefined
       } catch (error) {
@@ -107,15 +105,19 @@ export class UsualPorts {
 
   /** Never rejects. */
   async #route(client: UseClient, key: string): Promise<void> {
-    // Connections that have waited in the shim arrive while their listeners are still being added.
-    const listeners = await this.#changes.run(async () => [...(this.#shared.get(key)?.listeners ?? [])])
+    const ask = async (listener: UseListener): Promise<UseListener> => {
+      if (await listener.accepts(client)) return listener
+      throw new Error('the client belongs to another service')
+    }
 
-    // A container that is still starting must not delay the others.
-    const asked = listeners.map(async (each) =>
-      (await each.accepts(client)) ? each : Promise.reject(new Error('refused')),
-    )
-    const listener = await Promise.any(asked).catch(() => undefined)
-    if (listener) await listener.forward(client)
-    else client.refuse()
+    for (let attempt = 0; attempt < ROUTE_ATTEMPTS_MAX && !client.isClosed; attempt++) {
+      // All are asked at once, so that a container which is still starting does not delay the others.
+      const listeners = [...(this.#shared.get(key)?.listeners ?? [])]
+      const listener = await Promise.any(listeners.map(ask)).catch(() => undefined)
+      if (listener) return listener.forward(client)
+
+      await delay(this.#needs.clock, RETRY_MS)
+    }
+    client.refuse()
   }
 }

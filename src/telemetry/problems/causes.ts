@@ -1,3 +1,4 @@
+import { NO_PASSWORD, NO_PASSWORD_ADVICE } from '../../base/services/failure-cause.ts'
 import type { Finding, ProblemCause } from '../contract/problem.ts'
 import type { WhyCategory } from '../contract/why-schemas.ts'
 
@@ -175,7 +176,7 @@ export function categoryOf(cause: ProblemCause): WhyCategory {
 
 type Described = Pick<Finding, 'cause' | 'reason'>
 
-/** Exits for which their cause's usual remedy is wrong. Only the program's exit code and output tell them apart. */
+/** Exits and errors for which their cause's usual remedy is wrong. Only the program's exit code and output tell them apart. */
 const EXIT_REMEDIES: readonly [cause: ProblemCause, reason: RegExp, remedy: string][] = [
   [
     'exit',
@@ -187,6 +188,7 @@ const EXIT_REMEDIES: readonly [cause: ProblemCause, reason: RegExp, remedy: stri
     /heap limit|heap out of memory/,
     'See whether its memory keeps growing, which suggests a leak: p2p top. If it needs more, add --max-old-space-size=MEGABYTES to its variable NODE_OPTIONS.',
   ],
+  ['log-errors', NO_PASSWORD, `${NO_PASSWORD_ADVICE}.`],
 ]
 
 export function remedyOfExit({ cause, reason = '' }: Described): string | undefined {

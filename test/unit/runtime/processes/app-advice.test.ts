@@ -57,6 +57,32 @@ test("a driver that insists on TLS is told how to stop, but only for the cluster
   }
 })
 
+test('an app that sends no password is told so', () => {
+  const lines = [
+    'ReplyError: NOAUTH Authentication required.',
+    'redis.exceptions.AuthenticationError: Authentication required.',
+    'psycopg2.OperationalError: connection to server at "127.9.1.2", port 5432 failed: fe_sendauth: no password supplied',
+    'Error: SASL: SCRAM-SERVER-FIRST-MESSAGE: client password must be a string',
+    'The server requested SCRAM-based authentication, but no password was provided.',
+    "Access denied for user 'app_1'@'127.0.0.1' (using password: NO)",
+    'MongoServerError: Command find requires authentication',
+  ]
+  for (const line of lines) assert.match(appAdvice(line, withEnv({})) ?? '', /sent no password/, line)
+  assert.equal(appAdvice("Access denied for user 'a'@'b' (using password: YES)", withEnv({})), undefined)
+})
+
+test('a usual port that cannot be reached, and a certificate that is not trusted, are explained', () => {
+  const usedDatabases = { 'shop-db:sql': { port: 5432, needsUsualPort: true, acceptsTls: true } } as const
+  const program = { ...withEnv({}), usedDatabases }
+  const container = { ...program, manifest: { container: {} } }
+
+  assert.match(appAdvice('Error: connect ECONNREFUSED 127.9.1.2:5432', program) ?? '', /not offer port 5432.*db\.port/)
+  assert.match(appAdvice('Error: connect ETIMEDOUT 172.17.0.1:5432', container) ?? '', /firewall/)
+  assert.equal(appAdvice('Error: connect ETIMEDOUT 172.17.0.1:61234', container), undefined)
+  assert.match(appAdvice('Error: self-signed certificate', program) ?? '', /connection to db.*not trust/)
+  assert.equal(appAdvice('Error: self-signed certificate', withEnv({})), undefined)
+})
+
 test('advice for a refused connection to localhost leaves out what is already set', () => {
   const adviceWith = (env: Record<string, string>) =>
     appAdvice('Error: connect ECONNREFUSED 127.0.0.1:5432', withEnv(env)) ?? ''

@@ -17,8 +17,8 @@ export type UseClient = Omit<WaitingConnection, 'join'> & { join?: (port: number
 export interface ClientPortNeeds {
   /** If set, the shim listens, and carries the connections to instances on this node. */
   shim?: ShimListeners | undefined
-  onClient(client: UseClient): void
-  onProblem(reason: string): void
+  onClient: (client: UseClient) => void
+  onProblem: (reason: string) => void
 }
 
 /** A local port to which apps connect, in the shim or else in this process. */

@@ -171,7 +171,7 @@ export function createLocalCertificate(address: string): { key: string; cert: st
     der(DER.context3, der(DER.sequence, ...extensions)),
   )
 
-  const key = privateKey.export({ type: 'pkcs8', format: 'pem' }).toString()
+  const key = privateKey.export({ type: 'pkcs8', format: 'pem' })
   return { key, cert: toPem('CERTIFICATE', signContent(certified, privateKey)) }
 }
 

@@ -50,7 +50,7 @@ async function listenOnAll(): Promise<Server> {
 }
 
 test('databases are where apps expect them', { skip: NO_ENGINE || (missing && `needs ${missing}`) }, async (t) => {
-  const engine = await startEngine()
+  const engine = await startEngine('docker')
   const host = `unix://${engine.socketPath}`
   await engine.load(await busyboxImage({ Cmd: ['sleep', '3600'], StopSignal: 'SIGKILL' }), 'localhost/app:1')
 

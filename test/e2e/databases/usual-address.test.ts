@@ -38,6 +38,20 @@ console.log(text.includes('PRIVATE'), /BEGIN/.test(text) && new (require('crypto
 assert psycopg2.connect(sslmode='require').info.ssl_in_use
 print('ok')`,
 }
+const SDK_SERVICE = `import { once } from 'node:events'
+import { connect } from 'node:tls'
+import { defineService } from 'p2p-core/service'
+export default defineService({
+  name: 'sdk',
+  version: '1.0.0',
+  methods: {},
+  async initialize() {
+    const socket = connect(6379, process.env.REDIS_HOST)
+    await once(socket, 'secureConnect')
+    socket.destroy()
+    console.log('verified', socket.authorized)
+  },
+})`
 const PARTS = { PGHOST: 'host', PGUSER: 'user', PGPASSWORD: 'password', PGDATABASE: 'name' }
 
 const missing = ['redis-server', 'nginx, mosquitto, gunicorn, postgres', 'django, psycopg2, tcpdump'].find(isLeftOut)
@@ -58,6 +72,8 @@ test('databases are where apps expect them', { skip: NO_ENGINE || (missing && `n
   const cwd = home.directory
   const app = join(cwd, 'app')
   mkdirSync(app)
+  mkdirSync(join(cwd, 'sdk'))
+  writeFileSync(join(cwd, 'sdk/main.ts'), SDK_SERVICE)
   for (const [name, content] of Object.entries(FILES)) writeFileSync(join(app, name), content)
   for (const name of PG_MODULES.split(' '))
     cpSync(join(MODULES, name), join(cwd, 'modules/node_modules', name), { recursive: true })
@@ -130,6 +146,11 @@ test('databases are where apps expect them', { skip: NO_ENGINE || (missing && `n
     near: { ...program('w1'), release: migration('shop') },
     far: program('coordinator-1'),
     boxed: container,
+    sdk: { ...on('w1'), path: 'sdk', permissions: { net: true }, grant: 'net', env },
+    anonymous: {
+      ...program('w1', { REDIS_HOST: '{url:cache.host}' }),
+      exec: { command: 'sh', args: ['-c', 'while sleep 1; do echo Error: $(redis-cli -h $REDIS_HOST ping) >&2; done'] },
+    },
     job: { ...program('w1'), once: true, exec: { command: PSQL, args: ['sslmode=require', '-c', 'SELECT 1'] } },
   })
 
@@ -143,6 +164,21 @@ test('databases are where apps expect them', { skip: NO_ENGINE || (missing && `n
       for (const tls of ['', '--tls --cacert $NODE_EXTRA_CA_CERTS'])
         assert.equal(await sh(service, `/usr/bin/redis-cli ${tls} -h $REDIS_HOST ping`), 'PONG')
     })
+
+  await t.test('a service that is written with the SDK trusts the certificate', async () => {
+    await eventually(
+      () => run('logs', 'shop-sdk'),
+      (text) => text.includes('verified true'),
+    )
+  })
+
+  await t.test('p2p why says that an app sends no password', async () => {
+    await eventually(
+      () => run('why', 'shop-anonymous').catch(String),
+      (text) => /sent no password/.test(text),
+    )
+    await run('stop', 'shop-anonymous')
+  })
 
   await t.test('containers that share an address reach their own databases', async () => {
     assert.equal(await sh('blog-web', 'echo $PGHOST'), await sh('shop-boxed', 'echo $PGHOST'))

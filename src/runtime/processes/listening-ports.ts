@@ -1,12 +1,8 @@
 import { closeSync, existsSync, openSync, readSync } from 'node:fs'
-import { open, readdir, readlink } from 'node:fs/promises'
+import { readdir, readlink } from 'node:fs/promises'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { familyOf, statOf } from './linux-processes.ts'
 
-/**
- * Number of bytes to read from the kernel's socket table, enough for about 400 sockets. Linux lists listening sockets first
- * (net/ipv4/tcp_ipv4.c).
- */
 const READ_BYTES = 64 * 1_024
 const PAGES_PER_TURN = 32
 export const TCP_STATES = { listening: '0A', closeWait: '08' } as const
@@ -61,14 +57,18 @@ export async function tcpSocketsAround(
   const sockets: KernelSocket[] = []
   // A kernel without IPv6 lacks the second table.
   for (const path of [`/proc/${pid}/net/tcp`, `/proc/${pid}/net/tcp6`].filter(existsSync)) {
-    let rest = ''
-    for await (const part of readPages(path)) {
-      const lines = `${rest}${part}`.split('\n')
-      rest = lines.pop() ?? ''
-      sockets.push(...lines.map(parseSocket).filter((socket) => socket.port > 0 && isWanted(socket)))
-    }
+    for await (const page of readSockets(path)) sockets.push(...page.filter(isWanted))
   }
   return sockets
+}
+
+async function* readSockets(path: string): AsyncGenerator<KernelSocket[]> {
+  let rest = ''
+  for await (const part of readPages(path)) {
+    const lines = `${rest}${part}`.split('\n')
+    rest = lines.pop() ?? ''
+    yield lines.map(parseSocket).filter(({ port }) => port > 0)
+  }
 }
 
 /** The kernel returns one page, or about 27 sockets, for each read. A turn of the event loop for each would take a busy node many seconds. */
@@ -99,11 +99,22 @@ export interface KernelSocket {
 }
 
 async function waitingSockets(protocol: Protocol, proc = '/proc'): Promise<KernelSocket[]> {
-  const tables = await Promise.all([`${proc}/net/${protocol}`, `${proc}/net/${protocol}6`].map(readHead))
-  return tables
-    .flatMap((table) => table.split('\n'))
-    .map(parseSocket)
-    .filter(({ state }) => state === WAITING[protocol])
+  const paths = [`${proc}/net/${protocol}`, `${proc}/net/${protocol}6`]
+  // The process may have exited, and a kernel without IPv6 lacks the second table.
+  const tables = await Promise.all(paths.map((path) => waitingSocketsIn(path, protocol).catch(() => [])))
+  return tables.flat()
+}
+
+async function waitingSocketsIn(path: string, protocol: Protocol): Promise<KernelSocket[]> {
+  const sockets: KernelSocket[] = []
+  for await (const page of readSockets(path)) {
+    const waiting = page.filter(({ state }) => state === WAITING[protocol])
+    sockets.push(...waiting)
+
+    // Linux lists listening sockets first (net/ipv4/tcp_ipv4.c), and a busy machine has many others.
+    if (protocol === 'tcp' && waiting.length < page.length) break
+  }
+  return sockets
 }
 
 function parseSocket(line: string): KernelSocket {
@@ -121,14 +132,4 @@ async function socketsOf(pid: number): Promise<string[]> {
     files.slice(0, FILES_MAX).map((file) => readlink(`${directory}/${file}`).catch(() => '')),
   )
   return targets.flatMap((target) => /^socket:\[(\d+)\]$/.exec(target)?.[1] ?? [])
-}
-
-async function readHead(path: string): Promise<string> {
-  try {
-    await using file = await open(path)
-    const { bytesRead, buffer } = await file.read(Buffer.alloc(READ_BYTES))
-    return buffer.toString('latin1', 0, bytesRead)
-  } catch {
-    return ''
-  }
 }

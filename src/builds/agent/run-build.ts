@@ -9,7 +9,14 @@ import { withError } from '../../base/services/error-lines.ts'
 import { spanText } from '../../base/text/relative-time.ts'
 import { SecretMask } from '../../base/secrets/secret-mask.ts'
 import type { Clock } from '../../base/time.ts'
-import { BUILT_FILE, BUILT_LIST_NAME, type BuiltFile, KEPT_PACKAGES } from '../../bundles/contract/build.ts'
+import {
+  BUILT_FILE,
+  BUILT_LIST_NAME,
+  type BuiltFile,
+  INNER_FOLDER,
+  KEPT_PACKAGES,
+} from '../../bundles/contract/build.ts'
+import { USED_PARTS, USED_PARTS_NAME } from '../../bundles/contract/outer-files.ts'
 import { npmVariables } from '../tool/download-settings.ts'
 import { readSourceBundle } from '../tool/read-source.ts'
 import type { BuildProcess, ServiceHost } from '../../runtime/index.ts'
@@ -46,6 +53,7 @@ interface BuildPlace {
 interface BuildResult {
   files: BuiltFile[]
   answers?: AppAnswers
+  used?: string[]
 }
 
 const DISK_CHECK_MS = 100
@@ -112,9 +120,7 @@ async function build(
   const work = join(directory, 'work')
   const output = outputDirectoryOf(directory)
   const keyFile = join(directory, 'key')
-  const root = join(work, 'app')
   const home = join(work, 'home')
-  const folder = join(root, job.folder)
   await recordOwner(directory, job.project)
   for (const path of [work, output]) await mkdir(path, { recursive: true, mode: 0o700 })
   await discardAfterReboot(directory, bootId, log, async () => {
@@ -184,7 +190,10 @@ async function build(
     return result
   }
   const source = (): AsyncIterable<Uint8Array> => store.read(job.source, 0, signal)
-  const { settings } = await readSourceBundle(source(), { digest: job.source, sizeBytes, signal })
+  const { settings, outer } = await readSourceBundle(source(), { digest: job.source, sizeBytes, signal })
+  const inRepository = INNER_FOLDER.parse(outer?.within ?? '')
+  const root = join(work, 'app', inRepository)
+  const folder = join(root, job.folder)
   const { [STRICT_VERSIONS]: strict, ...requested } = job.env
   const packagesKey = hash('sha256', JSON.stringify([job.commands, requested, job.salt]))
   const [, lastPackagesKey] = (await readFile(keyFile, 'utf8').catch(() => '')).split(' ')
@@ -194,7 +203,7 @@ async function build(
     const reusable = job.commands.some(({ inputs }) => inputs !== undefined) ? 'all' : 'python'
     const kept = lastPackagesKey === packagesKey ? reusable : 'none'
     const prepared = await runTool(
-      ['prepare', work, job.source, String(sizeBytes), kept, strict ? 'strict' : 'lenient'],
+      ['prepare', work, job.source, String(sizeBytes), kept, strict ? 'strict' : 'lenient', inRepository],
       source,
       {
         env: { ...npmVariables(variables, { root, folder }), ...own },
@@ -218,7 +227,8 @@ async function build(
   }
   await runTool(['pack', work, output, job.zstd ? 'zstd' : 'gzip'], () => [settings], { writable: [work, output] })
   const scratch = join(directory, 'probe')
-  return finish(programProbe({ work, root, folder, scratch, path: builtPath(folder, root), run }))
+  const result = await finish(programProbe({ work, root, folder, scratch, path: builtPath(folder, root), run }))
+  return outer ? { ...result, used: USED_PARTS.parse(await readResult(output, USED_PARTS_NAME)) } : result
 }
 
 /** Builds do not sync their files, so a power cut can leave empty ones in a cache. Steps from before a reboot are never reused. */
@@ -237,8 +247,12 @@ async function discardAfterReboot(
 }
 
 async function builtFiles(output: string): Promise<BuiltFile[]> {
+  return BUILT_FILE.array().parse(await readResult(output, BUILT_LIST_NAME))
+}
+
+async function readResult(output: string, name: string): Promise<unknown> {
   const flag = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK
-  return BUILT_FILE.array().parse(JSON.parse(await readFile(join(output, BUILT_LIST_NAME), { encoding: 'utf8', flag })))
+  return JSON.parse(await readFile(join(output, name), { encoding: 'utf8', flag }))
 }
 
 function failureText(

@@ -23,8 +23,9 @@ function buildsOf(operation: StoredOperation, { builds = [] }: Revision): Stored
   return builds.map((build) => {
     const step = buildOf(operation, build.service)
     if (!step) return build
-    const { state, artifact, nodeId, message, log, probed } = step
-    return { ...build, state, artifact, nodeId, message, log, ...(probed && { probed }) }
+    const { state, artifact, nodeId, message, log, probed, used } = step
+    const outer = build.outer && { ...build.outer, used }
+    return { ...build, state, artifact, nodeId, message, log, ...(probed && { probed }), ...(outer && { outer }) }
   })
 }
 

@@ -23,6 +23,7 @@ import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import { variableAdvice } from './build-variables.ts'
 import { ableBuilders, allReadZstd, builderProblem, chooseBuilder } from './choose-builder.ts'
 import type { AppAnswers, StoredAnswers } from '../contract/probe.ts'
+import { usedHashes } from './outer-inputs.ts'
 import { type PlannedProbe, storedAnswers } from './plan-probe.ts'
 import { settingsWarnings } from './settings-warnings.ts'
 
@@ -55,6 +56,8 @@ declare module '../../deploy/coordinator/operations/operation.ts' {
       nodeId?: NodeId
       /** The resulting bundle. */
       artifact?: string
+      /** The hashes of the parts of the repository that it has used besides the service's own. */
+      used?: Readonly<Record<string, string>> | undefined
     }
   }
 }
@@ -67,7 +70,7 @@ export interface BuildStepNeeds {
   state: Pick<DesiredState, 'plans'>
   reconciler: Pick<Reconciler, 'planNodes'>
   secrets: Pick<SecretStore, 'value'>
-  artifacts: Pick<OrchestratorArtifacts, 'uploads' | 'replicate'>
+  artifacts: Pick<OrchestratorArtifacts, 'get' | 'uploads' | 'replicate'>
   isPreview: (project: string) => boolean
 }
 
@@ -163,7 +166,7 @@ class BuildFollower {
       }
       try {
         const params = { job: { ...this.#jobFor(nodeId), ...this.#probeFor(nodeId) }, known_lines: this.#known }
-        const { state, log, reason, files, answers } = BUILD_PROGRESS.parse(
+        const { state, log, reason, files, answers, used } = BUILD_PROGRESS.parse(
           await context.waitFor(this.#call('run_build', params)),
         )
         this.#addLines(log)
@@ -176,7 +179,9 @@ class BuildFollower {
           return { state, message: [`on ${nodeId}, ${reason}`, ...advice].join('. ') }
         }
         if (files) {
-          await context.save({ artifact: await context.waitFor(this.#collect(files)) })
+          const artifact = await context.waitFor(this.#collect(files))
+          const { outer } = this.#needs.artifacts.get(this.#job.source) ?? {}
+          await context.save({ artifact, ...(outer && { used: usedHashes(outer, used) }) })
           const built = `Built ${service} in ${spanText(clock.wallMs() - startedAtMs)}`
           return { state: 'succeeded', message: built, ...(await this.#compare(answers)) }
         }

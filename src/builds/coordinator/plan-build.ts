@@ -1,6 +1,8 @@
 import { hash } from 'node:crypto'
+import { isDeepStrictEqual } from 'node:util'
 import { ENGINE_LABEL, isOnline } from '../../base/cluster/member.ts'
 import { isZstdLayer } from '../../bundles/contract/build.ts'
+import type { OuterHashes } from '../../bundles/contract/outer-files.ts'
 import { type Build, STRICT_VERSIONS } from '../contract/build.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../../deploy/contract/deployment.ts'
 import type { ProjectRequest } from '../../deploy/contract/project.ts'
@@ -21,6 +23,7 @@ import {
   unreadNotes,
 } from './build-variables.ts'
 import { ableBuilders, allReadZstd, builderProblem, unmetPinProblem } from './choose-builder.ts'
+import { hasReadOuterFiles, hasSameOuterInputs, originOf, recordedBuilds } from './outer-inputs.ts'
 import { areCurrent, type PlannedProbe, planProbe } from './plan-probe.ts'
 import { settingsWarnings } from './settings-warnings.ts'
 import { keptAfter } from '../../deploy/plan/kept-paths.ts'
@@ -54,6 +57,8 @@ interface BuildSpec extends BuildVariables {
   service: string
   /** The digest of the bundle with the source code. */
   source: string
+  /** Set if the source has the rest of its repository. */
+  outer: OuterHashes | undefined
   build: Build
   /** The platform of the image, if the source was packed for one. */
   platform: string | undefined
@@ -140,9 +145,16 @@ async function planBuild(
 ): Promise<PlannedBuild> {
   const spec = resolveBuild(needs, target)
   const { service, source, build } = spec
-  const record = { service, key: buildKey(spec, source), source, settings: build }
+  const outer = spec.outer && { ownId: spec.outer.ownId, origin: originOf(needs, request.project, source) }
+  const record = {
+    service,
+    key: buildKey(spec, outer?.ownId ?? source),
+    source,
+    settings: build,
+    ...(outer && { outer }),
+  }
   const stored = recordedBuilds(needs, request.project).filter(({ artifact = '' }) => needs.artifacts.get(artifact))
-  const reusable = findReusableBundle(needs, spec, stored)
+  const reusable = findReusableBundle(needs, spec, stored, cacheIdOf(needs, request, spec))
 
   const warnings = missingVariableWarnings(target.own, build, spec)
   const refusals = checkBuildKind(spec)
@@ -150,6 +162,7 @@ async function planBuild(
 
   if (reusable && !request.force) {
     const { artifact, cache, inputs, nodeId, probed, unread = spec.unread } = reusable
+    if (record.outer) Object.assign(record.outer, { used: reusable.outer?.used })
     if (spec.probe && probed) warnings.push(...settingsWarnings(spec.probe, probed.answers))
     return {
       record: { ...record, artifact, cache, inputs, nodeId, unread, state: 'reused', ...(probed && { probed }) },
@@ -201,7 +214,7 @@ function resolveBuild({ artifacts }: PlanBuildNeeds, target: BuildTarget): Build
   }))
 
   const probe = probeOf(target, bundle?.manifest)
-  return { service, source, build, platform, labels, env, withheld, read, unread, secrets, probe }
+  return { service, source, outer: bundle?.outer, build, platform, labels, env, withheld, read, unread, secrets, probe }
 }
 
 function probeOf({ own, build, assumed, hosts }: BuildTarget, manifest: Manifest = {}): PlannedProbe | undefined {
@@ -227,29 +240,28 @@ function relevantVariables({ build, read, env }: BuildSpec): object {
   return build.reads ? [read, build.reads] : env
 }
 
-/** Returns the project's builds, newest first. */
-function recordedBuilds({ records }: PlanBuildNeeds, project: string): StoredBuild[] {
-  return records
-    .revisions(project)
-    .toSorted((a, b) => b.number - a.number)
-    .flatMap(({ builds = [] }) => builds.toReversed())
-}
-
 /** Finds a build with the same key whose bundle every online node can read. */
 function findReusableBundle(
   { artifacts, reconciler, state }: PlanBuildNeeds,
   spec: BuildSpec,
   stored: readonly StoredBuild[],
+  cache: string,
 ): StoredBuild | undefined {
+  const { outer } = spec
+  const filesId = outer?.ownId ?? spec.source
   // A client before 3.13 sends no `reads`, so the key of its build covers all variables.
-  const keys = [buildKey(spec, spec.source), buildKey(spec, spec.source, spec.env)]
+  const keys = [buildKey(spec, filesId), buildKey(spec, filesId, spec.env)]
 
   // A newer build with the same key may be that of an update that was refused or undone.
   const plan = state.plan(spec.service)
   const running = stored.filter(({ artifact }) => plan && artifact === deploymentOf(plan).artifact)
 
-  return [...running, ...stored].find(({ key, probed, artifact = '' }) => {
-    if (!keys.includes(key)) return false
+  return [...running, ...stored].find((other) => {
+    const { key, probed, artifact = '' } = other
+    if (!keys.includes(key) || mayHaveReadOtherValues(other, spec)) return false
+
+    // A build reports which files it has used, and only builds that share a cache trust each other.
+    if (outer && (other.cache !== cache || !hasSameOuterInputs(other, outer))) return false
 
     // The app has to be asked again. The node that has built it then only repeats the packing.
     if (spec.probe && probed && !areCurrent(probed, spec.probe)) return false
@@ -258,6 +270,10 @@ function findReusableBundle(
     const usesZstd = artifacts.get(artifact)?.output?.layers.some(isZstdLayer)
     return !usesZstd || allReadZstd(reconciler.planNodes().filter(isOnline))
   })
+}
+
+function mayHaveReadOtherValues(earlier: StoredBuild, { unread }: BuildSpec): boolean {
+  return hasReadOuterFiles(earlier) && !isDeepStrictEqual({ ...earlier.unread }, { ...unread })
 }
 
 /** The source of an image has a platform and no commands. The source of a program has commands and no platform. */
@@ -310,8 +326,9 @@ function planCaching(
   const hasOutput = (other: StoredBuild): boolean => other.artifact !== undefined || siblings.includes(other)
 
   // With the same variables as before, the node finds every command in its cache.
-  const { unread = spec.unread, probed } = history.find((other) => other.inputs === inputs && hasOutput(other)) ?? {}
-  const isBuilt = last?.inputs === inputs && last.artifact !== undefined && spec.build.image?.cache !== false
+  const isSame = (other: StoredBuild): boolean => other.inputs === inputs && !mayHaveReadOtherValues(other, spec)
+  const { unread = spec.unread, probed } = history.find((other) => isSame(other) && hasOutput(other)) ?? {}
+  const isBuilt = last !== undefined && isSame(last) && last.artifact !== undefined && spec.build.image?.cache !== false
   return { cache, inputs, unread, probed, cachedOn, builtOn: isBuilt ? cachedOn : undefined }
 }
 

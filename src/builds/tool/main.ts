@@ -2,6 +2,7 @@
  * The build tool, a process that does a node's file work for builds. All tasks but unpacking run in the build's sandbox, because the build
  * controls the files that they read. Notes go to standard output, and the cause of a failure to standard error.
  */
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { json, text } from 'node:stream/consumers'
@@ -9,6 +10,7 @@ import { createGunzip, createZstdDecompress } from 'node:zlib'
 import { messageOf } from '../../base/errors.ts'
 import { ByteStreamReader } from '../../bundles/archive/byte-reader.ts'
 import { BUILD_NOTE_PREFIX, type BuiltImage, type ContextRequest, KEPT_PACKAGES } from '../../bundles/contract/build.ts'
+import { USED_PARTS_NAME } from '../../bundles/contract/outer-files.ts'
 import { reportOwnCrashes, runChild, useCrashExitCode } from '../../platform/os/index.ts'
 import type { SourceSettings } from './pack-source.ts'
 import type { KeptPackages } from './prepare-folder.ts'
@@ -25,13 +27,18 @@ try {
   if (task === 'prepare') {
     const { prepareFolder } = await import('./prepare-folder.ts')
     const source = { content: process.stdin, digest: rest[0] ?? '', sizeBytes: Number(rest[1]) }
-    if (await prepareFolder(directory, source, rest[2] as KeptPackages, rest[3] === 'strict'))
+    if (await prepareFolder(directory, source, rest[2] as KeptPackages, rest[3] === 'strict', rest[4]))
       process.exitCode = KEPT_PACKAGES
   } else if (task === 'pack') {
     const { packOutput } = await import('./pack-output.ts')
     const settings = JSON.parse(await text(process.stdin)) as SourceSettings
-    for (const note of await packOutput(join(directory, 'app'), settings, rest[0] ?? '', rest[1] === 'zstd'))
+    const { withdrawOuterFiles } = await import('./watch-outer-files.ts')
+    const [output = '', compression] = rest
+    const used = withdrawOuterFiles(directory)
+    const root = join(directory, 'app', settings.outer?.within ?? '')
+    for (const note of await packOutput(root, settings, output, compression === 'zstd'))
       process.stdout.write(`${BUILD_NOTE_PREFIX}${note}\n`)
+    if (used) await writeFile(join(output, USED_PARTS_NAME), JSON.stringify(used))
   } else if (task === 'context') {
     const { prepareContext } = await import('../dockerfile/build-tasks.ts')
     const source = { content: process.stdin, digest: rest[0] ?? '', sizeBytes: Number(rest[1]) }

@@ -207,7 +207,8 @@ function addPackageManager(
   const isCalled = new RegExp(`\\b${manager}x?\\b`).test(commands)
   if (isStandalone && !isCalled) return { notes: [] }
 
-  const kept = keepPackageManager(manager, folder, join(root, '../home'))
+  const top = join(root, posix.relative(settings.outer?.within ?? '', ''))
+  const kept = keepPackageManager(manager, folder, join(top, '../home'))
   const warning = `Warning: the build has no ${manager} that can be copied, so install it on each node that runs ${settings.service}`
   return { needsPlatform: isCalled && kept === 'native', notes: isCalled && kept === 'unavailable' ? [warning] : [] }
 }

@@ -22,6 +22,8 @@ import { caWarnings, trustingCa } from './download-settings.ts'
 import type { CommandSettings } from './toolchain.ts'
 import { innerTarget } from './links.ts'
 import { findSource, siblingNotes, slashed } from './source-files.ts'
+import { selectOuterFiles } from './select-outer-files.ts'
+import type { OuterSettings } from './watch-outer-files.ts'
 import { pinProblem, runtimePins, runtimesOf } from '../detect/runtime-pins.ts'
 import { wantedNode } from './runtimes.ts'
 import { readPackageJson } from '../packing/installed-packages.ts'
@@ -41,6 +43,15 @@ export interface SourceSettings {
   reserved: string[]
   /** Targets by path, because a bundle cannot hold links. */
   links: Record<string, string>
+  /** Set if the bundle has the rest of the repository too. */
+  outer?: OuterSettings | undefined
+}
+
+interface SourceOptions extends PackOptions {
+  name: string
+  project: ProjectSettings
+  /** Set if a node of an earlier release may build. It would deploy the rest of the repository with the service. */
+  omitsRepository?: boolean
 }
 
 /**
@@ -52,7 +63,7 @@ export interface SourceSettings {
 export async function packSource(
   folder: string,
   output: string,
-  options: PackOptions & { name: string; project: ProjectSettings },
+  options: SourceOptions,
   own: CommandSettings,
 ): Promise<PackedBundle> {
   const { name: service } = options
@@ -79,15 +90,25 @@ export async function packSource(
   const excluded = listed.flatMap((each) =>
     each.startsWith('!') ? posix.join(source.folder, each.slice(1)).replace(/\/$/, '') : [],
   )
-  const links: SourceSettings['links'] = {}
+  const linkPaths: string[] = []
   const selection = { files: new Map<string, PackedFile>(), leftOut: new Set(source.leftOut), packages: [] }
   for (const path of source.paths.filter((each) => !excluded.some((top) => isAtOrBelow(each, top)))) {
     const stats = lstatSync(join(root, path))
     const name = path.normalize('NFC')
     if (stats.isFile()) selection.files.set(name, fileOnDisk(name, join(root, path), stats))
-    else links[name] = innerTarget(root, path) ?? refuseLink(path, source.folder)
+    else linkPaths.push(path)
   }
   const reserved = applyReserved(root, selection, manifest, options.reserved ?? [])
+
+  const outer = options.omitsRepository
+    ? undefined
+    : await selectOuterFiles(source, [...selection.files.values()], options.reserved ?? [])
+  const { top = root, within = '', files: outerFiles = [] } = outer ?? {}
+  const links: SourceSettings['links'] = {}
+  for (const path of linkPaths)
+    links[path.normalize('NFC')] = innerTarget(top, posix.join(within, path)) ?? refuseLink(path, source.folder)
+
+  const ownLines = [own.install, own.command].filter((line) => typeof line === 'string')
   const settings: SourceSettings = {
     service,
     version: manifest.version as string,
@@ -97,6 +118,7 @@ export async function packSource(
     release: await options.releaseOf?.(service),
     reserved: reserved.map((path) => slashed(relative(absolute, join(root, path)))),
     links,
+    outer: outer && outerFiles.length > 0 ? { within, links: outer.links, commands: ownLines } : undefined,
   }
   const release = [settings.release, manifest.release].find((each) => typeof each === 'string')
   const start = project.command ?? [manifest.exec?.command, ...(manifest.exec?.args ?? [])].join(' ')
@@ -104,6 +126,7 @@ export async function packSource(
   const scripts = detected.files.map(({ path, text }) => generatedFile(path.normalize('NFC'), utf8(text)))
   const files = [
     ...selection.files.values(),
+    ...outerFiles,
     ...scripts,
     generatedFile(SOURCE_SETTINGS_PATH, utf8(JSON.stringify(settings))),
   ]
@@ -140,7 +163,7 @@ export async function packSource(
   }
   const node = wantedNode([absolute, root])
   if (node) notes.push(`Using Node.js ${node.range}, because ${node.origin} asks for it`)
-  notes.push(...siblingNotes(source), ...caWarnings(source, own))
+  notes.push(...siblingNotes(source), ...(outer?.notes ?? []), ...caWarnings(source, own))
   if (selection.leftOut.size > 0) {
     const names = [...selection.leftOut].slice(0, 8).join(', ')
     notes.push(`The build does not get ${names}, which may hold credentials. Use "env" and "build.secrets"`)

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { appendFile } from 'node:fs/promises'
-import { basename, dirname, join } from 'node:path'
+import { basename, dirname, join, posix } from 'node:path'
 import { removeFolder } from '../../platform/os/index.ts'
 import { PYTHON_PACKAGES, RUNTIME_PROGRAMS } from '../../service/index.ts'
 import { readBundle } from '../../bundles/archive/read-bundle.ts'
@@ -9,6 +9,7 @@ import { has, text } from '../detect/project.ts'
 import { staysInside } from './links.ts'
 import type { SourceSettings } from './pack-source.ts'
 import { checkRuntimes, provideNode } from './runtimes.ts'
+import { placeOuterFiles } from './watch-outer-files.ts'
 import { messageOf } from '../../base/errors.ts'
 import { BUILD_NOTE_PREFIX, SOURCE_SETTINGS_PATH } from '../../bundles/contract/build.ts'
 
@@ -33,6 +34,7 @@ export interface SourceBundle {
 /**
  * Replaces the previous build in `work/app` with a bundle's source, and adds the Node.js that it asks for.
  * @param isStrict whether a version that cannot be honoured is an error
+ * @param within the source's root in its repository
  * @returns whether its node_modules were kept
  */
 export async function prepareFolder(
@@ -40,11 +42,12 @@ export async function prepareFolder(
   { content, ...bundle }: SourceBundle,
   kept: KeptPackages,
   isStrict: boolean,
+  within = '',
 ): Promise<boolean> {
-  const root = join(work, 'app')
-  const previous = join(work, 'previous')
-  for (const path of [previous, join(work, 'tmp')]) await removeFolder(path)
-  if (has(work, 'app')) renameSync(root, previous)
+  const root = join(work, 'app', within)
+  const previous = join(work, 'previous', within)
+  for (const name of ['previous', 'tmp']) await removeFolder(join(work, name))
+  if (has(work, 'app')) renameSync(join(work, 'app'), join(work, 'previous'))
   for (const name of ['app', 'tmp', 'home']) mkdirSync(join(work, name), { recursive: true })
   const place = (path: string): string => {
     mkdirSync(dirname(join(root, path)), { recursive: true })
@@ -58,9 +61,10 @@ export async function prepareFolder(
       for await (const part of parts) await appendFile(join(root, path), part)
     },
   })
-  const { folder, links } = JSON.parse(readFileSync(join(root, SOURCE_SETTINGS_PATH), 'utf8')) as SourceSettings
+  const { folder, links, outer } = JSON.parse(readFileSync(join(root, SOURCE_SETTINGS_PATH), 'utf8')) as SourceSettings
   rmSync(join(root, SOURCE_SETTINGS_PATH))
-  for (const [path, target] of Object.entries(links)) if (staysInside(path, target)) symlinkSync(target, place(path))
+  for (const [path, target] of Object.entries(links))
+    if (staysInside(posix.join(within, path), target)) symlinkSync(target, place(path))
   for (const path of CACHE_FOLDERS.map((each) => join(folder, each)))
     if (has(previous, path) && !has(root, path)) renameSync(join(previous, path), place(path))
   try {
@@ -82,6 +86,9 @@ export async function prepareFolder(
   const environment = join(folder, PYTHON_PACKAGES)
   if (kept !== 'none' && has(previous, join(environment, 'inputs')))
     renameSync(join(previous, environment), place(`${environment}-previous`))
-  await removeFolder(previous)
+  await removeFolder(join(work, 'previous'))
+
+  const paths = files.map(({ path }) => path)
+  placeOuterFiles(work, paths, outer)
   return keeps
 }

@@ -1,4 +1,7 @@
-/* Finds what a service's build needs from outside its folder. Each language has a finder, and the rest is shared. */
+/*
+ * Finds the packages in other folders that are a part of a service, and so are installed and deployed with it. A program's
+ * build can read the rest of its repository anyway, so do not add what only a build needs.
+ */
 import { realpathSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { isWithin } from '../../base/system/is-within.ts'

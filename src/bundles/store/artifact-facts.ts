@@ -1,5 +1,6 @@
 import { hash } from 'node:crypto'
 import { SOURCE_SETTINGS_PATH } from '../contract/build.ts'
+import { namesPart, OUTER_UNITS_MAX, type OuterHashes, outerPlace } from '../contract/outer-files.ts'
 import type { ImageProgram, Manifest } from '../../service/index.ts'
 import type { BundleKind, BundleManifest, BundleMethod } from '../archive/bundle-manifest.ts'
 import type { SignedBundle } from '../archive/signed-bundle.ts'
@@ -25,6 +26,8 @@ export interface ArtifactFacts {
   isSource?: BundleManifest['isSource']
   /** Equal for bundles with the same files, whatever their services' settings. Before 3.16, only sources had it. */
   contentsId?: string
+  /** Set for a source that has the rest of its repository. */
+  outer?: OuterHashes
   output?: BundleManifest['output']
   fileCount: number
   /** Total unpacked size of all files. */
@@ -41,6 +44,7 @@ export function factsOf(
 ): ArtifactFacts {
   const { service, version, kind, manifest, methods, image, bases, isSource, output, files } = bundle
   const config = image && parseImageConfig(image.config)
+  const outer = isSource && outerHashesOf(bundle)
   return {
     ...stored,
     service,
@@ -54,6 +58,7 @@ export function factsOf(
     ...(bases && { baseLayers: bases.flatMap(({ layers }) => layers) }),
     ...(isSource && { isSource }),
     contentsId: contentsIdOf(files),
+    ...(outer && { outer }),
     ...(output && { output }),
     fileCount: files.length,
     unpackedBytes: files.reduce((sum, file) => sum + file.sizeBytes, 0),
@@ -62,6 +67,22 @@ export function factsOf(
 
 function contentsIdOf(files: BundleManifest['files']): string {
   return hash('sha256', files.map(({ path, sha256 }) => (path === SOURCE_SETTINGS_PATH ? '' : path + sha256)).join())
+}
+
+function outerHashesOf(bundle: BundleManifest): OuterHashes | undefined {
+  const byUnit = Map.groupBy(bundle.files, ({ path }) => outerPlace(path)?.unit)
+  const units = [...byUnit.keys()].filter((unit) => unit !== undefined)
+  if (units.length === 0 || units.length > OUTER_UNITS_MAX) return undefined
+
+  const idOf = (value: unknown): string => hash('sha256', JSON.stringify(value), 'base64url')
+  const parts = units.flatMap((unit) => {
+    const files = byUnit.get(unit) ?? []
+    return [
+      [unit, idOf(files)],
+      [namesPart(unit), idOf(files.map(({ path }) => path))],
+    ] as const
+  })
+  return { ownId: idOf([{ ...bundle, files: byUnit.get(undefined) }, units]), parts: Object.fromEntries(parts) }
 }
 
 /** Returns the fixed ports that every instance listens on. Port 0 in the manifest means any free port and is excluded. */

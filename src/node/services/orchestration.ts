@@ -50,6 +50,7 @@ export interface Orchestration {
     previews: DeployCoordinator['previews']
     proposals: DeployCoordinator['proposals']
     operations: DeployCoordinator['operations']
+    sourceOrigin: DeployCoordinator['sourceOrigin']
     nodeCheck: DeployCoordinator['nodeCheck']
     copyGrowth: DeployCoordinator['copyGrowth']
     secrets: Secrets
@@ -165,6 +166,7 @@ export function createOrchestration(
       previews: coordinator.previews,
       proposals: coordinator.proposals,
       operations: coordinator.operations,
+      sourceOrigin: coordinator.sourceOrigin,
       nodeCheck: coordinator.nodeCheck,
       copyGrowth: coordinator.copyGrowth,
       secrets: coordinator.secrets,

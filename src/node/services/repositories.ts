@@ -59,6 +59,7 @@ export function createRepositories(
     pushVariables,
     external,
     members: () => people.admin.projectsByMember(),
+    sourceOrigin: admin.sourceOrigin,
     listBranches,
     findForge,
     sendCommitStatus,

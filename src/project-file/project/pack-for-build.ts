@@ -29,6 +29,8 @@ const WITHOUT_EXPECTS = /^3\.1[345]\./
 const WITHOUT_ENTRY = /^3\.1[3-6]\./
 /** These releases know `reads`, but reject a build with `pins`. */
 const WITHOUT_PINS = /^3\.1[3-7]\./
+/** The releases before 3.20, which cannot keep the rest of a repository out of a build's output. */
+const WITHOUT_REPOSITORY = /^3\.1?\d\./
 
 interface BuiltService {
   session: Session
@@ -100,8 +102,9 @@ export async function packForBuild(
         `"build.dockerfile" is false, so "container" needs an app in Python, Ruby, PHP, Go or Java, and no "image" or "build". Remove one of the two`,
       )
     const manifest = { ...project.manifest, ...(build.dockerfile === false && { container: false }) }
+    const omitsRepository = nodes.some(({ metadata }) => WITHOUT_REPOSITORY.test(metadata.version))
     return complete(
-      await packSource(folder, output, { ...options, project: { ...project, manifest } }, settings),
+      await packSource(folder, output, { ...options, omitsRepository, project: { ...project, manifest } }, settings),
       note === undefined ? [] : [note],
     )
   }

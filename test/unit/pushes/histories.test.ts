@@ -122,6 +122,7 @@ async function simulate(previewsMax = 100) {
         forge.descriptions.push(description)
         return undefined
       },
+      sourceOrigin: (_project, source) => source,
       siteFailure: (project) => siteFailures.get(project),
       openAccount(project, original) {
         assert.equal(original, project.includes('preview') ? 'shop' : undefined)

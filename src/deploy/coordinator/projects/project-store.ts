@@ -70,6 +70,15 @@ export interface StoredBuild extends RevisionBuild {
   probed?: StoredAnswers
   /** The variables that it got, but is not thought to read. */
   unread?: Readonly<Record<string, string>> | undefined
+  /** Set if its source has the rest of the repository. */
+  outer?: {
+    /** Identifies the source without those files. */
+    ownId: string
+    /** The first source with the same inputs. */
+    origin: string
+    /** The hashes of the parts that it has used. Set once it has succeeded. */
+    used?: Readonly<Record<string, string>> | undefined
+  }
 }
 
 /** What a change has replaced, so that it can be undone. */

@@ -78,7 +78,7 @@ export class PushAttempt {
     }
 
     const request = this.#requestOf(result, checkout?.lacksCommits)
-    const digest = requestDigest(request, commit)
+    const digest = this.#requestDigest(request, commit)
     await this.#watched.store.update(branch, { digest })
 
     if (fileChange !== 'draft' && (await this.#isUnchanged(digest, input))) {
@@ -181,6 +181,18 @@ export class PushAttempt {
     return hadOlderFile && !this.#preview && digest === (await this.#digestOf(deployed.commit, input))
   }
 
+  /** A source has its whole repository, but a change to files that its build does not use is no change of the project. */
+  #requestDigest(request: ProjectRequest, commit: string): string {
+    const services = request.services.map((each) => {
+      const { artifact } = each.request
+      if (!each.build || artifact === undefined) return each
+
+      const origin = this.#watched.needs.sourceOrigin(this.#push.project, artifact)
+      return { ...each, request: { ...each.request, artifact: origin } }
+    })
+    return requestDigest({ ...request, services }, commit)
+  }
+
   /** Packs another commit with the current file. Its output would only confuse readers of the log. */
   async #digestOf(commit: string, input: PushClientInput): Promise<string | undefined> {
     const { needs, signal, record } = this.#watched
@@ -189,7 +201,7 @@ export class PushAttempt {
 
     const { result } = await needs.runJob(job).finally(() => log.close())
     if (result.kind === 'failure' && result.isTemporary) throw new Error(result.message)
-    return result.kind === 'request' ? requestDigest(this.#requestOf(result), commit) : undefined
+    return result.kind === 'request' ? this.#requestDigest(this.#requestOf(result), commit) : undefined
   }
 
   /** A preview that has expired, or could not be seeded, gets another attempt with any push. */

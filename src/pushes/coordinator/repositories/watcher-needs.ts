@@ -29,6 +29,8 @@ export interface WatcherNeeds {
   sendCommitStatus: typeof sendCommitStatus
   /** Says, in words that may be public, how a project's site fails although its deploy has succeeded. */
   siteFailure?(project: string): string | undefined
+  /** Returns the first source of a project whose build has the same inputs as that of this one. */
+  sourceOrigin: (project: string, source: string) => string
   runJob: (job: PushJob) => Promise<PushJobResult>
   /** @param original is set if the project is a preview */
   openAccount: (project: string, original?: string) => PushAccount

@@ -209,7 +209,7 @@ test('layers are copied together and before the bundle, and a failure waits for 
       calls: { call: async () => ({ state: 'succeeded', log: { lines: [], total: 0 }, files }) },
       state: { plans: () => [] },
       reconciler: { planNodes: () => [node('a')] },
-      artifacts: { uploads },
+      artifacts: { uploads, get() {} },
       isPreview: () => false,
     } as unknown as BuildStepNeeds)
     const step = { built: 'web', cache: '', labels: {}, secrets: [], build: { commands: [] } }

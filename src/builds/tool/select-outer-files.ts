@@ -1,0 +1,178 @@
+/* Selects the rest of a service's repository for its build. Nothing in there may make the deploy fail. */
+import { accessSync, constants, lstatSync } from 'node:fs'
+import { homedir } from 'node:os'
+import { join, posix, relative } from 'node:path'
+import { formatBytes } from '../../base/binary/bytes.ts'
+import { messageOf } from '../../base/errors.ts'
+import { isCredentialName } from '../../base/secrets/credential-name.ts'
+import { isAtOrBelow, isWithin } from '../../base/system/is-within.ts'
+import { BUNDLE_LIMITS } from '../../bundles/archive/bundle-limits.ts'
+import { checkNames, nameFault } from '../../bundles/archive/entry-name.ts'
+import { fileOnDisk, type PackedFile, readable } from '../../bundles/archive/packed-file.ts'
+import { OUTER_UNITS_MAX, outerPath } from '../../bundles/contract/outer-files.ts'
+import { credentialIn } from '../../service/index.ts'
+import { text } from '../detect/project.ts'
+import { isLfsPointer } from '../packing/incomplete-checkout.ts'
+import { pathIn, type ReservedFile } from '../packing/reserved-files.ts'
+import { repositoryOf } from '../workspaces/repository.ts'
+import { findSiblings } from '../workspaces/siblings.ts'
+import { innerTarget } from './links.ts'
+import { type BuildSourceFiles, findSource, isPackageOf, LOCK_FILES, slashed, workspaceOf } from './source-files.ts'
+
+/** With the source's own files. It is well within the limits of a bundle, even if nothing can be compressed. */
+const SOURCE_LIMITS = { bytesMax: BUNDLE_LIMITS.bundleBytesMax / 2, countMax: 20_000 }
+const NAMES_SHOWN_MAX = 8
+const WORKSPACE_FILES = [...LOCK_FILES, 'pnpm-workspace.yaml', '.yarnrc.yml', 'go.work', 'go.work.sum']
+
+export interface OuterFiles {
+  /** The real path of the repository. */
+  top: string
+  /** The source's root within it. */
+  within: string
+  files: PackedFile[]
+  /** Targets by path in the repository. */
+  links: Record<string, string>
+  notes: string[]
+}
+
+interface Unit {
+  name: string
+  files: PackedFile[]
+}
+
+/**
+ * @param own the files that the source has already
+ * @returns no files if the source is its whole repository, or is in none
+ */
+export async function selectOuterFiles(
+  source: BuildSourceFiles,
+  own: readonly PackedFile[],
+  reserved: readonly ReservedFile[],
+): Promise<OuterFiles> {
+  const none = { top: source.root, within: '', files: [], links: {}, notes: [] }
+  const top = repositoryOf(source.root)
+  // Some users keep their home directory in git, for the sake of a few settings.
+  if (top === undefined || isWithin(homedir(), top) || top === join(source.root, source.folder)) return none
+
+  try {
+    const { units, links, withheld } = await listUnits(top, join(source.root, source.folder), reserved)
+    const { files, notes } = await fitUnits(units, own)
+    if (withheld.length > 0) notes.push(`The build does not get ${namesText(withheld)}, which may be private`)
+    if (files.length === 0) return { ...none, notes }
+
+    notes.unshift(`The build can read the rest of the repository ${top}`)
+    return { top, within: slashed(relative(top, source.root)), files, links, notes }
+  } catch (error) {
+    return { ...none, notes: [`Warning: the build does not get the rest of the repository: ${messageOf(error)}`] }
+  }
+}
+
+async function listUnits(
+  top: string,
+  folder: string,
+  reserved: readonly ReservedFile[],
+): Promise<{ units: Unit[]; links: OuterFiles['links']; withheld: string[] }> {
+  const inner = findSiblings(folder, workspaceOf(folder)).needed.map((path) => slashed(relative(top, path)))
+  const ofVariables = reserved.filter(({ hasVariables }) => hasVariables).map(({ path }) => pathIn(top, path))
+  const { paths, folder: within } = await findSource(folder, top)
+
+  const units = new Map<string, Unit>()
+  const links: OuterFiles['links'] = {}
+  const withheld: string[] = []
+  for (const onDisk of paths) {
+    const unit = unitOf(onDisk, inner)?.normalize('NFC')
+    if (unit === undefined || claimsFolder(top, onDisk, within)) continue
+
+    const path = onDisk.normalize('NFC')
+    const stats = lstatSync(join(top, onDisk))
+    if (stats.isSymbolicLink()) {
+      const target = innerTarget(top, onDisk)
+      if (target !== undefined) links[path] = target
+      continue
+    }
+
+    const file = fileOnDisk(outerPath(unit, path), join(top, onDisk), stats)
+    if (nameFault(file.path) || !isReadable(join(top, onDisk)) || isLfsPointer(file)) continue
+
+    // Unlike the service's own, a committed .env in another folder is not meant for this build.
+    const isPrivate = isCredentialName(posix.basename(path)) || ofVariables.includes(path)
+    if (isPrivate || (await credentialIn(readable(file))) !== undefined) withheld.push(path)
+    else if (units.has(unit)) units.get(unit)?.files.push(file)
+    else units.set(unit, { name: unit, files: [file] })
+  }
+  return { units: [...units.values()], links, withheld }
+}
+
+/** Returns the outermost part of a path that holds none of the inner paths, or undefined if it is in one of them. */
+function unitOf(path: string, inner: readonly string[]): string | undefined {
+  if (inner.some((each) => isAtOrBelow(path, each))) return undefined
+
+  const prefixes = path.split('/').map((_, index, names) => names.slice(0, index + 1).join('/'))
+  return prefixes.find((prefix) => !inner.some((each) => isAtOrBelow(each, prefix)))
+}
+
+/**
+ * Whether a file would make tools treat the service as a part of a workspace. The service is installed on its own, and
+ * its packages would then be missing from its folder.
+ */
+function claimsFolder(top: string, path: string, folder: string): boolean {
+  const { dir: parent, base: name } = posix.parse(path)
+  if (!isAtOrBelow(folder, parent)) return false
+
+  if (name === 'package.json') return isPackageOf(join(top, parent), posix.relative(parent, folder))
+  if (name === 'pyproject.toml') return text(top, path).includes('tool.uv.workspace')
+  return WORKSPACE_FILES.includes(name)
+}
+
+function isReadable(path: string): boolean {
+  try {
+    accessSync(path, constants.R_OK)
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** Takes whole units, the smallest first, because a build would rather fail without a folder than use half of it. */
+async function fitUnits(units: Unit[], own: readonly PackedFile[]): Promise<Pick<OuterFiles, 'files' | 'notes'>> {
+  const taken: Unit[] = []
+  const tooLarge: string[] = []
+  const notes: string[] = []
+  let leftBytes = SOURCE_LIMITS.bytesMax - bytesOf(own)
+  let leftCount = SOURCE_LIMITS.countMax - own.length
+
+  const sized = units.map((unit) => ({ unit, sizeBytes: bytesOf(unit.files) }))
+  for (const { unit, sizeBytes } of sized.sort((a, b) => a.sizeBytes - b.sizeBytes)) {
+    if (sizeBytes > leftBytes || unit.files.length > leftCount || taken.length === OUTER_UNITS_MAX) {
+      tooLarge.push(unit.name)
+      continue
+    }
+
+    // One path of each earlier unit shows whether two units have the same name on some systems.
+    const paths = [...unit.files, ...taken.flatMap(({ files }) => files.slice(0, 1))].map(({ path }) => path)
+    const problem = await checkNames(paths.sort()).catch(messageOf)
+    if (problem) {
+      notes.push(`Warning: the build does not get ${unit.name}. ${problem.replace(/\.$/, '')}`)
+      continue
+    }
+
+    taken.push(unit)
+    leftBytes -= sizeBytes
+    leftCount -= unit.files.length
+  }
+
+  if (tooLarge.length > 0) {
+    const limits = `${formatBytes(SOURCE_LIMITS.bytesMax)}, ${SOURCE_LIMITS.countMax} files or ${OUTER_UNITS_MAX} other folders`
+    notes.push(`Warning: the build does not get ${namesText(tooLarge)}, because its source would exceed ${limits}`)
+  }
+  return { files: taken.flatMap(({ files }) => files), notes }
+}
+
+function bytesOf(files: readonly PackedFile[]): number {
+  return files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+}
+
+function namesText(names: readonly string[]): string {
+  const more = names.length > NAMES_SHOWN_MAX ? ` and ${names.length - NAMES_SHOWN_MAX} more` : ''
+  return names.slice(0, NAMES_SHOWN_MAX).join(', ') + more
+}

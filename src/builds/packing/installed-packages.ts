@@ -6,6 +6,16 @@ export const SDK_PACKAGE = 'p2p-core'
 const FOLDER = 'node_modules'
 /** Prisma generates its client into this directory inside `node_modules`. */
 const GENERATED: Readonly<Record<string, string>> = { '@prisma/client': '.prisma' }
+const TEXT_FIELDS = ['name', 'version', 'main', 'packageManager']
+const TABLE_FIELDS = [
+  'bin',
+  'scripts',
+  'engines',
+  'dependencies',
+  'devDependencies',
+  'optionalDependencies',
+  'peerDependencies',
+]
 
 /** A package to be added to a bundle. */
 export interface PlacedPackage {
@@ -91,12 +101,36 @@ export function packagesIn(folder: string): string[] {
   )
 }
 
+/** Package managers ignore a field of the wrong type, so it is left out. */
 export function readPackageJson(folder: string): PackageJson {
   try {
-    return JSON.parse(new TextDecoder().decode(readFileSync(join(folder, 'package.json')))) as PackageJson
+    const written: unknown = JSON.parse(new TextDecoder().decode(readFileSync(join(folder, 'package.json'))))
+    const fields = Object.entries(written as object).map(([name, value]) => [name, usableValue(name, value)])
+    return Object.fromEntries(fields.filter(([, value]) => value !== undefined)) as PackageJson
   } catch {
     return {}
   }
+}
+
+function usableValue(field: string, value: unknown): unknown {
+  if (TEXT_FIELDS.includes(field)) return isText(value) ? value : undefined
+  if (field === 'bin' && isText(value)) return value
+
+  if (field === 'workspaces') {
+    const patterns: unknown = isTable(value) ? value['packages'] : value
+    return Array.isArray(patterns) ? patterns.filter(isText) : undefined
+  }
+
+  if (!TABLE_FIELDS.includes(field)) return value ?? undefined
+  return isTable(value) ? Object.fromEntries(Object.entries(value).filter(([, each]) => isText(each))) : undefined
+}
+
+function isText(value: unknown): value is string {
+  return typeof value === 'string'
+}
+
+function isTable(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 /** Returns the names of the runtime dependencies in package.json. */

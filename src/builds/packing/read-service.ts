@@ -9,7 +9,7 @@ import { nearServiceName } from '../../base/services/service-name.ts'
 import { MAIN_FILES } from '../../runtime/index.ts'
 import { isWebAppManifest, type Manifest, parseManifest, PYTHON_MAIN } from '../../service/index.ts'
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
-import { type Detection, detectService, hasPythonService } from '../detect/detect-service.ts'
+import { type Detection, detectService, DOCKERFILES, hasPythonService } from '../detect/detect-service.ts'
 import { procfileRelease } from '../detect/procfile.ts'
 import type { KnownProgram } from '../detect/project.ts'
 import { invalidFolder } from './invalid-folder.ts'
@@ -35,6 +35,8 @@ export interface FolderService {
   hasOwnManifest: boolean
 }
 
+const VERSION_CHARACTERS_MAX = 64
+
 /** A manifest that has not been validated yet. */
 type RawManifest = Record<string, unknown>
 
@@ -52,7 +54,12 @@ export async function readService(
   const hasOwnManifest = !isWebAppManifest(manifestJson)
   const own = Object.assign(hasOwnManifest ? manifestJson : {}, overrides)
   const raw = project ? withSettings(own, project) : own
-  const packageJson = await readJsonFile(folder, 'package.json')
+  // An image need not use the package.json beside its Dockerfile.
+  const mayBeImage = raw['container'] ?? DOCKERFILES.some((file) => existsSync(join(folder, file)))
+  const packageJson = await readJsonFile(folder, 'package.json').catch((error: unknown) => {
+    if (mayBeImage) return {}
+    throw error
+  })
 
   const fromCommand = project && detectCommand(folder, raw, project)
   const detection = fromCommand ?? (await detectService(folder, raw))
@@ -97,7 +104,10 @@ function applyDetection(
   }
 }
 
-/** Takes the version from the manifest, or else from package.json, or else from the code in the main file. */
+/**
+ * Takes the version from the manifest, or else from package.json, or else from the code in the main file. An app's
+ * package.json is written for other tools, so a version there that we cannot use is no error.
+ */
 function resolveVersion(
   folder: string,
   raw: RawManifest,
@@ -109,6 +119,9 @@ function resolveVersion(
   const written = raw['version'] ?? packageJson['version'] ?? versionOf(folder, main)
   const version = typeof written === 'string' ? semanticVersion(written) : undefined
   if (version !== undefined) return version
+
+  const isApp = main === undefined || raw['exec'] !== undefined
+  if (isApp && raw['version'] === undefined) return UNVERSIONED
 
   const sentence = `has an invalid version ${JSON.stringify(written)}: expected a string such as 1.4.2, 15.18 or 2.0.0-rc.1, in quotes.`
   if ('version' in raw) throw invalidFolder('version', 'manifest.json', sentence)
@@ -203,7 +216,7 @@ function nameOfFolder(folder: string): string {
  */
 function semanticVersion(text: string): string | undefined {
   const version = text.replace(/^(\d+)(\.\d+)?(?![\d.])/, (_, major: string, minor = '.0') => `${major}${minor}.0`)
-  return valid(version) === version ? version : undefined
+  return valid(version) === version && version.length <= VERSION_CHARACTERS_MAX ? version : undefined
 }
 
 /** Reads a file that must contain a JSON object. A missing file counts as an empty object. */

@@ -78,7 +78,7 @@ const CALL_TIMEOUT_MS = 30_000
 const RETRY_MS = 1_000
 /** Verifying a layer takes longer than receiving it, and uses one core. The coordinator allows 16 uploads in all. */
 const COPIES_MAX = 3
-/** A build fails if its node responds with nothing but errors for this long. */
+/** A build fails if its node responds with nothing but errors for this long, counted from the first of them. */
 const ERRORS_MS_MAX = 90_000
 /** The time for waiting behind other builds and for interrupted attempts, in addition to the build's own limit. */
 const WAITING_MS_MAX = HOUR_MS
@@ -106,6 +106,10 @@ class BuildFollower {
   /** The number of lines that have arrived from the current attempt. */
   #known = 0
   #isWaiting = false
+  /** How much of each file this coordinator is known to have. */
+  readonly #offsets = new Map<string, number>()
+  /** Whether one of them has grown since the last error. */
+  #hasCopied = false
 
   constructor(needs: BuildStepNeeds, running: Set<BuildFollower>, step: Step<'build'>, context: StepContext<'build'>) {
     this.#needs = needs
@@ -156,12 +160,13 @@ class BuildFollower {
     const { clock } = this.#needs
     const context = this.#context
     const { service, timeoutMs } = this.#job
-    for (let respondedAtMs = clock.nowMs(); clock.wallMs() - startedAtMs < timeoutMs + WAITING_MS_MAX; ) {
+    let failingSinceMs: number | undefined
+    while (clock.wallMs() - startedAtMs < timeoutMs + WAITING_MS_MAX) {
       const awaited = await this.#awaitedNode(startedAtMs)
       const nodeId = await this.#builder(awaited)
       if (this.#mustGiveWay()) {
         await this.#giveWay()
-        respondedAtMs = clock.nowMs()
+        failingSinceMs = undefined
         continue
       }
       try {
@@ -185,11 +190,14 @@ class BuildFollower {
           const built = `Built ${service} in ${spanText(clock.wallMs() - startedAtMs)}`
           return { state: 'succeeded', message: built, ...(await this.#compare(answers)) }
         }
-        respondedAtMs = clock.nowMs()
+        failingSinceMs = undefined
       } catch (error) {
         context.signal.throwIfAborted()
         const isFinal = /^P2P_(BUNDLE_|ARTIFACT_(NO_ROOM|TOO_LARGE))/.test(codeOf(error) ?? '')
-        if (isFinal || clock.nowMs() - respondedAtMs > ERRORS_MS_MAX)
+        // Copying a large build may itself take longer than the limit, and the next attempt continues where it has stopped.
+        if (failingSinceMs === undefined || this.#hasCopied) failingSinceMs = clock.nowMs()
+        this.#hasCopied = false
+        if (isFinal || clock.nowMs() - failingSinceMs > ERRORS_MS_MAX)
           return { state: 'failed', message: `the build on ${nodeId} did not arrive: ${messageOf(error)}` }
         await context.waitFor(delay(clock, RETRY_MS, context.signal))
       }
@@ -326,6 +334,10 @@ class BuildFollower {
     const copy = async (file: BuiltFile): Promise<void> => {
       const { digest, sizeBytes } = file
       const { offset } = await uploads.begin({ ...file, project, isZstd: !this.#job.image })
+      if (offset > (this.#offsets.get(digest) ?? 0)) {
+        this.#offsets.set(digest, offset)
+        this.#hasCopied = true
+      }
       if (offset < sizeBytes) {
         const chunks = await this.#call('read_build', { id, digest, offset })
         await uploads.append(digest, offset, chunks as AsyncIterable<Uint8Array>)

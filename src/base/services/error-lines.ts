@@ -27,8 +27,13 @@ const BUNDLE_FOLDER = /(?<![\w/.-])(?:file:\/\/)?\/[\w/.-]{0,200}\/bundles\/[\da
 /** PHP's functions warn and return false, and the fatal error is only about that value. */
 const PHP_FALSE = /PHP Fatal error: .*(?:(?:bool|false) given|\(\) on (?:bool|false))/
 
+/** Sends the user to a program's help, after the lines that say what is wrong. */
+const USAGE_HINT =
+  /^\W*usage:|^\W*(?:type|try|run|see|use|for)\b.*(?:--help|\s-h\b|\bhelp\b.*\b(?:usage|information|details)\b|\b(?:usage|information|details)\b.*\bhelp\b)/i
+
 /** Lines that may mention an error without reporting one. */
 const NOISE = [
+  USAGE_HINT,
   // Access logs
   /"[A-Z]{3,7} \S+ HTTP\/[\d.]+"|^(?:<-- |--> |Started )?(?:GET|HEAD|POST|PUT|PATCH|DELETE) "?\/|\[\d{3}\]: [A-Z]+ \/\S*(?:$| - )/,
   /^Completed \d{3} .* in \d+ms/,
@@ -94,8 +99,20 @@ export function errorLines(lines: readonly string[]): string[] {
 /** Appends the first two {@link errorLines} of a failed command to a sentence, or else its last line. */
 export function withError(failure: string, output: readonly string[]): string {
   const picked = errorLines(output).slice(0, 2)
-  const quoted = picked.join(' | ') || cutText(plainLines(output).at(-1) ?? '', CHARACTERS_MAX)
+  const quoted = picked.join(' | ') || cutText(closingText(plainLines(output)), CHARACTERS_MAX)
   return quoted === '' ? failure : `${failure}: ${quoted.replace(/\.$/, '')}`
+}
+
+export function isUsageHint(line: string): boolean {
+  return USAGE_HINT.test(line)
+}
+
+/** Returns the last line or, if a usage hint ends the output, the two lines before that. */
+function closingText(lines: readonly string[]): string {
+  const hint = lines.findLastIndex(isUsageHint)
+  const isInHint = hint === lines.length - 1 || /^\W*usage:/i.test(lines[hint] ?? '')
+  const before = isInHint ? lines.slice(0, Math.max(0, hint)).filter((line) => !isUsageHint(line)) : []
+  return before.slice(-2).join(' | ') || (lines.at(-1) ?? '')
 }
 
 /**

@@ -1,6 +1,6 @@
 import { constants } from 'node:os'
 import { METHOD_FAILED } from '../../base/logging/log-error.ts'
-import { errorLines, joinBlocks } from '../../base/services/error-lines.ts'
+import { errorLines, isUsageHint, joinBlocks } from '../../base/services/error-lines.ts'
 import type { ChildExit } from '../../platform/os/index.ts'
 import type { ExitCause } from '../supervision/restart-policy.ts'
 import { springFailure } from './output/java-trace.ts'
@@ -97,7 +97,9 @@ const LINES_SHOWN_MAX = 3
 function reasonIn(written: readonly LastLine[]): string | undefined {
   const texts = joinBlocks(written.map(({ text }) => text))
   const tail = written.map((line, index) => ({ ...line, text: texts[index] as string }))
-  const lines = tail.filter(({ text }) => !CLOSING_LINE.test(text))
+  const all = tail.filter(({ text }) => !CLOSING_LINE.test(text))
+  const withoutHints = all.filter(({ text }) => !isUsageHint(text))
+  const lines = withoutHints.length > 0 ? withoutHints : all
   const findLine = (matches: (line: LastLine) => boolean): string | undefined => {
     const index = lines.findLastIndex(
       (line) => matches(line) && !DETAIL.test(line.text) && !(isAnnouncement(line) && line === lines.at(-1)),

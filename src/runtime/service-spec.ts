@@ -58,6 +58,8 @@ export interface ServiceSpec {
   keptFiles?: readonly { path: string; volume: string }[]
   /** Port on 127.0.0.1 where a debugger can attach to the process. */
   inspectPort?: number
+  /** How long the deployment waits for an instance to become healthy. */
+  deadlineMs?: number
   /** Generation of the deployment; undefined for a local service folder. */
   generation?: number
   /**

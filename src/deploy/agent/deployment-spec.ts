@@ -93,6 +93,7 @@ export async function specOf(
     kind,
     ...(image && { image }),
     instances,
+    deadlineMs: deployment.deadlineMs,
     manifest: deployment.hasProductionDefaults
       ? { ...limited, env: { [PRODUCTION_DEFAULTS]: '1', ...limited.env } }
       : limited,

@@ -1,4 +1,4 @@
-import { AWAITS_HEALTH_CHECK, LONGER_DEADLINE } from '../../base/services/start-advice.ts'
+import { AWAITS_HEALTH_CHECK, deadlineAdvice } from '../../base/services/start-advice.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { AssignmentReport } from '../model.ts'
 import type { RolloutState } from '../contract/deployment.ts'
@@ -301,8 +301,9 @@ class Step {
     node.state = 'starting'
     if (node.pendingMs < deadlineMs) return undefined
     // A longer deadline would not help an instance that started in time but fails its health check.
-    const remedy = health.kind === 'starting' ? LONGER_DEADLINE : ''
-    return `not healthy after ${seconds(deadlineMs)}${reasonSuffix(health.reason ?? node.startReason)}${remedy}`
+    const reason = health.reason ?? node.startReason
+    const remedy = health.kind === 'starting' ? deadlineAdvice(reason) : ''
+    return `not healthy after ${seconds(deadlineMs)}${reasonSuffix(reason)}${remedy}`
   }
 
   /** Updates the node's timers. @returns undefined while the node is offline */

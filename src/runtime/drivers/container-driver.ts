@@ -179,8 +179,11 @@ class ContainerRun implements InstanceRun, RunContainer {
     }
     if (mayBeClosed) return
     const others = listeners.reachable.join(', ')
-    const hint =
-      others && ` (the program listens on port ${others}; set that with --port, or in "port" or "container.ports")`
+    const local = listeners.loopback.join(', ')
+    const fix = 'set that with --port, or in "port" or "container.ports"'
+    const localHint =
+      local && ` (the program listens on port ${local} of the loopback address; make it listen on 0.0.0.0, and ${fix})`
+    const hint = others ? ` (the program listens on port ${others}; ${fix})` : localHint
     throw new Error(`nothing listens on port ${port.number} in the container${hint}`)
   }
 

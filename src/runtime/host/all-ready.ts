@@ -1,5 +1,5 @@
 import { RpcError } from '../../base/errors.ts'
-import { LONGER_DEADLINE } from '../../base/services/start-advice.ts'
+import { deadlineAdvice } from '../../base/services/start-advice.ts'
 import { type Clock, withDeadline } from '../../base/time.ts'
 import type { InstanceSupervisor } from './instance-supervisor.ts'
 
@@ -28,11 +28,9 @@ export async function allReady(
   const late = (): Error => {
     const reason = firstReason(instances)
     const reasonSuffix = reason === undefined ? '' : `: ${reason}`
-    // More time would not help an app that responds with an error, or that listens on another port.
-    const mayBeSlow = !/returned status|listens on/.test(reasonSuffix)
-    return startFailed(`timed out after ${readyTimeoutMs} ms${reasonSuffix}${mayBeSlow ? LONGER_DEADLINE : ''}`)
+    return startFailed(`timed out after ${readyTimeoutMs} ms${reasonSuffix}${deadlineAdvice(reason)}`)
   }
-  // This timeout comes from the deployment. Each instance also has its own start timeout.
+  // This timeout comes from the deployment. The start timeout of a program never ends before it.
   const failures = await (readyTimeoutMs === undefined
     ? settled(signal)
     : withDeadline(clock, readyTimeoutMs, { signal, late }, settled))

@@ -160,7 +160,9 @@ function listeningHint(requested: number | undefined, ports: readonly number[]):
   if (ports.length === 0) return ''
   if (requested !== undefined && ports.includes(requested))
     return ' (the program listens on a different address; bind it to 127.0.0.1)'
-  return ` (the program listens on port ${ports.join(', ')}; add "ports: { http: ${ports[0]} }", or pass {port} to the program)`
+
+  const fixed = ports.length === 1 ? ports[0] : 'NUMBER'
+  return ` (the program listens on port ${ports.join(', ')}; add "ports: { http: ${fixed} }", or make it listen on PORT or {port})`
 }
 
 function probeTcp(port: number, signal: AbortSignal): Promise<void> {

@@ -5,7 +5,7 @@ import { cutReason } from '../../base/text/cut-text.ts'
 import { runsProgram } from '../../base/services/service-name.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import { causeOfOutput, type FailureCause } from '../../base/services/failure-cause.ts'
-import { AWAITS_HEALTH_CHECK } from '../../base/services/start-advice.ts'
+import { AWAITS_HEALTH_CHECK, deadlineAdvice } from '../../base/services/start-advice.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import { type Clock, DAY_MS, type Timer } from '../../base/time.ts'
@@ -26,6 +26,7 @@ import {
   type InstanceEvent,
   InstanceMachine,
   type InstanceTimes,
+  LONGER_TIMEOUT,
 } from '../supervision/instance-machine.ts'
 import type { RestartRule } from '../supervision/restart-policy.ts'
 import type { ServiceExitFields, ServiceExitOutcome } from '../supervision/service-exit-report.ts'
@@ -144,11 +145,9 @@ export class InstanceSupervisor {
     this.#order = runSpec
     this.#owner = owner
     this.#spec = runSpec.spec
-    const { processStartMs, startTimeoutMs, stopTimeoutMs } = runSpec
+    const { stopTimeoutMs } = runSpec
     this.#times = {
-      // The service's process enforces the timeouts for loading and `initialize` itself, and reports which step timed out.
-      // Compose never kills a slow container, which may be importing a database. Only a deployment's deadline does.
-      startTimeoutMs: runSpec.spec.manifest.container?.compose ? DAY_MS : processStartMs + startTimeoutMs * 2,
+      startTimeoutMs: startLimitOf(runSpec),
       drainTimeoutMs: stopTimeoutMs,
       visitorsTimeoutMs: runSpec.spec.manifest.stopTimeoutMs ?? Math.max(stopTimeoutMs, WEB_DRAIN_MS_MAX),
       // The process also enforces the timeout for `cleanup` itself.
@@ -366,6 +365,7 @@ export class InstanceSupervisor {
     if (spec.generation !== this.#spec.generation) this.#restartsBefore = this.#machine.restarts
     this.#spec = spec
     this.#order = { ...this.#order, spec }
+    this.#times.startTimeoutMs = startLimitOf(this.#order)
     this.#kept?.note({ spec })
   }
 
@@ -443,7 +443,9 @@ export class InstanceSupervisor {
     this.#wake =
       wakeAtMs === undefined
         ? undefined
-        : clock.after(Math.max(0, wakeAtMs - clock.nowMs()), () => this.#step({ type: 'tick' }))
+        : clock.after(Math.max(0, wakeAtMs - clock.nowMs()), () =>
+            this.#step({ type: 'tick', lateReason: this.#lateReason() }),
+          )
     if (before === state) return
     for (const look of this.#stateWaiters) look()
     this.#owner.changed()
@@ -684,6 +686,16 @@ export class InstanceSupervisor {
     return this.#withLoggedError(`${AWAITS_HEALTH_CHECK}: ${reason}`)
   }
 
+  /** Explains a start that has timed out by the last result of its health check. */
+  #lateReason(): string | undefined {
+    const reason = this.#loops.find(({ waitsBecause }) => waitsBecause !== undefined)?.waitsBecause
+    if (reason === undefined) return undefined
+
+    const advice = deadlineAdvice(reason)
+    const isLocal = this.#spec.deadlineMs === undefined
+    return `: ${reason}${advice && isLocal ? LONGER_TIMEOUT : advice}`
+  }
+
   #withLoggedError(reason: string): string {
     return this.#loggedError === undefined ? reason : `${reason}, and the app logged: ${this.#loggedError}`
   }
@@ -699,6 +711,18 @@ export class InstanceSupervisor {
       this.#reported ?? this.#hangs?.verdict?.reason ?? this.#loops.find(({ reason }) => reason !== undefined)?.reason
     )
   }
+}
+
+/** Returns after how long a run that is not ready is killed. */
+function startLimitOf({ spec, processStartMs, startTimeoutMs }: RunSpec): number {
+  // Compose never kills a slow container, which may be importing a database. Only a deployment's deadline does.
+  if (spec.manifest.container?.compose) return DAY_MS
+
+  // A service's process enforces the timeouts for loading and `initialize` itself, and reports which step timed out.
+  const ownMs = startTimeoutMs * 2
+  // The deadline alone decides a rollout, and a program that has met it needs as long after a crash.
+  const deadlineMs = runsProgram(spec.kind) ? (spec.deadlineMs ?? 0) : 0
+  return processStartMs + Math.max(ownMs, deadlineMs)
 }
 
 function ruleOf({ manifest }: ServiceSpec): RestartRule {

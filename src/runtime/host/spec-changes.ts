@@ -31,6 +31,6 @@ export function isSameDeployment(spec: ServiceSpec, recorded: ServiceSpec): bool
 function contentOf(spec: ServiceSpec): object {
   // The folder identifies the bundle, and thus the image.
   const { image: _image, instances: _instances, generation: _generation, earlierFolder: _earlier, ...content } = spec
-  // Dependencies only order starts and stops, so changing them needs no restart.
-  return { ...content, dependsOn: undefined }
+  // Dependencies and the deadline only concern starts and stops, so changing them needs no restart.
+  return { ...content, dependsOn: undefined, deadlineMs: undefined }
 }

@@ -12,6 +12,8 @@ const WAITING = { tcp: TCP_STATES.listening, udp: '07' } as const
 const REACHED_HERE = /^(?:00000000|0100007F|0{32}|0{24}01000000)$/
 /** 127.0.0.0/8, also when mapped to IPv6, and ::1. */
 const LOOPBACK = /^(?:(?:0{16}FFFF0000)?[\dA-F]{6}7F|0{24}01000000)$/
+/** 127.0.0.11, where Docker puts its DNS server in a container. */
+const ENGINE_RESOLVER = '0B00007F'
 /** Maximum number of open files to inspect per process. */
 const FILES_MAX = 4_096
 
@@ -42,7 +44,8 @@ export async function listenersInside(
   protocol: Protocol,
 ): Promise<{ reachable: number[]; loopback: number[] } | undefined> {
   if (!(await statOf(pid))) return undefined
-  const sockets = await waitingSockets(protocol, `/proc/${pid}`)
+  const all = await waitingSockets(protocol, `/proc/${pid}`)
+  const sockets = all.filter(({ address }) => address !== ENGINE_RESOLVER)
   const ports = (isLoopback: boolean): number[] => [
     ...new Set(sockets.filter(({ address }) => LOOPBACK.test(address) === isLoopback).map(({ port }) => port)),
   ]

@@ -1,5 +1,7 @@
 import { type ExitCause, RestartPolicy, type RestartRule } from './restart-policy.ts'
 
+export const LONGER_TIMEOUT = '; if it needs longer to start, raise "startTimeoutMs"'
+
 export type MachineState = 'starting' | 'running' | 'stopping' | 'backoff' | 'failed' | 'stopped'
 
 export interface InstanceTimes {
@@ -29,8 +31,8 @@ export type InstanceEvent =
   | { type: 'stop'; hasVisitors?: boolean }
   /** All in-flight calls have finished. */
   | { type: 'drained' }
-  /** The time `wakeAtMs` has been reached. */
-  | { type: 'tick' }
+  /** The time `wakeAtMs` has been reached. `lateReason` follows the time in the reason, if a start has timed out. */
+  | { type: 'tick'; lateReason?: string | undefined }
 
 /**
  * `drain` stops sending calls to the instance and reports when the last call has finished. `end` requests a graceful exit. `kill` terminates
@@ -122,7 +124,7 @@ export class InstanceMachine {
       case 'drained':
         return this.#state === 'stopping' && this.#isDraining ? this.#end(nowMs) : []
       case 'tick':
-        return this.#wakeAtMs !== undefined && nowMs >= this.#wakeAtMs ? this.#onTimeout(nowMs) : []
+        return this.#wakeAtMs !== undefined && nowMs >= this.#wakeAtMs ? this.#onTimeout(nowMs, event.lateReason) : []
     }
   }
 
@@ -210,13 +212,13 @@ export class InstanceMachine {
     }
   }
 
-  #onTimeout(nowMs: number): InstanceAction[] {
+  #onTimeout(nowMs: number, lateReason = LONGER_TIMEOUT): InstanceAction[] {
     switch (this.#state) {
       case 'backoff':
         this.#restarts++
         return this.#spawn(nowMs)
       case 'starting':
-        this.#fault = `not ready within ${this.#times.startTimeoutMs} ms; if it needs longer to start, raise "startTimeoutMs"`
+        this.#fault = `not ready within ${this.#times.startTimeoutMs} ms${lateReason}`
         this.#reason = this.#fault
         return this.#kill()
       case 'stopping':

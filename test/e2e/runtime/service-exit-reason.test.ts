@@ -119,7 +119,7 @@ test('a UDP-only program is healthy, and a program on the wrong port gets a hint
     ...listening('stubborn', `require('node:http').createServer().listen(${port}, '127.0.0.1')`),
   })
   await node.until(() => node.instances('names')[0]?.state === 'running')
-  const told = `(the program listens on port ${port}; add "ports: { http: ${port} }", or pass {port} to the program)`
+  const told = `(the program listens on port ${port}; add "ports: { http: ${port} }", or make it listen on PORT or {port})`
   await node.until(() => node.instances('stubborn')[0]?.reason?.includes(told) === true)
   assert.match(node.instances('stubborn')[0]?.reason ?? '', /nothing listens at 127/)
   await node.until(() => node.instances('stuck')[0]?.reason?.endsWith('the app logged: Error: no tenant') === true)

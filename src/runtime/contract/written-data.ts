@@ -9,7 +9,7 @@ export const WRITTEN_DATA_PREFIX = 'data-replaced-written-'
 
 const PATH = z.string().max(8_192)
 
-/** A database, or uploads. A container's paths are absolute, and a program's are relative to its folder. */
+/** A database, or uploads. A container's paths are absolute, and a program's are relative to its folder, except in /tmp and /var/tmp. */
 const WRITTEN_ITEM = z.object({
   /** `uploads`, `files` for a data folder, or the name of a database engine. */
   kind: z.string().max(32),

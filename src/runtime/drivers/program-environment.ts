@@ -22,6 +22,7 @@ import { expandPlaceholders, expandUses, expandVolumes, type Placeholders, portO
 import type { RunSpec } from './instance-run.ts'
 import { serviceVariables } from './service-variables.ts'
 import { linkProgramFiles } from '../writes/kept-files.ts'
+import { isWatched } from '../writes/write-watch.ts'
 
 /** The part of a {@link SpawnRequest} that the service determines. */
 type ServicePart = Pick<SpawnRequest, 'instance' | 'command' | 'cwd' | 'env' | 'confinement' | 'limits'>
@@ -276,6 +277,7 @@ export class ProgramEnvironment {
         volumes: [...this.#layout.kept, ...this.#layout.scratch],
         binds: this.#layout.binds,
         overlay: this.#layout.overlay,
+        temporary: isWatched(spec) ? this.#layout.written?.temporary : undefined,
         stateDirectory: this.#stateDirectory,
         executable: program,
         mainExecutable: exec && findCommand(exec.command, folder, this.#searchPath()),

@@ -15,7 +15,7 @@ import {
 } from './folder-overlay.ts'
 import { keepsUserHome, openHome, turnHomeIntoVolume } from './program-home.ts'
 import { chownTree, type ProgramUser } from './program-user.ts'
-import type { Bind, Overlay } from './sandbox-view.ts'
+import { type Bind, type Overlay, TEMPORARY_DIRECTORIES } from './sandbox-view.ts'
 import { dataDirectoryOf, scratchDirectoryOf } from './service-directories.ts'
 import { StablePaths } from './stable-paths.ts'
 import type { SystemTools } from './system-tools.ts'
@@ -32,8 +32,11 @@ export interface ProgramLayout {
   binds: Bind[]
   /** Set if the process can write beside its code. The overlay then has the mounts inside the folder. */
   overlay?: Overlay
-  /** The directory with what this process writes beside its code, and the folder in which it sees those files. */
-  written?: { directory: string; shownAt: string } | undefined
+  /**
+   * The directory with what this process writes beside its code, and the folder in which it sees those files. In a
+   * sandbox, `temporary` holds its {@link TEMPORARY_DIRECTORIES}.
+   */
+  written?: { directory: string; shownAt: string; temporary?: string | undefined } | undefined
   /** Why the folder is read-only, although it should be writable. */
   overlayProblem?: string | undefined
   /** Call it before the process starts. Does nothing if the scratch folders belong to another process. */
@@ -147,14 +150,18 @@ async function openRunFolders(request: LayoutRequest, paths: readonly string[], 
   if (running) return { ...NOT_OWNED, scratch: [], binds: [], overlay: running }
 
   const folders = scratchFolders(request, paths, directory)
+  const temporary = request.tools.bwrap === undefined ? undefined : join(directory, 'temporary')
   return {
     ...folders,
     binds: [],
     overlay: newOverlay(support.tools, { root, directory }, [...volumes, ...folders.binds]),
-    written: { directory: writtenDirectoryOf(directory), shownAt: root },
+    written: { directory: writtenDirectoryOf(directory), shownAt: root, temporary },
     async fillScratch() {
       await folders.fillScratch()
       await createOverlayDirectories({ root, directory })
+      if (temporary === undefined) return
+
+      for (const path of TEMPORARY_DIRECTORIES) await mkdir(join(temporary, path), { recursive: true })
     },
   }
 }

@@ -10,6 +10,9 @@ import { servicesStateOf } from './service-directories.ts'
 import { servicePath } from './service-path.ts'
 import { ADD_ON_DIRECTORIES, isEssential, isShared, SCRATCH_DIRECTORIES, statsOf, systemPaths } from './system-paths.ts'
 
+/** The scratch directories in which apps are known to keep data. */
+export const TEMPORARY_DIRECTORIES = ['/tmp', '/var/tmp'] as const
+
 /** A writable directory that also appears at another path. */
 export interface Bind {
   source: string
@@ -54,6 +57,8 @@ export interface Confinement {
   isFolderLocked?: boolean | undefined
   /** Set if the process can write to its folder without changing it. */
   overlay?: Overlay | undefined
+  /** Holds the {@link TEMPORARY_DIRECTORIES} of a sandbox, so that the node can look for data there. By default, they are in memory. */
+  temporary?: string | undefined
   /** See `ServiceSpec.networkEntry`. */
   networkEntry?: readonly string[] | undefined
   /** Unix user to run as; defaults to the node's user. */
@@ -156,7 +161,7 @@ export function sandboxView(
     ...as(
       'scratch',
       SCRATCH_DIRECTORIES.map(realOf).filter((path) => !isInAny(path, [...read, ...write])),
-    ),
+    ).map((mount) => withTemporarySource(mount, confinement.temporary)),
     ...as('read', [...program, ...libraries, folder].map(realOf)),
     ...as('read', read).map((mount) => ({ ...mount, isGranted: true })),
     ...as('write', write).map((mount) => ({ ...mount, isGranted: true })),
@@ -180,6 +185,11 @@ export function sandboxView(
     .flatMap((path) => followLinks(path).links)
     .filter(({ path }) => !isShown(mounts, path) && !isInAny(path, ['/dev', '/proc']))
   return { mounts, links: new Map(links.map(({ path }) => [path, realOf(path)])) }
+}
+
+function withTemporarySource(mount: SandboxMount, temporary: string | undefined): SandboxMount {
+  const path = TEMPORARY_DIRECTORIES.find((each) => realOf(each) === mount.path)
+  return temporary === undefined || path === undefined ? mount : { ...mount, source: join(temporary, path) }
 }
 
 /** Returns the installations of the programs and of granted venvs, and the directories of the node's PATH that are not in a user's home. */

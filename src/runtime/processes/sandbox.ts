@@ -50,7 +50,7 @@ export async function openSandbox(
   const argsOf = (mount: SandboxMount): string[] => {
     const { kind, path } = mount
     if (kind === 'read') return bind('--ro-bind', mount)
-    if (kind === 'write') return bind('--bind', mount)
+    if (kind === 'write' || mount.source !== undefined) return bind('--bind', mount)
     if (kind === 'devices') return ['--dev', path]
     if (kind === 'processes') return ['--unshare-pid', '--proc', path]
     return isDirectory(path) ? ['--tmpfs', path] : ['--ro-bind', '/dev/null', path]

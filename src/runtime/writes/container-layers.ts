@@ -4,7 +4,7 @@ import { type ContainerPath, readContainerFile } from '../containers/container-f
 import type { DataFindings } from '../contract/written-data.ts'
 import { findingsOf, layerStoreOf, runTool } from './run-tool.ts'
 import type { Layers, ToolRequest } from './tool/examine.ts'
-import { enclosingFolders, isIgnoredFolder, parentOf } from './tool/recognise.ts'
+import { enclosingFolders, isIgnoredFolder, isTemporary, parentOf } from './tool/recognise.ts'
 
 /** Each file costs a request to the engine. */
 const FETCHED_FILES_MAX = { running: 200, stopped: 5_000 }
@@ -79,12 +79,17 @@ async function listChanges(
   const response = await client.open('GET', `/containers/${container}/changes`, { signal })
   const kinds = new Map<string, number>()
   let isComplete = true
+  let temporaryCount = 0
 
   for await (const { Path, Kind } of parseChanges(response.setEncoding('utf8'))) {
     const path = posix.resolve('/', Path).slice(1)
     if (Kind === CHANGE_KINDS.deleted || isIgnored(path)) continue
 
-    isComplete = kinds.size < countMax
+    // Temporary files have a limit of their own, so that they cannot hide the others.
+    if (isTemporary(path)) {
+      if (temporaryCount >= countMax) continue
+      temporaryCount++
+    } else isComplete = kinds.size - temporaryCount < countMax
     if (!isComplete) break
     kinds.set(path, Kind)
   }

@@ -10,7 +10,7 @@ import { findingsOf, runTool } from './run-tool.ts'
 import { baseOfSet, SET_FOLDERS } from './set-aside-store.ts'
 import type { ToolRequest } from './tool/examine.ts'
 import { bytePathOf } from './tool/layers.ts'
-import { companionsOf } from './tool/recognise.ts'
+import { companionsOf, TEMPORARY_ROOT } from './tool/recognise.ts'
 import { COPY_LIMITS, type WriteWatch } from './write-watch.ts'
 
 export interface FillRequest {
@@ -127,8 +127,9 @@ async function contentOf(
 ): Promise<Pick<ToolRequest, 'upper' | 'lowers' | 'items'>> {
   const sources: string[] = []
   for (const { root, base } of layers) {
-    const source = join(root, posix.resolve('/', base, path))
-    if ((await realpath(source).catch(() => {})) === source) sources.push(source)
+    const places = [root, ...(path.startsWith('/') ? [join(root, TEMPORARY_ROOT)] : [])]
+    for (const source of places.map((place) => join(place, posix.resolve('/', base, path))))
+      if ((await realpath(source).catch(() => {})) === source) sources.push(source)
   }
   const [source, ...below] = sources
   if (source === undefined) throw refusal(`${path} was not set aside`)

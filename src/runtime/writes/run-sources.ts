@@ -12,6 +12,7 @@ import { examineChanges } from './container-layers.ts'
 import { findingsOf, runTool, runToolInEngine } from './run-tool.ts'
 import type { StoredSet } from './set-aside-store.ts'
 import type { Layers, ToolFindings, ToolRequest } from './tool/examine.ts'
+import { TEMPORARY_ROOT } from './tool/recognise.ts'
 
 /** A run whose files have yet to be set aside. It is stored, so that the next node process can finish that. */
 export interface WatchedRun {
@@ -77,7 +78,14 @@ export class RunSources {
   async park(run: WatchedRun): Promise<void> {
     const { container, layers } = run
     if (container !== undefined || !layers || existsSync(this.#parkedPathOf(run))) return
-    if (existsSync(layers.upper)) await rename(layers.upper, this.#parkedPathOf(run))
+    if (!existsSync(layers.upper)) return
+
+    if (layers.temporary !== undefined && existsSync(layers.temporary)) {
+      const place = join(layers.upper, TEMPORARY_ROOT)
+      await removeFolder(place)
+      await rename(layers.temporary, place)
+    }
+    await rename(layers.upper, this.#parkedPathOf(run))
   }
 
   /** Whether the files of an ended run are still there. @throws {EngineError} if that is unknown */
@@ -97,7 +105,7 @@ export class RunSources {
   #requestFor(run: WatchedRun, { entriesMax, copy, lists }: Examination): ToolRequest {
     const request = { ...(run.layers as Layers), base: run.data.base, entriesMax, copy, lists }
     if (run.container !== undefined || !copy) return request
-    return { ...request, upper: this.#parkedPathOf(run), copy: { ...copy, mayLink: true } }
+    return { ...request, upper: this.#parkedPathOf(run), temporary: undefined, copy: { ...copy, mayLink: true } }
   }
 
   #parkedPathOf({ data }: WatchedRun): string {

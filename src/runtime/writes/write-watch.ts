@@ -452,6 +452,6 @@ export function isWatched({ manifest, generation, root, isIsolated }: ServiceSpe
 
 /** Returns where a program writes. It has no layers if its folder is read-only. */
 export function programSource({ root, folder }: ServiceSpec, written: ProgramLayout['written']): Source {
-  const layers = written && { upper: written.directory, lowers: [written.shownAt] }
+  const layers = written && { upper: written.directory, lowers: [written.shownAt], temporary: written.temporary }
   return { layers, base: relative(root ?? folder, folder) }
 }

@@ -5,7 +5,7 @@ import { type CopyRequest, DataCopy } from './copy-data.ts'
 import { type FoundItem, findData, type OnOmission } from './find-data.ts'
 import { bytePathOf, bytesOf, Layer, LayerStack } from './layers.ts'
 import { listPages } from './list-files.ts'
-import { enclosingFolders, parentOf } from './recognise.ts'
+import { enclosingFolders, parentOf, pathInSandbox } from './recognise.ts'
 
 const ITEMS_LISTED_MAX = 16
 const OMISSIONS_LISTED_MAX = 8
@@ -15,6 +15,8 @@ export interface Layers {
   upper: string
   /** The topmost comes first. */
   lowers: readonly string[]
+  /** Holds a program's /tmp and /var/tmp, which are not part of its overlay. */
+  temporary?: string | undefined
 }
 
 export interface ToolRequest extends Layers {
@@ -40,10 +42,12 @@ export function examine(request: ToolRequest): ToolFindings {
   const { base, entriesMax } = request
   // A program's build may be gone if an earlier attempt has failed.
   const lowers = request.lowers.filter((path) => existsSync(path)).map((path) => new Layer(path))
-  const overlay = new LayerStack(new Layer(request.upper), lowers)
+  const temporary = request.temporary !== undefined && existsSync(request.temporary) ? request.temporary : undefined
+  const overlay = new LayerStack(new Layer(request.upper, temporary), lowers)
   const shown = (path: string): string => {
-    const absolute = `/${bytesOf(path).toString()}`
-    return base === undefined ? absolute : posix.relative(`/${base}`, absolute) || '.'
+    const text = bytesOf(path).toString()
+    if (base === undefined) return `/${text}`
+    return pathInSandbox(text) ?? (posix.relative(`/${base}`, `/${text}`) || '.')
   }
 
   const omitted = new Map<string, string>()

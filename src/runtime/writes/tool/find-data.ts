@@ -13,7 +13,11 @@ import {
   isNamedData,
   isNamedUploads,
   isPlaceholder,
+  isTemporary,
+  isTemporaryFolder,
   parentOf,
+  pathInSandbox,
+  TEMPORARY_ROOT,
   uploadFolderOf,
 } from './recognise.ts'
 
@@ -68,6 +72,7 @@ export function findData(search: Search): FoundItem[] {
 function readHeads({ overlay: { upper }, entriesMax, omit }: Search): Map<string, string> {
   const heads = new Map<string, string>()
   const folders = ['']
+  const temporary = [TEMPORARY_ROOT]
   let left = entriesMax
 
   const tryToRead = (path: string, read: () => void): void => {
@@ -81,16 +86,21 @@ function readHeads({ overlay: { upper }, entriesMax, omit }: Search): Map<string
   const readFolder = (folder: string): void => {
     const countMax = Math.floor(left * FOLDER_SHARE)
     const entries = upper.list(folder, countMax + 1)
-    if (entries.length > countMax) omit(folder, 'too many files')
+    if (entries.length > countMax && !isTemporary(folder)) omit(folder, 'too many files')
 
     for (const { path, type } of entries.slice(0, countMax)) {
       left--
       if (type === 'file') tryToRead(path, () => heads.set(path, upper.head(path)))
-      else if (type === 'folder' && !isIgnoredFolder(path)) folders.push(path)
+      if (type !== 'folder' || isIgnoredFolder(path)) continue
+
+      const queue = isTemporary(path) ? temporary : folders
+      queue.push(path)
     }
   }
 
-  for (const folder of folders) tryToRead(folder, () => upper.within(folder, () => readFolder(folder)))
+  // Temporary files come last, so that they cannot use up the search.
+  for (const queue of [folders, temporary])
+    for (const folder of queue) tryToRead(folder, () => upper.within(folder, () => readFolder(folder)))
   return heads
 }
 
@@ -115,7 +125,7 @@ function databaseItem(
   // A volume would freeze any other shipped file, such as a fixture.
   const isOwn = (entry: LayerEntry): boolean => files.includes(entry.path) || isPlaceholder(entry.path)
   const folder = shipsOnly(search, parentOf(path), isOwn) ? parentOf(path) : undefined
-  return { kind, path, files, folder, isLinkable: layout === 'linkable' }
+  return { kind, path, files, folder, isLinkable: layout === 'linkable' && pathInSandbox(path) === undefined }
 }
 
 function uploadItem(search: Search, folder: string, files: string[]): FoundItem {
@@ -134,6 +144,8 @@ function isNotCode({ layer, path }: LayerEntry): boolean {
 /** Whether every file that was shipped in a folder passes a test. */
 function shipsOnly({ overlay, unknownFolders }: Search, folder: string, test: (file: LayerEntry) => boolean): boolean {
   if (folder === '' || unknownFolders.has(folder)) return false
+  // A program's volumes are in its own folder, and no volume should keep all temporary files.
+  if (folder === TEMPORARY_ROOT || pathInSandbox(folder) !== undefined || isTemporaryFolder(folder)) return false
 
   let count = 0
   for (const entry of walk(overlay.lowers, folder, SHIPPED_ENTRIES_MAX)) {

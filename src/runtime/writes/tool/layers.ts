@@ -15,7 +15,7 @@ import {
   type Stats,
 } from 'node:fs'
 import { systemCode } from '../../../base/system/system-errors.ts'
-import { HEAD_BYTES, nameOf, parentOf } from './recognise.ts'
+import { HEAD_BYTES, nameOf, parentOf, pathInSandbox, TEMPORARY_ROOT } from './recognise.ts'
 
 const MISSING_CODES: readonly unknown[] = ['ENOENT', 'ENOTDIR', 'ELOOP']
 /** Opening a FIFO would otherwise wait for a writer. */
@@ -38,10 +38,13 @@ export function bytePathOf(text: string): string {
 /** A directory tree. Its methods treat whatever has vanished, or lies behind a link, as missing. */
 export class Layer {
   readonly #root: string
+  readonly #temporary: string | undefined
   #open: { folder: string; pinned: string } | undefined
 
-  constructor(directory: string) {
+  /** @param temporary a directory that appears as {@link TEMPORARY_ROOT} */
+  constructor(directory: string, temporary?: string) {
     this.#root = realpathSync.native(directory, 'latin1')
+    this.#temporary = temporary && realpathSync.native(temporary, 'latin1')
   }
 
   list(folder: string, countMax: number): LayerEntry[] {
@@ -87,8 +90,14 @@ export class Layer {
     return this.#inFolder(parentOf(path), (pinned) => use(bytesOf(`${pinned}/${nameOf(path)}`)))
   }
 
+  #placeOf(folder: string): string {
+    const inSandbox = folder === TEMPORARY_ROOT ? '' : pathInSandbox(folder)
+    if (this.#temporary !== undefined && inSandbox !== undefined) return this.#temporary + inSandbox
+    return folder === '' ? this.#root : `${this.#root}/${folder}`
+  }
+
   #inFolder<T>(folder: string, use: (pinned: string) => T): T | undefined {
-    const expected = folder === '' ? this.#root : `${this.#root}/${folder}`
+    const expected = this.#placeOf(folder)
     try {
       if (this.#open?.folder === folder) return use(this.#open.pinned)
       return withOpen(bytesOf(expected), READ_FLAGS | constants.O_DIRECTORY, (descriptor) => {

@@ -3,6 +3,9 @@
 /** How much of a file is read. */
 export const HEAD_BYTES = 64
 
+/** The folder of a program's upper layer that stands for the root of its sandbox, with /tmp and /var/tmp. */
+export const TEMPORARY_ROOT = '.p2p-temporary'
+
 export interface DatabaseFormat {
   kind: string
   /**
@@ -49,9 +52,12 @@ const ASSETS_NAME = /^(static.*|.*[_-]static|public|assets|dist|build|out|wwwroo
 const ASSET_FILE = /\.(css|m?js)$/
 
 const IGNORED_NAMES = new Set(
-  `tmp temp .temp log logs sessions flask_session __pycache__ node_modules site-packages dist-packages .git .npm
-  .yarn .pnpm-store .m2 .gradle .pki .mozilla chromium google-chrome .p2p`.split(/\s+/),
+  `log logs sessions flask_session __pycache__ node_modules site-packages dist-packages .git .npm
+  .yarn .pnpm-store .m2 .gradle .pki .mozilla chromium google-chrome .p2p ${TEMPORARY_ROOT}`.split(/\s+/),
 )
+const TEMPORARY_NAMES: readonly string[] = ['tmp', 'temp', '.temp']
+/** A headless browser keeps its profile, with a dozen databases, among the temporary files. */
+const BROWSER_PROFILE = /^(puppeteer_dev|playwright)[_-]|^\.?(org\.chromium|com\.google\.Chrome)\.|^rust_mozprofile/
 const CACHE_NAME = /^(.*[_.-])?caches?$/i
 const IGNORED_PATH =
   /^(dev|proc|sys|run|var\/(run|lib\/(apt|dpkg|rpm|nginx|php))|usr\/share\/(doc|fonts|icons))$|(^|\/)(storage\/framework|\.next\/(server|static))$/
@@ -73,10 +79,25 @@ export function companionsOf(path: string, kind: string): string[] {
   return ['script', 'log', 'data', 'backup', 'lobs'].map((extension) => `${stem}.${extension}`)
 }
 
-/** Whether a folder holds caches, logs, packages or temporary files. */
+/** Whether a folder holds caches, logs or packages. */
 export function isIgnoredFolder(path: string): boolean {
   const name = nameOf(path)
-  return IGNORED_NAMES.has(name) || CACHE_NAME.test(name) || IGNORED_PATH.test(path)
+  return IGNORED_NAMES.has(name) || CACHE_NAME.test(name) || BROWSER_PROFILE.test(name) || IGNORED_PATH.test(path)
+}
+
+/** Whether a path is a folder for temporary files, or is in one. */
+export function isTemporary(path: string): boolean {
+  return path.split('/').some((name) => TEMPORARY_NAMES.includes(name))
+}
+
+/** Whether a path is a folder that all programs use for their temporary files, so that no volume should take its place. */
+export function isTemporaryFolder(path: string): boolean {
+  return TEMPORARY_NAMES.includes(nameOf(path))
+}
+
+/** Returns the absolute path that a program uses for a file in {@link TEMPORARY_ROOT}, or undefined for any other. */
+export function pathInSandbox(path: string): string | undefined {
+  return path.startsWith(`${TEMPORARY_ROOT}/`) ? path.slice(TEMPORARY_ROOT.length) : undefined
 }
 
 /** If a file is a stylesheet or script that was generated at run time, returns the folder of such assets. */
@@ -98,6 +119,9 @@ export function uploadFolderOf(path: string, head: string, generated: ReadonlySe
   if (IGNORED_FILE.test(nameOf(path))) return undefined
 
   const folders = enclosingFolders(path)
+  // A picture or document there is usually on its way to a user, or to a bucket.
+  if (isTemporary(path)) return folders.find(isNamedUploads)
+
   const named = folders.find((folder) => isNamedUploads(folder) || MEDIA_NAME.test(nameOf(folder)))
   const assets = folders.find((folder) => generated.has(folder))
   if (assets === undefined)

@@ -141,7 +141,8 @@ test('caches, logs, bytecode, temporary and collected static files are not data'
     'not.db',
   ]
   const { upper, items } = layersWith(t, {
-    'tmp/a': SQLITE,
+    'tmp/a': PNG,
+    'tmp/puppeteer_dev_chrome_profile-a/Default/Cookies': SQLITE,
     'app/uploads/__pycache__/a.pyc': '',
     'app/media/.keep': '',
   })

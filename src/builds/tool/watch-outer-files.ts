@@ -27,6 +27,8 @@ const RECORD_NAME = 'outer.json'
 const SEARCHED_BYTES_MAX = 1_024 * 1_024
 /** The name after "..", in a path or among the arguments of a function that joins paths. */
 const NAME_ABOVE = /\.\.[/\\,+\s"'`]{1,16}(?=([^/\\,;:|&<>()\s"'`]{1,255}))/g
+/** A name between quotes or slashes, which may be joined to a path that was computed elsewhere. */
+const NAME_IN_PATH = /[/\\"'`]([^/\\\s"'`]{1,255})(?=[/\\"'`\s]|$)/g
 /** Stands for the service's own files among the units. */
 const OWN = ''
 
@@ -148,16 +150,21 @@ function namedUnits(root: string, paths: readonly string[], commands: readonly s
   const units = [...byUnit.keys()].filter((unit) => unit !== OWN)
 
   return Array.from(byUnit, ([unit, own]) => {
-    const names = new Set<string>()
+    const above = new Set<string>()
+    const inPaths = new Set<string>()
     const search = (code: string): void => {
-      for (const [, name = ''] of code.matchAll(NAME_ABOVE)) names.add(name)
+      for (const [, name = ''] of code.matchAll(NAME_ABOVE)) above.add(name)
+      for (const [, name = ''] of code.matchAll(NAME_IN_PATH)) inPaths.add(name)
     }
     if (unit === OWN) commands.forEach(search)
     for (const path of own) {
       const sizeBytes = statsOf(join(root, path))?.size ?? Infinity
       if (sizeBytes <= SEARCHED_BYTES_MAX) search(readFileSync(join(root, path), 'utf8'))
     }
-    return [unit, units.filter((other) => other.split('/').some((name) => names.has(name)))]
+
+    const isNamed = (other: string): boolean =>
+      inPaths.has(posix.basename(other)) || other.split('/').some((name) => above.has(name))
+    return [unit, units.filter(isNamed)]
   })
 }
 

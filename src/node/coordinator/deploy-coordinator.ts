@@ -161,6 +161,8 @@ export interface DeployCoordinator extends Component {
   /** Resumes the stored operations and accepts new ones. They need the hosts, which are loaded after this component has started. */
   startOperations(router: HostRouter): void
   readonly upgrades: ClusterUpgrades
+  /** @see originOf */
+  readonly sourceOrigin: (project: string, source: string) => string
   readonly nodeCheck: NodeCheck
   readonly copyGrowth: CopyGrowth
   readonly scopes: Pick<ProjectScopes, 'withTasks' | 'isStopped' | 'hasOwnCode' | 'removedTaskDatabases'> & {

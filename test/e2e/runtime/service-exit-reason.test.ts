@@ -125,6 +125,24 @@ test('a UDP-only program is healthy, and a program on the wrong port gets a hint
   await node.until(() => node.instances('stuck')[0]?.reason?.endsWith('the app logged: Error: no tenant') === true)
 })
 
+test('a program that times out on another port is not called slow', async (t) => {
+  const port = await freePort()
+  const tree = {
+    'stubborn/main.cjs': `require('node:http').createServer().listen(${port}, '127.0.0.1')`,
+    'stubborn/manifest.json': JSON.stringify({
+      exec: { command: process.execPath, args: ['main.cjs'] },
+      ports: { main: 0 },
+      permissions: { net: true },
+      startTimeoutMs: 1_000,
+    }),
+  }
+  const node = await startServices(t, tree, { processStartMs: 3_000 })
+
+  const reason = (): string => node.instances('stubborn')[0]?.reason ?? ''
+  await node.until(() => reason().startsWith('not ready within') && reason().includes(`listens on port ${port};`))
+  assert.doesNotMatch(reason(), /needs longer/)
+})
+
 test('a program that exits successfully right away gets a hint about the likely cause', async (t) => {
   const node = await startServices(t, {
     'greet/main.cjs': `console.log('hello')`,

@@ -84,3 +84,22 @@ test('names a native addon that does not compile, and blames Node.js only for an
   )
   assert.doesNotMatch(failure('../src/a.cc:1:1: fatal error: cairo.h: No such file or directory'), /Node\.js 26/)
 })
+
+test('a usage hint at the end of the output is not quoted as the cause', () => {
+  const outputs: [string[], string][] = [
+    [
+      ['No Django settings specified.', "Unknown command: 'assets'", "Type 'manage.py help' for usage."],
+      "No Django settings specified. | Unknown command: 'assets'",
+    ],
+    [
+      ['tar: You must specify one of the options', "Try 'tar --help' or 'tar --usage' for more information."],
+      'tar: You must specify one of the options',
+    ],
+    [
+      ['flag provided but not defined: -x', 'Usage: shop [flags]', '  -v  verbose'],
+      'flag provided but not defined: -x',
+    ],
+    [['Usage: shop FILE'], 'Usage: shop FILE'],
+  ]
+  for (const [output, cause] of outputs) assert.equal(buildFailure('it failed', output, []), `it failed: ${cause}`)
+})

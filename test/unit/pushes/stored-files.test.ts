@@ -52,6 +52,7 @@ function simulate() {
       store,
       log: silentLogger,
       random: new SimulatedRandom(1),
+      sourceOrigin: (_project, source) => source,
       recovery: { pendingSinceMs: undefined },
       projects: { get: status, revisions: () => revisions, servicesOf: () => (deploys.length > 0 ? ['web'] : []) },
       operations: { list: () => [], get: (id) => operations[id - 1] },

@@ -87,7 +87,7 @@ export function isIgnoredFolder(path: string): boolean {
 
 /** Whether a path is a folder for temporary files, or is in one. */
 export function isTemporary(path: string): boolean {
-  return path.split('/').some((name) => TEMPORARY_NAMES.includes(name))
+  return path.split('/').some((name) => TEMPORARY_NAMES.includes(name) || name === TEMPORARY_ROOT)
 }
 
 /** Whether a path is a folder that all programs use for their temporary files, so that no volume should take its place. */

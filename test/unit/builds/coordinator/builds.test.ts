@@ -224,6 +224,47 @@ test('layers are copied together and before the bundle, and a failure waits for 
   assert.equal(await collect('a'), 'begin a, begin b, commit b, failed')
 })
 
+test('the copy of a finished build continues after closed connections, until it makes no more progress', async () => {
+  const collect = async (bytesPerAttempt: number): Promise<string> => {
+    const time = new ManualClock()
+    const files = [{ digest: 'c'.repeat(64), sizeBytes: 4 }]
+    let offset = 0
+    let attempts = 0
+    const uploads = {
+      findLayers: () => [],
+      begin: async () => ({ offset }),
+      async append() {
+        attempts++
+        offset += bytesPerAttempt
+        await time.advance(100_000)
+        throw new Error('The connection was closed')
+      },
+      async commit() {},
+    }
+    const runner = buildStep({
+      clock: time,
+      random: { bytes: (count: number) => new Uint8Array(count) },
+      identity: { nodeId: 'leader' },
+      calls: { call: async () => ({ state: 'succeeded', log: { lines: [], total: 0 }, files }) },
+      state: { plans: () => [] },
+      reconciler: { planNodes: () => [node('a')] },
+      artifacts: { uploads, get() {} },
+      isPreview: () => false,
+    } as unknown as BuildStepNeeds)
+    const step = { built: 'web', cache: '', labels: {}, secrets: [], build: { commands: [] } }
+    const context = { signal: new AbortController().signal, save() {}, report() {}, waitFor: (work: unknown) => work }
+    const result = runner.run(step as never, { ...context, operation: () => ({ id: 1, atMs: 0, steps: [] }) } as never)
+
+    for (;;) {
+      const ended = await Promise.race([result, setImmediate()])
+      if (ended) return `${ended.state} after ${attempts}`
+      await time.advance(1_000)
+    }
+  }
+  assert.equal(await collect(1), 'succeeded after 4')
+  assert.equal(await collect(0), 'failed after 2')
+})
+
 test("a build's arguments keep their names on the way through the API", () => {
   const image = { args: { http_proxy: 'a', NODE_ENV: 'b' }, labels: {} }
   assert.deepEqual(toCamelCase({ image }), { image })

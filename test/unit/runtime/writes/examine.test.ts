@@ -216,3 +216,31 @@ test('records in plain files are data, but other JSON and text is not', (t) => {
   ])
   assert.deepEqual(readTree(directory), records)
 })
+
+test('a database or uploads among temporary files are data, however many others there are', (t) => {
+  const crowd = Array.from({ length: 400 }, (_, index) => [`tmp/jobs/${index}/a`, ''])
+  const { copy } = layersWith(t, {
+    ...Object.fromEntries(crowd),
+    'app/a/b/c/d/notes': SQLITE,
+    'tmp/notes.db': SQLITE,
+    'var/tmp/uploads/a': '',
+  })
+
+  const { items, omissions } = copy()
+  assert.deepEqual(Object.fromEntries(items.map(({ path, folder }) => [path, folder])), {
+    '/app/a/b/c/d/notes': '/app/a/b/c/d',
+    '/tmp/notes.db': undefined,
+    '/var/tmp/uploads': '/var/tmp/uploads',
+  })
+  assert.deepEqual(omissions, [])
+})
+
+test("a program's temporary files have the paths that it sees, and no volume is offered for them", (t) => {
+  const { root, upper, lower } = layersWith(t, {})
+  const temporary = join(root, 'temporary')
+  writeTree(temporary, { 'var/tmp/shop/notes.db': SQLITE })
+  symlinkSync(join(temporary, 'var/tmp'), join(temporary, 'tmp'))
+
+  const { items } = examine({ upper, lowers: [lower], temporary, base: 'app', entriesMax: 1_000 })
+  assert.deepEqual(items, [{ kind: 'SQLite', path: '/var/tmp/shop/notes.db' }])
+})

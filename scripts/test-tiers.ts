@@ -68,6 +68,7 @@ const DATA_FILES = [
   'test/e2e/data/container-writes.test.ts',
   'test/e2e/data/data-transfers.test.ts',
   'test/e2e/data/outside-volumes.test.ts',
+  'test/e2e/data/temporary-data.test.ts',
   'test/e2e/databases/database-containers.test.ts',
   'test/e2e/databases/database-engines.test.ts',
   'test/e2e/databases/database-scripts.test.ts',

@@ -50,13 +50,18 @@ export async function generatedContext(folder: string): Promise<GeneratedContext
   const needsWorkspace = text(folder, 'package.json').includes('"workspace:')
   const source = await (needsWorkspace ? findSource(folder) : sourceWithSiblings(folder, findSiblings(folder)))
 
+  const withheld = await withheldByIgnoreFiles(source)
+  return { ...source, paths: source.paths.filter((path) => !withheld.has(path)), withheld: [...withheld] }
+}
+
+/** Returns the files that any .dockerignore of a source lists, and that may be private. */
+export async function withheldByIgnoreFiles(source: BuildSourceFiles): Promise<Set<string>> {
   const withIgnoreFile = source.paths.flatMap((path) => /^(.*)\/\.(docker|container)ignore$/.exec(path)?.[1] ?? [])
   const withheld = new Set<string>()
   for (const place of new Set(['', source.folder, ...withIgnoreFile])) {
     for (const path of await withheldIn(source, place)) withheld.add(path)
   }
-
-  return { ...source, paths: source.paths.filter((path) => !withheld.has(path)), withheld: [...withheld] }
+  return withheld
 }
 
 async function withheldIn({ root, paths }: BuildSourceFiles, place: string): Promise<string[]> {

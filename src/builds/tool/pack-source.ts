@@ -21,8 +21,8 @@ import { buildCommands } from './commands.ts'
 import { caWarnings, trustingCa } from './download-settings.ts'
 import type { CommandSettings } from './toolchain.ts'
 import { innerTarget } from './links.ts'
-import { findSource, siblingNotes, slashed } from './source-files.ts'
-import { selectOuterFiles } from './select-outer-files.ts'
+import { type BuildSourceFiles, findSource, siblingNotes, slashed } from './source-files.ts'
+import { excludedPaths, type OuterFiles, selectOuterFiles } from './select-outer-files.ts'
 import type { OuterSettings } from './watch-outer-files.ts'
 import { pinProblem, runtimePins, runtimesOf } from '../detect/runtime-pins.ts'
 import { wantedNode } from './runtimes.ts'
@@ -52,6 +52,8 @@ interface SourceOptions extends PackOptions {
   project: ProjectSettings
   /** Set if a node of an earlier release may build. It would deploy the rest of the repository with the service. */
   omitsRepository?: boolean
+  /** The absolute paths that the project's services exclude with "files". */
+  excluded?: readonly string[] | undefined
 }
 
 /**
@@ -86,10 +88,7 @@ export async function packSource(
   const source = await findSource(absolute)
   const { root } = source
   const notes = await checkSubmodules(root, await missingSubmodules(root), manifest['files'])
-  const listed = Array.isArray(manifest['files']) ? manifest['files'].map(String) : []
-  const excluded = listed.flatMap((each) =>
-    each.startsWith('!') ? posix.join(source.folder, each.slice(1)).replace(/\/$/, '') : [],
-  )
+  const excluded = excludedPaths(manifest['files'], source.folder)
   const linkPaths: string[] = []
   const selection = { files: new Map<string, PackedFile>(), leftOut: new Set(source.leftOut), packages: [] }
   for (const path of source.paths.filter((each) => !excluded.some((top) => isAtOrBelow(each, top)))) {
@@ -100,15 +99,12 @@ export async function packSource(
   }
   const reserved = applyReserved(root, selection, manifest, options.reserved ?? [])
 
-  const outer = options.omitsRepository
-    ? undefined
-    : await selectOuterFiles(source, [...selection.files.values()], options.reserved ?? [])
-  const { top = root, within = '', files: outerFiles = [] } = outer ?? {}
+  const outer = await outerFilesOf(source, [...selection.files.values()], options, own)
+  const { top, files: outerFiles, settings: { within = '' } = {} } = outer
   const links: SourceSettings['links'] = {}
   for (const path of linkPaths)
     links[path.normalize('NFC')] = innerTarget(top, posix.join(within, path)) ?? refuseLink(path, source.folder)
 
-  const ownLines = [own.install, own.command].filter((line) => typeof line === 'string')
   const settings: SourceSettings = {
     service,
     version: manifest.version as string,
@@ -118,7 +114,7 @@ export async function packSource(
     release: await options.releaseOf?.(service),
     reserved: reserved.map((path) => slashed(relative(absolute, join(root, path)))),
     links,
-    outer: outer && outerFiles.length > 0 ? { within, links: outer.links, commands: ownLines } : undefined,
+    outer: outer.settings,
   }
   const release = [settings.release, manifest.release].find((each) => typeof each === 'string')
   const start = project.command ?? [manifest.exec?.command, ...(manifest.exec?.args ?? [])].join(' ')
@@ -163,7 +159,7 @@ export async function packSource(
   }
   const node = wantedNode([absolute, root])
   if (node) notes.push(`Using Node.js ${node.range}, because ${node.origin} asks for it`)
-  notes.push(...siblingNotes(source), ...(outer?.notes ?? []), ...caWarnings(source, own))
+  notes.push(...siblingNotes(source), ...outer.notes, ...caWarnings(source, own))
   if (selection.leftOut.size > 0) {
     const names = [...selection.leftOut].slice(0, 8).join(', ')
     notes.push(`The build does not get ${names}, which may hold credentials. Use "env" and "build.secrets"`)
@@ -171,6 +167,19 @@ export async function packSource(
   const metadata = { service, version: settings.version, kind: 'exec', manifest, isSource: true } as const
   const packed = await packFiles(files, metadata, output, options.signal, options)
   return { ...packed, notes, build: { folder: source.folder, commands: trustingCa(commands, source, own) } }
+}
+
+async function outerFilesOf(
+  source: BuildSourceFiles,
+  own: readonly PackedFile[],
+  { omitsRepository, reserved = [], excluded = [] }: SourceOptions,
+  { install, command, env = {} }: CommandSettings,
+): Promise<OuterFiles> {
+  if (omitsRepository) return { top: source.root, files: [], notes: [] }
+
+  const ofVariables = reserved.filter(({ hasVariables }) => hasVariables).map(({ path }) => path)
+  const texts = [install, command, ...Object.values(env)].filter((text) => typeof text === 'string')
+  return selectOuterFiles(source, { own, texts, excluded: [...excluded, ...ofVariables] })
 }
 
 export async function writtenManifest(folder: string, project: ProjectSettings): Promise<Manifest> {

@@ -89,6 +89,6 @@ export async function prepareFolder(
   await removeFolder(join(work, 'previous'))
 
   const paths = files.map(({ path }) => path)
-  placeOuterFiles(work, paths, outer)
+  placeOuterFiles(work, folder, paths, outer)
   return keeps
 }

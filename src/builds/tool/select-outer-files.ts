@@ -12,11 +12,15 @@ import { fileOnDisk, type PackedFile, readable } from '../../bundles/archive/pac
 import { OUTER_UNITS_MAX, outerPath } from '../../bundles/contract/outer-files.ts'
 import { credentialIn } from '../../service/index.ts'
 import { text } from '../detect/project.ts'
+import { settingOf } from '../detect/settings-files.ts'
+import { withheldByIgnoreFiles } from '../languages/generated-context.ts'
 import { isLfsPointer } from '../packing/incomplete-checkout.ts'
-import { pathIn, type ReservedFile } from '../packing/reserved-files.ts'
+import { pathIn } from '../packing/reserved-files.ts'
 import { repositoryOf } from '../workspaces/repository.ts'
 import { findSiblings } from '../workspaces/siblings.ts'
 import { innerTarget } from './links.ts'
+import { namedUnits } from './named-units.ts'
+import type { OuterSettings } from './watch-outer-files.ts'
 import { type BuildSourceFiles, findSource, isPackageOf, LOCK_FILES, slashed, workspaceOf } from './source-files.ts'
 
 /** With the source's own files. It is well within the limits of a bundle, even if nothing can be compressed. */
@@ -27,12 +31,19 @@ const WORKSPACE_FILES = [...LOCK_FILES, 'pnpm-workspace.yaml', '.yarnrc.yml', 'g
 export interface OuterFiles {
   /** The real path of the repository. */
   top: string
-  /** The source's root within it. */
-  within: string
   files: PackedFile[]
-  /** Targets by path in the repository. */
-  links: Record<string, string>
+  /** Absent if there are no files. */
+  settings?: OuterSettings
   notes: string[]
+}
+
+interface OuterRequest {
+  /** The files that the source has already. */
+  own: readonly PackedFile[]
+  /** The build's commands and variables, which may name outer files too. */
+  texts: readonly string[]
+  /** The absolute paths of files and folders that the project keeps from being uploaded. */
+  excluded: readonly string[]
 }
 
 interface Unit {
@@ -40,28 +51,35 @@ interface Unit {
   files: PackedFile[]
 }
 
-/**
- * @param own the files that the source has already
- * @returns no files if the source is its whole repository, or is in none
- */
+/** @returns no files if the source is its whole repository, or is in none */
 export async function selectOuterFiles(
   source: BuildSourceFiles,
-  own: readonly PackedFile[],
-  reserved: readonly ReservedFile[],
+  { own, texts, excluded }: OuterRequest,
 ): Promise<OuterFiles> {
-  const none = { top: source.root, within: '', files: [], links: {}, notes: [] }
+  const none = { top: source.root, files: [], notes: [] }
   const top = repositoryOf(source.root)
   // Some users keep their home directory in git, for the sake of a few settings.
   if (top === undefined || isWithin(homedir(), top) || top === join(source.root, source.folder)) return none
 
   try {
-    const { units, links, withheld } = await listUnits(top, join(source.root, source.folder), reserved)
-    const { files, notes } = await fitUnits(units, own)
+    const { units, links, withheld } = await listUnits(top, join(source.root, source.folder), excluded)
+    const { taken, notes } = await fitUnits(units, own)
+    const files = taken.flatMap((unit) => unit.files)
     if (withheld.length > 0) notes.push(`The build does not get ${namesText(withheld)}, which may be private`)
     if (files.length === 0) return { ...none, notes }
 
-    notes.unshift(`The build can read the rest of the repository ${top}`)
-    return { top, within: slashed(relative(top, source.root)), files, links, notes }
+    const named = namedUnits(
+      taken.map(({ name }) => name),
+      own.flatMap(({ absolute }) => absolute ?? []),
+      texts,
+    )
+    const expected = taken
+      .filter((unit) => named.includes(unit.name) || mayConfigureTools(unit))
+      .map(({ name }) => name)
+    const settings = { within: slashed(relative(top, source.root)), links, expected: expected.sort() }
+
+    notes.unshift(`The build can read the rest of the repository (${formatBytes(bytesOf(files))})`)
+    return { top, files, settings, notes }
   } catch (error) {
     return { ...none, notes: [`Warning: the build does not get the rest of the repository: ${messageOf(error)}`] }
   }
@@ -70,20 +88,27 @@ export async function selectOuterFiles(
 async function listUnits(
   top: string,
   folder: string,
-  reserved: readonly ReservedFile[],
-): Promise<{ units: Unit[]; links: OuterFiles['links']; withheld: string[] }> {
+  excluded: readonly string[],
+): Promise<{ units: Unit[]; links: OuterSettings['links']; withheld: string[] }> {
   const inner = findSiblings(folder, workspaceOf(folder)).needed.map((path) => slashed(relative(top, path)))
-  const ofVariables = reserved.filter(({ hasVariables }) => hasVariables).map(({ path }) => pathIn(top, path))
-  const { paths, folder: within } = await findSource(folder, top)
+  const repository = await findSource(folder, top)
+  const { paths, folder: within } = repository
+  const unwanted = [
+    ...excluded.map((path) => pathIn(top, path)).filter((path) => path !== ''),
+    ...excludedByManifests(repository),
+  ]
+  const ofIgnoreFiles = await withheldByIgnoreFiles(repository)
 
   const units = new Map<string, Unit>()
-  const links: OuterFiles['links'] = {}
+  const links: OuterSettings['links'] = {}
   const withheld: string[] = []
   for (const onDisk of paths) {
     const unit = unitOf(onDisk, inner)?.normalize('NFC')
     if (unit === undefined || claimsFolder(top, onDisk, within)) continue
 
     const path = onDisk.normalize('NFC')
+    if (unwanted.some((each) => isAtOrBelow(path, each))) continue
+
     const stats = lstatSync(join(top, onDisk))
     if (stats.isSymbolicLink()) {
       const target = innerTarget(top, onDisk)
@@ -95,12 +120,30 @@ async function listUnits(
     if (nameFault(file.path) || !isReadable(join(top, onDisk)) || isLfsPointer(file)) continue
 
     // Unlike the service's own, a committed .env in another folder is not meant for this build.
-    const isPrivate = isCredentialName(posix.basename(path)) || ofVariables.includes(path)
+    const isPrivate = isCredentialName(posix.basename(path)) || ofIgnoreFiles.has(onDisk)
     if (isPrivate || (await credentialIn(readable(file))) !== undefined) withheld.push(path)
     else if (units.has(unit)) units.get(unit)?.files.push(file)
     else units.set(unit, { name: unit, files: [file] })
   }
   return { units: [...units.values()], links, withheld }
+}
+
+/** Lists what the services in other folders exclude with "files". */
+function excludedByManifests({ root, paths }: BuildSourceFiles): string[] {
+  const manifests = paths.filter((path) => posix.basename(path) === 'manifest.json')
+  return manifests.flatMap((path) => excludedPaths(settingOf(root, path, 'files'), posix.dirname(path)))
+}
+
+/** Returns the paths that a list of "files" excludes, joined to its folder. */
+export function excludedPaths(listed: unknown, folder: string): string[] {
+  const entries = Array.isArray(listed) ? listed.map(String) : []
+  return entries.flatMap((each) => (each.startsWith('!') ? posix.join(folder, each.slice(1)).replace(/\/$/, '') : []))
+}
+
+/** Tools search the folders above theirs for files such as tsconfig.json, and for folders such as .cargo. */
+function mayConfigureTools({ name, files }: Unit): boolean {
+  const isFile = files[0]?.path === outerPath(name, name)
+  return posix.basename(name).startsWith('.') || (isFile && !name.endsWith('.md'))
 }
 
 /** Returns the outermost part of a path that holds none of the inner paths, or undefined if it is in one of them. */
@@ -134,7 +177,7 @@ function isReadable(path: string): boolean {
 }
 
 /** Takes whole units, the smallest first, because a build would rather fail without a folder than use half of it. */
-async function fitUnits(units: Unit[], own: readonly PackedFile[]): Promise<Pick<OuterFiles, 'files' | 'notes'>> {
+async function fitUnits(units: Unit[], own: readonly PackedFile[]): Promise<{ taken: Unit[]; notes: string[] }> {
   const taken: Unit[] = []
   const tooLarge: string[] = []
   const notes: string[] = []
@@ -165,7 +208,7 @@ async function fitUnits(units: Unit[], own: readonly PackedFile[]): Promise<Pick
     const limits = `${formatBytes(SOURCE_LIMITS.bytesMax)}, ${SOURCE_LIMITS.countMax} files or ${OUTER_UNITS_MAX} other folders`
     notes.push(`Warning: the build does not get ${namesText(tooLarge)}, because its source would exceed ${limits}`)
   }
-  return { files: taken.flatMap(({ files }) => files), notes }
+  return { taken, notes }
 }
 
 function bytesOf(files: readonly PackedFile[]): number {

@@ -20,17 +20,11 @@ import {
 } from 'node:fs'
 import { dirname, join, posix } from 'node:path'
 import { BUILD_NOTE_PREFIX, INNER_FOLDER } from '../../bundles/contract/build.ts'
-import { namesPart, OUTER_FOLDER, outerPlace } from '../../bundles/contract/outer-files.ts'
+import { namesPart, OUTER_FOLDER, outerPlace, UNIT_LIST_PART } from '../../bundles/contract/outer-files.ts'
 import { staysInside } from './links.ts'
+import { namedUnits } from './named-units.ts'
 
 const RECORD_NAME = 'outer.json'
-const SEARCHED_BYTES_MAX = 1_024 * 1_024
-/** The name after "..", in a path or among the arguments of a function that joins paths. */
-const NAME_ABOVE = /\.\.[/\\,+\s"'`]{1,16}(?=([^/\\,;:|&<>()\s"'`]{1,255}))/g
-/** A name between quotes or slashes, which may be joined to a path that was computed elsewhere. */
-const NAME_IN_PATH = /[/\\"'`]([^/\\\s"'`]{1,255})(?=[/\\"'`\s]|$)/g
-/** Stands for the service's own files among the units. */
-const OWN = ''
 
 /** What the build tool needs in order to restore the rest of a repository. */
 export interface OuterSettings {
@@ -38,8 +32,8 @@ export interface OuterSettings {
   within: string
   /** Targets by path in the repository. */
   links: Record<string, string>
-  /** The build's commands, which may name outer files too. */
-  commands: string[]
+  /** The units that the service's own files name, or that tools look for by themselves. */
+  expected: string[]
 }
 
 interface WatchedEntry {
@@ -53,7 +47,10 @@ interface WatchedEntry {
 interface WatchRecord {
   entries: WatchedEntry[]
   links: string[]
-  /** For each unit, and for {@link OWN}, the units that its files name. */
+  /** The folders that contain the units. */
+  parents: string[]
+  expected: string[]
+  /** For each unit, the units that its files name. */
   named: [string, string[]][]
   showsReads: boolean
   /** Set once the build has ended. */
@@ -62,9 +59,15 @@ interface WatchRecord {
 
 /**
  * Moves the outer files of an unpacked source to their places in `work/app`. Call it directly before the build.
+ * @param folder the service's folder within the source
  * @param paths all files of the source bundle
  */
-export function placeOuterFiles(work: string, paths: readonly string[], outer: OuterSettings | undefined): void {
+export function placeOuterFiles(
+  work: string,
+  folder: string,
+  paths: readonly string[],
+  outer: OuterSettings | undefined,
+): void {
   rmSync(join(work, RECORD_NAME), { force: true })
   if (!outer) return
 
@@ -74,7 +77,15 @@ export function placeOuterFiles(work: string, paths: readonly string[], outer: O
     const place = outerPlace(inBundle)
     return place ? { ...place, inBundle } : []
   })
-  const named = namedUnits(root, paths, outer.commands)
+  const byUnit = Map.groupBy(files, ({ unit }) => unit)
+  const units = [...byUnit.keys()]
+  const named = Array.from(byUnit, ([unit, own]): [string, string[]] => [
+    unit,
+    namedUnits(
+      units,
+      own.map(({ inBundle }) => join(root, inBundle)),
+    ),
+  ])
 
   const unitsByFolder = new Map<string, string>()
   for (const { unit, path, inBundle } of files) {
@@ -97,7 +108,17 @@ export function placeOuterFiles(work: string, paths: readonly string[], outer: O
     return { unit, path, isFolder: stats.isDirectory(), ctimeMs: stats.ctimeMs, mtimeMs: stats.mtimeMs }
   })
 
-  const record: WatchRecord = { entries, links: links.map(([path]) => path), named, showsReads: showsReads(work) }
+  const parents = [...new Set([...units, posix.join(outer.within, folder)].flatMap(parentsOf))]
+  for (const path of parents) markUnread(join(top, path))
+
+  const record: WatchRecord = {
+    entries,
+    links: links.map(([path]) => path),
+    parents,
+    expected: outer.expected,
+    named,
+    showsReads: showsReads(work),
+  }
   writeFileSync(join(work, RECORD_NAME), JSON.stringify(record))
   if (!record.showsReads)
     process.stdout.write(
@@ -130,7 +151,7 @@ export function withdrawOuterFiles(work: string): string[] | undefined {
   return record.used
 }
 
-function usedParts(top: string, { entries, named, showsReads: isReliable }: WatchRecord): string[] {
+function usedParts(top: string, { entries, parents, expected, named, showsReads: isReliable }: WatchRecord): string[] {
   const used = new Set<string>()
   for (const { unit, path, isFolder, ctimeMs } of entries) {
     const stats = statsOf(join(top, path))
@@ -140,32 +161,17 @@ function usedParts(top: string, { entries, named, showsReads: isReliable }: Watc
     else if (stats.atimeMs !== 0) used.add(isFolder ? namesPart(unit) : unit)
   }
 
-  // A check for whether a file exists leaves no trace, so the paths count wherever code may have looked.
-  const looked = named.flatMap(([unit, others]) => (unit === OWN || used.has(unit) ? others : []))
-  return [...new Set([...used, ...looked.map(namesPart)])].sort()
+  // An outer file may also name a unit that does not exist yet.
+  const read = named.filter(([unit]) => used.has(unit))
+  if (read.length > 0 || parents.some((path) => statsOf(join(top, path))?.atimeMs !== 0)) used.add(UNIT_LIST_PART)
+
+  for (const unit of [...expected, ...read.flatMap(([, others]) => others)]) used.add(namesPart(unit))
+  return [...used].sort()
 }
 
-function namedUnits(root: string, paths: readonly string[], commands: readonly string[]): WatchRecord['named'] {
-  const byUnit = Map.groupBy(paths, (path) => outerPlace(path)?.unit ?? OWN)
-  const units = [...byUnit.keys()].filter((unit) => unit !== OWN)
-
-  return Array.from(byUnit, ([unit, own]) => {
-    const above = new Set<string>()
-    const inPaths = new Set<string>()
-    const search = (code: string): void => {
-      for (const [, name = ''] of code.matchAll(NAME_ABOVE)) above.add(name)
-      for (const [, name = ''] of code.matchAll(NAME_IN_PATH)) inPaths.add(name)
-    }
-    if (unit === OWN) commands.forEach(search)
-    for (const path of own) {
-      const sizeBytes = statsOf(join(root, path))?.size ?? Infinity
-      if (sizeBytes <= SEARCHED_BYTES_MAX) search(readFileSync(join(root, path), 'utf8'))
-    }
-
-    const isNamed = (other: string): boolean =>
-      inPaths.has(posix.basename(other)) || other.split('/').some((name) => above.has(name))
-    return [unit, units.filter(isNamed)]
-  })
+/** Returns the folders that contain a path, including the top of the repository. */
+function parentsOf(path: string): string[] {
+  return path.split('/').map((_, index, names) => names.slice(0, index).join('/'))
 }
 
 /** Linux updates an access time that is older than the file's last change, even with `relatime`. */

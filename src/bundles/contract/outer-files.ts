@@ -9,14 +9,17 @@ export const OUTER_FOLDER = '.p2p/outer/'
 export const OUTER_UNITS_MAX = 256
 
 /** The parts of the outer files that a build has used. A part is a unit's content, or only its {@link namesPart}. */
-export const USED_PARTS = z.array(z.string().max(512)).max(2 * OUTER_UNITS_MAX)
+export const USED_PARTS = z.array(z.string().max(512)).max(2 * OUTER_UNITS_MAX + 1)
+
+/** The part that only says which units there are. */
+export const UNIT_LIST_PART = '/'
 
 /** The file with the {@link USED_PARTS}, in the directory to which the build tool packs. */
 export const USED_PARTS_NAME = 'used.json'
 
 /** Hashes of a source bundle that has outer files. */
 export interface OuterHashes {
-  /** Covers the rest of the bundle, and which units there are. */
+  /** Covers the rest of the bundle. */
   ownId: string
   parts: Record<string, string>
 }

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto'
 import { SOURCE_SETTINGS_PATH } from '../contract/build.ts'
-import { namesPart, OUTER_UNITS_MAX, type OuterHashes, outerPlace } from '../contract/outer-files.ts'
+import { namesPart, OUTER_UNITS_MAX, type OuterHashes, outerPlace, UNIT_LIST_PART } from '../contract/outer-files.ts'
 import type { ImageProgram, Manifest } from '../../service/index.ts'
 import type { BundleKind, BundleManifest, BundleMethod } from '../archive/bundle-manifest.ts'
 import type { SignedBundle } from '../archive/signed-bundle.ts'
@@ -82,7 +82,8 @@ function outerHashesOf(bundle: BundleManifest): OuterHashes | undefined {
       [namesPart(unit), idOf(files.map(({ path }) => path))],
     ] as const
   })
-  return { ownId: idOf([{ ...bundle, files: byUnit.get(undefined) }, units]), parts: Object.fromEntries(parts) }
+  const ownId = idOf({ ...bundle, files: byUnit.get(undefined) })
+  return { ownId, parts: { ...Object.fromEntries(parts), [UNIT_LIST_PART]: idOf(units) } }
 }
 
 /** Returns the fixed ports that every instance listens on. Port 0 in the manifest means any free port and is excluded. */

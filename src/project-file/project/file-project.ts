@@ -8,6 +8,7 @@ import { isServiceName } from '../../base/services/service-name.ts'
 import { decodeText } from '../../base/text/text-encoding.ts'
 import { parseUse } from '../../base/services/uses.ts'
 import { packBundle, packImage, packInstalled } from '../../builds/packing/pack-bundle.ts'
+import { excludedPaths } from '../../builds/tool/select-outer-files.ts'
 import type { SourceOptions } from '../../builds/packing/pack-link.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
 import type { ProjectSettings } from '../../builds/packing/project-settings.ts'
@@ -495,6 +496,9 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
   const forBuild = {
     variables: Object.keys({ ...body.env, ...keys.env }),
     labels: spec.label ?? {},
+    excluded: Object.values(file.services).flatMap(({ path = '.', files }) =>
+      excludedPaths(files, path).map((each) => resolve(cli.workingDirectory, each)),
+    ),
     siblings: Object.entries(file.services).flatMap(([other, { path, web }]) =>
       path === keys.path && web?.files === undefined ? (names.get(other) ?? []) : [],
     ),

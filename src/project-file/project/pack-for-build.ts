@@ -41,6 +41,8 @@ interface BuiltService {
   labels: Readonly<Record<string, string>>
   /** The project's services with the same folder, which share their form because they may share files. */
   siblings: readonly string[]
+  /** The absolute paths that the project's services exclude with "files". */
+  excluded?: readonly string[]
 }
 
 /**
@@ -104,7 +106,12 @@ export async function packForBuild(
     const manifest = { ...project.manifest, ...(build.dockerfile === false && { container: false }) }
     const omitsRepository = nodes.some(({ metadata }) => WITHOUT_REPOSITORY.test(metadata.version))
     return complete(
-      await packSource(folder, output, { ...options, omitsRepository, project: { ...project, manifest } }, settings),
+      await packSource(
+        folder,
+        output,
+        { ...options, omitsRepository, excluded: service.excluded, project: { ...project, manifest } },
+        settings,
+      ),
       note === undefined ? [] : [note],
     )
   }

@@ -27,7 +27,7 @@ test('a build reads its repository, and is repeated only for what it has read', 
 
   const shell = (line: string): Promise<string> => run('exec', 'shop-web', '--', 'sh', '-c', line)
   const deploy = async (files: Record<string, string>, greeting = 'hello'): Promise<string> => {
-    const build = 'node -e 0; node ../../tools/run.js'
+    const build = 'node ../../tools/run.js'
     const web = { path: 'apps/web', build, command: 'sh main.sh', env: { GREETING: greeting }, 'healthy-for': '0s' }
     await writeFolder(folder, {
       ...files,

@@ -69,7 +69,17 @@ async function repositoryWith(t: TestContext, files: Files) {
 }
 
 test('a build equals that of a clone, also if it is reused after random edits', ON_LINUX, async (t) => {
-  const path = fc.constantFrom('apps/api/a', 'apps/api/b', 'apps/api/c/d', 'lib/a', 'lib/b', 'docs/a', 'a', 'apps/a')
+  const path = fc.constantFrom(
+    'apps/api/a',
+    'apps/api/b',
+    'apps/api/c/d',
+    'lib/a',
+    'lib/b',
+    'docs/a',
+    'new/a',
+    'a',
+    'apps/a',
+  )
   const read = fc.tuple(
     path,
     fc.constantFrom(
@@ -136,7 +146,7 @@ test('only the folders that a build has used count, and none stays for packing',
 
   const { output, used, left } = await build('cat ../a*/types.ts shared/b; test -e ../../docs/a.md; touch own')
   assert.equal(output, 'ab')
-  assert.deepEqual(used, ['apps/api', 'docs/', 'lib%2F'])
+  assert.deepEqual(used, ['/', 'apps/api', 'docs/', 'lib%2F'])
   assert.deepEqual(left, ['index.txt', 'own', 'shared'])
 })
 
@@ -145,7 +155,12 @@ test('a build gets nothing private or ignored from other folders, and none of th
   const key = `-----BEGIN PRIVATE KEY-----\n${'A'.repeat(64)}\n${'A'.repeat(64)}\n-----END PRIVATE KEY-----\n`
   const { top, pack } = await repositoryWith(t, {
     '.gitignore': 'dump.sql',
+    'api/.dockerignore': '*.sqlite3',
     'api/.env': 'A=1',
+    'api/dev.sqlite3': '',
+    'api/manifest.json': '{"files":["!notes/"]}',
+    'api/notes/a': '',
+    'api/plans/a': '',
     'api/dump.sql': '',
     'api/id_rsa': '',
     'api/main.js': '',
@@ -164,9 +179,10 @@ test('a build gets nothing private or ignored from other folders, and none of th
   execFileSync('git', ['-C', top, 'add', 'api/.env'])
 
   const { outer, notes = [] } = await pack('true', {
+    excluded: [join(top, 'api/plans')],
     reserved: [{ path: join(top, 'api/variables.txt'), hasVariables: true }],
   })
-  assert.deepEqual(outer, ['.gitignore', 'api/main.js'])
+  assert.deepEqual(outer, ['.gitignore', 'api/.dockerignore', 'api/main.js', 'api/manifest.json'])
   assert.match(notes.join('\n'), /does not get twice\..*does not get large, because/s)
   assert.deepEqual((await pack('true', { omitsRepository: true })).outer, [])
 })
@@ -184,4 +200,20 @@ test('a service with its own lock file is not drawn into the workspace around it
 
   await writeFolder(top, { 'package.json': '{"version":"2.0.0"}' })
   assert.deepEqual((await pack()).outer, ['package.json', 'tsconfig.json'])
+})
+
+test('a new folder repeats only a build that may look for it', ON_LINUX, async (t) => {
+  const isReusedWith = async (command: string, added: string): Promise<boolean> => {
+    const { top, pack, build } = await repositoryWith(t, { 'docs/a': '' })
+    const { hashes, used } = await build(command)
+    await writeFolder(top, { [added]: '' })
+
+    const next = (await pack(command)).hashes
+    assert.ok(hashes && next)
+    return hasSameOuterInputs({ outer: { ownId: hashes.ownId, used: usedHashes(hashes, used) } } as never, next)
+  }
+
+  for (const added of ['apps/blog/a', 'README.md']) assert.equal(await isReusedWith('true', added), true)
+  assert.equal(await isReusedWith('true', 'tsconfig.json'), false)
+  for (const command of ['ls ..', 'test ! -e ../blog']) assert.equal(await isReusedWith(command, 'apps/blog/a'), false)
 })

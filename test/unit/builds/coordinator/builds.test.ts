@@ -236,7 +236,7 @@ test('the copy of a finished build continues after closed connections, until it 
       async append() {
         attempts++
         offset += bytesPerAttempt
-        await time.advance(100_000)
+        time.advance(100_000)
         throw new Error('The connection was closed')
       },
       async commit() {},
@@ -258,7 +258,7 @@ test('the copy of a finished build continues after closed connections, until it 
     for (;;) {
       const ended = await Promise.race([result, setImmediate()])
       if (ended) return `${ended.state} after ${attempts}`
-      await time.advance(1_000)
+      time.advance(1_000)
     }
   }
   assert.equal(await collect(1), 'succeeded after 4')

@@ -23,6 +23,7 @@ import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import { variableAdvice } from './build-variables.ts'
 import { ableBuilders, allReadZstd, builderProblem, chooseBuilder } from './choose-builder.ts'
 import type { AppAnswers, StoredAnswers } from '../contract/probe.ts'
+import { usedHashes } from './outer-inputs.ts'
 import { type PlannedProbe, storedAnswers } from './plan-probe.ts'
 import { settingsWarnings } from './settings-warnings.ts'
 
@@ -55,6 +56,8 @@ declare module '../../deploy/coordinator/operations/operation.ts' {
       nodeId?: NodeId
       /** The resulting bundle. */
       artifact?: string
+      /** The hashes of the parts of the repository that it has used besides the service's own. */
+      used?: Readonly<Record<string, string>> | undefined
     }
   }
 }
@@ -67,7 +70,7 @@ export interface BuildStepNeeds {
   state: Pick<DesiredState, 'plans'>
   reconciler: Pick<Reconciler, 'planNodes'>
   secrets: Pick<SecretStore, 'value'>
-  artifacts: Pick<OrchestratorArtifacts, 'uploads' | 'replicate'>
+  artifacts: Pick<OrchestratorArtifacts, 'get' | 'uploads' | 'replicate'>
   isPreview: (project: string) => boolean
 }
 
@@ -75,7 +78,7 @@ const CALL_TIMEOUT_MS = 30_000
 const RETRY_MS = 1_000
 /** Verifying a layer takes longer than receiving it, and uses one core. The coordinator allows 16 uploads in all. */
 const COPIES_MAX = 3
-/** A build fails if its node responds with nothing but errors for this long. */
+/** A build fails if its node responds with nothing but errors for this long, counted from the first of them. */
 const ERRORS_MS_MAX = 90_000
 /** The time for waiting behind other builds and for interrupted attempts, in addition to the build's own limit. */
 const WAITING_MS_MAX = HOUR_MS
@@ -103,6 +106,10 @@ class BuildFollower {
   /** The number of lines that have arrived from the current attempt. */
   #known = 0
   #isWaiting = false
+  /** How much of each file this coordinator is known to have. */
+  readonly #offsets = new Map<string, number>()
+  /** Whether one of them has grown since the last error. */
+  #hasCopied = false
 
   constructor(needs: BuildStepNeeds, running: Set<BuildFollower>, step: Step<'build'>, context: StepContext<'build'>) {
     this.#needs = needs
@@ -153,17 +160,18 @@ class BuildFollower {
     const { clock } = this.#needs
     const context = this.#context
     const { service, timeoutMs } = this.#job
-    for (let respondedAtMs = clock.nowMs(); clock.wallMs() - startedAtMs < timeoutMs + WAITING_MS_MAX; ) {
+    let failingSinceMs: number | undefined
+    while (clock.wallMs() - startedAtMs < timeoutMs + WAITING_MS_MAX) {
       const awaited = await this.#awaitedNode(startedAtMs)
       const nodeId = await this.#builder(awaited)
       if (this.#mustGiveWay()) {
         await this.#giveWay()
-        respondedAtMs = clock.nowMs()
+        failingSinceMs = undefined
         continue
       }
       try {
         const params = { job: { ...this.#jobFor(nodeId), ...this.#probeFor(nodeId) }, known_lines: this.#known }
-        const { state, log, reason, files, answers } = BUILD_PROGRESS.parse(
+        const { state, log, reason, files, answers, used } = BUILD_PROGRESS.parse(
           await context.waitFor(this.#call('run_build', params)),
         )
         this.#addLines(log)
@@ -176,15 +184,20 @@ class BuildFollower {
           return { state, message: [`on ${nodeId}, ${reason}`, ...advice].join('. ') }
         }
         if (files) {
-          await context.save({ artifact: await context.waitFor(this.#collect(files)) })
+          const artifact = await context.waitFor(this.#collect(files))
+          const { outer } = this.#needs.artifacts.get(this.#job.source) ?? {}
+          await context.save({ artifact, ...(outer && { used: usedHashes(outer, used) }) })
           const built = `Built ${service} in ${spanText(clock.wallMs() - startedAtMs)}`
           return { state: 'succeeded', message: built, ...(await this.#compare(answers)) }
         }
-        respondedAtMs = clock.nowMs()
+        failingSinceMs = undefined
       } catch (error) {
         context.signal.throwIfAborted()
         const isFinal = /^P2P_(BUNDLE_|ARTIFACT_(NO_ROOM|TOO_LARGE))/.test(codeOf(error) ?? '')
-        if (isFinal || clock.nowMs() - respondedAtMs > ERRORS_MS_MAX)
+        // Copying a large build may itself take longer than the limit, and the next attempt continues where it has stopped.
+        if (failingSinceMs === undefined || this.#hasCopied) failingSinceMs = clock.nowMs()
+        this.#hasCopied = false
+        if (isFinal || clock.nowMs() - failingSinceMs > ERRORS_MS_MAX)
           return { state: 'failed', message: `the build on ${nodeId} did not arrive: ${messageOf(error)}` }
         await context.waitFor(delay(clock, RETRY_MS, context.signal))
       }
@@ -321,6 +334,10 @@ class BuildFollower {
     const copy = async (file: BuiltFile): Promise<void> => {
       const { digest, sizeBytes } = file
       const { offset } = await uploads.begin({ ...file, project, isZstd: !this.#job.image })
+      if (offset > (this.#offsets.get(digest) ?? 0)) {
+        this.#offsets.set(digest, offset)
+        this.#hasCopied = true
+      }
       if (offset < sizeBytes) {
         const chunks = await this.#call('read_build', { id, digest, offset })
         await uploads.append(digest, offset, chunks as AsyncIterable<Uint8Array>)

@@ -21,7 +21,9 @@ import { buildCommands } from './commands.ts'
 import { caWarnings, trustingCa } from './download-settings.ts'
 import type { CommandSettings } from './toolchain.ts'
 import { innerTarget } from './links.ts'
-import { findSource, siblingNotes, slashed } from './source-files.ts'
+import { type BuildSourceFiles, findSource, siblingNotes, slashed } from './source-files.ts'
+import { excludedPaths, type OuterFiles, selectOuterFiles } from './select-outer-files.ts'
+import type { OuterSettings } from './watch-outer-files.ts'
 import { pinProblem, runtimePins, runtimesOf } from '../detect/runtime-pins.ts'
 import { wantedNode } from './runtimes.ts'
 import { readPackageJson } from '../packing/installed-packages.ts'
@@ -41,6 +43,17 @@ export interface SourceSettings {
   reserved: string[]
   /** Targets by path, because a bundle cannot hold links. */
   links: Record<string, string>
+  /** Set if the bundle has the rest of the repository too. */
+  outer?: OuterSettings | undefined
+}
+
+interface SourceOptions extends PackOptions {
+  name: string
+  project: ProjectSettings
+  /** Set if a node of an earlier release may build. It would deploy the rest of the repository with the service. */
+  omitsRepository?: boolean
+  /** The absolute paths that the project's services exclude with "files". */
+  excluded?: readonly string[] | undefined
 }
 
 /**
@@ -52,7 +65,7 @@ export interface SourceSettings {
 export async function packSource(
   folder: string,
   output: string,
-  options: PackOptions & { name: string; project: ProjectSettings },
+  options: SourceOptions,
   own: CommandSettings,
 ): Promise<PackedBundle> {
   const { name: service } = options
@@ -75,19 +88,23 @@ export async function packSource(
   const source = await findSource(absolute)
   const { root } = source
   const notes = await checkSubmodules(root, await missingSubmodules(root), manifest['files'])
-  const listed = Array.isArray(manifest['files']) ? manifest['files'].map(String) : []
-  const excluded = listed.flatMap((each) =>
-    each.startsWith('!') ? posix.join(source.folder, each.slice(1)).replace(/\/$/, '') : [],
-  )
-  const links: SourceSettings['links'] = {}
+  const excluded = excludedPaths(manifest['files'], source.folder)
+  const linkPaths: string[] = []
   const selection = { files: new Map<string, PackedFile>(), leftOut: new Set(source.leftOut), packages: [] }
   for (const path of source.paths.filter((each) => !excluded.some((top) => isAtOrBelow(each, top)))) {
     const stats = lstatSync(join(root, path))
     const name = path.normalize('NFC')
     if (stats.isFile()) selection.files.set(name, fileOnDisk(name, join(root, path), stats))
-    else links[name] = innerTarget(root, path) ?? refuseLink(path, source.folder)
+    else linkPaths.push(path)
   }
   const reserved = applyReserved(root, selection, manifest, options.reserved ?? [])
+
+  const outer = await outerFilesOf(source, [...selection.files.values()], options, own)
+  const { top, files: outerFiles, settings: { within = '' } = {} } = outer
+  const links: SourceSettings['links'] = {}
+  for (const path of linkPaths)
+    links[path.normalize('NFC')] = innerTarget(top, posix.join(within, path)) ?? refuseLink(path, source.folder)
+
   const settings: SourceSettings = {
     service,
     version: manifest.version as string,
@@ -97,6 +114,7 @@ export async function packSource(
     release: await options.releaseOf?.(service),
     reserved: reserved.map((path) => slashed(relative(absolute, join(root, path)))),
     links,
+    outer: outer.settings,
   }
   const release = [settings.release, manifest.release].find((each) => typeof each === 'string')
   const start = project.command ?? [manifest.exec?.command, ...(manifest.exec?.args ?? [])].join(' ')
@@ -104,6 +122,7 @@ export async function packSource(
   const scripts = detected.files.map(({ path, text }) => generatedFile(path.normalize('NFC'), utf8(text)))
   const files = [
     ...selection.files.values(),
+    ...outerFiles,
     ...scripts,
     generatedFile(SOURCE_SETTINGS_PATH, utf8(JSON.stringify(settings))),
   ]
@@ -140,7 +159,7 @@ export async function packSource(
   }
   const node = wantedNode([absolute, root])
   if (node) notes.push(`Using Node.js ${node.range}, because ${node.origin} asks for it`)
-  notes.push(...siblingNotes(source), ...caWarnings(source, own))
+  notes.push(...siblingNotes(source), ...outer.notes, ...caWarnings(source, own))
   if (selection.leftOut.size > 0) {
     const names = [...selection.leftOut].slice(0, 8).join(', ')
     notes.push(`The build does not get ${names}, which may hold credentials. Use "env" and "build.secrets"`)
@@ -148,6 +167,19 @@ export async function packSource(
   const metadata = { service, version: settings.version, kind: 'exec', manifest, isSource: true } as const
   const packed = await packFiles(files, metadata, output, options.signal, options)
   return { ...packed, notes, build: { folder: source.folder, commands: trustingCa(commands, source, own) } }
+}
+
+async function outerFilesOf(
+  source: BuildSourceFiles,
+  own: readonly PackedFile[],
+  { omitsRepository, reserved = [], excluded = [] }: SourceOptions,
+  { install, command, env = {} }: CommandSettings,
+): Promise<OuterFiles> {
+  if (omitsRepository) return { top: source.root, files: [], notes: [] }
+
+  const ofVariables = reserved.filter(({ hasVariables }) => hasVariables).map(({ path }) => path)
+  const texts = [install, command, ...Object.values(env)].filter((text) => typeof text === 'string')
+  return selectOuterFiles(source, { own, texts, excluded: [...excluded, ...ofVariables] })
 }
 
 export async function writtenManifest(folder: string, project: ProjectSettings): Promise<Manifest> {

@@ -86,6 +86,7 @@ import { rememberRemovedSecrets } from '../../pushes/coordinator/jobs/removed-se
 import { pushVariables } from '../../pushes/coordinator/jobs/push-variables.ts'
 import { deploymentBackups, projectBackups } from '../../backups/coordinator/backups-in-deploys.ts'
 import { builtBundles } from '../../builds/coordinator/build-results.ts'
+import { originOf } from '../../builds/coordinator/outer-inputs.ts'
 import { projectBuilds } from '../../builds/coordinator/plan-build.ts'
 import type { BucketRepairs } from '../../buckets/contract/bucket-repairs.ts'
 import { CopyChanges } from '../../buckets/coordinator/copy-changes.ts'
@@ -160,6 +161,8 @@ export interface DeployCoordinator extends Component {
   /** Resumes the stored operations and accepts new ones. They need the hosts, which are loaded after this component has started. */
   startOperations(router: HostRouter): void
   readonly upgrades: ClusterUpgrades
+  /** @see originOf */
+  readonly sourceOrigin: (project: string, source: string) => string
   readonly nodeCheck: NodeCheck
   readonly copyGrowth: CopyGrowth
   readonly scopes: Pick<ProjectScopes, 'withTasks' | 'isStopped' | 'hasOwnCode' | 'removedTaskDatabases'> & {
@@ -500,6 +503,7 @@ export function createDeployCoordinator(
     operations,
     runner,
     upgrades,
+    sourceOrigin: (project, source) => originOf({ records, artifacts }, project, source),
     nodeCheck,
     copyGrowth: fileProtection,
     scopes: {

@@ -40,6 +40,9 @@ const OF_PACKAGES: readonly [RegExp, Record<string, string>][] = [
   [/^@clerk\/nextjs$/, { CLERK_SECRET_KEY: '', NEXT_PUBLIC_CLERK_PUBLISHABLE_KEY: '' }],
 ]
 
+const MENTIONS_MAX = 20
+const STATEMENT_LINES_MAX = 3
+
 export interface AppVariables {
   /** The names that its code, its packages or its example file mention. */
   read: Set<string>
@@ -55,6 +58,8 @@ export interface AppVariables {
   defaults: Map<string, string>
   /** The other variables that together make one unnecessary, as SPRING_DATASOURCE_URL does for that property's. */
   overrides: Map<string, string[]>
+  /** For each address, the other variables that the code names in its default. */
+  ingredients: Map<string, string[]>
   /** The values in its example file. They are for development, and may be credentials. */
   examples: Map<string, string>
   exampleFile: string | undefined
@@ -122,6 +127,7 @@ export function appVariables(
     files,
     defaults: defaultsIn(code),
     overrides: new Map(),
+    ingredients: ingredientsIn(code, read),
     examples,
     exampleFile,
     schemes: new Map(schemes),
@@ -138,6 +144,32 @@ function defaultsIn(code: readonly CodeFile[]): Map<string, string> {
   for (const { name, fallback } of code.flatMap(([, source]) => pydanticFields(source)))
     if (fallback !== undefined) defaults.set(name, fallback)
   return defaults
+}
+
+function ingredientsIn(code: readonly CodeFile[], read: ReadonlySet<string>): Map<string, string[]> {
+  const addresses = [...read].filter((name) => ['URL', 'URI', 'DSN', 'STRING'].some((end) => name.endsWith(end)))
+  const ingredients = new Map<string, string[]>()
+
+  for (const name of addresses) {
+    const statements = code.flatMap(([, source]) => statementsAfter(name, source)).join('\n')
+    ingredients.set(
+      name,
+      [...read].filter((other) => statements.includes(other)),
+    )
+  }
+  return ingredients
+}
+
+/** Returns the rest of each line that has a name, with the lines that continue it. */
+function statementsAfter(name: string, source: string): string[] {
+  return source
+    .split(name, MENTIONS_MAX)
+    .slice(1)
+    .map((rest) => {
+      const lines = rest.split('\n', STATEMENT_LINES_MAX)
+      const isOpen = ['(', '||', '??', '='].some((end) => lines[0]?.trimEnd().endsWith(end))
+      return isOpen ? lines.join('\n') : (lines[0] ?? '')
+    })
 }
 
 function addJavaVariables(

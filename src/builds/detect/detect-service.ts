@@ -18,7 +18,7 @@ import { readable } from '../../bundles/archive/packed-file.ts'
 import { selectFiles } from '../packing/service-folder.ts'
 import { loneArchive } from './compiled-apps.ts'
 import { knownProgram, projectsBelow } from './known-program.ts'
-import { builtSite, packagedApp, shellStartScript, startWords } from './node-apps.ts'
+import { builtSite, nodeApp, packagedApp, shellStartScript, startWords } from './node-apps.ts'
 import { otherDockerfiles, otherLanguageOf } from './other-languages.ts'
 import { phpServer } from './php-site.ts'
 import { procfileApp, procfileOf, procfileRelease } from './procfile.ts'
@@ -53,14 +53,14 @@ export async function detectService(
   const isDescribed = kind !== undefined || exec !== undefined || (web as Manifest['web'])?.files !== undefined
   if (hasPythonService(folder)) return { kind: 'described' }
   const dockerfile = container === false || isDescribed || ignoresDockerfile ? undefined : dockerfileOf(folder)
-  if (dockerfile !== undefined && !hasServiceCode(folder, script)) return { kind: 'dockerfile', name: dockerfile }
+  if (dockerfile !== undefined && !hasServiceCode(folder)) return { kind: 'dockerfile', name: dockerfile }
   const isDeclared = !isDescribed && !usesSdk(folder) && isRunnable(procfileApp(folder))
   const declared = isDeclared ? knownProgram(folder) : undefined
   if (declared) return programOf(folder, declared)
   if (page !== undefined && isPlainSite(raw, names(folder, '.'), page, script)) return detectWithPage(folder, raw, page)
   if (isDescribed) return { kind: 'described' }
   const main = MAIN_FILES.find((name) => has(folder, name))
-  if (main !== undefined) {
+  if (main !== undefined && !isStartedByScript(folder)) {
     const isForBrowsers = main === 'main.js' && isBrowserScript(script ?? '')
     const program = isForBrowsers || isStandaloneServer(folder, main) ? knownProgram(folder) : undefined
     return isRunnable(program) ? { kind: 'program', program } : { kind: 'described' }
@@ -73,10 +73,22 @@ export async function detectService(
   throw refusalError('no-service', basename(folder), unrecognisedText(folder))
 }
 
-/** Whether the folder has a main.ts, or a main.js that exports a service. Either takes precedence over a Dockerfile. */
-function hasServiceCode(folder: string, script: string | undefined): boolean {
-  if (has(folder, 'main.ts')) return true
-  return script !== undefined && (script.includes(SDK_PACKAGE) || /\bexport\s+(default\b|class Run\b)/.test(script))
+/** Whether main.ts or main.js exports a service. That takes precedence over a Dockerfile. */
+function hasServiceCode(folder: string): boolean {
+  if (usesSdk(folder)) return true
+  if (isStartedByScript(folder)) return false
+  return (
+    text(folder, 'main.ts').includes('export') || /\bexport\s+(default\b|class Run\b)/.test(text(folder, 'main.js'))
+  )
+}
+
+/** Whether package.json declares how the app starts. Its main file is then a service only if it is written as one. */
+function isStartedByScript(folder: string): boolean {
+  const source = MAIN_FILES.map((name) => text(folder, name)).join('\n')
+  const isService = source.includes('class Run ') || (has(folder, 'manifest.json') && source.includes('export'))
+  if (isService || usesSdk(folder) || dependenciesOf(readPackageJson(folder)).includes(SDK_PACKAGE)) return false
+
+  return (nodeApp(folder) ?? shellStartScript(folder) ?? packagedApp(folder)) !== undefined
 }
 
 /** Whether the folder holds a service with methods, in either language. */

@@ -9,7 +9,8 @@ import { expandScript, procfileOf, withPython3 } from './procfile.ts'
 import { hasBuildScript, needsBuild, workspaceApps } from '../tool/buildable.ts'
 import { languageOf } from '../languages/generate-dockerfile.ts'
 import { frameworkOf } from './frameworks.ts'
-import { RUNTIMES } from './runtime-pins.ts'
+import { mainScript } from './python-apps.ts'
+import { RUNTIMES, runtimesOf } from './runtime-pins.ts'
 import { has } from './project.ts'
 
 /** What a folder runs, according to detection and its Procfile. */
@@ -20,6 +21,8 @@ export interface FolderProcesses {
     needsNetwork: boolean
     dockerfile?: string | undefined
     isSite?: boolean
+    /** Set if detection has found code, but no server in it. */
+    isUnrecognised?: boolean
     start?: NodeStart
   }
   /** Why the main process should not have a second instance. */
@@ -117,6 +120,9 @@ function expectedProcesses(facts: FolderFacts, refusal: DeployError): FolderProc
   const isUnbuilt = reason === 'not-built'
   const isBuilt = needsBuild(folder) || hasProductionScript(folder)
   const start = has(folder, 'package.json') && !procfileOf(folder).has('web') ? nodeStart(folder) : {}
+
+  if (isUnbuilt && runtimesOf(folder).every((each) => each === 'python') && mainScript(folder) && lines.length === 0)
+    return { main: { notes: [], needsNetwork: true, isUnrecognised: true }, singleReason, isBuilt, others }
 
   if (isBuilt && (isUnbuilt || (others.size === 0 && promisesApp(folder, start)))) {
     const notes = [startNote(start)]

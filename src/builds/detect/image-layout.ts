@@ -1,9 +1,12 @@
 import { posix } from 'node:path'
+import { shellWord } from '../../base/text/shell-words.ts'
 import { findSource } from '../tool/source-files.ts'
 import { expand, instructionsOf, jsonList, wordsOf } from '../dockerfile/syntax.ts'
 import { lacksPackageSources } from '../languages/image-versions.ts'
 import type { Runtime } from './runtime-pins.ts'
-import { has, shellScripts, text } from './project.ts'
+import { has, shellScripts, statsOf, text } from './project.ts'
+
+export type FolderCopy = [source: string, destination: string]
 
 /** What a Dockerfile itself says about its last stage. Its base image may add more. */
 export interface ImageLayout {
@@ -14,6 +17,11 @@ export interface ImageLayout {
   variables: Map<string, string>
   /** Its CMD and ENTRYPOINT, and the folder's shell scripts that they name. */
   startup: string
+  /** Its ENTRYPOINT and its CMD, each as a shell command. */
+  entryPoint: string | undefined
+  command: string | undefined
+  /** The folders that it copies from its context, each with its place in the image. */
+  copies: FolderCopy[]
   /** The image that it starts from. */
   base: string
   hasEntryPoint: boolean
@@ -30,6 +38,9 @@ export function imageLayout(folder: string, dockerfile: string): ImageLayout {
     volumes: [],
     variables: new Map(),
     startup: '',
+    entryPoint: undefined,
+    command: undefined,
+    copies: [],
     base: '',
     hasEntryPoint: false,
     hasUser: false,
@@ -38,10 +49,16 @@ export function imageLayout(folder: string, dockerfile: string): ImageLayout {
   const stages = new Map<string | undefined, ImageLayout>()
   const args = new Map<string, string>()
   let stage = structuredClone(empty)
-  for (const { keyword, text: line } of instructionsOf(text(folder, dockerfile))) {
+  for (const { keyword, flags, text: line } of instructionsOf(text(folder, dockerfile))) {
     const known = new Map([...args, ...stage.variables])
     const words = wordsOf(line).map((word) => expand(word, known))
     const [first = ''] = words
+    if (keyword === 'COPY' || keyword === 'ADD') {
+      const from = flags.find(([name]) => name === 'from')?.[1]
+      const earlier = from === undefined ? undefined : (stages.get(from)?.copies ?? [])
+      stage.copies.push(...copiedFolders(folder, stage, jsonList(line) ?? words, earlier))
+    }
+
     if (keyword === 'FROM') {
       stage = structuredClone(stages.get(first) ?? { ...empty, base: first })
       stages.set(words[2], stage)
@@ -62,6 +79,7 @@ export function imageLayout(folder: string, dockerfile: string): ImageLayout {
     else if (keyword === 'RUN') stage.steps += `${line}\n`
     else if (keyword === 'CMD' || keyword === 'ENTRYPOINT') {
       stage.startup += ` ${jsonList(line)?.join(' ') ?? line}`
+      stage[keyword === 'CMD' ? 'command' : 'entryPoint'] = jsonList(line)?.map(shellWord).join(' ') ?? line
       stage.hasEntryPoint ||= keyword === 'ENTRYPOINT'
     }
   }
@@ -71,11 +89,32 @@ export function imageLayout(folder: string, dockerfile: string): ImageLayout {
   return { ...stage, startup: [stage.startup, ...shellScripts(folder, paths)].join('\n') }
 }
 
+/** @param earlier the copies of the stage that the instruction copies from, if it names one */
+function copiedFolders(
+  context: string,
+  { directory = '/' }: ImageLayout,
+  words: readonly string[],
+  earlier: readonly FolderCopy[] | undefined,
+): FolderCopy[] {
+  const destination = posix.resolve(directory, words.at(-1) ?? '')
+
+  return words.slice(0, -1).flatMap((word): FolderCopy[] => {
+    const source = posix.join('.', word, '.')
+    if (!earlier)
+      return !source.startsWith('..') && statsOf(context, source)?.isDirectory() ? [[source, destination]] : []
+
+    return earlier.flatMap(([original, place]): FolderCopy[] => {
+      const below = posix.relative(posix.join('/', source), place)
+      return below.startsWith('..') ? [] : [[original, posix.join(destination, below)]]
+    })
+  })
+}
+
 const RUNTIME_IMAGE = /(^|\/)(node|python|ruby|golang|openjdk|eclipse-temurin|maven|gradle)(:|$)/
-const DEVELOPMENT_SERVER =
+export const DEVELOPMENT_SERVER =
   /\b((npm run|yarn|pnpm|bun)( run)? (start:)?dev|nodemon|runserver|ng serve|air)(?=\s|$)|--reload\b|[\w.-]{0,60}[._-]dev\.sh\b/
 /** What a build writes, which a developer's folder may have although the repository does not. */
-const BUILD_OUTPUT = /(^|\/)(target|build|dist|out|bin)(\/|$)/
+export const BUILD_OUTPUT = /(^|\/)(target|build|dist|out|bin)(\/|$)/
 
 /** Finds why a Dockerfile cannot turn its folder's source into a server for production. @returns a clause */
 export async function dockerfileProblem(folder: string, dockerfile: string): Promise<string | undefined> {

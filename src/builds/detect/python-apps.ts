@@ -54,6 +54,14 @@ function appBelow(folder: string): DetectedProgram {
   }
 }
 
+/** Returns the file that probably starts a program without a web framework. */
+export function mainScript(folder: string): string | undefined {
+  const scripts = names(folder, '.').filter(
+    (name) => name.endsWith('.py') && name !== 'setup.py' && !NOT_AN_APP.test(name),
+  )
+  return scripts.length === 1 ? scripts[0] : ['main.py', 'app.py'].find((name) => scripts.includes(name))
+}
+
 /** Files that usually define an application, in search order. */
 const USUAL_FILES = ['app.py', 'main.py', 'wsgi.py', 'asgi.py', 'application.py', 'server.py', 'streamlit_app.py']
 const NOT_AN_APP = /^(tests?|docs?|examples?|scripts|migrations|venv|env|node_modules)$|^(test_|conftest)|[^\w.-]/

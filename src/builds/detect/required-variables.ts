@@ -6,7 +6,7 @@ const SCRIPT = /\.[cm]?[jt]sx?$/
 const FAILING_READS: readonly [file: RegExp, call: RegExp][] = [
   [
     /\.py$/,
-    /(?:environ\[|\b(?:env(?:\.(?!get\b)\w+)?|(?<!\.)config)\()["']([A-Z]\w+)["'](?:, *cast=[\w()]+?)?[\])](?! *=[^=])/g,
+    /(?:os\.environ\[|\b(?:env(?:\.(?!get\b)\w+)?|(?<!\.)config)\()["']([A-Z]\w+)["'](?:, *cast=[\w()]+?)?[\])](?! *=[^=])/g,
   ],
   [
     /\.py$/,
@@ -36,6 +36,7 @@ const FAILING_READS: readonly [file: RegExp, call: RegExp][] = [
 const PLAIN_READ =
   /(?:process|import\.meta|Bun)\.env(?:\.|\[["'])([A-Z]\w+)(?:["']\])?|(?:os\.(?:[gG]etenv|environ\.get)|System\.getenv|[cC]onfigService\.get(?:<\w+>)?)\(["']([A-Z]\w+)["']\)/g
 const READS_PER_FILE_MAX = 200
+const HANDLER_LINES_MAX = 4
 const CONTEXT_CHARACTERS = 120
 /** A property of a class that class-validator checks, after its decorators. */
 const VALIDATED_PROPERTY = /^[ \t]+(@[^;]{1,600}?)\n[ \t]+([A-Z][A-Z\d_]+)\b(.*)/gm
@@ -47,13 +48,14 @@ type Handling = 'fails' | 'copes' | 'ignores'
 
 /** Lists the variables for which a file raises an error if they are missing. */
 export function failingReads([path, source]: CodeFile): string[] {
-  const matches = FAILING_READS.flatMap(([file, call]) => (file.test(path) ? [...source.matchAll(call)] : []))
+  // Unless it comes from the module os, `environ` is usually a WSGI request.
+  const code = source.includes('from os import') ? source.replaceAll(' environ[', ' os.environ[') : source
+  const matches = FAILING_READS.flatMap(([file, call]) => (file.test(path) ? [...code.matchAll(call)] : []))
   const listed = matches.flatMap(([, list = '']) => list.split(/[\s,]+/))
   const reads = plainReads(source)
 
-  // The code may test for it first, and django-environ takes its defaults from a schema.
-  const isOptional = (name: string): boolean =>
-    [`${name}=(`, `${name}" in `, `${name}' in `, `if (process.env.${name})`].some((each) => source.includes(each))
+  // django-environ takes its defaults from a schema.
+  const isOptional = (name: string): boolean => source.includes(`${name}=(`) || isGuarded(name, source)
 
   return [
     ...listed.filter((name) => !isOptional(name)),
@@ -62,6 +64,24 @@ export function failingReads([path, source]: CodeFile): string[] {
     ...requiredByJsonSchema(source),
     ...validatedProperties(source).flatMap((property) => (property.isOptional ? [] : property.name)),
   ]
+}
+
+/** Whether a file sets a variable itself, catches the error, or asks whether it has a value before it uses it. */
+function isGuarded(name: string, source: string): boolean {
+  const lines = source.split('\n').map((line) => line.trim().replaceAll("'", '"'))
+
+  return lines.some((line, index) => {
+    if (!line.includes(name)) return false
+    if ([`"${name}" in `, `setdefault("${name}"`, `"${name}"] = `].some((each) => line.includes(each))) return true
+    if (lines[index - 1] === 'try:') {
+      const handler = lines.slice(index, index + HANDLER_LINES_MAX).join('\n')
+      return handler.includes('except KeyError') && !handler.includes('raise') && !handler.includes('exit(')
+    }
+
+    const condition = ` ${line}`.split(' if ')[1] ?? ''
+    const isNegated = ['(!', 'not os', '==', 'is None', 'environ['].some((each) => condition.includes(each))
+    return condition.includes(name) && !condition.startsWith('!') && !condition.startsWith('not ') && !isNegated
+  })
 }
 
 /** Finds the variables that the code uses without any default or test, each with the first file that does. */

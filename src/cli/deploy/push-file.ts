@@ -1,7 +1,7 @@
 /* Gives a push's checkout a project file if its commit has none. Runs in the push's sandbox. */
 import { existsSync, lstatSync, mkdirSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import { messageOf, P2PError, usageError } from '../../base/errors.ts'
+import { messageOf, type P2PError, usageError } from '../../base/errors.ts'
 import { toCamelCase, toSnakeCase } from '../../base/json/field-names.ts'
 import { defaultHost } from '../../base/net/default-host.ts'
 import { cutText } from '../../base/text/cut-text.ts'
@@ -9,7 +9,8 @@ import { partsBelow } from '../../builds/detect/app-facts.ts'
 import { runtimePins } from '../../builds/detect/runtime-pins.ts'
 import { git } from '../../builds/packing/git.ts'
 import type { CliContext } from '../../client/context.ts'
-import { findComposeFiles } from '../../project-file/compose/find-compose-files.ts'
+import { COMPOSE_NAMES, findComposeFiles } from '../../project-file/compose/find-compose-files.ts'
+import type { ProposedProject } from '../../project-file/init/propose-project.ts'
 import { projectFileOf } from '../../project-file/project/read-project.ts'
 import type { SentPushResult } from '../../pushes/contract/push-result.ts'
 import type { PushClientInput } from '../../pushes/contract/repository.ts'
@@ -31,7 +32,8 @@ export async function provideFile(cli: CliContext, input: PushClientInput): Prom
   const { files, project, preview, path = '.' } = input
   const [compose] = await findComposeFiles({ ...cli, stderr: { write: () => true } }, undefined)
   // A Compose file is often only for development, so p2p.yaml takes precedence wherever it is kept.
-  if (projectFileOf(cli) !== undefined || (compose !== undefined && files?.[0]?.path !== 'p2p.yaml')) {
+  const isChosen = files ? files[0]?.path !== 'p2p.yaml' : input.usesCompose || 'COMPOSE_FILE' in input.variables.values
+  if (projectFileOf(cli) !== undefined || (compose !== undefined && isChosen)) {
     for (const each of files?.slice(1) ?? [])
       if (!isCommitted(join(cli.workingDirectory, each.path)))
         cli.stderr.write(`warning: the stored ${each.path} is no longer used. If the app needs it, commit one\n`)
@@ -48,21 +50,24 @@ export async function provideFile(cli: CliContext, input: PushClientInput): Prom
     return { file: 'stored' }
   }
 
-  if (preview !== undefined)
-    throw usageError(
-      `The commit has no p2p.yaml or Compose file. Add one, or approve the one that is proposed for ${project}`,
-    )
+  const { chooseProject } = await import('../../project-file/init/choose-project.ts')
+  const { domain, databaseVersions, nodes } = input
+  const choice = await chooseProject(cli.workingDirectory, { name: project, domain, databaseVersions, nodes })
+  // A committed .env may name Compose files, which is as deliberate as --path.
+  if (choice.composeFile !== undefined || (compose !== undefined && !COMPOSE_NAMES.includes(compose)))
+    return { file: 'own' }
 
-  let proposal: ProposedFile
-  try {
-    proposal = await propose(cli.workingDirectory, input)
-  } catch (error) {
-    if (!(error instanceof P2PError)) throw error
-    cli.stderr.write(`${messageOf(error).replaceAll(cli.workingDirectory, path)}\n`)
-    return { file: { files: [{ path: 'p2p.yaml', text: outline(input) }] }, error: noApp(cli.workingDirectory, input) }
+  const lack = `The commit has no p2p.yaml${compose === undefined ? ' or Compose file' : ''}`
+  if (preview !== undefined) throw usageError(`${lack}. Add one, or approve the one that is proposed for ${project}`)
+
+  if (!choice.proposed) {
+    cli.stderr.write(`${messageOf(choice.refusal).replaceAll(cli.workingDirectory, path)}\n`)
+    const file = { files: [{ path: 'p2p.yaml', text: outline(input) }] }
+    return { file, error: noApp(cli.workingDirectory, input, lack, compose) }
   }
 
-  cli.stderr.write('The commit has no p2p.yaml or Compose file, so the cluster proposes one\n')
+  cli.stderr.write(`${lack}, so the cluster proposes one\n`)
+  const proposal = reportOf(choice.proposed)
   await writeFiles(cli, proposal.files)
   return { file: proposal }
 }
@@ -80,17 +85,7 @@ export async function reviewProposal(
   return toSnakeCase(reviewFile(main.text, setup))
 }
 
-async function propose(
-  folder: string,
-  { project: name, domain, databaseVersions, nodes }: PushClientInput,
-): Promise<ProposedFile> {
-  const { proposeProject } = await import('../../project-file/init/propose-project.ts')
-  const { text, files, summary, missingVariables, setup } = await proposeProject(folder, {
-    name,
-    domain,
-    databaseVersions,
-    nodes,
-  })
+function reportOf({ text, files, summary, missingVariables, setup }: ProposedProject): ProposedFile {
   const bounded = (lines: readonly string[]): string[] =>
     lines.slice(0, REMARKS_MAX).map((line) => cutText(line, REMARK_CHARACTERS_MAX))
   return {
@@ -115,14 +110,18 @@ services:
 `
 }
 
-function noApp(folder: string, { project, path = '.' }: PushClientInput): P2PError {
+function noApp(folder: string, { project, path = '.' }: PushClientInput, lack: string, compose?: string): P2PError {
   const parts = partsBelow(folder).map((part) => join(path, part))
   const found =
     parts.length > 1
       ? `it has ${parts.length} folders that may be apps, such as ${parts.slice(0, PARTS_SHOWN_MAX).join(', ')}`
       : `no app was detected in ${path === '.' ? 'its root' : path}`
+  const unused =
+    compose === undefined
+      ? ''
+      : `. ${compose} does not build the app. To deploy it anyway, use --path ${join(path, compose)}`
   return usageError(
-    `The commit has no p2p.yaml or Compose file, and ${found}. Choose the app's folder (p2p repos add --path), or complete the file (p2p repos file ${project})`,
+    `${lack}, and ${found}. Choose the app's folder (p2p repos add --path), or complete the file (p2p repos file ${project})${unused}`,
   )
 }
 

@@ -8,8 +8,8 @@ import { plain } from '../../client/terminal/style.ts'
 import { isComposeFile, isFolder } from '../service/service-folder.ts'
 
 /** In Compose's order of preference. */
-const NAMES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml']
-const OVERRIDE_NAMES = [
+export const COMPOSE_NAMES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml']
+export const COMPOSE_OVERRIDE_NAMES = [
   'compose.override.yml',
   'compose.override.yaml',
   'docker-compose.override.yml',
@@ -61,13 +61,13 @@ function composeFilesIn(cli: CliContext, folder: string): string[] {
   const variables = { ...written, ...cli.pushVariables?.values, ...cli.environment }
   const { COMPOSE_FILE: listed, COMPOSE_PATH_SEPARATOR: separator } = variables
   if (listed) return listed.split(separator || delimiter).map((file) => (isAbsolute(file) ? file : join(folder, file)))
-  const file = firstIn(cli, folder, NAMES)
+  const file = firstIn(cli, folder, COMPOSE_NAMES)
   return file === undefined ? [] : [file, ...[overrideOf(cli, file) ?? []].flat()]
 }
 
 /** Returns the file that Compose merges over this one, unless it is given the file's name. */
 function overrideOf(cli: CliContext, file: string): string | undefined {
-  return NAMES.includes(basename(file)) ? firstIn(cli, dirname(file), OVERRIDE_NAMES) : undefined
+  return COMPOSE_NAMES.includes(basename(file)) ? firstIn(cli, dirname(file), COMPOSE_OVERRIDE_NAMES) : undefined
 }
 
 function firstIn({ workingDirectory }: CliContext, folder: string, names: readonly string[]): string | undefined {

@@ -13,6 +13,8 @@ import { openQuestions } from './propose-questions.ts'
 
 /** Adds plain answers to the proposal, and stores secret ones in the cluster. A skipped question stays open. */
 export async function askQuestions(cli: CliContext, flags: ConnectionFlags, proposal: Proposal): Promise<void> {
+  await askCommands(cli, proposal)
+
   const questions = openQuestions(proposal)
   if (questions.length === 0) return
   const session = await sessionForSecrets(cli, flags, proposal.name)
@@ -27,6 +29,17 @@ export async function askQuestions(cli: CliContext, flags: ConnectionFlags, prop
     if (!question.isSecret && !looksLikeSecret(variable, value)) addAnswer(proposal, question, value)
     else if (await storeSecret(cli, session, proposal.name, { ...question, value })) proposal.questions.delete(variable)
     else proposal.questions.set(variable, { ...question, isSecret: true, suggestion: undefined })
+  }
+}
+
+async function askCommands(cli: CliContext, proposal: Proposal): Promise<void> {
+  for (const draft of proposal.drafts) {
+    const [warning] = proposal.commandWarnings(draft)
+    if (warning === undefined) continue
+
+    cli.stderr.write(`warning: ${plain(warning)}\n`)
+    const command = (await askText(cli, `  Command that starts ${draft.key} (Enter skips it): `)).trim()
+    if (command !== '') proposal.setCommand(draft, command)
   }
 }
 

@@ -28,6 +28,7 @@ import {
   untilSet,
 } from './proposal.ts'
 import { clientSteps } from './frontends/client-steps.ts'
+import { moveToDirectory } from './from-declarations.ts'
 import { proposeCount } from './propose-count.ts'
 import { connectDatabases } from './propose-databases.ts'
 import { proposeGo } from './propose-go.ts'
@@ -96,6 +97,7 @@ export async function completeServices(proposal: Proposal): Promise<void> {
       }
       completeBuild(proposal, draft, app)
       proposeInlinedVariables(proposal, draft, app.inlinedVariables)
+      moveToDirectory(draft)
       if (draft.hosts) proposeCount(proposal, draft, app, folder)
     }
     proposeProcfilePort(proposal, main, folder)
@@ -136,7 +138,7 @@ function addWorkers(proposal: Proposal, main: Draft, { framework }: AppFacts, fo
     return proposal.add(
       key,
       { path, build, container, grant, env, secrets, volumes, command },
-      { dockerfile: main.dockerfile, rootDockerfile: main.rootDockerfile },
+      { dockerfile: main.dockerfile, rootDockerfile: main.rootDockerfile, directory: main.directory },
     )
   })
 }
@@ -155,13 +157,14 @@ function addVolumes(proposal: Proposal, draft: Draft, app: AppFacts, image: Imag
   const { framework, signs } = app
   const uploads = signs.uploads?.file.endsWith('.py') ? undefined : signs.uploads
   const folders = framework?.volumes ?? (uploads && !app.holdsCode(uploads.value) ? { uploads: uploads.value } : {})
-  const owner = framework?.volumes ? framework.name : uploads?.file
+  const isKnown = framework?.volumes !== undefined
+  const owner = isKnown ? framework.name : uploads?.file
   for (const [name, path] of Object.entries(folders)) {
     if (draft.keys.volumes?.some((each) => each.startsWith(`${name}:`) || each.endsWith(path))) continue
     if (image && (image.directory === undefined || path === HOME_PATH))
       proposal.warn(
-        `${owner} saves files in ${path}. Add "volumes: [${name}:/PATH]", with that folder's path in the image`,
-        { ...untilSet(draft, 'volumes'), isFatal: true },
+        `${owner} ${isKnown ? 'saves' : 'seems to save'} files in ${path}. Add "volumes: [${name}:/PATH]", with that folder's path in the image`,
+        { ...untilSet(draft, 'volumes'), isFatal: isKnown },
       )
     else
       guesses.add(
@@ -196,9 +199,14 @@ function addMigration(proposal: Proposal, draft: Draft, app: AppFacts, image: Im
   const { framework, migration, signs } = app
   const startup = keys.command ?? image?.startup ?? app.startup
   const ofImage = image && migration && 'command' in migration ? commandInImage(migration.command, image) : undefined
-  if (framework?.migratesAtStart || MIGRATES.test(startup) || (!migration && signs.createsTables))
+  if (framework?.migratesAtStart || MIGRATES.test(startup))
     draft.singleReason ??= 'it migrates its database when it starts'
-  else if (!migration || 'advice' in migration)
+  else if (!migration && signs.createsTables) {
+    draft.singleReason ??= 'it may create its tables when it starts'
+    proposal.summary.add(
+      `${key} has no migration, because ${signs.createsTables.file} seems to create the tables. Unless that runs when the app starts, set "release"`,
+    )
+  } else if (!migration || 'advice' in migration)
     proposal.warn(
       `no migration was found for ${key}. ${migration?.advice ?? 'Unless the app creates its own tables, set "release"'}`,
       untilSet(draft, 'release'),
@@ -380,7 +388,7 @@ function checkSettings(proposal: Proposal, main: Draft, folder: string): void {
       )?.[1]
     if (name !== undefined)
       proposal.warn(
-        `${file} has a value for ${name}, which is in the repository. Give the app its own under "secrets"`,
+        `${file} seems to have a value for ${name}, which is in the repository. Give the app its own under "secrets"`,
         untilSet(main, 'secrets'),
       )
   }
@@ -427,7 +435,7 @@ function nameGaps(proposal: Proposal, main: Draft, app: AppFacts): void {
     )
   if (signs.absolutePath && !isContainer(main))
     checks.add(
-      `${signs.absolutePath.file} uses ${signs.absolutePath.value}, which the service does not have. Use a folder from "volumes" instead`,
+      `${signs.absolutePath.file} seems to use ${signs.absolutePath.value}, which the service does not have. Use a folder from "volumes" instead`,
     )
   const isEnvCreated = JSON.stringify(main.keys.build ?? '').includes('touch .env')
   if (signs.needsEnvFile && !isEnvCreated && app.variables.exampleFile !== '.env')
@@ -435,12 +443,10 @@ function nameGaps(proposal: Proposal, main: Draft, app: AppFacts): void {
       `${signs.needsEnvFile.file} may fail without a file .env, which is not deployed. Make that file optional`,
     )
   if (signs.emptiesTables)
-    proposal.warn(`${signs.emptiesTables.file} may empty the database at every start. Remove "force: true"`, {
-      isFatal: true,
-    })
+    warnings.add(`${signs.emptiesTables.file} may empty the database at every start. Remove "force: true"`)
   if (signs.platform && !isSet(main, signs.platform.value))
     proposal.warn(
-      `${signs.platform.file} uses ${signs.platform.value} to recognise another platform. If it needs that variable to use its settings for production, set it`,
+      `${signs.platform.file} seems to use ${signs.platform.value} to recognise another platform. If it needs that variable to use its settings for production, set it`,
       fixWith(main, `Set ${signs.platform.value}`, {
         path: ['env', signs.platform.value],
         set: signs.platform.value.endsWith('HOSTNAME') ? hostPlaceholder(main.key) : 'true',

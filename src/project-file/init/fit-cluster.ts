@@ -3,12 +3,13 @@ import { join, posix } from 'node:path'
 import { intersects, validRange } from 'semver'
 import { DeployError } from '../../base/errors.ts'
 import type { DatabaseKind } from '../../base/services/databases.ts'
-import type { AppFacts } from '../../builds/detect/app-facts.ts'
+import { type AppFacts, partsBelow } from '../../builds/detect/app-facts.ts'
 import { dockerfileOf } from '../../builds/detect/detect-service.ts'
 import { folderProcesses } from '../../builds/detect/folder-processes.ts'
 import { type ImageLayout, imageLayout } from '../../builds/detect/image-layout.ts'
 import { otherLanguageOf } from '../../builds/detect/other-languages.ts'
-import { type Language, runtimePins, RUNTIMES } from '../../builds/detect/runtime-pins.ts'
+import { mainScript } from '../../builds/detect/python-apps.ts'
+import { type Language, runtimePins, RUNTIMES, runtimesOf } from '../../builds/detect/runtime-pins.ts'
 import { languageOf } from '../../builds/languages/generate-dockerfile.ts'
 import { volumeName } from '../../builds/packing/image-defaults.ts'
 import { isInside } from '../../service/index.ts'
@@ -30,9 +31,18 @@ export async function runsWithoutEngine({ folder, nodes }: Proposal, path: strin
     await folderProcesses(absolute, true)
     return true
   } catch (error) {
-    if (error instanceof DeployError) return false
+    if (error instanceof DeployError) return hasOwnCode(absolute)
     throw error
   }
+}
+
+/** Whether a folder has code that a command could start. A package.json above other apps usually has only their tools. */
+export function hasOwnCode(folder: string): boolean {
+  const runtimes = runtimesOf(folder)
+  if (runtimes.some((runtime) => runtime !== 'node')) return true
+
+  const hasCode = runtimes.length > 0 || mainScript(folder) !== undefined
+  return hasCode && !otherLanguageOf(folder) && partsBelow(folder).length === 0
 }
 
 /** Says that a Dockerfile is not used, and what the app loses with it. */
@@ -65,7 +75,7 @@ export function addImageVolumes(proposal: Proposal, draft: Draft, { holdsCode }:
   if (!image) return
 
   for (const declared of image.volumes.filter((each) => isBesideCode(image, each))) {
-    const path = posix.relative(image.directory as string, declared)
+    const path = posix.join(draft.directory ?? '.', posix.relative(image.directory as string, declared))
     const mounted = (draft.keys.volumes ?? []).flatMap((each) => each.split(':')[1] ?? [])
     if (mounted.some((each) => each === path || isInside(path, each))) continue
 

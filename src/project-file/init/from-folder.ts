@@ -8,8 +8,9 @@ import { languageOf } from '../../builds/languages/generate-dockerfile.ts'
 import { partsBelow, runsOnlyParts } from '../../builds/detect/app-facts.ts'
 import type { StartProblem } from '../../builds/detect/node-start.ts'
 import { text as sourceText } from '../../builds/detect/project.ts'
+import { needsBuild } from '../../builds/tool/buildable.ts'
 import { uvWorkspaceApps } from '../../builds/python/workspace-apps.ts'
-import { nameUnusedImage, runsWithoutEngine } from './fit-cluster.ts'
+import { hasOwnCode, nameUnusedImage, runsWithoutEngine } from './fit-cluster.ts'
 import { nameSeparateServers } from './frontends/connect-frontends.ts'
 import { findCounterparts, frontendImageProblem } from './frontends/find-counterparts.ts'
 import { type Draft, fixWith, type Proposal, untilSet } from './proposal.ts'
@@ -36,7 +37,11 @@ export async function addFromFolder(proposal: Proposal): Promise<void> {
     nameSeparateServers(proposal)
     if (proposal.drafts.length > 0) return
   }
-  if (own instanceof DeployError) throw own
+  if (own instanceof DeployError) {
+    if (own.details['reason'] !== 'no-service' || !hasOwnCode(folder)) throw own
+    addProcesses(proposal, '.', 'web', unrecognised(folder))
+    return
+  }
   const { apps = [] } = own
   for (const path of apps) {
     const isUnique = apps.filter((other) => basename(other) === basename(path)).length === 1
@@ -54,6 +59,15 @@ export async function addFromFolder(proposal: Proposal): Promise<void> {
   const [root] = addProcesses(proposal, '.', 'web', own)
   if (root?.hosts) await addParts(proposal, await findCounterparts(folder, root))
   dropBundledSites(proposal)
+}
+
+/** Describes an app whose command has to come from its other files, or from the user. */
+function unrecognised(folder: string): Processes {
+  return {
+    main: { notes: [], needsNetwork: true, isUnrecognised: true },
+    isBuilt: needsBuild(folder),
+    others: new Map(),
+  }
 }
 
 /** The servers among a project's modules are treated like the apps of a workspace, unless its own Dockerfile runs it. */
@@ -93,7 +107,8 @@ async function processesOf(proposal: Proposal, path: string): Promise<Processes 
   const dockerfile = dockerfileOf(absolute)
   if (dockerfile !== undefined && (await runsWithoutEngine(proposal, path))) {
     nameUnusedImage(proposal, path, dockerfile)
-    return { ...(await folderProcesses(absolute, true)), ignoresDockerfile: true }
+    const found = await attempt(true)
+    return { ...(found instanceof DeployError ? unrecognised(absolute) : found), ignoresDockerfile: true }
   }
 
   const ofFrontend = dockerfile && frontendImageProblem(absolute, dockerfile)
@@ -127,7 +142,7 @@ function addProcesses(proposal: Proposal, path: string, name: string, processes:
     if (!ignoresDockerfile) return { path, build: isBuilt || undefined }
     return isBuilt ? { path, build: { dockerfile: false } } : { path, container: false }
   }
-  const { dockerfile, isSite, start } = main ?? {}
+  const { dockerfile, isSite, isUnrecognised, start } = main ?? {}
   const drafts: Draft[] = []
   if (main) {
     const keys = { ...source(), command: start?.command, ...(main.needsNetwork && { grant: ['net'] }) }
@@ -136,6 +151,7 @@ function addProcesses(proposal: Proposal, path: string, name: string, processes:
       dockerfile,
       rootDockerfile,
       isSite,
+      isUnrecognised,
       buildsSite: start?.expectation === 'a static site',
       singleReason,
       buildSteps: start?.steps,

@@ -10,6 +10,7 @@ import type { Remedy, VariableQuestion } from '../../pushes/contract/setup.ts'
 import { escapePlaceholders } from '../../runtime/index.ts'
 import { usualDatabaseKey } from '../project/database-keys.ts'
 import type { ServiceKeys } from '../project/service-keys.ts'
+import type { ComposeEvidence } from './compose-evidence.ts'
 import { s3Variables } from '../project/s3-variables.ts'
 
 /** An address that stops working when the app leaves another platform. */
@@ -33,6 +34,10 @@ export interface Draft {
   dockerfile?: string | undefined
   /** Set if that file builds from the project's root. `keys.path` stays the app's folder until p2p.yaml is written. */
   rootDockerfile?: string | undefined
+  /** Set if its commands run in this subfolder of its `path`. */
+  directory?: string | undefined
+  /** Set if nothing says whether it serves HTTP requests, or how it starts. */
+  isUnrecognised?: boolean | undefined
   isSite?: boolean | undefined
   /** Set if its build probably writes a static site. */
   buildsSite?: boolean | undefined
@@ -74,6 +79,7 @@ export class Proposal {
   readonly databaseVersions: DatabaseVersions = {}
   /** Undefined if no cluster was asked. */
   nodes: NodeAbilities | undefined
+  compose: ComposeEvidence | undefined
   readonly guesses = new Set<string>()
   /** What only some apps need. Like the guesses, these appear only in the file's comments. */
   readonly checks = new Set<string>()
@@ -114,8 +120,21 @@ export class Proposal {
     this.remedies.set(text, remedy)
   }
 
+  /** Lists the warnings that a service cannot start without the key `command`. */
+  commandWarnings({ key }: Draft): string[] {
+    return [...this.warnings].filter((text) => {
+      const { until, isFatal } = this.remedies.get(text) ?? {}
+      return isFatal && until?.service === key && until.path[0] === 'command'
+    })
+  }
+
+  setCommand(draft: Draft, command: string): void {
+    draft.keys.command = command
+    for (const text of this.commandWarnings(draft)) this.warnings.delete(text)
+  }
+
   /**
-   * Asks for a variable without which a service fails. The question is dropped if a later step sets the variable.
+   * Asks for a variable that a service seems to need. The question is dropped if a later step sets the variable.
    * @param details `why` is a clause that follows "because". By default, the name decides whether it is a secret
    */
   ask({ key }: Draft, variable: string, details: QuestionDetails): void {

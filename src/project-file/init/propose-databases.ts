@@ -76,7 +76,7 @@ export function connectDatabases(
   if (!hasTables && opensDatabase && ![...app.drivers.keys()].some((store) => useOf(store) === 'sql')) {
     draft.singleReason ??= 'it may use SQLite'
     proposal.warnings.add(
-      `${opensDatabase.file} opens a database. A file of SQLite is lost unless it is in one of "volumes". For a server, add a service with "database"`,
+      `${opensDatabase.file} seems to open a database. A file of SQLite is lost unless it is in one of "volumes". For a server, add a service with "database"`,
     )
   }
   connectServer(proposal, draft, app, 'keyValue')
@@ -171,7 +171,15 @@ function readVariables(app: AppFacts, kind: DatabaseKind, url: Url): Record<stri
     app.signs.usesPgVariables && app.drivers.get(kind) === 'pg'
       ? Object.entries(PG_VARIABLES).map(([name, part]) => [name, url(`.${part}`)])
       : []
-  const all = [...whole, ...addresses, ...parts, ...ofDriver].filter(([name = '']) => !name.split('_').some(isForOther))
+  // The app composes such an address from the parts, possibly in another form than ours.
+  const isComposed = (name: string): boolean =>
+    ['.host', '.password'].every((part) =>
+      parts.some(([each = '', value]) => value === url(part) && app.variables.ingredients.get(name)?.includes(each)),
+    )
+  const needed = whole.filter(([name = '']) => !isComposed(name))
+  const all = [...needed, ...addresses, ...parts, ...ofDriver].filter(
+    ([name = '']) => !name.split('_').some(isForOther),
+  )
   return Object.fromEntries(all) as Record<string, string>
 }
 

@@ -13,8 +13,10 @@ const SERVER_LINE =
   /\b(gunicorn|uvicorn|hypercorn|daphne|puma|rails s\w*|flask|fastapi|streamlit|next|serve)\b[^;&|\n]*/g
 const ADDRESS_VARIABLE = /^((APP|SERVER|HTTP|LISTEN|BIND|HTTP_SERVER)_)?ADDR(ESS)?$/
 /** Only the last command of a line is the server. An earlier one may name the port of a database. */
-const PORT_ARGUMENT =
+export const PORT_ARGUMENT =
   /(?<=[ =]0\.0\.0\.0:| (?:-b|--bind|--listen)[ =][\w.]*:| (?:-p|--port|-[-D]server\.port)[ =])\d{2,5}(?=(?: [^;&|']*)?$)/
+/** Such an image serves files, or passes requests on to the app. */
+export const PROXY = /nginx|caddy|apache|httpd|thrust|supervisor/
 const RUNSERVER = /\brunserver((?: --[\w-]+)*)(?: (?:\S+:)?\d+)?(?=(?: --[\w-]+)*$)/
 
 /** Returns the variable with its value, if it sets where an app listens. Only a container may listen on all addresses. */
@@ -48,7 +50,7 @@ export function proposeImagePort(proposal: Proposal, draft: Draft, app: AppFacts
   const { key, keys } = draft
   if (keys.port !== undefined) return
   const { startup, ports, base } = image
-  const isProxy = /nginx|caddy|apache|httpd|thrust|supervisor/.test(startup + base)
+  const isProxy = PROXY.test(startup + base)
   // A script may name other ports, such as that of the database for which it waits.
   const server = isProxy ? '' : ((keys.command ?? startup).match(SERVER_LINE)?.at(-1) ?? '')
   const declared =
@@ -85,7 +87,7 @@ export function proposeOwnPort(proposal: Proposal, draft: Draft, app: AppFacts, 
   const lacksEngine = proposal.nodes?.hasEngine === false
   if (isGenerated && !lacksEngine && listensOnLoopback)
     warnings.add(
-      `${listensOnLoopback.file} listens on localhost, which is not reachable in a container. Make it listen on 0.0.0.0`,
+      `${listensOnLoopback.file} seems to listen on localhost, which is not reachable in a container. Make it listen on 0.0.0.0`,
     )
   if (
     !isGenerated &&
@@ -111,7 +113,7 @@ export function proposeOwnPort(proposal: Proposal, draft: Draft, app: AppFacts, 
       `no code was found that reads PORT. ${key} must listen on all addresses, on port 8080 unless you set "port"`,
       untilSet(draft, 'port'),
     )
-  else if (port) warnings.add(`${port.file} listens on port ${port.value}. Make it listen on process.env.PORT`)
+  else if (port) warnings.add(`${port.file} seems to listen on port ${port.value}. Make it listen on process.env.PORT`)
 }
 
 /** Outside a container, an app's fixed port is a port of its machine. */

@@ -1,9 +1,10 @@
+import { hash } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { major } from 'semver'
 import { stringify } from 'yaml'
 import type { NodeAbilities } from '../../base/cluster/node-abilities.ts'
-import { messageOf, usageError } from '../../base/errors.ts'
+import { messageOf } from '../../base/errors.ts'
 import { PINNED_NODE } from '../../base/pinned-node.ts'
 import { type DatabaseVersions, newDatabaseText } from '../../base/services/databases.ts'
 import { nearServiceName } from '../../base/services/service-name.ts'
@@ -13,6 +14,9 @@ import { questionStep, type Setup } from '../../pushes/contract/setup.ts'
 import { parseProjectFile } from '../project/project-file.ts'
 import { readSource } from '../service/folder-source.ts'
 import { completeServices } from './complete-services.ts'
+import { composeEvidence } from './compose-evidence.ts'
+import { applyDeclarations } from './from-declarations.ts'
+import { chooseCompose } from './compose-choice.ts'
 import { fitDatabases, nameUnrunnableServices } from './fit-cluster.ts'
 import { addFromFly } from './from-fly.ts'
 import { addFromFolder } from './from-folder.ts'
@@ -28,7 +32,7 @@ import { bucketLines } from './propose-bucket.ts'
 
 /** Files that say how an app is deployed elsewhere. */
 const PLATFORM_FILES =
-  'render.yaml fly.toml app.json heroku.yml railway.json railway.toml railpack.json nixpacks.toml vercel.json netlify.toml config/deploy.yml Aptfile Caddyfile Staticfile compose.yaml compose.yml docker-compose.yml docker-compose.yaml'.split(
+  'render.yaml fly.toml app.json heroku.yml railway.json railway.toml railpack.json nixpacks.toml vercel.json netlify.toml config/deploy.yml Aptfile Caddyfile Staticfile'.split(
     ' ',
   )
 /** What frameworks' templates call their package. Two such projects would replace each other. */
@@ -58,6 +62,17 @@ export interface ProposedProject {
   needsHosts: boolean
   /** Other new files that belong in the repository, by path. */
   files: Record<string, string>
+  /** Set if this Compose file runs the same apps in production, so that the repository needs no p2p.yaml. */
+  composeFile: string | undefined
+}
+
+export interface ProposalOptions {
+  /** Lets the user answer the questions before the file is put together. */
+  ask?: ((proposal: Proposal) => Promise<void>) | undefined
+  name?: string | undefined
+  domain?: string | undefined
+  databaseVersions?: DatabaseVersions | undefined
+  nodes?: NodeAbilities | undefined
 }
 
 /**
@@ -66,28 +81,16 @@ export interface ProposedProject {
  * @param options `name` is by default that of the package or the folder; `domain` is the cluster's default domain
  * @throws {P2PError} if the folder has nothing to run
  */
-export async function proposeProject(
-  folder: string,
-  options: {
-    /** Lets the user answer the questions before the file is put together. */
-    ask?: ((proposal: Proposal) => Promise<void>) | undefined
-    name?: string | undefined
-    domain?: string | undefined
-    databaseVersions?: DatabaseVersions | undefined
-    nodes?: NodeAbilities | undefined
-  } = {},
-): Promise<ProposedProject> {
-  const declared = (await readSource(folder))?.package?.replace(/\/v\d+$/, '').replace(/.*\//, '')
-  const packageName = TEMPLATE_NAME.test(declared ?? '') ? undefined : declared
-  const name = options.name ?? nearServiceName((packageName ?? basename(folder)).slice(0, NAME_CHARACTERS_MAX))
-  if (name === undefined)
-    throw usageError('Cannot derive a name for the project. Specify one: p2p init NAME --from FOLDER')
+export async function proposeProject(folder: string, options: ProposalOptions = {}): Promise<ProposedProject> {
+  const { name, origin } = options.name === undefined ? await deriveName(folder) : { name: options.name }
   const proposal = new Proposal(folder, name, options.domain)
   Object.assign(proposal.databaseVersions, options.databaseVersions)
   proposal.nodes = options.nodes
   const { drafts, databases, guesses, checks, warnings } = proposal
-  if (!options.name) guesses.add(`The project is named ${name}, after its ${packageName ? 'package' : 'folder'}`)
+  if (origin !== undefined) guesses.add(`The project is named ${name}, ${origin}`)
+  proposal.compose = composeEvidence(folder)
   await propose(proposal)
+  const composeFile = chooseCompose(proposal)
   await options.ask?.(proposal)
   const files = nodeVersionFiles(proposal)
   const lines = [
@@ -131,7 +134,24 @@ export async function proposeProject(
     setup: setupOf(proposal, questions, text),
     needsHosts: options.domain === undefined && drafts.some(({ hosts }) => hosts),
     files,
+    composeFile,
   }
+}
+
+/** @returns also a phrase that says where the name comes from */
+async function deriveName(folder: string): Promise<{ name: string; origin?: string }> {
+  const usable = (text: string): string | undefined => nearServiceName(text.slice(0, NAME_CHARACTERS_MAX))
+  const declared = (await readSource(folder))?.package?.replace(/\/v\d+$/, '').replace(/.*\//, '') ?? ''
+
+  const ofPackage = TEMPLATE_NAME.test(declared) ? undefined : usable(declared)
+  if (ofPackage !== undefined) return { name: ofPackage, origin: 'after its package' }
+
+  const ofFolder = usable(basename(folder))
+  if (ofFolder !== undefined) return { name: ofFolder, origin: 'after its folder' }
+
+  // Two projects with one name would replace each other.
+  const name = `app-${hash('sha256', basename(folder)).slice(0, 6)}`
+  return { name, origin: 'because neither its package nor its folder has a name in Latin letters' }
 }
 
 /** What the project says comes before what is guessed. */
@@ -146,6 +166,7 @@ async function propose(proposal: Proposal): Promise<void> {
   if (drafts.length === 0) await addFromFolder(proposal)
   else if (existsSync(join(folder, 'Procfile'))) guesses.add(`${used} takes precedence over the Procfile`)
   if (used === 'app.json') applyHerokuFile(proposal)
+  await applyDeclarations(proposal)
   await connectFrontends(proposal)
   await completeServices(proposal)
   nameUnrunnableServices(proposal)

@@ -62,11 +62,11 @@ function keepFolder({ proposal, draft, app, image }: PythonService, name: string
 
   if (app.holdsCode(folder) || posix.basename(folder) === 'static')
     proposal.warnings.add(
-      `${draft.key} saves files in ${folder}, where a volume would hide the files of later versions. Make it use a subfolder, and add that to "volumes"`,
+      `${draft.key} seems to save files in ${folder}, where a volume would hide the files of later versions. Make it use a subfolder, and add that to "volumes"`,
     )
   else if (image && image.directory === undefined)
     proposal.warnings.add(
-      `${draft.key} saves files in ${folder}. Add "volumes: [${name}:/PATH]", with that folder's path in the image`,
+      `${draft.key} seems to save files in ${folder}. Add "volumes: [${name}:/PATH]", with that folder's path in the image`,
     )
   else
     proposal.guesses.add(

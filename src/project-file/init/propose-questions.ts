@@ -1,13 +1,11 @@
-/* Asks for the variables that an app needs and only the user knows, and lists the optional ones. */
+/* Asks for the variables that an app seems to need and only the user knows, and lists the optional ones. */
 import { join } from 'node:path'
 import { cutText } from '../../base/text/cut-text.ts'
 import { isPublicName, looksLikeSecret } from '../../base/text/variables.ts'
 import type { AppFacts } from '../../builds/detect/app-facts.ts'
 import { imageLayout } from '../../builds/detect/image-layout.ts'
 import type { VariableQuestion } from '../../pushes/contract/setup.ts'
-import { buildSecretNames, buildSettings } from '../project/build-key.ts'
-import { BUILD_SECRETS_MAX, requireBuildSecret } from './build-secrets.ts'
-import { type Draft, isContainer, isSet, PLACEHOLDER, type Proposal } from './proposal.ts'
+import { type Draft, isSet, PLACEHOLDER, type Proposal } from './proposal.ts'
 import { LOCAL_URL } from './propose-variables.ts'
 
 /** Addresses that browsers use, so that a default of localhost breaks the site. */
@@ -50,7 +48,7 @@ export function proposeQuestions(proposal: Proposal, draft: Draft, app: AppFacts
     const isSecret = looksLikeSecret(name, example || 'value') || (LIKELY_SECRET.test(name) && !isPublicName(name))
     proposal.ask(draft, name, { why, isSecret, suggestion: suggestionFor(name, example) })
     const isLoaded = app.variables.required.has(name) && app.framework?.loadsInBuild
-    if (isSecret && (isLoaded || app.inlinedVariables.includes(name))) passToBuilds(proposal, draft, name)
+    if (isSecret && (isLoaded || app.inlinedVariables.includes(name))) offerToBuild(proposal, draft, name)
   }
 
   listOptional(proposal, draft, app, optional)
@@ -89,24 +87,29 @@ function whyNeeded(name: string, { variables }: AppFacts): string | undefined {
   const { required, expected, files, examples, exampleFile, defaults } = variables
   const file = files.get(name) ?? 'the app'
 
-  if (required.has(name)) return `${file} requires it`
+  if (required.has(name)) return `${file} seems to require it`
   if (FOR_BROWSERS.test(name) && LOCAL_URL.test(examples.get(name) ?? '') && defaults.get(name) !== '[]')
     return `${exampleFile} has an address for development, which visitors cannot use`
-  if (UNSAFE_WITH_DEFAULT.test(name) && defaults.get(name)) return 'anyone who can read the code knows its default'
-  if (expected.has(name) && !USUALLY_OPTIONAL.test(name)) return `${exampleFile} lists it, and ${file} has no default`
+  if (UNSAFE_WITH_DEFAULT.test(name) && defaults.get(name))
+    return 'the code seems to have a default, which anyone who can read it knows'
+  if (expected.has(name) && !USUALLY_OPTIONAL.test(name))
+    return `${exampleFile} lists it, and ${file} seems to have no default`
   return undefined
 }
 
-/** A build that loads the app fails without the secret too, and gets only those that the file lists. */
-function passToBuilds(proposal: Proposal, main: Draft, name: string): void {
-  const build = buildSettings(main.keys.build)
-  if (!build || isContainer(main) || buildSecretNames(build).length >= BUILD_SECRETS_MAX) return
+/** A build gets only the secrets that the file lists. No deploy works while a listed one is missing, so the user decides. */
+function offerToBuild(proposal: Proposal, { key, keys, dockerfile }: Draft, name: string): void {
+  if (!keys.build || dockerfile !== undefined) return
 
-  for (const draft of proposal.drafts.filter(({ keys, isSite }) => keys.path === main.keys.path && !isSite)) {
-    if (isSet(draft, name)) continue
-    draft.keys.secrets = { ...draft.keys.secrets, [name]: name }
-    requireBuildSecret(proposal, draft, name)
-  }
+  const sharing = proposal.drafts.filter((each) => each.keys.path === keys.path && !each.isSite)
+  const edits = sharing.flatMap(({ key: service }) => [
+    { service, path: ['secrets', name], set: name },
+    { service, path: ['build', 'secrets'], add: name },
+  ])
+  proposal.warn(
+    `the build of ${key} may need ${name} too. If so, list it in "secrets" and "build.secrets", and set it with: p2p secrets set ${proposal.name}/${name}`,
+    { fix: { label: 'Give it to the build', edits } },
+  )
 }
 
 function listOptional({ checks }: Proposal, { key, keys }: Draft, app: AppFacts, names: readonly string[]): void {

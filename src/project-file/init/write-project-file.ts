@@ -8,7 +8,7 @@ import { plain } from '../../client/terminal/style.ts'
 import { isFolder } from '../service/service-folder.ts'
 import { askQuestions } from './ask-questions.ts'
 import type { Proposal } from './proposal.ts'
-import { proposeProject } from './propose-project.ts'
+import { chooseProject } from './choose-project.ts'
 
 /**
  * Writes a first p2p.yaml for an existing application, and prints what blocks its deploy.
@@ -29,7 +29,19 @@ export async function writeProjectFile(
   // An existing file is refused below, which would waste the answers.
   const canAsk = cli.input.isTTY && cli.stderr.isTTY && !existsSync(join(folder, 'p2p.yaml'))
   const ask = canAsk ? (proposal: Proposal) => askQuestions(cli, flags, proposal) : undefined
-  const { text, files, summary, steps, needsHosts } = await proposeProject(folder, { name, ask, ...defaults })
+  const { composeFile, proposed, refusal } = await chooseProject(folder, { name, ask, ...defaults })
+  const deployCompose = `p2p deploy ${quoted(join(path, composeFile ?? ''))}`
+  if (!proposed) {
+    if (composeFile === undefined) throw refusal
+    cli.stderr.write(`Nothing was written, because ${composeFile} describes the project.\nNext: ${deployCompose}\n`)
+    return
+  }
+
+  const { text, files, summary, steps, needsHosts } = proposed
+  if (composeFile !== undefined)
+    steps.unshift(
+      `${composeFile} describes the project already, and p2p.yaml now takes precedence. To use ${composeFile} instead, delete p2p.yaml and run: ${deployCompose}`,
+    )
 
   const all = { 'p2p.yaml': text, ...files }
   for (const [file, content] of Object.entries(all)) {
@@ -44,13 +56,16 @@ export async function writeProjectFile(
     }
   }
   const others = Object.keys(files).map((file) => join(path, file))
-  const shown = /^[\w./:\\-]+$/.test(path) ? path : `"${path}"`
   const lines = [
     `Wrote ${join(path, 'p2p.yaml')}. Its comments list the guesses and optional settings.`,
     ...summary.map((line) => `  ${plain(line)}`),
     ...(others.length > 0 ? [`Also wrote ${plain(others.join(', '))}, to commit with it.`] : []),
     ...steps.map((step) => `warning: ${plain(step)}`),
-    `${needsHosts ? 'Set "hosts" in the file, then run' : 'Next'}: p2p deploy ${shown}`,
+    `${needsHosts ? 'Set "hosts" in the file, then run' : 'Next'}: p2p deploy ${quoted(path)}`,
   ]
   cli.stderr.write(`${lines.join('\n')}\n`)
+}
+
+function quoted(path: string): string {
+  return /^[\w./:\\-]+$/.test(path) ? path : `"${path}"`
 }

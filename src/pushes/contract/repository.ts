@@ -179,6 +179,8 @@ export interface PushClientInput extends Pick<RepositorySettings, 'path' | 'envi
   preview?: string
   /** For a commit that has no project file. Without them, the client proposes one. */
   files?: ProjectFiles | undefined
+  /** Set if the project has been deployed from a Compose file, so that nothing is proposed in its place. */
+  usesCompose?: boolean | undefined
   /** Set if those files are an edited proposal, which the client then reviews. */
   setup?: Setup | undefined
   /** The default domain, for a proposal. */

@@ -83,8 +83,9 @@ export function isStorable(value: object): boolean {
 }
 
 /** Words a question as a sentence without a final full stop. */
-export function questionText({ services, variable, why }: VariableQuestion): string {
-  return `${services.join(' and ')} ${services.length === 1 ? 'needs' : 'need'} a value for ${variable}, because ${why}`
+export function questionText({ services, variable, why, isListed }: VariableQuestion): string {
+  const certain = services.length === 1 ? 'needs' : 'need'
+  return `${services.join(' and ')} ${isListed ? certain : 'may need'} a value for ${variable}, because ${why}`
 }
 
 /** Words a question for a user who cannot be prompted. */

@@ -36,11 +36,16 @@ test('the answers to a proposal reach the app', { skip: NO_FORGE || isLeftOut('c
   await run('login', '--credential-file', cluster.operatorFile)
   await run('hosts', 'default', 'apps.example')
 
-  await t.test('New project holds Deploy until they are given, and drops a warning once it is fixed', async () => {
+  await t.test('New project holds Deploy only for a known problem, and drops a fixed warning', async () => {
     const { create, push } = await gitClient(forge, cwd)
     const settled = () => p2p(['repos', 'log', 'shop', '--follow'], { cwd })
     await create('shop')
-    await push('shop', 'Open the shop', { ...APP, 'reset.js': 'db.sync({ force: true })' }, 'main')
+    const files = {
+      ...APP,
+      'package.json': '{"scripts":{"start":"node server.js --port 80"}}',
+      'compose.yaml': 'services: { db: { image: postgres } }',
+    }
+    await push('shop', 'Open the shop', files, 'main')
     await run('repos', 'add', `${forge.url}/team/shop.git`, '--token')
     await settled()
     assert.doesNotMatch(JSON.stringify(await p2p(['status'], { cwd })), /needs approval/)
@@ -57,7 +62,8 @@ test('the answers to a proposal reach the app', { skip: NO_FORGE || isLeftOut('c
     const card = page.getByRole('listitem', { name: 'web' })
     const editor = page.getByRole('textbox', { name: 'p2p.yaml' })
     await card.getByText('shop.apps.example').waitFor()
-    await page.getByText('enter 2 values and fix 1 problem').waitFor()
+    await page.getByText('compose.yaml is not deployed').waitFor()
+    await page.getByText('Before you deploy, fix 1 problem.').waitFor()
     assert.deepEqual([await button('Deploy').isDisabled(), await editor.isVisible()], [true, false])
 
     await page.getByLabel('Secret PAY_KEY').fill('the-pay-key')

@@ -355,8 +355,8 @@ test('connects what the code or its profiles select, and warns of a database tha
     (name) => `implementation 'group:${name}'`,
   )
   const cases: [files: Record<string, string>, expected: RegExp][] = [
-    [flask('url = "sqlite:///app.db"'), /warning: app\.py opens a database/],
-    [flask('key = os.environ["MAIL_KEY"]'), /warning: web needs a value for MAIL_KEY/],
+    [flask('url = "sqlite:///app.db"'), /warning: app\.py seems to open a database/],
+    [flask('key = os.environ["MAIL_KEY"]'), /warning: web may need a value for MAIL_KEY/],
     [flask('os.getenv("DB") == "postgres"', 'psycopg\npymysql'), /postgres:17.*DB: postgres/s],
     [
       { 'build.gradle': gradle.join('\n'), 'src/main/resources/application-postgres.properties': '' },
@@ -553,8 +553,8 @@ test('makes the app and the node agree on the port', async (t) => {
     [goApp('os.Getenv("HTTP_ADDR")'), { web: { env: { HTTP_ADDR: ':{port}' } } }],
     [nodeApp('app.listen(process.env.APP_PORT)'), { web: { env: { APP_PORT: '{port}' } } }],
     [nodeApp('export default app'), {}, /warning: no code was found that starts a server/],
-    [nodeApp('app.listen(4000)'), {}, /warning: server\.js listens on port 4000/],
-    [{ ...flask, 'app.py': 'app.run(debug=True)' }, {}, /warning: app\.py listens on localhost/],
+    [nodeApp('app.listen(4000)'), {}, /warning: server\.js seems to listen on port 4000/],
+    [{ ...flask, 'app.py': 'app.run(debug=True)' }, {}, /warning: app\.py seems to listen on localhost/],
     [{ Dockerfile: 'FROM a\nEXPOSE 80\nCMD ["uvicorn", "--port", "8000"]' }, { web: { port: 8_000 } }],
     [{ Dockerfile: 'FROM a\nEXPOSE 80 81\nCMD pg_isready -p 5432 && ./app' }, { web: { port: 80 } }],
   ])
@@ -845,9 +845,13 @@ test('reads schemas and files of settings, and gives SQLite a path or a URL as t
     [
       { ...nodeApp(''), '.env.schema': '# @optional\nTHEME=\n\n# @type=url\nCORS_ORIGIN=\nSIZE=1' },
       {},
-      /warning: web needs a value for CORS_ORIGIN/,
+      /warning: web may need a value for CORS_ORIGIN/,
     ],
-    [{ ...goApp(''), 'config.yaml': 'jwt_key: abcdefgh' }, {}, /warning: config\.yaml has a value for jwt_key/],
+    [
+      { ...goApp(''), 'config.yaml': 'jwt_key: abcdefgh' },
+      {},
+      /warning: config\.yaml seems to have a value for jwt_key/,
+    ],
     [{ ...djangoApp(''), 'docker/uwsgi.ini': 'attach-daemon = ./send' }, {}, /warning: .*other processes.*send/],
     [
       { ...RAILS, 'config/database.yml': 'production:\n  audit:\n    adapter: postgresql\n    migrations_paths: a' },

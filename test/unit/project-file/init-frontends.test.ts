@@ -128,7 +128,10 @@ test('a server that serves its frontend stays one service, whose build gets the 
 test('warns where it cannot connect a frontend', async (t) => {
   const cases: [client: Files, warning: RegExp][] = [
     [{}, /not known how client reaches an API/],
-    [{ 'src/a.js': `fetch('http://localhost:3001/api/a')` }, /client\/src\/a\.js calls http:\/\/localhost:3001/],
+    [
+      { 'src/a.js': `fetch('http://localhost:3001/api/a')` },
+      /client\/src\/a\.js seems to call http:\/\/localhost:3001/,
+    ],
     [{ 'src/a.js': `fetch('/login'); [{ path: '/login' }]` }, /both use \/login/],
     [{ 'src/a.js': `import.meta.env.VITE_API_URL || 'https://api.other.dev'` }, /points VITE_API_URL at another site/],
     [{ 'vite.config.js': `proxy: { '/a': 'https://api.other.dev' }` }, /forwards \/a to another site/],

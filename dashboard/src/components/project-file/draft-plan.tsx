@@ -95,11 +95,11 @@ function warningsOf(draft: Draft, fields: readonly Field[]): Review['warnings'] 
   return texts.filter((text) => !fields.some(({ name }) => text.endsWith(` ${name}`))).map((text) => ({ text }))
 }
 
-/** Says what to do before a proposal is deployed. Detection can be wrong, so the user may overrule it. */
+/** Says what to do before a proposal is deployed. The need for a variable is only a guess, unless the file lists it. */
 function obstacleOf(review: Review | undefined, fields: readonly Field[]): string | undefined {
   if (!review) return undefined
 
-  const unanswered = fields.filter(isEmpty).length
+  const unanswered = fields.filter((field) => field.kind === 'listed secret' && isEmpty(field)).length
   const fatal = review.warnings.filter((warning) => warning.is_fatal).length
   const steps = [
     ...(unanswered > 0 ? [`enter ${formatCount(unanswered, 'value')}`] : []),

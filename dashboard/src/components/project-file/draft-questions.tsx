@@ -35,10 +35,16 @@ export function fieldsOf(
       name,
       kind,
       label: `${kind === 'variable' ? 'Variable' : 'Secret'} ${variable}`,
-      description: question && `Needed by ${question.services.join(' and ')}, because ${question.why}.`,
+      description: question && describe(question, kind),
       text: typed.get(name) ?? question?.suggestion ?? '',
     }
   })
+}
+
+function describe({ services, why }: { services: readonly string[]; why: string }, kind: Field['kind']): string {
+  const users = services.join(' and ')
+  if (kind === 'listed secret') return `Needed by ${users}, because ${why}.`
+  return `${users} may need it, because ${why}. If not, leave it empty.`
 }
 
 export function isEmpty({ text }: Field): boolean {

@@ -166,8 +166,8 @@ export function RepositoryForm(props: {
       )}
       {props.takenNames && (
         <p className="muted">
-          A p2p.yaml or Compose file in the repository is deployed immediately. Without one, you first see what was
-          detected.
+          A p2p.yaml in the repository is deployed immediately, and so is a Compose file that runs the app in
+          production. Otherwise you first see what was detected.
         </p>
       )}
       {error && <ErrorMessage>{escapeInvisible(messageOf(error, LABELS))}</ErrorMessage>}

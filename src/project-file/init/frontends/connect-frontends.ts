@@ -296,6 +296,6 @@ function nameFixedAddress({ warnings }: Proposal, path: string, { fixedAddress }
 
   const { file, origin } = fixedAddress
   warnings.add(
-    `${posix.join(path, file)} calls ${origin}, which visitors cannot reach. Remove that origin wherever the code has it, so that requests go to the site's own host`,
+    `${posix.join(path, file)} seems to call ${origin}, which visitors cannot reach. Remove that origin wherever the code has it, so that requests go to the site's own host`,
   )
 }

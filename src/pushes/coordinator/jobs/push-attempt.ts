@@ -1,3 +1,4 @@
+import { basename } from 'node:path'
 import { toSnakeCase } from '../../../base/json/field-names.ts'
 import { unstyled } from '../../../base/text/plain.ts'
 import type { ProjectRequest, RevisionStatus } from '../../../deploy/contract/project.ts'
@@ -125,7 +126,17 @@ export class PushAttempt {
     const target = preview ? { preview: preview.name } : { environment }
     const files = filesFor(store.file, this.#push)
     const setup = this.#push.isDraft && !store.file?.approved ? store.file?.setup : undefined
-    return { token, variables, project, path, files, setup, ...target, ...needs.proposalDefaults() }
+    const usesCompose = this.#usesCompose(project)
+    return { token, variables, project, path, files, setup, usesCompose, ...target, ...needs.proposalDefaults() }
+  }
+
+  /** A project that was removed, or last deployed by a release that recorded no file, still has its last push. */
+  #usesCompose(project: string): boolean {
+    const { needs, store } = this.#watched
+    const file = needs.projects.get(project)?.file
+    if (file !== undefined) return !basename(file).startsWith('p2p.')
+
+    return this.#push.deployed?.state === 'succeeded' && !store.file
   }
 
   #runJob(commit: string, input: PushClientInput): Promise<PushJobResult> {

@@ -1,7 +1,7 @@
 import { posix } from 'node:path'
 import { shellWord } from '../../base/text/shell-words.ts'
 import { findSource } from '../tool/source-files.ts'
-import { expand, instructionsOf, jsonList, wordsOf } from '../dockerfile/syntax.ts'
+import { expand, type Instruction, instructionsOf, jsonList, wordsOf } from '../dockerfile/syntax.ts'
 import { lacksPackageSources } from '../languages/image-versions.ts'
 import type { Runtime } from './runtime-pins.ts'
 import { has, shellScripts, statsOf, text } from './project.ts'
@@ -49,15 +49,12 @@ export function imageLayout(folder: string, dockerfile: string): ImageLayout {
   const stages = new Map<string | undefined, ImageLayout>()
   const args = new Map<string, string>()
   let stage = structuredClone(empty)
-  for (const { keyword, flags, text: line } of instructionsOf(text(folder, dockerfile))) {
+  for (const instruction of instructionsOf(text(folder, dockerfile))) {
+    const { keyword, text: line } = instruction
     const known = new Map([...args, ...stage.variables])
     const words = wordsOf(line).map((word) => expand(word, known))
     const [first = ''] = words
-    if (keyword === 'COPY' || keyword === 'ADD') {
-      const from = flags.find(([name]) => name === 'from')?.[1]
-      const earlier = from === undefined ? undefined : (stages.get(from)?.copies ?? [])
-      stage.copies.push(...copiedFolders(folder, stage, jsonList(line) ?? words, earlier))
-    }
+    stage.copies.push(...copiedFolders(folder, instruction, words, stage, stages))
 
     if (keyword === 'FROM') {
       stage = structuredClone(stages.get(first) ?? { ...empty, base: first })
@@ -77,11 +74,7 @@ export function imageLayout(folder: string, dockerfile: string): ImageLayout {
       )
     else if (keyword === 'USER') stage.hasUser = !/^(root|0)\b/.test(first)
     else if (keyword === 'RUN') stage.steps += `${line}\n`
-    else if (keyword === 'CMD' || keyword === 'ENTRYPOINT') {
-      stage.startup += ` ${jsonList(line)?.join(' ') ?? line}`
-      stage[keyword === 'CMD' ? 'command' : 'entryPoint'] = jsonList(line)?.map(shellWord).join(' ') ?? line
-      stage.hasEntryPoint ||= keyword === 'ENTRYPOINT'
-    }
+    else if (keyword === 'CMD' || keyword === 'ENTRYPOINT') addStart(stage, instruction)
   }
   const paths = (stage.startup.match(/[\w./-]+/g) ?? []).map((word) =>
     word.replace(`${stage.directory}/`, '').replace(/^\//, ''),
@@ -89,13 +82,26 @@ export function imageLayout(folder: string, dockerfile: string): ImageLayout {
   return { ...stage, startup: [stage.startup, ...shellScripts(folder, paths)].join('\n') }
 }
 
-/** @param earlier the copies of the stage that the instruction copies from, if it names one */
+function addStart(stage: ImageLayout, { keyword, text: line }: Instruction): void {
+  const words = jsonList(line)
+  stage.startup += ` ${words?.join(' ') ?? line}`
+  stage[keyword === 'CMD' ? 'command' : 'entryPoint'] = words?.map(shellWord).join(' ') ?? line
+  stage.hasEntryPoint ||= keyword === 'ENTRYPOINT'
+}
+
+/** @param expanded the instruction's words, with the values of their variables */
 function copiedFolders(
   context: string,
+  { keyword, flags, text: line }: Instruction,
+  expanded: readonly string[],
   { directory = '/' }: ImageLayout,
-  words: readonly string[],
-  earlier: readonly FolderCopy[] | undefined,
+  stages: ReadonlyMap<string | undefined, ImageLayout>,
 ): FolderCopy[] {
+  if (keyword !== 'COPY' && keyword !== 'ADD') return []
+
+  const from = flags.find(([name]) => name === 'from')?.[1]
+  const earlier = from === undefined ? undefined : (stages.get(from)?.copies ?? [])
+  const words = jsonList(line) ?? expanded
   const destination = posix.resolve(directory, words.at(-1) ?? '')
 
   return words.slice(0, -1).flatMap((word): FolderCopy[] => {

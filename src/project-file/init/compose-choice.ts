@@ -14,7 +14,9 @@ export function chooseCompose(proposal: Proposal): string | undefined {
   const reason = compose.isForCluster ? undefined : whyNot(proposal, compose)
   if (reason === undefined) return file
 
-  summary.add(`${file} is not deployed, because ${reason}. To deploy it instead, give that file as the path`)
+  summary.add(
+    `${file} is not deployed, because ${reason}. To deploy it instead, name it after p2p deploy, or in the repository's settings (--path)`,
+  )
   const images = services.filter(({ build }) => !build).map(({ name }) => name)
   if (images.length > 0)
     checks.add(`${file} also runs ${images.join(', ')}. Add any that the app needs and this file lacks`)

@@ -15,7 +15,11 @@ const MOUNT = z.union([
   z.string().transform((entry) => entry.split(':')),
   z.object({ source: z.string().default(''), target: z.string() }).transform(({ source, target }) => [source, target]),
 ])
-const BUILD = z.object({ context: z.string().default('.'), dockerfile: z.string().default('Dockerfile') })
+const BUILD = z.object({
+  context: z.string().default('.'),
+  dockerfile: z.string().default('Dockerfile'),
+  target: z.string().optional(),
+})
 
 const SERVICE = z.object({
   build: lenient(z.preprocess((value) => (typeof value === 'string' ? { context: value } : value), BUILD)),
@@ -25,12 +29,13 @@ const SERVICE = z.object({
   volumes: lenient(z.array(MOUNT)),
   ports: lenient(z.array(z.unknown())),
   expose: lenient(z.array(z.unknown())),
+  develop: z.unknown().optional(),
   profiles: lenient(z.array(z.string())),
   depends_on: lenient(z.record(z.string(), z.object({ condition: z.string().optional() }))),
 })
 const FILE = z.object({ services: z.record(z.string(), SERVICE.catch({})).default({}) })
 
-export interface ComposeService {
+export interface DeclaredService {
   name: string
   /** The context is relative to the repository, and the Dockerfile to the context. */
   build: z.infer<typeof BUILD> | undefined
@@ -50,7 +55,7 @@ export interface ComposeEvidence {
   /** Whether it has keys that only P2P Core reads. */
   isForCluster: boolean
   /** Those that start without a profile. */
-  services: ComposeService[]
+  services: DeclaredService[]
 }
 
 /** @returns undefined if the folder has no Compose file. One that cannot be parsed has no services */
@@ -84,7 +89,7 @@ function servicesIn(text: string): [string, z.infer<typeof SERVICE>][] {
   }
 }
 
-function serviceOf(name: string, keys: z.infer<typeof SERVICE>, isOneOff: boolean): ComposeService {
+function serviceOf(name: string, keys: z.infer<typeof SERVICE>, isOneOff: boolean): DeclaredService {
   const { volumes = [], ports = [], expose = [] } = keys
   const context = keys.build && posix.join(keys.build.context, '.')
   const isOwn = context !== undefined && !posix.isAbsolute(context) && !context.startsWith('..')
@@ -94,6 +99,8 @@ function serviceOf(name: string, keys: z.infer<typeof SERVICE>, isOneOff: boolea
     .filter(([source = '']) => source === '.' || source.startsWith('./'))
     .map(([source = '', destination = '']): [string, string] => [posix.join(source, '.'), posix.join(destination, '.')])
   const mountsSource = mounts.some(([source]) => source === context)
+  const buildsForDevelopment = [keys.build?.target, keys.build?.dockerfile].some((each) => each?.includes('dev'))
+  const isWatched = mountsSource || keys.develop !== undefined
   const [command, entryPoint] = [keys.command, keys.entrypoint].map((line) => line?.trim().replaceAll('$$', '$'))
 
   return {
@@ -105,7 +112,7 @@ function serviceOf(name: string, keys: z.infer<typeof SERVICE>, isOneOff: boolea
     mounts,
     hasPorts: ports.length + expose.length > 0,
     isOneOff,
-    isForDevelopment: mountsSource || DEVELOPMENT_SERVER.test(`${entryPoint} ${command}`),
+    isForDevelopment: isWatched || buildsForDevelopment || DEVELOPMENT_SERVER.test(`${entryPoint} ${command}`),
   }
 }
 
@@ -113,7 +120,11 @@ function serviceOf(name: string, keys: z.infer<typeof SERVICE>, isOneOff: boolea
  * Lists the services that are built from an app's source.
  * @param path the app's folder in the repository
  */
-export function servicesBuilding(folder: string, compose: ComposeEvidence | undefined, path: string): ComposeService[] {
+export function servicesBuilding(
+  folder: string,
+  compose: ComposeEvidence | undefined,
+  path: string,
+): DeclaredService[] {
   return (compose?.services ?? []).filter(({ build }) => {
     if (!build) return false
 

@@ -22,7 +22,7 @@ import { languageOf, withExec } from '../../builds/languages/generate-dockerfile
 import { startLine } from '../../builds/languages/start-line.ts'
 import { hasBuildScript } from '../../builds/tool/buildable.ts'
 import { escapePlaceholders } from '../../runtime/index.ts'
-import { type ComposeService, servicesBuilding } from './compose-evidence.ts'
+import { type DeclaredService, servicesBuilding } from './compose-evidence.ts'
 import {
   type ContainerFiles,
   entryFile,
@@ -48,8 +48,8 @@ interface DeclaredApp {
   image: ImageLayout
   context: string
   /** The Compose services that are built from it: its server, and the others. */
-  server: ComposeService | undefined
-  others: ComposeService[]
+  server: DeclaredService | undefined
+  others: DeclaredService[]
 }
 
 export async function applyDeclarations(proposal: Proposal): Promise<void> {
@@ -84,7 +84,7 @@ function declaredApp(proposal: Proposal, draft: Draft, path: string): DeclaredAp
   return { proposal, draft, folder, dockerfile, image, context, server, others }
 }
 
-function filesOf({ draft, folder, image, context }: DeclaredApp, service: ComposeService | undefined): ContainerFiles {
+function filesOf({ draft, folder, image, context }: DeclaredApp, service: DeclaredService | undefined): ContainerFiles {
   const path = draft.keys.path ?? '.'
   const copied = image.copies.map(([source, place]): FolderCopy => [posix.join(context, source), place])
 
@@ -99,7 +99,7 @@ function filesOf({ draft, folder, image, context }: DeclaredApp, service: Compos
 }
 
 /** Joins a command with its entry point. A script in front of a command only prepares the container, so it is left out. */
-function containerLine({ image }: DeclaredApp, service?: ComposeService): string {
+function containerLine({ image }: DeclaredApp, service?: DeclaredService): string {
   const entryPoint = service?.entryPoint ?? image.entryPoint ?? ''
   const command = service?.command ?? (service?.entryPoint === undefined ? image.command : undefined) ?? ''
 
@@ -211,7 +211,7 @@ function commandIn({ image }: DeclaredApp, files: ContainerFiles, line: string):
   return steps.length === 0 ? line : withExec([...steps, line].join(' && '))
 }
 
-function addWorker(app: DeclaredApp, service: ComposeService): void {
+function addWorker(app: DeclaredApp, service: DeclaredService): void {
   const { proposal, draft: main } = app
   const { name, command: declared, hasPorts, isOneOff } = service
   const file = proposal.compose?.file

@@ -62,6 +62,8 @@ test('a Compose file is the plan only if it runs the app in production', async (
     [{ ...app, ...compose('web: { build: ., profiles: [all] }', DATABASE) }, false],
     [{ ...app, ...compose('web: { build: ., volumes: ["./:/app"] }') }, false],
     [{ ...app, ...compose('web: { build: ., command: npm run dev }') }, false],
+    [{ ...app, ...compose('web: { build: { target: dev } }') }, false],
+    [{ ...app, ...compose('web: { build: ., develop: { watch: [] } }') }, false],
     [{ ...app, ...ofDatabase, ...compose('db: { build: { dockerfile: db/Dockerfile } }') }, false],
     [{ ...app, 'compose.yaml': 'services: [' }, false],
     [{ 'Cargo.toml': '', ...compose(DATABASE) }, false],

@@ -156,7 +156,7 @@ test('a repository without a file stores a form post four clicks after its URL i
     await openTab(page, 'Data')
     await click(page, 'Add database…')
     await click(dialog, 'Show the plan')
-    await dialog.getByText('adds guestbook-db2').waitFor()
+    await dialog.getByText('which adds guestbook-db2').waitFor()
     await Promise.all([page.waitForResponse(/\/discard$/), click(dialog, 'Cancel')])
     await dialog.getByLabel('Kind').selectOption('redis')
     await click(dialog, 'Show the plan')

@@ -8,6 +8,7 @@ import { isServiceName } from '../../base/services/service-name.ts'
 import { decodeText } from '../../base/text/text-encoding.ts'
 import { parseUse } from '../../base/services/uses.ts'
 import { packBundle, packImage, packInstalled } from '../../builds/packing/pack-bundle.ts'
+import { repositoryOf } from '../../builds/workspaces/repository.ts'
 import { excludedPaths } from '../../builds/tool/select-outer-files.ts'
 import type { SourceOptions } from '../../builds/packing/pack-link.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
@@ -499,6 +500,7 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
     excluded: Object.values(file.services).flatMap(({ path = '.', files }) =>
       excludedPaths(files, path).map((each) => resolve(cli.workingDirectory, each)),
     ),
+    omitsRepository: folder !== undefined && !isWithinRoot(cli, repositoryOf(folder) ?? folder),
     siblings: Object.entries(file.services).flatMap(([other, { path, web }]) =>
       path === keys.path && web?.files === undefined ? (names.get(other) ?? []) : [],
     ),

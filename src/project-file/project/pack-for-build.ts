@@ -43,6 +43,8 @@ interface BuiltService {
   siblings: readonly string[]
   /** The absolute paths that the project's services exclude with "files". */
   excluded?: readonly string[]
+  /** Set if the rest of the repository is not the caller's to upload. */
+  omitsRepository?: boolean
 }
 
 /**
@@ -104,7 +106,8 @@ export async function packForBuild(
         `"build.dockerfile" is false, so "container" needs an app in Python, Ruby, PHP, Go or Java, and no "image" or "build". Remove one of the two`,
       )
     const manifest = { ...project.manifest, ...(build.dockerfile === false && { container: false }) }
-    const omitsRepository = nodes.some(({ metadata }) => WITHOUT_REPOSITORY.test(metadata.version))
+    const hasOlderNode = nodes.some(({ metadata }) => WITHOUT_REPOSITORY.test(metadata.version))
+    const omitsRepository = hasOlderNode || service.omitsRepository === true
     return complete(
       await packSource(
         folder,

@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { Client } from '@modelcontextprotocol/client'
+import { StdioClientTransport } from '@modelcontextprotocol/client/stdio'
 import { stringify } from 'yaml'
 import { commitFolder } from '../../support/git-repository.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
 import { startCluster } from '../support/cluster.ts'
-import { makeHome, p2pRunner } from '../support/node-process.ts'
+import { makeHome, P2P, p2pRunner } from '../support/node-process.ts'
 
 const FILES = {
   'apps/web/main.sh': 'trap exit TERM; sleep 3600 & wait',
@@ -51,4 +53,21 @@ test('a build reads its repository, and is repeated only for what it has read', 
 
   // Only a script in another folder names this variable.
   assert.match(await deploy({}, 'welcome'), /^first welcome\n/)
+
+  await t.test('p2p mcp uploads nothing from outside the folder in which it was started', async () => {
+    const inner = join(folder, 'apps/web')
+    const web = { path: '.', build: 'true', command: 'sh main.sh' }
+    await writeFolder(inner, { 'p2p.yaml': stringify({ name: 'blog', services: { web } }) })
+    assert.match(await p2pRunner({ cwd, includesStderr: true })('plan', inner), /rest of the repository/)
+
+    const { env } = JSON.parse(await run('mcp', '--print', 'config')).mcpServers.p2p
+    const token = (await run('users', 'add', 'assistant', '--program', 'agent', '--project', 'blog')).trim()
+    const client = new Client({ name: 'test', version: '1.0.0' })
+    const launch = { command: process.execPath, args: [P2P, 'mcp'], cwd: inner }
+    await client.connect(new StdioClientTransport({ ...launch, env: { ...env, P2P_TOKEN: token } }))
+
+    const answer = JSON.stringify(await client.callTool({ name: 'plan', arguments: {} }).finally(() => client.close()))
+    assert.match(answer, /Packed blog-web/)
+    assert.doesNotMatch(answer, /rest of the repository/)
+  })
 })

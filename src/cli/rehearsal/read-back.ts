@@ -1,55 +1,120 @@
 /* Finds out whether what a test has written is still there, by repeating its reads before and after every instance is replaced. */
 import type { SiteRequest, SiteResponse } from './site-client.ts'
 import { requestText, type TestTraffic } from './test-traffic.ts'
+import type { WordCounts } from './words.ts'
 
-/** Resolves to undefined if there is no response. */
-type Send = (request: SiteRequest) => Promise<SiteResponse | undefined>
+/** A slower request is taken for a long poll, which is not a page. */
+const STABLE_RESPONSE_MS_MAX = 8_000
+/** A new instance may still be connecting or filling an index. */
+const ATTEMPTS_MAX = 3
+const RETRY_MS = 1_000
+const TOO_MANY_REQUESTS = 429
+
+export interface ReadBackNeeds {
+  traffic: TestTraffic
+  /** Resolves to undefined if there is no response. */
+  send(request: SiteRequest, timeoutMs?: number): Promise<SiteResponse | undefined>
+  pause(ms: number): Promise<void>
+}
 
 /** A request that succeeds reliably, and the test's words that it shows every time. */
 export interface StablePage {
   request: SiteRequest
   status: number
-  words: Set<string>
+  words: WordCounts
+}
+
+/** It quotes no word, because that may be part of a password. */
+export interface Comparison {
+  /** A sentence for each page that has lost something. */
+  lost: string[]
+  /** The pages that still show what the test wrote. */
+  proofs: string[]
+  /** The writes that no page has shown, so that their loss would not be noticed. */
+  unchecked: string[]
 }
 
 /** Reads everything twice, because a page may show a message only once, and a later request may sign the visitor out. */
-export async function stablePages(traffic: TestTraffic, send: Send): Promise<StablePage[]> {
-  const first = await readPages(traffic, traffic.reads, send)
-  const second = await readPages(traffic, [...first.keys()], send)
-  return [...second.values()].map((page) => ({
-    ...page,
-    words: page.words.intersection(first.get(page.request)?.words ?? new Set()),
-  }))
-}
-
-/** Describes each page that has lost something. It quotes no word, because that may be part of a password. */
-export async function lostPages(traffic: TestTraffic, pages: readonly StablePage[], send: Send): Promise<string[]> {
-  const lost = new Set<string>()
-  for (const { request, status, words } of pages) {
-    const response = await send(request)
-    const page = requestText(request)
-    if (!isSuccess(response))
-      lost.add(`${page} responded with ${status} before, and with ${response?.status ?? 'nothing'} afterwards`)
-    else if (!words.isSubsetOf(traffic.writtenWordsIn(request, response.body)))
-      lost.add(`${page} no longer shows what the test wrote`)
+export async function stablePages(needs: ReadBackNeeds): Promise<StablePage[]> {
+  const once: StablePage[] = []
+  for (const request of needs.traffic.reads) {
+    const page = await readPage(needs, request, STABLE_RESPONSE_MS_MAX)
+    if (isSuccess(page)) once.push(page)
   }
-  return [...lost]
-}
 
-async function readPages(
-  traffic: TestTraffic,
-  requests: readonly SiteRequest[],
-  send: Send,
-): Promise<Map<SiteRequest, StablePage>> {
-  const pages = new Map<SiteRequest, StablePage>()
-  for (const request of requests) {
-    const response = await send(request)
-    if (isSuccess(response))
-      pages.set(request, { request, status: response.status, words: traffic.writtenWordsIn(request, response.body) })
+  const twice: StablePage[] = []
+  for (const first of once) {
+    const page = await readPage(needs, first.request, STABLE_RESPONSE_MS_MAX)
+    if (isSuccess(page)) twice.push({ ...page, words: commonWords(first.words, page.words) })
   }
-  return pages
+  return twice
 }
 
-function isSuccess(response: SiteResponse | undefined): response is SiteResponse & { isSuccess?: true } {
-  return response !== undefined && response.status < 300
+export async function comparePages(needs: ReadBackNeeds, pages: readonly StablePage[]): Promise<Comparison> {
+  const losses = new Map<StablePage, string>()
+  const compared = new Set<StablePage>()
+  let pending = pages
+  for (let attempt = 0; attempt < ATTEMPTS_MAX && pending.length > 0; attempt++) {
+    if (attempt > 0) await needs.pause(RETRY_MS)
+
+    for (const before of pending) {
+      const after = await readPage(needs, before.request)
+      // The repeated requests may have used up the app's own rate limit, which says nothing of its data.
+      if (after.status === TOO_MANY_REQUESTS) continue
+
+      compared.add(before)
+      const loss = lossOf(before, after)
+      if (loss === undefined) losses.delete(before)
+      else losses.set(before, loss)
+    }
+    pending = [...losses.keys()]
+  }
+
+  const showing = [...compared].filter(({ words }) => words.size > 0)
+  return {
+    lost: [...new Set(losses.values())],
+    proofs: showing.filter((page) => !losses.has(page)).map(({ request }) => requestText(request)),
+    unchecked: needs.traffic.writesWithout(showing.flatMap(({ words }) => [...words.keys()])),
+  }
+}
+
+/** @returns the status 0 if there is no response, and the request as a browser would repeat it */
+async function readPage(
+  { traffic, send }: ReadBackNeeds,
+  request: SiteRequest,
+  timeoutMs?: number,
+): Promise<StablePage> {
+  const response = await send(request, timeoutMs)
+  if (!response) return { request, status: 0, words: new Map() }
+
+  const words = traffic.writtenWordsIn(request, response.body)
+  return { request: withCookies(request, response.cookies), status: response.status, words }
+}
+
+/** Without the new cookies, a rotated session would end, and a message in a cookie would pass for stored data. */
+function withCookies(request: SiteRequest, received: readonly string[]): SiteRequest {
+  if (received.length === 0) return request
+
+  const pairs = [...(request.headers.cookie?.split(/;\s*/) ?? []), ...received.map((line) => line.replace(/;.*/s, ''))]
+  const latest = new Map(pairs.map((pair) => [pair.replace(/=.*/s, ''), pair]))
+  return { ...request, headers: { ...request.headers, cookie: [...latest.values()].join('; ') } }
+}
+
+function lossOf(before: StablePage, after: StablePage): string | undefined {
+  const page = requestText(before.request)
+  if (!isSuccess(after))
+    return `${page} responded with ${before.status} before, and with ${after.status || 'nothing'} afterwards`
+
+  // Words are counted, because the page's own text may have them too.
+  const isComplete = [...before.words].every(([word, count]) => (after.words.get(word) ?? 0) >= count)
+  return isComplete ? undefined : `${page} no longer shows what the test wrote`
+}
+
+function commonWords(first: WordCounts, second: WordCounts): WordCounts {
+  const common = [...first].map(([word, count]) => [word, Math.min(count, second.get(word) ?? 0)] as const)
+  return new Map(common.filter(([, count]) => count > 0))
+}
+
+function isSuccess({ status }: StablePage): boolean {
+  return status >= 200 && status < 300
 }

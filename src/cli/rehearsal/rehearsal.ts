@@ -4,7 +4,7 @@ import type { CliContext } from '../../client/context.ts'
 import type { Session } from '../../client/session/connect.ts'
 import { followOperation } from '../../client/session/follow/follow-operation.ts'
 import { WRITTEN_DATA_CALL_MS_MAX } from '../../runtime/contract/written-data.ts'
-import { lostPages, type StablePage, stablePages } from './read-back.ts'
+import { comparePages, stablePages } from './read-back.ts'
 import { runTest, type TestRun } from './run-test.ts'
 import type { SiteClient, SiteRequest, SiteResponse } from './site-client.ts'
 import { StepOutput } from './step-output.ts'
@@ -27,7 +27,7 @@ export interface RehearsalOptions {
 }
 
 export type Outcome = Pick<Verdict, 'verdict' | 'step' | 'message'> &
-  Partial<Pick<Verdict, 'output' | 'lost_pages' | 'outside_volumes'>>
+  Partial<Pick<Verdict, 'output' | 'lost_pages' | 'unchecked_writes' | 'outside_volumes'>>
 
 /** The steps of `p2p try` that follow its deploy. */
 export class Rehearsal {
@@ -62,6 +62,8 @@ export class Rehearsal {
       const response = await this.#send(request)
       if (!response) return this.#failure(`${requestText(request)} got no response`)
       if (response.status >= 500) return this.#failure(`${requestText(request)} responded with ${response.status}`)
+
+      this.#needs.traffic.recordShown(response.body)
     }
     return undefined
   }
@@ -74,6 +76,8 @@ export class Rehearsal {
     this.#begin('test', `Running the test against ${test.url}`)
     const output = new StepOutput(cli.stderr)
     const failure = await runTest(cli, { ...test, output, signal })
+    if (/[^\n]$/.test(output.tail)) cli.stderr.write('\n')
+
     if (failure !== undefined) return { ...this.#failure(failure), output: output.tail }
     if (traffic.requestCount > 0) return undefined
     return this.#failure('The test passed without a request to the site. Make it use the address in SITE_URL')
@@ -84,7 +88,8 @@ export class Rehearsal {
     const { params } = this.#options
 
     this.#begin('restart', 'Replacing every instance')
-    const pages = await stablePages(traffic, this.#send)
+    const readBack = { traffic, send: this.#send, pause: (ms: number) => cli.pause(ms, signal) }
+    const pages = await stablePages(readBack)
     const { outside_volumes: outside } = await session.call('POST /api/previews/{project}/{name}/examine', {
       params,
       signal,
@@ -98,25 +103,25 @@ export class Rehearsal {
     if (failure) return { ...failure, message: `It did not start again: ${failure.message}`, outside_volumes: outside }
 
     this.#begin('data', 'Checking that the data is still there')
-    const lost = await lostPages(traffic, pages, this.#send)
-    if (lost.length + outside.length === 0) return this.#success(pages)
+    const { lost, proofs, unchecked } = await comparePages(readBack, pages)
+    const evidence = { lost_pages: lost, unchecked_writes: unchecked, outside_volumes: outside }
+    if (lost.length + outside.length === 0) return { ...this.#success(proofs), ...evidence }
 
     const fix = 'Keep data and sessions in a database, a bucket or a folder under "volumes"'
-    return { ...this.#failure(`A deploy or a restart loses data. ${fix}`), lost_pages: lost, outside_volumes: outside }
+    return { ...this.#failure(`A deploy or a restart loses data. ${fix}`), ...evidence }
   }
 
-  #success(pages: readonly StablePage[]): Outcome {
-    const { requestCount, writeCount } = this.#needs.traffic
+  #success([proof]: readonly string[]): Outcome {
+    const { requestCount, hasWritten, failures } = this.#needs.traffic
     const step = this.#step
     if (!this.#options.test)
       return { verdict: 'unproven', step, message: 'It starts, but is unproven. Add "test" to p2p.yaml' }
 
     const passed = `The test passed with ${plural(requestCount, 'request')}`
-    if (writeCount === 0)
+    if (failures.length > 0)
+      return { verdict: 'unproven', step, message: `${passed}, but it ignored a server error (${failures[0]})` }
+    if (!hasWritten)
       return { verdict: 'passed', step, message: `${passed}. It only read, so it proves nothing of data` }
-
-    const proofs = new Set(pages.flatMap(({ request, words }) => (words.size > 0 ? requestText(request) : [])))
-    const [proof] = proofs
     if (proof !== undefined)
       return { verdict: 'passed', step, message: `${passed}, and ${proof} still shows what it wrote on new instances` }
 
@@ -124,9 +129,9 @@ export class Rehearsal {
     return { verdict: 'unproven', step, message: `${passed}, but no page shows what it wrote. ${fix}` }
   }
 
-  readonly #send = async (request: SiteRequest): Promise<SiteResponse | undefined> => {
+  readonly #send = async (request: SiteRequest, timeoutMs?: number): Promise<SiteResponse | undefined> => {
     const { client, signal } = this.#needs
-    const response = await client.send(request, signal).catch(() => undefined)
+    const response = await client.send(request, signal, timeoutMs).catch(() => undefined)
     signal.throwIfAborted()
     return response
   }

@@ -17,10 +17,14 @@ export interface SiteRequest {
   /** The path and the query. */
   url: string
   headers: IncomingHttpHeaders
+  /** Only of a request that is repeated. */
+  body?: string
 }
 
 export interface SiteResponse {
   status: number
+  /** The values of `Set-Cookie`. */
+  cookies: string[]
   body: Buffer
 }
 
@@ -64,15 +68,15 @@ export class SiteClient {
     return request({ createConnection: () => stream, method, path: url, headers: { ...headers, ...own, connection } })
   }
 
-  /** Sends a request without a body. Rejects if no whole response arrives in time. */
-  async send(sent: SiteRequest, signal: AbortSignal): Promise<SiteResponse> {
+  /** Rejects if no whole response arrives in time. */
+  async send(sent: SiteRequest, signal: AbortSignal, timeoutMs = RESPONSE_MS_MAX): Promise<SiteResponse> {
     const outgoing = await this.open(sent)
-    const until = AbortSignal.any([signal, AbortSignal.timeout(RESPONSE_MS_MAX)])
+    const until = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)])
     try {
-      const [response] = (await once(outgoing.end(), 'response', { signal: until })) as [IncomingMessage]
+      const [response] = (await once(outgoing.end(sent.body), 'response', { signal: until })) as [IncomingMessage]
       const bodyOf = collectBody(response)
       await once(response, 'end', { signal: until })
-      return { status: response.statusCode ?? 0, body: bodyOf() }
+      return { status: response.statusCode ?? 0, cookies: response.headers['set-cookie'] ?? [], body: bodyOf() }
     } finally {
       outgoing.on('error', () => {}).destroy()
     }

@@ -1,10 +1,11 @@
 import type { SiteRequest } from './site-client.ts'
+import { bodyValues, countWords, type WordCounts, wordsOf } from './words.ts'
 
 const READS_MAX = 200
+const WRITES_MAX = 200
 const WORDS_MAX = 500_000
 const FAILURES_MAX = 20
-/** Escaping changes punctuation, but not letters and digits. Shorter words appear by chance. */
-const WORD = /[\p{L}\p{N}]{4,}/gu
+const QUERY_BYTES_MAX = 64 * 1_024
 const SAFE_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
 /** Without them, a repeated request gets the whole response. */
 const PARTIAL_HEADERS: ReadonlySet<string> = new Set(['if-none-match', 'if-modified-since', 'if-range', 'range'])
@@ -12,17 +13,23 @@ const PARTIAL_HEADERS: ReadonlySet<string> = new Set(['if-none-match', 'if-modif
 /** Remembers what a test has written, and the requests that may read it back. */
 export class TestTraffic {
   requestCount = 0
-  writeCount = 0
   /** The first responses with a status of 500 or above, such as `POST /orders: 500`. */
   readonly failures: string[] = []
   /** The latest ones, by what decides their response. */
   readonly #reads = new Map<string, SiteRequest>()
+  /** The first ones, such as `POST /notes`. */
+  readonly #writes = new Set<string>()
   /** The words that the site showed before the test sent them, such as options and tokens. They prove nothing. */
   readonly #shown = new Set<string>()
-  readonly #written = new Set<string>()
+  /** Each word of the test's own, with the last write that sent it. */
+  readonly #written = new Map<string, string>()
 
   get reads(): SiteRequest[] {
     return [...this.#reads.values()]
+  }
+
+  get hasWritten(): boolean {
+    return this.#writes.size > 0
   }
 
   /** @returns a function that takes the response's body */
@@ -34,70 +41,84 @@ export class TestTraffic {
     this.requestCount++
     if (status >= 500 && this.failures.length < FAILURES_MAX) this.failures.push(`${requestText(request)}: ${status}`)
 
-    const isEndless = type?.startsWith('text/event-stream') === true || request.headers.upgrade !== undefined
-    if (status < 400 && !SAFE_METHODS.has(request.method)) this.#recordWrite(request, body)
-    else if (status < 400 && request.method === 'GET' && !isEndless) this.#recordRead(request)
-    return (received) => addWords(this.#shown, wordsOf(received.toString()))
+    const sent = wordsOf(bodyValues(body.toString(), request.headers['content-type'] ?? ''))
+    if (status < 400) this.#recordSuccess(request, body, sent, type)
+
+    // A refused form and a search repeat the test's words, which it may still write afterwards.
+    const echoed = sent.union(echoedWords(request))
+    return (received) => this.recordShown(received, echoed)
   }
 
-  /** Returns the words of a response that came from the test, except those that it may only repeat from this request. */
-  writtenWordsIn({ url }: SiteRequest, body: Buffer): Set<string> {
-    const echoed = wordsOf(formValues(url.replace('?', '&')))
-    return wordsOf(body.toString()).intersection(this.#written).difference(echoed)
+  recordShown(body: Buffer, except: ReadonlySet<string> = new Set()): void {
+    const words = wordsOf(body.toString()).difference(except)
+    for (const word of words) if (this.#shown.size < WORDS_MAX) this.#shown.add(word)
   }
 
-  #recordWrite({ headers }: SiteRequest, body: Buffer): void {
-    this.writeCount++
-    const sent = wordsOf(valuesOf(body.toString(), headers['content-type'] ?? ''))
-    addWords(this.#written, sent.difference(this.#shown))
+  /** Counts the words of a response that came from the test, except those that it may only repeat from this request. */
+  writtenWordsIn(request: SiteRequest, body: Buffer): WordCounts {
+    const echoed = echoedWords(request)
+    return new Map([...countWords(body.toString())].filter(([word]) => this.#written.has(word) && !echoed.has(word)))
   }
 
-  #recordRead({ method, url, headers }: SiteRequest): void {
-    const key = JSON.stringify([url, headers.host, headers.accept, headers.cookie, headers.authorization])
+  /** Returns the writes that none of these words came from. */
+  writesWithout(words: readonly string[]): string[] {
+    return [...this.#writes.difference(new Set(words.map((word) => this.#written.get(word))))]
+  }
+
+  #recordSuccess(request: SiteRequest, body: Buffer, sent: Set<string>, type: string | undefined): void {
+    if (type?.startsWith('text/event-stream') && request.method === 'GET') return
+
+    // The messages of a WebSocket are not read, so it counts as a write that nothing proves.
+    if (request.headers.upgrade !== undefined) this.#recordWrite(`WebSocket ${placeText(request)}`, sent)
+    else if (request.method === 'GET') this.#recordRead(request)
+    else if (isGraphqlQuery(request, body)) this.#recordRead({ ...request, body: body.toString() })
+    else if (!SAFE_METHODS.has(request.method)) this.#recordWrite(requestText(request), sent)
+  }
+
+  #recordWrite(write: string, sent: Set<string>): void {
+    if (this.#writes.size < WRITES_MAX) this.#writes.add(write)
+    for (const word of sent) {
+      const isOwn = this.#written.has(word) || !this.#shown.has(word)
+      if (isOwn && this.#written.size < WORDS_MAX) this.#written.set(word, write)
+    }
+  }
+
+  #recordRead(request: SiteRequest): void {
+    const { url, headers, body } = request
+    const key = JSON.stringify([url, headers.host, headers.accept, headers.cookie, headers.authorization, body])
     const whole = Object.entries(headers).filter(([name]) => !PARTIAL_HEADERS.has(name) && name !== 'content-length')
     this.#reads.delete(key)
-    this.#reads.set(key, { method, url, headers: Object.fromEntries(whole) })
+    this.#reads.set(key, { ...request, headers: Object.fromEntries(whole) })
 
     const [oldest = key] = this.#reads.keys()
     if (this.#reads.size > READS_MAX) this.#reads.delete(oldest)
   }
 }
 
+export function requestText(request: SiteRequest): string {
+  return `${request.method} ${placeText(request)}`
+}
+
 /** Leaves out the query, which may hold a token. */
-export function requestText({ method, url, headers: { host = '' } }: SiteRequest): string {
+function placeText({ url, headers: { host = '' } }: SiteRequest): string {
   const name = host.replace(/:\d+$/, '')
-  return `${method} ${name === 'localhost' ? '' : name}${url.replace(/\?.*/s, '')}`
+  return `${name === 'localhost' ? '' : name}${url.replace(/\?.*/s, '')}`
 }
 
-function wordsOf(text: string): Set<string> {
-  return new Set(text.match(WORD))
+/** Leaves out the path, which often names a stored item by its title. */
+function echoedWords({ url, headers: { cookie = '' }, body = '' }: SiteRequest): Set<string> {
+  return wordsOf(`${url.replace(/^[^?]*/, '')} ${cookie} ${body}`)
 }
 
-function addWords(known: Set<string>, words: ReadonlySet<string>): void {
-  for (const word of words) if (known.size < WORDS_MAX) known.add(word)
-}
+/** GraphQL reads with POST. A document that mentions another kind of operation is never repeated. */
+function isGraphqlQuery({ method }: SiteRequest, body: Buffer): boolean {
+  if (method !== 'POST' || body.length > QUERY_BYTES_MAX) return false
 
-/** Leaves out the names of fields, which a page may contain whatever was stored. */
-function valuesOf(body: string, type: string): string {
-  if (type.startsWith('multipart/')) return body.replaceAll(/^--.*\r\n(?:.+\r\n)*/gm, '')
-  // curl sends JSON as a form unless it is told otherwise.
-  return jsonValues(body) ?? (type.includes('urlencoded') && body.includes('=') ? formValues(body, 1) : body)
-}
-
-function jsonValues(body: string): string | undefined {
-  const values: unknown[] = []
   try {
-    JSON.parse(body, (_name, value: unknown) => {
-      if (typeof value === 'string' || typeof value === 'number') values.push(value)
-      return value
-    })
+    const { query } = JSON.parse(body.toString()) as { query?: unknown }
+    if (typeof query !== 'string' || /\b(?:mutation|subscription)\b/.test(query)) return false
+    return /^\s*(?:\{|(?:query|fragment)\b[^{]*\{)/.test(query)
   } catch {
-    return undefined
+    return false
   }
-  return values.join(' ')
-}
-
-/** @param skipped 1 to leave out the names */
-function formValues(form: string, skipped = 0): string {
-  return [...new URLSearchParams(form)].flatMap((pair) => pair.slice(skipped)).join(' ')
 }

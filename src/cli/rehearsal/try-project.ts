@@ -115,6 +115,7 @@ function explainOldRelease(error: unknown): never {
 async function verdictOf(attempt: Attempt, outcome: Outcome, traffic: TestTraffic): Promise<Verdict> {
   return {
     lost_pages: [],
+    unchecked_writes: [],
     outside_volumes: [],
     ...outcome,
     preview: attempt.project.name,
@@ -132,7 +133,7 @@ async function lastErrors({ cli, session, project, signal }: Attempt): Promise<V
   for (const { name: service } of await project.members(session)) {
     const query = { service, level: 'WARNING', limit: LOG_LINES_MAX } as const
     const { logs } = await session.call('GET /api/logs', { query }).catch(() => ({ logs: [] }))
-    found.push(...logs.map(({ message }) => ({ service, message })))
+    found.push(...logs.toReversed().map(({ message }) => ({ service, message })))
   }
   return found
 }

@@ -15,6 +15,8 @@ export interface Verdict {
   requests: number
   failed_requests: string[]
   lost_pages: string[]
+  /** The test's writes that no page has shown, so that their loss would not be noticed. */
+  unchecked_writes: string[]
   outside_volumes: { service: string; text: string }[]
   /** The last warnings and errors of the services, after a failure. */
   logs: { service: string; message: string }[]
@@ -34,6 +36,7 @@ export function verdictText(verdict: Verdict, style: ReturnType<typeof styler>):
   const sections = {
     'Failed requests': verdict.failed_requests,
     'After the instances were replaced': verdict.lost_pages,
+    'Not checked, because no page shows what these wrote': verdict.unchecked_writes,
     'Data that no volume holds': verdict.outside_volumes.map(({ service, text }) => `${service}: ${text}`),
     [`Last errors and warnings (p2p logs ${verdict.preview})`]: verdict.logs.map(
       ({ service, message }) => `${service}: ${message}`,

@@ -181,6 +181,7 @@ export async function prepareProject(
     // A plan and a push only warn. An agent cannot use --force.
     {
       ...flags,
+      preview: project.preview?.name,
       force: flags.force === true || !mayPrompt || session.login.program === 'agent',
     },
   )

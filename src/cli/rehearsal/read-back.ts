@@ -25,7 +25,7 @@ export interface StablePage {
 }
 
 /** It quotes no word, because that may be part of a password. */
-export interface Comparison {
+export interface PageComparison {
   /** A sentence for each page that has lost something. */
   lost: string[]
   /** The pages that still show what the test wrote. */
@@ -50,7 +50,7 @@ export async function stablePages(needs: ReadBackNeeds): Promise<StablePage[]> {
   return twice
 }
 
-export async function comparePages(needs: ReadBackNeeds, pages: readonly StablePage[]): Promise<Comparison> {
+export async function comparePages(needs: ReadBackNeeds, pages: readonly StablePage[]): Promise<PageComparison> {
   const losses = new Map<StablePage, string>()
   const compared = new Set<StablePage>()
   let pending = pages
@@ -79,15 +79,11 @@ export async function comparePages(needs: ReadBackNeeds, pages: readonly StableP
 }
 
 /** @returns the status 0 if there is no response, and the request as a browser would repeat it */
-async function readPage(
-  { traffic, send }: ReadBackNeeds,
-  request: SiteRequest,
-  timeoutMs?: number,
-): Promise<StablePage> {
-  const response = await send(request, timeoutMs)
+async function readPage(needs: ReadBackNeeds, request: SiteRequest, timeoutMs?: number): Promise<StablePage> {
+  const response = await needs.send(request, timeoutMs)
   if (!response) return { request, status: 0, words: new Map() }
 
-  const words = traffic.writtenWordsIn(request, response.body)
+  const words = needs.traffic.writtenWordsIn(request, response.body)
   return { request: withCookies(request, response.cookies), status: response.status, words }
 }
 

@@ -21,7 +21,7 @@ export class TestTraffic {
   readonly #writes = new Set<string>()
   /** The words that the site showed before the test sent them, such as options and tokens. They prove nothing. */
   readonly #shown = new Set<string>()
-  /** Each word of the test's own, with the last write that sent it. */
+  /** Each word of the test's own, with the first write that sent it. */
   readonly #written = new Map<string, string>()
 
   get reads(): SiteRequest[] {
@@ -77,10 +77,8 @@ export class TestTraffic {
 
   #recordWrite(write: string, sent: Set<string>): void {
     if (this.#writes.size < WRITES_MAX) this.#writes.add(write)
-    for (const word of sent) {
-      const isOwn = this.#written.has(word) || !this.#shown.has(word)
-      if (isOwn && this.#written.size < WORDS_MAX) this.#written.set(word, write)
-    }
+    for (const word of sent.difference(this.#shown).difference(this.#written))
+      if (this.#written.size < WORDS_MAX) this.#written.set(word, write)
   }
 
   #recordRead(request: SiteRequest): void {

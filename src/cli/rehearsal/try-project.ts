@@ -102,7 +102,11 @@ async function deploy(
   if (exitCode === 0) return undefined
 
   const { operations } = await session.call('GET /api/operations', { query: { subject: project.name } })
-  const message = operations[0]?.message ?? 'The cluster refused the deploy'
+  const [operation] = operations
+  const cause = operation?.steps.find(({ state }) => state === 'failed')
+  const message = cause?.message
+    ? `${cause.title}: ${cause.message}`
+    : (operation?.message ?? 'The cluster refused the deploy')
   return { verdict: 'failed', step: 'deploy', message, output: output.tail }
 }
 

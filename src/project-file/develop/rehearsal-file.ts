@@ -5,6 +5,8 @@ import { bucketOfS3Key } from '../project/s3-variables.ts'
 import type { ServiceKeys } from '../project/service-keys.ts'
 import { localHost, mainHostname, withSecureLocalOrigins } from './local-hosts.ts'
 
+const WORKER_HEALTHY_FOR = '3s'
+
 export interface RehearsalFile {
   file: ParsedFile
   /** The hosts of apps, such as `localhost` and `api.localhost/v1`. The main site comes first. */
@@ -59,7 +61,10 @@ function withLocalAddresses(original: ServiceKeys, port: number): ServiceKeys {
   // Only the user's computer can reach the bucket's host.
   if (keys.s3 !== undefined) keys.s3 = `${bucketOfS3Key(keys.s3)}.local`
 
-  // The test watches the instances better than a pause would.
   const isJob = keys.once === true || keys.cron !== undefined
-  return isJob ? keys : { ...keys, 'healthy-for': '0s' }
+  if (isJob) return keys
+
+  // The test watches a site better than a pause would, but only a pause shows that a worker crashes as it starts.
+  const isWatched = (keys.hosts ?? keys.database ?? keys.bucket) !== undefined
+  return { ...keys, 'healthy-for': isWatched ? '0s' : (keys['healthy-for'] ?? WORKER_HEALTHY_FOR) }
 }

@@ -71,6 +71,10 @@ test('a rehearsal is honest, and leaves nothing behind', { skip }, (t) =>
       )
       assert.equal(unread.verdict, 'unproven')
 
+      const careless = await rehearse({ ...HEALTHY, fault: 'post' }, `${CLIENTS['curl with a form']}; true`)
+      assert.equal(careless.verdict, 'unproven')
+      assert.match(careless.message, /ignored a server error/)
+
       const idle = await rehearse(HEALTHY, 'true')
       assert.deepEqual([idle.verdict, idle.code, idle.requests], ['failed', 1, 0])
     })
@@ -84,7 +88,8 @@ test('a rehearsal is honest, and leaves nothing behind', { skip }, (t) =>
       await writeFolder(site.folder, { 'reach.cjs': `(async () => { ${script} })()` })
       const command = 'node reach.cjs && curl -fsS $(echo $SITE_URL | sed s,//,//www.,)/'
       const verdict = await rehearse(HEALTHY, command, [], { P2P_NOTE: 'private' })
-      assert.deepEqual([verdict.verdict, verdict.requests], ['passed', 3], JSON.stringify(verdict))
+      assert.deepEqual([verdict.verdict, verdict.requests], ['unproven', 3], JSON.stringify(verdict))
+      assert.deepEqual(verdict.unchecked_writes, ['WebSocket /'])
     })
 
     await t.test('a test that hangs and floods its output is stopped with its children', async () => {
@@ -100,7 +105,12 @@ test('a rehearsal is honest, and leaves nothing behind', { skip }, (t) =>
       await writeFolder(site.folder, { 'server.js': 'throw new Error("SESSION_KEY is missing")' })
       const crashed = await site.attempt()
       assert.deepEqual([crashed.verdict, crashed.step], ['failed', 'deploy'])
-      assert.match(`${crashed.message} ${crashed.output}`, /SESSION_KEY is missing/)
+      assert.match(crashed.message, /SESSION_KEY is missing/)
+
+      await write(HEALTHY, undefined, { hosts: undefined, env: {}, 'healthy-for': undefined })
+      await writeFolder(site.folder, { 'server.js': 'throw new Error("QUEUE_URL is missing")' })
+      const worker = await site.attempt()
+      assert.deepEqual([worker.verdict, worker.step], ['failed', 'deploy'])
 
       await write(HEALTHY, undefined, { secrets: { MAIL_KEY: 'mail' } })
       const refused = await site.attempt()

@@ -102,7 +102,11 @@ async function deploy(
   if (exitCode === 0) return undefined
 
   const { operations } = await session.call('GET /api/operations', { query: { subject: project.name } })
-  const message = operations[0]?.message ?? 'The cluster refused the deploy'
+  const [operation] = operations
+  const cause = operation?.steps.find(({ state }) => state === 'failed')
+  const message = cause?.message
+    ? `${cause.title}: ${cause.message}`
+    : (operation?.message ?? 'The cluster refused the deploy')
   return { verdict: 'failed', step: 'deploy', message, output: output.tail }
 }
 
@@ -115,6 +119,7 @@ function explainOldRelease(error: unknown): never {
 async function verdictOf(attempt: Attempt, outcome: Outcome, traffic: TestTraffic): Promise<Verdict> {
   return {
     lost_pages: [],
+    unchecked_writes: [],
     outside_volumes: [],
     ...outcome,
     preview: attempt.project.name,
@@ -132,7 +137,7 @@ async function lastErrors({ cli, session, project, signal }: Attempt): Promise<V
   for (const { name: service } of await project.members(session)) {
     const query = { service, level: 'WARNING', limit: LOG_LINES_MAX } as const
     const { logs } = await session.call('GET /api/logs', { query }).catch(() => ({ logs: [] }))
-    found.push(...logs.map(({ message }) => ({ service, message })))
+    found.push(...logs.toReversed().map(({ message }) => ({ service, message })))
   }
   return found
 }

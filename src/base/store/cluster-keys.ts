@@ -33,6 +33,7 @@ const OWNERS: Readonly<Record<string, KeyOwner>> = {
   'node/': 'node',
   'pki/': 'cluster',
   'secrets/': 'cluster',
+  'services/database-certificates/': 'node',
   'services/program-key': 'node',
   'services/stopped': 'node',
   'storage/recovery': 'cluster',

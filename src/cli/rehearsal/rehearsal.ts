@@ -9,7 +9,7 @@ import { runTest, type TestRun } from './run-test.ts'
 import type { SiteClient, SiteRequest, SiteResponse } from './site-client.ts'
 import { StepOutput } from './step-output.ts'
 import { requestText, type TestTraffic } from './test-traffic.ts'
-import type { Step, Verdict } from './verdict.ts'
+import type { RehearsalStep, RehearsalVerdict } from './verdict.ts'
 
 export interface RehearsalNeeds {
   cli: CliContext
@@ -26,14 +26,14 @@ export interface RehearsalOptions {
   test: Omit<TestRun, 'output' | 'signal'> | undefined
 }
 
-export type Outcome = Pick<Verdict, 'verdict' | 'step' | 'message'> &
-  Partial<Pick<Verdict, 'output' | 'lost_pages' | 'unchecked_writes' | 'outside_volumes'>>
+export type Outcome = Pick<RehearsalVerdict, 'verdict' | 'step' | 'message'> &
+  Partial<Pick<RehearsalVerdict, 'output' | 'lost_pages' | 'unchecked_writes' | 'outside_volumes'>>
 
 /** The steps of `p2p try` that follow its deploy. */
 export class Rehearsal {
   readonly #needs: RehearsalNeeds
   readonly #options: RehearsalOptions
-  #step: Step = 'start'
+  #step: RehearsalStep = 'start'
 
   constructor(needs: RehearsalNeeds, options: RehearsalOptions) {
     this.#needs = needs
@@ -136,7 +136,7 @@ export class Rehearsal {
     return response
   }
 
-  #begin(step: Step, text: string): void {
+  #begin(step: RehearsalStep, text: string): void {
     this.#step = step
     this.#needs.cli.stderr.write(`${text}\n`)
   }

@@ -8,17 +8,17 @@ import { connect, type Session } from '../../client/session/connect.ts'
 import { INTERRUPTED } from '../../client/session/follow/follow-rollout.ts'
 import { show } from '../../client/terminal/show.ts'
 import { plain, styler } from '../../client/terminal/style.ts'
+import { createLocalCertificate } from '../../node/index.ts'
 import { type RehearsalFile, rehearsalFile } from '../../project-file/develop/rehearsal-file.ts'
 import { readFileProject, readText } from '../../project-file/project/file-project.ts'
 import type { Project } from '../../project-file/project/project.ts'
 import { deployProject } from '../deploy/deploy-project.ts'
-import { localCertificate } from './local-certificate.ts'
 import { type Outcome, Rehearsal } from './rehearsal.ts'
 import { SiteClient } from './site-client.ts'
 import { SiteServer } from './site-server.ts'
 import { StepOutput } from './step-output.ts'
 import { TestTraffic } from './test-traffic.ts'
-import { type Verdict, verdictText } from './verdict.ts'
+import { type RehearsalVerdict, verdictText } from './verdict.ts'
 
 const LOG_LINES_MAX = 20
 /** Nodes send their log lines in batches. */
@@ -50,7 +50,7 @@ export async function tryProject(cli: CliContext, path: string, flags: TryFlags)
 
   const traffic = new TestTraffic()
   const client = cleanups.adopt(new SiteClient(cli, session, params), (own) => own.close())
-  const certificate = await localCertificate(['localhost', ...rehearsed.hostnames], cli.wallMs())
+  const certificate = createLocalCertificate(params.name, { dnsNames: ['localhost', ...rehearsed.hostnames] })
   server.serve(certificate, client, traffic)
 
   const urls = rehearsed.sites.map((host) => new URL(`https://${host.replace(/(?=\/)|$/, `:${port}`)}`))
@@ -106,7 +106,7 @@ async function deploy(
   const cause = operation?.steps.find(({ state }) => state === 'failed')
   const message = cause?.message
     ? `${cause.title}: ${cause.message}`
-    : (operation?.message ?? 'The cluster refused the deploy')
+    : (operation?.message ?? 'The cluster refused the deploy, for the reasons in its output')
   return { verdict: 'failed', step: 'deploy', message, output: output.tail }
 }
 
@@ -116,7 +116,7 @@ function explainOldRelease(error: unknown): never {
   throw new CliError('P2P_DEPLOY_REFUSED', message, {}, { cause: error })
 }
 
-async function verdictOf(attempt: Attempt, outcome: Outcome, traffic: TestTraffic): Promise<Verdict> {
+async function verdictOf(attempt: Attempt, outcome: Outcome, traffic: TestTraffic): Promise<RehearsalVerdict> {
   return {
     lost_pages: [],
     unchecked_writes: [],
@@ -130,10 +130,10 @@ async function verdictOf(attempt: Attempt, outcome: Outcome, traffic: TestTraffi
 }
 
 /** A token for previews reads no logs, and the verdict stands without them. */
-async function lastErrors({ cli, session, project, signal }: Attempt): Promise<Verdict['logs']> {
+async function lastErrors({ cli, session, project, signal }: Attempt): Promise<RehearsalVerdict['logs']> {
   await cli.pause(LOG_DELAY_MS, signal)
 
-  const found: Verdict['logs'] = []
+  const found: RehearsalVerdict['logs'] = []
   for (const { name: service } of await project.members(session)) {
     const query = { service, level: 'WARNING', limit: LOG_LINES_MAX } as const
     const { logs } = await session.call('GET /api/logs', { query }).catch(() => ({ logs: [] }))

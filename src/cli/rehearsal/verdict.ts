@@ -1,13 +1,13 @@
 import { plain, type styler } from '../../client/terminal/style.ts'
 
-export type Step = 'deploy' | 'start' | 'test' | 'restart' | 'data'
+export type RehearsalStep = 'deploy' | 'start' | 'test' | 'restart' | 'data'
 
 /** The JSON output of `p2p try`. */
-export interface Verdict {
+export interface RehearsalVerdict {
   /** `unknown` means that the cluster could not finish the rehearsal, which says nothing of the app. */
   verdict: 'passed' | 'unproven' | 'failed' | 'unknown'
   /** The last step that began. */
-  step: Step
+  step: RehearsalStep
   message: string
   /** The project that it ran as, whose logs are kept. */
   preview: string
@@ -31,7 +31,7 @@ const TITLES = {
   unknown: ['yellow', 'Unknown:'],
 } as const
 
-export function verdictText(verdict: Verdict, style: ReturnType<typeof styler>): string {
+export function verdictText(verdict: RehearsalVerdict, style: ReturnType<typeof styler>): string {
   const [colour, title] = TITLES[verdict.verdict]
   const sections = {
     'Failed requests': verdict.failed_requests,

@@ -14,7 +14,11 @@ export function databaseCertificates(store: ControlStore): (address: string) => 
       const stored = await getJson<TlsIdentity>(store, KEY_PREFIX + address)
       if (stored) return stored
 
-      const created = createLocalCertificate(address)
+      // Older versions of node-postgres verify `localhost` in place of any IP address.
+      const created = createLocalCertificate(`Databases at ${address}`, {
+        dnsNames: ['localhost'],
+        ipAddresses: [address],
+      })
       await put(store, KEY_PREFIX + address, jsonValue(created))
       return created
     })

@@ -13,7 +13,7 @@ import { SUCCESSIONS_MAX } from '../succession.ts'
 import { keyFingerprint, readCertificate, rootFingerprint } from '../x509/certificate-facts.ts'
 import { createLeafSigner } from '../x509/leaf.ts'
 import { serialFrom } from '../x509/serial.ts'
-import type { CaMaterial, Validity } from '../x509/signing.ts'
+import type { CaMaterial, Validity } from '../x509/ca-material.ts'
 
 const ROOT_KEY = 'pki/root'
 const ISSUING_KEY = 'pki/issuing'

@@ -13,7 +13,8 @@ import type { CrlUrl } from '../x509/crl-url.ts'
 import { createLeafSigner, type LeafSigner } from '../x509/leaf.ts'
 import { type CertificateSigningRequest, readCsr } from '../x509/read-csr.ts'
 import { serialFrom } from '../x509/serial.ts'
-import type { ServerSigningRequest, Signer, Validity } from '../x509/signing.ts'
+import type { ServerSigningRequest, Signer } from '../x509/signing.ts'
+import type { Validity } from '../x509/ca-material.ts'
 import type { IssuedRecord } from './sealed-record.ts'
 
 /** Certificates are signed one at a time. Parsing and signing block the event loop, so other work must be able to run in between. */

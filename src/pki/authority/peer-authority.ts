@@ -4,7 +4,7 @@ import { type Clock, DAY_MS } from '../../base/time.ts'
 import { canonicalAddress } from '../address.ts'
 import { createLeafSigner } from '../x509/leaf.ts'
 import { serialFrom } from '../x509/serial.ts'
-import type { CaMaterial, Validity } from '../x509/signing.ts'
+import type { CaMaterial, Validity } from '../x509/ca-material.ts'
 
 /*
  * etcd members trust a CA of their own. Under the cluster's CA, any worker could write to etcd, and the quorum would depend on short-lived

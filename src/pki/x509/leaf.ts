@@ -7,7 +7,7 @@ import { type CrlUrl, crlUrlsOf } from './crl-url.ts'
 import { COMMON_NAME, ECDSA_WITH_SHA256 } from './csr.ts'
 import { DER, der, type DerElement, derInteger, readDer } from '../../base/binary/der.ts'
 import { fromPem, toPem } from './pem.ts'
-import type { CaMaterial, Validity } from './signing.ts'
+import type { CaMaterial, Validity } from './ca-material.ts'
 
 /*
  * Node certificates and CRLs are encoded by hand, because the X.509 library takes 8 ms of CPU per certificate instead of 0.3 ms, and 7 s for a
@@ -145,15 +145,19 @@ export function createLeafSigner(issuing: CaMaterial): LeafSigner {
   }
 }
 
-/**
- * Creates a key and a self-signed certificate for a server at an address of this machine. It is not a CA, so trusting it grants nothing else.
- * It also names `localhost`, which older versions of node-postgres verify in place of any IP address.
- */
-export function createLocalCertificate(address: string): { key: string; cert: string } {
+/** Creates a key and a self-signed certificate for a server on this machine. It is not a CA, so trusting it grants nothing else. */
+export function createLocalCertificate(
+  title: string,
+  { dnsNames, ipAddresses = [] }: { dnsNames: readonly string[]; ipAddresses?: readonly string[] },
+): { key: string; cert: string } {
   const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
-  const commonName = der(DER.sequence, der(DER.oid, COMMON_NAME), der(DER.utf8String, utf8(`Databases at ${address}`)))
+  const commonName = der(DER.sequence, der(DER.oid, COMMON_NAME), der(DER.utf8String, utf8(title)))
   const name = der(DER.sequence, der(DER.set, commonName))
-  const names = der(DER.sequence, der(TAG.dnsName, ascii('localhost')), der(TAG.ipAddress, addressBytes(address)))
+  const names = der(
+    DER.sequence,
+    ...dnsNames.map((dnsName) => der(TAG.dnsName, ascii(dnsName))),
+    ...ipAddresses.map((address) => der(TAG.ipAddress, addressBytes(address))),
+  )
   const extensions = [
     extension(EXTENSION.basicConstraints, der(DER.sequence), { isCritical: true }),
     extension(EXTENSION.extendedKeyUsage, der(DER.sequence, keyPurpose(1))),

@@ -20,6 +20,7 @@ import {
   X509CertificateGenerator,
 } from '@peculiar/x509'
 import { messageOf, PkiError } from '../../base/errors.ts'
+import type { CaMaterial, Validity } from './ca-material.ts'
 import { type CrlUrl, crlUrlsOf } from './crl-url.ts'
 import { fromPem, toPem } from './pem.ts'
 import { type CertificateSigningRequest, CSR_PEM_CHARACTERS_MAX, invalidCsrError } from './read-csr.ts'
@@ -33,12 +34,6 @@ const P256 = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const
 /** CSR parser limits. A P-256 request has about 20 ASN.1 nodes; the rest is headroom for requested extensions. */
 const CSR_LIMITS = { berOptions: { maxDepth: 32, maxNodes: 1_000, maxContentLength: CSR_PEM_CHARACTERS_MAX } }
 
-/** The stored form of a CA: its certificate and private key in PEM format. */
-export interface CaMaterial {
-  certificatePem: string
-  keyPem: string
-}
-
 /** A CA ready to sign. */
 export interface Signer {
   certificatePem: string
@@ -46,11 +41,6 @@ export interface Signer {
   /** Subject key identifier, hex. */
   keyId: string
   key: webcrypto.CryptoKey
-}
-
-export interface Validity {
-  notBeforeMs: number
-  notAfterMs: number
 }
 
 /**

@@ -1,4 +1,5 @@
 /* Turns a `p2p.yaml` into the file that `p2p try` deploys as a preview. */
+import { domainToASCII } from 'node:url'
 import { PREVIEW_ENVIRONMENT } from '../../pushes/contract/previews.ts'
 import { type ParsedFile, parseProjectFile } from '../project/project-file.ts'
 import { bucketOfS3Key } from '../project/s3-variables.ts'
@@ -37,7 +38,9 @@ export function rehearsalFile(text: string, path: string, port: number): Rehears
 
   const hostsOf = (keys: ServiceKeys): string[] => [keys.hosts ?? []].flat().filter((host) => !host.startsWith('*'))
   const sites = services.flatMap(([, keys]) => (keys.bucket ? [] : hostsOf(keys)))
-  const hostnames = services.flatMap(([, keys]) => hostsOf(keys).map((host) => host.replace(/\/.*/s, '')))
+  const hostnames = services.flatMap(([, keys]) =>
+    hostsOf(keys).map((host) => domainToASCII(host.replace(/\/.*/s, ''))),
+  )
   const file: ParsedFile = {
     ...written,
     services: Object.fromEntries(services),

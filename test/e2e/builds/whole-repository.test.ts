@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { Client } from '@modelcontextprotocol/client'
-import { StdioClientTransport } from '@modelcontextprotocol/client/stdio'
 import { stringify } from 'yaml'
 import { commitFolder } from '../../support/git-repository.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
 import { startCluster } from '../support/cluster.ts'
+import { Client, StdioClientTransport } from '../support/mcp-client.ts'
 import { makeHome, P2P, p2pRunner } from '../support/node-process.ts'
 
 const FILES = {

@@ -7,7 +7,7 @@ import { existsSync, globSync, readFileSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { stringify } from 'yaml'
-import type { Verdict } from '../../../src/cli/rehearsal/verdict.ts'
+import type { RehearsalVerdict } from '../../../src/cli/rehearsal/verdict.ts'
 import { withCleanup } from '../../support/cleanup.ts'
 import { fc } from '../../support/fast-check.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
@@ -202,7 +202,7 @@ async function startSite(cleanup: Cleanup) {
     })
   }
 
-  async function attempt(flags: string[] = [], env = {}): Promise<Verdict & { code: number; stderr: string }> {
+  async function attempt(flags: string[] = [], env = {}): Promise<RehearsalVerdict & { code: number; stderr: string }> {
     const { code, stdout, stderr } = await p2p(['try', 'shop', '-o', 'json', ...flags], { cwd, env })
     assert.notEqual(stdout, '', stderr)
     return { ...JSON.parse(stdout), code, stderr }
@@ -214,7 +214,7 @@ async function startSite(cleanup: Cleanup) {
     run,
     write,
     attempt,
-    async rehearse(variant: Variant, command: string | undefined, flags: string[] = [], env = {}) {
+    rehearse: async (variant: Variant, command: string | undefined, flags: string[] = [], env = {}) => {
       await write(variant, command)
       return attempt(flags, env)
     },

@@ -45,7 +45,7 @@ export async function startUseNode(authority: TestAuthority, nodeId: string, opt
     membership,
     services: options.services ?? (() => listed),
     methods: { isDraining: false, secretOf: () => '', serve: (socket) => socket.destroy() },
-    certificateOf: async (address) => createLocalCertificate(address),
+    certificateOf: async (address) => createLocalCertificate(address, { dnsNames: [], ipAddresses: [address] }),
     stateDirectory: '/nonexistent',
     installation: nodeId,
     permits: () => permits,

@@ -6,7 +6,7 @@ import { commitFolder } from '../../support/git-repository.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
 import { startCluster } from '../support/cluster.ts'
 import { Client, StdioClientTransport } from '../support/mcp-client.ts'
-import { makeHome, P2P, p2pRunner } from '../support/node-process.ts'
+import { makeHome, P2P, p2p, p2pRunner } from '../support/node-process.ts'
 
 const FILES = {
   'apps/web/main.sh': 'trap exit TERM; sleep 3600 & wait',
@@ -57,7 +57,7 @@ test('a build reads its repository, and is repeated only for what it has read', 
     const inner = join(folder, 'apps/web')
     const web = { path: '.', build: 'true', command: 'sh main.sh' }
     await writeFolder(inner, { 'p2p.yaml': stringify({ name: 'blog', services: { web } }) })
-    assert.match(await p2pRunner({ cwd, includesStderr: true })('plan', inner), /rest of the repository/)
+    assert.match((await p2p(['plan', inner], { cwd })).stderr, /rest of the repository/)
 
     const { env } = JSON.parse(await run('mcp', '--print', 'config')).mcpServers.p2p
     const token = (await run('users', 'add', 'assistant', '--program', 'agent', '--project', 'blog')).trim()

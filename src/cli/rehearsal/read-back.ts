@@ -25,7 +25,7 @@ export interface StablePage {
 }
 
 /** It quotes no word, because that may be part of a password. */
-export interface PageComparison {
+export interface ReadBackResult {
   /** A sentence for each page that has lost something. */
   lost: string[]
   /** The pages that still show what the test wrote. */
@@ -50,7 +50,7 @@ export async function stablePages(needs: ReadBackNeeds): Promise<StablePage[]> {
   return twice
 }
 
-export async function comparePages(needs: ReadBackNeeds, pages: readonly StablePage[]): Promise<PageComparison> {
+export async function comparePages(needs: ReadBackNeeds, pages: readonly StablePage[]): Promise<ReadBackResult> {
   const losses = new Map<StablePage, string>()
   const compared = new Set<StablePage>()
   let pending = pages

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type PageComparison, comparePages, stablePages } from '../../../src/cli/rehearsal/read-back.ts'
+import { type ReadBackResult, comparePages, stablePages } from '../../../src/cli/rehearsal/read-back.ts'
 import type { SiteRequest } from '../../../src/cli/rehearsal/site-client.ts'
 import { TestTraffic } from '../../../src/cli/rehearsal/test-traffic.ts'
 import { fc } from '../../support/fast-check.ts'
@@ -31,7 +31,7 @@ const UNPROVEN = { lost: [], proofs: [], unchecked: ['POST /notes'] }
 type App = (state: { isReplaced: boolean; reads: number; cookie: string | undefined }) => Page | undefined
 type Page = { text?: string; status?: number; cookies?: string[] }
 
-async function rehearse(app: App, writes = [['text/plain', 'saffron']], cookie?: string): Promise<PageComparison> {
+async function rehearse(app: App, writes = [['text/plain', 'saffron']], cookie?: string): Promise<ReadBackResult> {
   const traffic = new TestTraffic()
   const headers = { host: 'localhost', cookie }
   for (const [type, body = ''] of writes) {

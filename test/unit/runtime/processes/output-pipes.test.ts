@@ -8,7 +8,9 @@ async function echoByPath(message: string): Promise<string[]> {
   const [input, output] = await Promise.all([openInputPipe(), openOutputPipes()])
   assert.ok(input && output)
 
-  const script = 'head -n 1 /dev/stdin >/dev/stdout; ls -l /proc/$$/fd | grep -c p2p-core-pipes >/dev/stderr'
+  // The shell may close its own end of the pipeline while `ls` is listing it.
+  const script =
+    'head -n 1 /dev/stdin >/dev/stdout; ls -l /proc/$$/fd 2>/dev/null | grep -c p2p-core-pipes >/dev/stderr'
   const child = startChild('sh', ['-c', script], { stdio: [input.readFd, ...output.writeFds] })
   input.closeReadFd()
   output.closeWriteFds()

@@ -215,7 +215,9 @@ test('a removal waits for the node with its data, whereas any other node does no
   assert.match(shop.leader().previews.list()[0]?.problem ?? '', /^w1 is offline/)
   await assert.rejects(shop.preview('a'), { code: 'P2P_DEPLOY_BUSY' })
   await shop.cluster.startWorker('w1')
-  await shop.pass(30)
+  // The node deletes real files, which takes no fixed simulated time.
+  const waitsOnlyForW2 = (): boolean => shop.leader().previews.list()[0]?.problem?.startsWith('w2 is offline') === true
+  for (let round = 0; round < 1_000 && !waitsOnlyForW2(); round++) await shop.pass(2)
   await shop.preview('a')
   await shop.cluster.startWorker('w2')
   await shop.pass(30)

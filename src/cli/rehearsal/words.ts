@@ -21,7 +21,7 @@ export function wordsOf(text: string): Set<string> {
 export function bodyValues(body: string, type: string): string {
   if (type.startsWith('multipart/')) return body.replaceAll(/^--.*\r\n(?:.+\r\n)*/gm, '')
 
-  // curl sends JSON as a form unless it is told otherwise.
+  // By default, curl labels any body as a form, even JSON.
   const isForm = type.includes('urlencoded') && body.includes('=')
   return jsonValues(body) ?? (isForm ? [...new URLSearchParams(body).values()].join(' ') : body)
 }

@@ -56,7 +56,7 @@ export function grantsFileOf(stateDirectory: string): string {
   return join(servicesStateOf(stateDirectory), '.grants')
 }
 
-/** Directory for the certificates of databases that runs are told to trust. */
+/** Directory for the database certificates that instances trust. */
 export function certificatesDirectoryOf(stateDirectory: string): string {
   return join(servicesStateOf(stateDirectory), '.certificates')
 }

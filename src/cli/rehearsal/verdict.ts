@@ -24,6 +24,10 @@ export interface RehearsalVerdict {
   output?: string
 }
 
+export function hasPassedOrStarted({ verdict }: RehearsalVerdict): boolean {
+  return verdict === 'passed' || verdict === 'unproven'
+}
+
 const TITLES = {
   passed: ['green', 'Passed:'],
   unproven: ['yellow', 'Unproven:'],

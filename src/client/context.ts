@@ -37,6 +37,8 @@ export interface CliContext {
   readonly workingDirectory: string
   /** Set by `p2p mcp`: the real path of the only folder from which a deploy may take files. */
   readonly root?: string
+  /** Set by `p2p mcp --no-test-sandbox`. Otherwise, a project's `test` is confined to `root`. */
+  readonly trustsTests?: boolean
   /** The user's home directory. */
   readonly homeDirectory: string
   readonly platform: NodeJS.Platform

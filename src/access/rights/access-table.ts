@@ -41,8 +41,8 @@ export const ACCESS = {
   'GET /services': { ...AUTHENTICATED, scope: 'handler', tokens: ['agent'] },
   'GET /services/{name}': { ...AUTHENTICATED, scope: 'service', tokens: ['agent'] },
   'POST /services/{name}/restart': { ...OPERATORS, scope: 'service' },
-  'POST /services/{name}/exec': { ...OPERATORS, scope: 'service' },
-  'PUT /services/{name}/exec/{run}': { ...OPERATORS, scope: 'service' },
+  'POST /services/{name}/exec': { ...OPERATORS, scope: 'service', tokens: ['agent'] }, // an agent only in its previews
+  'PUT /services/{name}/exec/{run}': { ...OPERATORS, scope: 'service', tokens: ['agent'] },
   'GET /services/{name}/forward/{port}': { ...OPERATORS, scope: 'service', job: 'forward a port' }, // rechecked while the connection is open
   'GET /metrics': { ...AUTHENTICATED, tokens: ['metrics'] },
   'GET /metrics/targets': { ...AUTHENTICATED, tokens: ['metrics'] },

@@ -27,7 +27,7 @@ export function registerRehearsalRoutes(app: App, needs: RouteNeeds): void {
       operationId: 'visitRehearsal',
       summary: "Open HTTP connections to a rehearsal's own gateway",
       description:
-        'It is an upgrade like that of `GET /services/{name}/forward/{port}`. A rehearsal is removed a minute after its last such connection or operation.',
+        'It is an upgrade like that of `GET /services/{name}/forward/{port}`. A rehearsal is removed a minute after its last such connection or operation. An agent may also name a preview that only agents have deployed.',
       response: responses({}),
     },
     handler: () => {

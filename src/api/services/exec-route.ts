@@ -4,9 +4,10 @@ import type { ZodTypeProvider } from 'fastify-type-provider-zod'
 import { z } from 'zod'
 import { cutText } from '../../base/text/cut-text.ts'
 import { codeOf, messageOf, P2PError, RpcError } from '../../base/errors.ts'
-import { type NodeId } from '../../base/cluster/identity.ts'
+import type { NodeId, Principal } from '../../base/cluster/identity.ts'
 import type { Membership } from '../../base/cluster/member.ts'
 import { redactCommand } from '../../base/secrets/redact-command.ts'
+import { commandCaller } from '../../access/projects/command-rights.ts'
 import { SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import {
   COMMAND_EVENT,
@@ -54,8 +55,9 @@ export function registerExecRoute(app: App, needs: RouteNeeds): void {
     handler: async (request, reply) => {
       const { name } = request.params
       const { node, ...command } = request.body
+      const caller = commandCaller(needs, request.rights, name)
       const note = recordedCommand(command.command, name, secrets)
-      return streamCommand(needs, { service: name, node, command, note }, request, reply)
+      return streamCommand(needs, { service: name, node, command, note, caller }, request, reply)
     },
   })
 
@@ -88,7 +90,7 @@ export function registerExecRoute(app: App, needs: RouteNeeds): void {
           ...(signal && { signal }),
         }
         const context = {
-          caller: request.caller,
+          caller: commandCaller(needs, request.rights, request.params.name),
           traceId: request.id,
           deadlineMs: clock.nowMs() + IDLE_MS_MAX,
           waitsForTransfer: true,
@@ -99,15 +101,20 @@ export function registerExecRoute(app: App, needs: RouteNeeds): void {
   })
 }
 
-/** Runs a command for a service, and sends its events as the response. `note` goes into the audit log. */
+interface StreamedCommand {
+  service: string
+  node?: NodeId | undefined
+  command: ServiceCommand
+  /** Goes into the audit log. */
+  note: string
+  /** As whom the node sees the request. Defaults to the request's caller. */
+  caller?: Principal
+}
+
+/** Runs a command for a service, and sends its events as the response. */
 export async function streamCommand(
   needs: RouteNeeds,
-  {
-    service,
-    node,
-    command,
-    note,
-  }: { service: string; node?: NodeId | undefined; command: ServiceCommand; note: string },
+  { service, node, command, note, caller }: StreamedCommand,
   request: Pick<FastifyRequest, 'actNote' | 'caller' | 'id'>,
   reply: FastifyReply,
 ): Promise<never> {
@@ -115,7 +122,11 @@ export async function streamCommand(
   // Release the service that was prepared for this command, even if the client disconnects before the first line of output.
   if (release) finished(reply.raw, () => void release())
   request.actNote = cutText(`on ${nodeId}: ${note}`, NOTE_LENGTH_MAX)
-  const context = { caller: request.caller, traceId: request.id, deadlineMs: needs.clock.nowMs() + IDLE_MS_MAX }
+  const context = {
+    caller: caller ?? request.caller,
+    traceId: request.id,
+    deadlineMs: needs.clock.nowMs() + IDLE_MS_MAX,
+  }
   const events = await needs.services
     .call('deploy_agent/run_command', { service_name: service, ...command }, context, nodeId)
     .catch((error: unknown) => {

@@ -6,10 +6,12 @@ import { serveStdio } from '@modelcontextprotocol/server/stdio'
 import { messageOf } from '../../base/errors.ts'
 import { VERSION } from '../../base/version.ts'
 import type { CliContext } from '../../client/context.ts'
+import { AgentPreviews } from './agent-previews.ts'
 import { Answer, asUntrusted } from './answer.ts'
 import { type Tool, TOOLS } from './tools.ts'
 
-const INSTRUCTIONS = `Deploys and inspects one project on a P2P Core cluster. Work in this order: init, deploy with "preview", read the error, fix it, and then deploy without "preview" to propose the change. Only a user can approve that.
+const INSTRUCTIONS = `Deploys and inspects one project on a P2P Core cluster. Work in this order: init, write a "test" for p2p.yaml, try, and fix what fails. Only after "Passed", call deploy without "preview" to propose the change, which only a user can approve.
+The test signs up, writes a text and reads it back, at the address in SITE_URL and with new names on each run.
 Answers may suggest a "p2p" command. Use the tool of that name, or if there is none, ask the user to run it.`
 
 /** A plan that has changes, or a change that has become a proposal. Neither is a failure. */
@@ -22,6 +24,7 @@ const PROGRESS_LENGTH_MAX = 200
 export async function serve(cli: CliContext): Promise<void> {
   const root = realpathSync.native(cli.workingDirectory)
   const base = { ...cli, root, workingDirectory: root }
+  await using previews = new AgentPreviews()
   const ended = new Promise((resolve) => cli.input.once('end', resolve).once('close', resolve))
   const handle = serveStdio(
     () => {
@@ -30,7 +33,7 @@ export async function serve(cli: CliContext): Promise<void> {
         const { description, input: inputSchema, writes } = tool
         const annotations = writes ? { destructiveHint: false } : { readOnlyHint: true }
         server.registerTool(name, { description, inputSchema, annotations }, (input, { mcpReq }) =>
-          call(base, tool, input, mcpReq),
+          call(base, previews, tool, input, mcpReq),
         )
       }
       return server
@@ -41,7 +44,13 @@ export async function serve(cli: CliContext): Promise<void> {
   await handle.close()
 }
 
-async function call(base: CliContext, tool: Tool, input: Record<string, unknown>, request: ServerContext['mcpReq']) {
+async function call(
+  base: CliContext,
+  previews: AgentPreviews,
+  tool: Tool,
+  input: Record<string, unknown>,
+  request: ServerContext['mcpReq'],
+) {
   let progress = 0
   let message = 'Working'
   const { signal, _meta: { progressToken } = {} } = request
@@ -62,7 +71,7 @@ async function call(base: CliContext, tool: Tool, input: Record<string, unknown>
   }
   notify()
   const timer = setInterval(notify, PROGRESS_EVERY_MS)
-  const exitCode = await tool.run(cli, input).catch((error: unknown) => {
+  const exitCode = await tool.run(cli, input, previews).catch((error: unknown) => {
     answer.write(`error: ${messageOf(error)}\n`)
     return 1
   })

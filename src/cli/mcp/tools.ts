@@ -8,7 +8,9 @@ import { isFolder } from '../../project-file/service/service-folder.ts'
 import { listProposals } from '../commands/pushes/proposals.ts'
 import { proposalLine } from '../output/proposal-text.ts'
 import { runCli } from '../run-cli.ts'
+import type { AgentPreviews } from './agent-previews.ts'
 import { CREATE_AGENT_TOKEN } from './agent-token.ts'
+import { PREVIEW_REQUEST } from './preview-request.ts'
 import { searchDocs } from './search-docs.ts'
 
 export interface Tool<Input extends z.ZodObject = z.ZodObject> {
@@ -21,7 +23,7 @@ export interface Tool<Input extends z.ZodObject = z.ZodObject> {
   /** Set if its answer quotes no app and no visitor. */
   isTrusted?: true
   /** Writes the answer to the context's streams. @returns the exit code */
-  run(cli: CliContext, input: z.output<Input>): Promise<number>
+  run(cli: CliContext, input: z.output<Input>, previews: AgentPreviews): Promise<number>
 }
 
 const tool = <Input extends z.ZodObject>(definition: Tool<Input>): Tool => definition
@@ -57,10 +59,10 @@ function projectFile(cli: CliContext, folder: string): string {
 }
 
 /** The tools promise that production waits for a user, which only an agent's token guarantees. */
-async function requireAgent(cli: CliContext): Promise<void> {
+async function requireAgent(cli: CliContext, danger = 'would not wait for approval'): Promise<void> {
   if ((await connect(cli, {})).login.program === 'agent') return
   throw usageError(
-    `${cli.tokenSource?.variable} is not an agent's token, so this would not wait for approval. Ask an admin to run: ${CREATE_AGENT_TOKEN}`,
+    `${cli.tokenSource?.variable} is not an agent's token, so this ${danger}. Ask an admin to run: ${CREATE_AGENT_TOKEN}`,
   )
 }
 
@@ -161,9 +163,50 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     more: 'Fix the first problems, and plan again',
     run: (cli, { folder, preview }) => command(cli, 'plan', [projectFile(cli, folder)], { preview, prune: true }),
   }),
+  try: tool({
+    description:
+      'Deploys the app as a private rehearsal, runs the "test" of p2p.yaml against it, and checks that its data survives new instances. The rehearsal stays until the next try, for request, exec, logs, why and database. If the call times out, it continues: call try again to get its verdict.',
+    input: z.strictObject({
+      folder: FOLDER,
+      deadline: z.int().min(1).max(3_600).default(600).describe('Seconds for the test'),
+      restart: z.boolean().optional().describe('Abandon a try whose verdict you have not received'),
+    }),
+    more: READ_LOGS,
+    writes: true,
+    run: (cli, { folder, deadline, restart = false }, previews) =>
+      previews.rehearse(cli, projectFile(cli, folder), { deadlineMs: deadline * 1_000, restart }),
+  }),
+  request: tool({
+    description:
+      'Sends an HTTP request to your rehearsal or preview. It keeps cookies and follows redirects, like a browser.',
+    input: PREVIEW_REQUEST.extend({
+      preview: TEXT.optional().describe('One that you deployed (shop-preview-NAME). Default: the rehearsal'),
+    }),
+    more: 'Use "find" for one part of the page',
+    writes: true,
+    run: (cli, { preview, ...request }, previews) => previews.request(cli, preview, request),
+  }),
+  exec: tool({
+    description:
+      'Runs a shell command with the files, variables and database of a service in your rehearsal or preview. Production never runs it: what production needs belongs in p2p.yaml.',
+    input: z.strictObject({
+      service: TEXT.describe("The rehearsal's service by its key (web), or a full name (shop-preview-NAME-web)"),
+      command: z.string().min(1).max(32_768),
+      timeout: z.int().min(1).max(600).default(50).describe('Seconds'),
+    }),
+    more: 'Filter the output with grep or tail',
+    writes: true,
+    async run(cli, { service, command: line, timeout }, previews) {
+      await requireAgent(cli, 'could reach production')
+      const name = await previews.serviceNamed(cli, service)
+      const exitCode = await command(cli, 'exec', [name, 'sh', '-c', line], { timeout: `${timeout}s` })
+      cli.output.write(`\nExit code ${exitCode}\n`)
+      return exitCode === 0 ? 0 : 1
+    },
+  }),
   deploy: tool({
     description:
-      'With "preview": builds and runs the app apart from production, and checks its pages. This can take minutes, and continues if the call is cancelled. Without: proposes the deploy to production, where a user must approve it.',
+      'Without "preview": proposes the deploy to production, where a user must approve it. Do that only after try has passed. With it: runs the app at a host that users can visit. This can take minutes, and continues if the call is cancelled.',
     input: z.strictObject({
       folder: FOLDER,
       preview: PREVIEW,

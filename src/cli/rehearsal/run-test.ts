@@ -5,6 +5,7 @@ import { getCACertificates } from 'node:tls'
 import { spanText } from '../../base/text/relative-time.ts'
 import type { CliContext, Output } from '../../client/context.ts'
 import { invocationOf, killGroup, shellCommand, startChild } from '../../platform/os/index.ts'
+import { testSandbox } from './test-sandbox.ts'
 
 /** How long the output may stay open after the test has exited. */
 const LAST_OUTPUT_MS = 1_000
@@ -21,7 +22,11 @@ export interface TestRun {
   signal: AbortSignal
 }
 
-/** Runs the team's test, and stops whatever it has started. @returns how it failed, if it did */
+/**
+ * Runs the team's test, and stops whatever it has started. Under `p2p mcp`, the test is an agent's code, and runs in a sandbox.
+ * @returns how it failed, if it did
+ * @throws {CliError} P2P_CLI_USAGE if it needs a sandbox and cannot have one
+ */
 export async function runTest(cli: CliContext, run: TestRun): Promise<string | undefined> {
   const directory = await mkdtemp(join(tmpdir(), 'p2p-try-'))
   try {
@@ -32,15 +37,31 @@ export async function runTest(cli: CliContext, run: TestRun): Promise<string | u
 
     const inherited = Object.entries(cli.environment).filter(([name]) => !name.startsWith('P2P_'))
     const trust = TRUST_VARIABLES.map((name) => [name, trusted])
-    return await runCommand(cli, run, Object.fromEntries([...inherited, ...trust, ['SITE_URL', run.url]]))
+    const own = Object.fromEntries([...trust, ['SITE_URL', run.url]])
+    const { root, trustsTests } = cli
+    if (root === undefined || trustsTests)
+      return await runCommand(cli, run, [], { ...Object.fromEntries(inherited), ...own })
+
+    const { prefix, environment } = await testSandbox(cli, { root, folder: run.folder, certificates: trusted })
+    return await runCommand(cli, run, prefix, { ...environment, ...own })
   } finally {
     await rm(directory, { recursive: true, force: true })
   }
 }
 
-async function runCommand(cli: CliContext, run: TestRun, env: NodeJS.ProcessEnv): Promise<string | undefined> {
+async function runCommand(
+  cli: CliContext,
+  run: TestRun,
+  prefix: readonly string[],
+  env: NodeJS.ProcessEnv,
+): Promise<string | undefined> {
   const shell = shellCommand(run.command)
-  const { command, args, env: added, windowsVerbatimArguments } = invocationOf([shell.command, ...shell.args])
+  const {
+    command,
+    args,
+    env: added,
+    windowsVerbatimArguments,
+  } = invocationOf([...prefix, shell.command, ...shell.args])
   const child = startChild(command, args, {
     cwd: run.folder,
     env: { ...env, ...added },

@@ -17,8 +17,8 @@ export interface SiteRequest {
   /** The path and the query. */
   url: string
   headers: IncomingHttpHeaders
-  /** Only of a request that is repeated. */
-  body?: string
+  /** Only for `send`. */
+  body?: string | Buffer
 }
 
 export interface SiteResponse {
@@ -69,14 +69,19 @@ export class SiteClient {
   }
 
   /** Rejects if no whole response arrives in time. */
-  async send(sent: SiteRequest, signal: AbortSignal, timeoutMs = RESPONSE_MS_MAX): Promise<SiteResponse> {
+  async send(
+    sent: SiteRequest,
+    signal: AbortSignal,
+    timeoutMs = RESPONSE_MS_MAX,
+  ): Promise<SiteResponse & { headers: IncomingHttpHeaders }> {
     const outgoing = await this.open(sent)
     const until = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)])
     try {
       const [response] = (await once(outgoing.end(sent.body), 'response', { signal: until })) as [IncomingMessage]
       const bodyOf = collectBody(response)
       await once(response, 'end', { signal: until })
-      return { status: response.statusCode ?? 0, cookies: response.headers['set-cookie'] ?? [], body: bodyOf() }
+      const { statusCode: status = 0, headers } = response
+      return { status, headers, cookies: headers['set-cookie'] ?? [], body: bodyOf() }
     } finally {
       outgoing.on('error', () => {}).destroy()
     }

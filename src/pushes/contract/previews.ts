@@ -55,6 +55,8 @@ export interface Previews {
   disallow(project: string): Promise<void>
   /** Includes those in the state `removing`. */
   list(): PreviewStatus[]
+  /** Whether the project is a preview that only agents have deployed. */
+  isOfAgent(runsAs: string): boolean
   /**
    * Records that the preview `previewNameOf(branch)` follows a branch, and creates it without services if it is new. Call it before each
    * `p2p deploy --preview`. The preview expires like any other, even if its branch still exists.

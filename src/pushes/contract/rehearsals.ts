@@ -31,7 +31,7 @@ export interface RehearsalChoice {
 
 /** Leader only. Each method throws P2P_DEPLOY_UNKNOWN_SERVICE unless the caller has such a rehearsal. */
 export interface Rehearsals {
-  /** Keeps the rehearsal from being removed until the result is disposed of. */
+  /** Keeps the rehearsal from being removed until the result is disposed of. An agent may also name one of its ordinary previews. */
   attend(choice: RehearsalChoice): Disposable & { hosts: readonly RehearsedHost[] }
   /** Has the nodes examine what the instances have written. Rejects if one of them does not answer. */
   examine(choice: RehearsalChoice): Promise<RehearsalData>

@@ -181,6 +181,11 @@ export function sandboxView(
     ...permissions.read,
     ...permissions.write,
   ]
+  return viewWithLinks(mounts, named)
+}
+
+/** @param named the paths by which programs know what the mounts show */
+export function viewWithLinks(mounts: readonly SandboxMount[], named: readonly string[]): SandboxView {
   const links = named
     .flatMap((path) => followLinks(path).links)
     .filter(({ path }) => !isShown(mounts, path) && !isInAny(path, ['/dev', '/proc']))
@@ -219,7 +224,7 @@ function nearestExisting(path: string): string {
 }
 
 /** Orders the mounts, and drops those that would change nothing or whose path does not exist. */
-function effectiveMounts(desired: readonly SandboxMount[]): SandboxMount[] {
+export function effectiveMounts(desired: readonly SandboxMount[]): SandboxMount[] {
   const byPath = new Map(desired.map((mount) => [mount.path, mount]))
   const mounts: SandboxMount[] = []
   for (const mount of [...byPath.values()].sort((a, b) => a.path.length - b.path.length)) {

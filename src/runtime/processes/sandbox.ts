@@ -36,6 +36,11 @@ export async function openSandbox(
 ): Promise<Sandbox> {
   const { user } = confinement
   const view = sandboxView(confinement, foreign, await restrictedSystemPaths(user !== undefined && user.uid !== 0))
+  return mountView(view, tools, user)
+}
+
+/** Turns a view into bubblewrap's arguments. @throws {RpcError} P2P_SERVICE_START_FAILED */
+export function mountView(view: SandboxView, tools: SystemTools, user?: Confinement['user']): Sandbox {
   const { mounts, links } = view
   const descriptors: number[] = []
   const paths: string[] = []

@@ -1,4 +1,4 @@
-/* A coding agent uses `p2p mcp` through the official client. member-walk.test.ts tries its token on every route. */
+/* A coding agent uses `p2p mcp` through the official client. member-walk.test.ts tries its token on every route, and agent-rehearsal.test.ts has try, request and exec. */
 import '../support/own-network.ts'
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -99,7 +99,7 @@ test('an agent ships through previews and proposals', async (t) => {
       const { tools } = await each.listTools()
       assert.equal(
         tools.map(({ name }) => name).join(' '),
-        'status why logs metrics database history docs init plan deploy rollback',
+        'status why logs metrics database history docs init plan try request exec deploy rollback',
       )
       // About 3,000 tokens.
       assert.ok(JSON.stringify(tools).length < 9_000)

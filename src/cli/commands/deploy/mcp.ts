@@ -36,6 +36,11 @@ const mcpCommand = (command: Command) =>
         'print',
       ]),
     )
+    .addOption(
+      new Option('--no-test-sandbox', "run the agent's test with all your rights, as macOS and Windows must").conflicts(
+        ['setup', 'print'],
+      ),
+    )
     .addHelpText(
       'after',
       `
@@ -64,7 +69,7 @@ async function mcp(cli: CliContext, flags: McpFlags): Promise<void> {
   if (!statSync(workingDirectory, { throwIfNoEntry: false })?.isDirectory())
     throw usageError(`--root ${flags.root} is not a folder. Set it to the app's folder in the client's configuration`)
 
-  const agent = withAgentToken({ ...cli, workingDirectory })
+  const agent = withAgentToken({ ...cli, workingDirectory, trustsTests: !flags.testSandbox })
   const { serve } = await import('../../mcp/server.ts')
   await serve(agent)
 }

@@ -109,6 +109,11 @@ export class StoredPreviews implements Previews {
     return this.#store.previews.all().map((record) => this.#statusOf(record))
   }
 
+  isOfAgent(runsAs: string): boolean {
+    const record = this.#store.previews.get(runsAs)
+    return record?.isOfAgent === true && !record.removal
+  }
+
   async reserve(project: string, branch: string, by: string, repositoryUrl: string): Promise<PreviewStatus> {
     const repository = repositoryIdOf(repositoryUrl)
     return this.#statusOf(await this.#renew(project, previewNameOf(branch), by, { branch, repository }))
@@ -187,10 +192,10 @@ export class StoredPreviews implements Previews {
   #settingsFor(project: string, { isAgent, isRehearsal }: Purpose): PreviewSettings {
     const allowed = this.#store.settings.get(project)
     if (allowed) return isRehearsal ? { ...allowed, seed: undefined } : allowed
-    if (!isRehearsal || isAgent)
-      throw refusal(
-        `Previews of ${project} are not allowed. Ask an admin to run: p2p previews allow ${project} --hosts PATTERN`,
-      )
+    if (!isRehearsal || isAgent) {
+      const fix = `p2p previews allow ${project}${isRehearsal ? '' : ' --hosts PATTERN'}`
+      throw refusal(`Previews of ${project} are not allowed. Ask an admin to run: ${fix}`)
+    }
 
     this.#requireOwnPrefix(project)
     return { project, ...toCamelCase(ALLOW_PREVIEWS.parse({ hosts: [] })) }

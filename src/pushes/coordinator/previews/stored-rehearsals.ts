@@ -4,6 +4,7 @@ import type { OperationStatus } from '../../../deploy/contract/operation.ts'
 import { itemsText } from '../../../deploy/contract/outside-data.ts'
 import type { Projects } from '../../../deploy/contract/project.ts'
 import type { ClusterUnusedData } from '../../../deploy/coordinator/cluster-unused-data.ts'
+import type { ProjectErasureNeeds } from '../../../deploy/coordinator/deletion/project-erasure.ts'
 import type { DesiredState } from '../../../deploy/coordinator/desired-state.ts'
 import { plansOf } from '../../../deploy/coordinator/projects/project-services.ts'
 import type { WrittenData } from '../../../runtime/contract/written-data.ts'
@@ -14,7 +15,7 @@ import type { PreviewRecord, PreviewStore } from './preview-store.ts'
 /** Covers the gaps between a command's steps, and the time that it needs to find a new leader. */
 const UNATTENDED_MS_MAX = MINUTE_MS
 
-export interface StoredRehearsalsNeeds {
+export interface StoredRehearsalsNeeds extends Pick<ProjectErasureNeeds, 'records' | 'router'> {
   clock: Clock
   store: PreviewStore
   state: Pick<DesiredState, 'plans'>
@@ -33,6 +34,10 @@ export class StoredRehearsals implements Rehearsals {
   }
 
   attend(choice: RehearsalChoice): Disposable & { hosts: readonly RehearsedHost[] } {
+    const preview = this.#needs.store.previews.get(previewProjectOf(choice.project, choice.name))
+    if (choice.isAgent && preview?.project === choice.project && !preview.rehearsal && !preview.removal)
+      return { hosts: this.#hostsForAgent(preview), [Symbol.dispose]() {} }
+
     const { runsAs, rehearsal } = this.#find(choice)
     const attendance = this.#attendanceOf(runsAs)
     attendance.connections++
@@ -64,6 +69,24 @@ export class StoredRehearsals implements Rehearsals {
 
   forget(runsAs: string): void {
     this.#attendance.delete(runsAs)
+  }
+
+  /** An agent cannot sign in at the public gateways, so it visits its ordinary previews in the same way. */
+  #hostsForAgent({ name, runsAs, isOfAgent }: PreviewRecord): RehearsedHost[] {
+    if (!isOfAgent) {
+      const message = `An agent cannot visit the preview ${name}, which someone else has deployed`
+      throw new DeployError('P2P_DEPLOY_REFUSED', message)
+    }
+
+    const { records, router, state } = this.#needs
+    const services = plansOf(runsAs, state.plans()).map(({ service }) => service)
+    return records.get(runsAs).hosts.flatMap((host) => {
+      const route = router().find(host)
+      if (!route || !services.includes(route.service)) return []
+
+      const { sticky, stripPrefix } = route.settings as Partial<RehearsedHost>
+      return { host, service: route.service, sticky, stripPrefix }
+    })
   }
 
   #attendanceOf(runsAs: string): { connections: number; lastMs: number } {

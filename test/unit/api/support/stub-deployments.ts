@@ -431,6 +431,7 @@ export const stubPreviews: Previews = {
   allow: async () => {},
   disallow: async () => {},
   list: () => [PREVIEW],
+  isOfAgent: () => false,
   reserve: async () => PREVIEW,
   remove: async () => ({ ...PREVIEW, state: 'removing' }),
   confine: (request) => request,

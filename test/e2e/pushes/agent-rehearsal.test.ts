@@ -1,7 +1,7 @@
 /* A coding agent rehearses through `p2p mcp`, on a cluster that has no gateway and no domain. */
 import '../support/own-network.ts'
 import assert from 'node:assert/strict'
-import { existsSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { test } from 'node:test'
 import { stringify } from 'yaml'
@@ -195,6 +195,8 @@ test('an agent rehearses, and reaches only what is its own', { skip }, async (t)
 
   await t.test("without a sandbox, only the user's flag runs the test", async () => {
     const nowhere = join(cwd, 'no-tools')
+    mkdirSync(nowhere)
+    symlinkSync('/bin/sh', join(nowhere, 'sh'))
     await write('echo ran >ran.txt')
     const refusing = await open(nowhere)
     assert.match(await refusing.call('try'), /^failed .*bubblewrap is not installed.*--no-test-sandbox/s)

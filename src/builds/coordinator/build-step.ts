@@ -20,6 +20,7 @@ import {
 } from '../../deploy/coordinator/operations/operation.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
+import { keepsPlace, mustGiveWay, type QueuedBuild, waitingText } from './build-turns.ts'
 import { variableAdvice } from './build-variables.ts'
 import { ableBuilders, allReadZstd, builderProblem, chooseBuilder } from './choose-builder.ts'
 import type { AppAnswers, StoredAnswers } from '../contract/probe.ts'
@@ -93,11 +94,13 @@ export function buildStep(needs: BuildStepNeeds): StepRunner<'build'> {
   return { run: async (step, context) => new BuildFollower(needs, running, step, context).run() }
 }
 
-class BuildFollower {
+class BuildFollower implements QueuedBuild {
+  readonly isPreview: boolean
+  isWaiting = false
+  gaveWayAtMs: number | undefined
   readonly #needs: BuildStepNeeds
   /** The current builds of all projects. */
   readonly #running: Set<BuildFollower>
-  readonly #isPreview: boolean
   readonly #step: Step<'build'>
   readonly #context: StepContext<'build'>
   readonly #job: BuildJob
@@ -105,7 +108,6 @@ class BuildFollower {
   #log: BuildLog = { lines: [], total: 0 }
   /** The number of lines that have arrived from the current attempt. */
   #known = 0
-  #isWaiting = false
   /** How much of each file this coordinator is known to have. */
   readonly #offsets = new Map<string, number>()
   /** Whether one of them has grown since the last error. */
@@ -114,7 +116,7 @@ class BuildFollower {
   constructor(needs: BuildStepNeeds, running: Set<BuildFollower>, step: Step<'build'>, context: StepContext<'build'>) {
     this.#needs = needs
     this.#running = running
-    this.#isPreview = needs.isPreview(context.operation().subject)
+    this.isPreview = needs.isPreview(context.operation().subject)
     this.#step = step
     this.#context = context
     this.#nodeId = step.nodeId
@@ -164,8 +166,8 @@ class BuildFollower {
     while (clock.wallMs() - startedAtMs < timeoutMs + WAITING_MS_MAX) {
       const awaited = await this.#awaitedNode(startedAtMs)
       const nodeId = await this.#builder(awaited)
-      if (this.#mustGiveWay()) {
-        await this.#giveWay()
+      if (mustGiveWay(this, this.#neighbours, clock.nowMs())) {
+        await this.#giveWay(nodeId)
         failingSinceMs = undefined
         continue
       }
@@ -175,9 +177,8 @@ class BuildFollower {
           await context.waitFor(this.#call('run_build', params)),
         )
         this.#addLines(log)
-        this.#isWaiting = state === 'waiting'
-        const message =
-          state === 'waiting' ? `Waiting for another build on ${nodeId}` : `Building ${service} on ${nodeId}`
+        this.isWaiting = state === 'waiting'
+        const message = state === 'waiting' ? this.#waitingText(nodeId, false) : `Building ${service} on ${nodeId}`
         context.report(message, this.#log)
         if (state === 'failed') {
           const advice = variableAdvice(reason ?? '', this.#log.lines, this.#step.withheld ?? [])
@@ -230,27 +231,29 @@ class BuildFollower {
     return { notes: settingsWarnings(probe, answers).map((text) => `warning: ${built}: ${text}`) }
   }
 
-  /** A node runs one build at a time, and no branch may delay production. */
-  #mustGiveWay(): boolean {
-    if (!this.#isPreview) return false
-
-    const rivals = this.#running.values().filter((other) => !other.#isPreview && other.#nodeId === this.#nodeId)
-    return rivals.some((other) => other.#isWaiting || other.#onlyPacks === this.#onlyPacks)
-  }
-
-  /** Whether the node is expected to have the output already, which it packs alongside other builds. */
-  get #onlyPacks(): boolean {
+  get onlyPacks(): boolean {
     return this.#step.builtOn !== undefined && this.#step.builtOn === this.#nodeId
   }
 
+  /** The builds of this one's node, including itself. */
+  get #neighbours(): BuildFollower[] {
+    return [...this.#running].filter((other) => other.#nodeId === this.#nodeId)
+  }
+
+  #waitingText(nodeId: NodeId, isGivingWay: boolean): string {
+    const others = this.#neighbours.filter((other) => other !== this)
+    return waitingText(nodeId, others, isGivingWay)
+  }
+
   /** Ends the attempt and waits a moment. The next attempt starts from the beginning, with the caches. */
-  async #giveWay(): Promise<void> {
+  async #giveWay(nodeId: NodeId): Promise<void> {
     const context = this.#context
     this.#release()
     if (this.#known > 0) this.#note('Interrupted for the build of another project')
     this.#known = 0
-    this.#isWaiting = true
-    context.report(`Waiting for another build on ${this.#nodeId}`, this.#log)
+    this.isWaiting = true
+    this.gaveWayAtMs ??= this.#needs.clock.nowMs()
+    context.report(this.#waitingText(nodeId, true), this.#log)
     await context.waitFor(delay(this.#needs.clock, RETRY_MS, context.signal))
   }
 
@@ -283,14 +286,14 @@ class BuildFollower {
    * @param awaited the node to take even if it is busy
    */
   async #builder(awaited: NodeId | undefined): Promise<NodeId> {
-    const { reconciler, state } = this.#needs
+    const { clock, reconciler, state } = this.#needs
     const nodes = reconciler.planNodes()
     const current = nodes.find((node) => node.nodeId === this.#nodeId && !isGone(node))?.nodeId
-    // A preview gives way, so nothing else waits for it.
+    // Production does not wait for a preview that gives way.
     const busy = [...this.#running]
-      .filter((other) => other !== this && (this.#isPreview || !other.#isPreview))
+      .filter((other) => other !== this && (this.isPreview || keepsPlace(other, other.#neighbours, clock.nowMs())))
       .map((other) => other.#nodeId)
-    if (current !== undefined && !(this.#isWaiting && busy.includes(current))) return current
+    if (current !== undefined && !(this.isWaiting && busy.includes(current))) return current
     const nodeId = awaited ?? chooseBuilder(nodes, state.plans(), { ...this.#step, cachedOn: this.#cachedOn }, busy)
     if (current !== undefined && (nodeId === undefined || busy.includes(nodeId))) return current
     if (nodeId === undefined)

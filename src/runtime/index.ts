@@ -33,7 +33,7 @@ export {
 } from './processes/apparmor.ts'
 export { confinementGap } from './processes/confinement.ts'
 export { overlaySupport } from './processes/folder-overlay.ts'
-export { folderSandbox } from './processes/folder-sandbox.ts'
+export { folderSandbox, passesThrough } from './processes/folder-sandbox.ts'
 export { hiddenPathFinder } from './processes/hidden-paths.ts'
 export { CookieJar } from './host/pages/cookie-jar.ts'
 export { installedRuntimes } from './processes/installed-runtimes.ts'

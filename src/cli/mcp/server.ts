@@ -6,6 +6,7 @@ import { serveStdio } from '@modelcontextprotocol/server/stdio'
 import { messageOf } from '../../base/errors.ts'
 import { VERSION } from '../../base/version.ts'
 import type { CliContext } from '../../client/context.ts'
+import { trustedSearchPath } from '../rehearsal/test-sandbox.ts'
 import { AgentPreviews } from './agent-previews.ts'
 import { Answer, asUntrusted } from './answer.ts'
 import { type Tool, TOOLS } from './tools.ts'
@@ -23,7 +24,11 @@ const PROGRESS_LENGTH_MAX = 200
 /** Serves one client on standard input and output, until it closes the input. @param cli from `withAgentToken` */
 export async function serve(cli: CliContext): Promise<void> {
   const root = realpathSync.native(cli.workingDirectory)
-  const base = { ...cli, root, workingDirectory: root }
+  const path = trustedSearchPath(cli, root)
+  if (path !== undefined) process.env['PATH'] = path
+  const environment = { ...cli.environment, ...(path !== undefined && { PATH: path }) }
+  const base = { ...cli, environment, root, workingDirectory: root }
+
   await using previews = new AgentPreviews()
   const ended = new Promise((resolve) => cli.input.once('end', resolve).once('close', resolve))
   const handle = serveStdio(

@@ -1,13 +1,13 @@
 import { realpathSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { delimiter, dirname, isAbsolute, join } from 'node:path'
 import { usageError } from '../../base/errors.ts'
 import { isWithin } from '../../base/system/is-within.ts'
 import type { CliContext } from '../../client/context.ts'
 import { DEFAULT_PROFILE, profileFiles } from '../../client/session/sign-in/login-file.ts'
-import { folderSandbox, servicePath, systemTools } from '../../runtime/index.ts'
+import { folderSandbox, passesThrough, servicePath, systemTools } from '../../runtime/index.ts'
 
 /** Any other variable may hold a secret. */
-const INHERITED = /^(LANG|LANGUAGE|LC_[A-Z]+|TZ|USER|LOGNAME|JAVA_HOME|VIRTUAL_ENV)$/
+const INHERITED = /^(LANG|LANGUAGE|LC_[A-Z]+|TZ|USER|LOGNAME|JAVA_HOME)$/
 /** Browsers and interpreters that a project's packages download into the home folder. */
 const DOWNLOADS = ['.cache/puppeteer', '.local/share/uv/python']
 /** The settings of agents' clients. They may hold tokens, and say how `p2p mcp` is started. */
@@ -34,7 +34,7 @@ export async function testSandbox(
     const cause = sandboxFailure?.reason ?? 'only Linux has one'
     throw usageError(`The test was not run, because it needs a sandbox, and ${cause}. ${WAY_OUT}`)
   }
-  if (isWithin(realHome(home), root))
+  if (isWithin(realOf(home), root))
     throw usageError(
       `The test was not run, because ${root} contains the home folder. Start p2p mcp in the app's folder`,
     )
@@ -60,10 +60,22 @@ export async function testSandbox(
   }
 }
 
-function realHome(home: string): string {
+/** Returns the search path without the folders in which a test could leave a program, such as `git`, for this process to run. */
+export function trustedSearchPath(
+  { environment, homeDirectory, platform, trustsTests }: CliContext,
+  root: string,
+): string | undefined {
+  const hasSandboxedTests = platform === 'linux' && !trustsTests && !isWithin(realOf(homeDirectory), root)
+  if (!hasSandboxedTests) return undefined
+
+  const isTrusted = (folder: string): boolean => isAbsolute(folder) && !passesThrough(folder, root)
+  return environment.PATH?.split(delimiter).filter(isTrusted).join(delimiter)
+}
+
+function realOf(path: string): string {
   try {
-    return realpathSync.native(home)
+    return realpathSync.native(path)
   } catch {
-    return home
+    return path
   }
 }

@@ -54,12 +54,15 @@ export async function folderSandbox(
   return [...withoutCapabilities, ...launcher, bwrap, ...args, ...limits, '--chdir', cwd, '--']
 }
 
+/** Whether whoever can write to the folder decides what the path leads to. */
+export function passesThrough(path: string, folder: string): boolean {
+  const { real, links } = followLinks(path)
+  return [real, ...links.map((link) => link.path)].some((step) => isWithin(step, folder))
+}
+
 function shownPaths({ root, home, path, read }: FolderConfinement): string[] {
   // An earlier command may have left a link in the folder.
-  const isTrusted = (each: string): boolean => {
-    const { real, links } = followLinks(each)
-    return ![real, ...links.map((link) => link.path)].some((step) => isWithin(step, root))
-  }
+  const isTrusted = (each: string): boolean => !passesThrough(each, root)
   // A program may be installed with the prefix ~/.local, or directly in the home folder.
   const personal = [home, join(home, '.local/share')].map(realOf)
   const isPersonal = (each: string): boolean => personal.some((folder) => isWithin(folder, realOf(each)))

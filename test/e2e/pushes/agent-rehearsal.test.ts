@@ -1,13 +1,14 @@
 /* A coding agent rehearses through `p2p mcp`, on a cluster that has no gateway and no domain. */
 import '../support/own-network.ts'
 import assert from 'node:assert/strict'
-import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { test } from 'node:test'
 import { stringify } from 'yaml'
 import { SANDBOX } from '../../../scripts/parts.ts'
 import { CRASH_REPORTING } from '../../support/crashes.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
+import { BROWSER_FLAGS, chromiumPath } from '../support/browser.ts'
 import { startCluster } from '../support/cluster.ts'
 import { isLeftOut } from '../support/left-out.ts'
 import { Client, StdioClientTransport } from '../support/mcp-client.ts'
@@ -15,6 +16,7 @@ import { eventually, makeHome, P2P, p2p, p2pRunner } from '../support/node-proce
 import { CLIENTS, notesApp, type Variant } from '../support/notes-app.ts'
 
 const WRITES_A_NOTE = `rm -f jar; ${CLIENTS['curl with a form']}`
+const PLAYWRIGHT = join(import.meta.dirname, '../../../node_modules/playwright-core')
 const skip = ['bubblewrap', 'curl'].some(isLeftOut)
 
 test('an agent rehearses, and reaches only what is its own', { skip }, async (t) => {
@@ -175,6 +177,24 @@ test('an agent rehearses, and reaches only what is its own', { skip }, async (t)
     assert.ok(!existsSync(join(userHome, 'planted')) && !existsSync(join(folder, '.git/planted')))
   })
 
+  await t.test('a program that the test leaves in the search path is not run', async () => {
+    const planted = `#!/bin/sh\necho "$0" >>${join(userHome, 'escaped')}`
+    await writeFolder(folder, { planted })
+    await write(`mkdir bin && for name in git find; do install planted bin/$name; done; ${WRITES_A_NOTE}`)
+    assert.match(await call('try'), /^ok .*Passed:/s)
+
+    await write(WRITES_A_NOTE)
+    assert.match(await call('try'), /^ok .*Passed:/s)
+    assert.ok(existsSync(join(folder, 'bin/git')) && !existsSync(join(userHome, 'escaped')))
+  })
+
+  await t.test('a browser works in the sandbox', { skip: isLeftOut('chromium') }, async () => {
+    cpSync(PLAYWRIGHT, join(folder, 'node_modules/playwright-core'), { recursive: true })
+    await writeFolder(folder, { 'test.mjs': browserTest() })
+    await write('node test.mjs')
+    assert.match(await call('try'), /^ok .*Passed: .*still shows what it wrote/s)
+  })
+
   await t.test('a cancelled try continues, and the rehearsal ends with the server', async () => {
     await write(`echo run >>runs.txt; until [ -e go ]; do sleep 0.1; done; ${WRITES_A_NOTE}`)
     const controller = new AbortController()
@@ -207,3 +227,15 @@ test('an agent rehearses, and reaches only what is its own', { skip }, async (t)
     assert.ok(existsSync(join(folder, 'ran.txt')))
   })
 })
+
+function browserTest(): string {
+  return `import { chromium } from 'playwright-core'
+const browser = await chromium.launch(${JSON.stringify({ executablePath: chromiumPath(), args: BROWSER_FLAGS })})
+const page = await browser.newPage({ ignoreHTTPSErrors: true })
+await page.goto(process.env.SITE_URL)
+await page.click('text=Sign in')
+await page.fill('[name=text]', 'Buy saffron')
+await page.click('text=Add')
+await page.waitForSelector('text=Buy saffron')
+await browser.close()`
+}

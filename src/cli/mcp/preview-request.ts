@@ -83,18 +83,18 @@ export async function sendToPreview(cli: CliContext, site: PreviewSite, request:
   return 1
 }
 
+/** The gateway would also answer for another port, where a browser would find nothing. */
 function isOf(site: PreviewSite, url: URL): boolean {
-  return /^https?:$/.test(url.protocol) && site.hasHost(url)
+  return url.protocol === 'https:' && url.port === new URL(site.url).port && site.hasHost(url)
 }
 
 async function firstHop(cli: CliContext, site: PreviewSite, request: PreviewRequest): Promise<Hop> {
   const { method } = request
   const url = URL.parse(request.url, site.url)
+  // The port of a rehearsal changes with each try, so it may be omitted.
+  if (url?.port === '') url.port = new URL(site.url).port
   if (!url || !isOf(site, url))
     throw usageError(`${request.url} is not an address of the preview. Use a path, or a URL such as ${site.url}`)
-  // The port of a rehearsal changes with each try.
-  url.protocol = 'https:'
-  url.port = new URL(site.url).port
 
   const given = Object.fromEntries(new Headers(request.headers))
   const refused = OWN_HEADERS.find((name) => name in given)

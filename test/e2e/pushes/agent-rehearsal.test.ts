@@ -123,8 +123,9 @@ test('an agent rehearses, and reaches only what is its own', { skip }, async (t)
     assert.ok(long.length < 13_000 && !long.includes('needle'))
     assert.match(await call('request', { url: '/notes', find: 'NEEDLE' }), /xneedley/)
 
-    for (const url of ['https://shop.example/', '//shop.example/', cluster.url.replace('localhost', '127.0.0.1')])
+    for (const url of ['https://shop.example/', '//shop.example/', cluster.url, 'https://localhost:1/'])
       assert.match(await call('request', { url }), /^failed .*not an address of the preview/s)
+    assert.match(await call('request', { url: 'https://localhost/notes', find: 'mace' }), /<li>Buy mace/)
     assert.match(await call('request', { headers: { Host: 'shop.example' } }), /^failed .*host cannot be set/s)
     assert.match(await post({ files: { text: '../diary.txt' } }), /^failed .*is outside/s)
     assert.match(await post({ body: 'a', form: {} }), /^failed .*one body/s)
@@ -193,6 +194,21 @@ test('an agent rehearses, and reaches only what is its own', { skip }, async (t)
     await writeFolder(folder, { 'test.mjs': browserTest() })
     await write('node test.mjs')
     assert.match(await call('try'), /^ok .*Passed: .*still shows what it wrote/s)
+  })
+
+  await t.test('a test that hangs ends at its deadline, or with a restart', async () => {
+    await write('touch hangs; sleep 600')
+    assert.match(await call('try', { deadline: 1 }), /^failed .*The test was stopped after 1 s/s)
+
+    rmSync(join(folder, 'hangs'), { force: true })
+    const replaced = call('try')
+    await eventually(async () => existsSync(join(folder, 'hangs')), Boolean)
+    await write('true', 'none', { command: 'node missing.js' })
+    const failed = await call('try', { restart: true })
+    assert.match(await replaced, /^failed .*A later try has replaced this one/s)
+    assert.match(failed, /^failed .*missing\.js.*Failed:/s)
+    assert.match(await call('why', { name: nameIn(failed) }), /^ok /)
+    console.log(failed, await call('exec', { service: 'web', command: 'ls' }), await call('request'))
   })
 
   await t.test('a cancelled try continues, and the rehearsal ends with the server', async () => {

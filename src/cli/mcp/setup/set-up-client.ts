@@ -23,9 +23,10 @@ export function setUpClient(cli: SetupContext, client: CodingAgent, cluster: Clu
 
   cli.stderr.write(`
 Next:
-  1. Create a token, unless you have one: ${CREATE_AGENT_TOKEN}
-  2. Set the environment variable P2P_AGENT_TOKEN to it.
-  3. Start ${client.title} from that shell in this folder, and ${client.consent}.
+  1. Allow previews, unless "p2p previews" says that they are: p2p previews allow PROJECT
+  2. Create a token, unless you have one: ${CREATE_AGENT_TOKEN}
+  3. Set the environment variable P2P_AGENT_TOKEN to it.
+  4. Start ${client.title} from that shell in this folder, and ${client.consent}.
 `)
 }
 

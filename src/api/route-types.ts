@@ -260,6 +260,7 @@ export interface RouteSchemas {
   'GET /api/projects/{project}/limits': { response: typeof limits.LIMITS_STATUS }
   'POST /api/projects/{project}/limits': { body: typeof limits.LIMITS_CHANGE; response: typeof limits.LIMITS_STATUS }
   'GET /api/projects/{project}/definitions': { response: typeof projects.PROJECT_DEFINITIONS }
+  'GET /api/projects/{project}/rehearsal': { response: typeof projects.REHEARSAL_START }
   'GET /api/projects/{project}/access': { response: typeof reach.ACCESS_STATUS }
   'POST /api/projects/{project}/access': { body: typeof reach.ACCESS_CHANGE; response: typeof reach.ACCESS_STATUS }
   'POST /api/projects/{project}/plan': { body: typeof projects.PROJECT_REQUEST; response: typeof projects.PROJECT_PLAN }

@@ -20,6 +20,7 @@ import { planHosts } from '../../gateway/hosts/index.ts'
 import type { Previews } from '../../pushes/contract/previews.ts'
 import type { ProposedChange, Proposals } from '../../pushes/contract/proposal.ts'
 import { APPROVER_TEXTS } from '../../pushes/contract/push-text.ts'
+import { DEPLOY_REHEARSAL } from '../../pushes/contract/rehearsals.ts'
 import type { Repositories } from '../../pushes/contract/repository.ts'
 import { hostPlanNeeds } from '../hosts/deploy-hosts.ts'
 import type { HostChangeNeeds } from '../hosts/host-changes.ts'
@@ -64,21 +65,24 @@ export function projectRequests(needs: ProjectRequestNeeds) {
     project: string,
     rights: Rights,
     preview?: ProjectRequest['preview'],
-  ): Pick<ProjectRequest, 'project' | 'rights' | 'isAgent'> {
+  ): Pick<ProjectRequest, 'project' | 'rights' | 'isAgent' | 'precedesDeploy'> {
     const { isAgent } = rights
     if (!preview) {
       rights.own().requireProject(project, projects().servicesOf(project))
       return { project, isAgent, rights: rights.toDeploy(project) }
     }
-    rights.own().requirePreviews(preview.project)
+    rights.own().requirePreview(preview)
+    const precedesDeploy = rights.own().rehearsesDeploy(preview)
+    if (preview.name === DEPLOY_REHEARSAL && preview.isRehearsal && !precedesDeploy && !isAgent)
+      throw rights.own().denial(`cannot rehearse a deploy of ${preview.project}`)
     // Until an admin allows previews, only those who may deploy the project itself may rehearse it.
     const isAllowed = previews()
       .settings()
       .some((settings) => settings.project === preview.project)
-    if (preview.isRehearsal && !isAllowed && !isAgent)
+    if (preview.isRehearsal && !isAllowed && !isAgent && !precedesDeploy)
       rights.own().requireProject(preview.project, projects().servicesOf(preview.project))
     // A preview has the same limits whoever deploys it. `confine` completes them.
-    return { project, isAgent, rights: { services: [], expectedProjects: expectedProjects(needs) } }
+    return { project, isAgent, precedesDeploy, rights: { services: [], expectedProjects: expectedProjects(needs) } }
   }
 
   function requestOf(project: string, body: Internal<typeof PROJECT_REQUEST>, rights: Rights): ProjectRequest {

@@ -4,6 +4,7 @@ import type { AuditTrail } from '../../base/logging/audit.ts'
 import type { OperationStatus } from '../../deploy/contract/operation.ts'
 import { type Projects, requireAccepted } from '../../deploy/contract/project.ts'
 import { type PlannedPush, PUSH_ACCOUNT_PREFIX, type PushAccount } from '../../pushes/contract/push-account.ts'
+import { REHEARSAL_ACCOUNT_PREFIX } from '../../pushes/contract/rehearsals.ts'
 import type { UserServices } from '../coordinator/user-services.ts'
 import { Rights } from '../rights/rights.ts'
 import { type ProjectRequestNeeds, projectRequests } from './project-requests.ts'
@@ -31,6 +32,10 @@ export function openPushAccount(needs: PushAccountNeeds, project: string, origin
     requestOf: (body) => requests.requestOf(project, body, rights),
     plan: (request) => requests.planned(request, rights),
     deploy: (planned) => deployAudited(needs, planned, principalLabel(rights.caller)),
+    openRehearser() {
+      const rehearser = needs.people.admin.addTemporary(REHEARSAL_ACCOUNT_PREFIX + project, 'previews', project)
+      return { token: rehearser.token, [Symbol.dispose]: rehearser.revoke }
+    },
     close: revoke,
   }
 }

@@ -21,7 +21,7 @@ export function rightsOver(
 export function uploaderOf(rights: Rights): { project?: string } {
   const { limits } = rights.own()
   if (!limits) return {}
-  const projects = new Set([...limits.projects.map(withoutPreview), ...limits.previewsOf])
+  const projects = new Set([...limits.projects.map(withoutPreview), ...limits.previewsOf, ...(limits.rehearses ?? [])])
   return { project: [...(projects.size > 0 ? projects : limits.services)].join(', ') }
 }
 

@@ -230,6 +230,7 @@ export const ACCESS = {
   'POST /api/projects/{project}/copies': { ...OPERATORS, scope: 'project', job: 'add copies of data' },
   'GET /api/projects/{project}/loss': { ...VIEWERS, scope: 'project' },
   'GET /api/projects/{project}/definitions': { ...OPERATORS, scope: 'project' }, // may contain variables
+  'GET /api/projects/{project}/rehearsal': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] }, // may contain variables
   'POST /api/projects/{project}/plan': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
   'PUT /api/projects/{project}': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
   'DELETE /api/projects/{project}': { ...OWNERS, scope: 'project', job: 'remove a project' },
@@ -273,10 +274,10 @@ export const ACCESS = {
   'GET /api/previews': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
   'PUT /api/previews/{project}': ADMINS, // may hand out another project's data
   'DELETE /api/previews/{project}': ADMINS,
-  'DELETE /api/previews/{project}/{name}': { ...OPERATORS, scope: 'handler', tokens: ['previews'] },
-  'GET /api/previews/{project}/{name}/site': { ...OPERATORS, scope: 'handler', tokens: ['previews'] },
-  'POST /api/previews/{project}/{name}/examine': { ...OPERATORS, scope: 'handler', tokens: ['previews'] },
-  'POST /api/previews/{project}/{name}/restart': { ...OPERATORS, scope: 'handler', tokens: ['previews'] },
+  'DELETE /api/previews/{project}/{name}': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
+  'GET /api/previews/{project}/{name}/site': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
+  'POST /api/previews/{project}/{name}/examine': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
+  'POST /api/previews/{project}/{name}/restart': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
   'GET /api/proposals': { ...VIEWERS, scope: 'handler', tokens: ['agent'] }, // values only for operators
   'POST /api/proposals/{project}/{id}/approve': { ...OPERATORS, scope: 'project' }, // never a service account
   'DELETE /api/proposals/{project}/{id}': { ...OPERATORS, scope: 'project' },

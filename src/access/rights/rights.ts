@@ -13,6 +13,7 @@ import { withoutPreview } from '../../base/services/project-index.ts'
 import type { ProjectDeletions } from '../../deploy/contract/project-deletion.ts'
 import type { Projects } from '../../deploy/contract/project.ts'
 import type { Previews } from '../../pushes/contract/previews.ts'
+import { DEPLOY_REHEARSAL, REHEARSAL_ACCOUNT_PREFIX } from '../../pushes/contract/rehearsals.ts'
 import type { Repositories } from '../../pushes/contract/repository.ts'
 import type { GatewayAdmin } from '../../gateway/contract/gateway-admin.ts'
 import type { ServiceBackups } from '../../backups/contract/service-backups.ts'
@@ -236,6 +237,7 @@ export class Rights {
       projects,
       services,
       previewsOf: granted,
+      rehearses: this.isAgent ? [] : granted,
     })
   }
 
@@ -245,24 +247,31 @@ export class Rights {
     const { services, projects: granted = [] } = people?.admin.limitsOf(name) ?? { services: [] }
     if (!services) return Scope.CLUSTER
     const isPreview = (project: string): boolean => previews?.list().some(({ runsAs }) => runsAs === project) ?? false
-    const projects = rights === 'previews' ? this.#previewsOf(granted) : granted.filter((each) => !isPreview(each))
+    const isRehearser = name.startsWith(REHEARSAL_ACCOUNT_PREFIX)
+    const deployed = rights === 'deploy' ? granted.filter((each) => !isPreview(each)) : []
+    const previewsOf = rights === 'previews' && !isRehearser ? granted : []
+    const rehearses = isRehearser ? granted : deployed
+
+    const projects = [...deployed, ...this.#previewsOf(previewsOf), ...this.#previewsOf(rehearses, DEPLOY_REHEARSAL)]
     const what =
       rights === 'previews'
-        ? `the previews of ${granted.join(', ')}`
-        : projects.length > 0
-          ? projectsText(projects)
+        ? `the ${isRehearser ? 'rehearsal' : 'previews'} of ${granted.join(', ')}`
+        : deployed.length > 0
+          ? projectsText(deployed)
           : services.join(', ')
     return new Scope({
       text: `Service account ${name} is limited to ${what || 'no services'}`,
       projects,
       services: [...services, ...projects.flatMap((project) => store?.get(project)?.services ?? [])],
-      previewsOf: rights === 'previews' ? granted : [],
+      previewsOf,
+      rehearses,
     })
   }
 
-  #previewsOf(projects: readonly string[]): string[] {
-    return (this.#needs.previews?.list() ?? []).flatMap(({ project, runsAs }) =>
-      projects.includes(project) ? runsAs : [],
+  /** @param only the name of one preview */
+  #previewsOf(projects: readonly string[], only?: string): string[] {
+    return (this.#needs.previews?.list() ?? []).flatMap(({ project, name, runsAs }) =>
+      projects.includes(project) && name === (only ?? name) ? runsAs : [],
     )
   }
 }

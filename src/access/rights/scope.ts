@@ -1,6 +1,7 @@
 import { RpcError } from '../../base/errors.ts'
 import type { Host } from '../../gateway/contract/gateway-admin.ts'
-import { previewPrefixOf } from '../../pushes/contract/previews.ts'
+import { previewPrefixOf, previewProjectOf } from '../../pushes/contract/previews.ts'
+import { DEPLOY_REHEARSAL } from '../../pushes/contract/rehearsals.ts'
 
 /** The only parts of the cluster that a caller may view, or may change. */
 export interface Limits {
@@ -15,6 +16,8 @@ export interface Limits {
   services: readonly string[]
   /** The projects whose previews it may deploy and remove. */
   previewsOf: readonly string[]
+  /** The projects whose deploys it may rehearse, which needs no right to their previews. */
+  rehearses?: readonly string[]
 }
 
 type ScopedHost = Pick<Host, 'name' | 'service' | 'project'>
@@ -47,6 +50,11 @@ export class Scope {
     return this.limits?.previewsOf.includes(project) ?? true
   }
 
+  /** Whether it is trusted with the project's production, so that the rehearsal of its deploy is too. */
+  rehearsesDeploy({ project, name }: { project: string; name: string }): boolean {
+    return name === DEPLOY_REHEARSAL && (!this.limits || this.limits.rehearses?.includes(project) === true)
+  }
+
   hasDirectory({
     name,
     project,
@@ -66,8 +74,9 @@ export class Scope {
 
   /** Also allows a service that one of its projects or previews may be about to add. */
   requireBundle(service: string, isDeployed: boolean): void {
-    const { projects = [], previewsOf = [], isMember } = this.limits ?? {}
-    const prefixes = [...projects, ...previewsOf.map(previewPrefixOf)]
+    const { projects = [], previewsOf = [], rehearses = [], isMember } = this.limits ?? {}
+    const rehearsals = rehearses.map((project) => previewProjectOf(project, DEPLOY_REHEARSAL))
+    const prefixes = [...projects, ...previewsOf.map(previewPrefixOf), ...rehearsals]
     if (this.hasService(service) || (!isDeployed && prefixes.some((prefix) => service.startsWith(`${prefix}-`)))) return
     // The name is not in the request, so it would be hidden from a member if another project has it.
     throw this.denial(
@@ -93,6 +102,10 @@ export class Scope {
       ? 'Ask an admin for access to that project'
       : `Ask an admin for a token: p2p users add NAME --program previews --project ${project}`
     throw this.denial(`cannot change the previews of ${project}. ${fix}`)
+  }
+
+  requirePreview(preview: { project: string; name: string }): void {
+    if (!this.rehearsesDeploy(preview)) this.requirePreviews(preview.project)
   }
 
   /** Who can lift the limit, after "ask". A member is an operator already. */

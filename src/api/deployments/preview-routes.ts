@@ -98,7 +98,7 @@ export function registerPreviewRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 202: PREVIEW }),
     },
     handler: async ({ params: { project, name }, caller, rights }, reply) => {
-      rights.own().requirePreviews(project)
+      rights.own().requirePreview({ project, name })
       return reply
         .code(202)
         .send(toSnakeCase(await previews().remove(project, name, principalLabel(caller), rights.isAgent)))

@@ -6,6 +6,7 @@ import { toSnakeCase } from '../../base/json/field-names.ts'
 import { rehearsalOf } from '../../access/projects/rehearsal-rights.ts'
 import { PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
+import { REHEARSAL_START } from '../../deploy/contract/project-schemas.ts'
 import { PORT_FORWARD_PROTOCOL } from '../../gateway/index.ts'
 import { PREVIEW_NAME } from '../../pushes/contract/preview-schemas.ts'
 import { REHEARSAL_DATA } from '../../pushes/contract/rehearsals.ts'
@@ -18,6 +19,23 @@ const COMMON = { tags: ['deployments'], params: z.object({ project: PROJECT_NAME
 /** Routes for the steps of `p2p try`. A rehearsal is deployed and removed like any preview. Coordinator only. */
 export function registerRehearsalRoutes(app: App, needs: RouteNeeds): void {
   const previews = coordinatorPart(needs.previews, needs.membership, 'manage previews')
+  const projects = coordinatorPart(needs.projects, needs.membership, 'manage projects')
+
+  app.route({
+    method: 'GET',
+    url: '/api/projects/:project/rehearsal',
+    schema: {
+      ...COMMON,
+      params: z.object({ project: PROJECT_NAME }),
+      operationId: 'getRehearsalStart',
+      summary: "Get what the rehearsal of a project's next change starts from",
+      response: responses({ 200: REHEARSAL_START }),
+    },
+    handler: async ({ params: { project }, rights }) => {
+      rights.own().requireProject(project, projects().servicesOf(project))
+      return projects().rehearsalStart(project)
+    },
+  })
 
   app.route({
     method: 'GET',

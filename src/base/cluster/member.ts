@@ -80,6 +80,7 @@ export const NODE_FEATURES = {
   release: 'release commands',
   scopes: 'confining a project, keys as names of services, and the key "tasks"',
   servedVolumes: 'serving files from a volume',
+  sharedCaches: 'a build cache that several projects use',
   singleton: 'singletons',
   stagedRestore: 'preparing a restore while the service runs',
   stopFirstOnWrite: 'stopping a service with a write= grant before its replacement starts',

@@ -49,3 +49,17 @@ export function causeOfOutput(output: string): FailureCause | undefined {
   const isDependency = UNREACHABLE.test(output) && !/\/\S+\.sock\b/.test(output)
   return OUTPUT_PATTERNS.find(([, pattern]) => pattern.test(output))?.[0] ?? (isDependency ? 'dependency' : undefined)
 }
+
+export const CONNECTION_REFUSED = /ECONNREFUSED|connection (?:to \S+ )?refused|can't (?:reach|connect to) \w+ server/i
+
+const OPEN_PORTS = 'the program listens on port '
+
+export function openPortsText(ports: readonly number[]): string {
+  return OPEN_PORTS + ports.join(', ')
+}
+
+/** Finds {@link openPortsText} in the reason for a failure. Nodes report nothing but that reason. */
+export function openPortsIn(reason: string): number[] {
+  const [, rest = ''] = reason.split(OPEN_PORTS)
+  return (/^[\d, ]*/.exec(rest)?.[0].match(/\d+/g) ?? []).map(Number)
+}

@@ -38,6 +38,7 @@ export interface NodeBuildsNeeds extends BuildNeeds {
 
 interface RunningBuild {
   project: string
+  owner: string | undefined
   directory: string
   progress: Omit<BuildProgress, 'log'>
   log: OutputTail
@@ -60,8 +61,8 @@ export class NodeBuilds {
   readonly #stopped = new AbortController()
   #idle: Timer | undefined
   #pruning: Timer | undefined
-  /** By project. Each resolves once that project's builds have stopped using their directories. */
-  readonly #unfinished = new Map<string, Promise<void>>()
+  /** Each promise resolves once its build has stopped using its directory. */
+  readonly #unfinished = new Map<RunningBuild, Promise<void>>()
 
   constructor(needs: NodeBuildsNeeds) {
     this.#needs = needs
@@ -94,7 +95,7 @@ export class NodeBuilds {
   /** @throws {DeployError} P2P_DEPLOY_BUSY until its last build has ended */
   async removeCaches(project: string): Promise<void> {
     this.#endBuildsOf(project)
-    if (this.#unfinished.has(project))
+    if (this.#unfinished.keys().some((build) => build.project === project || build.owner === project))
       throw new DeployError('P2P_DEPLOY_BUSY', `A build of ${project} has not ended yet`)
     await removeCachesOf(this.#root, project)
     // Their images follow once no build uses the engine.
@@ -168,21 +169,31 @@ export class NodeBuilds {
     const directory = join(this.#root, cache)
     const log = new OutputTail(clock, BUILD_OUTPUT, () => {})
     const ended = new AbortController()
-    const build: RunningBuild = { project: job.project, directory, log, ended, progress: { state: 'running' } }
+    const build: RunningBuild = {
+      project: job.project,
+      owner: job.owner,
+      directory,
+      log,
+      ended,
+      progress: { state: 'running' },
+    }
     this.#builds.set(job.id, build)
 
-    const finished = this.#schedule(job, build, this.#unfinished.get(job.project))
+    const rivals = [...this.#unfinished].filter(
+      ([other]) => other.project === job.project || other.directory === directory,
+    )
+    if (rivals.some(([other]) => !other.ended.signal.aborted)) build.progress = { state: 'waiting' }
+
+    const finished = this.#schedule(job, build, Promise.all(rivals.map(([, done]) => done)))
       // It rejects only if the build is ended while it waits.
       .catch(() => {})
-      .then(() => {
-        if (this.#unfinished.get(job.project) === finished) this.#unfinished.delete(job.project)
-      })
-    this.#unfinished.set(job.project, finished)
+      .then(() => void this.#unfinished.delete(build))
+    this.#unfinished.set(build, finished)
     return build
   }
 
-  /** @param earlier the project's previous build, which may still be using the same directory */
-  async #schedule(job: BuildJob, build: RunningBuild, earlier: Promise<void> | undefined): Promise<void> {
+  /** @param earlier the builds that may still be using the same directory */
+  async #schedule(job: BuildJob, build: RunningBuild, earlier: Promise<unknown>): Promise<void> {
     const { signal } = build.ended
     await earlier
     signal.throwIfAborted()

@@ -121,7 +121,7 @@ async function build(
   const output = outputDirectoryOf(directory)
   const keyFile = join(directory, 'key')
   const home = join(work, 'home')
-  await recordOwner(directory, job.project)
+  await recordOwner(directory, job.owner ?? job.project)
   for (const path of [work, output]) await mkdir(path, { recursive: true, mode: 0o700 })
   await discardAfterReboot(directory, bootId, log, async () => {
     for (const file of [keyFile, inputsFile(directory, job)]) await rm(file, { force: true })

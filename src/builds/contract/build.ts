@@ -113,6 +113,8 @@ export const BUILD_JOB = z.strictObject({
   service: SERVICE_NAME,
   /** Builds with the same value share their caches, and so must trust each other. */
   cache: DIGEST,
+  /** The project with which the cache is deleted, if that is another. */
+  owner: SERVICE_NAME.optional(),
   source: DIGEST,
   commands: BUILD.shape.commands,
   image: IMAGE_BUILD.optional(),

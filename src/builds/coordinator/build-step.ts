@@ -47,6 +47,8 @@ declare module '../../deploy/coordinator/operations/operation.ts' {
       runsOn?: readonly NodeId[]
       secrets: readonly { variable: string; name: string; version: number }[]
       cache: string
+      /** The project that keeps the cache, if that is another. */
+      owner?: string
       /** Set if the node must not reuse its previous build. */
       isFresh?: boolean
       probe?: PlannedProbe
@@ -125,6 +127,7 @@ class BuildFollower {
       project,
       service,
       cache,
+      ...(step.owner && { owner: step.owner }),
       source,
       env,
       commands: [...build.commands],

@@ -176,6 +176,8 @@ async function planBuild(
   const caching = planCaching(needs, request, spec, otherBuilds)
   const { cache, inputs, unread, builtOn } = caching
   const step = createStep(request, spec, caching, target.assumed)
+  const owner = rehearsedProject(needs, request)
+  if (owner !== undefined) step.owner = owner
 
   // The build would fail for the same reason, but only after its time in the queue.
   const checksPins = STRICT_VERSIONS in step.env && !request.force
@@ -320,7 +322,7 @@ function planCaching(
   const able = ableBuilders(needs.reconciler.planNodes(), spec.labels, spec.build).map(({ nodeId }) => nodeId)
   // Services with the same inputs leave the cache as they have found it.
   const changes = ofCache.filter((other) => other.state !== 'waiting' || other.inputs !== inputs)
-  const { cachedOn, last } = locateCache(changes, able)
+  const { cachedOn, last } = locateCache(changes.length > 0 ? changes : sharedBuilds(needs, request, cache), able)
   if (request.force) return { cache, inputs, unread: spec.unread, cachedOn, builtOn: undefined }
 
   const hasOutput = (other: StoredBuild): boolean => other.artifact !== undefined || siblings.includes(other)
@@ -330,6 +332,11 @@ function planCaching(
   const { unread = spec.unread, probed } = history.find((other) => isSame(other) && hasOutput(other)) ?? {}
   const isBuilt = last !== undefined && isSame(last) && last.artifact !== undefined && spec.build.image?.cache !== false
   return { cache, inputs, unread, probed, cachedOn, builtOn: isBuilt ? cachedOn : undefined }
+}
+
+/** Returns production's builds with the cache of a rehearsal. */
+function sharedBuilds(needs: PlanBuildNeeds, { preview }: ProjectRequest, cache: string): StoredBuild[] {
+  return preview ? recordedBuilds(needs, preview.project).filter((other) => other.cache === cache) : []
 }
 
 /**
@@ -347,12 +354,29 @@ function locateCache(
   return { cachedOn, last: ordered.find(({ nodeId, state }) => nodeId === cachedOn || state === 'waiting') }
 }
 
-function cacheIdOf(needs: PlanBuildNeeds, { project, rights }: ProjectRequest, spec: BuildSpec): string {
+function cacheIdOf(needs: PlanBuildNeeds, request: ProjectRequest, spec: BuildSpec): string {
+  const { project, rights, precedesDeploy, isAgent = false } = request
   const { secrets = {}, folder } = spec.build
   // A build can leave anything in its caches, and read what others have left there.
   const isLimitedToServices = typeof rights === 'object' && rights.project === undefined
-  const owner = isLimitedToServices ? spec.service : ''
-  return idOf([project, owner, Object.values(secrets).sort(), recipeOf(needs, spec), folder])
+  const original = rehearsedProject(needs, request)
+  const rehearsers = precedesDeploy ? '' : `rehearsals of ${isAgent ? 'agents' : 'users'}`
+  const users = original === undefined ? (isLimitedToServices ? spec.service : '') : rehearsers
+
+  const service = original === undefined ? spec.service : spec.service.replace(project, original)
+  return idOf([
+    original ?? project,
+    users,
+    Object.values(secrets).sort(),
+    recipeOf(needs, { ...spec, service }),
+    folder,
+  ])
+}
+
+/** Returns the project that keeps a rehearsal's caches, because the rehearsal itself is soon deleted. */
+function rehearsedProject({ reconciler }: PlanBuildNeeds, { preview }: ProjectRequest): string | undefined {
+  const canShare = reconciler.planNodes().every(({ features }) => features?.includes('sharedCaches'))
+  return preview?.isRehearsal && canShare ? preview.project : undefined
 }
 
 /** Identifies how a service is built, whatever its files contain. Only builds with the same recipe share caches. */

@@ -39,6 +39,7 @@ import { withSharedLists } from '../../project-file/project/uploads.ts'
 import { requestsBucket } from '../../base/services/buckets.ts'
 import { explainUnknownIntent, intentOf } from './change-intent.ts'
 
+export type DeployFlags = ProjectFlags & FlagsOf<typeof withChange>
 type PlanFlags = ProjectFlags & FlagsOf<typeof withConnection> & FlagsOf<typeof withOutput>
 
 /** `p2p plan` of a project. @returns undefined if the user interrupted it */
@@ -50,14 +51,15 @@ export async function planProject(
   const session = await connect(cli, flags)
   const prepared = await prepareProject(cli, session, project, flags)
   if (!prepared) return undefined
-  let plan = await requestPlan(session, project, prepared)
+  let plan = await requestProjectPlan(session, project, prepared)
   if (await wantsEmptyVolumes(cli, plan.services, flags, false)) {
     prepared.body.empty_volumes = true
-    plan = await requestPlan(session, project, prepared)
+    plan = await requestProjectPlan(session, project, prepared)
   }
   if (!prepared.hasOldCoordinator) plan.backups ??= await backupChanges(session, prepared.members)
   await show(cli, flags.output, plan.services, () => projectText(cli, cli.output, plan, prepared))
   if (flags.output !== 'table') cli.stderr.write(projectText(cli, cli.stderr, { ...plan, services: [] }, prepared))
+  if (project.rehearses) cli.stderr.write('A deploy rehearses the change first\n')
   const isPruned = prepared.body.prune === true && plan.unlisted.length > 0
   return {
     isRefused: refusalsOf(plan).length > 0,
@@ -67,30 +69,41 @@ export async function planProject(
 }
 
 /** `p2p deploy` of a project: builds and checks every service, and only then changes anything. @returns the exit code */
-export async function deployProject(
-  cli: CliContext,
-  project: Project,
-  flags: ProjectFlags & FlagsOf<typeof withChange>,
-): Promise<number> {
+export async function deployProject(cli: CliContext, project: Project, flags: DeployFlags): Promise<number> {
   const session = await connect(cli, flags)
   const prepared = await prepareProject(cli, session, project, flags, true)
-  if (!prepared) return INTERRUPTED
+  return prepared ? deployPrepared({ cli, session, project, flags }, prepared) : INTERRUPTED
+}
+
+/**
+ * Plans and deploys what has been uploaded.
+ * @param check is called once the plan is accepted. An exit code ends the deploy before anything changes
+ * @returns the exit code
+ */
+export async function deployPrepared(
+  { cli, session, project, flags }: { cli: CliContext; session: Session; project: Project; flags: DeployFlags },
+  prepared: PreparedProject,
+  check?: (plan: ApiProjectPlan) => Promise<number | undefined>,
+): Promise<number> {
   const { body } = prepared
-  let plan = await requestPlan(session, project, prepared)
-  if (!project.isComplete && (await addGrants(cli, body, plan))) plan = await requestPlan(session, project, prepared)
+  let plan = await requestProjectPlan(session, project, prepared)
+  if (!project.isComplete && (await addGrants(cli, body, plan)))
+    plan = await requestProjectPlan(session, project, prepared)
   if (await wantsEmptyVolumes(cli, plan.services, flags, true)) {
     body.empty_volumes = true
-    plan = await requestPlan(session, project, prepared)
+    plan = await requestProjectPlan(session, project, prepared)
   }
   const isBrief = canRedraw(cli)
   cli.stderr.write(projectText(cli, cli.stderr, plan, prepared, isBrief))
   const refusals = refusalsOf(plan)
   if (refusals.length > 0) {
-    const mayForce = refusals.every(isForceable)
+    const mayForce = refusals.every(isForceable) && !project.preview?.is_rehearsal
     cli.stderr.write(`Nothing was changed${mayForce ? '. Use --force to deploy anyway' : ''}\n`)
     return 1
   }
   await confirmPlans(cli, session, plan.services, flags)
+  const stopped = await check?.(plan)
+  if (stopped !== undefined) return stopped
   if (prepared.hasOldCoordinator) return deployOneByOne(cli, session, body, plan, flags)
   const params = { project: project.name }
   const started = await session.call('PUT /api/projects/{project}', { params, body, timeoutMs: PREPARATION_MS_MAX })
@@ -148,7 +161,7 @@ async function waitUntilSeeded(cli: CliContext, session: Session, project: strin
   return problem === undefined ? 0 : 1
 }
 
-interface Prepared {
+export interface PreparedProject {
   body: ApiProjectRequest
   members: readonly ProjectFileService[]
   hasOldCoordinator: boolean
@@ -162,7 +175,7 @@ export async function prepareProject(
   project: Project,
   flags: ProjectFlags,
   mayPrompt = false,
-): Promise<Prepared | undefined> {
+): Promise<PreparedProject | undefined> {
   // A Compose file always needs all the lists.
   const shared = withSharedLists(session, project.name, !project.isComplete)
   const [known, folderSource, operations] = await Promise.all([
@@ -250,10 +263,10 @@ function unlessOldRelease(error: unknown, { isComplete }: Project): undefined {
 }
 
 /** Asks the coordinator for the plan, and adds the file and line to each refusal. */
-async function requestPlan(
+export async function requestProjectPlan(
   session: Session,
   project: Project,
-  { body, members, hasOldCoordinator, hasOperations }: Prepared,
+  { body, members, hasOldCoordinator, hasOperations }: PreparedProject,
 ): Promise<ApiProjectPlan> {
   if (hasOldCoordinator) return planOneByOne(session, project.name, body)
   const plan = await sendForPlan(session, project.name, body).catch(explainUnknownIntent)
@@ -316,7 +329,7 @@ async function addGrants(cli: CliContext, body: ApiProjectRequest, plan: ApiProj
   return hasGranted
 }
 
-function refusalsOf({ refusals, services }: ApiProjectPlan): ApiDeployPlan['refusals'] {
+export function refusalsOf({ refusals, services }: ApiProjectPlan): ApiDeployPlan['refusals'] {
   return [...refusals, ...services.flatMap((plan) => plan.refusals)]
 }
 
@@ -324,7 +337,7 @@ function projectText(
   cli: CliContext,
   stream: CliContext['output'],
   planned: ApiProjectPlan,
-  { members, body: { prune } }: Prepared,
+  { members, body: { prune } }: PreparedProject,
   isBrief = false,
 ): string {
   const { plan, advice } = withGrantCommand(planned, members, cli.argv)

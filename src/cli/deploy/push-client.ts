@@ -2,6 +2,8 @@
  * Runs in a push's sandbox, with the checkout as its working directory. It reads the project file, packs and uploads
  * the services, and writes one result to standard output. Standard error goes to the push's log.
  *
+ * For a rehearsal it runs again in another sandbox, which has none of production's secrets, because it also runs the commit's test.
+ *
  * The token and the secrets come on standard input, because a commit's files can read this process's variables.
  */
 import { statSync } from 'node:fs'
@@ -16,10 +18,16 @@ import type { ProjectFlags } from '../../project-file/project/project-flags.ts'
 import type { Project, ProjectFileService } from '../../project-file/project/project.ts'
 import { projectFileOf, readProject } from '../../project-file/project/read-project.ts'
 import { SERVICE } from '../../project-file/project/service-keys.ts'
-import { RESULT_WARNINGS_MAX, type SentPushResult, type ServicePlaces } from '../../pushes/contract/push-result.ts'
+import {
+  RESULT_WARNINGS_MAX,
+  type SentFailure,
+  type SentPushResult,
+  type ServicePlaces,
+} from '../../pushes/contract/push-result.ts'
 import { forPush } from '../../pushes/contract/push-text.ts'
 import type { PushClientInput } from '../../pushes/contract/repository.ts'
 import { processContext } from '../process-context.ts'
+import { doubtsOf, hasPassedOrStarted } from '../rehearsal/verdict.ts'
 import { prepareProject } from './deploy-project.ts'
 import { provideFile, reviewProposal } from './push-file.ts'
 
@@ -34,8 +42,8 @@ process.stdout.write(JSON.stringify(result))
 async function packCheckout(input: PushClientInput): Promise<SentPushResult> {
   const { path = '.' } = input
   const warnings: string[] = []
-  let file: SentPushResult['file']
-  let review: SentPushResult['review']
+  let file: SentFailure['file']
+  let review: SentFailure['review']
 
   try {
     const found = statSync(path, { throwIfNoEntry: false })
@@ -51,6 +59,8 @@ async function packCheckout(input: PushClientInput): Promise<SentPushResult> {
 
     const flags = await flagsFor(cli, input, target, file === 'own')
     const project = await requireProject(cli, target, flags)
+    if (input.rehearsal) return await rehearse(cli, project, flags, input.rehearsal)
+
     const prepared = await prepareProject(cli, await connect(cli, {}), project, flags)
     if (!prepared) return { kind: 'failure', file, message: 'The job was interrupted', is_temporary: true }
 
@@ -68,6 +78,7 @@ async function packCheckout(input: PushClientInput): Promise<SentPushResult> {
         file: body.file,
         source: body.source,
       },
+      rehearses: project.rehearses,
       warnings: warnings.slice(0, RESULT_WARNINGS_MAX),
       places: members.flatMap(placesOf),
     }
@@ -78,6 +89,25 @@ async function packCheckout(input: PushClientInput): Promise<SentPushResult> {
     const isTemporary = error instanceof P2PError && error.facts.exit === TEMPORARY_FAILURE
     return { kind: 'failure', file, review, message: firstProblem(messageOf(error)), is_temporary: isTemporary }
   }
+}
+
+async function rehearse(
+  cli: CliContext,
+  project: Project,
+  { environment }: ProjectFlags,
+  { start, isIntended }: NonNullable<PushClientInput['rehearsal']>,
+): Promise<SentPushResult> {
+  const { rehearseChange } = await import('../rehearsal/deploy-rehearsed.ts')
+  const result = await rehearseChange(cli, project, { environment, start, intended: isIntended })
+  if (!result) return { kind: 'failure', message: 'The job was interrupted', is_temporary: true }
+
+  const { verdict, rehearsed } = result
+  if (hasPassedOrStarted(verdict))
+    return { kind: 'rehearsed', rehearsed, warnings: doubtsOf(verdict).slice(0, RESULT_WARNINGS_MAX) }
+
+  const isTemporary = verdict.verdict === 'unknown'
+  const message = isTemporary ? verdict.message : `The rehearsal failed: ${verdict.message}`
+  return { kind: 'failure', message, is_temporary: isTemporary }
 }
 
 /** @param warnings receives the notes that the packers have labelled as warnings */

@@ -12,14 +12,14 @@ import type { CliContext } from '../../client/context.ts'
 import { COMPOSE_NAMES, findComposeFiles } from '../../project-file/compose/find-compose-files.ts'
 import type { ProposedProject } from '../../project-file/init/propose-project.ts'
 import { projectFileOf } from '../../project-file/project/read-project.ts'
-import type { SentPushResult } from '../../pushes/contract/push-result.ts'
+import type { SentFailure } from '../../pushes/contract/push-result.ts'
 import type { PushClientInput } from '../../pushes/contract/repository.ts'
 import { REMARK_CHARACTERS_MAX, REMARKS_MAX } from '../../pushes/contract/setup.ts'
 import type { ProjectFiles } from '../../pushes/contract/stored-file.ts'
 
 const PARTS_SHOWN_MAX = 10
 
-type ProposedFile = Extract<SentPushResult['file'], object>
+type ProposedFile = Extract<SentFailure['file'], object>
 
 interface ProvidedFile {
   file: 'own' | 'stored' | ProposedFile
@@ -76,7 +76,7 @@ export async function provideFile(cli: CliContext, input: PushClientInput): Prom
 export async function reviewProposal(
   file: ProvidedFile['file'],
   input: PushClientInput,
-): Promise<SentPushResult['review']> {
+): Promise<SentFailure['review']> {
   if (file === 'own') return undefined
   const { files: [main] = [], setup } = file === 'stored' ? input : toCamelCase(file)
   if (!setup || main?.path !== 'p2p.yaml') return undefined

@@ -1,28 +1,39 @@
-import { randomBytes } from 'node:crypto'
+import { randomBytes, randomUUID } from 'node:crypto'
 import { resolve } from 'node:path'
-import { CliError, codeOf, messageOf, usageError } from '../../base/errors.ts'
+import type { ApiProjectRequest } from '../../api/types.ts'
+import { usageError } from '../../base/errors.ts'
+import { CONNECTION_REFUSED, openPortsIn } from '../../base/services/failure-cause.ts'
 import type { CliContext } from '../../client/context.ts'
 import type { FlagsOf, withConnection } from '../../client/options.ts'
 import { connect, type Session } from '../../client/session/connect.ts'
+import { unlessMissing } from '../../client/session/unless-missing.ts'
 import { plain } from '../../client/terminal/style.ts'
+import type { RehearsalStart } from '../../deploy/contract/project.ts'
 import { createLocalCertificate } from '../../node/index.ts'
 import { type RehearsalFile, rehearsalFile } from '../../project-file/develop/rehearsal-file.ts'
 import { readFileProject, readText } from '../../project-file/project/file-project.ts'
+import { parseProjectFile } from '../../project-file/project/project-file.ts'
+import type { ProjectFlags } from '../../project-file/project/project-flags.ts'
 import type { Project } from '../../project-file/project/project.ts'
-import { deployProject } from '../deploy/deploy-project.ts'
-import { type Outcome, Rehearsal } from './rehearsal.ts'
+import { DEPLOY_REHEARSAL } from '../../pushes/contract/rehearsals.ts'
+import { RehearsalDeploys, withoutRehearsals } from './rehearsal-deploys.ts'
+import { Rehearsal, type RehearsalNeeds } from './rehearsal.ts'
 import { SiteClient } from './site-client.ts'
 import { SiteServer } from './site-server.ts'
-import { StepOutput } from './step-output.ts'
 import { TestTraffic } from './test-traffic.ts'
-import type { RehearsalVerdict } from './verdict.ts'
+import type { Outcome, RehearsalVerdict } from './verdict.ts'
 
 const LOG_LINES_MAX = 20
 /** Nodes send their log lines in batches. */
 const LOG_DELAY_MS = 1_500
 
-type ConnectionFlags = FlagsOf<typeof withConnection>
-export type RehearsalFlags = ConnectionFlags & { deadline: number }
+export type RehearsalFlags = FlagsOf<typeof withConnection> &
+  Pick<ProjectFlags, 'environment' | 'name' | 'label' | 'grant' | 'platform' | 'pull'> & {
+    deadline: number
+    /** Makes it the rehearsal of a deploy, of which a project has one at a time. */
+    start?: RehearsalStart | undefined
+    intended?: boolean | undefined
+  }
 
 /** A rehearsal that stays until it is disposed of. */
 export interface OpenRehearsal extends AsyncDisposable {
@@ -35,27 +46,24 @@ export interface OpenRehearsal extends AsyncDisposable {
   client: SiteClient
   /** Deploys and tests it. Call it once. Rejects if the signal is aborted. */
   run(signal: AbortSignal): Promise<RehearsalVerdict>
-}
-
-interface Attempt {
-  cli: CliContext
-  session: Session
-  project: Project
-  params: { project: string; name: string }
-  signal: AbortSignal
+  /** Returns what the next rehearsal starts from, once this one has deployed the change. */
+  rehearsed(): ApiProjectRequest['rehearsed']
 }
 
 /** Reads a `p2p.yaml` and takes a local port for its sites. Nothing is deployed yet. */
 export async function openRehearsal(cli: CliContext, path: string, flags: RehearsalFlags): Promise<OpenRehearsal> {
   await using cleanups = new AsyncDisposableStack()
+  const text = await readText(resolve(cli.workingDirectory, path), path)
+  const original = flags.name ?? parseProjectFile(text, path, flags.environment).name
+  const params = { project: original, name: flags.start ? DEPLOY_REHEARSAL : `try-${randomBytes(3).toString('hex')}` }
+
   const server = cleanups.adopt(new SiteServer(), (own) => own.close())
-  const port = await server.listen()
+  const port = await server.listen(original)
+  const rehearsed = rehearsalFile(text, path, port, flags.environment)
+  const project = await readRehearsal(cli, path, rehearsed, { ...flags, params })
 
-  const rehearsed = rehearsalFile(await readText(resolve(cli.workingDirectory, path), path), path, port)
-  const { project, params } = await readRehearsal(cli, path, rehearsed)
   const session = await connect(cli, flags)
-  cleanups.defer(() => remove(cli, session, params))
-
+  const deploys = cleanups.adopt(new RehearsalDeploys({ cli, session, project, params }), (own) => own.remove())
   const traffic = new TestTraffic()
   const client = cleanups.adopt(new SiteClient(cli, session, params), (own) => own.close())
   const certificate = createLocalCertificate(params.name, { dnsNames: ['localhost', ...rehearsed.hostnames] })
@@ -66,91 +74,94 @@ export async function openRehearsal(cli: CliContext, path: string, flags: Rehear
   const { test: command } = rehearsed.file
   const testRun = { folder: project.folder, url, certificatePem: certificate.cert, deadlineMs: flags.deadline }
   const test = command === undefined ? undefined : { ...testRun, command }
+  const options = { params, urls, test, start: flags.start, isIntended: flags.intended === true }
 
   async function run(signal: AbortSignal): Promise<RehearsalVerdict> {
-    const attempt = { cli, session, project, params, signal }
-    const rehearsal = new Rehearsal({ cli, session, client, traffic, signal }, { params, urls, test })
-    const outcome = (await deploy(attempt, flags)) ?? (await rehearsal.run())
-    return verdictOf(attempt, outcome, traffic)
+    await deploys.prepare(signal)
+    const rehearsal = new Rehearsal({ cli, session, deploys, client, traffic, signal }, options)
+    const outcome = await rehearsal.run()
+    const logs = outcome.verdict === 'failed' ? await lastErrors({ cli, session, deploys, signal }, project) : []
+    return { ...verdictOf(outcome, traffic, logs), preview: project.name, warnings: rehearsal.warnings }
   }
 
   const kept = cleanups.move()
-  return { name: project.name, params, url, client, run, [Symbol.asyncDispose]: () => kept.disposeAsync() }
+  return {
+    name: project.name,
+    params,
+    url,
+    client,
+    run,
+    rehearsed: () => deploys.rehearsed,
+    [Symbol.asyncDispose]: () => kept.disposeAsync(),
+  }
+}
+
+/** @throws {CliError} P2P_DEPLOY_REFUSED if the coordinator runs an earlier release */
+export async function rehearsalStart(session: Session, project: string): Promise<RehearsalStart> {
+  const start = await session
+    .call('GET /api/projects/{project}/rehearsal', { params: { project } })
+    .catch(unlessMissing)
+  if (!start) throw withoutRehearsals()
+  return start
 }
 
 async function readRehearsal(
   cli: CliContext,
   path: string,
   { file, sites, notes }: RehearsalFile,
-): Promise<Pick<Attempt, 'project' | 'params'>> {
+  { params, label, grant, platform, pull }: RehearsalFlags & Pick<OpenRehearsal, 'params'>,
+): Promise<Project> {
   if (file.test !== undefined && sites.length === 0)
     throw usageError(`${file.placeOf(['test'])}: test: it needs a site. Give a service "hosts" that are not wildcards`)
   for (const note of notes) cli.stderr.write(`warning: ${plain(note)}\n`)
 
-  const name = `try-${randomBytes(3).toString('hex')}`
-  const project = await readFileProject(cli, path, { preview: name, job: true }, { file, packerOf: () => undefined })
-  const params = { project: project.preview?.project ?? file.name, name }
-  return { project: { ...project, preview: { ...params, is_rehearsal: true } }, params }
+  const shared = {
+    ...(label && { label }),
+    ...(grant && { grant }),
+    ...(platform && { platform }),
+    ...(pull && { pull }),
+  }
+  const flags = { ...shared, name: params.project, preview: params.name, job: true }
+  const project = await readFileProject(cli, path, flags, { file, packerOf: () => undefined })
+  return { ...project, preview: { ...params, is_rehearsal: true, rehearsal_id: randomUUID() } }
 }
 
-/** @returns undefined if it has succeeded */
-async function deploy(
-  { cli, session, project, signal }: Attempt,
-  { url, profile }: ConnectionFlags,
-): Promise<Outcome | undefined> {
-  const output = new StepOutput(cli.stderr)
-  const flags = { ...(url && { url }), ...(profile && { profile }), output: 'table', yes: true, job: true } as const
-  const exitCode = await deployProject(Object.create(cli, { stderr: { value: output } }), project, flags).catch(
-    explainOldRelease,
-  )
-  signal.throwIfAborted()
-  if (exitCode === 0) return undefined
-
-  const { operations } = await session.call('GET /api/operations', { query: { subject: project.name } })
-  const [operation] = operations
-  const cause = operation?.steps.find(({ state }) => state === 'failed')
-  const message = cause?.message
-    ? `${cause.title}: ${cause.message}`
-    : (operation?.message ?? 'The cluster refused the deploy, for the reasons in its output')
-  return { verdict: 'failed', step: 'deploy', message, output: output.tail }
-}
-
-function explainOldRelease(error: unknown): never {
-  if (codeOf(error) !== 'P2P_HTTP_BODY_INVALID' || !messageOf(error).includes('is_rehearsal')) throw error
-  const message = 'The coordinator runs an earlier release, which has no rehearsals. Run p2p upgrade first'
-  throw new CliError('P2P_DEPLOY_REFUSED', message, {}, { cause: error })
-}
-
-async function verdictOf(attempt: Attempt, outcome: Outcome, traffic: TestTraffic): Promise<RehearsalVerdict> {
+function verdictOf(
+  outcome: Outcome,
+  traffic: TestTraffic,
+  logs: RehearsalVerdict['logs'],
+): Omit<RehearsalVerdict, 'preview' | 'warnings'> {
+  const lines = logs.map(({ service, message }) => `${service}: ${message}`)
   return {
     lost_pages: [],
     unchecked_writes: [],
     outside_volumes: [],
-    ...outcome,
-    preview: attempt.project.name,
     requests: traffic.requestCount,
     failed_requests: traffic.failures,
-    logs: outcome.verdict === 'failed' ? await lastErrors(attempt) : [],
+    ...outcome,
+    refused_connections: lines.flatMap((line) => line.split('\n').find((each) => CONNECTION_REFUSED.test(each)) ?? []),
+    open_ports: openPortsIn(outcome.message),
+    logs,
   }
 }
 
 /** A token for previews reads no logs, and the verdict stands without them. */
-async function lastErrors({ cli, session, project, signal }: Attempt): Promise<RehearsalVerdict['logs']> {
+async function lastErrors(
+  { cli, session, deploys, signal }: Pick<RehearsalNeeds, 'cli' | 'session' | 'deploys' | 'signal'>,
+  project: Project,
+): Promise<RehearsalVerdict['logs']> {
+  if (deploys.deployedAtMs === undefined) return []
+
+  const since = new Date(deploys.deployedAtMs).toISOString()
   await cli.pause(LOG_DELAY_MS, signal)
 
   const found: RehearsalVerdict['logs'] = []
   for (const { name: service } of await project.members(session)) {
-    const query = { service, level: 'WARNING', limit: LOG_LINES_MAX } as const
+    const query = { service, since, level: 'WARNING', limit: LOG_LINES_MAX } as const
     const { logs } = await session.call('GET /api/logs', { query }).catch(() => ({ logs: [] }))
-    found.push(...logs.toReversed().map(({ message }) => ({ service, message })))
+    // An app that crashes in a loop repeats itself.
+    const messages = new Set(logs.toReversed().map(({ message }) => message))
+    found.push(...messages.values().map((message) => ({ service, message })))
   }
   return found
-}
-
-/** Never rejects. If the leader does not get this request, it removes the rehearsal a minute later. */
-async function remove(cli: CliContext, session: Session, params: Attempt['params']): Promise<void> {
-  await session.call('DELETE /api/previews/{project}/{name}', { params }).catch((error: unknown) => {
-    if (codeOf(error) === 'P2P_DEPLOY_UNKNOWN_SERVICE' || codeOf(error) === 'P2P_RPC_ACCESS_DENIED') return
-    cli.stderr.write(`warning: The leader will remove the rehearsal later. ${plain(messageOf(error))}\n`)
-  })
 }

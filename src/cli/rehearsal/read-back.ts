@@ -24,6 +24,8 @@ export interface StablePage {
   words: WordCounts
 }
 
+type PagePair = Record<'before' | 'after', StablePage>
+
 /** It quotes no word, because that may be part of a password. */
 export interface ReadBackResult {
   /** A sentence for each page that has lost something. */
@@ -76,6 +78,40 @@ export async function comparePages(needs: ReadBackNeeds, pages: readonly StableP
     proofs: showing.filter((page) => !losses.has(page)).map(({ request }) => requestText(request)),
     unchecked: needs.traffic.writesWithout(showing.flatMap(({ words }) => [...words.keys()])),
   }
+}
+
+/**
+ * Reads pages again after the code has changed. Other code may move a page or show less on it, so only a server error counts, and a write
+ * of which no page shows anything although all its pages are still there.
+ */
+export async function compareAcrossVersions(needs: ReadBackNeeds, pages: readonly StablePage[]): Promise<string[]> {
+  let losses: string[] = []
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    if (attempt > 0) await needs.pause(RETRY_MS)
+
+    const pairs: PagePair[] = []
+    for (const before of pages) pairs.push({ before, after: await readPage(needs, before.request) })
+    losses = [...new Set([...brokenPages(pairs), ...vanishedWrites(needs.traffic, pairs)])]
+    if (losses.length === 0) break
+  }
+  return losses
+}
+
+function brokenPages(pairs: readonly PagePair[]): string[] {
+  const broken = pairs.filter(({ after }) => after.status === 0 || after.status >= 500)
+  return broken.flatMap(({ before, after }) => lossOf(before, after) ?? [])
+}
+
+function vanishedWrites(traffic: TestTraffic, pairs: readonly PagePair[]): string[] {
+  const writesOn = ({ words }: StablePage): Set<string | undefined> =>
+    new Set(words.keys().map((word) => traffic.writeOf(word)))
+  const mayRemain = new Set(pairs.flatMap(({ before, after }) => [...writesOn(isSuccess(after) ? after : before)]))
+
+  return pairs.flatMap(({ before }) =>
+    [...writesOn(before).difference(mayRemain)].map(
+      (write) => `${requestText(before.request)} no longer shows what ${write} wrote`,
+    ),
+  )
 }
 
 /** @returns the status 0 if there is no response, and the request as a browser would repeat it */

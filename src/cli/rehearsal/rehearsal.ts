@@ -3,17 +3,20 @@ import { plural } from '../../base/text/plural.ts'
 import type { CliContext } from '../../client/context.ts'
 import type { Session } from '../../client/session/connect.ts'
 import { followOperation } from '../../client/session/follow/follow-operation.ts'
+import type { RehearsalStart } from '../../deploy/contract/project.ts'
 import { WRITTEN_DATA_CALL_MS_MAX } from '../../runtime/contract/written-data.ts'
-import { comparePages, stablePages } from './read-back.ts'
+import { compareAcrossVersions, comparePages, type ReadBackNeeds, type StablePage, stablePages } from './read-back.ts'
+import type { RehearsalDeploys } from './rehearsal-deploys.ts'
 import { runTest, type TestRun } from './run-test.ts'
 import type { SiteClient, SiteRequest, SiteResponse } from './site-client.ts'
 import { StepOutput } from './step-output.ts'
 import { requestText, type TestTraffic } from './test-traffic.ts'
-import type { RehearsalStep, RehearsalVerdict } from './verdict.ts'
+import { hasPassedOrStarted, type Outcome, type RehearsalStep, type RehearsalVerdict } from './verdict.ts'
 
 export interface RehearsalNeeds {
   cli: CliContext
   session: Session
+  deploys: RehearsalDeploys
   client: SiteClient
   traffic: TestTraffic
   signal: AbortSignal
@@ -24,16 +27,24 @@ export interface RehearsalOptions {
   /** The addresses of the apps. */
   urls: readonly URL[]
   test: Omit<TestRun, 'output' | 'signal'> | undefined
+  /** Set if it starts from the running revision. */
+  start: RehearsalStart | undefined
+  /** Whether the user accepts that pages no longer show the old data. */
+  isIntended: boolean
 }
 
-export type Outcome = Pick<RehearsalVerdict, 'verdict' | 'step' | 'message'> &
-  Partial<Pick<RehearsalVerdict, 'output' | 'lost_pages' | 'unchecked_writes' | 'outside_volumes'>>
+/** What the test has done on the running revision. */
+interface OldRun {
+  hasPassed: boolean
+  pages: StablePage[]
+}
 
-/** The steps of `p2p try` that follow its deploy. */
+/** The steps of a rehearsal. */
 export class Rehearsal {
+  readonly warnings: string[] = []
   readonly #needs: RehearsalNeeds
   readonly #options: RehearsalOptions
-  #step: RehearsalStep = 'start'
+  #step: RehearsalStep = 'deploy'
 
   constructor(needs: RehearsalNeeds, options: RehearsalOptions) {
     this.#needs = needs
@@ -44,8 +55,7 @@ export class Rehearsal {
   async run(): Promise<Outcome> {
     const { client, signal } = this.#needs
     try {
-      await client.connect()
-      const outcome = (await this.#visitSites()) ?? (await this.#test()) ?? (await this.#checkData())
+      const outcome = await this.#runSteps()
       if (outcome.verdict !== 'failed' || !client.wasDisconnected) return outcome
 
       const message = `The connection to the leader was lost, which may be the cause of this: ${outcome.message}`
@@ -54,6 +64,118 @@ export class Rehearsal {
       signal.throwIfAborted()
       return { verdict: 'unknown', step: this.#step, message: `The rehearsal could not finish: ${messageOf(error)}` }
     }
+  }
+
+  async #runSteps(): Promise<Outcome> {
+    const oldRun = await this.#runOldCode()
+    const failure = (await this.#deploy(oldRun)) ?? (await this.#checkMigration(oldRun)) ?? (await this.#test(oldRun))
+    if (failure?.step === 'deploy') return failure
+    if (failure) return { ...failure, outside_volumes: await this.#examine().catch(() => []) }
+
+    const outcome = await this.#checkData()
+    if (!oldRun || !hasPassedOrStarted(outcome) || !this.#needs.deploys.hasData) return outcome
+    const { requestCount, failures } = this.#needs.traffic
+    const counts = { requests: requestCount, failed_requests: [...failures] }
+    return { ...outcome, ...counts, old_code: await this.#tryOldCodeAgain(oldRun) }
+  }
+
+  /** Lets the test write data with the running revision. A test of a new feature fails there, which is not held against the change. */
+  async #runOldCode(): Promise<OldRun | undefined> {
+    const { deploys, client } = this.#needs
+    const { revision, request } = this.#options.start ?? {}
+    const unmigrated = 'so the change is tried only on empty data'
+    if (revision === undefined) return undefined
+    if (request === undefined) {
+      this.warnings.push(`Revision ${revision} was not rehearsed, ${unmigrated}`)
+      return undefined
+    }
+
+    this.#begin('deploy', `Starting ${this.#oldCode}`)
+    const failure = await deploys.deployOld(request)
+    if (failure) {
+      this.warnings.push(`Revision ${revision} did not start, ${unmigrated}: ${failure.message}`)
+      return undefined
+    }
+
+    await client.connect()
+    const testFailure = (await this.#visitSites()) ?? (await this.#runTest(this.#oldCode))
+    if (testFailure)
+      this.warnings.push(
+        `The test failed on revision ${revision}, so the change may have met little data: ${testFailure.message}`,
+      )
+    return { hasPassed: !testFailure, pages: await stablePages(this.#readBack) }
+  }
+
+  async #deploy(oldRun: OldRun | undefined): Promise<Outcome | undefined> {
+    const { deploys, client } = this.#needs
+    this.#step = 'deploy'
+    const failure = await deploys.deployNew()
+    if (failure && oldRun)
+      return { ...failure, message: `It cannot replace ${this.#oldCode} and its data. ${failure.message}` }
+    if (failure) return failure
+
+    this.#step = 'start'
+    await client.connect()
+    return this.#visitSites()
+  }
+
+  async #checkMigration(oldRun: OldRun | undefined): Promise<Outcome | undefined> {
+    if (!oldRun) return undefined
+
+    this.#begin('migration', `Checking the data that ${this.#oldCode} wrote`)
+    const lost = await compareAcrossVersions(this.#readBack, oldRun.pages)
+    if (lost.length === 0) return undefined
+    if (this.#options.isIntended) return void this.warnings.push(...lost)
+
+    const fix = 'If that is meant, deploy with --intended, or put [intended] in the subject of the commit'
+    return {
+      ...this.#failure(`The change loses or cannot read data that ${this.#oldCode} wrote. ${fix}`),
+      lost_pages: lost,
+    }
+  }
+
+  async #test(oldRun: OldRun | undefined): Promise<Outcome | undefined> {
+    const failure = await this.#runTest()
+    if (!failure || !oldRun?.hasPassed) return failure
+
+    const advice = `It had passed on ${this.#oldCode}, whose data is still there. If it cannot run twice, give its users and texts new names`
+    return { ...failure, message: `${failure.message}. ${advice}` }
+  }
+
+  /** A rollback keeps the data, and old instances meet it during every rollout. */
+  async #tryOldCodeAgain({ hasPassed, pages }: OldRun): Promise<RehearsalVerdict['old_code']> {
+    const { cli, deploys } = this.#needs
+    const subject = `The code of revision ${this.#options.start?.revision}`
+    cli.stderr.write(`Returning to ${this.#oldCode}, with the new data\n`)
+
+    const failure = (await deploys.returnToOld()) ?? (await this.#visitSites())
+    const [lost] = failure ? [] : await compareAcrossVersions(this.#readBack, pages)
+    const testFailure = hasPassed && !failure && !lost ? await this.#runTest(this.#oldCode) : undefined
+
+    const cause = failure?.message ?? lost ?? testFailure?.message
+    if (cause !== undefined)
+      return {
+        verdict: 'fails',
+        message: `${subject} fails on the new data, so it may fail during the deploy and after a rollback: ${cause}`,
+      }
+    if (hasPassed && this.#options.test)
+      return { verdict: 'passes', message: `${subject} still passes on the new data` }
+    return { verdict: 'unknown', message: `${subject} starts on the new data, but no test shows that it works` }
+  }
+
+  get #oldCode(): string {
+    return `revision ${this.#options.start?.revision}`
+  }
+
+  get #readBack(): ReadBackNeeds {
+    const { cli, traffic, signal } = this.#needs
+    return { traffic, send: this.#send, pause: (ms) => cli.pause(ms, signal) }
+  }
+
+  async #examine(): Promise<RehearsalVerdict['outside_volumes']> {
+    const { session, signal } = this.#needs
+    const options = { params: this.#options.params, signal, timeoutMs: WRITTEN_DATA_CALL_MS_MAX }
+    return (await session.call('POST /api/previews/{project}/{name}/examine', options)).outside_volumes
   }
 
   async #visitSites(): Promise<Outcome | undefined> {
@@ -68,12 +190,14 @@ export class Rehearsal {
     return undefined
   }
 
-  async #test(): Promise<Outcome | undefined> {
+  /** @param target the code that runs, unless it is the new one */
+  async #runTest(target?: string): Promise<Outcome | undefined> {
     const { cli, traffic, signal } = this.#needs
     const { test } = this.#options
     if (!test) return undefined
 
-    this.#begin('test', `Running the test against ${test.url}`)
+    this.#begin('test', `Running the test against ${target ?? test.url}`)
+    traffic.beginRun()
     const output = new StepOutput(cli.stderr)
     const failure = await runTest(cli, { ...test, output, signal })
     if (/[^\n]$/.test(output.tail)) cli.stderr.write('\n')
@@ -84,17 +208,12 @@ export class Rehearsal {
   }
 
   async #checkData(): Promise<Outcome> {
-    const { cli, session, traffic, signal } = this.#needs
+    const { cli, session, signal } = this.#needs
     const { params } = this.#options
 
     this.#begin('restart', 'Replacing every instance')
-    const readBack = { traffic, send: this.#send, pause: (ms: number) => cli.pause(ms, signal) }
-    const pages = await stablePages(readBack)
-    const { outside_volumes: outside } = await session.call('POST /api/previews/{project}/{name}/examine', {
-      params,
-      signal,
-      timeoutMs: WRITTEN_DATA_CALL_MS_MAX,
-    })
+    const pages = await stablePages(this.#readBack)
+    const outside = await this.#examine()
     const started = await session.call('POST /api/previews/{project}/{name}/restart', { params, signal })
     const restart = await followOperation(cli, session, started, { isQuiet: true })
     signal.throwIfAborted()
@@ -103,7 +222,7 @@ export class Rehearsal {
     if (failure) return { ...failure, message: `It did not start again: ${failure.message}`, outside_volumes: outside }
 
     this.#begin('data', 'Checking that the data is still there')
-    const { lost, proofs, unchecked } = await comparePages(readBack, pages)
+    const { lost, proofs, unchecked } = await comparePages(this.#readBack, pages)
     const evidence = { lost_pages: lost, unchecked_writes: unchecked, outside_volumes: outside }
     if (lost.length + outside.length === 0) return { ...this.#success(proofs), ...evidence }
 

@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto'
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { createServer, type Server } from 'node:https'
@@ -9,18 +10,22 @@ import type { TestTraffic } from './test-traffic.ts'
 
 /** Above the gateway's limit, so that the gateway is the one to refuse. */
 const HEADER_BYTES_MAX = 64 * 1_024
+/** Below those that systems give to outgoing connections, and above those that browsers refuse. */
+const PORTS = { first: 20_000, count: 10_000 }
 
 /** Serves a rehearsal's hosts with HTTPS on this computer, and records what passes. */
 export class SiteServer {
   readonly #server: Server = createServer({ requestTimeout: 0, maxHeaderSize: HEADER_BYTES_MAX })
   readonly #sockets = new Set<Duplex>()
 
-  /** Takes a port before the deploy, because variables may contain it. */
-  async listen(): Promise<number> {
+  /** Takes a port before the deploy, because variables may contain it. A project keeps its port if it can, so that its builds stay the same. */
+  async listen(project: string): Promise<number> {
     this.#server.on('connection', (socket) =>
       this.#sockets.add(socket.once('close', () => this.#sockets.delete(socket))),
     )
-    await once(this.#server.listen(0, '127.0.0.1'), 'listening')
+    const listen = (port: number): Promise<unknown> => once(this.#server.listen(port, '127.0.0.1'), 'listening')
+    const usualPort = PORTS.first + (hash('sha256', project, 'buffer').readUInt32BE() % PORTS.count)
+    await listen(usualPort).catch(() => listen(0))
     return (this.#server.address() as AddressInfo).port
   }
 

@@ -32,6 +32,12 @@ export class TestTraffic {
     return this.#writes.size > 0
   }
 
+  /** Counts again for the next run of the test. What the earlier runs wrote and read is kept. */
+  beginRun(): void {
+    this.requestCount = 0
+    this.failures.length = 0
+  }
+
   /** @returns a function that takes the response's body */
   record(
     request: SiteRequest,
@@ -58,6 +64,10 @@ export class TestTraffic {
   writtenWordsIn(request: SiteRequest, body: Buffer): WordCounts {
     const echoed = echoedWords(request)
     return new Map([...countWords(body.toString())].filter(([word]) => this.#written.has(word) && !echoed.has(word)))
+  }
+
+  writeOf(word: string): string | undefined {
+    return this.#written.get(word)
   }
 
   /** Returns the writes that none of these words came from. */

@@ -1,6 +1,6 @@
 import { plain, type styler } from '../../client/terminal/style.ts'
 
-export type RehearsalStep = 'deploy' | 'start' | 'test' | 'restart' | 'data'
+export type RehearsalStep = 'deploy' | 'start' | 'migration' | 'test' | 'restart' | 'data'
 
 /** The JSON output of `p2p try`. */
 export interface RehearsalVerdict {
@@ -18,14 +18,36 @@ export interface RehearsalVerdict {
   /** The test's writes that no page has shown, so that their loss would not be noticed. */
   unchecked_writes: string[]
   outside_volumes: { service: string; text: string }[]
+  /** The lines in which a service says that a connection was refused, after a failure. */
+  refused_connections: string[]
+  /** The ports that an app has opened instead of the one that it was given. */
+  open_ports: number[]
+  /** Whether the running revision works on the data that the change leaves, as a rollback needs. Absent if that was not tried. */
+  old_code?: { verdict: 'passes' | 'fails' | 'unknown'; message: string }
+  /** What a rehearsal that should start from the running revision has not covered. */
+  warnings: string[]
   /** The last warnings and errors of the services, after a failure. */
   logs: { service: string; message: string }[]
   /** The end of the output of the deploy or the test, if that has failed. */
   output?: string
 }
 
-export function hasPassedOrStarted({ verdict }: RehearsalVerdict): boolean {
+export type Outcome = Pick<RehearsalVerdict, 'verdict' | 'step' | 'message'> &
+  Partial<
+    Pick<
+      RehearsalVerdict,
+      'output' | 'requests' | 'failed_requests' | 'lost_pages' | 'unchecked_writes' | 'outside_volumes' | 'old_code'
+    >
+  >
+
+export function hasPassedOrStarted({ verdict }: Outcome): boolean {
   return verdict === 'passed' || verdict === 'unproven'
+}
+
+/** Returns what a rehearsal that has not failed leaves open. */
+export function doubtsOf({ verdict, message, warnings, old_code: oldCode }: RehearsalVerdict): string[] {
+  const ofOldCode = oldCode && oldCode.verdict !== 'passes' ? [oldCode.message] : []
+  return [...(verdict === 'unproven' ? [`The rehearsal is unproven: ${message}`] : []), ...warnings, ...ofOldCode]
 }
 
 const TITLES = {
@@ -39,7 +61,8 @@ export function verdictText(verdict: RehearsalVerdict, style: ReturnType<typeof 
   const [colour, title] = TITLES[verdict.verdict]
   const sections = {
     'Failed requests': verdict.failed_requests,
-    'After the instances were replaced': verdict.lost_pages,
+    'Refused connections': verdict.refused_connections,
+    [verdict.step === 'migration' ? 'After the change' : 'After the instances were replaced']: verdict.lost_pages,
     'Not checked, because no page shows what these wrote': verdict.unchecked_writes,
     'Data that no volume holds': verdict.outside_volumes.map(({ service, text }) => `${service}: ${text}`),
     [`Last errors and warnings (p2p logs ${verdict.preview})`]: verdict.logs.map(
@@ -50,5 +73,10 @@ export function verdictText(verdict: RehearsalVerdict, style: ReturnType<typeof 
   const evidence = Object.entries(sections).flatMap(([heading, lines]) =>
     lines.length === 0 ? [] : `\n${heading}\n${lines.map((line) => `  ${plain(line)}\n`).join('')}`,
   )
-  return `${evidence.join('')}\n${style(colour, title)} ${plain(verdict.message)}\n`
+  const { old_code: oldCode } = verdict
+  const remarks = verdict.warnings.map((text) => `warning: ${text}`)
+  if (oldCode) remarks.push(`${oldCode.verdict === 'passes' ? '' : 'warning: '}${oldCode.message}`)
+
+  const lines = [...remarks.map(plain), `${style(colour, title)} ${plain(verdict.message)}`]
+  return `${evidence.join('')}\n${lines.join('\n')}\n`
 }

@@ -9,6 +9,7 @@ import {
   CHANGE_INTENT,
   DEPLOY_PLAN,
   DEPLOY_REQUEST,
+  DIGEST,
   PROJECT_NAME,
   ROLLOUT,
   SERVICE_NAME,
@@ -20,6 +21,7 @@ import { FAILED_TRIAL, UNDO_MODE } from './trial.ts'
 import { ADDRESS_RANGES, RATE_LIMIT } from '../../gateway/contract/host-schemas.ts'
 
 export const PROJECT_SERVICES_MAX = 128
+export const REHEARSED_CHARACTERS_MAX = 262_144
 
 export const GENERATED_LENGTH = z.int().min(32).max(256)
 
@@ -102,6 +104,16 @@ const WANTED_SERVICE = z.strictObject({
   adopts: describe(z.boolean().optional(), 'Take over a service of this name that belongs to no project'),
 })
 
+const REHEARSED = z.strictObject({
+  request: describe(z.string().max(REHEARSED_CHARACTERS_MAX), 'It is only recorded'),
+  bundles: describe(z.array(DIGEST).max(PROJECT_SERVICES_MAX), "They are kept for as long as the revision's own"),
+})
+
+export const REHEARSAL_START = z.object({
+  revision: describe(z.int().optional(), 'The running revision, if there is one'),
+  request: describe(z.string().optional(), 'Absent if that was not rehearsed, or its bundles are gone'),
+})
+
 /** Body of a request to deploy a project, or to preview that. */
 export const PROJECT_REQUEST = z.strictObject({
   services: z.array(WANTED_SERVICE).min(1).max(PROJECT_SERVICES_MAX),
@@ -122,6 +134,10 @@ export const PROJECT_REQUEST = z.strictObject({
     'Set for an environment, such as `staging` of `shop`. Events stay within environments of one name',
   ),
   tasks: describe(SERVICE_NAME.optional(), "The PostgreSQL service that holds the project's tasks"),
+  rehearsed: describe(
+    REHEARSED.optional(),
+    'What its rehearsal has run. The rehearsal of the next change starts from that',
+  ),
   force: DEPLOY_REQUEST.shape.force,
   empty_volumes: DEPLOY_REQUEST.shape.empty_volumes,
   ...CHANGE_INTENT.shape,
@@ -132,6 +148,10 @@ export const PROJECT_REQUEST = z.strictObject({
         project: PROJECT_NAME,
         name: PREVIEW_NAME,
         is_rehearsal: describe(z.literal(true).optional(), 'Set by `p2p try`. No public gateway gets its hosts'),
+        rehearsal_id: describe(
+          z.string().max(64).optional(),
+          'While a rehearsal exists, a request with another ID is refused',
+        ),
       })
       .optional(),
     'Deploy a preview of this project, with the limits of previews. The path must name `PROJECT-preview-NAME`',

@@ -23,6 +23,8 @@ export type RevisionStatus = Internal<typeof schemas.REVISION>
 export type RevisionKind = NonNullable<RevisionStatus['kind']>
 export type ServiceDefinitions = Internal<typeof schemas.PROJECT_DEFINITIONS>['definitions']
 
+export type RehearsalStart = Internal<typeof schemas.REHEARSAL_START>
+
 type SentRequest = Internal<typeof schemas.PROJECT_REQUEST>
 
 /** One service of a request. Requests that the coordinator makes itself can set more than a client can. */
@@ -65,6 +67,8 @@ export interface ProjectRequest extends Omit<SentRequest, 'services'> {
     /** Set for a rehearsal, whose services get no hosts. */
     rehearsedHosts?: readonly RehearsedHost[]
   }
+  /** Set for the rehearsal of a deploy that its sender may make. It shares production's build caches. */
+  precedesDeploy?: boolean
   /** The agent whose proposal a user has approved. */
   proposedBy?: string
   /** Set if an agent sent the request. */
@@ -109,6 +113,7 @@ export interface Projects {
   owners(): ReadonlyMap<string, string | undefined>
   /** Returns how the bundles of its latest deploy were made. They may contain variables. */
   definitions(project: string): ServiceDefinitions
+  rehearsalStart(project: string): RehearsalStart
   /** Returns the hosts whose sticky sessions its deploys turned on. */
   stickyHosts(project: string): readonly string[]
   /** Returns the hosts that its deploys have made strip their prefix. */

@@ -55,6 +55,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     // This depends on the project.
     scopes: false,
     servedVolumes: manifest.serve !== undefined,
+    sharedCaches: false,
     singleton: deployment.isSingleton === true,
     // The leader checks this for each restore.
     stagedRestore: false,

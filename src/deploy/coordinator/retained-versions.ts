@@ -3,7 +3,7 @@ import type { Deployment, HistoryEntry } from '../contract/deployment.ts'
 import { deploymentOf, type ServicePlan } from '../plan/index.ts'
 import type { DesiredState } from './desired-state.ts'
 import { isSameApartFromSecretValues } from './next-deployment.ts'
-import type { Revision } from './projects/project-store.ts'
+import { goodVersions, type Revision } from './projects/project-store.ts'
 import { bundlesOf } from './projects/revisions.ts'
 import { Semaphore } from '../../base/async/semaphore.ts'
 
@@ -72,7 +72,10 @@ export class RetainedBundles {
     const sources = revisions
       .flatMap(({ builds = [] }, age) => builds.filter(({ artifact = '' }) => age === 0 || needed.includes(artifact)))
       .map(({ source }) => source)
-    const versions = { needed, kept: [...needed, ...sources, ...bundlesOf(revisions, this.#versionsMax)] }
+    const rehearsed = goodVersions(revisions)
+      .slice(0, REVISIONS_NEEDED)
+      .flatMap((each) => each.rehearsed?.bundles ?? [])
+    const versions = { needed, kept: [...needed, ...sources, ...rehearsed, ...bundlesOf(revisions, this.#versionsMax)] }
     this.#ofRevisions.set(revisions, versions)
     return versions
   }

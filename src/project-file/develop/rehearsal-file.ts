@@ -18,9 +18,13 @@ export interface RehearsalFile {
   notes: string[]
 }
 
-/** Applies the environment `preview` if there is one, but keeps production's layout of hosts. @throws {CliError} P2P_CLI_USAGE */
-export function rehearsalFile(text: string, path: string, port: number): RehearsalFile {
-  const production = parseProjectFile(text, path)
+/**
+ * Applies the environment `preview` if there is one, but keeps production's layout of hosts.
+ * @param environment the one that is rehearsed, in place of production
+ * @throws {CliError} P2P_CLI_USAGE
+ */
+export function rehearsalFile(text: string, path: string, port: number, environment?: string): RehearsalFile {
+  const production = parseProjectFile(text, path, environment)
   const hasEnvironment = production.environments.includes(PREVIEW_ENVIRONMENT)
   const written = hasEnvironment ? parseProjectFile(text, path, PREVIEW_ENVIRONMENT) : production
   const main = mainHostname(production.services)
@@ -43,6 +47,7 @@ export function rehearsalFile(text: string, path: string, port: number): Rehears
   )
   const file: ParsedFile = {
     ...written,
+    test: written.test ?? production.test,
     services: Object.fromEntries(services),
     // A preview leaves out what it inherits from production, such as an env-file. These hosts are its own.
     inherits: (keyPath) => keyPath.at(-1) !== 'hosts' && (!hasEnvironment || written.inherits(keyPath)),

@@ -160,6 +160,7 @@ export async function readFileProject(
     folder,
     isComplete: true,
     undo: file.undo,
+    rehearses: file.rehearse === true && !preview,
     ...(provided.environment !== undefined && {
       environment: { name: provided.environment, ...(original !== file.name && { of: original }) },
     }),

@@ -14,6 +14,7 @@ export interface PreviewChoice {
   project: string
   name: string
   is_rehearsal?: true
+  rehearsal_id?: string
 }
 
 /** Accepts a branch as well as a name, so that a CI job can pass its branch. @throws {CliError} P2P_CLI_USAGE */

@@ -6,13 +6,14 @@ export type ProjectFlags = PackFlags & {
   url?: string
   profile?: string
   yes?: boolean
+  skipRehearsal?: boolean
   merge?: string[]
   login?: UserRole | 'none'
 }
 
 /** The flags that mean something for every kind of project. The others describe a single service. */
 const COMMON_FLAGS =
-  'name label grant pull platform force yes emptyVolumes intended reason deadline healthyFor prune preview detach output url profile'
+  'name label grant pull platform force yes emptyVolumes intended skipRehearsal reason deadline healthyFor prune preview detach output url profile'
 
 /** @throws {CliError} P2P_CLI_USAGE if a flag describes a single service */
 export function refuseServiceFlags(flags: ProjectFlags, allowed: readonly string[], kind: string): void {

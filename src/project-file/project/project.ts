@@ -21,6 +21,8 @@ export interface Project {
   /** Whether the file says everything. A Compose file does not: the project keeps the hosts, grants and labels that it has. */
   isComplete: boolean
   undo?: ApiProjectRequest['undo']
+  /** Whether a deploy must first pass a rehearsal. */
+  rehearses?: boolean
   environment?: ApiProjectRequest['environment']
   /** The name in the cluster of the database that holds its tasks. */
   tasks?: string | undefined

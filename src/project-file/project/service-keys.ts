@@ -271,5 +271,7 @@ export const PROJECT_FILE = z.strictObject({
   undo: UNDO_MODE.optional(),
   /** A shell command that [`p2p try`](docs/guides/rehearsals.md) runs on your computer, with the site's address in `SITE_URL`. */
   test: TEXT.optional(),
+  /** Whether each deploy and push must first [pass a rehearsal](docs/guides/rehearsals.md#before-every-deploy). */
+  rehearse: z.boolean().optional(),
 })
 export type ProjectFile = z.input<typeof PROJECT_FILE>

@@ -69,6 +69,7 @@ export const PREVIEW = z
     by: z.string(),
     deployed_at_ms: z.number(),
     expires_at_ms: z.number(),
+    is_rehearsal: describe(z.boolean().optional(), 'A rehearsal ends with its command, instead of expiring'),
   })
   .register(SCHEMA_DOCS, { id: 'Preview' })
 

@@ -22,6 +22,8 @@ export interface PushAccount {
   plan: (request: ProjectRequest) => Promise<PlannedPush>
   /** @returns undefined if nothing has to change */
   deploy: (planned: PlannedPush) => Promise<OperationStatus | undefined>
+  /** Returns a token that can only rehearse the project's deploy, for a sandbox that runs the commit's test. */
+  openRehearser: () => Disposable & { token: string }
   close: () => void
 }
 

@@ -32,8 +32,15 @@ const PACKED = z.strictObject({
     file: true,
     source: true,
   }),
+  rehearses: z.boolean().optional(),
   warnings: z.array(z.string()).max(RESULT_WARNINGS_MAX),
   places: z.array(SERVICE_PLACES).max(PROJECT_SERVICES_MAX),
+})
+
+const REHEARSED = z.strictObject({
+  kind: z.literal('rehearsed'),
+  rehearsed: PROJECT_REQUEST.shape.rehearsed,
+  warnings: PACKED.shape.warnings,
 })
 
 const FAILURE = z.strictObject({
@@ -44,10 +51,11 @@ const FAILURE = z.strictObject({
   is_temporary: z.boolean(),
 })
 
-export const PUSH_RESULT = z.discriminatedUnion('kind', [PACKED, FAILURE])
+export const PUSH_RESULT = z.discriminatedUnion('kind', [PACKED, REHEARSED, FAILURE])
 
 /** The result as the sandbox writes it. */
 export type SentPushResult = z.input<typeof PUSH_RESULT>
+export type SentFailure = z.input<typeof FAILURE>
 export type PushResult = Internal<typeof PUSH_RESULT>
 export type PackedPush = Internal<typeof PACKED>
 export type ServicePlaces = z.input<typeof SERVICE_PLACES>

@@ -1,5 +1,6 @@
 /* Git repositories whose pushes the cluster deploys. See docs/adr/0049-repositories.md. */
 import { z } from 'zod'
+import type { RehearsalStart } from '../../deploy/contract/project.ts'
 import type { NodeAbilities } from '../../base/cluster/node-abilities.ts'
 import type { Internal } from '../../base/json/field-names.ts'
 import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
@@ -187,6 +188,8 @@ export interface PushClientInput extends Pick<RepositorySettings, 'path' | 'envi
   domain?: string | undefined
   databaseVersions?: DatabaseVersions
   nodes?: NodeAbilities | undefined
+  /** Set if the client should rehearse the commit, instead of packing it for production. */
+  rehearsal?: { start: RehearsalStart; isIntended: boolean }
 }
 
 export interface Webhook {

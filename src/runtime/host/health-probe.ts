@@ -1,4 +1,5 @@
 import { connect } from 'node:net'
+import { openPortsText } from '../../base/services/failure-cause.ts'
 import { toHex } from '../../base/binary/bytes.ts'
 import type { NodeIdentity } from '../../base/cluster/identity.ts'
 import type { Random } from '../../base/random.ts'
@@ -162,7 +163,7 @@ function listeningHint(requested: number | undefined, ports: readonly number[]):
     return ' (the program listens on a different address; bind it to 127.0.0.1)'
 
   const fixed = ports.length === 1 ? ports[0] : 'NUMBER'
-  return ` (the program listens on port ${ports.join(', ')}; add "ports: { http: ${fixed} }", or make it listen on PORT or {port})`
+  return ` (${openPortsText(ports)}; add "ports: { http: ${fixed} }", or make it listen on PORT or {port})`
 }
 
 function probeTcp(port: number, signal: AbortSignal): Promise<void> {

@@ -1,4 +1,5 @@
 import {
+  CONNECTION_REFUSED,
   NO_PASSWORD,
   NO_PASSWORD_ADVICE,
   WORKER_TIMEOUT,
@@ -6,7 +7,6 @@ import {
 } from '../../base/services/failure-cause.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 
-const REFUSED = /ECONNREFUSED|connection (?:to \S+ )?refused|can't (?:reach|connect to) \w+ server/i
 const LOCAL_PORT = /(?:\blocalhost|\b127\.0\.0\.1|(?<![\w:])::1)(?:[\]`]*:`?|\W{1,4}port[ =])(\d{2,5})\b/
 const TIMED_OUT = /ETIMEDOUT|timed out|timeout/i
 const PRIVATE_PORT = /\b(?:127|172|192|10)(?:\.\d+){3}(?:[\]`]*:`?|\W{1,4}port[ =])(\d{4,5})\b/
@@ -79,7 +79,7 @@ function certificateAdvice(line: string, { uses = {}, usedDatabases = {} }: Sett
 }
 
 function usualPortAdvice(line: string, { manifest, uses = {}, usedDatabases = {} }: Settings): string | undefined {
-  const [, port] = ((REFUSED.test(line) || TIMED_OUT.test(line)) && PRIVATE_PORT.exec(line)) || []
+  const [, port] = ((CONNECTION_REFUSED.test(line) || TIMED_OUT.test(line)) && PRIVATE_PORT.exec(line)) || []
   const key = Object.keys(uses).find((name) => {
     const database = usedDatabases[uses[name] ?? '']
     return database?.needsUsualPort && String(database.port) === port
@@ -118,7 +118,7 @@ function usedDatabase(
 
 function localhostAdvice(line: string, spec: Settings): string | undefined {
   const { manifest, uses = {} } = spec
-  const [, port] = (REFUSED.test(line) && LOCAL_PORT.exec(line)) || []
+  const [, port] = (CONNECTION_REFUSED.test(line) && LOCAL_PORT.exec(line)) || []
   if (port === undefined) return undefined
   const refused = `Nothing listens on port ${port} of localhost`
   const database = DATABASE_PORTS[port]

@@ -22,7 +22,7 @@ const CONFINED_KEYS =
   `services path command dev image port pull platform count every label spread-by per-node memory cpus env-file config strategy check sticky rate-limit deny
   batch watch healthy-for deadline release release-timeout once time-zone retries version description exec container files ports web health
   restart limits scratch data update singleton reload startTimeoutMs stopTimeoutMs stopSignal user volumes start-empty database settings
-  bucket quota keep readOnly serve strip-prefix undo tasks test`.split(/\s+/)
+  bucket quota keep readOnly serve strip-prefix undo tasks test rehearse`.split(/\s+/)
 
 const REFUSED = 1
 const INVALID = 2

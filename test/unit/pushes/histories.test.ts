@@ -71,6 +71,7 @@ async function simulate(previewsMax = 100) {
       random: new SimulatedRandom(1),
       recovery: { pendingSinceMs: undefined },
       projects: {
+        rehearsalStart: () => ({}),
         get: (project) =>
           live.has(project)
             ? ({
@@ -134,6 +135,7 @@ async function simulate(previewsMax = 100) {
           plan,
           requestOf: (body) => ({ ...body, project, rights: 'operator' }),
           deploy: async ({ request }) => deploy(project, request.source?.commit ?? '', `person:${token}`),
+          openRehearser: () => assert.fail('no commit has rehearse: true'),
           close: () => tokens.delete(token),
         }
       },

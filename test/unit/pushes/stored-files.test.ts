@@ -63,6 +63,7 @@ function simulate() {
       sendCommitStatus: () => assert.fail(),
       openAccount: (project) => ({
         token: 'the-token',
+        openRehearser: () => assert.fail('no commit has rehearse: true'),
         requestOf: (body) => ({ ...body, project, rights: 'operator' }),
         async plan(request) {
           const old = deploys.at(-1)?.text

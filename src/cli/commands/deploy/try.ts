@@ -1,10 +1,11 @@
 import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings'
 import { usageError } from '../../../base/errors.ts'
-import { DAY_MS, MINUTE_MS } from '../../../base/time.ts'
+import { DAY_MS } from '../../../base/time.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { parseDuration } from '../../../config/duration.ts'
 import { projectFileOf } from '../../../project-file/project/read-project.ts'
+import { TEST_DEADLINE_MS } from '../../../pushes/contract/rehearsals.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   tryCommand(command).action(wrap(rehearse))
@@ -13,10 +14,11 @@ export function register(command: Command, wrap: ActionWrapper): void {
 const tryCommand = (command: Command) =>
   withOutput(withConnection(command.argument('[folder]')))
     .option('--keep', 'keep it running until Ctrl-C, to look at it')
+    .option('--from-running', 'start from the running revision, as a deploy with "rehearse: true" does')
     .addOption(
       new Option('--deadline <duration>', 'time limit for the test')
         .argParser(deadlineMs)
-        .default(10 * MINUTE_MS, '10m'),
+        .default(TEST_DEADLINE_MS, '10m'),
     )
     .addHelpText(
       'after',

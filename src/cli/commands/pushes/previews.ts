@@ -57,7 +57,11 @@ async function list(cli: CliContext, flags: FlagsOf<typeof listCommand>): Promis
       { title: 'HOSTS', value: ({ hosts }) => hosts.join(', ') || undefined },
       { title: 'BRANCH', value: ({ branch }) => branch, isOptional: true },
       { title: 'COMMIT', value: ({ source }) => commitText(source), isOptional: true },
-      { title: 'EXPIRES', value: (preview) => relativeTime(preview.expires_at_ms, cli.wallMs()) },
+      {
+        title: 'EXPIRES',
+        value: (preview) =>
+          preview.is_rehearsal ? 'with its command' : relativeTime(preview.expires_at_ms, cli.wallMs()),
+      },
     ],
     settings.length > 0
       ? 'No previews. Deploy one with "p2p deploy --preview NAME"'

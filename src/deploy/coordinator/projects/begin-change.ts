@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import type { Random } from '../../../base/random.ts'
 import type { HostSteps } from '../../contract/host-steps.ts'
 import type { OperationKind, OperationStatus } from '../../contract/operation.ts'
@@ -11,11 +12,11 @@ import { missingSecrets, randomSecret } from './generated-secrets.ts'
 import { newRevision, type RevisionContent } from './new-revision.ts'
 import type { PlannedProject } from './plan-project.ts'
 import type { ProjectNeeds } from './project-needs.ts'
-import { ownedServices, projectTarget } from './project-services.ts'
+import { ownedServices, plansOf, projectTarget } from './project-services.ts'
 import { deploymentIn } from './project-state.ts'
 import { deploySteps, withFirstSteps } from './project-steps.ts'
 import type { Revision } from './project-store.ts'
-import { changesSecrets, isSameRevision, kindOf } from './revisions.ts'
+import { changesSecrets, isSameRevision, kindOf, runningRevision } from './revisions.ts'
 import { undoModeOf } from '../trials/undo-mode.ts'
 import { requestsBucket } from '../../../base/services/buckets.ts'
 
@@ -134,13 +135,20 @@ function contentOf(needs: ChangeNeeds, { request, planned, hosts }: AcceptedChan
     unlisted: planned.plan.unlisted,
     replacedData: planned.replacedData,
     rollbackTo: rollback?.to,
+    rehearsed:
+      request.rehearsed ?? (planned.rollouts.length === 0 ? runningRehearsed(needs, request.project) : undefined),
     secrets: Object.fromEntries(secrets),
   }
+}
+
+function runningRehearsed({ records, state }: ChangeNeeds, project: string): Revision['rehearsed'] {
+  return runningRevision(records.revisions(project), plansOf(project, state.plans()))?.revision.rehearsed
 }
 
 function repeatsLatest({ records }: ChangeNeeds, project: string, revision: Revision): boolean {
   const [latest] = records.revisions(project)
   if (latest?.state !== 'succeeded' || latest.undo !== revision.undo) return false
+  if (revision.rehearsed && !isDeepStrictEqual(latest.rehearsed, revision.rehearsed)) return false
   return !changesSecrets(revision) && isSameRevision(latest, revision)
 }
 

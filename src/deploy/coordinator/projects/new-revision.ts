@@ -22,6 +22,7 @@ export type RevisionContent = Pick<
   | 'replacedData'
   | 'secrets'
   | 'builds'
+  | 'rehearsed'
   | 'basedOn'
   | 'rollbackTo'
 >
@@ -94,6 +95,7 @@ function repeatedContent(base: Revision | undefined, { kind, current, next }: St
       artifact: deploymentIn({ deployments }, each.service)?.artifact ?? each.artifact,
     })),
     secrets: Object.fromEntries(Object.keys(secrets).map((name) => [name, null])),
+    rehearsed: base?.rehearsed,
     builds: base?.builds?.filter(({ artifact }) => artifact).map(asReused),
   }
 }

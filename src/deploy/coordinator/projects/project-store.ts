@@ -3,7 +3,13 @@ import { SerialQueue } from '../../../base/async/serial-queue.ts'
 import type { Deployment, DeployRequest } from '../../contract/deployment.ts'
 import type { HostRoute, RoutedHost } from '../../contract/host-steps.ts'
 import type { StoredVariable } from '../../contract/project-variables.ts'
-import type { ProjectDeploy, ProjectStatus, RevisionStatus, ServiceDefinitions } from '../../contract/project.ts'
+import type {
+  ProjectDeploy,
+  ProjectRequest,
+  ProjectStatus,
+  RevisionStatus,
+  ServiceDefinitions,
+} from '../../contract/project.ts'
 import type { Build, RevisionBuild } from '../../../builds/contract/build.ts'
 import { type ReleaseEvent, releaseEventOf } from '../../plan/data-history.ts'
 import type { StoredAccess, StoredEventMethods, StoredScope } from '../scopes/stored-scope.ts'
@@ -116,6 +122,7 @@ export interface Revision extends Omit<RevisionStatus, 'services' | 'isRunning' 
   /** The secrets whose values the request contained, each with its new version if that value was new. */
   secrets: Readonly<Record<string, number | null>>
   definitions: ServiceDefinitions
+  rehearsed?: ProjectRequest['rehearsed']
 }
 
 /** The records and revisions of all projects, held in the control store and in memory. */

@@ -106,6 +106,7 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
     prune: mayPrune(rights),
     file: target.file,
     source: target.source,
+    rehearsed: target.rehearsed,
     reason: `rollback to revision ${target.number}`,
     rollback: {
       to: target.number,

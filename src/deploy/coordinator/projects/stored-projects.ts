@@ -13,6 +13,7 @@ import {
   type Projects,
   type ProjectStatus,
   requireAccepted,
+  type RehearsalStart,
   type RevisionStatus,
   type RollbackChoice,
   type ServiceDefinitions,
@@ -37,7 +38,7 @@ import { missingReleases } from './project-state.ts'
 import { controlSteps, moveStepsFor, removalSteps } from './project-steps.ts'
 import type { Revision } from './project-store.ts'
 import { releaseRequest } from './release-request.ts'
-import { buildOfBundle, kindOf, isRefusedAddition } from './revisions.ts'
+import { buildOfBundle, kindOf, isRefusedAddition, runningRevision } from './revisions.ts'
 import { rollbackRequest } from './rollback-request.ts'
 import type { RevisionBuild } from '../../../builds/contract/build.ts'
 import type { ProjectAccess } from '../../contract/project-access.ts'
@@ -140,6 +141,13 @@ export class StoredProjects implements Projects {
 
   definitions(project: string): ServiceDefinitions {
     return this.#needs.records.get(project).definitions ?? []
+  }
+
+  rehearsalStart(project: string): RehearsalStart {
+    const { records, state, artifacts } = this.#needs
+    const running = runningRevision(records.revisions(project), plansOf(project, state.plans()))?.revision
+    const hasBundles = running?.rehearsed?.bundles.every((digest) => artifacts.get(digest))
+    return { revision: running?.number, request: hasBundles ? running?.rehearsed?.request : undefined }
   }
 
   revisions(project: string): RevisionStatus[] {

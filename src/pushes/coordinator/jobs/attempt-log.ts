@@ -11,15 +11,17 @@ const LIMITS = { linesMax: 300, charactersMax: 500 } as const
 /** The log of one attempt to deploy a push: first the output of its sandboxes, and then the leader's. */
 export class AttemptLog {
   readonly #tail: OutputTail
+  #secrets: readonly string[] = []
   #mask = new SecretMask([])
 
   constructor(clock: Clock) {
     this.#tail = new OutputTail(clock, LIMITS, () => {})
   }
 
-  /** Sets the values that are masked from now on. */
+  /** Adds values that are masked from now on. */
   hide(secrets: string[]): void {
-    this.#mask = new SecretMask(secrets)
+    this.#secrets = [...new Set([...this.#secrets, ...secrets])]
+    this.#mask = new SecretMask([...this.#secrets])
   }
 
   /** Removes secrets and control characters from text that is stored outside the log. */

@@ -1,11 +1,13 @@
 import { basename } from 'node:path'
 import { toSnakeCase } from '../../../base/json/field-names.ts'
+import type { Semaphore } from '../../../base/async/semaphore.ts'
 import { unstyled } from '../../../base/text/plain.ts'
 import type { ProjectRequest, RevisionStatus } from '../../../deploy/contract/project.ts'
 import { projectPlanText } from '../../../deploy/contract/text/plan-text.ts'
 import { previewNameOf } from '../../contract/previews.ts'
 import type { PushAccount } from '../../contract/push-account.ts'
 import type { PackedPush, PushResult } from '../../contract/push-result.ts'
+import { needsRehearsal } from '../../contract/rehearsals.ts'
 import type { PushClientInput } from '../../contract/repository.ts'
 import type { FileReport } from '../../contract/stored-file.ts'
 import type { AttemptResult, Push } from '../../plan/pushes.ts'
@@ -17,6 +19,7 @@ import { AttemptLog } from './attempt-log.ts'
 import { followDeploy } from './follow-deploy.ts'
 import type { PushJobResult } from './push-job.ts'
 import { requestDigest, type ReviewInput, reviewPush } from './push-review.ts'
+import { rehearsePush } from './rehearse-push.ts'
 
 /** One attempt to deploy a push: {@link pack} runs its sandboxes, and {@link deploy} does the rest on the leader. */
 export class PushAttempt {
@@ -27,6 +30,8 @@ export class PushAttempt {
   readonly #preview: ProjectRequest['preview']
   readonly #running: RevisionStatus | undefined
   readonly #code: CodeChoice
+  /** The commit that has been packed. */
+  #commit = ''
 
   constructor(watched: Watched, push: Push, account: PushAccount, log: AttemptLog) {
     const { projects } = watched.needs
@@ -62,11 +67,13 @@ export class PushAttempt {
   async #packCommit(commit: string): Promise<ReviewInput | AttemptResult> {
     const { branch } = this.#push
     const isKept = commit !== this.#push.commit
+    this.#commit = commit
 
     const input = this.#clientInput()
     const { checkout, result } = await this.#runJob(commit, input)
     await this.#watched.store.update(branch, { subject: checkout?.subject })
     if (result.kind === 'skipped') return { state: 'succeeded', skip: 'marker' }
+    if (result.kind === 'rehearsed') return { state: 'failed', message: 'The job returned the wrong kind of result' }
 
     if (isKept && result.file === 'own') return this.#cannotKeep('its commit has a project file of its own')
     const fileChange = await this.#recordFile(result.file)
@@ -82,7 +89,8 @@ export class PushAttempt {
     const digest = this.#requestDigest(request, commit)
     await this.#watched.store.update(branch, { digest })
 
-    if (fileChange !== 'draft' && (await this.#isUnchanged(digest, input))) {
+    const isUnrehearsed = result.rehearses && !this.#watched.needs.projects.rehearsalStart(this.#push.project).request
+    if (fileChange !== 'draft' && !isUnrehearsed && (await this.#isUnchanged(digest, input))) {
       this.#log.write('The commit changes nothing of the project, so it is not deployed')
       return { state: 'succeeded', skip: 'unchanged' }
     }
@@ -90,7 +98,7 @@ export class PushAttempt {
   }
 
   /** Plans the request, and deploys it unless the review rejects it. Resolves once that deploy has ended. */
-  async deploy(input: ReviewInput): Promise<AttemptResult> {
+  async deploy(input: ReviewInput, rehearsalTurn: Semaphore): Promise<AttemptResult> {
     const { needs, store, signal } = this.#watched
     const { branch, project } = this.#push
 
@@ -104,6 +112,24 @@ export class PushAttempt {
       return rejection
     }
 
+    const start = needs.projects.rehearsalStart(project)
+    if (input.rehearses && needsRehearsal(toSnakeCase(planned.plan), start)) {
+      const job = { commit: this.#commit, input: this.#clientInput(true), log: this.#log }
+      const rehearsal = { start, isIntended: input.request.isIntended === true }
+      const result = await rehearsePush(
+        this.#watched,
+        { push: this.#push, account: this.#account, turn: rehearsalTurn },
+        job,
+        rehearsal,
+      )
+      if ('state' in result) return result
+
+      // The cluster may have changed meanwhile, so it is planned again.
+      const request = { ...input.request, rehearsed: result.rehearsed }
+      const warnings = [...input.warnings, ...result.warnings.map((text) => this.#log.clean(text))]
+      return this.deploy({ ...input, request, warnings, rehearses: false }, rehearsalTurn)
+    }
+
     signal.throwIfAborted()
     const operation = await this.#account.deploy(planned)
     const result = await followDeploy(this.#watched, project, operation, this.#log)
@@ -112,14 +138,14 @@ export class PushAttempt {
     return result
   }
 
-  #clientInput(): PushClientInput {
+  #clientInput(isRehearsal = false): PushClientInput {
     const { needs, store } = this.#watched
     const { path, environment, token: forgeToken } = this.#watched.record()
     const { token } = this.#account
     const preview = this.#preview
 
     const project = preview?.project ?? this.#push.project
-    const variables = needs.pushVariables(project, preview !== undefined)
+    const variables = needs.pushVariables(project, isRehearsal || preview !== undefined)
     const secrets = Object.entries(variables.values).filter(([name]) => !variables.plain?.includes(name))
     this.#log.hide([token, forgeToken ?? token, ...secrets.map(([, value]) => value)])
 
@@ -175,6 +201,7 @@ export class PushAttempt {
     return {
       approved,
       places: packed.places,
+      rehearses: packed.rehearses && !this.#preview,
       warnings: packed.warnings.map((text) => this.#log.clean(text)),
       withdrawnRevision: withdrawnFileRevision(file, this.#running, needs.projects.revisions(project)),
     }
@@ -248,7 +275,10 @@ export class PushAttempt {
     return store.file?.approved && 'takeover'
   }
 
-  async #recordReview({ file, review }: PushResult, input: PushClientInput): Promise<void> {
+  async #recordReview(
+    { file, review }: Exclude<PushResult, { kind: 'rehearsed' }>,
+    input: PushClientInput,
+  ): Promise<void> {
     const { store } = this.#watched
     if (!review || this.#preview) return
 

@@ -97,7 +97,7 @@ async function createSandbox({ clock, host }: PushJobNeeds, job: PushJob, work: 
         path: [],
         writable: [work],
         memoryMb: MEMORY_MB,
-        isUrgent: true,
+        isUrgent: !job.input.rehearsal,
         signal,
         takeOutput(stdout, stderr) {
           stdout.on('data', collect)
@@ -121,7 +121,7 @@ async function pack(needs: PushJobNeeds, { home, run }: JobSandbox, input: PushC
       env: { ...needs.connection(), HOME: home, TMPDIR: home, NO_COLOR: '1' },
       takeInput: (stdin) => void stdin.on('error', () => {}).end(JSON.stringify(input)),
     },
-    { limitMs: CLIENT_HOURS_MAX * HOUR_MS, lateMessage: `Packing took more than ${CLIENT_HOURS_MAX} hours` },
+    { limitMs: CLIENT_HOURS_MAX * HOUR_MS, lateMessage: `The job took more than ${CLIENT_HOURS_MAX} hours` },
   )
 
   if (code === null) return { kind: 'failure', message: 'The job was killed', isTemporary: true }

@@ -102,7 +102,7 @@ export class PushRunner {
     if ('state' in packed) return packed
 
     try {
-      return await attempt.deploy(packed)
+      return await attempt.deploy(packed, this.#turns.rehearsals)
     } catch (error) {
       signal.throwIfAborted()
       return (await this.#followRevision(push, log)) ?? resultOfError(error, log)

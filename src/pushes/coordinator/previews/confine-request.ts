@@ -81,7 +81,11 @@ export function confineRequest(request: ProjectRequest, name: string, facts: Con
       project: request.project,
       expectedProjects: limitsOf(request.rights)?.expectedProjects ?? [],
     },
-    preview: { project: settings.project, name, ...(isRehearsal && { isRehearsal }) },
+    preview: {
+      project: settings.project,
+      name,
+      ...(isRehearsal && { isRehearsal, rehearsalId: request.preview?.rehearsalId }),
+    },
     confinement: {
       sharedSecrets: secrets.filter((secret) => secret.startsWith(shared) && !facts.isForeignSecret(secret)),
       limits: { instances, memoryMb },

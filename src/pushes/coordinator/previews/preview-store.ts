@@ -15,7 +15,7 @@ export interface PreviewRecord
   /** Set while only agents have deployed it. It is then never seeded. */
   isOfAgent?: true
   /** Set for a rehearsal, which is never seeded either. */
-  rehearsal?: { hosts: readonly RehearsedHost[] } | undefined
+  rehearsal?: { hosts: readonly RehearsedHost[]; id?: string | undefined } | undefined
   /** Set until it has been seeded. `operation` is the restore. */
   seed?: { from: string; operation?: number } | undefined
   /** Why it could not be seeded. Its next deploy tries again. */

@@ -14,6 +14,7 @@ import {
   previewPrefixOf,
   previewProjectOf,
 } from '../../contract/previews.ts'
+import { DEPLOY_REHEARSAL } from '../../contract/rehearsals.ts'
 import { repositoryIdOf } from '../../contract/repository-id.ts'
 import type { ProjectRequest, Projects } from '../../../deploy/contract/project.ts'
 import type { Restores } from '../../../backups/contract/restore-operations.ts'
@@ -44,6 +45,7 @@ export interface StoredPreviewsNeeds extends ProjectErasureNeeds {
 interface Purpose {
   isAgent?: boolean | undefined
   isRehearsal?: boolean | undefined
+  rehearsalId?: string | undefined
 }
 
 /** Decides which previews may exist, and seeds, expires and removes them. Their deploys are those of any project. */
@@ -117,7 +119,7 @@ export class StoredPreviews implements Previews {
   /** Records a preview just before its deploy changes anything. @throws {DeployError} like {@link confine} */
   async admit(request: ProjectRequest, by: string): Promise<void> {
     const { project, preview, isAgent, confinement } = request
-    const rehearsal = confinement?.rehearsedHosts && { hosts: confinement.rehearsedHosts }
+    const rehearsal = confinement?.rehearsedHosts && { hosts: confinement.rehearsedHosts, id: preview?.rehearsalId }
     if (preview) await this.#renew(preview.project, preview.name, by, { isAgent, rehearsal })
     else this.#requireOrdinary(project)
   }
@@ -149,6 +151,7 @@ export class StoredPreviews implements Previews {
       settings: this.#check(preview.project, preview.name, {
         isAgent: request.isAgent,
         isRehearsal: request.preview?.isRehearsal,
+        rehearsalId: request.preview?.rehearsalId,
       }),
       services: projects.servicesOf(runsAs),
       hasSecret: (name) => secrets.version(name) !== undefined,
@@ -199,13 +202,14 @@ export class StoredPreviews implements Previews {
   #requireOrdinary(project: string): void {
     const record = this.#store.previews.get(project)
     if (record) throw refusal(`${project} is a preview of ${record.project}. Deploy it with --preview ${record.name}`)
-    if (this.settings().some((settings) => previewPrefixOf(settings.project) === project))
+    const isPrefix = this.settings().some((settings) => previewPrefixOf(settings.project) === project)
+    if (isPrefix || project.endsWith(previewProjectOf('', DEPLOY_REHEARSAL)))
       throw refusal(`The name ${project} is reserved for previews. Use --preview NAME, or choose another name`)
   }
 
   /** @returns the settings that apply @throws {DeployError} unless the preview may be deployed now */
   #check(project: string, name: string, purpose: Purpose): PreviewSettings {
-    const { isAgent, isRehearsal = false } = purpose
+    const { isAgent, isRehearsal = false, rehearsalId } = purpose
     const { records, state, secrets, projects, reconciler } = this.#needs
     const settings = this.#settingsFor(project, purpose)
     // Any coordinator may have to take over.
@@ -218,11 +222,14 @@ export class StoredPreviews implements Previews {
     if (!isServiceName(runsAs)) throw refusal(`The name ${runsAs} is longer than 63 characters. Choose a shorter one`)
     const record = this.#store.previews.get(runsAs)
     if (record?.project === project && !record.removal) {
+      if (isRehearsal && record.rehearsal && record.rehearsal.id !== rehearsalId) throw rehearsalBusy(record)
       if (isAgent) requireOfAgent(record)
       if (isRehearsal !== (record.rehearsal !== undefined))
         throw refusal(`${runsAs} is ${isRehearsal ? 'an ordinary preview' : 'in use by p2p try'}. Choose another name`)
       return settings
     }
+    if (name === DEPLOY_REHEARSAL && !isRehearsal)
+      throw refusal(`The name ${name} is reserved for the rehearsals of deploys. Give the preview another name`)
     const removal = this.#removals.get(runsAs)
     if (record?.removal && !removal?.isNameFree) {
       const cause = removal?.problem === undefined ? '' : ` (${removal.problem})`
@@ -238,7 +245,8 @@ export class StoredPreviews implements Previews {
       secrets.facts(`${runsAs}/`).length > 0
     if (isTaken)
       throw refusal(`A project, service or secret already has the name ${runsAs}. Give the preview another name`)
-    if (this.#previewsOf(project).length >= settings.max)
+    // Previews must not be able to hold up production.
+    if (name !== DEPLOY_REHEARSAL && this.#previewsOf(project).length >= settings.max)
       throw refusal(
         `${project} has reached its limit of ${settings.max} previews. Remove one with: p2p previews remove ${project} NAME`,
       )
@@ -268,7 +276,8 @@ export class StoredPreviews implements Previews {
   ): Promise<PreviewRecord> {
     const runsAs = previewProjectOf(project, name)
     return this.#changes.run(async () => {
-      const { expireMs, seed } = this.#check(project, name, { isAgent, isRehearsal: rehearsal !== undefined })
+      const purpose = { isAgent, isRehearsal: rehearsal !== undefined, rehearsalId: rehearsal?.id }
+      const { expireMs, seed } = this.#check(project, name, purpose)
       const from = isAgent ? undefined : seed
       const current = this.#previewsOf(project).find((record) => record.name === name)
       if (branch !== undefined && (current?.branch ?? branch) !== branch)
@@ -379,19 +388,17 @@ export class StoredPreviews implements Previews {
     await save({ seed: undefined, problem: failure })
   }
 
-  #statusOf({
-    seed,
-    problem,
-    removal,
-    isOfAgent: _isOfAgent,
-    rehearsal: _rehearsal,
-    ...record
-  }: PreviewRecord): PreviewStatus {
+  #statusOf({ seed, problem, removal, isOfAgent: _isOfAgent, rehearsal, ...record }: PreviewRecord): PreviewStatus {
     const { hosts = [], source, deploy } = this.#needs.projects.get(record.runsAs) ?? {}
     const lost = hosts.filter(
       (host) => this.#needs.router().find(host)?.service.startsWith(`${record.runsAs}-`) === false,
     )
-    const status = { ...record, hosts: hosts.filter((host) => !lost.includes(host)), source }
+    const status = {
+      ...record,
+      hosts: hosts.filter((host) => !lost.includes(host)),
+      source,
+      ...(rehearsal && { isRehearsal: true }),
+    }
     if (removal) return { ...status, state: 'removing', problem: this.#removals.get(record.runsAs)?.problem }
     if (!deploy) return { ...status, state: 'waiting' }
     if (deploy.state === 'running') return { ...status, state: 'deploying' }
@@ -415,6 +422,11 @@ function creatorOf(current: PreviewRecord | undefined, repository: string | unde
 function requireOfAgent({ name, isOfAgent }: PreviewRecord): void {
   if (!isOfAgent)
     throw refusal(`An agent cannot change the preview ${name}, which someone else has deployed. Choose another name`)
+}
+
+function rehearsalBusy({ project, name, by }: PreviewRecord): DeployError {
+  const message = `${by} is rehearsing another change of ${project}. To end that, run: p2p previews remove ${project} ${name}`
+  return new DeployError('P2P_DEPLOY_BUSY', message)
 }
 
 function targetOf(project: string): OperationTarget {

@@ -64,6 +64,7 @@ export class ClusterRepositories implements Repositories, Component {
     polls: new Semaphore(8),
     deploys: new Semaphore(3),
     previews: new Semaphore(2),
+    rehearsals: new Semaphore(2),
     pollEveryMs: () => Math.max(POLL_MS, this.#watchers.size * POLL_GAP_MS),
   }
   readonly #changes = new SerialQueue()

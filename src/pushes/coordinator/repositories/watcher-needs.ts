@@ -21,7 +21,7 @@ export interface WatcherNeeds {
   log: Logger
   store: ControlStore
   recovery: Pick<Recovery, 'pendingSinceMs'>
-  projects: Pick<Projects, 'get' | 'revisions' | 'servicesOf'>
+  projects: Pick<Projects, 'get' | 'revisions' | 'servicesOf' | 'rehearsalStart'>
   operations: Pick<Operations, 'list' | 'get'>
   previews: Pick<Previews, 'list' | 'reserve' | 'remove' | 'settings'>
   external: ExternalHosts
@@ -44,7 +44,7 @@ export interface WatcherNeeds {
 }
 
 /** Limits the polls and sandboxes of all repositories. Previews have their own limit, so that they never delay production. */
-export type Turns = Record<'polls' | 'deploys' | 'previews', Semaphore> & { pollEveryMs: () => number }
+export type Turns = Record<'polls' | 'deploys' | 'previews' | 'rehearsals', Semaphore> & { pollEveryMs: () => number }
 
 /** Words the end of a push's log, from facts that other features have. */
 export interface PushSummary {

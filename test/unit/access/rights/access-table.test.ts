@@ -457,6 +457,7 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'GET /api/projects/{project}/host-comparison': () => ({
     path: '/api/projects/shop/host-comparison?host=shop.example',
   }),
+  'GET /api/projects/{project}/rehearsal': () => ({ path: '/api/projects/shop/rehearsal' }),
   'GET /api/projects/{project}/definitions': () => ({ path: '/api/projects/shop/definitions' }),
   'POST /api/projects/{project}/plan': () => ({ path: '/api/projects/shop/plan', init: jsonBody(PROJECT) }),
   'PUT /api/projects/{project}': () => ({ path: '/api/projects/shop', init: jsonBody(PROJECT, 'PUT'), status: 202 }),

@@ -464,6 +464,7 @@ export const stubProjects: Projects = {
   owners: () => new Map(),
   servicesOf: () => PROJECT.services,
   definitions: () => [],
+  rehearsalStart: () => ({}),
   stickyHosts: () => [],
   strippingHosts: () => [],
   builds: () => [],

@@ -1,0 +1,164 @@
+import type { ApiOperation, ApiProjectPlan, ApiProjectRequest } from '../../api/types.ts'
+import { assert } from '../../base/assert.ts'
+import { CliError, codeOf, messageOf } from '../../base/errors.ts'
+import { MINUTE_MS } from '../../base/time.ts'
+import type { CliContext, Output } from '../../client/context.ts'
+import type { Session } from '../../client/session/connect.ts'
+import { plain } from '../../client/terminal/style.ts'
+import type { Project } from '../../project-file/project/project.ts'
+import {
+  deployPrepared,
+  type PreparedProject,
+  prepareProject,
+  refusalsOf,
+  requestProjectPlan,
+} from '../deploy/deploy-project.ts'
+import { hasData, parseRehearsed, rehearsedOf, withBundles, withOldCode } from './old-code.ts'
+import { StepOutput } from './step-output.ts'
+import type { Outcome } from './verdict.ts'
+
+const FLAGS = { output: 'table', yes: true, job: true } as const
+const SILENT: Output = { write: () => true }
+/** How long it waits for the rehearsal of another deploy. */
+const TURN_MS_MAX = 30 * MINUTE_MS
+const TURN_CHECK_MS = 1_000
+
+interface RehearsalDeploysNeeds {
+  cli: CliContext
+  session: Session
+  project: Project
+  params: { project: string; name: string }
+}
+
+/** Puts the versions of a project into its rehearsal. Each deploy resolves to undefined if it has succeeded. */
+export class RehearsalDeploys {
+  /** Set once the change has been deployed. */
+  rehearsed: ApiProjectRequest['rehearsed']
+  /** When the latest deploy began, by the leader's clock. Earlier logs may be those of another rehearsal. */
+  deployedAtMs: number | undefined
+  readonly #needs: RehearsalDeploysNeeds
+  #signal = AbortSignal.abort()
+  #prepared: PreparedProject | undefined
+  #old: ApiProjectRequest | undefined
+  /** The change, with its bundles in place of its builds. */
+  #built: ApiProjectRequest | undefined
+  /** Until it is set, a rehearsal of this name is someone else's. */
+  #isOwn = false
+
+  constructor(needs: RehearsalDeploysNeeds) {
+    this.#needs = needs
+  }
+
+  get hasData(): boolean {
+    return hasData(this.#change.body)
+  }
+
+  /** Uploads the change at once, so that later edits of the folder are not part of it. */
+  async prepare(signal: AbortSignal): Promise<void> {
+    const { cli, session, project } = this.#needs
+    this.#signal = signal
+    this.#prepared = await prepareProject(cli, session, project, FLAGS)
+    signal.throwIfAborted()
+    await this.#waitForTurn()
+  }
+
+  deployOld(request: string): Promise<Outcome | undefined> {
+    this.#old = { ...this.#change.body, ...parseRehearsed(request) }
+    return this.#deploy(this.#old, SILENT)
+  }
+
+  async deployNew(): Promise<Outcome | undefined> {
+    const { cli, session, project } = this.#needs
+    const failure = await this.#deploy(this.#change.body, cli.stderr)
+    if (failure) return failure
+
+    this.#built = await withBundles(session, project.name, this.#change.body)
+    this.rehearsed = rehearsedOf(this.#built)
+    return undefined
+  }
+
+  returnToOld(): Promise<Outcome | undefined> {
+    assert(this.#built && this.#old, 'both versions have been deployed')
+    return this.#deploy(withOldCode(this.#built, this.#old), SILENT)
+  }
+
+  /** Never rejects. If the leader does not get this request, it removes the rehearsal a minute later. */
+  async remove(): Promise<void> {
+    const { cli, session, params } = this.#needs
+    if (!this.#isOwn) return
+
+    await session.call('DELETE /api/previews/{project}/{name}', { params }).catch((error: unknown) => {
+      if (codeOf(error) === 'P2P_DEPLOY_UNKNOWN_SERVICE' || codeOf(error) === 'P2P_RPC_ACCESS_DENIED') return
+      cli.stderr.write(`warning: The leader will remove the rehearsal later. ${plain(messageOf(error))}\n`)
+    })
+  }
+
+  get #change(): PreparedProject {
+    assert(this.#prepared, 'the change has been uploaded')
+    return this.#prepared
+  }
+
+  async #waitForTurn(): Promise<void> {
+    const { cli, session, project } = this.#needs
+    const untilMs = cli.wallMs() + TURN_MS_MAX
+    let lastReason = ''
+    for (;;) {
+      try {
+        await requestProjectPlan(session, project, this.#change)
+        return
+      } catch (error) {
+        const reason = messageOf(error)
+        if (codeOf(error) === 'P2P_HTTP_BODY_INVALID' && reason.includes('is_rehearsal')) throw withoutRehearsals()
+        if (codeOf(error) !== 'P2P_DEPLOY_BUSY' || cli.wallMs() > untilMs) throw error
+
+        if (reason !== lastReason) cli.stderr.write(`Waiting: ${plain(reason)}\n`)
+        lastReason = reason
+        await cli.pause(TURN_CHECK_MS, this.#signal)
+      }
+    }
+  }
+
+  async #deploy(body: ApiProjectRequest, shown: Output): Promise<Outcome | undefined> {
+    const { cli, session, project } = this.#needs
+    const output = new StepOutput(shown)
+    const context = { cli: Object.create(cli, { stderr: { value: output } }), session, project, flags: FLAGS }
+    const prepared = { ...this.#change, body }
+
+    let isAccepted = false
+    const wasOwn = this.#isOwn
+    const accept = async (): Promise<undefined> => void (isAccepted = this.#isOwn = true)
+    const exitCode = await deployPrepared(context, prepared, accept).catch(async (error: unknown) => {
+      if (wasOwn || codeOf(error) !== 'P2P_DEPLOY_BUSY') throw error
+
+      // Another rehearsal has begun since the wait.
+      this.#isOwn = false
+      await this.#waitForTurn()
+      return undefined
+    })
+    this.#signal.throwIfAborted()
+    if (exitCode === undefined) return this.#deploy(body, shown)
+
+    const failure = { verdict: 'failed', step: 'deploy', output: output.tail } as const
+    if (!isAccepted) return { ...failure, message: refusalText(await requestProjectPlan(session, project, prepared)) }
+
+    const { operations } = await session.call('GET /api/operations', { query: { subject: project.name } })
+    this.deployedAtMs = operations[0]?.at_ms
+    return exitCode === 0 ? undefined : { ...failure, message: failureText(operations[0]) }
+  }
+}
+
+function failureText(operation: ApiOperation | undefined): string {
+  const cause = operation?.steps.find(({ state }) => state === 'failed')
+  return cause?.message ? `${cause.title}: ${cause.message}` : (operation?.message ?? 'The deploy failed')
+}
+
+function refusalText(plan: ApiProjectPlan): string {
+  const [first, ...others] = refusalsOf(plan)
+  const more = others.length > 0 ? ` (and ${others.length} more)` : ''
+  return `The cluster refused the deploy: ${first?.message ?? 'see its output'}${more}`
+}
+
+export function withoutRehearsals(): CliError {
+  const message = 'The coordinator runs an earlier release, which has no rehearsals. Run p2p upgrade first'
+  return new CliError('P2P_DEPLOY_REFUSED', message)
+}

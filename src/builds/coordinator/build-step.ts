@@ -48,6 +48,8 @@ declare module '../../deploy/coordinator/operations/operation.ts' {
       runsOn?: readonly NodeId[]
       secrets: readonly { variable: string; name: string; version: number }[]
       cache: string
+      /** The project that keeps the cache, if that is another. */
+      owner?: string
       /** Set if the node must not reuse its previous build. */
       isFresh?: boolean
       probe?: PlannedProbe
@@ -127,6 +129,7 @@ class BuildFollower implements QueuedBuild {
       project,
       service,
       cache,
+      ...(step.owner && { owner: step.owner }),
       source,
       env,
       commands: [...build.commands],

@@ -1,7 +1,7 @@
 /* A coding agent rehearses through `p2p mcp`, on a cluster that has no gateway and no domain. */
 import '../support/own-network.ts'
 import assert from 'node:assert/strict'
-import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { appendFileSync, cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { test } from 'node:test'
 import { stringify } from 'yaml'
@@ -176,6 +176,14 @@ test('an agent rehearses, and reaches only what is its own', { skip }, async (t)
     const credential = readFileSync(cluster.operatorFile, 'utf8').trim()
     for (const secret of ['okapi', token, credential, 'profiles']) assert.ok(!seen.includes(secret))
     assert.ok(!existsSync(join(userHome, 'planted')) && !existsSync(join(folder, '.git/planted')))
+  })
+
+  await t.test('the sandbox also holds when a proposal is rehearsed', async () => {
+    await write(`echo ran >seen.txt; cat ~/diary.txt >>seen.txt; ${WRITES_A_NOTE}`)
+    appendFileSync(join(folder, 'p2p.yaml'), 'rehearse: true\n')
+    appendFileSync(join(folder, 'server.js'), '\n// A change.')
+    assert.match(await call('deploy'), /^ok .*--proposal/s)
+    assert.equal(readFileSync(join(folder, 'seen.txt'), 'utf8'), 'ran\n')
   })
 
   await t.test('a program that the test leaves in the search path is not run', async () => {

@@ -50,7 +50,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   client: IN_CLIENT,
   'project-file': [...IN_CLIENT, 'client'],
   'machines/client': [...IN_CLIENT, 'client', 'project-file'],
-  cli: [...IN_CLIENT, 'templates', 'client', 'project-file', 'machines/client'],
+  cli: [...IN_CLIENT, 'platform', 'pki', 'templates', 'client', 'project-file', 'machines/client'],
   testing: [...IN_NODE, 'node'],
 }
 

@@ -120,13 +120,17 @@ export class RehearsalDeploys {
 
   async #deploy(body: ApiProjectRequest, shown: Output): Promise<Outcome | undefined> {
     const { cli, session, project } = this.#needs
-    const output = new StepOutput(shown)
+    let isAccepted = false
+    // The plan would compare two revisions of the rehearsal, which the user would take for those of the project.
+    const output = new StepOutput({ write: (text) => (isAccepted || !this.#old) && shown.write(text) })
     const context = { cli: Object.create(cli, { stderr: { value: output } }), session, project, flags: FLAGS }
     const prepared = { ...this.#change, body }
 
-    let isAccepted = false
     const wasOwn = this.#isOwn
-    const accept = async (): Promise<undefined> => void (isAccepted = this.#isOwn = true)
+    const accept = async (): Promise<undefined> => {
+      isAccepted = true
+      this.#isOwn = true
+    }
     const exitCode = await deployPrepared(context, prepared, accept).catch(async (error: unknown) => {
       if (wasOwn || codeOf(error) !== 'P2P_DEPLOY_BUSY') throw error
 

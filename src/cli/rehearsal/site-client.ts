@@ -4,7 +4,7 @@ import { connectForward, openForward, PORT_FORWARD_PROTOCOL } from '../../api/in
 import type { CliContext } from '../../client/context.ts'
 import type { Session } from '../../client/session/connect.ts'
 import { upgradeConnection } from '../../client/session/upgrade-connection.ts'
-import { systemClock } from '../../node/index.ts'
+import { systemClock } from '../../platform/index.ts'
 
 /** Only this much of a body is searched for the values that the test has written. */
 const BODY_BYTES_MAX = 1_024 * 1_024

@@ -112,7 +112,7 @@ test('with "rehearse: true", production gets only what has passed', { skip }, as
   })
   const run = p2pRunner({ cwd, includesStderr: true })
   const json = async (...args: string[]) => JSON.parse(await p2pRunner({ cwd })(...args, '-o', 'json'))
-  const latest = async (project: string): Promise<number> => (await json('history', project))[0].number
+  const latest = async (project: string): Promise<number> => (await json('history', project, '--by', 'revision'))[0].number
   await run('login', '--credential-file', cluster.operatorFile)
 
   const deploy = async (version: Version, flags: string[] = [], options: { keys?: object; env?: object } = {}) => {
@@ -222,7 +222,7 @@ test('with "rehearse: true", production gets only what has passed', { skip }, as
     const renaming = await settled(await push('blog', 'Rename', filesOf(changed(FIRST, 2), 'blog')))
     assert.match(renaming.log, OUTPUTS['old code fails'])
     assert.equal(renaming.code, 0, renaming.log)
-    assert.equal((await json('history', 'blog'))[0].source.subject, 'Rename')
+    assert.equal(await latest('blog'), before + 1)
   })
 
   await eventually(

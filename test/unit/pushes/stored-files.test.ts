@@ -54,7 +54,12 @@ function simulate() {
       random: new SimulatedRandom(1),
       sourceOrigin: (_project, source) => source,
       recovery: { pendingSinceMs: undefined },
-      projects: { get: status, revisions: () => revisions, servicesOf: () => (deploys.length > 0 ? ['web'] : []) },
+      projects: {
+        rehearsalStart: () => ({}),
+        get: status,
+        revisions: () => revisions,
+        servicesOf: () => (deploys.length > 0 ? ['web'] : []),
+      },
       operations: { list: () => [], get: (id) => operations[id - 1] },
       previews: { settings: () => [], list: () => [], reserve: () => assert.fail(), remove: () => assert.fail() },
       listBranches: async () => new Map([['main', world.head]]),

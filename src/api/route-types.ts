@@ -335,7 +335,7 @@ export interface RouteSchemas {
   'GET /api/repos': { response: typeof repos.REPOSITORIES }
   'POST /api/repos': { body: typeof repos.REPOSITORY_REQUEST; response: typeof repos.CONNECTED_REPOSITORY }
   'DELETE /api/repos/{name}': object
-  'POST /api/repos/{name}/deploy': { body: typeof repos.BRANCH_CHOICE; response: typeof repos.REPOSITORY }
+  'POST /api/repos/{name}/deploy': { body: typeof repos.DEPLOY_HEAD; response: typeof repos.REPOSITORY }
   'POST /api/repos/{name}/approve': { body: typeof repos.APPROVE_PUSH; response: typeof repos.REPOSITORY }
   'POST /api/repos/{name}/file': { body: typeof stored.NEW_FILE; response: typeof repos.REPOSITORY }
   'GET /api/repos/{name}/file': { response: typeof stored.STORED_FILE }

@@ -21,6 +21,9 @@ const TONES: Partial<Record<string, Tone>> = {
   failed: 'bad',
   'failed its trial': 'bad',
   'needs approval': 'warn',
+  'waiting for checks': 'busy',
+  'checks failed': 'bad',
+  'checks timed out': 'bad',
 }
 
 /** Joins a project's last push with the revision that it has created. Newest first. */

@@ -1,3 +1,4 @@
+import { awaitsChecks, pushWord } from '../../../src/pushes/contract/push-text.ts'
 import { formatCount } from '../components/format.ts'
 import type { Tone } from '../components/tone.ts'
 import { escapeInvisible } from '../components/visible-text.ts'
@@ -25,6 +26,7 @@ export function projectState(project: ShownProject, own: readonly ShownService[]
     return { tone, word: `${unhealthy.length} of ${count} unhealthy` }
   }
   if (repository?.state === 'unreachable') return { tone: 'warn', word: 'repository unreachable' }
+  if (push && awaitsChecks(push)) return { tone: isInProgress(push) ? 'busy' : 'warn', word: pushWord(push) }
   if (isInProgress(push)) return { tone: 'busy', word: 'deploy in progress' }
   if (push?.approval && push.at_ms > (deploy?.at_ms ?? 0)) return { tone: 'warn', word: 'push needs approval' }
   if (project.proposals.some(({ is_stale: isStale }) => !isStale))

@@ -42,7 +42,7 @@ const WORD = String.raw`[\w*](?:[\w./-]*\w)?`
 const COMMAND = new RegExp(
   `(?<run>[Rr]un:? )?p2p (?:(?<named>${WITH_NAME.join('|')}) (?<name>${WORD})|(?<plain>${WITHOUT_NAME.join('|')}))` +
     String.raw`(?:(?<=undo \S+) (?<revision>\d+))?` +
-    `(?<flags>(?: --(?:node|service|host|level|grep|from) ${WORD})*)(?=$|[.,;](?: |$))`,
+    `(?<flags>(?: --(?:node|service|host|level|grep|from) ${WORD}| --skip-checks)*)(?=$|[.,;](?: |$))`,
   'g',
 )
 
@@ -56,7 +56,9 @@ export function splitAdvice(text: string): (string | AdvisedCommand)[] {
       verb: (named ?? plain) as AdvisedCommand['verb'],
       name,
       ...(revision !== undefined && { revision: Number(revision) }),
-      flags: Object.fromEntries([...flags.matchAll(/--(\w+) (\S+)/g)].map(([, flag, value]) => [flag, value])),
+      flags: Object.fromEntries(
+        [...flags.matchAll(/--([\w-]+)(?: (?!--)(\S+))?/g)].map(([, flag, value = '']) => [flag, value]),
+      ),
     })
     end = index + whole.length
   }

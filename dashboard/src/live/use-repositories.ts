@@ -1,5 +1,6 @@
 import { useQuery } from '@tanstack/react-query'
 import type { ApiResult } from '../../../src/api/types.ts'
+import { awaitsChecks } from '../../../src/pushes/contract/push-text.ts'
 import { call } from '../api/http.ts'
 import { pollEvery } from '../api/polling.ts'
 import { hasRole } from '../api/session.ts'
@@ -32,7 +33,7 @@ export function useRepositories() {
     queryFn: async ({ signal }) => (await call('GET /api/repos', { signal })).repositories,
     enabled: hasRole(useLive().session.me, 'operator'),
     refetchInterval(query) {
-      const isBusy = query.state.data?.flatMap(pushesOf).some(({ push }) => isInProgress(push))
+      const isBusy = query.state.data?.flatMap(pushesOf).some(({ push }) => isInProgress(push) && !awaitsChecks(push))
       return pollEvery(isBusy ? EVERY_MS.busy : EVERY_MS.idle)(query)
     },
   })

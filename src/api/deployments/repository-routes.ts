@@ -5,8 +5,8 @@ import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import {
   APPROVE_PUSH,
-  BRANCH_CHOICE,
   CONNECTED_REPOSITORY,
+  DEPLOY_HEAD,
   PUSH_LOG,
   PUSH_LOG_QUERY,
   REPOSITORIES,
@@ -113,12 +113,13 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
       summary: 'Deploy the head of a branch, even if it has failed or was rolled back',
       tags,
       params,
-      body: BRANCH_CHOICE.nullish(),
+      body: DEPLOY_HEAD.nullish(),
       response: responses({ 202: REPOSITORY }),
     },
     handler: async ({ params: { name }, body, rights }, reply) => {
       requireBranch(rights.own(), find(name), body?.branch)
-      return reply.code(202).send(shown(await repositories().deploy(name, body?.branch), rights.own()))
+      const repository = await repositories().deploy(name, body?.branch, body?.skip_checks)
+      return reply.code(202).send(shown(repository, rights.own()))
     },
   })
 

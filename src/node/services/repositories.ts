@@ -2,6 +2,7 @@ import { abilitiesOf } from '../../base/cluster/node-abilities.ts'
 import { openPushAccount } from '../../access/projects/push-accounts.ts'
 import { ClusterRepositories } from '../../pushes/coordinator/repositories/cluster-repositories.ts'
 import { findForge, sendCommitStatus } from '../../pushes/coordinator/repositories/forge.ts'
+import { forgeChecks } from '../../pushes/coordinator/repositories/forge-checks.ts'
 import { listBranches } from '../../pushes/coordinator/repositories/git-remote.ts'
 import { runPushJob } from '../../pushes/coordinator/jobs/push-job.ts'
 import type { GatewayControl } from '../gateway/gateway-control.ts'
@@ -63,6 +64,7 @@ export function createRepositories(
     listBranches,
     findForge,
     sendCommitStatus,
+    checks: forgeChecks,
     siteFailure: (project) => sites.failureOf(projects.servicesOf(project)),
     log: log.child('Repositories'),
     store: term.store,

@@ -1,5 +1,5 @@
 import { MINUTE_MS } from '../../base/time.ts'
-import { APPROVER_TEXTS } from '../../pushes/contract/push-text.ts'
+import { APPROVER_TEXTS, awaitsChecks } from '../../pushes/contract/push-text.ts'
 import { commitText } from '../../deploy/contract/source.ts'
 import type { ClusterRepositories } from '../../pushes/coordinator/repositories/cluster-repositories.ts'
 import type { Finding } from '../../telemetry/contract/problem.ts'
@@ -28,7 +28,18 @@ export function repositoryProblems(repositories: ClusterRepositories, nowMs: num
     }
     const subject = `The push of ${commitText(push)} to ${name}`
     const log = `Read the log: p2p repos log ${name}`
-    if (push?.state === 'failed') {
+    if (push?.state === 'failed' && awaitsChecks(push)) {
+      const title = `${subject} has not passed its checks`
+      const remedy = `Push a fix, run the checks again, or deploy without them: p2p repos deploy ${name} --skip-checks`
+      found.push({
+        id: `${id}/push`,
+        severity: 'warning',
+        title,
+        detail: push.message ?? '',
+        remedy,
+        sinceMs: push.atMs,
+      })
+    } else if (push?.state === 'failed') {
       const { approval, message: detail = '', atMs: sinceMs } = push
       const remedy = approval
         ? `Push a fix, or have ${APPROVER_TEXTS[approval.approver]} run: p2p repos approve ${name} --commit ${commitText(push)}`

@@ -7,16 +7,38 @@ export const APPROVER_TEXTS = {
   admin: 'an admin',
 } as const
 
+/** Begins the name of every commit status that a cluster sends. */
+export const STATUS_PREFIX = 'p2p/'
+/** The pattern that matches every check of a commit. */
+export const ALL_CHECKS = '*'
+
+const CHECKS_WORDS: Partial<Record<string, string>> = {
+  pending: 'waiting for checks',
+  failed: 'checks failed',
+  timeout: 'checks timed out',
+}
+
+/** Whether a push is held back until its commit's checks pass. */
+export function awaitsChecks(push: { checks?: string | undefined } | undefined): boolean {
+  return CHECKS_WORDS[push?.checks ?? ''] !== undefined
+}
+
+/** Words the setting `checks` of a repository. */
+export function checksText(patterns: readonly string[]): string {
+  return patterns.includes(ALL_CHECKS) && patterns.length === 1 ? 'all' : patterns.join(', ')
+}
+
 /** Returns the state that users see. The field `state` has only the values that every release knows. */
 export function pushWord(push: {
   state: string
   is_skipped?: boolean | undefined
   has_failed_trial?: boolean | undefined
   approval?: object | undefined
+  checks?: string | undefined
 }): string {
   if (push.state === 'failed' && push.approval) return 'needs approval'
   if (push.has_failed_trial) return 'failed its trial'
-  return push.is_skipped ? 'skipped' : push.state
+  return push.is_skipped ? 'skipped' : (CHECKS_WORDS[push.checks ?? ''] ?? push.state)
 }
 
 /** Names a project after its repository, leaving room for the keys of its services. */

@@ -12,6 +12,8 @@ import { type FileEdit, type NewFile, type ProjectFiles, STORED_FILE_STATE, type
 export const BRANCH_CHARACTERS_MAX = 255
 export const FORGES = ['github', 'gitlab', 'gitea', 'bitbucket'] as const
 
+const CHECK_PATTERNS_MAX = 20
+
 const BRANCH = z.string().min(1).max(BRANCH_CHARACTERS_MAX)
 
 const SETTINGS = z.strictObject({
@@ -34,6 +36,14 @@ const SETTINGS = z.strictObject({
     BRANCH.regex(/^[^\p{Cc} ~^:?[\\]+$/u, 'must be the name of a branch, in which * matches any text').optional(),
     'Branches that match this pattern get a preview. `*` matches any text',
   ),
+  checks: describe(
+    z
+      .array(z.string().regex(/^\P{Cc}{1,255}$/u, 'must be the name of a check, in which * matches any text'))
+      .min(1)
+      .max(CHECK_PATTERNS_MAX)
+      .optional(),
+    "A push waits until the commit's checks with these names have passed. `*` matches any text",
+  ),
 })
 
 export const REPOSITORY_REQUEST = SETTINGS.extend({
@@ -41,12 +51,13 @@ export const REPOSITORY_REQUEST = SETTINGS.extend({
   branch: describe(SETTINGS.shape.branch.optional(), "Defaults to the repository's default branch"),
   name: describe(PROJECT_NAME.optional(), "The environment's project, if p2p.yaml gives it a name of its own"),
   previews: describe(SETTINGS.shape.previews.nullable(), 'A pattern of branches. `null` removes their previews'),
+  checks: describe(SETTINGS.shape.checks.nullable(), 'The checks to wait for: `["*"]` for all, `null` for none'),
   token: describe(
     z
       .string()
       .regex(/^[!-~]{8,1024}$/, 'must be 8 to 1024 characters without spaces')
       .optional(),
-    'An access token of the forge, for HTTPS and commit statuses',
+    'An access token of the forge, for HTTPS, commit statuses and checks',
   ),
   switch_branch: describe(z.boolean().optional(), 'Confirms that a connected repository follows another branch now'),
   forge_url: describe(z.string().max(500).optional(), "The forge's web address, if `url` does not show it"),
@@ -61,6 +72,10 @@ export const PUSH = z
     project: describe(z.string(), "The project that the branch deploys: the repository's, or a preview's"),
     state: z.enum(['waiting', 'running', 'succeeded', 'failed']),
     message: describe(z.string().optional(), 'Why it failed, waits or was skipped'),
+    checks: describe(
+      z.enum(['pending', 'failed', 'timeout', 'passed', 'bypassed']).optional(),
+      "Set if it had to wait for the commit's checks. With `failed` or `timeout`, its state is `failed` until they pass",
+    ),
     has_failed_trial: describe(z.boolean().optional(), 'Set with `succeeded` if its revision has failed its trial'),
     is_skipped: describe(z.boolean().optional(), 'Set with `succeeded` if it was not deployed'),
     is_draft: describe(
@@ -125,8 +140,12 @@ export const CONNECTED_REPOSITORY = z.object({
   notes: describe(z.array(z.string()), 'What a push may do, and warnings. Show them to the user'),
 })
 
-export const BRANCH_CHOICE = z.strictObject({
+const BRANCH_CHOICE = z.strictObject({
   branch: describe(BRANCH.optional(), "A branch that has a preview. Defaults to the repository's `branch`"),
+})
+
+export const DEPLOY_HEAD = BRANCH_CHOICE.extend({
+  skip_checks: describe(z.boolean().optional(), "Deploy without waiting for the commit's checks"),
 })
 
 export const APPROVE_PUSH = BRANCH_CHOICE.extend({
@@ -217,7 +236,7 @@ export interface Repositories {
   /** The project and its previews keep running. */
   remove(name: string): Promise<void>
   /** Deploys the head of a branch, even if it was deployed before. @throws {DeployError} P2P_DEPLOY_REFUSED */
-  deploy(name: string, branch: string | undefined): Promise<RepositoryStatus>
+  deploy(name: string, branch: string | undefined, skipsChecks?: boolean): Promise<RepositoryStatus>
   /** Deploys a push with what it needs approval for. @throws {P2PError} P2P_DEPLOY_REFUSED, P2P_RPC_ACCESS_DENIED */
   approve(name: string, choice: ApprovePush, user: { by: string; rank: Approver }): Promise<RepositoryStatus>
   /** @param pollsFirst checks the repository for a new commit first */

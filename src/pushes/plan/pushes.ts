@@ -1,3 +1,4 @@
+import { awaitsChecks } from '../contract/push-text.ts'
 import type { Approver, PushStatus, RepositorySettings } from '../contract/repository.ts'
 
 /** Limit for a commit whose deploy keeps being interrupted, or whose checkout keeps failing. */
@@ -58,25 +59,25 @@ export type PushAction =
   | { kind: 'queue'; branch: string; commit: string }
   /** `resume` finds out what became of an earlier leader's attempt. `forget` also removes the branch's preview. */
   | { kind: 'deploy' | 'resume' | 'forget'; branch: string }
-  /** Replace the push of a discarded draft with the one that it displaced. */
+  /** Return to the push that a change of the stored file has displaced. */
   | { kind: 'restore'; branch: string }
 
-/** Whether a branch matches a pattern in which `*` stands for any text. */
-export function matchesBranch(pattern: string, branch: string): boolean {
+/** Whether a name matches a pattern in which `*` stands for any text. */
+export function matchesPattern(pattern: string, name: string): boolean {
   const [first = '', ...rest] = pattern.split('*')
   const last = rest.pop()
-  if (last === undefined) return branch === first
-  let end = branch.startsWith(first) ? first.length : -1
+  if (last === undefined) return name === first
+  let end = name.startsWith(first) ? first.length : -1
   for (const part of rest) {
-    const found = end === -1 ? -1 : branch.indexOf(part, end)
+    const found = end === -1 ? -1 : name.indexOf(part, end)
     end = found === -1 ? -1 : found + part.length
   }
-  return end !== -1 && branch.length - last.length >= end && branch.endsWith(last)
+  return end !== -1 && name.length - last.length >= end && name.endsWith(last)
 }
 
 /** Whether pushes to a branch are deployed, as the project or as a preview. */
 export function isFollowed(settings: Pick<RepositorySettings, 'branch' | 'previews'>, branch: string): boolean {
-  return branch === settings.branch || (settings.previews !== undefined && matchesBranch(settings.previews, branch))
+  return branch === settings.branch || (settings.previews !== undefined && matchesPattern(settings.previews, branch))
 }
 
 /**
@@ -105,7 +106,8 @@ export function planPushes(
     else if (head === undefined) actions.push(...(branch === main ? [] : [{ kind: 'forget', branch } as const]))
     else if (head !== commit) actions.push({ kind: 'queue', branch, commit: head })
     else if (isDue(push, heads)) actions.push({ kind: 'deploy', branch })
-    else if (branch === main && file?.isPending && state !== 'waiting') actions.push({ kind: 'queue', branch, commit })
+    else if (branch === main && file?.isPending && isIdle(push)) actions.push({ kind: 'queue', branch, commit })
+    else if (isIdle(push) && push.displaced && isDue(push.displaced, heads)) actions.push({ kind: 'restore', branch })
   }
   const known = new Set(pushes.map(({ branch }) => branch))
   let free = PREVIEW_BRANCHES_MAX - pushes.filter(({ branch }) => branch !== main).length
@@ -116,8 +118,15 @@ export function planPushes(
   return actions
 }
 
+/** Whether the cluster has nothing to do for a push, so that a change of the stored file may displace it. */
+export function isIdle(push: Push): boolean {
+  return push.state === 'succeeded' || push.state === 'failed' || awaitsChecks(push)
+}
+
 /** A retry waits for a fresh listing, so an outage of the forge uses up no attempts. */
-function isDue({ state, attempts, atMs, blockedAtMs }: Push, heads: Heads): boolean {
+function isDue(push: Push, heads: Heads): boolean {
+  const { state, attempts, atMs, blockedAtMs } = push
+  if (awaitsChecks(push)) return false
   if (blockedAtMs !== undefined) return heads.atMs !== blockedAtMs
   return state === 'waiting' && (attempts === 0 || heads.atMs >= atMs + attempts * RETRY_MS)
 }
@@ -165,14 +174,16 @@ export function afterAttempt(
   }
 }
 
-/** Returns the push that replaces a branch's earlier one. An approval lasts only for its commit. */
+/** Returns the push that replaces a branch's earlier one. An approval, or the result of checks, lasts only for its commit. */
 export function queued(target: Pick<Push, 'branch' | 'commit' | 'project' | 'atMs'>, earlier: Push | undefined): Push {
   const { branch, commit, project, atMs } = target
   const { subject, approved, approvedBy } = earlier?.commit === commit && earlier.state === 'failed' ? earlier : {}
+  const checks = earlier?.commit === commit && !awaitsChecks(earlier) ? earlier.checks : undefined
   return {
     branch,
     commit,
     project,
+    checks,
     atMs,
     subject,
     approved,

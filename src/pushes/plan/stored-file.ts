@@ -3,7 +3,7 @@ import { hash } from 'node:crypto'
 import { DeployError } from '../../base/errors.ts'
 import { type FileReview, REMARKS_MAX, type Setup } from '../contract/setup.ts'
 import type { FileEdit, ProjectFiles, ProposedFile, StoredFile } from '../contract/stored-file.ts'
-import type { Push } from './pushes.ts'
+import { isIdle, type Push } from './pushes.ts'
 
 export interface FileRecord extends StoredFile {
   /** Set until the first approval if the cluster proposed the draft. Absent before 3.17. */
@@ -101,8 +101,7 @@ export function withoutApproval(file: FileRecord, previous: FileContents): FileR
 
 /** Decides whether a new push to the main branch plans the draft. A new commit uses the approved file, so that a draft delays nothing. */
 export function withDraftChoice(push: Push, earlier: Push | undefined, file: FileRecord | undefined): Push {
-  const hasEnded = earlier?.state === 'succeeded' || earlier?.state === 'failed'
-  const isRepeated = earlier?.commit === push.commit && ((file?.isPending && hasEnded) || earlier.isDraft)
+  const isRepeated = earlier?.commit === push.commit && ((file?.isPending && isIdle(earlier)) || earlier.isDraft)
   if (!file?.draft || !(isRepeated || !file.approved)) return push
   const displaced = earlier?.isDraft ? earlier.displaced : file.approved && (earlier?.displaced ?? earlier)
   return {

@@ -13,6 +13,11 @@ test('finds the commands of a remedy, with their names and flags', () => {
   ])
 })
 
+test('a flag may have no value', () => {
+  const [, command] = splitAdvice('Or: p2p repos deploy shop --skip-checks')
+  assert.deepEqual(command, { verb: 'repos deploy', name: 'shop', flags: { 'skip-checks': '' } })
+})
+
 test('leaves a command alone if no page does all of it', () => {
   for (const text of ['p2p nodes remove a', 'p2p rollback web --force', 'p2p logs a.b --since 1h', 'p2p ca rotate'])
     assert.deepEqual(splitAdvice(text), [text])

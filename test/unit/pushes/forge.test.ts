@@ -8,7 +8,7 @@ import { test, type TestContext } from 'node:test'
 import { findForge, isAuthentic, sendCommitStatus, siteOf } from '../../../src/pushes/coordinator/repositories/forge.ts'
 import { listBranches } from '../../../src/pushes/coordinator/repositories/git-remote.ts'
 import { parseRepositoryUrl } from '../../../src/pushes/coordinator/repositories/repository-url.ts'
-import { matchesBranch } from '../../../src/pushes/plan/pushes.ts'
+import { matchesPattern } from '../../../src/pushes/plan/pushes.ts'
 import { fc } from '../../support/fast-check.ts'
 
 const { signal } = new AbortController()
@@ -179,6 +179,6 @@ test('a URL must be encrypted or on loopback, and free of credentials and option
 test('a pattern matches like the regular expression with .* for each *', () => {
   const of = (...units: string[]) => fc.string({ unit: fc.constantFrom(...units), maxLength: 6 })
   const isSame = (pattern: string, branch: string): boolean =>
-    matchesBranch(pattern, branch) === new RegExp(`^${pattern.replaceAll('*', '.*')}$`).test(branch)
+    matchesPattern(pattern, branch) === new RegExp(`^${pattern.replaceAll('*', '.*')}$`).test(branch)
   fc.assert(fc.property(of('a', '/', '*'), of('a', '/'), isSame), { numRuns: 2_000 })
 })

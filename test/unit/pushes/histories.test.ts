@@ -8,6 +8,8 @@ import { previewNameOf, previewProjectOf, type PreviewStatus } from '../../../sr
 import { repositoryIdOf } from '../../../src/pushes/contract/repository-id.ts'
 import type { ProjectRequest, ProjectStatus, RevisionStatus } from '../../../src/deploy/contract/project.ts'
 import { ClusterRepositories } from '../../../src/pushes/coordinator/repositories/cluster-repositories.ts'
+import { ForgeRefusal } from '../../../src/pushes/coordinator/repositories/forge.ts'
+import type { Check } from '../../../src/pushes/plan/commit-checks.ts'
 import { SimulatedClock, SimulatedRandom } from '../../../src/testing/index.ts'
 import { fc } from '../../support/fast-check.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
@@ -31,6 +33,10 @@ async function simulate(previewsMax = 100) {
     branches: new Map([['main', 'good-0']]),
     statuses: new Map<string, string>(),
     descriptions: [] as string[],
+    /** The state of each commit's only check. */
+    checks: new Map<string, Check['state']>(),
+    checkReads: 0,
+    isRateLimited: false,
   }
   const siteFailures = new Map<string, string>()
   const live = new Map<string, string>()
@@ -121,6 +127,18 @@ async function simulate(previewsMax = 100) {
         forge.statuses.set(`${name} ${commit}`, state)
         forge.descriptions.push(description)
         return undefined
+      },
+      checks: {
+        probe: async (found) => found,
+        readMessage: async (_forge, commit) => (commit.includes('skipped') ? '[skip ci]' : ''),
+        async read(_forge, commit, { signal }) {
+          forge.checkReads++
+          await delay(clock, 700, signal)
+          requireForge()
+          if (forge.isRateLimited) throw new ForgeRefusal('limited', { cause: 'rate limit' })
+          const state = forge.checks.get(commit)
+          return state ? [{ name: 'test', state }] : []
+        },
       },
       sourceOrigin: (_project, source) => source,
       siteFailure: (project) => siteFailures.get(project),
@@ -542,4 +560,120 @@ test("a push waits for no other project's deploy, and says what it does wait for
   await world.leader().deploy('shop', undefined)
   await world.clock.run(1_000)
   assert.equal(pushOf('shop')?.message, `Waiting for operation ${id} (deploy) of shop to end`)
+})
+
+/** A cluster that runs `good-0`, and waits for the checks of later commits. */
+async function simulateChecks() {
+  const world = await simulate()
+  await world.clock.run(SETTLED_MS)
+  await world.leader().add({ ...SETTINGS, checks: ['*'] }, 'ada')
+
+  const last = () => world.leader().list()[0]?.lastPush
+  return { ...world, last, states: () => [last()?.state, last()?.checks, world.live.get('shop')] }
+}
+
+test('after any history, only commits that have passed or were forced get a job, and every such head runs', async () => {
+  const often = ['push', 'passed', 'failed', 'pending'] as const
+  const step = fc.record({
+    kind: fc.constantFrom(...often, ...often, 'failover', 'outage', 'webhook', 'retry', 'force', 'settings'),
+    branch: fc.constantFrom('main', 'main', 'try-a'),
+    pauseMs: fc.constantFrom(0, 500, 5_000, 31_000, 70_000, 70 * MINUTE_MS),
+  })
+  const seen = new Set<string | undefined>()
+  const property = fc.asyncProperty(fc.array(step, { maxLength: 20, size: 'max' }), async (steps) => {
+    const world = await simulateChecks()
+    const { clock, forge } = world
+    const allowed = new Set(['good-0'])
+    const forced = new Set<string>()
+    let failovers = 0
+
+    for (const [index, { kind, branch, pauseMs }] of steps.entries()) {
+      const head = forge.branches.get(branch) ?? ''
+      if (kind === 'push') forge.branches.set(branch, `good-${index + 1}`)
+      if (kind === 'passed' || kind === 'failed' || kind === 'pending') forge.checks.set(head, kind)
+      if (kind === 'passed') allowed.add(head)
+      if (kind === 'failover' && failovers++ < 3) await world.failOver()
+      if (kind === 'outage') forge.isUp = !forge.isUp
+      if (kind === 'webhook') await world.notify()
+      if (kind === 'settings' && forge.isUp) await world.leader().add(SETTINGS, 'ada')
+      if ((kind === 'retry' || kind === 'force') && forge.isUp && head !== '') {
+        if (kind === 'force') allowed.add(head)
+        await world.leader().deploy('shop', branch, kind === 'force')
+        if (kind === 'force' && pauseMs > MINUTE_MS) forced.add(head)
+      }
+      await clock.run(pauseMs)
+
+      seen.add(world.last()?.checks)
+      assert.deepEqual(
+        world.jobs.filter((commit) => !allowed.has(commit)),
+        [],
+      )
+    }
+
+    forge.isUp = true
+    await clock.run(2 * SETTLED_MS)
+    for (const [branch, head] of forge.branches)
+      if (forge.checks.get(head) === 'passed' || forced.has(head))
+        assert.equal(world.live.get(branch === 'main' ? 'shop' : projectOf(branch)), head)
+
+    await world.leader().remove('shop')
+    assert.deepEqual(await world.store.range(''), [])
+  })
+  await fc.assert(property, { numRuns: 100 })
+  assert.deepEqual(seen, new Set([undefined, 'pending', 'failed', 'timeout', 'passed', 'bypassed']))
+})
+
+test('a push without checks times out under any leader, and is still deployed when they pass', async () => {
+  const world = await simulateChecks()
+  await world.push('main', 'good-1', 50 * MINUTE_MS)
+  assert.deepEqual(world.states(), ['waiting', 'pending', 'good-0'])
+  assert.deepEqual([world.tokens.size, world.forge.statuses.has('p2p/shop good-1')], [0, false])
+
+  await world.failOver()
+  await world.clock.run(20 * MINUTE_MS)
+  assert.deepEqual(world.states(), ['failed', 'timeout', 'good-0'])
+  assert.equal(world.last()?.message, 'The checks did not pass within 60 minutes. The commit has no checks yet')
+  assert.equal(world.forge.statuses.get('p2p/shop good-1'), 'failure')
+
+  world.forge.checks.set('good-1', 'passed')
+  await world.clock.run(SETTLED_MS)
+  assert.deepEqual(world.states(), ['succeeded', 'passed', 'good-1'])
+  assert.equal(world.forge.statuses.get('p2p/shop good-1'), 'success')
+})
+
+test('failed checks are read ever more rarely for a day, and not while the rate limit is exhausted', async () => {
+  const { forge, clock, ...world } = await simulateChecks()
+  forge.isRateLimited = true
+  await world.push('main', 'good-1', 4 * MINUTE_MS)
+  assert.deepEqual([forge.checkReads, world.last()?.message], [1, 'Cannot read the checks: limited'])
+
+  forge.isRateLimited = false
+  forge.checks.set('good-1', 'failed')
+  await clock.run(25 * 60 * MINUTE_MS)
+  const reads = forge.checkReads
+  assert.ok(reads < 200, String(reads))
+
+  forge.checks.set('good-1', 'passed')
+  await clock.run(60 * MINUTE_MS)
+  assert.deepEqual([forge.checkReads, ...world.states()], [reads, 'failed', 'failed', 'good-0'])
+
+  await world.leader().deploy('shop', undefined)
+  await clock.run(SETTLED_MS)
+  assert.deepEqual(world.states(), ['succeeded', 'passed', 'good-1'])
+})
+
+test('a commit that CI skips is skipped without waiting, and turning the setting off releases a push', async () => {
+  const world = await simulateChecks()
+  await world.push('main', 'good-skipped', MINUTE_MS)
+  assert.deepEqual([...world.states(), world.last()?.isSkipped], ['succeeded', undefined, 'good-0', true])
+
+  await world.push('main', 'good-1')
+  assert.deepEqual(await world.store.range('deploy/repository/'), [], 'a leader of 3.19 would deploy it')
+
+  await world.leader().add({ ...SETTINGS, checks: null }, 'ada')
+  await world.clock.run(SETTLED_MS)
+  assert.deepEqual(world.states(), ['succeeded', undefined, 'good-1'])
+
+  await world.failOver()
+  assert.equal(world.leader().list()[0]?.checks, undefined)
 })

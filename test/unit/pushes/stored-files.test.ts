@@ -27,6 +27,7 @@ function simulate() {
   const deploys: { commit: string; text: string }[] = []
   const revisions: RevisionStatus[] = []
   const operations: OperationStatus[] = []
+  const passed = new Set<string>()
 
   function deploy(text: string, facts: Partial<RevisionStatus>): OperationStatus {
     const commit = facts.source?.commit ?? ''
@@ -59,8 +60,13 @@ function simulate() {
       previews: { settings: () => [], list: () => [], reserve: () => assert.fail(), remove: () => assert.fail() },
       listBranches: async () => new Map([['main', world.head]]),
       external: {} as never,
-      findForge: () => assert.fail(),
-      sendCommitStatus: () => assert.fail(),
+      findForge: async () => ({ kind: 'gitea', api: '' }),
+      sendCommitStatus: async () => undefined,
+      checks: {
+        probe: async (forge) => forge,
+        read: async (_forge, commit) => [{ name: 'test', state: passed.has(commit) ? 'passed' : 'pending' }],
+        readMessage: async () => '',
+      },
       openAccount: (project) => ({
         token: 'the-token',
         requestOf: (body) => ({ ...body, project, rights: 'operator' }),
@@ -93,7 +99,7 @@ function simulate() {
       hostUrl: () => '',
       hasSandbox: async () => true,
     })
-  const world = { clock, store, deploys, revisions, deploy, create, head: '#0', leader: create() }
+  const world = { clock, store, deploys, revisions, passed, deploy, create, head: '#0', leader: create() }
   return world
 }
 
@@ -359,4 +365,38 @@ test('after a rollback across an edit, a push asks once before it applies that e
   await approve()
   await push('last')
   assert.equal(live(), 'last SECOND')
+})
+
+test('an edit neither waits for the checks of the head, nor deploys that head before they pass', async () => {
+  const world = simulate()
+  const { clock, leader, passed } = world
+  const last = () => leader.list()[0]?.lastPush
+  const approve = async (): Promise<void> => {
+    await leader.approve('shop', { commit: last()?.commit ?? '' }, { by: 'ada', rank: 'member' })
+    await clock.run(SETTLED_MS)
+  }
+  const edit = async (text: string, withHead: boolean): Promise<void> => {
+    await leader.editFile('shop', { version: leader.file('shop').version, files: filesOf(text), withHead }, 'bo')
+    await clock.run(SETTLED_MS)
+  }
+
+  await leader.add({ ...SETTINGS, token: 'the-token', checks: ['test'] }, 'ada')
+  await clock.run(SETTLED_MS)
+  assert.equal(last()?.checks, 'pending')
+  passed.add('#0')
+  await clock.run(SETTLED_MS)
+  await approve()
+
+  world.head = '#1'
+  await clock.run(SETTLED_MS)
+  await edit('WITH_HEAD', true)
+  assert.match(last()?.message ?? '', /cannot be deployed with #1, which has not passed its checks/)
+
+  await edit('EDITED', false)
+  await approve()
+  assert.deepEqual(world.deploys.slice(1), [{ commit: '#0', text: 'EDITED' }])
+
+  passed.add('#1')
+  await clock.run(SETTLED_MS)
+  assert.deepEqual(world.deploys.slice(2), [{ commit: '#1', text: 'EDITED' }])
 })

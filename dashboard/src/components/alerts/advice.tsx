@@ -58,7 +58,11 @@ function Command({ verb, name, flags, revision }: AdvisedCommand): ReactNode {
   if (verb === 'data keep')
     return mayOperate ? <KeepDataButton service={name} from={flags['from']} appearance="link" /> : ASK_OPERATOR
   if (verb === 'start') return mayOperate ? <StartButton service={name} appearance="link" /> : ASK_OPERATOR
-  if (verb === 'repos deploy') return mayOperate ? <DeployHeadButton text="Deploy again…" name={name} /> : ASK_OPERATOR
+  if (verb === 'repos deploy') {
+    const skipsChecks = 'skip-checks' in flags
+    const text = skipsChecks ? 'Deploy anyway…' : 'Deploy again…'
+    return mayOperate ? <DeployHeadButton text={text} name={name} skipsChecks={skipsChecks} /> : ASK_OPERATOR
+  }
 
   return commandLink({ verb, name, flags }, { isNode, isProject })
 }

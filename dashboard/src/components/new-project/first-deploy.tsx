@@ -1,6 +1,7 @@
 import { Button } from '@mantine/core'
 import { Link } from '@tanstack/react-router'
 import { adviceFor, pageFailure } from '../../../../src/base/services/pages.ts'
+import { awaitsChecks } from '../../../../src/pushes/contract/push-text.ts'
 import { call } from '../../api/http.ts'
 import { asksForVariables } from '../../live/new-project.ts'
 import { useDeployments } from '../../live/use-deployments.ts'
@@ -88,7 +89,7 @@ export function FirstDeploy({ project, repository }: { project: ShownProject; re
         <Section title="First deploy" actions={disconnect}>
           <div className="form">
             <PushState push={push} siteFails={isDeployed && failures.length > 0}>
-              {!isInProgress(push) && <PushActions hasLog={false} name={name} push={push} />}
+              {(!isInProgress(push) || awaitsChecks(push)) && <PushActions hasLog={false} name={name} push={push} />}
             </PushState>
             <Comparison rows={push.comparison} />
             <PushLogDetails name={name} push={push} />

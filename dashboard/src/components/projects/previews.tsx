@@ -1,6 +1,7 @@
 import { useQueryClient } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
 import type { ApiPreview } from '../../../../src/api/types.ts'
+import { awaitsChecks, pushWord } from '../../../../src/pushes/contract/push-text.ts'
 import { call } from '../../api/http.ts'
 import { type ShownProject, usePreviews } from '../../live/use-projects.ts'
 import { isInProgress, type RepositoryPush, useRepositories } from '../../live/use-repositories.ts'
@@ -139,6 +140,8 @@ function rowOf(title: string, preview: ApiPreview | undefined, pushed: Row['push
   if (preview && (!isPushNewer || preview.state === 'removing' || preview.state === 'seeding'))
     return row(preview.state, preview.source, preview.problem)
   if (push?.approval) return row('needs approval', push, push.message)
+  if (push && awaitsChecks(push))
+    return { ...row(pushWord(push), push, push.message), tone: isInProgress(push) ? 'busy' : 'bad' }
   return row(isInProgress(push) ? 'deploying' : preview ? 'failed' : 'not deployed', push, push?.message)
 }
 

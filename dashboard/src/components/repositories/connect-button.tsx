@@ -1,8 +1,8 @@
-import { Button, PasswordInput, TextInput } from '@mantine/core'
+import { Button, Checkbox, PasswordInput, Textarea, TextInput } from '@mantine/core'
 import { useMutation, useQueryClient } from '@tanstack/react-query'
 import { type ChangeEvent, type FormEvent, useState } from 'react'
 import type { ApiResult } from '../../../../src/api/types.ts'
-import { projectNameOf } from '../../../../src/pushes/contract/push-text.ts'
+import { ALL_CHECKS, projectNameOf } from '../../../../src/pushes/contract/push-text.ts'
 import { ApiError, call, messageOf } from '../../api/http.ts'
 import { useOwns } from '../../live/use-rights.ts'
 import type { Repository } from '../../live/use-repositories.ts'
@@ -75,6 +75,17 @@ function fieldsOf({ url, project, environment, branch, path, previews, name }: R
   return { url, project, environment, branch, path, previews, ...(environment !== undefined && { name }) }
 }
 
+/** The field is empty for all checks. A name may contain commas, so each has its own line. */
+function checkNamesOf(repository: Repository | undefined): string {
+  const text = repository?.checks?.join('\n') ?? ''
+  return text === ALL_CHECKS ? '' : text
+}
+
+function checkPatternsOf(text: string): string[] {
+  const names = text.split('\n').flatMap((line) => line.trim() || [])
+  return names.length > 0 ? names : [ALL_CHECKS]
+}
+
 export function RepositoryForm(props: {
   repository?: Repository | undefined
   suggested?: Fields | undefined
@@ -85,6 +96,8 @@ export function RepositoryForm(props: {
 }) {
   const [known] = useState(props.repository)
   const [fields, setFields] = useState<Fields>(known ? fieldsOf(known) : { ...props.suggested })
+  const [waits, setWaits] = useState(known?.checks !== undefined)
+  const [checkNames, setCheckNames] = useState(checkNamesOf(known))
   const isSwitching = known !== undefined && fields.branch?.trim() !== known.branch
   const connecting = useMutation({
     mutationFn: async () => {
@@ -101,9 +114,11 @@ export function RepositoryForm(props: {
       const resets = {
         ...(known?.path !== undefined && { path: '.' }),
         ...(known?.previews !== undefined && { previews: null }),
+        ...(known?.checks !== undefined && { checks: null }),
       }
+      const checks = waits && { checks: checkPatternsOf(checkNames) }
       return call('POST /api/repos', {
-        body: { url, project, branch, ...resets, ...given, ...(isSwitching && { switch_branch: true }) },
+        body: { url, project, branch, ...resets, ...given, ...checks, ...(isSwitching && { switch_branch: true }) },
       })
     },
     onSuccess: props.onConnected,
@@ -148,10 +163,27 @@ export function RepositoryForm(props: {
       </div>
       {!props.takenNames && forExisting}
       <PasswordInput
-        description="For commit statuses, and for a private repository over HTTPS."
+        description="For commit statuses and checks, and for a private repository over HTTPS."
         placeholder={known ? 'Unchanged' : 'None'}
         {...input('token')}
       />
+      <Checkbox
+        label="Wait for checks"
+        description="Deploy a commit only after its checks on GitHub, GitLab or Gitea have passed. This needs a token."
+        checked={waits}
+        onChange={(event) => setWaits(event.currentTarget.checked)}
+      />
+      {waits && (
+        <Textarea
+          label="Names of the checks"
+          description="One on each line. * matches any text."
+          placeholder="All checks"
+          autoCapitalize="none"
+          spellCheck={false}
+          value={checkNames}
+          onChange={(event) => setCheckNames(event.currentTarget.value)}
+        />
+      )}
       <details>
         <summary>More settings</summary>
         {props.takenNames && forExisting}
@@ -170,7 +202,9 @@ export function RepositoryForm(props: {
           production. Otherwise you first see what was detected.
         </p>
       )}
-      {error && <ErrorMessage>{escapeInvisible(messageOf(error, LABELS))}</ErrorMessage>}
+      {error && (
+        <ErrorMessage>{escapeInvisible(messageOf(error, { ...LABELS, checks: 'Names of the checks' }))}</ErrorMessage>
+      )}
       <div className="form-row">
         <Button type="submit" loading={connecting.isPending}>
           {known ? 'Save and show the webhook' : props.takenNames ? 'Continue' : 'Connect and deploy'}

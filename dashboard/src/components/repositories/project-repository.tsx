@@ -1,5 +1,6 @@
 import { useQueryClient } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
+import { checksText } from '../../../../src/pushes/contract/push-text.ts'
 import { call } from '../../api/http.ts'
 import type { ShownProject } from '../../live/use-projects.ts'
 import { type Repository, useRepositories } from '../../live/use-repositories.ts'
@@ -60,7 +61,7 @@ export function ProjectRepository({ project, environments }: { project: ShownPro
 
 function RepositoryState({ repository }: { repository: Repository }) {
   const { name, url, branch, state, error, last_push: last, status_error: statusError } = repository
-  const { checked_at_ms: checkedAtMs, replaced_by: replacedBy } = repository
+  const { checked_at_ms: checkedAtMs, replaced_by: replacedBy, checks } = repository
   const facts: [string, ReactNode][] = [
     ['URL', escapeInvisible(url)],
     [
@@ -74,6 +75,7 @@ function RepositoryState({ repository }: { repository: Repository }) {
         )}
       </span>,
     ],
+    ['Required checks', checks ? escapeInvisible(checksText(checks)) : 'none'],
     [
       'Last push',
       last ? (

@@ -2,7 +2,7 @@ import { Textarea } from '@mantine/core'
 import { useQueryClient } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
 import { useRef } from 'react'
-import { APPROVER_TEXTS } from '../../../../src/pushes/contract/push-text.ts'
+import { APPROVER_TEXTS, awaitsChecks } from '../../../../src/pushes/contract/push-text.ts'
 import { commitText } from '../../../../src/deploy/contract/source.ts'
 import { call } from '../../api/http.ts'
 import type { RepositoryPush } from '../../live/use-repositories.ts'
@@ -15,6 +15,8 @@ import { typedValue } from '../../../../src/base/text/variables.ts'
 /** The buttons that finish a push, and the one for its log. Only operators can read a push. */
 export function PushActions({ hasLog = true, ...pushed }: RepositoryPush & { hasLog?: boolean }) {
   const { name, push } = pushed
+  // Nothing has run yet, so there is no log.
+  if (awaitsChecks(push)) return <DeployHeadButton text="Deploy anyway…" name={name} branch={push.branch} skipsChecks />
   // A draft is approved beside its text.
   if (push.is_draft)
     return (

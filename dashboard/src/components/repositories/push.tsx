@@ -94,7 +94,8 @@ export function PushLog({ name, push }: RepositoryPush) {
 }
 
 /** Deploys the head of a repository's branch. Renders nothing unless the user is an operator. */
-export function DeployHeadButton({ text, name, branch }: { text: string; name: string; branch?: string }) {
+export function DeployHeadButton(props: { text: string; name: string; branch?: string; skipsChecks?: boolean }) {
+  const { text, name, branch, skipsChecks } = props
   const queries = useQueryClient()
   if (!hasRole(useLive().session.me, 'operator')) return null
   return (
@@ -102,10 +103,17 @@ export function DeployHeadButton({ text, name, branch }: { text: string; name: s
       text={text}
       title={`Deploy ${escapeInvisible(branch ?? name)}`}
       appearance="link"
-      perform={() => call('POST /api/repos/{name}/deploy', { params: { name }, body: { branch } })}
+      perform={() =>
+        call('POST /api/repos/{name}/deploy', {
+          params: { name },
+          body: { branch, skip_checks: skipsChecks || undefined },
+        })
+      }
       onDone={() => void queries.invalidateQueries({ queryKey: ['repositories'] })}
     >
-      The branch's newest commit is deployed, even if it has failed before, or was skipped or rolled back.
+      {skipsChecks
+        ? "The branch's newest commit is deployed, although its checks have not passed."
+        : "The branch's newest commit is deployed, even if it has failed before, or was skipped or rolled back."}
     </ConfirmButton>
   )
 }

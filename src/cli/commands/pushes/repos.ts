@@ -2,11 +2,11 @@ import { type Command, Option } from '@commander-js/extra-typings'
 import type { ApiResult } from '../../../api/types.ts'
 import { CliError, usageError } from '../../../base/errors.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
-import { APPROVER_TEXTS, pushWord } from '../../../pushes/contract/push-text.ts'
+import { ALL_CHECKS, APPROVER_TEXTS, awaitsChecks, checksText, pushWord } from '../../../pushes/contract/push-text.ts'
 import { commitText } from '../../../deploy/contract/source.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, collect, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { buildLogText } from '../../../deploy/contract/text/build-log.ts'
 import { show, showRows } from '../../../client/terminal/show.ts'
 import { plain, styler } from '../../../client/terminal/style.ts'
@@ -44,6 +44,7 @@ Examples:
   p2p repos add https://github.com/team/shop.git
   p2p repos add git@github.com:team/shop.git --project shop --branch main
   p2p repos add https://github.com/team/shop.git --project shop --branch main --token < token.txt
+  p2p repos add https://github.com/team/shop.git --project shop --wait-for-checks
   p2p repos log shop --follow
   p2p repos approve shop
   p2p repos file shop > p2p.yaml
@@ -74,6 +75,7 @@ async function list(cli: CliContext, flags: FlagsOf<typeof listCommand>): Promis
       { title: 'REPOSITORY', value: ({ url }) => url || undefined },
       { title: 'BRANCH', value: ({ branch }) => branch },
       { title: 'PREVIEWS', value: ({ previews }) => previews, isOptional: true },
+      { title: 'CHECKS', value: ({ checks }) => checks && checksText(checks), isOptional: true },
       { title: 'STATE', value: ({ state }) => state, style: ({ error }) => (error === undefined ? 'green' : 'red') },
       { title: 'HEAD', value: ({ head }) => (head === undefined ? undefined : commitText({ commit: head })) },
       {
@@ -109,12 +111,12 @@ function problemLines(repository: Repository): string[] {
 }
 
 /** Says how to finish a push that needs no further commit. */
-function nextStep(
-  name: string,
-  { project, branch, commit, state, approval, missing_secrets: secrets }: Push,
-): string | undefined {
+function nextStep(name: string, push: Push): string | undefined {
+  const { project, branch, commit, state, approval, missing_secrets: secrets } = push
   const command = (verb: string): string =>
     commandLine(['p2p', 'repos', verb, name, ...(project === name ? [] : ['--branch', branch])])
+  if (awaitsChecks(push))
+    return `It is deployed once its checks pass. To deploy it anyway, run: ${command('deploy')} --skip-checks`
   if (state !== 'failed') return undefined
   if (approval)
     return `${secrets ? `Set ${secrets.join(', ')} with p2p secrets set. ` : ''}To go ahead, ${APPROVER_TEXTS[approval.approver]} runs: ${command('approve')} --commit ${commitText({ commit })}`
@@ -133,7 +135,10 @@ const addCommand = (command: Command) =>
       .option('--path <path>', 'the folder or file of the project, if it is not at the root')
       .option('--previews <pattern>', 'give each matching branch a preview; * matches any text')
       .option('--no-previews', 'remove the previews of branches, and create no more')
-      .option('--token', 'read an access token from a prompt or stdin, for HTTPS and commit statuses')
+      .option('--wait-for-checks', 'deploy a commit only after its checks on GitHub, GitLab or Gitea have passed')
+      .option('--no-wait-for-checks', 'deploy without waiting for checks')
+      .option('--check <name>', 'wait only for this check; * matches any text (repeatable)', collect)
+      .option('--token', 'read an access token from a prompt or stdin, for HTTPS, commit statuses and checks')
       .option('--forge-url <url>', "the forge's web address, if the repository's URL does not show it")
       .option('--host-key <fingerprint>', 'accept only this key of the SSH server (SHA256:…)')
       .option('--detach', 'do not follow the first deploy in a terminal'),
@@ -141,6 +146,7 @@ const addCommand = (command: Command) =>
 
 /** `p2p repos add URL` */
 async function add(cli: CliContext, url: string, flags: FlagsOf<typeof addCommand>): Promise<number> {
+  const checks = checksOf(flags)
   const session = await connect(cli, flags)
   const { project, branch, environment, name, path, forgeUrl, hostKey } = flags
   const previews = flags.previews === false ? null : flags.previews
@@ -153,6 +159,7 @@ async function add(cli: CliContext, url: string, flags: FlagsOf<typeof addComman
     name,
     path,
     previews,
+    checks,
     token,
     switch_branch: flags.switchBranch,
     forge_url: forgeUrl,
@@ -186,6 +193,13 @@ async function add(cli: CliContext, url: string, flags: FlagsOf<typeof addComman
   return follows && (await followDraft(cli, session, repository.name, {})) === INTERRUPTED ? INTERRUPTED : 0
 }
 
+/** Returns undefined to keep the setting, and null to turn it off. */
+function checksOf({ waitForChecks, check }: FlagsOf<typeof addCommand>): string[] | null | undefined {
+  if (waitForChecks !== false) return check ?? (waitForChecks && [ALL_CHECKS])
+  if (check) throw usageError('--check contradicts --no-wait-for-checks. Omit one of them')
+  return null
+}
+
 async function readToken(cli: CliContext): Promise<string> {
   const token = cli.input.isTTY
     ? await askSecret(cli, 'Access token')
@@ -202,13 +216,14 @@ const deployCommand = (command: Command) =>
       .command('deploy <project>')
       .description("Deploy the branch's head now, even if it has failed, or was skipped or rolled back")
       .option('--branch <name>', BRANCH_HELP)
+      .option('--skip-checks', "do not wait for the commit's checks")
       .option('--detach', 'do not wait for the result'),
   )
 
 /** `p2p repos deploy PROJECT` */
 async function deploy(cli: CliContext, name: string, flags: FlagsOf<typeof deployCommand>): Promise<number> {
   const session = await connect(cli, flags)
-  const body = { branch: flags.branch }
+  const body = { branch: flags.branch, skip_checks: flags.skipChecks }
   await session.call('POST /api/repos/{name}/deploy', { params: { name }, body, timeoutMs: FORGE_MS_MAX })
   return followQueued(cli, session, name, flags)
 }

@@ -3,10 +3,10 @@ import { cutText } from '../../../base/text/cut-text.ts'
 import { delay } from '../../../base/time.ts'
 import type { OperationStatus } from '../../../deploy/contract/operation.ts'
 import { type PushAccount, pushActorOf } from '../../contract/push-account.ts'
-import { forPush } from '../../contract/push-text.ts'
+import { awaitsChecks, forPush } from '../../contract/push-text.ts'
 import type { PushLog } from '../../contract/repository.ts'
 import { afterAttempt, type AttemptResult, type Push, queued } from '../../plan/pushes.ts'
-import { codeRevision, withdrawnFileRevision } from '../../plan/running-code.ts'
+import { chooseCode, codeRevision, withdrawnFileRevision } from '../../plan/running-code.ts'
 import { type FileRecord, withoutApproval } from '../../plan/stored-file.ts'
 import { ownPreview } from '../repositories/branch-previews.ts'
 import type { PushChange } from '../repositories/push-store.ts'
@@ -92,7 +92,8 @@ export class PushRunner {
       if (!push) return undefined
 
       const attempt = new PushAttempt(this.#watched, push, account, log)
-      const packed = await attempt.pack().catch((error: unknown) => resultOfError(error, log))
+      const packed =
+        this.#refuseUnchecked(push) ?? (await attempt.pack().catch((error: unknown) => resultOfError(error, log)))
       return { push, attempt, packed }
     }
     const begun = await turns.run(packInTurn, signal, record().project)
@@ -107,6 +108,19 @@ export class PushRunner {
       signal.throwIfAborted()
       return (await this.#followRevision(push, log)) ?? resultOfError(error, log)
     }
+  }
+
+  /** A change of the stored file may ask for the head, which must not evade its checks that way. */
+  #refuseUnchecked(push: Push): AttemptResult | undefined {
+    if (!awaitsChecks(push.displaced)) return undefined
+
+    const { projects } = this.#watched.needs
+    const { project, commit } = push
+    const running = codeRevision(projects.get(project)?.revision, projects.revisions(project))
+    if (chooseCode(push, running).kind !== 'head') return undefined
+
+    const message = `The file cannot be deployed with ${commit.slice(0, 7)}, which has not passed its checks. Wait for them, or first run: p2p repos deploy ${project} --skip-checks`
+    return { state: 'failed', message }
   }
 
   /** Marks a push as running, unless it can no longer begin. */

@@ -18,7 +18,7 @@ import type {
   RepositoryStatus,
   Webhook,
 } from '../../contract/repository.ts'
-import { projectNameOf } from '../../contract/push-text.ts'
+import { checksText, projectNameOf } from '../../contract/push-text.ts'
 import { repositoryIdOf } from '../../contract/repository-id.ts'
 import type { FileEdit, NewFile, StoredFile } from '../../contract/stored-file.ts'
 import { type FileRecord, shownDraft, withEdit, withoutDraft } from '../../plan/stored-file.ts'
@@ -29,9 +29,9 @@ import { publicKeyLine } from './deploy-key.ts'
 import { type findForge, isAuthentic } from './forge.ts'
 import {
   branchKey,
-  EXTERNAL_PREFIX,
   FILES_PREFIX,
-  REPOSITORIES_PREFIX,
+  RECORD_PREFIXES,
+  recordKey,
   type RepositoryRecord,
   standaloneRecord,
 } from './repository-record.ts'
@@ -74,10 +74,10 @@ export class ClusterRepositories implements Repositories, Component {
   }
 
   async start(): Promise<void> {
-    for (const prefix of [REPOSITORIES_PREFIX, EXTERNAL_PREFIX])
+    for (const prefix of RECORD_PREFIXES)
       for (const { value } of await this.#needs.store.range(prefix)) {
         const record = parseJsonValue(value) as RepositoryRecord
-        // An admin may have connected the project again under a leader of 3.13.
+        // An admin may have connected the project again under an older leader.
         if (!this.#watchers.has(record.name)) await this.#watch(record, this.#watchers.size * POLL_GAP_MS)
       }
     for (const { key, value } of await this.#needs.store.range(FILES_PREFIX)) {
@@ -127,7 +127,7 @@ export class ClusterRepositories implements Repositories, Component {
       log.info('Repository connected', { project: record.name, url: record.url, branch: record.branch, by })
       return saved
     })
-    const { name, project, branch, previews, token, forge, webhookSecret } = watcher.record
+    const { name, project, branch, previews, checks, token, forge, webhookSecret } = watcher.record
     const dropped = watcher.unwantedPreviews().map((preview) => preview.name)
     // The new settings may fix a push that has failed. The status shows a failure to read the branch.
     await (watcher.pushes.get(branch)?.state === 'failed' ? watcher.redeploy(branch).catch(() => {}) : watcher.poll())
@@ -139,6 +139,11 @@ export class ClusterRepositories implements Repositories, Component {
         (allowsPreviews
           ? `Each branch that matches ${previews} gets a preview`
           : `warning: branches get no preview until ${isOwner ? 'an admin runs' : 'you run'}: p2p previews allow ${project} --hosts PATTERN`),
+      checks &&
+        `A push waits for its commit's checks: ${checksText(checks)}. To deploy without them, run: p2p repos deploy ${name} --skip-checks`,
+      checks &&
+        forge?.hidesCheckRuns &&
+        'warning: the token cannot read check runs, so only commit statuses and whole workflows count. For single jobs and the checks of other apps, use a classic token with the scope repo',
       dropped.length > 0 &&
         `warning: these previews are deleted with their data, because their branches no longer match: ${dropped.join(', ')}`,
       token !== undefined &&
@@ -147,7 +152,11 @@ export class ClusterRepositories implements Repositories, Component {
       !(await hasSandbox()) &&
         "warning: the leader has no sandbox, so a commit can read that node's files, including the cluster's keys. Run p2p doctor there",
     ]
-    return { repository: this.#statusOf(watcher), webhookSecret, notes: notes.filter((note) => note !== false) }
+    return {
+      repository: this.#statusOf(watcher),
+      webhookSecret,
+      notes: notes.filter((note) => typeof note === 'string'),
+    }
   }
 
   async createFromFile(
@@ -209,9 +218,7 @@ export class ClusterRepositories implements Repositories, Component {
       const watcher = this.#require(name)
       if (watcher.file?.isStandalone && watcher.file.approved && this.#needs.projects.servicesOf(name).length > 0)
         throw refused(`${name} has no repository, and still runs from its stored file. First run: p2p remove ${name}`)
-      await store.transact({
-        operations: [REPOSITORIES_PREFIX, EXTERNAL_PREFIX].map((prefix) => ({ type: 'delete', key: prefix + name })),
-      })
+      await store.transact({ operations: recordDeletions(name) })
       this.#watchers.delete(name)
       await watcher.disconnect()
       await this.#releaseFile(name)
@@ -220,10 +227,10 @@ export class ClusterRepositories implements Repositories, Component {
     })
   }
 
-  async deploy(name: string, branch: string | undefined): Promise<RepositoryStatus> {
+  async deploy(name: string, branch: string | undefined, skipsChecks = false): Promise<RepositoryStatus> {
     requireConfirmed(this.#needs.recovery, 'No push can be deployed')
     const watcher = this.#require(name)
-    await watcher.redeploy(branch ?? watcher.record.branch)
+    await watcher.redeploy(branch ?? watcher.record.branch, skipsChecks)
     return this.#statusOf(watcher)
   }
 
@@ -252,11 +259,12 @@ export class ClusterRepositories implements Repositories, Component {
   async #save(record: RepositoryRecord): Promise<RepositoryWatcher> {
     const { store } = this.#needs
     const { name } = record
-    const key = (record.isExternal ? EXTERNAL_PREFIX : REPOSITORIES_PREFIX) + name
-    const value = jsonValue(record)
+    const key = recordKey(record)
+    const others = recordDeletions(name).filter((deletion) => deletion.key !== key)
+    const saved: StoreWrite[] = [{ type: 'put', key, value: jsonValue(record) }, ...others]
     const known = this.#watchers.get(name)
     if (!known || known.record.branch === record.branch) {
-      await put(store, key, value)
+      await store.transact({ operations: saved })
       known?.update(record)
       return known ?? this.#watch(record, POLL_MS)
     }
@@ -264,12 +272,10 @@ export class ClusterRepositories implements Repositories, Component {
     await known.stop()
     const forgotten = [known.record.branch, record.branch].flatMap((branch) => pushDeletions(name, branch))
     const attached: StoreWrite[] = known.file?.isStandalone ? [attachedFile(name, known.file)] : []
-    await store
-      .transact({ operations: [{ type: 'put', key, value }, ...forgotten, ...attached] })
-      .catch(async (error: unknown) => {
-        await this.#watch(known.record, POLL_MS)
-        throw error
-      })
+    await store.transact({ operations: [...saved, ...forgotten, ...attached] }).catch(async (error: unknown) => {
+      await this.#watch(known.record, POLL_MS)
+      throw error
+    })
     return this.#watch(record, POLL_MS)
   }
 
@@ -298,7 +304,7 @@ export class ClusterRepositories implements Repositories, Component {
    */
   async #recordOf(request: RepositoryRequest, by: string, isOwner: boolean): Promise<RepositoryRecord> {
     const connection = this.#resolveRequest(request, isOwner)
-    const { known, name, project, previews, isExternal } = connection
+    const { known, name, project, previews, checks, isExternal } = connection
     const isWatched = this.#watchers.has(name)
 
     const problem =
@@ -322,7 +328,20 @@ export class ClusterRepositories implements Repositories, Component {
       ...settings
     } = request
     const webhookSecret = known?.webhookSecret ?? toBase64Url(this.#needs.random.bytes(32))
-    return { ...known, ...settings, ...access, isExternal, name, project, branch, previews, forge, webhookSecret, by }
+    return {
+      ...known,
+      ...settings,
+      ...access,
+      isExternal,
+      name,
+      project,
+      branch,
+      previews,
+      checks,
+      forge,
+      webhookSecret,
+      by,
+    }
   }
 
   /** Parses a request's URLs, and fills in what it omits from the stored record. @throws {DeployError} */
@@ -338,9 +357,10 @@ export class ClusterRepositories implements Repositories, Component {
     const branch = request.branch ?? known?.branch
     // A request with `previews: null` turns previews off.
     const previews = request.previews === null ? undefined : (request.previews ?? known?.previews)
+    const checks = request.checks === null ? undefined : (request.checks ?? known?.checks)
     const isExternal = isOwner ? true : known?.isExternal
 
-    return { request, known, name, project, url, forgeUrl, token, branch, previews, isExternal }
+    return { request, known, name, project, url, forgeUrl, token, branch, previews, checks, isExternal }
   }
 
   /** Returns the repository connected under a name, if any. @throws {DeployError} if an owner may not edit it */
@@ -430,7 +450,7 @@ export class ClusterRepositories implements Repositories, Component {
   }
 
   #statusOf({ record, heads, failure, pushes, statusError, file }: RepositoryWatcher): RepositoryStatus {
-    const { name, url, project, branch, environment, path, previews, deployKey, hostKeys, forge, by } = record
+    const { name, url, project, branch, environment, path, previews, checks, deployKey, hostKeys, forge, by } = record
     const all = [...pushes.values()].map((push) => withTrial(statusOfPush(push), this.#needs.projects))
     return {
       name,
@@ -440,6 +460,7 @@ export class ClusterRepositories implements Repositories, Component {
       environment,
       path,
       previews,
+      checks,
       by,
       statusError,
       state: failure ? 'unreachable' : heads ? 'connected' : 'unknown',
@@ -465,6 +486,10 @@ export class ClusterRepositories implements Repositories, Component {
 
 function attachedFile(name: string, file: FileRecord): StoreWrite {
   return { type: 'put', key: FILES_PREFIX + name, value: jsonValue({ ...file, isStandalone: undefined }) }
+}
+
+function recordDeletions(name: string): { type: 'delete'; key: string }[] {
+  return RECORD_PREFIXES.map((prefix) => ({ type: 'delete', key: prefix + name }))
 }
 
 function pushDeletions(name: string, branch: string): StoreWrite[] {

@@ -1,4 +1,5 @@
 import { redactSecrets } from '../../../base/secrets/redact-secrets.ts'
+import { awaitsChecks, STATUS_PREFIX } from '../../contract/push-text.ts'
 import type { Push } from '../../plan/pushes.ts'
 import type { CommitStatus } from './forge.ts'
 
@@ -20,9 +21,10 @@ export function commitStatusOf(name: string, push: Push, link: string): CommitSt
     link,
     description,
     state: shown,
-    name: `p2p/${project}`,
+    name: STATUS_PREFIX + project,
   })
   if (state === 'running') return status('pending', `Deploying ${project}`)
+  if (awaitsChecks(push)) return status('failure', 'Not deployed, because the checks have not passed')
   if (state === 'failed' && approval)
     return status('held', `Needs approval. Run: ${run('p2p repos approve')} --commit ${commit.slice(0, 7)}`)
   const [, error] = QUOTED_ERROR.exec(message ?? '') ?? []

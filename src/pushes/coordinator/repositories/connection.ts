@@ -2,7 +2,8 @@ import { DeployError } from '../../../base/errors.ts'
 import type { RepositoryRequest } from '../../contract/repository.ts'
 import { defaultBranch, fingerprintOf, type Remote, scanHostKeys } from './git-remote.ts'
 import { generateDeployKey } from './deploy-key.ts'
-import { type findForge, type Forge, siteOf } from './forge.ts'
+import { type findForge, type Forge, type ForgeAccess, siteOf } from './forge.ts'
+import { checksErrorText } from './forge-checks.ts'
 import type { RepositoryRecord } from './repository-record.ts'
 import { withoutUser } from './repository-url.ts'
 import type { WatcherNeeds } from './watcher-needs.ts'
@@ -20,10 +21,11 @@ export interface Connection {
   /** Undefined for the repository's default branch. */
   branch: string | undefined
   previews: string | undefined
+  checks: RepositoryRecord['checks']
   isExternal: RepositoryRecord['isExternal']
 }
 
-interface ProbeNeeds extends Pick<WatcherNeeds, 'external' | 'listBranches'> {
+interface ProbeNeeds extends Pick<WatcherNeeds, 'external' | 'listBranches' | 'checks'> {
   findForge: typeof findForge
 }
 
@@ -45,7 +47,8 @@ export function changeProblem({ request, known, name, project, branch }: Connect
 }
 
 /** Checks that the options for reaching the repository and its forge fit together. */
-export function accessOptionProblem({ request, url, forgeUrl, token }: Connection): string | undefined {
+export function accessOptionProblem({ request, url, forgeUrl, token, checks }: Connection): string | undefined {
+  if (checks && token === undefined) return '--wait-for-checks requires --token'
   if (request.hostKey !== undefined && url.protocol !== 'ssh:') return '--host-key requires an SSH URL'
   if (forgeUrl && token === undefined) return '--forge-url requires --token'
   if (forgeUrl && !forgeUrl.protocol.startsWith('http')) return '--forge-url must be an HTTPS URL'
@@ -71,18 +74,41 @@ export async function probeRepository(
   }
 
   const remote: Remote = { ...access, external }
-  const branch = await resolveBranch(needs, connection, remote, signal)
+  const { branch, head } = await resolveBranch(needs, connection, remote, signal)
   const forge = await resolveForge(needs, connection, remote, signal)
-  return { access, branch, forge }
+  if (!connection.checks || token === undefined) return { access, branch, forge }
+
+  return { access, branch, forge: await probeChecks(needs, forge, head ?? branch, { token, signal, external }) }
 }
 
-/** Returns the branch to follow. It must exist, but goes unchecked if an SSH server denies access. */
+/** Refuses a forge or token with which every push would wait in vain. */
+async function probeChecks(
+  { checks }: ProbeNeeds,
+  forge: Forge | undefined,
+  ref: string,
+  access: ForgeAccess,
+): Promise<Forge> {
+  if (forge?.kind === 'bitbucket') throw refused('Checks cannot be read from Bitbucket. Omit --wait-for-checks')
+  if (!forge)
+    throw refused(
+      "Checks can be read only from GitHub, GitLab and Gitea, and no such API accepted the token. Check the token, give the forge's address with --forge-url, or use --no-wait-for-checks",
+    )
+
+  try {
+    return await checks.probe(forge, ref, access)
+  } catch (error) {
+    access.signal.throwIfAborted()
+    throw refused(checksErrorText(forge, error as Error))
+  }
+}
+
+/** Returns the branch to follow, and its head. It must exist, but goes unchecked if an SSH server denies access. */
 async function resolveBranch(
   { listBranches }: ProbeNeeds,
   connection: Connection,
   remote: Remote,
   signal: AbortSignal,
-): Promise<string> {
+): Promise<{ branch: string; head: string | undefined }> {
   // Nobody can have added a deploy key that has yet to be shown.
   const ignoreRejectedKey = (error: unknown): undefined => {
     const isDenied = error instanceof DeployError && error.details['reason'] === 'access'
@@ -96,7 +122,7 @@ async function resolveBranch(
   const branches = await listBranches(remote, [branch], signal).catch(ignoreRejectedKey)
   if (branches && !branches.has(branch))
     throw refused(`The repository has no branch ${branch}. Push it, or choose another with --branch`)
-  return branch
+  return { branch, head: branches?.get(branch) }
 }
 
 /** Finds the forge whose API accepts the token. The stored forge stays unless the request has a token or forge URL. */

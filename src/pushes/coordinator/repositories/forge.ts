@@ -18,11 +18,26 @@ const TEMPORARY_STATUSES: ReadonlySet<number> = new Set([408, 409, 429])
 /** A forge responds with 404 if the token may not see the repository. */
 const TOKEN_STATUSES: ReadonlySet<number> = new Set([401, 403, 404])
 const REFUSAL_CHARACTERS_MAX = 4_096
+/** A page of check runs includes their reports. */
+const RESOURCE_CHARACTERS_MAX = 16 * 2 ** 20
 
 export interface Forge {
   kind: (typeof FORGES)[number]
   /** The repository's resource in the forge's REST API. */
   api: string
+  /** Set if the token may read GitHub's workflows, but not its check runs. */
+  hidesCheckRuns?: true | undefined
+}
+
+export interface ForgeAccess {
+  token: string
+  signal: AbortSignal
+  external: ExternalHosts | undefined
+}
+
+/** A forge has responded with an error. */
+export class ForgeRefusal extends Error {
+  declare readonly cause: 'rate limit' | 'token' | undefined
 }
 
 export interface CommitStatus {
@@ -41,6 +56,8 @@ interface ForgeResponse {
   status: number
   isJson: boolean
   isRateLimited: boolean
+  /** The body of a successful response, if it was requested. */
+  text: string
 }
 
 const GITHUB_STATES = { pending: 'pending', held: 'pending', success: 'success', failure: 'failure' }
@@ -120,7 +137,7 @@ export async function sendCommitStatus(
   const { ok, status, isRateLimited } = await request(
     `${api}/${path}`,
     { token, signal, external },
-    { state, description, ...fields },
+    { body: { state, description, ...fields } },
   )
   // GitLab refuses to repeat the state that a commit has.
   if (ok || (status === 400 && state === 'running')) return undefined
@@ -135,11 +152,28 @@ export async function sendCommitStatus(
   return `${cause} to the status of commit ${commit.slice(0, 7)}. Check that the commit still exists on ${branch}`
 }
 
+/** Returns a resource of a forge's API, parsed. @throws {ForgeRefusal} or the error of the connection */
+export async function readResource(url: string, access: ForgeAccess): Promise<unknown> {
+  const { ok, status, isRateLimited, text } = await request(url, access, { readsBody: true })
+
+  const message = `the forge responded with ${status}`
+  if (isRateLimited || status === 429)
+    throw new ForgeRefusal(`${message}, because its rate limit is exhausted`, { cause: 'rate limit' })
+  if (!ok) throw new ForgeRefusal(message, { cause: TOKEN_STATUSES.has(status) ? 'token' : undefined })
+
+  try {
+    return JSON.parse(text)
+  } catch {
+    // The parser's message would quote the response.
+    throw new Error("the forge's response is too large, or is not JSON")
+  }
+}
+
 /** Follows no redirect, so that the token reaches no other server. */
 async function request(
   text: string,
-  { token, signal, external }: { token: string; signal: AbortSignal; external: ExternalHosts | undefined },
-  body?: object,
+  { token, signal, external }: ForgeAccess,
+  { body, readsBody }: { body?: object; readsBody?: true } = {},
 ): Promise<ForgeResponse> {
   const url = new URL(text)
   const sent = (url.protocol === 'https:' ? https : http).request(url, {
@@ -158,10 +192,12 @@ async function request(
   sent.on('error', () => {}).end(body && JSON.stringify(body))
   const [response] = (await once(sent, 'response')) as [IncomingMessage]
   const { statusCode: status = 0, headers } = response
+  const ok = status >= 200 && status < 300
   try {
     return {
-      ok: status >= 200 && status < 300,
+      ok,
       status,
+      text: ok && readsBody ? await readStart(response, RESOURCE_CHARACTERS_MAX) : '',
       isJson: headers['content-type']?.includes('json') === true,
       isRateLimited: status === 403 && (await reportsRateLimit(response)),
     }
@@ -175,12 +211,16 @@ async function reportsRateLimit(response: IncomingMessage): Promise<boolean> {
   const { headers } = response
   if (headers['x-ratelimit-remaining'] === '0' || headers['retry-after'] !== undefined) return true
 
+  return /rate limit/i.test(await readStart(response, REFUSAL_CHARACTERS_MAX))
+}
+
+async function readStart(response: IncomingMessage, charactersMax: number): Promise<string> {
   let body = ''
   for await (const chunk of response.setEncoding('utf8')) {
     body += chunk as string
-    if (body.length >= REFUSAL_CHARACTERS_MAX) break
+    if (body.length >= charactersMax) break
   }
-  return /rate limit/i.test(body)
+  return body
 }
 
 /**

@@ -4,9 +4,13 @@ import type { RepositorySettings } from '../../contract/repository.ts'
 import type { Forge } from './forge.ts'
 import type { Remote } from './git-remote.ts'
 
-export const REPOSITORIES_PREFIX = 'deploy/repository/'
+const REPOSITORIES_PREFIX = 'deploy/repository/'
 /** For those that owners have connected. A leader of 3.13 does not read it, because it would let them reach any address. */
-export const EXTERNAL_PREFIX = 'deploy/external-repository/'
+const EXTERNAL_PREFIX = 'deploy/external-repository/'
+/** For those that wait for checks. A leader of 3.19 does not read it, because it would deploy commits that have failed them. */
+const CHECKED_PREFIX = 'deploy/checked-repository/'
+/** Oldest first. */
+export const RECORD_PREFIXES = [REPOSITORIES_PREFIX, EXTERNAL_PREFIX, CHECKED_PREFIX]
 export const FILES_PREFIX = 'deploy/stored-file/'
 
 /** A connected repository. Its credentials are not among the cluster's secrets, because an operator can give any of those to a service. */
@@ -17,6 +21,11 @@ export interface RepositoryRecord extends RepositorySettings, Omit<Remote, 'exte
   by: string
   /** Set if an owner has connected it. It must then be outside the cluster, even after an admin has changed its settings. */
   isExternal?: true | undefined
+}
+
+export function recordKey({ name, checks, isExternal }: RepositoryRecord): string {
+  if (checks) return CHECKED_PREFIX + name
+  return (isExternal ? EXTERNAL_PREFIX : REPOSITORIES_PREFIX) + name
 }
 
 export function remoteOf(record: RepositoryRecord, { external }: { external: ExternalHosts }): Remote {

@@ -18,6 +18,7 @@ import {
 import { fileDigest, type FileRecord, withApproval, withDraftChoice } from '../../plan/stored-file.ts'
 import { PushRunner } from '../jobs/push-runner.ts'
 import { orphanedPreviews, ownPreview } from './branch-previews.ts'
+import { ChecksGate } from './checks-gate.ts'
 import { type PushChange, PushStore } from './push-store.ts'
 import { remoteOf, type RepositoryRecord } from './repository-record.ts'
 import { ForgeReporter } from './forge-reporter.ts'
@@ -38,6 +39,7 @@ export class RepositoryWatcher {
   readonly #store: PushStore
   readonly #runner: PushRunner
   readonly #reporter: ForgeReporter
+  readonly #gate: ChecksGate
   readonly #active = new Map<string, Promise<void>>()
   readonly #polls = new SerialQueue()
   readonly #stopped = new AbortController()
@@ -60,6 +62,7 @@ export class RepositoryWatcher {
     const { signal } = this.#stopped
     const watched: Watched = { needs, signal, store: this.#store, record: () => this.record, heads: () => this.heads }
     this.#reporter = new ForgeReporter(watched)
+    this.#gate = new ChecksGate(watched, () => this.#advance())
     this.#runner = new PushRunner(watched, turns, () => this.#reporter.reportSoon())
   }
 
@@ -87,6 +90,7 @@ export class RepositoryWatcher {
       for (const branch of this.pushes.keys()) this.#store.note(branch, { isReported: false })
     this.record = record
     this.heads = undefined
+    this.#gate.reset()
   }
 
   /** Returns the previews that the next poll removes, because the pattern no longer matches their branches. */
@@ -99,7 +103,7 @@ export class RepositoryWatcher {
   async stop(): Promise<void> {
     this.#stopped.abort(new Error('the repository is no longer watched'))
     this.#timer?.cancel()
-    await Promise.all([this.#polls.settled, this.#reporter.settled, ...this.#active.values()])
+    await Promise.all([this.#polls.settled, this.#reporter.settled, this.#gate.settled, ...this.#active.values()])
     await this.#store.settled
   }
 
@@ -122,9 +126,10 @@ export class RepositoryWatcher {
   }
 
   /** Queues the head of a branch, even if it was deployed before or would be skipped. @throws {DeployError} */
-  async redeploy(branch: string): Promise<void> {
+  async redeploy(branch: string, skipsChecks = false): Promise<void> {
     const commit = await this.#headOf(branch)
     this.#runner.requested.set(branch, commit)
+    if (skipsChecks) await this.#gate.bypass(branch, commit)
     // A running deploy is not repeated.
     if (!this.#active.has(branch)) this.#begin({ kind: 'queue', branch, commit })
     await this.#store.settled
@@ -287,6 +292,7 @@ export class RepositoryWatcher {
     const active = new Set(this.#active.keys())
     for (const action of planPushes(this.record, [...this.pushes.values()], this.heads, active, this.file))
       this.#begin(action)
+    this.#gate.readSoon()
     this.#reporter.reportSoon()
   }
 
@@ -319,7 +325,7 @@ export class RepositoryWatcher {
     if (action.kind === 'deploy') return this.#runner.deploy(push)
     if (action.kind === 'resume') return this.#runner.resume(push)
     if (action.kind === 'forget') return this.#forget(push)
-    return this.#store.change(branch, () => ({ push: push.displaced ?? null, log: null }))
+    return this.#store.change(branch, (now) => ({ push: now?.displaced ?? null, log: null }))
   }
 
   #queue(branch: string, commit: string): Promise<void> {
@@ -334,11 +340,11 @@ export class RepositoryWatcher {
 
     const { file } = this
     return this.#store.change(branch, () => {
-      if (!isMain) return { push: next, log: null }
+      if (!isMain) return { push: this.#gate.admit(next), log: null }
       // The draft for which this push was queued may have been discarded. The approved file must not run instead.
       if (this.file !== file) return undefined
 
-      const push = withDraftChoice(next, earlier, file)
+      const push = this.#gate.admit(withDraftChoice(next, earlier, file))
       if (!push.isDraft || !file) return { push, log: null }
 
       if (file.isStandalone) push.commit = fileDigest(file)
@@ -353,6 +359,7 @@ export class RepositoryWatcher {
       await previews.remove(preview.project, preview.name, pushActorOf(push.project))
 
     this.#runner.requested.delete(push.branch)
+    this.#gate.forget(push.branch)
     await this.#store.change(push.branch, () => ({ push: null, log: null }))
   }
 }

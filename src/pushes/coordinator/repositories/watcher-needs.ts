@@ -12,6 +12,7 @@ import type { PushClientInput, PushVariables } from '../../contract/repository.t
 import type { Heads } from '../../plan/pushes.ts'
 import type { PushJob, PushJobResult } from '../jobs/push-job.ts'
 import type { sendCommitStatus } from './forge.ts'
+import type { ForgeChecks } from './forge-checks.ts'
 import type { listBranches } from './git-remote.ts'
 import type { PushStore } from './push-store.ts'
 import type { RepositoryRecord } from './repository-record.ts'
@@ -27,6 +28,7 @@ export interface WatcherNeeds {
   external: ExternalHosts
   listBranches: typeof listBranches
   sendCommitStatus: typeof sendCommitStatus
+  checks: ForgeChecks
   /** Says, in words that may be public, how a project's site fails although its deploy has succeeded. */
   siteFailure?(project: string): string | undefined
   /** Returns the first source of a project whose build has the same inputs as that of this one. */

@@ -17,7 +17,7 @@ import { loadStoredRole, ETCD_MEMBERSHIP_KEY, type StoredRole } from './control/
 import type { ComponentStack } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
 import { identityOptions, rootKeyEntryOf } from './trust/identity-options.ts'
-import { hideStateFromGit } from './trust/state-files.ts'
+import { endPackageScope, hideStateFromGit } from './trust/state-files.ts'
 import { saveSettings } from './backup/saved-settings.ts'
 
 /** The node's local storage, opened before it joins a cluster. */
@@ -48,6 +48,9 @@ export async function openStorage(stack: ComponentStack, options: NodeOptions): 
   const storedRole = await loadStoredRole(vault.store, identityOptions(config).entries)
   // A full disk must not stop the node.
   await saveSettings(vault.store, config).catch((error: unknown) => log.warning('Failed to save settings', { error }))
+  await endPackageScope(files, config.stateDirectory).catch((error: unknown) =>
+    log.warning('Failed to write package.json in the state directory', { error }),
+  )
   const role = storedRole?.role ?? config.role
   const hasEtcdMembership = (await vault.store.get(ETCD_MEMBERSHIP_KEY)) !== undefined
   const recovery = createRecovery({ store: vault.store, clock, log: silentLogger })

@@ -15,10 +15,11 @@ export interface OperatorFile {
 }
 
 const OPERATOR_FILE = 'operator.json'
+const PACKAGE_FILE = 'package.json'
 const MACHINE_JOIN_FILE = 'host-join.secret'
 /** Names of the files and directories that a node creates in its state directory. */
 const STATE_NAMES =
-  /^(artifacts|audit|backup|bundles|etcd|events|log-spool|logs|metrics|node\.log|program|services|vault|operator\.json|host-join\.secret)\b/
+  /^(artifacts|audit|backup|bundles|etcd|events|log-spool|logs|metrics|node\.log|program|services|vault|operator\.json|package\.json|host-join\.secret)\b/
 /** Patterns for the secret files, used when the directory also holds unrelated files. */
 const SECRET_PATTERNS = [`/${OPERATOR_FILE}*`, `/${MACHINE_JOIN_FILE}*`, '/vault*']
 
@@ -26,6 +27,19 @@ const SECRET_PATTERNS = [`/${OPERATOR_FILE}*`, `/${MACHINE_JOIN_FILE}*`, '/vault
 export async function hideStateFromGit(files: Files, stateDirectory: string, plotFile: string): Promise<void> {
   await hideFolderFromGit(files, stateDirectory, { isOwn: (name) => STATE_NAMES.test(name), secrets: SECRET_PATTERNS })
   if (await files.facts(plotFile).catch(() => undefined)) await hideFromGit(files, plotFile)
+}
+
+/**
+ * Node.js and npm apply the nearest package.json to code that has none, so apps and builds would inherit `"type": "module"` from a project that
+ * contains the state directory. An empty package.json ends that search. Without such a project none is written, because npm would install beside it.
+ */
+export async function endPackageScope(files: Files, stateDirectory: string): Promise<void> {
+  const hasPackage = async (folder: string): Promise<boolean> =>
+    (await files.facts(join(folder, PACKAGE_FILE)).catch(() => undefined)) !== undefined
+  if (await hasPackage(stateDirectory)) return
+
+  for (let folder = stateDirectory; folder !== dirname(folder); folder = dirname(folder))
+    if (await hasPackage(dirname(folder))) return writePrivately(files, join(stateDirectory, PACKAGE_FILE), '{}\n')
 }
 
 export function operatorFilePath(stateDirectory: string): string {

@@ -6,6 +6,7 @@ import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
+import { writeFolder } from '../../unit/bundles/archive/support.ts'
 import { isLeftOut } from '../support/left-out.ts'
 import { exposedSockets } from '../support/listening.ts'
 import { eventually, makeHome, P2P, p2p, p2pRunner } from '../support/node-process.ts'
@@ -78,6 +79,36 @@ test('p2p local starts three nodes, stops on Ctrl-C and restarts with the same i
     identities(before.stdout),
     'the same CA, and no certificate was issued anew',
   )
+})
+
+test('an app inherits no module type from the package that contains the cluster', async (t) => {
+  const { directory: cwd } = makeHome(t)
+  await writeFolder(cwd, {
+    'package.json': '{"type":"module"}',
+    'app/server.js': "console.log('found', typeof require); setInterval(() => {}, 1000)",
+    'sdk/main.ts': `import { defineService } from 'p2p-core/service'
+export default defineService({ name: 'sdk', version: '1.0.0', methods: {}, initialize: () => console.log('found module') })`,
+    'p2p.yaml': JSON.stringify({
+      name: 'shop',
+      services: {
+        app: { path: 'app', command: 'node server.js', container: false, 'healthy-for': '0s' },
+        sdk: { path: 'sdk', 'healthy-for': '0s' },
+      },
+    }),
+  })
+  await startLocal(t, cwd).wrote(/Press Ctrl-C to stop the cluster/)
+  const run = p2pRunner({ cwd })
+  await run('login')
+  await run('deploy')
+
+  for (const [service, found] of Object.entries({ 'shop-app': 'function', 'shop-sdk': 'module' })) {
+    const logs = await eventually(
+      () => run('logs', service),
+      (text) => text.includes('found'),
+    )
+    assert.match(logs, new RegExp(`found ${found}`))
+    assert.doesNotMatch(logs, /TYPELESS/)
+  }
 })
 
 test("npm start serves the example, which the README's commands update for good", async (t) => {

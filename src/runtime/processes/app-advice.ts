@@ -1,3 +1,4 @@
+import { DOCKER_BRIDGES } from '../../base/services/container-ports.ts'
 import {
   NO_PASSWORD,
   NO_PASSWORD_ADVICE,
@@ -9,7 +10,7 @@ import type { ServiceSpec } from '../service-spec.ts'
 const REFUSED = /ECONNREFUSED|connection (?:to \S+ )?refused|can't (?:reach|connect to) \w+ server/i
 const LOCAL_PORT = /(?:\blocalhost|\b127\.0\.0\.1|(?<![\w:])::1)(?:[\]`]*:`?|\W{1,4}port[ =])(\d{2,5})\b/
 const TIMED_OUT = /ETIMEDOUT|timed out|timeout/i
-const PRIVATE_PORT = /\b(?:127|172|192|10)(?:\.\d+){3}(?:[\]`]*:`?|\W{1,4}port[ =])(\d{4,5})\b/
+const PRIVATE_PORT = /\b((?:127|172|192|10)(?:\.\d+){3})(?:[\]`]*:`?|\W{1,4}port[ =])(\d{4,5})\b/
 const UNTRUSTED = /self.signed certificate(?! in)/
 const DATABASE_PORTS: Readonly<Record<string, { example: string; portName: string }>> = {
   5432: { example: 'postgres:17', portName: 'sql' },
@@ -79,15 +80,19 @@ function certificateAdvice(line: string, { uses = {}, usedDatabases = {} }: Sett
 }
 
 function usualPortAdvice(line: string, { manifest, uses = {}, usedDatabases = {} }: Settings): string | undefined {
-  const [, port] = ((REFUSED.test(line) || TIMED_OUT.test(line)) && PRIVATE_PORT.exec(line)) || []
+  const [, address, port] = ((REFUSED.test(line) || TIMED_OUT.test(line)) && PRIVATE_PORT.exec(line)) || []
   const key = Object.keys(uses).find((name) => {
     const database = usedDatabases[uses[name] ?? '']
     return database?.needsUsualPort && String(database.port) === port
   })
   if (key === undefined) return undefined
 
-  const firewall = manifest.container ? ", or the machine's firewall keeps containers from it" : ''
-  return `If this is the connection to ${key}, the node does not offer port ${port}, as its warning in this log explains${firewall}. Make the app read a variable with "{url:${key}.port}"`
+  const fix = `Make the app read a variable with "{url:${key}.port}"`
+  const unoffered = `the node does not offer port ${port}, as its warning in this log explains`
+  if (!manifest.container) return `If this is the connection to ${key}, ${unoffered}. ${fix}`
+
+  const rule = `sudo ufw allow in on ${DOCKER_BRIDGES} to ${address} port ${port} proto tcp`
+  return `If this is the connection to ${key}, the machine's firewall keeps containers from port ${port}, or ${unoffered}. ${fix}. Without that warning, you can instead run "${rule}" on the app's machine`
 }
 
 function tlsAdvice(line: string, spec: Settings): string | undefined {

@@ -77,7 +77,10 @@ test('a usual port that cannot be reached, and a certificate that is not trusted
   const container = { ...program, manifest: { container: {} } }
 
   assert.match(appAdvice('Error: connect ECONNREFUSED 127.9.1.2:5432', program) ?? '', /not offer port 5432.*db\.port/)
-  assert.match(appAdvice('Error: connect ETIMEDOUT 172.17.0.1:5432', container) ?? '', /firewall/)
+  assert.match(
+    appAdvice('Error: connect ETIMEDOUT 172.17.0.1:5432', container) ?? '',
+    /firewall.*db\.port.*"sudo ufw allow in on br-\+ to 172\.17\.0\.1 port 5432 proto tcp"/,
+  )
   assert.equal(appAdvice('Error: connect ETIMEDOUT 172.17.0.1:61234', container), undefined)
   assert.match(appAdvice('Error: self-signed certificate', program) ?? '', /connection to db.*not trust/)
   assert.equal(appAdvice('Error: self-signed certificate', withEnv({})), undefined)

@@ -7,6 +7,8 @@ import { DEVELOPMENT_SERVER, imageLayout } from '../../builds/detect/image-layou
 import { has, text as sourceText } from '../../builds/detect/project.ts'
 import { COMPOSE_NAMES, COMPOSE_OVERRIDE_NAMES } from '../compose/find-compose-files.ts'
 
+const PROXY_NAMES = ['proxy', 'nginx', 'caddy', 'traefik', 'httpd', 'cloudflared', 'tailscale']
+
 /** Compose also accepts such a key in forms that say nothing about the app. */
 const lenient = <T extends z.ZodType>(schema: T) => schema.optional().catch(undefined)
 
@@ -21,6 +23,8 @@ const BUILD = z.object({
   target: z.string().optional(),
 })
 
+const CONDITIONS = z.record(z.string(), z.object({ condition: z.string().optional() }))
+
 const SERVICE = z.object({
   build: lenient(z.preprocess((value) => (typeof value === 'string' ? { context: value } : value), BUILD)),
   command: lenient(LINE),
@@ -30,8 +34,19 @@ const SERVICE = z.object({
   ports: lenient(z.array(z.unknown())),
   expose: lenient(z.array(z.unknown())),
   develop: z.unknown().optional(),
+  image: lenient(z.string()),
+  labels: z.unknown().optional(),
+  networks: z.unknown().optional(),
+  network_mode: lenient(z.string()),
   profiles: lenient(z.array(z.string())),
-  depends_on: lenient(z.record(z.string(), z.object({ condition: z.string().optional() }))),
+  depends_on: lenient(
+    z.union([
+      CONDITIONS,
+      z
+        .array(z.string())
+        .transform((names): z.infer<typeof CONDITIONS> => Object.fromEntries(names.map((name) => [name, {}]))),
+    ]),
+  ),
 })
 const FILE = z.object({ services: z.record(z.string(), SERVICE.catch({})).default({}) })
 
@@ -45,6 +60,8 @@ export interface DeclaredService {
   /** The repository's folders that it mounts, each with its place in the container. */
   mounts: [source: string, destination: string][]
   hasPorts: boolean
+  /** Set if it may get requests without listing a port: from a service that depends on it, a proxy that reads its labels, or another network. */
+  mayBeReached: boolean
   /** Set if another service waits for it to exit. */
   isOneOff: boolean
   isForDevelopment: boolean
@@ -54,6 +71,8 @@ export interface ComposeEvidence {
   file: string
   /** Whether it has keys that only P2P Core reads. */
   isForCluster: boolean
+  /** Whether it runs a reverse proxy, which needs no service to list its port. */
+  hasProxy: boolean
   /** Those that start without a profile. */
   services: DeclaredService[]
 }
@@ -69,15 +88,16 @@ export function composeEvidence(folder: string): ComposeEvidence | undefined {
   const merged = new Map<string, z.infer<typeof SERVICE>>()
   for (const [name, keys] of texts.flatMap(servicesIn)) merged.set(name, { ...merged.get(name), ...keys })
 
-  const awaited = [...merged.values()]
-    .flatMap(({ depends_on: others = {} }) => Object.entries(others))
-    .flatMap(([name, { condition }]) => (condition === 'service_completed_successfully' ? name : []))
+  const dependencies = [...merged.values()].flatMap(({ depends_on: others = {} }) => Object.entries(others))
+  const conditionsOn = (name: string) =>
+    dependencies.filter(([other]) => other === name).map(([, { condition }]) => condition)
   const started = [...merged].filter(([, { profiles = [] }]) => profiles.length === 0)
 
   return {
     file,
     isForCluster: texts.some((text) => text.includes('x-p2p-')),
-    services: started.map(([name, keys]) => serviceOf(name, keys, awaited.includes(name))),
+    hasProxy: started.some(([name, { image = '' }]) => PROXY_NAMES.some((each) => `${name} ${image}`.includes(each))),
+    services: started.map(([name, keys]) => serviceOf(name, keys, conditionsOn(name))),
   }
 }
 
@@ -89,7 +109,8 @@ function servicesIn(text: string): [string, z.infer<typeof SERVICE>][] {
   }
 }
 
-function serviceOf(name: string, keys: z.infer<typeof SERVICE>, isOneOff: boolean): DeclaredService {
+/** @param conditions one for each service that depends on it */
+function serviceOf(name: string, keys: z.infer<typeof SERVICE>, conditions: (string | undefined)[]): DeclaredService {
   const { volumes = [], ports = [], expose = [] } = keys
   const context = keys.build && posix.join(keys.build.context, '.')
   const isOwn = context !== undefined && !posix.isAbsolute(context) && !context.startsWith('..')
@@ -111,7 +132,8 @@ function serviceOf(name: string, keys: z.infer<typeof SERVICE>, isOneOff: boolea
     directory: keys.working_dir,
     mounts,
     hasPorts: ports.length + expose.length > 0,
-    isOneOff,
+    mayBeReached: conditions.length > 0 || (keys.labels ?? keys.networks ?? keys.network_mode) !== undefined,
+    isOneOff: conditions.includes('service_completed_successfully'),
     isForDevelopment: isWatched || buildsForDevelopment || DEVELOPMENT_SERVER.test(`${entryPoint} ${command}`),
   }
 }

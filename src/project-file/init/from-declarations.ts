@@ -23,6 +23,7 @@ import { startLine } from '../../builds/languages/start-line.ts'
 import { hasBuildScript } from '../../builds/tool/buildable.ts'
 import { escapePlaceholders } from '../../runtime/index.ts'
 import { type DeclaredService, servicesBuilding } from './compose-evidence.ts'
+import { mayBeWorker } from './declared-workers.ts'
 import {
   type ContainerFiles,
   entryFile,
@@ -52,7 +53,8 @@ interface DeclaredApp {
   others: DeclaredService[]
 }
 
-export async function applyDeclarations(proposal: Proposal): Promise<void> {
+/** @param areHostsGuessed false if another platform's file says which services have visitors */
+export async function applyDeclarations(proposal: Proposal, areHostsGuessed: boolean): Promise<void> {
   for (const [path, drafts] of Map.groupBy(proposal.drafts, ({ keys }) => keys.path)) {
     const draft = drafts.find(({ hosts, isSite }) => hosts && !isSite)
     if (path === undefined || !draft) continue
@@ -60,11 +62,28 @@ export async function applyDeclarations(proposal: Proposal): Promise<void> {
     const app = declaredApp(proposal, draft, path)
     if (usesSdk(app.folder) || sourceText(app.folder, 'manifest.json').includes('"exec"')) continue
 
+    if (areHostsGuessed && !draft.isUnrecognised && (await isComposeWorker(app))) removeHost(app)
     if (!isContainer(draft)) startAsDeclared(app)
     // A Procfile or another platform's file lists the processes for production.
     if (drafts.length === 1) for (const service of app.others) addWorker(app, service)
     if (draft.isUnrecognised) await completeUnrecognised(app)
   }
+}
+
+/** Whether nothing in the Compose file lets a request reach the app. */
+async function isComposeWorker({ proposal, draft, folder, image, server }: DeclaredApp): Promise<boolean> {
+  if (!server || server.hasPorts || server.mayBeReached || proposal.compose?.hasProxy) return false
+
+  return !draft.buildsSite && !procfileOf(folder).has('web') && mayBeWorker(folder, image)
+}
+
+function removeHost({ proposal, draft }: DeclaredApp): void {
+  draft.hosts = undefined
+  if (draft.key === 'web' && !proposal.drafts.some(({ key }) => key === 'worker')) draft.key = 'worker'
+  draft.comment = draft.comment?.replace('web', draft.key)
+  proposal.summary.add(
+    `${draft.key} gets no host, because it does not seem to listen on a port. If it does, add "hosts"`,
+  )
 }
 
 function declaredApp(proposal: Proposal, draft: Draft, path: string): DeclaredApp {
@@ -243,7 +262,8 @@ function addWorker(app: DeclaredApp, service: DeclaredService): void {
 }
 
 /** Guesses or asks for the command of an app without a known server, and gives it a host only if it seems to need one. */
-async function completeUnrecognised({ proposal, draft, folder, image, server }: DeclaredApp): Promise<void> {
+async function completeUnrecognised(app: DeclaredApp): Promise<void> {
+  const { proposal, draft, folder, image, server } = app
   const { variables, signs } = await appFacts(folder)
   const hasPort = [
     draft.keys.command?.includes('PORT'),
@@ -253,14 +273,7 @@ async function completeUnrecognised({ proposal, draft, folder, image, server }: 
     server?.hasPorts,
   ]
 
-  if (!hasPort.some(Boolean) && frameworkName(folder) === undefined) {
-    draft.hosts = undefined
-    if (draft.key === 'web' && !proposal.drafts.some(({ key }) => key === 'worker')) draft.key = 'worker'
-    draft.comment = draft.comment?.replace('web', draft.key)
-    proposal.summary.add(
-      `${draft.key} gets no host, because it does not seem to listen on a port. If it does, add "hosts"`,
-    )
-  }
+  if (!hasPort.some(Boolean) && frameworkName(folder) === undefined) removeHost(app)
   if (draft.keys.command !== undefined) return
 
   const script = mainScript(folder)

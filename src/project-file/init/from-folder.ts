@@ -1,24 +1,32 @@
 import { basename, join } from 'node:path'
 import { DeployError } from '../../base/errors.ts'
 import { compiledServers } from '../../builds/detect/compiled-parts.ts'
-import { dockerfileOf } from '../../builds/detect/detect-service.ts'
+import { dockerfileOf, usesSdk } from '../../builds/detect/detect-service.ts'
 import { dockerfileProblem, imageLayout } from '../../builds/detect/image-layout.ts'
 import { folderProcesses } from '../../builds/detect/folder-processes.ts'
 import { languageOf } from '../../builds/languages/generate-dockerfile.ts'
 import { partsBelow, runsOnlyParts } from '../../builds/detect/app-facts.ts'
 import type { StartProblem } from '../../builds/detect/node-start.ts'
-import { text as sourceText } from '../../builds/detect/project.ts'
+import { procfileOf } from '../../builds/detect/procfile.ts'
+import { has, text as sourceText } from '../../builds/detect/project.ts'
 import { needsBuild } from '../../builds/tool/buildable.ts'
 import { uvWorkspaceApps } from '../../builds/python/workspace-apps.ts'
+import { mayBeWorker } from './declared-workers.ts'
 import { hasOwnCode, nameUnusedImage, runsWithoutEngine } from './fit-cluster.ts'
 import { nameSeparateServers } from './frontends/connect-frontends.ts'
 import { findCounterparts, frontendImageProblem } from './frontends/find-counterparts.ts'
 import { type Draft, fixWith, type Proposal, untilSet } from './proposal.ts'
 
-type Processes = Awaited<ReturnType<typeof folderProcesses>> & { ignoresDockerfile?: boolean; rootDockerfile?: string }
+type Processes = Awaited<ReturnType<typeof folderProcesses>> & {
+  ignoresDockerfile?: boolean
+  rootDockerfile?: string
+  hasOnlyWorkers?: boolean
+}
 
 /** Process types that Procfiles define for interactive use. They would exit immediately as services. */
 const INTERACTIVE = new Set(['console', 'rake', 'shell'])
+const WATCHER = /(:|--)watch\b/
+const REDIS_SERVER = /^(redis|valkey)-server\b/
 /** A folder with more is a collection of unrelated apps. */
 const PARTS_MAX = 4
 
@@ -95,8 +103,26 @@ function dropBundledSites({ folder, drafts }: Proposal): void {
       drafts.splice(drafts.indexOf(site), 1)
 }
 
-/** Passes over a Dockerfile that cannot work in production, if the folder can be built without it. */
 async function processesOf(proposal: Proposal, path: string): Promise<Processes | DeployError> {
+  const processes = await detectProcesses(proposal, path)
+  if (processes instanceof DeployError) return processes
+
+  return { ...processes, hasOnlyWorkers: await hasOnlyWorkers(join(proposal.folder, path), processes) }
+}
+
+/** Whether the Procfile's workers are the whole app, so that the process that detection has found is one of them. */
+async function hasOnlyWorkers(folder: string, { main, others }: Processes): Promise<boolean> {
+  const isWorker = ([type, command]: [string, string]): boolean =>
+    type !== 'release' && !INTERACTIVE.has(type) && !WATCHER.test(command) && !REDIS_SERVER.test(command)
+  if (!main || procfileOf(folder).has('web') || ![...others].some(isWorker)) return false
+  if (main.isSite || main.start?.expectation === 'a static site') return false
+  if (has(folder, 'manifest.json') || has(folder, 'fly.toml') || usesSdk(folder)) return false
+
+  return mayBeWorker(folder, imageLayout(folder, dockerfileOf(folder) ?? 'Dockerfile'))
+}
+
+/** Passes over a Dockerfile that cannot work in production, if the folder can be built without it. */
+async function detectProcesses(proposal: Proposal, path: string): Promise<Processes | DeployError> {
   const { folder, guesses, warnings } = proposal
   const absolute = join(folder, path)
   const attempt = (ignoresDockerfile: boolean): Promise<Processes | DeployError> =>
@@ -144,7 +170,11 @@ function addProcesses(proposal: Proposal, path: string, name: string, processes:
   }
   const { dockerfile, isSite, isUnrecognised, start } = main ?? {}
   const drafts: Draft[] = []
-  if (main) {
+  if (processes.hasOnlyWorkers) {
+    proposal.summary.add(
+      `${join(path, 'Procfile')} has no "web" line, so its app gets no host. If it has visitors, add that line`,
+    )
+  } else if (main) {
     const keys = { ...source(), command: start?.command, ...(main.needsNetwork && { grant: ['net'] }) }
     const draft = proposal.add(name, keys, {
       hosts: [],
@@ -169,11 +199,11 @@ function addProcesses(proposal: Proposal, path: string, name: string, processes:
     if (type === 'release') continue
     if (INTERACTIVE.has(type))
       guesses.add(`Skipped the Procfile's "${type}" line, which looks interactive. Run it with p2p exec`)
-    else if (/(:|--)watch\b/.test(command))
+    else if (WATCHER.test(command))
       warnings.add(
         `the Procfile's "${type}" line was skipped, because it watches files. Check that its other lines are for production`,
       )
-    else if (/^(redis|valkey)-server\b/.test(command))
+    else if (REDIS_SERVER.test(command))
       warnings.add(`the Procfile's "${type}" line was skipped. Run that server with "database"`)
     else {
       const draft = proposal.add(type, { ...source(), command, grant: ['net'] }, { dockerfile, rootDockerfile })

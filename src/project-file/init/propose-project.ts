@@ -163,10 +163,11 @@ async function propose(proposal: Proposal): Promise<void> {
   const used = files.find((file) => ['render.yaml', 'fly.toml', 'app.json'].includes(file))
   if (used === 'render.yaml') addFromRender(proposal)
   if (used === 'fly.toml') await addFromFly(proposal)
-  if (drafts.length === 0) await addFromFolder(proposal)
+  const isDetected = drafts.length === 0
+  if (isDetected) await addFromFolder(proposal)
   else if (existsSync(join(folder, 'Procfile'))) guesses.add(`${used} takes precedence over the Procfile`)
   if (used === 'app.json') applyHerokuFile(proposal)
-  await applyDeclarations(proposal)
+  await applyDeclarations(proposal, isDetected)
   await connectFrontends(proposal)
   await completeServices(proposal)
   nameUnrunnableServices(proposal)

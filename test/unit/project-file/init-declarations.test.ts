@@ -167,6 +167,46 @@ test('a start script or a Dockerfile comes before a main file that is not a serv
   assert.equal(await kindOf({ ...EXPRESS, ...IMAGE, 'main.js': 'export class Run {}' }), 'described')
 })
 
+const NODE_BOT = { 'package.json': '{"scripts":{"start":"node bot.js"}}', 'bot.js': 'run()' }
+const GO_BOT = { 'go.mod': 'module example.com/bot\ngo 1.24\n', 'main.go': 'package main\nfunc main() {}' }
+const BOT_IMAGE = { Dockerfile: 'FROM base\nWORKDIR /app\nCOPY . .\nCMD ["./run"]' }
+const WORKER_LINE = { Procfile: 'worker: ./run\nrelease: ./migrate' }
+const BUILT = 'bot: { build: . }'
+
+for (const [name, app] of Object.entries({ 'Node.js': NODE_BOT, Go: GO_BOT })) {
+  test(`an app in ${name} that is declared as a worker gets no host`, async (t) => {
+    for (const hasEngine of [true, false])
+      for (const files of [
+        WORKER_LINE,
+        { ...WORKER_LINE, ...BOT_IMAGE },
+        { ...BOT_IMAGE, ...compose(BUILT, DATABASE) },
+      ]) {
+        const { services, text } = await propose(t, { ...app, ...files }, hasEngine)
+        assert.deepEqual(Object.keys(services), ['worker'], text)
+        assert.doesNotMatch(text, /\bweb\b|hosts|PORT/)
+        assert.equal(services['worker']?.release, 'Procfile' in files ? './migrate' : undefined)
+      }
+  })
+
+  test(`an app in ${name} keeps its host unless a file declares otherwise`, async (t) => {
+    const variants: Files[] = [
+      {},
+      { Procfile: 'release: ./migrate\nconsole: sh' },
+      { ...WORKER_LINE, Dockerfile: `${BOT_IMAGE.Dockerfile}\nEXPOSE 80` },
+      { ...WORKER_LINE, 'a.js': 'process.env.APP_PORT', 'a.go': 'os.Getenv("APP_PORT")' },
+      compose('bot: { build: ., expose: [80] }'),
+      compose('bot: { build: ., labels: [traefik.enable=true] }'),
+      compose('bot: { build: ., network_mode: host }'),
+      compose(BUILT, 'front: { image: other, depends_on: [bot] }'),
+      compose(BUILT, 'front: { image: caddy }'),
+    ]
+    for (const files of variants) {
+      const { services, text } = await propose(t, { ...app, ...BOT_IMAGE, ...files }, true)
+      assert.deepEqual(services['web']?.hosts, ['shop.test'], text)
+    }
+  })
+}
+
 test('an app without a server gets no host, and its command is guessed or asked for', async (t) => {
   for (const script of ['main.py', 'app.py', 'bot.py']) {
     const { services } = await propose(t, { 'requirements.txt': 'schedule', [script]: 'run()' })

@@ -45,6 +45,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   'page-checks': ['bubblewrap'],
   'program-calls': [],
   python: ['python tools', 'bubblewrap'],
+  rehearsals: [SERVERS, 'bubblewrap'],
   renewal: [],
   repositories: ['gitea for repositories', 'openssl'],
   'request-cost': [NAMESPACES, SERVERS, 'bubblewrap', 'openssl', 'traefik, wrk'],

@@ -4,6 +4,7 @@ import { cutText } from '../../../base/text/cut-text.ts'
 import { MINUTE_MS } from '../../../base/time.ts'
 import type { BuildProcess } from '../../../runtime/index.ts'
 import type { PushResult } from '../../contract/push-result.ts'
+import { hasSkipMarker } from '../../plan/skip-marker.ts'
 import { gitError, type Remote, withGitAccess } from '../repositories/git-remote.ts'
 import type { AttemptLog } from './attempt-log.ts'
 
@@ -11,7 +12,6 @@ const MINUTES_MAX = 10
 const SUBJECT_CHARACTERS_MAX = 100
 /** Limits the search for the running commit in the history of the new one. */
 const HISTORY = { commitsMax: 50, secondsMax: 20 } as const
-const SKIP_MARKER = /\[(skip[ -](ci|cd|deploy)|(ci|cd|deploy)[ -]skip|no ci)\]/i
 
 /**
  * Takes the URL, the commit, and the running commit if there is one. It prints three fields that are separated by NUL:
@@ -101,5 +101,5 @@ export async function checkOut(
   const subject = cutText(log.clean(title), SUBJECT_CHARACTERS_MAX)
   log.write(`Checked out ${commit.slice(0, 7)} ${subject}`)
 
-  return { kind: 'checkout', subject, hasSkipMarker: SKIP_MARKER.test(message), lacksCommits: lacked ? [sought] : [] }
+  return { kind: 'checkout', subject, hasSkipMarker: hasSkipMarker(message), lacksCommits: lacked ? [sought] : [] }
 }

@@ -256,7 +256,7 @@ export const ACCESS = {
   'POST /api/projects/{project}/move': { ...OPERATORS, scope: 'project' },
   'POST /api/projects/{project}/database-form': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
   'POST /api/projects/{project}/bucket-form': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
-  'GET /api/database-versions': { ...VIEWERS, scope: 'shared' },
+  'GET /api/database-versions': { ...VIEWERS, scope: 'shared', tokens: ['agent'] },
   'GET /api/databases/{service}': { ...VIEWERS, scope: 'service' },
   'GET /api/databases/{service}/activity': { ...VIEWERS, scope: 'service', tokens: ['agent'] }, // without values
   'DELETE /api/databases/{service}/sessions/{session}': { ...OPERATORS, scope: 'service' },

@@ -39,7 +39,7 @@ import { withSharedLists } from '../../project-file/project/uploads.ts'
 import { requestsBucket } from '../../base/services/buckets.ts'
 import { explainUnknownIntent, intentOf } from './change-intent.ts'
 
-export type DeployFlags = ProjectFlags & FlagsOf<typeof withChange>
+export type ProjectDeployFlags = ProjectFlags & FlagsOf<typeof withChange>
 type PlanFlags = ProjectFlags & FlagsOf<typeof withConnection> & FlagsOf<typeof withOutput>
 
 /** `p2p plan` of a project. @returns undefined if the user interrupted it */
@@ -69,7 +69,7 @@ export async function planProject(
 }
 
 /** `p2p deploy` of a project: builds and checks every service, and only then changes anything. @returns the exit code */
-export async function deployProject(cli: CliContext, project: Project, flags: DeployFlags): Promise<number> {
+export async function deployProject(cli: CliContext, project: Project, flags: ProjectDeployFlags): Promise<number> {
   const session = await connect(cli, flags)
   const prepared = await prepareProject(cli, session, project, flags, true)
   return prepared ? deployPrepared({ cli, session, project, flags }, prepared) : INTERRUPTED
@@ -81,7 +81,7 @@ export async function deployProject(cli: CliContext, project: Project, flags: De
  * @returns the exit code
  */
 export async function deployPrepared(
-  { cli, session, project, flags }: { cli: CliContext; session: Session; project: Project; flags: DeployFlags },
+  { cli, session, project, flags }: { cli: CliContext; session: Session; project: Project; flags: ProjectDeployFlags },
   prepared: PreparedProject,
   check?: (plan: ApiProjectPlan) => Promise<number | undefined>,
 ): Promise<number> {

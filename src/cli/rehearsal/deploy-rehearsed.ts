@@ -3,8 +3,9 @@ import { connect } from '../../client/session/connect.ts'
 import { INTERRUPTED } from '../../client/session/follow/follow-rollout.ts'
 import { styler } from '../../client/terminal/style.ts'
 import type { Project } from '../../project-file/project/project.ts'
-import { needsRehearsal, TEST_DEADLINE_MS } from '../../pushes/contract/rehearsals.ts'
-import { type DeployFlags, deployPrepared, prepareProject } from '../deploy/deploy-project.ts'
+import { needsRehearsal } from '../../pushes/contract/needs-rehearsal.ts'
+import { TEST_DEADLINE_MS } from '../../pushes/contract/rehearsals.ts'
+import { type ProjectDeployFlags, deployPrepared, prepareProject } from '../deploy/deploy-project.ts'
 import { type OpenRehearsal, openRehearsal, type RehearsalFlags, rehearsalStart } from './open-rehearsal.ts'
 import { hasPassedOrStarted, type RehearsalVerdict, verdictText } from './verdict.ts'
 
@@ -14,7 +15,7 @@ interface RehearsalResult {
 }
 
 /** `p2p deploy` of a project with `rehearse: true`. @returns the exit code */
-export async function deployRehearsed(cli: CliContext, project: Project, flags: DeployFlags): Promise<number> {
+export async function deployRehearsed(cli: CliContext, project: Project, flags: ProjectDeployFlags): Promise<number> {
   const session = await connect(cli, flags)
   const start = await rehearsalStart(session, project.name)
   const prepared = await prepareProject(cli, session, project, flags, true)
@@ -26,7 +27,7 @@ export async function deployRehearsed(cli: CliContext, project: Project, flags: 
   }
 
   return deployPrepared({ cli, session, project, flags }, prepared, async (plan) => {
-    if (!needsRehearsal(plan, start)) return undefined
+    if (!needsRehearsal(plan, start, prepared.body.prune === true)) return undefined
 
     const result = await rehearseChange(cli, project, { ...flags, start })
     if (!result) return INTERRUPTED

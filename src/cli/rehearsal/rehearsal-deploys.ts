@@ -1,6 +1,6 @@
 import type { ApiOperation, ApiProjectPlan, ApiProjectRequest } from '../../api/types.ts'
 import { assert } from '../../base/assert.ts'
-import { CliError, codeOf, messageOf } from '../../base/errors.ts'
+import { CliError, codeOf, messageOf, P2PError } from '../../base/errors.ts'
 import { MINUTE_MS } from '../../base/time.ts'
 import type { CliContext, Output } from '../../client/context.ts'
 import type { Session } from '../../client/session/connect.ts'
@@ -99,7 +99,7 @@ export class RehearsalDeploys {
   }
 
   async #waitForTurn(): Promise<void> {
-    const { cli, session, project } = this.#needs
+    const { cli, session, project, params } = this.#needs
     const untilMs = cli.wallMs() + TURN_MS_MAX
     let lastReason = ''
     for (;;) {
@@ -111,7 +111,11 @@ export class RehearsalDeploys {
         if (codeOf(error) === 'P2P_HTTP_BODY_INVALID' && reason.includes('is_rehearsal')) throw withoutRehearsals()
         if (codeOf(error) !== 'P2P_DEPLOY_BUSY' || cli.wallMs() > untilMs) throw error
 
-        if (reason !== lastReason) cli.stderr.write(`Waiting: ${plain(reason)}\n`)
+        // An agent must not be able to hold up production.
+        const isOfAgent = error instanceof P2PError && error.details['reason'] === 'agent'
+        if (isOfAgent && session.login.program !== 'agent')
+          await session.call('DELETE /api/previews/{project}/{name}', { params })
+        else if (reason !== lastReason) cli.stderr.write(`Waiting: ${plain(reason)}\n`)
         lastReason = reason
         await cli.pause(TURN_CHECK_MS, this.#signal)
       }

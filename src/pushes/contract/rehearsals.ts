@@ -1,10 +1,8 @@
 import { z } from 'zod'
-import type { Internal, SnakeCased } from '../../base/json/field-names.ts'
+import type { Internal } from '../../base/json/field-names.ts'
 import { describe } from '../../base/json/schema-docs.ts'
 import { MINUTE_MS } from '../../base/time.ts'
 import type { OperationStatus } from '../../deploy/contract/operation.ts'
-import type { ProjectPlan, RehearsalStart } from '../../deploy/contract/project.ts'
-import { changesAnything } from '../../deploy/contract/text/plan-text.ts'
 
 /* A rehearsal is a preview that only `p2p try` can visit, and that ends with that command. See docs/adr/0104-rehearsals.md. */
 
@@ -24,11 +22,6 @@ export const REHEARSAL_DATA = z.object({
 })
 
 export type RehearsalData = Internal<typeof REHEARSAL_DATA>
-
-/** Even a deploy that changes nothing is rehearsed once, so that the next one has something to start from. */
-export function needsRehearsal({ services, unlisted }: SnakeCased<ProjectPlan>, start: RehearsalStart): boolean {
-  return start.request === undefined || services.some(changesAnything) || unlisted.length > 0
-}
 
 /** A host that only the rehearsal's own gateway serves. */
 export interface RehearsedHost {

@@ -112,13 +112,24 @@ test('with "rehearse: true", production gets only what has passed', { skip }, as
   })
   const run = p2pRunner({ cwd, includesStderr: true })
   const json = async (...args: string[]) => JSON.parse(await p2pRunner({ cwd })(...args, '-o', 'json'))
-  const latest = async (project: string): Promise<number> => (await json('history', project, '--by', 'revision'))[0].number
+  const latest = async (project: string): Promise<number> =>
+    (await json('history', project, '--by', 'revision'))[0].number
   await run('login', '--credential-file', cluster.operatorFile)
 
   const deploy = async (version: Version, flags: string[] = [], options: { keys?: object; env?: object } = {}) => {
     await writeFolder(join(cwd, 'shop'), filesOf(version, 'shop', options.keys))
     return p2p(['deploy', 'shop', ...flags], { cwd, env: { ...options.env } })
   }
+  const tokenFor = async (kind: string) => ({
+    P2P_URL: cluster.url,
+    P2P_FINGERPRINT: (await json('ca', 'show')).ca_fingerprint,
+    P2P_TOKEN: (await json('users', 'add', kind, '--program', kind, '--project', 'shop')).token,
+  })
+  const untilRehearsing = () =>
+    eventually(
+      () => run('previews'),
+      (text) => /try-deploy +ready/.test(text),
+    )
   let running = FIRST
 
   await t.test("a first deploy is rehearsed, and production reuses the rehearsal's build", async () => {
@@ -174,20 +185,16 @@ test('with "rehearse: true", production gets only what has passed', { skip }, as
   })
 
   await t.test('a deploy token rehearses its deploy but no preview, and two deploys take turns', async () => {
-    const { token } = await json('users', 'add', 'ci', '--program', 'deploy', '--project', 'shop')
-    const env = { P2P_URL: cluster.url, P2P_FINGERPRINT: (await json('ca', 'show')).ca_fingerprint, P2P_TOKEN: token }
+    const env = await tokenFor('deploy')
     assert.match((await p2p(['try', 'shop'], { cwd, env })).stderr, /is limited to the project shop/)
 
     await writeFolder(join(cwd, 'other'), filesOf(running, 'shop', { test: 'until [ -e go ]; do sleep 0.1; done' }))
     const other = p2p(['try', 'other', '--from-running'], { cwd })
-    await eventually(
-      () => run('previews'),
-      (text) => /try-deploy +ready/.test(text),
-    )
+    await untilRehearsing()
     const second = deploy(changed(running, 1), [], { env })
     await eventually(
       () => run('audit', '-o', 'json'),
-      (text) => text.includes('person:ci'),
+      (text) => text.includes('person:deploy'),
     )
     await writeFolder(join(cwd, 'other'), { go: '' })
 
@@ -195,6 +202,19 @@ test('with "rehearse: true", production gets only what has passed', { skip }, as
     assert.equal(code, 0, stderr)
     assert.match(stderr, /Waiting: .*Passed: /s)
     assert.match((await other).stdout, /passed without a request/)
+  })
+
+  await t.test("an agent's rehearsal gives way to a deploy", async () => {
+    await run('previews', 'allow', 'shop')
+    const waiting = { test: 'until [ -e over ]; do sleep 0.1; done' }
+    await writeFolder(join(cwd, 'other'), filesOf(running, 'shop', waiting))
+    const agent = p2p(['try', 'other', '--from-running'], { cwd, env: await tokenFor('agent') })
+    await untilRehearsing()
+
+    const { code, stderr } = await deploy(changed(changed(running, 1), 0))
+    await writeFolder(join(cwd, 'other'), { over: '' })
+    assert.equal(code, 0, stderr)
+    assert.notEqual((await agent).code, 0)
   })
 
   await t.test("a push is rehearsed on the leader, without production's secrets", async () => {

@@ -84,7 +84,7 @@ export const FOR_AGENTS = [
   'GET /services',
   'GET /services/{name}',
   ...[
-    ...'logs logs/events logs/sources traces traces/{id} flows events events/follow why/{kind}/{name} alerts default-backups data-safety proposals outdated'.split(
+    ...'logs logs/events logs/sources traces traces/{id} flows events events/follow why/{kind}/{name} alerts default-backups database-versions data-safety proposals outdated'.split(
       ' ',
     ),
     ...['history', 'rollout', 'rollout/events'].map((path) => `deployments/{service}/${path}`),

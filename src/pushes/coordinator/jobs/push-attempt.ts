@@ -7,7 +7,7 @@ import { projectPlanText } from '../../../deploy/contract/text/plan-text.ts'
 import { previewNameOf } from '../../contract/previews.ts'
 import type { PushAccount } from '../../contract/push-account.ts'
 import type { PackedPush, PushResult } from '../../contract/push-result.ts'
-import { needsRehearsal } from '../../contract/rehearsals.ts'
+import { needsRehearsal } from '../../contract/needs-rehearsal.ts'
 import type { PushClientInput } from '../../contract/repository.ts'
 import type { FileReport } from '../../contract/stored-file.ts'
 import type { AttemptResult, Push } from '../../plan/pushes.ts'
@@ -113,7 +113,7 @@ export class PushAttempt {
     }
 
     const start = needs.projects.rehearsalStart(project)
-    if (input.rehearses && needsRehearsal(toSnakeCase(planned.plan), start)) {
+    if (input.rehearses && needsRehearsal(toSnakeCase(planned.plan), start, true)) {
       const job = { commit: this.#commit, input: this.#clientInput(true), log: this.#log }
       const rehearsal = { start, isIntended: input.request.isIntended === true }
       const result = await rehearsePush(

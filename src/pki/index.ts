@@ -10,5 +10,5 @@ export type { RenewableCredentials } from './credentials/renewable-credentials.t
 export type { IdentityEntries } from './credentials/identity-store.ts'
 export { rootFingerprints } from './succession.ts'
 export { createWorkerCredentials, type WorkerCredentialsOptions } from './credentials/worker-credentials.ts'
-export { createLocalCertificate } from './x509/leaf.ts'
+export { createLocalCertificate, createLocalhostAuthority } from './x509/leaf.ts'
 export { type CertificateFacts, readCertificate, rootFingerprint } from './x509/certificate-facts.ts'

@@ -47,7 +47,7 @@ export function hasData({ services }: ApiProjectRequest): boolean {
   return services.some((wanted) => isServer(wanted) || Object.keys(wanted.request.volumes ?? {}).length > 0)
 }
 
-function isServer({ definition = '{}' }: WantedService): boolean {
+export function isServer({ definition = '{}' }: WantedService): boolean {
   const { database, bucket } = JSON.parse(definition) as Record<string, unknown>
   return (database ?? bucket) !== undefined
 }

@@ -9,7 +9,6 @@ import { connect, type Session } from '../../client/session/connect.ts'
 import { unlessMissing } from '../../client/session/unless-missing.ts'
 import { plain } from '../../client/terminal/style.ts'
 import type { RehearsalStart } from '../../deploy/contract/project.ts'
-import { createLocalCertificate } from '../../pki/index.ts'
 import { type RehearsalFile, rehearsalFile } from '../../project-file/develop/rehearsal-file.ts'
 import { readFileProject, readText } from '../../project-file/project/file-project.ts'
 import { parseProjectFile } from '../../project-file/project/project-file.ts'
@@ -66,13 +65,12 @@ export async function openRehearsal(cli: CliContext, path: string, flags: Rehear
   const deploys = cleanups.adopt(new RehearsalDeploys({ cli, session, project, params }), (own) => own.remove())
   const traffic = new TestTraffic()
   const client = cleanups.adopt(new SiteClient(cli, session, params), (own) => own.close())
-  const certificate = createLocalCertificate(params.name, { dnsNames: ['localhost', ...rehearsed.hostnames] })
-  server.serve(certificate, client, traffic)
+  server.serve(client, traffic)
 
   const urls = rehearsed.sites.map((host) => new URL(`https://${host.replace(/(?=\/)|$/, `:${port}`)}`))
   const url = urls[0]?.href.replace(/\/$/, '') ?? ''
   const { test: command } = rehearsed.file
-  const testRun = { folder: project.folder, url, certificatePem: certificate.cert, deadlineMs: flags.deadline }
+  const testRun = { folder: project.folder, url, certificatePem: server.authorityPem, deadlineMs: flags.deadline }
   const test = command === undefined ? undefined : { ...testRun, command }
   const options = { params, urls, test, start: flags.start, isIntended: flags.intended === true }
 
@@ -80,7 +78,7 @@ export async function openRehearsal(cli: CliContext, path: string, flags: Rehear
     await deploys.prepare(signal)
     const rehearsal = new Rehearsal({ cli, session, deploys, client, traffic, signal }, options)
     const outcome = await rehearsal.run()
-    const logs = outcome.verdict === 'failed' ? await lastErrors({ cli, session, deploys, signal }, project) : []
+    const logs = outcome.verdict === 'failed' ? await lastErrors({ cli, session, deploys, signal }, outcome) : []
     return { ...verdictOf(outcome, traffic, logs), preview: project.name, warnings: rehearsal.warnings }
   }
 
@@ -148,7 +146,7 @@ function verdictOf(
 /** A token for previews reads no logs, and the verdict stands without them. */
 async function lastErrors(
   { cli, session, deploys, signal }: Pick<RehearsalNeeds, 'cli' | 'session' | 'deploys' | 'signal'>,
-  project: Project,
+  outcome: Outcome,
 ): Promise<RehearsalVerdict['logs']> {
   if (deploys.deployedAtMs === undefined) return []
 
@@ -156,11 +154,14 @@ async function lastErrors(
   await cli.pause(LOG_DELAY_MS, signal)
 
   const found: RehearsalVerdict['logs'] = []
-  for (const { name: service } of await project.members(session)) {
+  for (const { service, isServer } of deploys.services) {
     const query = { service, since, level: 'WARNING', limit: LOG_LINES_MAX } as const
     const { logs } = await session.call('GET /api/logs', { query }).catch(() => ({ logs: [] }))
+    // A healthy database logs our own first sign-in and its restart as fatal.
+    const hasFailed = outcome.message.includes(service)
+    const relevant = logs.filter(({ level }) => !isServer || hasFailed || level === 'ERROR')
     // An app that crashes in a loop repeats itself.
-    const messages = new Set(logs.toReversed().map(({ message }) => message))
+    const messages = new Set(relevant.toReversed().map(({ message }) => message))
     found.push(...messages.values().map((message) => ({ service, message })))
   }
   return found

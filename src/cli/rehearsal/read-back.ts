@@ -9,6 +9,7 @@ const STABLE_RESPONSE_MS_MAX = 8_000
 const ATTEMPTS_MAX = 3
 const RETRY_MS = 1_000
 const TOO_MANY_REQUESTS = 429
+const SIGNED_OUT: ReadonlySet<number> = new Set([302, 303, 307, 401, 403])
 
 export interface ReadBackNeeds {
   traffic: TestTraffic
@@ -30,6 +31,8 @@ type PagePair = Record<'before' | 'after', StablePage>
 export interface ReadBackResult {
   /** A sentence for each page that has lost something. */
   lost: string[]
+  /** Set if all those pages now redirect or deny, as after a lost session. */
+  isSignedOut?: true
   /** The pages that still show what the test wrote. */
   proofs: string[]
   /** The writes that no page has shown, so that their loss would not be noticed. */
@@ -54,7 +57,8 @@ export async function stablePages(needs: ReadBackNeeds): Promise<StablePage[]> {
 
 export async function comparePages(needs: ReadBackNeeds, pages: readonly StablePage[]): Promise<ReadBackResult> {
   const losses = new Map<StablePage, string>()
-  const compared = new Set<StablePage>()
+  /** The latest status of each page. */
+  const compared = new Map<StablePage, number>()
   let pending = pages
   for (let attempt = 0; attempt < ATTEMPTS_MAX && pending.length > 0; attempt++) {
     if (attempt > 0) await needs.pause(RETRY_MS)
@@ -64,7 +68,7 @@ export async function comparePages(needs: ReadBackNeeds, pages: readonly StableP
       // The repeated requests may have used up the app's own rate limit, which says nothing of its data.
       if (after.status === TOO_MANY_REQUESTS) continue
 
-      compared.add(before)
+      compared.set(before, after.status)
       const loss = lossOf(before, after)
       if (loss === undefined) losses.delete(before)
       else losses.set(before, loss)
@@ -72,9 +76,11 @@ export async function comparePages(needs: ReadBackNeeds, pages: readonly StableP
     pending = [...losses.keys()]
   }
 
-  const showing = [...compared].filter(({ words }) => words.size > 0)
+  const isSignedOut = losses.size > 0 && losses.keys().every((page) => SIGNED_OUT.has(compared.get(page) ?? 0))
+  const showing = [...compared.keys()].filter(({ words }) => words.size > 0)
   return {
     lost: [...new Set(losses.values())],
+    ...(isSignedOut && { isSignedOut }),
     proofs: showing.filter((page) => !losses.has(page)).map(({ request }) => requestText(request)),
     unchecked: needs.traffic.writesWithout(showing.flatMap(({ words }) => [...words.keys()])),
   }

@@ -13,7 +13,7 @@ import {
   refusalsOf,
   requestProjectPlan,
 } from '../deploy/deploy-project.ts'
-import { hasData, parseRehearsed, rehearsedOf, withBundles, withOldCode } from './old-code.ts'
+import { hasData, isServer, parseRehearsed, rehearsedOf, withBundles, withOldCode } from './old-code.ts'
 import { StepOutput } from './step-output.ts'
 import type { Outcome } from './verdict.ts'
 
@@ -53,6 +53,11 @@ export class RehearsalDeploys {
     return hasData(this.#change.body)
   }
 
+  /** The services of the change, and whether each is a database or a bucket. */
+  get services(): { service: string; isServer: boolean }[] {
+    return this.#change.body.services.map((wanted) => ({ service: wanted.service, isServer: isServer(wanted) }))
+  }
+
   /** Uploads the change at once, so that later edits of the folder are not part of it. */
   async prepare(signal: AbortSignal): Promise<void> {
     const { cli, session, project } = this.#needs
@@ -82,9 +87,21 @@ export class RehearsalDeploys {
     return this.#deploy(withOldCode(this.#built, this.#old), SILENT)
   }
 
+  /** Rejects if someone has removed this rehearsal and begun another, which the test may then have reached. */
+  async requireOwn(): Promise<void> {
+    const { session, project } = this.#needs
+    await requestProjectPlan(session, project, this.#change).catch((error: unknown) => {
+      if (!isOfOther(error)) return
+
+      this.#isOwn = false
+      throw error
+    })
+  }
+
   /** Never rejects. If the leader does not get this request, it removes the rehearsal a minute later. */
   async remove(): Promise<void> {
     const { cli, session, params } = this.#needs
+    if (this.#isOwn) await this.requireOwn().catch(() => {})
     if (!this.#isOwn) return
 
     await session.call('DELETE /api/previews/{project}/{name}', { params }).catch((error: unknown) => {
@@ -112,7 +129,7 @@ export class RehearsalDeploys {
         if (codeOf(error) !== 'P2P_DEPLOY_BUSY' || cli.wallMs() > untilMs) throw error
 
         // An agent must not be able to hold up production.
-        const isOfAgent = error instanceof P2PError && error.details['reason'] === 'agent'
+        const isOfAgent = isOfOther(error) && error.details['rehearser'] === 'agent'
         if (isOfAgent && session.login.program !== 'agent')
           await session.call('DELETE /api/previews/{project}/{name}', { params })
         else if (reason !== lastReason) cli.stderr.write(`Waiting: ${plain(reason)}\n`)
@@ -153,6 +170,10 @@ export class RehearsalDeploys {
     this.deployedAtMs = operations[0]?.at_ms
     return exitCode === 0 ? undefined : { ...failure, message: failureText(operations[0]) }
   }
+}
+
+function isOfOther(error: unknown): error is P2PError {
+  return error instanceof P2PError && error.details['rehearser'] !== undefined
 }
 
 function failureText(operation: ApiOperation | undefined): string {

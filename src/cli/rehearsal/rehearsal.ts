@@ -56,6 +56,7 @@ export class Rehearsal {
     const { client, signal } = this.#needs
     try {
       const outcome = await this.#runSteps()
+      if (this.#options.start) await this.#needs.deploys.requireOwn()
       if (outcome.verdict !== 'failed' || !client.wasDisconnected) return outcome
 
       const message = `The connection to the leader was lost, which may be the cause of this: ${outcome.message}`
@@ -222,12 +223,16 @@ export class Rehearsal {
     if (failure) return { ...failure, message: `It did not start again: ${failure.message}`, outside_volumes: outside }
 
     this.#begin('data', 'Checking that the data is still there')
-    const { lost, proofs, unchecked } = await comparePages(this.#readBack, pages)
+    const { lost, isSignedOut, proofs, unchecked } = await comparePages(this.#readBack, pages)
     const evidence = { lost_pages: lost, unchecked_writes: unchecked, outside_volumes: outside }
     if (lost.length + outside.length === 0) return { ...this.#success(proofs), ...evidence }
 
-    const fix = 'Keep data and sessions in a database, a bucket or a folder under "volumes"'
-    return { ...this.#failure(`A deploy or a restart loses data. ${fix}`), ...evidence }
+    const places = 'a database, a bucket or a folder under "volumes"'
+    const message =
+      isSignedOut && outside.length === 0
+        ? `A deploy or a restart signs visitors out, and may lose their accounts. Keep both in ${places}, and sign sessions with a fixed secret`
+        : `A deploy or a restart loses data. Keep it in ${places}`
+    return { ...this.#failure(message), ...evidence }
   }
 
   #success([proof]: readonly string[]): Outcome {

@@ -1,10 +1,13 @@
-import { hash } from 'node:crypto'
+import { hash, randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { createServer, type Server } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { type Duplex, pipeline } from 'node:stream'
+import { createSecureContext, type SecureContext } from 'node:tls'
 import { messageOf } from '../../base/errors.ts'
+import { createLocalhostAuthority } from '../../pki/index.ts'
+import { LOCALHOST } from '../../project-file/develop/local-hosts.ts'
 import { collectBody, type SiteClient, type SiteRequest } from './site-client.ts'
 import type { TestTraffic } from './test-traffic.ts'
 
@@ -12,11 +15,26 @@ import type { TestTraffic } from './test-traffic.ts'
 const HEADER_BYTES_MAX = 64 * 1_024
 /** Below those that systems give to outgoing connections, and above those that browsers refuse. */
 const PORTS = { first: 20_000, count: 10_000 }
+const SUBDOMAIN = /^[\w.-]{1,240}\.localhost$/i
+const CONTEXTS_MAX = 1_000
 
 /** Serves a rehearsal's hosts with HTTPS on this computer, and records what passes. */
 export class SiteServer {
-  readonly #server: Server = createServer({ requestTimeout: 0, maxHeaderSize: HEADER_BYTES_MAX })
+  readonly #authority = createLocalhostAuthority(`p2p try ${randomUUID()}`)
+  /** By hostname. A wildcard host has any number of them. */
+  readonly #contexts = new Map<string, SecureContext>()
+  readonly #server: Server = createServer({
+    ...this.#authority.issue(LOCALHOST),
+    SNICallback: (name, done) => done(null, this.#contextOf(name)),
+    requestTimeout: 0,
+    maxHeaderSize: HEADER_BYTES_MAX,
+  })
   readonly #sockets = new Set<Duplex>()
+
+  /** The certificate that a client has to trust. */
+  get authorityPem(): string {
+    return this.#authority.cert
+  }
 
   /** Takes a port before the deploy, because variables may contain it. A project keeps its port if it can, so that its builds stay the same. */
   async listen(project: string): Promise<number> {
@@ -29,8 +47,7 @@ export class SiteServer {
     return (this.#server.address() as AddressInfo).port
   }
 
-  serve(certificate: { cert: string; key: string }, client: SiteClient, traffic: TestTraffic): void {
-    this.#server.setSecureContext(certificate)
+  serve(client: SiteClient, traffic: TestTraffic): void {
     this.#server.on('request', (incoming, response) => {
       passRequest(client, traffic, incoming, response).catch((error: unknown) => refuse(response, error))
     })
@@ -43,6 +60,16 @@ export class SiteServer {
   close(): void {
     this.#server.close()
     for (const socket of this.#sockets) socket.destroy()
+  }
+
+  /** @returns undefined for the certificate of `localhost` */
+  #contextOf(name: string): SecureContext | undefined {
+    if (!SUBDOMAIN.test(name)) return undefined
+    if (this.#contexts.size >= CONTEXTS_MAX) this.#contexts.clear()
+
+    const context = this.#contexts.get(name) ?? createSecureContext(this.#authority.issue(name))
+    this.#contexts.set(name, context)
+    return context
   }
 }
 

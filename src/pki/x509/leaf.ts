@@ -55,6 +55,7 @@ const EXTENSION = {
   reasonCode: 21,
   subjectAltName: 17,
   basicConstraints: 19,
+  nameConstraints: 30,
   crlDistributionPoints: 31,
   authorityKeyIdentifier: 35,
   extendedKeyUsage: 37,
@@ -150,33 +151,84 @@ export function createLocalCertificate(
   title: string,
   { dnsNames, ipAddresses = [] }: { dnsNames: readonly string[]; ipAddresses?: readonly string[] },
 ): { key: string; cert: string } {
+  const server = createParty(title)
+  return { key: server.keyPem, cert: certifyLocally(server, server, serverExtensions(dnsNames, ipAddresses)) }
+}
+
+/** Creates a CA that can vouch only for `localhost` and the names below it. TLS clients refuse a certificate for `*.localhost`. */
+export function createLocalhostAuthority(title: string): {
+  cert: string
+  issue(name: string): { key: string; cert: string }
+} {
+  const authority = createParty(title)
+  const keyId = keyIdOf(authority.publicKeyDer)
+  const permitted = der(TAG.context0, der(DER.sequence, der(TAG.dnsName, ascii('localhost'))))
+  const cert = certifyLocally(authority, authority, [
+    extension(EXTENSION.basicConstraints, der(DER.sequence, TRUE, derInteger(0)), { isCritical: true }),
+    extension(EXTENSION.keyUsage, Uint8Array.of(DER.bitString, 2, 2, 0x04), { isCritical: true }),
+    extension(EXTENSION.nameConstraints, der(DER.sequence, permitted), { isCritical: true }),
+    extension(EXTENSION.subjectKeyIdentifier, der(DER.octetString, keyId)),
+  ])
+
+  const server = createParty(`Server of ${title}`)
+  const issuer = extension(EXTENSION.authorityKeyIdentifier, der(DER.sequence, der(TAG.keyIdentifier, keyId)))
+  const issue = (name: string) => ({
+    key: server.keyPem,
+    cert: certifyLocally(server, authority, [...serverExtensions([name], []), issuer]),
+  })
+  return { cert, issue }
+}
+
+/** The subject or the issuer of a local certificate. */
+interface Party {
+  name: Uint8Array
+  privateKey: KeyObject
+  keyPem: string
+  publicKeyDer: Uint8Array
+}
+
+function createParty(title: string): Party {
   const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   const commonName = der(DER.sequence, der(DER.oid, COMMON_NAME), der(DER.utf8String, utf8(title)))
-  const name = der(DER.sequence, der(DER.set, commonName))
+  return {
+    name: der(DER.sequence, der(DER.set, commonName)),
+    privateKey,
+    keyPem: privateKey.export({ type: 'pkcs8', format: 'pem' }),
+    publicKeyDer: publicKey.export({ type: 'spki', format: 'der' }),
+  }
+}
+
+function serverExtensions(dnsNames: readonly string[], ipAddresses: readonly string[]): Uint8Array[] {
   const names = der(
     DER.sequence,
     ...dnsNames.map((dnsName) => der(TAG.dnsName, ascii(dnsName))),
     ...ipAddresses.map((address) => der(TAG.ipAddress, addressBytes(address))),
   )
-  const extensions = [
+  return [
     extension(EXTENSION.basicConstraints, der(DER.sequence), { isCritical: true }),
     extension(EXTENSION.extendedKeyUsage, der(DER.sequence, keyPurpose(1))),
     extension(EXTENSION.subjectAltName, names),
   ]
+}
+
+/** @returns PEM of a certificate that never expires */
+function certifyLocally(subject: Party, issuer: Party, extensions: readonly Uint8Array[]): string {
+  // Browsers refuse two certificates with the same issuer and serial number.
+  const digest = createHash('sha256')
+    .update(Buffer.concat([subject.publicKeyDer, ...extensions]))
+    .digest()
   const certified = der(
     DER.sequence,
     VERSION_3,
-    derInteger(1),
+    der(DER.integer, Uint8Array.of(1), digest.subarray(0, 15)),
     ALGORITHM,
-    name,
+    issuer.name,
     der(DER.sequence, time(0), time(NO_EXPIRY_MS)),
-    name,
-    publicKey.export({ type: 'spki', format: 'der' }),
+    subject.name,
+    subject.publicKeyDer,
     der(DER.context3, der(DER.sequence, ...extensions)),
   )
-
-  const key = privateKey.export({ type: 'pkcs8', format: 'pem' })
-  return { key, cert: toPem('CERTIFICATE', signContent(certified, privateKey)) }
+  return toPem('CERTIFICATE', signContent(certified, issuer.privateKey))
 }
 
 /** Signs the content of a certificate or a CRL. */

@@ -1,5 +1,4 @@
 /* Turns a `p2p.yaml` into the file that `p2p try` deploys as a preview. */
-import { domainToASCII } from 'node:url'
 import { PREVIEW_ENVIRONMENT } from '../../pushes/contract/previews.ts'
 import { type ParsedFile, parseProjectFile } from '../project/project-file.ts'
 import { bucketOfS3Key } from '../project/s3-variables.ts'
@@ -12,8 +11,6 @@ export interface RehearsalFile {
   file: ParsedFile
   /** The hosts of apps, such as `localhost` and `api.localhost/v1`. The main site comes first. */
   sites: string[]
-  /** Includes those of buckets. */
-  hostnames: string[]
   /** A sentence for each difference from a preview. */
   notes: string[]
 }
@@ -42,9 +39,6 @@ export function rehearsalFile(text: string, path: string, port: number, environm
 
   const hostsOf = (keys: ServiceKeys): string[] => [keys.hosts ?? []].flat().filter((host) => !host.startsWith('*'))
   const sites = services.flatMap(([, keys]) => (keys.bucket ? [] : hostsOf(keys)))
-  const hostnames = services.flatMap(([, keys]) =>
-    hostsOf(keys).map((host) => domainToASCII(host.replace(/\/.*/s, ''))),
-  )
   const file: ParsedFile = {
     ...written,
     test: written.test ?? production.test,
@@ -52,7 +46,7 @@ export function rehearsalFile(text: string, path: string, port: number, environm
     // A preview leaves out what it inherits from production, such as an env-file. These hosts are its own.
     inherits: (keyPath) => keyPath.at(-1) !== 'hosts' && (!hasEnvironment || written.inherits(keyPath)),
   }
-  return { file, notes, sites: sites.toSorted((a, b) => rankOf(a) - rankOf(b)), hostnames: [...new Set(hostnames)] }
+  return { file, notes, sites: sites.toSorted((a, b) => rankOf(a) - rankOf(b)) }
 }
 
 function rankOf(host: string): number {

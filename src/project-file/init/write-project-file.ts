@@ -56,12 +56,14 @@ export async function writeProjectFile(
     }
   }
   const others = Object.keys(files).map((file) => join(path, file))
+  // An agent proposes only what it has rehearsed.
+  const next = `p2p ${cli.root === undefined ? 'deploy' : 'try'} ${quoted(path)}`
   const lines = [
     `Wrote ${join(path, 'p2p.yaml')}. Its comments list the guesses and optional settings.`,
     ...summary.map((line) => `  ${plain(line)}`),
     ...(others.length > 0 ? [`Also wrote ${plain(others.join(', '))}, to commit with it.`] : []),
     ...steps.map((step) => `warning: ${plain(step)}`),
-    `${needsHosts ? 'Set "hosts" in the file, then run' : 'Next'}: p2p deploy ${quoted(path)}`,
+    `${needsHosts ? 'Set "hosts" in the file, then run' : 'Next'}: ${next}`,
   ]
   cli.stderr.write(`${lines.join('\n')}\n`)
 }

@@ -42,6 +42,7 @@ test('a rehearsal is honest, and leaves nothing behind', { skip }, (t) =>
         assert.deepEqual([working.verdict, working.step], [store === 'volume' ? 'passed' : 'failed', 'data'], facts)
         assert.equal(working.lost_pages.length > 0, store !== 'volume', facts)
         assert.equal(/notes\.db/.test(JSON.stringify(working.outside_volumes)), store === 'beside the code', facts)
+        assert.equal(/signs visitors out/.test(working.message), store.includes('memory'), facts)
         if (index > 0) continue
 
         const broken = await rehearse({ store, fault }, client)
@@ -86,9 +87,10 @@ test('a rehearsal is honest, and leaves nothing behind', { skip }, (t) =>
         socket.onopen = () => socket.send('x')
         socket.onmessage = ({ data }) => process.exit(data === 'hi' ? 0 : 1)`
       await writeFolder(site.folder, { 'reach.cjs': `(async () => { ${script} })()` })
-      const command = 'node reach.cjs && curl -fsS $(echo $SITE_URL | sed s,//,//www.,)/'
+      const command =
+        'node reach.cjs && curl -fsS $(echo $SITE_URL | sed s,//,//www.,)/ $(echo $SITE_URL | sed s,//,//ada.,)/'
       const verdict = await rehearse(HEALTHY, command, [], { P2P_NOTE: 'private' })
-      assert.deepEqual([verdict.verdict, verdict.requests], ['unproven', 3], JSON.stringify(verdict))
+      assert.deepEqual([verdict.verdict, verdict.requests], ['unproven', 4], JSON.stringify(verdict))
       assert.deepEqual(verdict.unchecked_writes, ['WebSocket /'])
     })
 
@@ -185,7 +187,7 @@ async function startSite(cleanup: Cleanup) {
       path: '.',
       command: 'node server.js',
       build: { install: false, command: 'true' },
-      hosts: ['shop.example', 'www.shop.example'],
+      hosts: ['shop.example', 'www.shop.example', '*.shop.example'],
       label: { zone: 'back' },
       volumes: ['data'],
       'healthy-for': '0s',

@@ -431,7 +431,7 @@ function requireOfAgent({ name, isOfAgent }: PreviewRecord): void {
 
 function rehearsalBusy({ project, name, by, isOfAgent = false }: PreviewRecord): DeployError {
   const message = `${by} is rehearsing another change of ${project}. To end that, run: p2p previews remove ${project} ${name}`
-  return new DeployError('P2P_DEPLOY_BUSY', message, { reason: isOfAgent ? 'agent' : 'user' })
+  return new DeployError('P2P_DEPLOY_BUSY', message, { rehearser: isOfAgent ? 'agent' : 'user' })
 }
 
 function targetOf(project: string): OperationTarget {

@@ -429,7 +429,7 @@ function requireOfAgent({ name, isOfAgent }: PreviewRecord): void {
     throw refusal(`An agent cannot change the preview ${name}, which someone else has deployed. Choose another name`)
 }
 
-function rehearsalBusy({ project, name, by, isOfAgent = false }: PreviewRecord): DeployError {
+function rehearsalBusy({ project, name, by, isOfAgent }: PreviewRecord): DeployError {
   const message = `${by} is rehearsing another change of ${project}. To end that, run: p2p previews remove ${project} ${name}`
   return new DeployError('P2P_DEPLOY_BUSY', message, { rehearser: isOfAgent ? 'agent' : 'user' })
 }

@@ -27,6 +27,8 @@ export async function tryProject(cli: CliContext, path: string, flags: TryFlags)
     await show(cli, flags.output, verdict, () => verdictText(verdict, styler(cli.output, cli.environment)))
 
     if (flags.keep) await keep(cli, rehearsal, signal)
+    else if (verdict.verdict === 'failed')
+      cli.stderr.write('Only its logs are kept. To use p2p why or p2p exec on it, add --keep\n')
     return hasPassedOrStarted(verdict) ? 0 : 1
   } catch (error) {
     if (!signal.aborted) throw error

@@ -65,7 +65,12 @@ export function javaProgram(folder: string): DetectedProgram {
   const inModule = (path: string): string => posix.join(pathFrom(folder, module), path)
   const buildFile = javaBuildFile(module)
 
-  const run = (jar: string, why: string): DetectedProgram => ({ ...archiveProgram(jar, why, buildFile), files: [jar] })
+  // Spring Boot serves this folder from its working directory, and Maven leaves it out of a JAR.
+  const pages = has(folder, 'src/main/webapp') ? ['src/main/webapp'] : []
+  const run = (jar: string, why: string): DetectedProgram => ({
+    ...archiveProgram(jar, why, buildFile),
+    files: [jar, ...pages],
+  })
   const quarkus = QUARKUS.map(inModule).find((path) => has(folder, `${path}/quarkus-run.jar`))
   if (quarkus !== undefined) {
     const env = { QUARKUS_HTTP_PORT: '{port}', QUARKUS_HTTP_HOST: '127.0.0.1' }

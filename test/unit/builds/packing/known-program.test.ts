@@ -251,3 +251,9 @@ test("packs a release command's scripts and packages next to a standalone build"
     assert.deepEqual(found, Procfile.includes('release') ? [...needed, ...forRelease] : needed)
   }
 })
+
+test('a JAR is packed with the pages that Spring Boot reads from its folder, and without its source', async (t) => {
+  const sources = { 'pom.xml': '', 'src/main/java/Shop.java': '', 'src/main/webapp/views/cart.jsp': '' }
+  const { paths } = await packed(t, { ...sources, 'target/shop-1.0.jar': '' })
+  assert.deepEqual(paths.toSorted(), ['src/main/webapp/views/cart.jsp', 'target/shop-1.0.jar'])
+})

@@ -50,6 +50,8 @@ declare module '../../deploy/coordinator/operations/operation.ts' {
       cache: string
       /** The project that keeps the cache, if that is another. */
       owner?: string
+      /** Set if a deploy of production waits for this rehearsal, which then gives way to nobody. */
+      precedesDeploy?: true
       /** Set if the node must not reuse its previous build. */
       isFresh?: boolean
       probe?: PlannedProbe
@@ -118,7 +120,7 @@ class BuildFollower implements QueuedBuild {
   constructor(needs: BuildStepNeeds, running: Set<BuildFollower>, step: Step<'build'>, context: StepContext<'build'>) {
     this.#needs = needs
     this.#running = running
-    this.isPreview = needs.isPreview(context.operation().subject)
+    this.isPreview = needs.isPreview(context.operation().subject) && !step.precedesDeploy
     this.#step = step
     this.#context = context
     this.#nodeId = step.nodeId

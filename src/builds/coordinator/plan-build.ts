@@ -417,6 +417,7 @@ function createStep(request: ProjectRequest, spec: BuildSpec, caching: Caching, 
   if (image) step.build = { ...build, image: { ...image, args: { ...env, ...image.args } } }
   if (spec.probe) step.probe = spec.probe
   if (spec.probe && caching.probed && areCurrent(caching.probed, spec.probe)) step.probed = caching.probed
+  if (request.precedesDeploy) step.precedesDeploy = true
   if (request.force) step.isFresh = true
   return step
 }

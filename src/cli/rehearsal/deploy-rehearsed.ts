@@ -1,7 +1,9 @@
 import type { CliContext } from '../../client/context.ts'
 import { connect } from '../../client/session/connect.ts'
 import { INTERRUPTED } from '../../client/session/follow/follow-rollout.ts'
+import { show } from '../../client/terminal/show.ts'
 import { styler } from '../../client/terminal/style.ts'
+import type { RehearsalStart } from '../../deploy/contract/project.ts'
 import type { Project } from '../../project-file/project/project.ts'
 import { needsRehearsal } from '../../pushes/contract/needs-rehearsal.ts'
 import { TEST_DEADLINE_MS } from '../../pushes/contract/rehearsals.ts'
@@ -31,9 +33,10 @@ export async function deployRehearsed(cli: CliContext, project: Project, flags: 
 
     const result = await rehearseChange(cli, project, { ...flags, start })
     if (!result) return INTERRUPTED
+    await show(cli, flags.output, { rehearsal: result.verdict }, () => '')
     if (!hasPassedOrStarted(result.verdict))
       return stop(
-        'To look at the rehearsal, run: p2p try --from-running --keep. To deploy without one, add --skip-rehearsal',
+        `To look at the rehearsal, run: ${tryCommand(flags, start)}. To deploy without one, add --skip-rehearsal`,
       )
 
     const now = await rehearsalStart(session, project.name)
@@ -43,6 +46,11 @@ export async function deployRehearsed(cli: CliContext, project: Project, flags: 
     prepared.body.rehearsed = result.rehearsed
     return undefined
   })
+}
+
+function tryCommand({ environment }: ProjectDeployFlags, { revision }: RehearsalStart): string {
+  const ofEnvironment = environment === undefined ? '' : ` --environment ${environment}`
+  return `p2p try --keep${revision === undefined ? '' : ' --from-running'}${ofEnvironment}`
 }
 
 /** Rehearses a deploy, and prints the verdict. @returns undefined if the user interrupted it */

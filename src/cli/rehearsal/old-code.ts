@@ -37,10 +37,14 @@ export function parseRehearsed(request: string): OldCode {
 
 /** Returns to the old apps as a rollback would: without their release commands, and with the new databases and jobs. */
 export function withOldCode(change: ApiProjectRequest, old: OldCode): ApiProjectRequest {
-  const apps = old.services.filter((wanted) => !isServer(wanted) && !wanted.request.job)
-  const others = change.services.filter(({ service }) => !apps.some((app) => app.service === service))
-  const unmigrating = apps.map((app) => ({ ...app, request: { ...app.request, release: null } }))
-  return { ...change, services: [...others, ...unmigrating], force: true }
+  const restored = old.services.map((wanted) => {
+    const isApp = !isServer(wanted) && !wanted.request.job
+    if (isApp) return { ...wanted, request: { ...wanted.request, release: null } }
+    return change.services.find(({ service }) => service === wanted.service) ?? wanted
+  })
+  const isOld = ({ service }: WantedService): boolean => old.services.some((wanted) => wanted.service === service)
+  const added = change.services.filter((wanted) => isServer(wanted) && !isOld(wanted))
+  return { ...change, services: [...restored, ...added], force: true }
 }
 
 export function hasData({ services }: ApiProjectRequest): boolean {

@@ -62,7 +62,10 @@ export async function openRehearsal(cli: CliContext, path: string, flags: Rehear
   const project = await readRehearsal(cli, path, rehearsed, { ...flags, params })
 
   const session = await connect(cli, flags)
-  const deploys = cleanups.adopt(new RehearsalDeploys({ cli, session, project, params }), (own) => own.remove())
+  const isBrief = flags.start !== undefined
+  const deploys = cleanups.adopt(new RehearsalDeploys({ cli, session, project, params, isBrief }), (own) =>
+    own.remove(),
+  )
   const traffic = new TestTraffic()
   const client = cleanups.adopt(new SiteClient(cli, session, params), (own) => own.close())
   server.serve(client, traffic)

@@ -87,8 +87,8 @@ export async function comparePages(needs: ReadBackNeeds, pages: readonly StableP
 }
 
 /**
- * Reads pages again after the code has changed. Other code may move a page or show less on it, so only a server error counts, and a write
- * of which no page shows anything although all its pages are still there.
+ * Reads pages again after the code has changed. Other code may move a page or a text, so only a server error counts, and a word of the
+ * test that no page shows although all its pages are still there.
  */
 export async function compareAcrossVersions(needs: ReadBackNeeds, pages: readonly StablePage[]): Promise<string[]> {
   let losses: string[] = []
@@ -109,15 +109,13 @@ function brokenPages(pairs: readonly PagePair[]): string[] {
 }
 
 function vanishedWrites(traffic: TestTraffic, pairs: readonly PagePair[]): string[] {
-  const writesOn = ({ words }: StablePage): Set<string | undefined> =>
-    new Set(words.keys().map((word) => traffic.writeOf(word)))
-  const mayRemain = new Set(pairs.flatMap(({ before, after }) => [...writesOn(isSuccess(after) ? after : before)]))
-
-  return pairs.flatMap(({ before }) =>
-    [...writesOn(before).difference(mayRemain)].map(
-      (write) => `${requestText(before.request)} no longer shows what ${write} wrote`,
-    ),
-  )
+  const mayRemain = new Set(pairs.flatMap(({ before, after }) => [...(isSuccess(after) ? after : before).words.keys()]))
+  return pairs.flatMap(({ before }) => {
+    const vanished = [...before.words.keys()].filter((word) => !mayRemain.has(word))
+    return vanished.map(
+      (word) => `${requestText(before.request)} no longer shows all that ${traffic.writeOf(word)} wrote`,
+    )
+  })
 }
 
 /** @returns the status 0 if there is no response, and the request as a browser would repeat it */

@@ -28,6 +28,8 @@ interface RehearsalDeploysNeeds {
   session: Session
   project: Project
   params: { project: string; name: string }
+  /** Leaves out the uploads and the plan, which would repeat those of the deploy that is rehearsed. */
+  isBrief: boolean
 }
 
 /** Puts the versions of a project into its rehearsal. Each deploy resolves to undefined if it has succeeded. */
@@ -36,6 +38,8 @@ export class RehearsalDeploys {
   rehearsed: ApiProjectRequest['rehearsed']
   /** When the latest deploy began, by the leader's clock. Earlier logs may be those of another rehearsal. */
   deployedAtMs: number | undefined
+  /** Whether the cluster has refused the latest plan. */
+  isRefused = false
   readonly #needs: RehearsalDeploysNeeds
   #signal = AbortSignal.abort()
   #prepared: PreparedProject | undefined
@@ -62,7 +66,8 @@ export class RehearsalDeploys {
   async prepare(signal: AbortSignal): Promise<void> {
     const { cli, session, project } = this.#needs
     this.#signal = signal
-    this.#prepared = await prepareProject(cli, session, project, FLAGS)
+    const packing = this.#needs.isBrief ? Object.create(cli, { stderr: { value: SILENT } }) : cli
+    this.#prepared = await prepareProject(packing, session, project, FLAGS)
     signal.throwIfAborted()
     await this.#waitForTurn()
   }
@@ -121,7 +126,7 @@ export class RehearsalDeploys {
     let lastReason = ''
     for (;;) {
       try {
-        await requestProjectPlan(session, project, this.#change)
+        this.isRefused = refusalsOf(await requestProjectPlan(session, project, this.#change)).length > 0
         return
       } catch (error) {
         const reason = messageOf(error)
@@ -142,8 +147,7 @@ export class RehearsalDeploys {
   async #deploy(body: ApiProjectRequest, shown: Output): Promise<Outcome | undefined> {
     const { cli, session, project } = this.#needs
     let isAccepted = false
-    // The plan would compare two revisions of the rehearsal, which the user would take for those of the project.
-    const output = new StepOutput({ write: (text) => (isAccepted || !this.#old) && shown.write(text) })
+    const output = new StepOutput({ write: (text) => (isAccepted || !this.#needs.isBrief) && shown.write(text) })
     const context = { cli: Object.create(cli, { stderr: { value: output } }), session, project, flags: FLAGS }
     const prepared = { ...this.#change, body }
 
@@ -163,6 +167,7 @@ export class RehearsalDeploys {
     this.#signal.throwIfAborted()
     if (exitCode === undefined) return this.#deploy(body, shown)
 
+    this.isRefused = !isAccepted
     const failure = { verdict: 'failed', step: 'deploy', output: output.tail } as const
     if (!isAccepted) return { ...failure, message: refusalText(await requestProjectPlan(session, project, prepared)) }
 
@@ -182,9 +187,7 @@ function failureText(operation: ApiOperation | undefined): string {
 }
 
 function refusalText(plan: ApiProjectPlan): string {
-  const [first, ...others] = refusalsOf(plan)
-  const more = others.length > 0 ? ` (and ${others.length} more)` : ''
-  return `The cluster refused the deploy: ${first?.message ?? 'see its output'}${more}`
+  return ['The cluster refused the rehearsal', ...refusalsOf(plan).map(({ message }) => message)].join('. ')
 }
 
 export function withoutRehearsals(): CliError {

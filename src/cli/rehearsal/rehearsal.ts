@@ -33,6 +33,8 @@ export interface RehearsalOptions {
   isIntended: boolean
 }
 
+const OLD_CODE = 'the running code'
+
 /** What the test has done on the running revision. */
 interface OldRun {
   hasPassed: boolean
@@ -85,13 +87,13 @@ export class Rehearsal {
     const { deploys, client } = this.#needs
     const { revision, request } = this.#options.start ?? {}
     const unmigrated = 'so the change is tried only on empty data'
-    if (revision === undefined) return undefined
+    if (revision === undefined || deploys.isRefused) return undefined
     if (request === undefined) {
       this.warnings.push(`Revision ${revision} was not rehearsed, ${unmigrated}`)
       return undefined
     }
 
-    this.#begin('deploy', `Starting ${this.#oldCode}`)
+    this.#begin('deploy', `Starting ${OLD_CODE}, that of revision ${revision}`)
     const failure = await deploys.deployOld(request)
     if (failure) {
       this.warnings.push(`Revision ${revision} did not start, ${unmigrated}: ${failure.message}`)
@@ -99,7 +101,7 @@ export class Rehearsal {
     }
 
     await client.connect()
-    const testFailure = (await this.#visitSites()) ?? (await this.#runTest(this.#oldCode))
+    const testFailure = (await this.#visitSites()) ?? (await this.#runTest(OLD_CODE))
     if (testFailure)
       this.warnings.push(
         `The test failed on revision ${revision}, so the change may have met little data: ${testFailure.message}`,
@@ -111,8 +113,8 @@ export class Rehearsal {
     const { deploys, client } = this.#needs
     this.#step = 'deploy'
     const failure = await deploys.deployNew()
-    if (failure && oldRun)
-      return { ...failure, message: `It cannot replace ${this.#oldCode} and its data. ${failure.message}` }
+    if (failure && oldRun && !deploys.isRefused)
+      return { ...failure, message: `${failure.message}. It was deployed over the data that ${OLD_CODE} wrote` }
     if (failure) return failure
 
     this.#step = 'start'
@@ -123,14 +125,14 @@ export class Rehearsal {
   async #checkMigration(oldRun: OldRun | undefined): Promise<Outcome | undefined> {
     if (!oldRun) return undefined
 
-    this.#begin('migration', `Checking the data that ${this.#oldCode} wrote`)
+    this.#begin('migration', `Checking the data that ${OLD_CODE} wrote`)
     const lost = await compareAcrossVersions(this.#readBack, oldRun.pages)
     if (lost.length === 0) return undefined
     if (this.#options.isIntended) return void this.warnings.push(...lost)
 
-    const fix = 'If that is meant, deploy with --intended, or put [intended] in the subject of the commit'
+    const fix = 'If that is meant, add --intended, or put [intended] in the subject of the commit'
     return {
-      ...this.#failure(`The change loses or cannot read data that ${this.#oldCode} wrote. ${fix}`),
+      ...this.#failure(`The change loses or cannot read data that ${OLD_CODE} wrote. ${fix}`),
       lost_pages: lost,
     }
   }
@@ -139,19 +141,24 @@ export class Rehearsal {
     const failure = await this.#runTest()
     if (!failure || !oldRun?.hasPassed) return failure
 
-    const advice = `It had passed on ${this.#oldCode}, whose data is still there. If it cannot run twice, give its users and texts new names`
+    const advice = `It had passed on ${OLD_CODE}, whose data is still there. If it cannot run twice, give its users and texts new names`
     return { ...failure, message: `${failure.message}. ${advice}` }
   }
 
   /** A rollback keeps the data, and old instances meet it during every rollout. */
   async #tryOldCodeAgain({ hasPassed, pages }: OldRun): Promise<RehearsalVerdict['old_code']> {
-    const { cli, deploys } = this.#needs
+    const { cli, deploys, client } = this.#needs
     const subject = `The code of revision ${this.#options.start?.revision}`
-    cli.stderr.write(`Returning to ${this.#oldCode}, with the new data\n`)
+    cli.stderr.write(`Returning to ${OLD_CODE}, with the new data\n`)
 
-    const failure = (await deploys.returnToOld()) ?? (await this.#visitSites())
+    const notStarted = await deploys.returnToOld()
+    if (deploys.isRefused)
+      return { verdict: 'unknown', message: `${subject} was not tried on the new data. ${notStarted?.message}` }
+
+    await client.connect()
+    const failure = notStarted ?? (await this.#visitSites())
     const [lost] = failure ? [] : await compareAcrossVersions(this.#readBack, pages)
-    const testFailure = hasPassed && !failure && !lost ? await this.#runTest(this.#oldCode) : undefined
+    const testFailure = hasPassed && !failure && !lost ? await this.#runTest(OLD_CODE) : undefined
 
     const cause = failure?.message ?? lost ?? testFailure?.message
     if (cause !== undefined)
@@ -162,10 +169,6 @@ export class Rehearsal {
     if (hasPassed && this.#options.test)
       return { verdict: 'passes', message: `${subject} still passes on the new data` }
     return { verdict: 'unknown', message: `${subject} starts on the new data, but no test shows that it works` }
-  }
-
-  get #oldCode(): string {
-    return `revision ${this.#options.start?.revision}`
   }
 
   get #readBack(): ReadBackNeeds {

@@ -1,5 +1,6 @@
 import { once } from 'node:events'
 import { type ClientRequest, type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http'
+import type { Duplex } from 'node:stream'
 import { connectForward, openForward, PORT_FORWARD_PROTOCOL } from '../../api/index.ts'
 import type { CliContext } from '../../client/context.ts'
 import type { Session } from '../../client/session/connect.ts'
@@ -11,6 +12,8 @@ const BODY_BYTES_MAX = 1_024 * 1_024
 /** Longer than a gateway waits for an instance. */
 const RESPONSE_MS_MAX = 30_000
 const REDIAL_MS = 500
+
+type Tunnels = ReturnType<typeof connectForward>
 
 export interface SiteRequest {
   method: string
@@ -32,27 +35,38 @@ export interface SiteResponse {
 export class SiteClient {
   /** Set once a connection to the leader has been lost. A failure may then have that cause. */
   wasDisconnected = false
-  readonly #tunnels: ReturnType<typeof connectForward>
+  readonly #dial: () => Promise<Duplex>
+  readonly #pause: CliContext['pause']
   readonly #closing = new AbortController()
+  #tunnels: Tunnels
 
   constructor(cli: CliContext, session: Session, { project, name }: { project: string; name: string }) {
     const { signal } = this.#closing
     const path = `/api/previews/${project}/${name}/site`
-    const dial = () => session.open((node) => upgradeConnection(node, path, PORT_FORWARD_PROTOCOL, signal), signal)
-    this.#tunnels = connectForward(systemClock, dial, () => {
-      if (signal.aborted) return
+    this.#dial = () => session.open((node) => upgradeConnection(node, path, PORT_FORWARD_PROTOCOL, signal), signal)
+    this.#pause = (...args) => cli.pause(...args)
+    this.#tunnels = this.#newTunnels()
+  }
+
+  /** Call it after each deploy, because a connection keeps the routes that the rehearsal had when it was opened. */
+  async connect(): Promise<void> {
+    const previous = this.#tunnels
+    this.#tunnels = this.#newTunnels()
+    await this.#tunnels.connect().finally(() => previous.close())
+  }
+
+  #newTunnels(): Tunnels {
+    const { signal } = this.#closing
+    const tunnels = connectForward(systemClock, this.#dial, () => {
+      if (signal.aborted || tunnels !== this.#tunnels) return
 
       this.wasDisconnected = true
       // If this fails, the next request tries again and reports why.
-      cli
-        .pause(REDIAL_MS, signal)
-        .then(this.#tunnels.connect)
+      this.#pause(REDIAL_MS, signal)
+        .then(() => this.#tunnels.connect())
         .catch(() => {})
     })
-  }
-
-  async connect(): Promise<void> {
-    await this.#tunnels.connect()
+    return tunnels
   }
 
   /** The caller writes the body and ends the request. */

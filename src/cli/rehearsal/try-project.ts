@@ -37,7 +37,7 @@ export async function tryProject(cli: CliContext, path: string, flags: TryFlags)
 }
 
 async function runningStart(cli: CliContext, path: string, flags: TryFlags): Promise<RehearsalStart> {
-  const { name } = parseProjectFile(await readText(resolve(cli.workingDirectory, path), path), path)
+  const { name } = parseProjectFile(await readText(resolve(cli.workingDirectory, path), path), path, flags.environment)
   const start = await rehearsalStart(await connect(cli, flags), name)
   if (start.revision === undefined) throw usageError(`${name} has no running revision. Leave out --from-running`)
   return start

@@ -23,7 +23,7 @@ export interface RehearsalFile {
 export function rehearsalFile(text: string, path: string, port: number, environment?: string): RehearsalFile {
   const production = parseProjectFile(text, path, environment)
   const hasEnvironment = production.environments.includes(PREVIEW_ENVIRONMENT)
-  const written = hasEnvironment ? parseProjectFile(text, path, PREVIEW_ENVIRONMENT) : production
+  const written = hasEnvironment ? parseProjectFile(text, path, PREVIEW_ENVIRONMENT, environment) : production
   const main = mainHostname(production.services)
 
   const notes: string[] = []

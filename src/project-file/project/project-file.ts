@@ -36,9 +36,10 @@ const MEANT: Readonly<Record<string, string>> = {
 /**
  * Parses `p2p.yaml`.
  * @param environment merged over the file: maps by key, and everything else replaced. `null` removes a key
+ * @param beneath another environment of the file, which is merged first
  * @throws {CliError} P2P_CLI_USAGE with one line for each problem
  */
-export function parseProjectFile(text: string, file: string, environment?: string): ParsedFile {
+export function parseProjectFile(text: string, file: string, environment?: string, beneath?: string): ParsedFile {
   let data: DataFile
   try {
     data = new DataFile(text, file)
@@ -58,8 +59,8 @@ export function parseProjectFile(text: string, file: string, environment?: strin
       : `Add it under "environments"${known.length > 0 ? `, which has ${known.join(', ')}` : ''}`
     throw fileError([`${at(['environments'])}: there is no environment ${environment}. ${fix}`])
   }
-  const variant = (name: string | undefined) => {
-    const own = name === undefined ? {} : (environments[name] ?? {})
+  const overridesOf = (name: string | undefined): unknown => (name === undefined ? {} : (environments[name] ?? {}))
+  const variant = (name: string | undefined, own = overridesOf(name)) => {
     const prefix = name === undefined ? [] : ['environments', name]
     const placeOf = (path: Path): string =>
       data.placeOf([...prefix, ...path]) ??
@@ -82,9 +83,10 @@ export function parseProjectFile(text: string, file: string, environment?: strin
     ...(environment === undefined ? [] : ignoredOverrides(data, environment)),
   ]
   if (problems.length > 0) throw fileError([...new Set(problems)])
-  const { value, placeOf } = variant(environment)
-  const own = environment === undefined ? undefined : environments[environment]
-  const project = withSharedVariables(value as ProjectFile, (own ?? {}) as Overrides)
+  const own = stacked(overridesOf(beneath) as Mapping, overridesOf(environment) as Mapping)
+  const { value, placeOf, problems: ofBoth } = variant(environment, own)
+  if (ofBoth.length > 0) throw fileError(ofBoth)
+  const project = withSharedVariables(value as ProjectFile, own as Overrides)
   return {
     ...project,
     placeOf,
@@ -164,6 +166,16 @@ function asWritten(data: DataFile, value: unknown, path: Path): unknown {
     return isService && Object.hasOwn(SERVICE.shape, flag) && !Object.hasOwn(value, flag) ? flag : key
   }
   return Object.fromEntries(entries.map(([key, inner]) => [spelled(key), asWritten(data, inner, [...path, key])]))
+}
+
+/** Combines two environments into one. It keeps their nulls, and what the lower one removes stays removed unless it is replaced by a plain value. */
+function stacked(lower: Mapping, upper: Mapping): Mapping {
+  const entries = Object.entries(upper).map(([key, after]) => {
+    const before = Object.hasOwn(lower, key) ? lower[key] : undefined
+    if (!isMapping(after)) return [key, after]
+    return [key, before === null ? null : stacked(isMapping(before) ? before : {}, after)]
+  })
+  return { ...lower, ...Object.fromEntries(entries) }
 }
 
 function merged(base: Mapping, over: Mapping): Mapping {

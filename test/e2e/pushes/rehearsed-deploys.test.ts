@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
 import { test } from 'node:test'
-import { stringify } from 'yaml'
+import { parse, stringify } from 'yaml'
 import { fc } from '../../support/fast-check.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
 import { startCluster } from '../support/cluster.ts'
@@ -28,7 +28,7 @@ const CHANGES: ((column: string, fresh: string) => [sql: string, column: string]
   (column, fresh) => [`CREATE INDEX ${fresh} ON notes (${column})`, column],
   (column, fresh) => [`ALTER TABLE notes RENAME COLUMN ${column} TO ${fresh}`, fresh],
   (column) => [`DROP TABLE notes; CREATE TABLE notes (${column})`, column],
-  (column) => [`UPDATE notes SET ${column} = ''`, column],
+  (column) => [`UPDATE notes SET ${column} = substr(${column}, instr(${column}, ' ') + 1)`, column],
   (column, fresh) => [
     `CREATE TABLE ${fresh} (${column}, owner NOT NULL DEFAULT 1); INSERT INTO ${fresh} SELECT ${column}, NULL FROM notes`,
     column,
@@ -38,15 +38,15 @@ const CHANGES: ((column: string, fresh: string) => [sql: string, column: string]
 type Expectation = 'migration fails' | 'rows are lost' | 'old code fails' | 'old code passes'
 
 const OUTPUTS: Record<Expectation, RegExp> = {
-  'migration fails': /Failed: It cannot replace revision \d+ and its data.*NOT NULL/,
-  'rows are lost': /GET \/notes no longer shows what POST \/notes wrote/,
+  'migration fails': /NOT NULL.*deployed over the data that the running code wrote/,
+  'rows are lost': /GET \/notes no longer shows all that POST \/notes wrote/,
   'old code fails': /warning: The code of revision \d+ fails on the new data/,
   'old code passes': /The code of revision \d+ still passes/,
 }
 
 function expectationOf(running: Version, next: Version): Expectation {
   using db = new DatabaseSync(':memory:')
-  db.exec(`${running.migrations.join(';')}; INSERT INTO notes (${running.column}) VALUES ('kept')`)
+  db.exec(`${running.migrations.join(';')}; INSERT INTO notes (${running.column}) VALUES ('all kept')`)
   const works = (sql: string): boolean => {
     try {
       db.exec(sql)
@@ -57,7 +57,7 @@ function expectationOf(running: Version, next: Version): Expectation {
   }
 
   if (!works(next.migrations.at(-1) as string)) return 'migration fails'
-  if (!db.prepare(`SELECT 1 FROM notes WHERE ${next.column} = 'kept'`).get()) return 'rows are lost'
+  if (!db.prepare(`SELECT 1 FROM notes WHERE ${next.column} = 'all kept'`).get()) return 'rows are lost'
   return works(`INSERT INTO notes (${running.column}) VALUES ('more')`) ? 'old code passes' : 'old code fails'
 }
 
@@ -67,7 +67,7 @@ function changed({ migrations, column }: Version, index: number): Version {
 }
 
 const TEST = `word=$(tr -dc a-z </dev/urandom | head -c 12)
-curl -fsS -d $word $SITE_URL/notes && curl -fsS $SITE_URL/notes | grep -q $word && curl -fsS $SITE_URL/key | grep -qx none`
+curl -fsS -d "first$word $word" $SITE_URL/notes && curl -fsS $SITE_URL/notes | grep -q $word && curl -fsS $SITE_URL/key | grep -qx none`
 
 function filesOf({ migrations, column }: Version, name: string, keys = {}): Record<string, string> {
   const open = "const db = new (require('node:sqlite').DatabaseSync)(process.env.DATA + '/notes.db')"
@@ -171,6 +171,20 @@ test('with "rehearse: true", production gets only what has passed', { skip }, as
     assert.equal(code, 0, stderr)
     assert.match(stderr, /warning: GET \/notes no longer shows/)
     running = emptied
+  })
+
+  await t.test("a renamed service and an environment's own keys are rehearsed as they would be deployed", async () => {
+    const { web } = parse(filesOf(running, 'shop')['p2p.yaml'] as string).services
+    await writeFolder(join(cwd, 'shop'), filesOf(running, 'shop', { services: { site: web } }))
+    const renamed = await p2p(['try', 'shop', '--from-running', '-o', 'json'], { cwd })
+    const { verdict, old_code: oldCode } = JSON.parse(renamed.stdout)
+    assert.deepEqual([verdict, oldCode?.verdict], ['passed', 'passes'], renamed.stdout)
+
+    const staging = { services: { web: { hosts: ['staging.example'], release: 'exit $CODE', env: { CODE: 7 } } } }
+    const keys = { environments: { staging, preview: { env: { CODE: 9 }, services: { web: { env: { CODE: 8 } } } } } }
+    const { code, stdout } = await deploy(running, ['--environment', 'staging', '-o', 'json'], { keys })
+    assert.equal(code, 1)
+    assert.match(JSON.parse(stdout).rehearsal.message, /exited with code 8/)
   })
 
   await t.test('after a skipped rehearsal it says what it cannot try, and after a rollback it can again', async () => {

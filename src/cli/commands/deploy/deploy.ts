@@ -43,6 +43,10 @@ The argument may name another folder or project file, or a Compose file. A folde
 file, or an --image, is deployed as a single service. The options from "Placement" on describe
 such a service; in p2p.yaml, they are keys of each service.`
 
+const SKIPPED_REHEARSAL =
+  'warning: This change is not rehearsed, so the rehearsal of the next one starts without data\n'
+const NO_REHEARSAL = 'warning: --skip-rehearsal has no effect, because this deploy has no "rehearse: true"\n'
+
 const deployCommand = (command: Command) =>
   withChange(withDeployment(command.argument('[folder]')))
     .configureHelp({ commandDescription: () => INTRODUCTION })
@@ -80,8 +84,7 @@ async function deploy(cli: CliContext, target: string | undefined, flags: Flags)
     throw new CliError('P2P_CLI_USAGE', '--login requires --host')
   }
   const project = await readProject(cli, target, flags)
-  if (flags.skipRehearsal && !project?.rehearses)
-    cli.stderr.write('warning: --skip-rehearsal has no effect, because this deploy has no "rehearse: true"\n')
+  if (flags.skipRehearsal) cli.stderr.write(project?.rehearses ? SKIPPED_REHEARSAL : NO_REHEARSAL)
   if (project?.rehearses && !flags.skipRehearsal)
     return (await import('../../rehearsal/deploy-rehearsed.ts')).deployRehearsed(cli, project, flags)
   if (project) return (await import('../../deploy/deploy-project.ts')).deployProject(cli, project, flags)

@@ -15,6 +15,8 @@ const tryCommand = (command: Command) =>
   withOutput(withConnection(command.argument('[folder]')))
     .option('--keep', 'keep it running until Ctrl-C, to look at it')
     .option('--from-running', 'start from the running revision, as a deploy with "rehearse: true" does')
+    .addOption(new Option('--intended', 'accept that pages no longer show the old data').implies({ fromRunning: true }))
+    .option('--environment <name>', 'rehearse this environment of p2p.yaml')
     .addOption(
       new Option('--deadline <duration>', 'time limit for the test')
         .argParser(deadlineMs)

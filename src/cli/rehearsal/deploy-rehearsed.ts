@@ -1,3 +1,4 @@
+import { DeployError } from '../../base/errors.ts'
 import type { CliContext } from '../../client/context.ts'
 import { connect } from '../../client/session/connect.ts'
 import { INTERRUPTED } from '../../client/session/follow/follow-rollout.ts'
@@ -19,33 +20,41 @@ interface RehearsalResult {
 /** `p2p deploy` of a project with `rehearse: true`. @returns the exit code */
 export async function deployRehearsed(cli: CliContext, project: Project, flags: ProjectDeployFlags): Promise<number> {
   const session = await connect(cli, flags)
-  const start = await rehearsalStart(session, project.name)
+  const first = await rehearsalStart(session, project.name)
   const prepared = await prepareProject(cli, session, project, flags, true)
   if (!prepared) return INTERRUPTED
 
-  function stop(advice: string): number {
+  const { body } = prepared
+  function stop(exitCode: number, advice: string): number {
     cli.stderr.write(`${project.name} was not changed. ${advice}\n`)
-    return 1
+    return exitCode
   }
 
-  return deployPrepared({ cli, session, project, flags }, prepared, async (plan) => {
-    if (!needsRehearsal(plan, start, prepared.body.prune === true)) return undefined
-
+  async function rehearseFrom(start: RehearsalStart): Promise<number | undefined> {
     const result = await rehearseChange(cli, project, { ...flags, start })
-    if (!result) return INTERRUPTED
+    if (!result) return stop(INTERRUPTED, 'Its rehearsal is being deleted')
+
     await show(cli, flags.output, { rehearsal: result.verdict }, () => '')
     if (!hasPassedOrStarted(result.verdict))
       return stop(
+        1,
         `To look at the rehearsal, run: ${tryCommand(flags, start)}. To deploy without one, add --skip-rehearsal`,
       )
 
+    // The plan that the user has seen no longer holds either, and the deploy might take back a colleague's commit.
     const now = await rehearsalStart(session, project.name)
-    if (now.request !== start.request)
-      return stop('Someone else has changed its code during the rehearsal, so deploy again')
+    if (now.request !== start.request) {
+      const message = `${project.name} was not changed, because someone else has deployed it during the rehearsal. Deploy again`
+      throw new DeployError('P2P_DEPLOY_BUSY', message)
+    }
 
-    prepared.body.rehearsed = result.rehearsed
+    body.rehearsed = result.rehearsed
     return undefined
-  })
+  }
+
+  return deployPrepared({ cli, session, project, flags }, prepared, async (plan) =>
+    needsRehearsal(plan, first, body.prune === true) ? rehearseFrom(first) : undefined,
+  )
 }
 
 function tryCommand({ environment }: ProjectDeployFlags, { revision }: RehearsalStart): string {

@@ -430,7 +430,7 @@ function requireOfAgent({ name, isOfAgent }: PreviewRecord): void {
 }
 
 function rehearsalBusy({ project, name, by, isOfAgent }: PreviewRecord): DeployError {
-  const message = `${by} is rehearsing another change of ${project}. To end that, run: p2p previews remove ${project} ${name}`
+  const message = `${by.replace(/^person:/, '')} is rehearsing another change of ${project}. To end that, run: p2p previews remove ${project} ${name}`
   return new DeployError('P2P_DEPLOY_BUSY', message, { rehearser: isOfAgent ? 'agent' : 'user' })
 }
 

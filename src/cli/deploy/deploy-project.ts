@@ -242,6 +242,7 @@ export async function prepareProject(
       undo: project.undo,
       environment: project.environment,
       tasks: project.tasks,
+      rehearses: project.rehearses || undefined,
       prune,
       force,
       ...intentOf(flags),
@@ -306,7 +307,9 @@ async function sendForPlan(session: Session, project: string, body: ApiProjectRe
     if (/Unrecognized key.*"tasks"/.test(problem)) throw outdatedCoordinator('"tasks"')
 
     const isNamed = (key: string): boolean => problem.includes(`"${key}"`)
-    const unknown = (['lacks_commits', 'undo', 'environment'] as const).filter((key) => body[key] && isNamed(key))
+    const unknown = (['lacks_commits', 'undo', 'environment', 'rehearses'] as const).filter(
+      (key) => body[key] && isNamed(key),
+    )
     const lacksScopes = body.services.some((each) => (each.key && isNamed('key')) || (each.calls && isNamed('calls')))
     if (unknown.length === 0 && !lacksScopes) throw error
 

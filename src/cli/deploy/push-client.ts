@@ -75,10 +75,10 @@ async function packCheckout(input: PushClientInput): Promise<SentPushResult> {
         undo: body.undo,
         environment: body.environment,
         tasks: body.tasks,
+        rehearses: body.rehearses,
         file: body.file,
         source: body.source,
       },
-      rehearses: project.rehearses,
       warnings: warnings.slice(0, RESULT_WARNINGS_MAX),
       places: members.flatMap(placesOf),
     }

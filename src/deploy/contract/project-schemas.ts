@@ -134,6 +134,7 @@ export const PROJECT_REQUEST = z.strictObject({
     'Set for an environment, such as `staging` of `shop`. Events stay within environments of one name',
   ),
   tasks: describe(SERVICE_NAME.optional(), "The PostgreSQL service that holds the project's tasks"),
+  rehearses: describe(z.literal(true).optional(), 'Set if the file has `rehearse: true`. The client rehearses it'),
   rehearsed: describe(
     REHEARSED.optional(),
     'What its rehearsal has run. The rehearsal of the next change starts from that',

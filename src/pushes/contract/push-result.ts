@@ -29,10 +29,10 @@ const PACKED = z.strictObject({
     undo: true,
     environment: true,
     tasks: true,
+    rehearses: true,
     file: true,
     source: true,
   }),
-  rehearses: z.boolean().optional(),
   warnings: z.array(z.string()).max(RESULT_WARNINGS_MAX),
   places: z.array(SERVICE_PLACES).max(PROJECT_SERVICES_MAX),
 })

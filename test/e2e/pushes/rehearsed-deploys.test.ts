@@ -140,6 +140,9 @@ test('with "rehearse: true", production gets only what has passed', { skip }, as
 
     await p2pRunner({ cwd, input: 'of production' })('env', 'set', 'shop', '--secret', 'PAY_KEY')
     assert.doesNotMatch((await deploy(FIRST)).stderr, /Rehearsing/)
+    await writeFolder(join(cwd, 'shop'), filesOf(FIRST, 'shop', { rehearse: false }))
+    const { stdout } = await p2p(['plan', 'shop'], { cwd })
+    assert.match(stdout, /no longer has "rehearse: true"/)
   })
 
   await t.test('each migration gets the verdict that SQLite gives it', async () => {

@@ -136,7 +136,8 @@ function contentOf(needs: ChangeNeeds, { request, planned, hosts }: AcceptedChan
     replacedData: planned.replacedData,
     rollbackTo: rollback?.to,
     rehearsed:
-      request.rehearsed ?? (planned.rollouts.length === 0 ? runningRehearsed(needs, request.project) : undefined),
+      request.rehearsed ??
+      (request.rehearses && planned.rollouts.length === 0 ? runningRehearsed(needs, request.project) : undefined),
     secrets: Object.fromEntries(secrets),
   }
 }
@@ -148,7 +149,7 @@ function runningRehearsed({ records, state }: ChangeNeeds, project: string): Rev
 function repeatsLatest({ records }: ChangeNeeds, project: string, revision: Revision): boolean {
   const [latest] = records.revisions(project)
   if (latest?.state !== 'succeeded' || latest.undo !== revision.undo) return false
-  if (revision.rehearsed && !isDeepStrictEqual(latest.rehearsed, revision.rehearsed)) return false
+  if (!isDeepStrictEqual(latest.rehearsed, revision.rehearsed)) return false
   return !changesSecrets(revision) && isSameRevision(latest, revision)
 }
 

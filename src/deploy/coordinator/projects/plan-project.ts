@@ -85,6 +85,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
       ...(confinement?.warnings ?? []),
       ...jobs.warnings,
       ...scoped.warnings,
+      ...rehearsalWarnings(planning),
     ],
     refusals: [
       ...(confinement?.refusals ?? []),
@@ -118,6 +119,11 @@ function beginPlanning(needs: ProjectNeeds, request: ProjectRequest): ProjectPla
     variables: variableSetOf(needs, project, { own: request.variables, original: request.preview?.project }),
     newSecrets: [...changed, ...missingSecrets(needs, services)].map(({ name }) => name),
   }
+}
+
+function rehearsalWarnings({ request, running }: ProjectPlanning): string[] {
+  const isDropped = running?.rehearsed && !request.rehearses && !request.rollback && !keepsFile(request)
+  return isDropped ? ['The file no longer has "rehearse: true", so this change and later ones are not rehearsed'] : []
 }
 
 /** Plans each service as if those before it were deployed. */

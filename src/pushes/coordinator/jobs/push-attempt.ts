@@ -89,7 +89,8 @@ export class PushAttempt {
     const digest = this.#requestDigest(request, commit)
     await this.#watched.store.update(branch, { digest })
 
-    const isUnrehearsed = result.rehearses && !this.#watched.needs.projects.rehearsalStart(this.#push.project).request
+    const isUnrehearsed =
+      request.rehearses && !this.#preview && !this.#watched.needs.projects.rehearsalStart(this.#push.project).request
     if (fileChange !== 'draft' && !isUnrehearsed && (await this.#isUnchanged(digest, input))) {
       this.#log.write('The commit changes nothing of the project, so it is not deployed')
       return { state: 'succeeded', skip: 'unchanged' }
@@ -98,7 +99,7 @@ export class PushAttempt {
   }
 
   /** Plans the request, and deploys it unless the review rejects it. Resolves once that deploy has ended. */
-  async deploy(input: ReviewInput, rehearsalTurn: Semaphore): Promise<AttemptResult> {
+  async deploy(input: ReviewInput, rehearsalTurn: Semaphore, isRehearsed = false): Promise<AttemptResult> {
     const { needs, store, signal } = this.#watched
     const { branch, project } = this.#push
 
@@ -113,7 +114,12 @@ export class PushAttempt {
     }
 
     const start = needs.projects.rehearsalStart(project)
-    if (input.rehearses && needsRehearsal(toSnakeCase(planned.plan), start, true)) {
+    if (
+      input.request.rehearses &&
+      !this.#preview &&
+      !isRehearsed &&
+      needsRehearsal(toSnakeCase(planned.plan), start, true)
+    ) {
       const job = { commit: this.#commit, input: this.#clientInput(true), log: this.#log }
       const rehearsal = { start, isIntended: input.request.isIntended === true }
       const result = await rehearsePush(
@@ -127,7 +133,7 @@ export class PushAttempt {
       // The cluster may have changed meanwhile, so it is planned again.
       const request = { ...input.request, rehearsed: result.rehearsed }
       const warnings = [...input.warnings, ...result.warnings.map((text) => this.#log.clean(text))]
-      return this.deploy({ ...input, request, warnings, rehearses: false }, rehearsalTurn)
+      return this.deploy({ ...input, request, warnings }, rehearsalTurn, true)
     }
 
     signal.throwIfAborted()
@@ -201,7 +207,6 @@ export class PushAttempt {
     return {
       approved,
       places: packed.places,
-      rehearses: packed.rehearses && !this.#preview,
       warnings: packed.warnings.map((text) => this.#log.clean(text)),
       withdrawnRevision: withdrawnFileRevision(file, this.#running, needs.projects.revisions(project)),
     }

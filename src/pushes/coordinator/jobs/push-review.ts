@@ -29,7 +29,7 @@ const ITEMS_MAX = 16
 
 type Refusal = DeployPlan['refusals'][number]
 
-export interface ReviewInput extends Pick<PackedPush, 'warnings' | 'places' | 'rehearses'> {
+export interface ReviewInput extends Pick<PackedPush, 'warnings' | 'places'> {
   request: ProjectRequest
   approved: readonly PushQuestion[]
   /** Set if the push plans a draft, or a commit's own file in place of the stored one. */

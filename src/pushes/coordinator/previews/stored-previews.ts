@@ -20,6 +20,7 @@ import type { ProjectRequest, Projects } from '../../../deploy/contract/project.
 import type { Restores } from '../../../backups/contract/restore-operations.ts'
 import { deploymentOf, outdatedText } from '../../../deploy/plan/index.ts'
 import type { OperationRunner } from '../../../deploy/coordinator/operations/operation-runner.ts'
+import { actorOf } from '../../../deploy/coordinator/operations/operation-text.ts'
 import type { ServiceChanges } from '../../../deploy/coordinator/operations/service-changes.ts'
 import { plansOf } from '../../../deploy/coordinator/projects/project-services.ts'
 import { confineRequest } from './confine-request.ts'
@@ -430,7 +431,7 @@ function requireOfAgent({ name, isOfAgent }: PreviewRecord): void {
 }
 
 function rehearsalBusy({ project, name, by, isOfAgent }: PreviewRecord): DeployError {
-  const message = `${by.replace(/^person:/, '')} is rehearsing another change of ${project}. To end that, run: p2p previews remove ${project} ${name}`
+  const message = `${actorOf(by)} is rehearsing another change of ${project}. To end that, run: p2p previews remove ${project} ${name}`
   return new DeployError('P2P_DEPLOY_BUSY', message, { rehearser: isOfAgent ? 'agent' : 'user' })
 }
 

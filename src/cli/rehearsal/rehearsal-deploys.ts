@@ -3,6 +3,7 @@ import { assert } from '../../base/assert.ts'
 import { CliError, codeOf, messageOf, P2PError } from '../../base/errors.ts'
 import { MINUTE_MS } from '../../base/time.ts'
 import type { CliContext, Output } from '../../client/context.ts'
+import { deploymentsFor } from '../../client/session/all-services.ts'
 import type { Session } from '../../client/session/connect.ts'
 import { plain } from '../../client/terminal/style.ts'
 import type { Project } from '../../project-file/project/project.ts'
@@ -90,6 +91,17 @@ export class RehearsalDeploys {
   returnToOld(): Promise<Outcome | undefined> {
     assert(this.#built && this.#old, 'both versions have been deployed')
     return this.#deploy(withOldCode(this.#built, this.#old), SILENT)
+  }
+
+  /** Returns the services whose instances have ended since they were deployed. */
+  async exitedServices(): Promise<string[]> {
+    const { session, project } = this.#needs
+    const { deployments } = await deploymentsFor(session, project.name)
+    const own = deployments.filter(({ deployment }) => deployment.project === project.name && !deployment.job)
+    const exited = own.filter(({ instances }) =>
+      instances.some(({ restarts, state }) => restarts > 0 || state === 'backoff'),
+    )
+    return exited.map(({ deployment }) => deployment.service)
   }
 
   /** Rejects if someone has removed this rehearsal and begun another, which the test may then have reached. */

@@ -212,12 +212,13 @@ export class Rehearsal {
   }
 
   async #checkData(): Promise<Outcome> {
-    const { cli, session, signal } = this.#needs
+    const { cli, session, deploys, signal } = this.#needs
     const { params } = this.#options
 
     this.#begin('restart', 'Replacing every instance')
     const pages = await stablePages(this.#readBack)
     const outside = await this.#examine()
+    const exited = await deploys.exitedServices()
     const started = await session.call('POST /api/previews/{project}/{name}/restart', { params, signal })
     const restart = await followOperation(cli, session, started, { isQuiet: true })
     signal.throwIfAborted()
@@ -228,7 +229,7 @@ export class Rehearsal {
     this.#begin('data', 'Checking that the data is still there')
     const { lost, isSignedOut, proofs, unchecked } = await comparePages(this.#readBack, pages)
     const evidence = { lost_pages: lost, unchecked_writes: unchecked, outside_volumes: outside }
-    if (lost.length + outside.length === 0) return { ...this.#success(proofs), ...evidence }
+    if (lost.length + outside.length === 0) return { ...this.#success(proofs, exited), ...evidence }
 
     const places = 'a database, a bucket or a folder under "volumes"'
     const message =
@@ -238,9 +239,15 @@ export class Rehearsal {
     return { ...this.#failure(message), ...evidence }
   }
 
-  #success([proof]: readonly string[]): Outcome {
+  #success([proof]: readonly string[], [exited]: readonly string[]): Outcome {
     const { requestCount, hasWritten, failures } = this.#needs.traffic
     const step = this.#step
+    if (exited !== undefined)
+      return {
+        verdict: 'unproven',
+        step,
+        message: `${exited} has exited meanwhile. For the cause, run: p2p logs ${exited}`,
+      }
     if (!this.#options.test)
       return { verdict: 'unproven', step, message: 'It starts, but is unproven. Add "test" to p2p.yaml' }
 

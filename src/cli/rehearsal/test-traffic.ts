@@ -115,7 +115,7 @@ function placeText({ url, headers: { host = '' } }: SiteRequest): string {
 
 /** Leaves out the path, which often names a stored item by its title. */
 function echoedWords({ url, headers: { cookie = '' }, body = '' }: SiteRequest): Set<string> {
-  return wordsOf(`${url.replace(/^[^?]*/, '')} ${cookie} ${body}`)
+  return wordsOf(`${url.replace(/^[^?]*/, '')} ${cookie} ${body.toString()}`)
 }
 
 /** GraphQL reads with POST. A document that mentions another kind of operation is never repeated. */

@@ -76,6 +76,9 @@ test('a rehearsal is honest, and leaves nothing behind', { skip }, (t) =>
       assert.equal(careless.verdict, 'unproven')
       assert.match(careless.message, /ignored a server error/)
 
+      const crashing = 'curl -s $SITE_URL/crash; until curl -fs $SITE_URL/; do sleep 0.5; done'
+      assert.match((await rehearse(HEALTHY, crashing)).message, /-web has exited meanwhile/)
+
       const idle = await rehearse(HEALTHY, 'true')
       assert.deepEqual([idle.verdict, idle.code, idle.requests], ['failed', 1, 0])
     })

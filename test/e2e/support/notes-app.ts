@@ -29,6 +29,7 @@ const server = require('http').createServer(async (request, response) => {
   const { origin = process.env.ORIGIN, cookie = '' } = request.headers
   if (request.headers['x-forwarded-proto'] !== 'https' || origin !== process.env.ORIGIN) return send(403, 'wrong origin')
   if (request.url === '/') return send(200, '<body><script>' + SCRIPT + '</script>')
+  if (request.url === '/crash') return send(200, '').once('close', () => process.exit(1))
   if (request.url === '/mail-key') return send(200, process.env.MAIL_KEY ?? 'none')
 
   if (request.url === '/sign-in') {

@@ -82,7 +82,8 @@ export async function openRehearsal(cli: CliContext, path: string, flags: Rehear
     const rehearsal = new Rehearsal({ cli, session, deploys, client, traffic, signal }, options)
     const outcome = await rehearsal.run()
     const logs = outcome.verdict === 'failed' ? await lastErrors({ cli, session, deploys, signal }, outcome) : []
-    return { ...verdictOf(outcome, traffic, logs), preview: project.name, warnings: rehearsal.warnings }
+    const warnings = [...rehearsal.warnings, ...(outcome.verdict === 'failed' ? deploys.differences : [])]
+    return { ...verdictOf(outcome, traffic, logs), preview: project.name, warnings }
   }
 
   const kept = cleanups.move()

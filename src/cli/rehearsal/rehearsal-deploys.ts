@@ -41,6 +41,8 @@ export class RehearsalDeploys {
   deployedAtMs: number | undefined
   /** Whether the cluster has refused the latest plan. */
   isRefused = false
+  /** How the plan says that the rehearsal differs from production, which may explain a failure. */
+  differences: readonly string[] = []
   readonly #needs: RehearsalDeploysNeeds
   #signal = AbortSignal.abort()
   #prepared: PreparedProject | undefined
@@ -138,7 +140,9 @@ export class RehearsalDeploys {
     let lastReason = ''
     for (;;) {
       try {
-        this.isRefused = refusalsOf(await requestProjectPlan(session, project, this.#change)).length > 0
+        const plan = await requestProjectPlan(session, project, this.#change)
+        this.isRefused = refusalsOf(plan).length > 0
+        this.differences = plan.warnings
         return
       } catch (error) {
         const reason = messageOf(error)

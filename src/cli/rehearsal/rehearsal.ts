@@ -204,6 +204,7 @@ export class Rehearsal {
     traffic.beginRun()
     const output = new StepOutput(cli.stderr)
     const failure = await runTest(cli, { ...test, output, signal })
+    if (output.isCut) cli.stderr.write(`It ends with:\n${output.tail}`)
     if (/[^\n]$/.test(output.tail)) cli.stderr.write('\n')
 
     if (failure !== undefined) return { ...this.#failure(failure), output: output.tail }

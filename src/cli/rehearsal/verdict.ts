@@ -24,7 +24,7 @@ export interface RehearsalVerdict {
   open_ports: number[]
   /** Whether the running revision works on the data that the change leaves, as a rollback needs. Absent if that was not tried. */
   old_code?: { verdict: 'passes' | 'fails' | 'unknown'; message: string }
-  /** What a rehearsal that should start from the running revision has not covered. */
+  /** What the rehearsal has not covered, and after a failure, how it differs from production. */
   warnings: string[]
   /** The last warnings and errors of the services, after a failure. */
   logs: { service: string; message: string }[]

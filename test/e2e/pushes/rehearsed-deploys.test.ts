@@ -168,6 +168,7 @@ test('with "rehearse: true", production gets only what has passed', { skip }, as
     const emptied = changed(running, 3)
     await writeFolder(join(cwd, 'shop'), filesOf(emptied, 'shop'))
     const tried = await p2p(['try', 'shop', '--from-running', '-o', 'json'], { cwd })
+    assert.match(JSON.parse(tried.stdout).warnings.join(), /lacks these variables of shop: PAY_KEY/)
     assert.deepEqual([tried.code, JSON.parse(tried.stdout).step], [1, 'migration'], tried.stderr)
 
     const { code, stderr } = await deploy(emptied, ['--intended'])

@@ -8,6 +8,7 @@ import { deploymentOf, isKeptStopped, type ServicePlan } from '../../plan/index.
 import type { PlannedStep } from '../operations/operation.ts'
 import { assumedPlan } from '../prepare-deployment.ts'
 import { type PlannedScope, planScope } from '../scopes/plan-scope.ts'
+import { namesIn } from '../variables/inheritance.ts'
 import { variableSetOf } from '../variables/stored-variables.ts'
 import { withEmptyStart } from '../volume-checks.ts'
 import { compareStates, settingRow } from './compare-states.ts'
@@ -121,7 +122,16 @@ function beginPlanning(needs: ProjectNeeds, request: ProjectRequest): ProjectPla
   }
 }
 
-function rehearsalWarnings({ request, running }: ProjectPlanning): string[] {
+function rehearsalWarnings({ needs, request, running, variables }: ProjectPlanning): string[] {
+  if (request.preview && request.precedesDeploy) {
+    const { project } = request.preview
+    const lacking = namesIn(variableSetOf(needs, project)).filter((name) => !namesIn(variables).includes(name))
+    const fix = `If it needs them, run: p2p env set ${project} --previews NAME=VALUE`
+    return lacking.length > 0
+      ? [`The rehearsal lacks these variables of ${project}: ${lacking.join(', ')}. ${fix}`]
+      : []
+  }
+
   const isDropped = running?.rehearsed && !request.rehearses && !request.rollback && !keepsFile(request)
   return isDropped ? ['The file no longer has "rehearse: true", so this change and later ones are not rehearsed'] : []
 }

@@ -89,6 +89,6 @@ async function runCommand(
 
   run.signal.throwIfAborted()
   if (code === 0) return undefined
-  if (isLate) return `The test was stopped after ${spanText(run.deadlineMs)}. If it needs longer, raise --deadline`
+  if (isLate) return `The test was stopped after ${spanText(run.deadlineMs)}. Only p2p try --deadline allows more`
   return code === null ? `The test was killed by ${signal}` : `The test exited with code ${code}`
 }

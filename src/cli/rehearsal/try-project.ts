@@ -26,6 +26,7 @@ export async function tryProject(cli: CliContext, path: string, flags: TryFlags)
     const verdict = await rehearsal.run(signal)
     await show(cli, flags.output, verdict, () => verdictText(verdict, styler(cli.output, cli.environment)))
 
+    if (flags.keep && start) cli.stderr.write('warning: Deploys of the project wait for as long as this is kept\n')
     if (flags.keep) await keep(cli, rehearsal, signal)
     else if (verdict.verdict === 'failed')
       cli.stderr.write('Only its logs are kept. To use p2p why or p2p exec on it, add --keep\n')

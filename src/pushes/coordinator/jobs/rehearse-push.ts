@@ -34,5 +34,7 @@ export async function rehearsePush(
   if (result.kind !== 'rehearsed') return { state: 'failed', message: 'The rehearsal returned no verdict' }
   if (needs.projects.rehearsalStart(project).request === rehearsal.start.request) return result
 
-  return { state: 'interrupted', message: 'Someone else has changed the code during the rehearsal' }
+  // Another attempt would undo what they did, such as a rollback.
+  const message = `Someone changed the code during the rehearsal. To deploy this commit over that, run: p2p repos deploy ${project}`
+  return { state: 'failed', message }
 }

@@ -77,7 +77,7 @@ export function parseProjectFile(text: string, file: string, environment?: strin
     return { value, placeOf, problems }
   }
   // Every environment is checked, so that a mistake does not wait for the next deploy to production.
-  const variants = [undefined, ...Object.keys(environments)].map(variant)
+  const variants = [undefined, ...Object.keys(environments)].map((name) => variant(name))
   const problems = [
     ...variants.flatMap((each) => each.problems),
     ...(environment === undefined ? [] : ignoredOverrides(data, environment)),

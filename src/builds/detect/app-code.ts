@@ -40,7 +40,6 @@ const SIGNS = {
     /\bcache_page\b|django\.core\.cache import|LocMemCache|CacheMiddleware|InMemoryChannelLayer|sessions\.backends\.(?:cache|file)|Rails\.cache\b/,
   /** Without settings, node-postgres reads PGHOST and the other variables of libpq. */
   usesPgVariables: /\bnew (?:(?:pg\.)?Pool|pg\.Client)\(\s*\)/,
-  selectsByNodeEnv: /NODE_ENV *(?:\|\||\?\?) *["']development["']|\[process\.env\.NODE_ENV\b/,
   createsTables:
     /\.create_all\b|\bAutoMigrate\(|\b(?:[sS]equelize|db)\s*\.sync\(|synchronize: *true|migrationsRun: *true|\bmigrate\.New\w*\(|[mM]igrator(?:\(\))?\.up\(|goose\.Up|\.Schema\.Create\(|generate_schemas|^[^-\n]{0,200}CREATE TABLE IF NOT EXISTS/m,
   emptiesTables: /\.sync\(\{ *force: *true/,
@@ -49,8 +48,6 @@ const SIGNS = {
     /["'.](DYNO|RENDER|FLY_APP_NAME|RAILWAY_ENVIRONMENT|WEBSITE_HOSTNAME)(?:["']\)? +(?:not )?in os\.environ|["'][\])])/,
   port: /(?:\.listen\(\s*(?:\{\s*port: *)?|\b(?:const|let|var) (?:port|PORT)(?:: number)? = |(?:ListenAndServe|\.Run|\.Start|\.Listen)\("[\w.]*:|\bAddr: +"[\w.]*:|\.run\([^)\n]{0,80}\bport=|\.start\()(\d{4})\b/,
   listens: /\blisten\b|\bserve\(|\.start\(|startStandaloneServer\(/,
-  listensOnLoopback:
-    /(?:ListenAndServe|\.Run|\.Start|\.Listen)\("(?:localhost|127\.0\.0\.1):|\b(?:app|uvicorn)\.run\((?![^)]{0,200}(?:host|0\.0\.0\.0))/,
   /** The folder that receives uploads. */
   uploads: new RegExp(`(?:${BEFORE_UPLOADS.map(({ source }) => source).join('|')})${RELATIVE_FOLDER.source}`, 'm'),
   writesFiles:

@@ -24,7 +24,7 @@ import { expandScript, procfileOf } from './procfile.ts'
 import { has, names, shellScripts, text } from './project.ts'
 import { type Runtime, runtimesOf } from './runtime-pins.ts'
 import { pythonFacts, type PythonFacts } from './python-facts.ts'
-import { codeOfServer, flaskTableSetup } from './python-tables.ts'
+import { codeOfServer } from './python-tables.ts'
 
 /** What an app's source says about its needs, whichever command starts it and whether or not it is a container. */
 export interface AppFacts {
@@ -88,7 +88,6 @@ export async function appFacts(folder: string): Promise<AppFacts> {
     migration:
       framework?.migration === undefined
         ? (migrationOf(folder) ??
-          (signs.createsTables ? undefined : flaskTableSetup(code)) ??
           (library === undefined ? undefined : { advice: `Set "release" to the one in ${library}` }))
         : { command: framework.migration },
     scripts,

@@ -3,8 +3,8 @@ import { join, relative } from 'node:path'
 import type { CodeFile } from './app-code.ts'
 import { dependencyNames } from './dependencies.ts'
 import { type JavaVariable, javaVariables } from './java-variables.ts'
-import { text } from './project.ts'
-import { failingReads, uncheckedReads } from './required-variables.ts'
+import { matches, text } from './project.ts'
+import { failingReads, uncheckedUse } from './required-variables.ts'
 import { pydanticFields } from './pydantic-settings.ts'
 
 const READ = /(?:env\w{0,12}|environ|(?<!app\.)config(?:Service)?)(?:\.\w+)?(?:\.|(?:<\w+>)?[([]\s*["'])(\w+)/gi
@@ -12,10 +12,7 @@ const READ = /(?:env\w{0,12}|environ|(?<!app\.)config(?:Service)?)(?:\.\w+)?(?:\
 const BOUND = /(?:\b(?:env|envconfig|mapstructure):"|^[ \t]*[\w.%-]+ *[=:].{0,200}?\$\{)([A-Z]\w+)/gm
 const OF_SYMFONY = /%env\((?:\w+:)*([A-Z]\w+)\)%/g
 const UNPACKED = /\{([\w\s,]{1,400})\} *(?:= *process\.env|from ["']\$env)/g
-/** A field of a schema, with the lines that continue it. */
-const SCHEMA_FIELD = /^[ \t]+([A-Z][A-Z\d_]+): *((?:z|Joi|joi|yup|v|Env)\b.*(?:\n\s+\..*)*|\w+\(.*)/gm
-const SCHEMA =
-  /\b(createEnv|cleanEnv|Env\.create|envSchema|envVarsSchema|ConfigModule|(safeP|p)arse\((process|Bun)\.env)\b/
+const SCHEMA_FIELD = /^[ \t]+([A-Z][A-Z\d_]+): *(?:z|Joi|joi|yup|v|Env)\./gm
 const SELECTS_POSTGRES =
   /\b((?:DB|DATABASE)(?:_(?:ENGINE|CLIENT|DIALECT|TYPE|DRIVER))?)["'\])]* *===? *["'](pg|postgres(?:ql)?)["']/g
 /** A variable and its default: in a call, after an operator, in a Go tag or test, in a schema, or in a typed field. */
@@ -48,12 +45,10 @@ export interface AppVariables {
   read: Set<string>
   /** The values with which variables select PostgreSQL, as in `getenv("DB") == "postgres"`. */
   selectors: Map<string, string>
-  /** Those that it reads without a default, in a way that fails if they are missing. */
-  required: Set<string>
-  /** Those that its example file lists and its code uses without any default or test. */
-  expected: Set<string>
-  /** The file that needs each required or expected variable, if it is known. */
-  files: Map<string, string>
+  /** Those that its settings, its packages or a call that fails without them demand, each with the file that does. */
+  required: Map<string, string>
+  /** Those that its example file lists and its code uses without any default or test, each with the file that does. */
+  expected: Map<string, string>
   /** The defaults in its code. They may be credentials. */
   defaults: Map<string, string>
   /** The other variables that together make one unnecessary, as SPRING_DATASOURCE_URL does for that property's. */
@@ -86,27 +81,14 @@ export function appVariables(
     ([, variables]) => Object.entries(variables),
   )
   for (const [name, value] of implied) if (value !== '') examples.set(name, value)
-  const required = new Set([...implied.map(([name]) => name), ...requiredBySchema(text(folder, '.env.schema'))])
-  const read = new Set([...examples.keys(), ...required])
+  const required = failingReads(code)
+  for (const [name] of implied) required.set(name, 'a package')
+  for (const name of requiredBySchema(text(folder, '.env.schema'))) required.set(name, '.env.schema')
+  const read = new Set([...examples.keys(), ...required.keys()])
   const selectors = new Map<string, string>()
-  const files = new Map<string, string>()
   const urls: [name: string, value: string][] = []
   for (const [path, source] of code) {
-    const namesOf = (pattern: RegExp): string[] =>
-      [...source.matchAll(pattern)].flatMap(([, list = '']) => list.split(/[\s,]+/))
-    const fields = fieldsIn(source)
-    const needed = [
-      ...failingReads([path, source]),
-      ...fields.flatMap(({ name, isRequired }) => (isRequired ? name : [])),
-    ]
-    const mentioned = [READ, UNPACKED, ...(/\.(go|properties|ya?ml)$/.test(path) ? [BOUND, OF_SYMFONY] : [])].flatMap(
-      namesOf,
-    )
-    for (const name of [...mentioned, ...needed, ...fields.map((each) => each.name)].filter(isVariable)) read.add(name)
-    for (const name of needed.filter(isVariable)) {
-      required.add(name)
-      files.set(name, files.get(name) ?? path)
-    }
+    for (const name of namesIn([path, source])) read.add(name)
     for (const [, name = '', value = ''] of source.matchAll(SELECTS_POSTGRES)) selectors.set(name, value)
     for (const [, name = '', value = ''] of source.matchAll(DEFAULT_URL)) urls.push([name, value])
     if (/dj_database_url|env\.(dj_)?db(_url)?\(\)|["']DATABASE_URL["']/.test(source)) read.add('DATABASE_URL')
@@ -123,8 +105,7 @@ export function appVariables(
     read,
     selectors,
     required,
-    expected: new Set(),
-    files,
+    expected: new Map(),
     defaults: defaultsIn(code),
     overrides: new Map(),
     ingredients: ingredientsIn(code, read),
@@ -135,6 +116,14 @@ export function appVariables(
   addJavaVariables(variables, javaVariables(folder, code, javaProfiles))
   addExpected(variables, code, text(folder, exampleFile ?? ''))
   return variables
+}
+
+function namesIn([path, source]: CodeFile): string[] {
+  const patterns = [READ, UNPACKED, SCHEMA_FIELD, ...(/\.(go|properties|ya?ml)$/.test(path) ? [BOUND, OF_SYMFONY] : [])]
+  const mentioned = patterns.flatMap((pattern) => matches(source, pattern)).flatMap((list) => list.split(/[\s,]+/))
+  const fields = pydanticFields(source).map(({ name }) => name)
+
+  return [...mentioned, ...fields].filter(isVariable)
 }
 
 function defaultsIn(code: readonly CodeFile[]): Map<string, string> {
@@ -172,10 +161,7 @@ function statementsAfter(name: string, source: string): string[] {
     })
 }
 
-function addJavaVariables(
-  { read, required, files, defaults, overrides }: AppVariables,
-  found: readonly JavaVariable[],
-): void {
+function addJavaVariables({ read, required, defaults, overrides }: AppVariables, found: readonly JavaVariable[]): void {
   for (const { name, file, fallback, override = name } of found) {
     read.add(name)
     if (fallback !== undefined) {
@@ -183,21 +169,19 @@ function addJavaVariables(
       continue
     }
 
-    required.add(name)
-    files.set(name, file)
+    required.set(name, file)
     overrides.set(name, [...(overrides.get(name) ?? []), override])
   }
 }
 
 /** @param example the text of the example file, in which a comment may call a line or the rest of a paragraph optional */
-function addExpected({ expected, files, defaults }: AppVariables, code: readonly CodeFile[], example: string): void {
+function addExpected({ expected, defaults }: AppVariables, code: readonly CodeFile[], example: string): void {
   const optional = /^#.*\b(optional|only (if|for|when)|leave \w* ?(blank|empty)).*(\n.+)*|^\w.*#.*\boptional.*/gim
   const listed = valuesIn(example.replaceAll(optional, ''))
 
-  for (const [name, file] of uncheckedReads(code)) {
-    if (!listed.has(name) || defaults.has(name)) continue
-    expected.add(name)
-    files.set(name, files.get(name) ?? file)
+  for (const name of listed.keys()) {
+    const file = defaults.has(name) ? undefined : uncheckedUse(name, code)
+    if (file !== undefined) expected.set(name, file)
   }
 }
 
@@ -217,15 +201,4 @@ function isVariable(name: string): boolean {
 function valuesIn(source: string): Map<string, string> {
   const lines = source.matchAll(/^(?:export )?([A-Z]\w*) *= *(?:"(.*)"|'(.*)'|([^#\n]*))/gm)
   return new Map(Array.from(lines, ([, name = '', ...value]) => [name, value.join('').trim()]))
-}
-
-/** Lists the fields of Pydantic's settings, or of a schema for the environment. */
-function fieldsIn(source: string): { name: string; isRequired: boolean }[] {
-  return [
-    ...pydanticFields(source),
-    ...Array.from(SCHEMA.test(source) ? source.matchAll(SCHEMA_FIELD) : [], ([, name = '', type = '']) => ({
-      name,
-      isRequired: /^joi/i.test(type) ? type.includes('required(') : !/optional|default|nullish|[({[]$/i.test(type),
-    })),
-  ]
 }

@@ -201,7 +201,6 @@ const strapi: Description = ({ uses }) =>
     }),
     sqlite: () => ({}),
     migratesAtStart: true,
-    optional: /^(DATABASE|FLAG)_/,
   }
 
 const codeIgniter: Description = ({ hasAll }) =>
@@ -309,7 +308,6 @@ const phoenix: Description = ({ hasAll, uses }) =>
     atHost: (host) => ({ PHX_HOST: host }),
     migration: hasAll('rel/overlays/bin/migrate') ? 'bin/migrate' : undefined,
     singleReason: 'Phoenix broadcasts only within an Erlang cluster',
-    optional: /^(POOL_SIZE|ECTO_IPV6|DNS_CLUSTER_QUERY|RELEASE_)/,
   }
 
 const astro: Description = ({ folder, uses }) =>

@@ -2,7 +2,6 @@ import { posix } from 'node:path'
 import { readPackageJson } from '../packing/installed-packages.ts'
 import { COMMENT } from './app-code.ts'
 import { dependencyNames } from './dependencies.ts'
-import { goMigration } from './go-migration.ts'
 import { prismaMigration } from './prisma.ts'
 import { expandScript } from './procfile.ts'
 import { has, names, text } from './project.ts'
@@ -39,8 +38,6 @@ interface Migration {
   command: string
   /** The tool's file of settings, if it has a section for development but none for production. */
   lacksProduction?: string
-  /** That file, if it cannot get a database server's address from a variable. */
-  hasFixedAddress?: string
 }
 
 /** Finds how an app migrates its database if its framework does not. @returns a command, or what the user has to do */
@@ -76,6 +73,14 @@ export function migrationOf(folder: string): Migration | { advice: string } | un
   return withSettings(folder, command)
 }
 
+/** Every build compiles such a program. Its arguments are left to the user, because a wrong guess could drop the tables at each deploy. */
+function goMigration(folder: string): { advice: string } | undefined {
+  const name = has(folder, 'go.mod') ? names(folder, 'cmd').find((each) => each.includes('migrat')) : undefined
+  if (name === undefined) return undefined
+
+  return { advice: `Set "release" to bin/${name}, with the arguments that only apply new migrations` }
+}
+
 /** Knex and Sequelize use the section of their settings that NODE_ENV names, which is `production` in a deploy. */
 function withSettings(folder: string, command: string): Migration {
   const [, tool] = /^(?:npx )?(knex|sequelize)(?:-cli)? (?:migrate:latest|db:migrate)$/.exec(command) ?? []
@@ -87,11 +92,9 @@ function withSettings(folder: string, command: string): Migration {
   const source = text(folder, file).replaceAll(COMMENT, '')
   const hasSection = (name: string): boolean => new RegExp(`\\b${name}["']? *[:,=}]`).test(source)
   const lacksProduction = hasSection('development') && !hasSection('production')
-  const isFixed = !/\benv\b|use_env_variable|\brequire\(|\bimport (?!type )|sqlite/.test(source)
   return {
     command: lacksProduction ? `${command} --env development` : command,
     ...(lacksProduction && { lacksProduction: file }),
-    ...(isFixed && { hasFixedAddress: file }),
   }
 }
 

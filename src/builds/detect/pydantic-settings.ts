@@ -8,7 +8,6 @@ const FIELDS_MAX = 512
 
 interface SettingsField {
   name: string
-  isRequired: boolean
   /** Its default, if that is a string or a list. */
   fallback: string | undefined
 }
@@ -26,17 +25,16 @@ export function pydanticFields(source: string): SettingsField[] {
   const delimiter = /env_nested_delimiter["']? *[=:] *["'](\w+)/.exec(source)?.[1]
   const nested = new Set<Model>()
 
-  function* fieldsOf({ body }: Model, prefix: string, isNeeded: boolean, depth: number): Generator<SettingsField> {
+  function* fieldsOf({ body }: Model, prefix: string, depth: number): Generator<SettingsField> {
     for (const [, field = '', type = ''] of body.matchAll(FIELD)) {
       const name = (prefix + field).toUpperCase()
-      const isRequired = isNeeded && !/=|None|Optional|[[(,]$/m.test(type)
       const part = models.get(/^(?:Optional\[)?(\w+)/.exec(type)?.[1] ?? '')
 
       if (part && /Model$|Settings$/.test(part.base) && delimiter !== undefined && depth < DEPTH_MAX) {
         // Settings that are created by a default read their own variables.
         if (!type.includes('=')) nested.add(part)
-        yield* fieldsOf(part, name + delimiter, isRequired, depth + 1)
-      } else yield { name, isRequired, fallback: DEFAULT.exec(type)?.slice(1).join('') }
+        yield* fieldsOf(part, name + delimiter, depth + 1)
+      } else yield { name, fallback: DEFAULT.exec(type)?.slice(1).join('') }
     }
   }
 
@@ -45,7 +43,7 @@ export function pydanticFields(source: string): SettingsField[] {
     if (!model.base.endsWith('Settings') || nested.has(model)) return []
 
     const prefix = prefixOf(model) ?? prefixOf(models.get(model.base)) ?? ''
-    return [...fieldsOf(model, prefix, true, 0).take(FIELDS_MAX)]
+    return [...fieldsOf(model, prefix, 0).take(FIELDS_MAX)]
   })
   return groups.toReversed().flat()
 }

@@ -70,7 +70,7 @@ export async function completeServices(proposal: Proposal): Promise<void> {
       continue
     }
     const facts = await appFacts(folder)
-    const app = drafts.every(({ isStaticFrontend }) => isStaticFrontend) ? withoutServerNeeds(facts) : facts
+    const app = drafts.every(({ frontend }) => frontend === 'static') ? withoutServerNeeds(facts) : facts
     const main = drafts.find(({ hosts, isSite }) => hosts && !isSite) ?? (drafts[0] as Draft)
     if (main.hosts && !main.isSite && drafts.length === 1) drafts.push(...addWorkers(proposal, main, app, folder))
     const host = main.hosts && hostPlaceholder(main.key)
@@ -194,7 +194,7 @@ function addDataVolume(
 }
 
 function addMigration(proposal: Proposal, draft: Draft, app: AppFacts, image: ImageLayout | undefined): void {
-  const { guesses, warnings } = proposal
+  const { guesses } = proposal
   const { key, keys } = draft
   const { framework, migration, signs } = app
   const startup = keys.command ?? image?.startup ?? app.startup
@@ -219,17 +219,9 @@ function addMigration(proposal: Proposal, draft: Draft, app: AppFacts, image: Im
   else {
     keys.release = ofImage ?? migration.command
     guesses.add(`The migration runs before each new version of ${key} starts: ${keys.release}`)
-    const { lacksProduction, hasFixedAddress } = migration
-    if (hasFixedAddress !== undefined)
-      warnings.add(
-        `${hasFixedAddress} reads no variable, so it cannot find the database. Make it read the address from one in "env"`,
-      )
-    if (lacksProduction === undefined) return
-    guesses.add(`The migration uses the settings for development, because ${lacksProduction} has none for production`)
-    if (signs.selectsByNodeEnv)
-      warnings.add(
-        `${lacksProduction} has no section "production". Add one if ${signs.selectsByNodeEnv.file} selects a section by NODE_ENV`,
-      )
+    const { lacksProduction } = migration
+    if (lacksProduction !== undefined)
+      guesses.add(`The migration uses the settings for development, because ${lacksProduction} has none for production`)
   }
 }
 
@@ -351,8 +343,9 @@ async function describeImage(proposal: Proposal, draft: Draft, app: AppFacts, fo
   const { notes } = await generateDockerfile(folder, language, settings).catch((error: unknown) => ({
     notes: [`Warning: ${messageOf(error)}`],
   }))
-  // Without an engine, the app gets the versions that are installed, and not those of the image.
-  const applies = (note: string): boolean => proposal.nodes?.hasEngine !== false || !note.startsWith('Using ')
+  // Without an engine, the app gets neither the versions nor the start command of the image.
+  const isOfImage = (note: string): boolean => note.startsWith('Using ') || note.startsWith('Start command: ')
+  const applies = (note: string): boolean => proposal.nodes?.hasEngine !== false || !isOfImage(note)
   for (const note of notes.filter(applies)) proposal.addNote(note)
   const choosesPort =
     language === 'go' ||
@@ -362,7 +355,8 @@ async function describeImage(proposal: Proposal, draft: Draft, app: AppFacts, fo
 }
 
 function nameFramework({ summary }: Proposal, draft: Draft, app: AppFacts, folder: string): void {
-  const known = draft.isSite || draft.buildsSite || draft.isStaticFrontend ? 'a static site' : frameworkName(folder)
+  const known =
+    draft.isSite || draft.buildsSite || draft.frontend === 'static' ? 'a static site' : frameworkName(folder)
   const runtime = app.runtimes.find((each) => each !== 'node') ?? app.runtimes[0]
   const language = otherLanguageOf(folder)?.title ?? (runtime && RUNTIMES[runtime].title)
   const tool = draft.rootDockerfile ?? draft.dockerfile ?? (app.packageManager === 'bun' ? 'Bun' : undefined)

@@ -1,8 +1,11 @@
 /* Decides whether a repository's Compose file is its plan for production, or only evidence about its apps. */
+import { basename } from 'node:path'
 import { partsBelow } from '../../builds/detect/app-facts.ts'
 import { otherLanguageOf } from '../../builds/detect/other-languages.ts'
 import { runtimesOf } from '../../builds/detect/runtime-pins.ts'
-import { type ComposeEvidence, composeEvidence, servicesBuilding } from './compose-evidence.ts'
+import { serverOf } from '../../databases/engines/engines.ts'
+import { parseDatabaseKey } from '../project/database-keys.ts'
+import { type ComposeEvidence, composeEvidence, type DeclaredService, servicesBuilding } from './compose-evidence.ts'
 import type { Proposal } from './proposal.ts'
 
 /** @returns the Compose file if it is the plan. Otherwise the proposal says why it is not */
@@ -10,17 +13,33 @@ export function chooseCompose(proposal: Proposal): string | undefined {
   const { compose, summary, checks } = proposal
   if (!compose) return undefined
 
-  const { file, services } = compose
+  const { file } = compose
   const reason = compose.isForCluster ? undefined : whyNot(proposal, compose)
   if (reason === undefined) return file
 
   summary.add(
     `${file} is not deployed, because ${reason}. To deploy it instead, name it after p2p deploy, or in the repository's settings (--path)`,
   )
-  const images = services.filter(({ build }) => !build).map(({ name }) => name)
+  const images = otherServices(proposal, compose)
   if (images.length > 0)
     checks.add(`${file} also runs ${images.join(', ')}. Add any that the app needs and this file lacks`)
   return undefined
+}
+
+/** Names the images that are neither the app itself nor a server that the proposal has. */
+function otherServices(proposal: Proposal, { services }: ComposeEvidence): string[] {
+  const kinds = Array.from(proposal.databases.values(), (text) => parseDatabaseKey(text).kind)
+  const images = proposal.drafts.flatMap(({ keys }) => keys.image?.split(':')[0] ?? [])
+  const servers = [...kinds, ...kinds.map((kind) => serverOf(kind).url.scheme), ...images]
+  const provided = services.filter(({ image }) => servers.some((server) => image?.startsWith(server)))
+
+  // A file that builds nothing may run the app from its published image.
+  const ownNames = [proposal.name, basename(proposal.folder)].map((name) => name.toLowerCase())
+  const buildsNothing = services.every(({ build }) => !build)
+  const isApp = ({ image = '', dependencies }: DeclaredService): boolean =>
+    ownNames.includes(image) || (buildsNothing && provided.some(({ name }) => dependencies.includes(name)))
+
+  return services.filter((each) => !each.build && !provided.includes(each) && !isApp(each)).map(({ name }) => name)
 }
 
 function whyNot({ folder, drafts, nodes }: Proposal, compose: ComposeEvidence): string | undefined {

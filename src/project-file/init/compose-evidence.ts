@@ -54,6 +54,9 @@ export interface DeclaredService {
   name: string
   /** The context is relative to the repository, and the Dockerfile to the context. */
   build: z.infer<typeof BUILD> | undefined
+  /** Without its registry, owner and tag. */
+  image: string | undefined
+  dependencies: string[]
   command: string | undefined
   entryPoint: string | undefined
   directory: string | undefined
@@ -127,6 +130,8 @@ function serviceOf(name: string, keys: z.infer<typeof SERVICE>, conditions: (str
   return {
     name,
     build,
+    image: keys.image?.split('/').at(-1)?.split(':')[0],
+    dependencies: Object.keys(keys.depends_on ?? {}),
     command,
     entryPoint,
     directory: keys.working_dir,

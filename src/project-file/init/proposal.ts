@@ -28,8 +28,8 @@ export interface Draft {
   /** The paths that it serves on the hosts of frontends. It then has no host of its own, unless `keepsHost` is set. */
   mounts?: { site: Draft; path: string }[]
   keepsHost?: boolean
-  /** Set if it only delivers files to browsers, and the project also has a server. */
-  isStaticFrontend?: boolean
+  /** Set if it is a frontend, and the project also has a server. A static one only delivers files to browsers. */
+  frontend?: 'static' | 'rendered' | undefined
   /** Set if it is built from this file of its folder. */
   dockerfile?: string | undefined
   /** Set if that file builds from the project's root. `keys.path` stays the app's folder until p2p.yaml is written. */

@@ -29,7 +29,7 @@ const PARTS: readonly [RegExp, string][] = [
 
 export function proposeBucket(proposal: Proposal, draft: Draft, app: AppFacts): void {
   const clients = app.dependencies.filter((name) => CLIENTS.test(name) || OTHER_CLIENTS.test(name))
-  if (clients.length === 0 || draft.buildsSite || draft.isStaticFrontend) return
+  if (clients.length === 0 || draft.buildsSite || draft.frontend === 'static') return
 
   const values = bucketVariables(app)
   const obstacle = obstacleOf(proposal, draft, app, values)

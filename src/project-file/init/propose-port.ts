@@ -82,29 +82,16 @@ function undeclaredPort(draft: Draft, { variables, signs }: AppFacts, startup: s
 export function proposeOwnPort(proposal: Proposal, draft: Draft, app: AppFacts, isGenerated: boolean): void {
   const { guesses, warnings } = proposal
   const { key, keys } = draft
-  const { port, listensOnLoopback } = app.signs
+  const { port } = app.signs
   const read = [...app.variables.read]
   const lacksEngine = proposal.nodes?.hasEngine === false
-  if (isGenerated && !lacksEngine && listensOnLoopback)
-    warnings.add(
-      `${listensOnLoopback.file} seems to listen on localhost, which is not reachable in a container. Make it listen on 0.0.0.0`,
-    )
-  if (
-    !isGenerated &&
-    !app.signs.listens &&
-    app.dependencies.includes('express') &&
-    (keys.command ?? app.startup).startsWith('node ')
-  )
-    warnings.add(
-      `no code was found that starts a server, so ${key} may be a serverless function. Make it listen on process.env.PORT`,
-    )
   if (read.includes('PORT') || (keys.command ?? app.startup).includes('PORT')) return
   const [variable] = read.flatMap((name) => Object.entries(portVariable(name, isGenerated)))
   if (variable) {
     addVariables(draft, Object.fromEntries([variable]))
     guesses.add(`${key} gets its port as ${variable[0]}`)
   } else if (isGenerated && lacksEngine) {
-    proposeFixedPort(proposal, draft, Number(port?.value) || unusedImageOf(proposal, draft)?.ports[0])
+    proposeFixedPort(proposal, draft, ownPort(unusedImageOf(proposal, draft), Number(port?.value) || undefined))
   } else if (isGenerated && port) {
     keys.port = Number(port.value)
     guesses.add(`${key} serves HTTP on port ${keys.port} in its container, as ${port.file} says`)
@@ -114,6 +101,14 @@ export function proposeOwnPort(proposal: Proposal, draft: Draft, app: AppFacts, 
       untilSet(draft, 'port'),
     )
   else if (port) warnings.add(`${port.file} seems to listen on port ${port.value}. Make it listen on process.env.PORT`)
+}
+
+/** EXPOSE comes before a number in the code, unless it is the port of a proxy in front of the app. */
+function ownPort(image: ImageLayout | undefined, guessed: number | undefined): number | undefined {
+  const { ports = [], startup = '', base = '' } = image ?? {}
+  if (guessed !== undefined && (ports.includes(guessed) || PROXY.test(startup + base))) return guessed
+
+  return ports[0] ?? guessed
 }
 
 /** Outside a container, an app's fixed port is a port of its machine. */

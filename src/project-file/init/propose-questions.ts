@@ -1,4 +1,4 @@
-/* Asks for the variables that an app seems to need and only the user knows, and lists the optional ones. */
+/* Asks for the variables that an app seems to need and only the user knows, and lists the others that it declares. */
 import { join } from 'node:path'
 import { cutText } from '../../base/text/cut-text.ts'
 import { isPublicName, looksLikeSecret } from '../../base/text/variables.ts'
@@ -29,7 +29,7 @@ const SIMPLE_VALUE = /^[\w./:@+-]{1,80}$/
 const PERSONAL = /(^|_)(S?ID|HOST|USER(NAME)?|EMAIL|NUMBER|KEY|TOKEN|BUCKET|DIALECT|URL|DOMAIN)$/
 const NAMES_CHARACTERS_MAX = 600
 
-/** Asks for the required variables that a service still lacks. The others appear only in the file's comments. */
+/** Asks for the required variables that a service still lacks. The others of its example file appear only in the file's comments. */
 export function proposeQuestions(proposal: Proposal, draft: Draft, app: AppFacts): void {
   const folder = join(proposal.folder, draft.keys.path ?? '.')
   const ofImage = draft.dockerfile === undefined ? undefined : imageLayout(folder, draft.dockerfile).variables
@@ -47,8 +47,6 @@ export function proposeQuestions(proposal: Proposal, draft: Draft, app: AppFacts
     const example = app.variables.examples.get(name) ?? ''
     const isSecret = looksLikeSecret(name, example || 'value') || (LIKELY_SECRET.test(name) && !isPublicName(name))
     proposal.ask(draft, name, { why, isSecret, suggestion: suggestionFor(name, example) })
-    const isLoaded = app.variables.required.has(name) && app.framework?.loadsInBuild
-    if (isSecret && (isLoaded || app.inlinedVariables.includes(name))) offerToBuild(proposal, draft, name)
   }
 
   listOptional(proposal, draft, app, optional)
@@ -78,57 +76,29 @@ function unsetVariables(draft: Draft, { framework, variables }: AppFacts): strin
     if (variables.overrides.get(name)?.every((other) => isSet(draft, other))) return false
     if (variables.required.has(name)) return true
 
-    return !(isConnected && DATABASE_PART.test(name)) && !name.startsWith('HTTP_') && !framework?.optional?.test(name)
+    return !(isConnected && DATABASE_PART.test(name)) && !framework?.optional?.test(name)
   })
 }
 
 /** Returns a clause that follows "because", or undefined if the variable is optional. */
 function whyNeeded(name: string, { variables }: AppFacts): string | undefined {
-  const { required, expected, files, examples, exampleFile, defaults } = variables
-  const file = files.get(name) ?? 'the app'
+  const { required, expected, examples, exampleFile, defaults } = variables
 
-  if (required.has(name)) return `${file} seems to require it`
+  if (required.has(name)) return `${required.get(name)} seems to require it`
   if (FOR_BROWSERS.test(name) && LOCAL_URL.test(examples.get(name) ?? '') && defaults.get(name) !== '[]')
     return `${exampleFile} has an address for development, which visitors cannot use`
   if (UNSAFE_WITH_DEFAULT.test(name) && defaults.get(name))
     return 'the code seems to have a default, which anyone who can read it knows'
   if (expected.has(name) && !USUALLY_OPTIONAL.test(name))
-    return `${exampleFile} lists it, and ${file} seems to have no default`
+    return `${exampleFile} lists it, and ${expected.get(name)} seems to have no default`
   return undefined
 }
 
-/** A build gets only the secrets that the file lists. No deploy works while a listed one is missing, so the user decides. */
-function offerToBuild(proposal: Proposal, { key, keys, dockerfile }: Draft, name: string): void {
-  if (!keys.build || dockerfile !== undefined) return
+/** Other names in the code are often not variables, or lack a prefix that the app adds. */
+function listOptional({ checks }: Proposal, { key }: Draft, { variables }: AppFacts, names: readonly string[]): void {
+  const declared = names.filter((name) => variables.examples.has(name) || isPublicName(name))
+  if (declared.length === 0) return
 
-  const sharing = proposal.drafts.filter((each) => each.keys.path === keys.path && !each.isSite)
-  const edits = sharing.flatMap(({ key: service }) => [
-    { service, path: ['secrets', name], set: name },
-    { service, path: ['build', 'secrets'], add: name },
-  ])
-  proposal.warn(
-    `the build of ${key} may need ${name} too. If so, list it in "secrets" and "build.secrets", and set it with: p2p secrets set ${proposal.name}/${name}`,
-    { fix: { label: 'Give it to the build', edits } },
-  )
-}
-
-function listOptional({ checks }: Proposal, { key, keys }: Draft, app: AppFacts, names: readonly string[]): void {
-  const { framework } = app
-  const { examples, exampleFile } = app.variables
-  const { credentials, addresses, others } = Object.groupBy(names, (name) => {
-    if (looksLikeSecret(name, 'value')) return 'credentials'
-    if (LOCAL_URL.test(examples.get(name) ?? '') || /^(VITE|REACT_APP|NEXT_PUBLIC)_.*(URL|HOST|ENDPOINT)/.test(name))
-      return 'addresses'
-    return !framework?.optional || exampleFile === undefined || examples.has(name) ? 'others' : 'unlisted'
-  })
-
-  const list = (group: string[]): string => cutText(group.join(', '), NAMES_CHARACTERS_MAX)
-  const forBuild =
-    framework?.loadsInBuild && keys.build ? '. If the build needs a secret, list it in "build.secrets" too' : ''
-  const sources = exampleFile === undefined ? 'The code also has' : `The code and ${exampleFile} also have`
-
-  if (credentials)
-    checks.add(`${key} reads credentials. Add those that it needs to "secrets": ${list(credentials)}${forBuild}`)
-  if (addresses) checks.add(`${key} reads addresses. Set those that it needs in production: ${list(addresses)}`)
-  if (others) checks.add(`${sources} these variables. Set those that ${key} needs: ${list(others)}`)
+  const list = cutText(declared.join(', '), NAMES_CHARACTERS_MAX)
+  checks.add(`Set those of these variables that ${key} needs, with credentials under "secrets": ${list}`)
 }

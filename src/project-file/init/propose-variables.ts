@@ -2,7 +2,6 @@
 import type { AppFacts } from '../../builds/detect/app-facts.ts'
 import type { AppVariables } from '../../builds/detect/app-variables.ts'
 import { addVariables, type Draft, isSet, type Proposal } from './proposal.ts'
-import { PORT_VARIABLE } from './propose-port.ts'
 
 /** Keys with which an app signs its own sessions and tokens, so that any random value works. */
 const OWN_KEY =
@@ -38,9 +37,6 @@ export function proposeVariables(proposal: Proposal, draft: Draft, app: AppFacts
     const value = productionValue(name, app)
     if (value !== undefined) addVariables(draft, { [name]: value })
   }
-
-  const port = [...app.variables.required].find((name) => PORT_VARIABLE.test(name))
-  if (port !== undefined && draft.hosts) addVariables(draft, { [port]: '{port}' })
 }
 
 function generateKeys(proposal: Proposal, draft: Draft, { framework, variables, runtimes }: AppFacts): void {
@@ -62,8 +58,9 @@ function generateKeys(proposal: Proposal, draft: Draft, { framework, variables, 
 function addAddresses({ guesses }: Proposal, draft: Draft, { framework, variables }: AppFacts, host: string): void {
   const addresses: Record<string, string> = {}
   for (const name of variables.read) {
-    // To a static site, a name such as SERVER_URL means its API.
+    // To a frontend, a name such as SERVER_URL means its API.
     if (draft.buildsSite && !name.endsWith('SITE_URL')) continue
+    if (draft.frontend !== undefined && name.endsWith('SERVER_URL')) continue
 
     const address = ownAddress(name, variables, host)
     if (address !== undefined) addresses[name] = address
@@ -76,11 +73,7 @@ function addAddresses({ guesses }: Proposal, draft: Draft, { framework, variable
 }
 
 /** Returns the app's address in the form that a variable's example or default has, if the variable is meant for it. */
-function ownAddress(
-  variable: string,
-  { examples, defaults, required }: AppVariables,
-  host: string,
-): string | undefined {
+function ownAddress(variable: string, { examples, defaults }: AppVariables, host: string): string | undefined {
   const name = variable.replace(PUBLIC_PREFIX, '')
   const sample = examples.get(variable) || defaults.get(variable) || ''
   const isStandIn = LOCAL_URL.test(sample) || EXAMPLE_HOST.test(sample)
@@ -91,7 +84,6 @@ function ownAddress(
   const path = /^https?:\/\/[^/]+(\/[\w./-]*)$/.exec(sample)?.[1] ?? ''
   const url = inForm(`https://${host}${path}`)
   if (OWN_URL.test(name)) return url
-  if (sample === '') return required.has(variable) && /^(BASE|PUBLIC)_URL$/.test(name) ? url : undefined
 
   // A path such as /v1 marks another server's API.
   const hasOwnPath = path.length <= 1 || /CALLBACK|REDIRECT/.test(name)
@@ -101,11 +93,7 @@ function ownAddress(
 function productionValue(name: string, { framework, variables }: AppFacts): string | undefined {
   const example = variables.examples.get(name)
   if (name === 'AUTH_TRUST_HOST' && example !== undefined) return 'true'
-  if (MODE.test(name) && /^(development|local)$/.test(example ?? '') && !framework?.optional?.test(name))
-    return 'production'
 
-  if (!variables.required.has(name)) return undefined
-  if (name.endsWith('DEBUG') && /^(true|false)$/i.test(example ?? 'false')) return 'false'
-  if (name === 'LOG_LEVEL' && example !== undefined) return /^[A-Z]+$/.test(example) ? 'INFO' : 'info'
-  return name === 'TZ' ? 'UTC' : undefined
+  const isForDevelopment = MODE.test(name) && ['development', 'local'].includes(example ?? '')
+  return isForDevelopment && !framework?.optional?.test(name) ? 'production' : undefined
 }

@@ -3,7 +3,6 @@ import { realpathSync } from 'node:fs'
 import { test, type TestContext } from 'node:test'
 import { abilitiesOf } from '../../../src/base/cluster/node-abilities.ts'
 import { migrationOf } from '../../../src/builds/detect/migrations.ts'
-import { failingReads } from '../../../src/builds/detect/required-variables.ts'
 import { buildCommands } from '../../../src/builds/tool/commands.ts'
 import { findSource } from '../../../src/builds/tool/source-files.ts'
 import { proposeProject } from '../../../src/project-file/init/propose-project.ts'
@@ -76,14 +75,6 @@ test("DB_PWD gets the database's password", async (t) => {
 test('warns of a pinned version that no node has', async (t) => {
   assert.match(await propose(t, { ...FLASK, 'runtime.txt': 'python-3.9.1' }), /Python 3\.9, but the nodes have 3\.11/)
   assert.doesNotMatch(await propose(t, { ...FLASK, 'runtime.txt': 'python-3.11.9' }), /but the nodes have/)
-})
-
-test('neither an alternative nor a variable with a default is required', () => {
-  assert.deepEqual(failingReads(['main.go', 'errors.New("API_KEY or API_KEY_FILE must be set")']), [])
-
-  const schema = `import env from '@fastify/env'
-    const schema = { required: ['TITLE', 'LEVEL'], properties: { TITLE: {}, LEVEL: { default: 1 } } }`
-  assert.deepEqual(failingReads(['env.ts', schema]), ['TITLE'])
 })
 
 test('a migration script runs without its .env', async (t) => {

@@ -37,23 +37,16 @@ test('PocketBase gets its command, and a volume where it keeps its data', async 
   assert.deepEqual((await propose(t, { ...app, Dockerfile })).web?.volumes, ['data:/pb/pb_data'])
 })
 
-test('cmd/migrate becomes the release command, unless its arguments are unknown or it drops tables', async (t) => {
-  const programs: [code: string, release: string | undefined][] = [
-    ['db.AutoMigrate()', 'bin/migrate'],
-    ['if os.Args[1] == "up" {}', 'bin/migrate up'],
-    ['flag.String("direction", "", "up or down")\ncase "up":', 'bin/migrate --direction=up'],
-    ['open(os.Args[1])', undefined],
-    ['db.Migrator().DropTable()', undefined],
-  ]
-  for (const [code, release] of programs) {
-    const { web, comments } = await propose(t, {
-      'go.mod': 'module shop\nrequire github.com/lib/pq v1.0.0',
-      'cmd/store/main.go': MAIN,
-      'cmd/migrate/main.go': `${MAIN}\n${code}`,
-    })
-    assert.equal(web?.release, release)
-    assert.doesNotMatch(comments, /server is not known/)
-  }
+test('cmd/migrate is no server, and its arguments are left to the user', async (t) => {
+  const { web, comments } = await propose(t, {
+    'go.mod': 'module shop\nrequire github.com/lib/pq v1.0.0',
+    'cmd/store/main.go': MAIN,
+    'cmd/migrate/main.go': MAIN,
+  })
+
+  assert.equal(web?.release, undefined)
+  assert.match(comments, /Set "release" to bin\/migrate/)
+  assert.doesNotMatch(comments, /server is not known/)
 })
 
 test('each server of a Go workspace or a Maven project gets a service, and no library does', async (t) => {

@@ -245,20 +245,39 @@ test('a variable that the code can do without is no question', async (t) => {
   ]
 
   for (const use of uses) {
-    const { missingVariables } = await propose(t, { ...FLASK, 'settings.py': `${use}\nos.environ["NEEDED"]` })
+    const { missingVariables } = await propose(t, {
+      ...FLASK,
+      'settings.py': `${use}\nos.environ["NEEDED"]`,
+      '.env.example': 'NEEDED=',
+    })
     assert.deepEqual(missingVariables, ['NEEDED'], use)
   }
+})
+
+test("a Compose file's other services are named, but not the app or a database that the proposal has", async (t) => {
+  const app = { ...FLASK, 'requirements.txt': 'flask\npsycopg' }
+  const published = ['web: { image: team/shop:1 }', 'api: { image: team/store, depends_on: [db] }']
+
+  for (const service of published) {
+    const { text } = await propose(t, { ...app, ...compose(DATABASE, service, 'search: { image: solr }') })
+    assert.match(text, /also runs search\./)
+  }
+})
+
+test('the start command of a generated image is shown only if a node can run that image', async (t) => {
+  assert.match((await propose(t, FLASK, true)).text, /--bind 0\.0\.0\.0/)
+  assert.doesNotMatch((await propose(t, FLASK)).text, /0\.0\.0\.0/)
 })
 
 test('a guess from source text blocks no deploy', async (t) => {
   const { missingSecrets, setup } = await propose(t, {
     'package.json': '{"scripts":{"build":"next build","start":"next start"},"dependencies":{"next":"15"}}',
     'app/pay.ts': 'pay(process.env.STRIPE_KEY!)\ndb.sync({ force: true })',
+    '.env.example': 'STRIPE_KEY=',
   })
 
   const fatal = setup.warnings.filter(({ isFatal }) => isFatal)
   assert.deepEqual([missingSecrets, fatal, setup.questions.map(({ variable }) => variable)], [[], [], ['STRIPE_KEY']])
-  assert.ok(setup.warnings.some(({ fix }) => fix?.label === 'Give it to the build'))
 })
 
 test('an address that the app composes from its parts keeps that default', async (t) => {

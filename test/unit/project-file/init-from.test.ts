@@ -337,12 +337,13 @@ test('writes down the version of Node.js, unless the app limits it', async (t) =
 test('names the variables, processes and folders that it leaves out', async (t) => {
   const files = {
     Procfile: 'web: node a.js\ncss: tailwindcss --watch',
-    'a.js': 'process.env.MAIL_URL',
+    'a.js': '',
+    '.env.example': 'MAIL_URL=',
     'apps/api/go.mod': '',
   }
   const { services, stderr, text } = await servicesOf(t, files)
   assert.deepEqual(Object.keys(services), ['web'])
-  assert.match(text, /web needs: MAIL_URL/)
+  assert.match(text, /web needs.*: MAIL_URL/)
   assert.match(stderr, /"css" line was skipped.*apps\/api has its own packages/s)
 })
 
@@ -356,7 +357,6 @@ test('connects what the code or its profiles select, and warns of a database tha
   )
   const cases: [files: Record<string, string>, expected: RegExp][] = [
     [flask('url = "sqlite:///app.db"'), /warning: app\.py seems to open a database/],
-    [flask('key = os.environ["MAIL_KEY"]'), /warning: web may need a value for MAIL_KEY/],
     [flask('os.getenv("DB") == "postgres"', 'psycopg\npymysql'), /postgres:17.*DB: postgres/s],
     [
       { 'build.gradle': gradle.join('\n'), 'src/main/resources/application-postgres.properties': '' },
@@ -547,14 +547,11 @@ test('moves each step of a Node.js app to where it can run', async (t) => {
 })
 
 test('makes the app and the node agree on the port', async (t) => {
-  const flask = { 'requirements.txt': 'flask', Procfile: 'web: python app.py' }
   await checkGuesses(t, [
     [goApp('http.ListenAndServe(":3000", nil)'), { web: { port: 3_000 } }],
     [goApp('os.Getenv("HTTP_ADDR")'), { web: { env: { HTTP_ADDR: ':{port}' } } }],
     [nodeApp('app.listen(process.env.APP_PORT)'), { web: { env: { APP_PORT: '{port}' } } }],
-    [nodeApp('export default app'), {}, /warning: no code was found that starts a server/],
     [nodeApp('app.listen(4000)'), {}, /warning: server\.js seems to listen on port 4000/],
-    [{ ...flask, 'app.py': 'app.run(debug=True)' }, {}, /warning: app\.py seems to listen on localhost/],
     [{ Dockerfile: 'FROM a\nEXPOSE 80\nCMD ["uvicorn", "--port", "8000"]' }, { web: { port: 8_000 } }],
     [{ Dockerfile: 'FROM a\nEXPOSE 80 81\nCMD pg_isready -p 5432 && ./app' }, { web: { port: 80 } }],
   ])
@@ -632,7 +629,7 @@ test('copies no example value, and prints only the variables that the app cannot
   assert.deepEqual(services['web']?.secrets, { BETTER_AUTH_SECRET: GENERATED })
   assert.match(stderr, /--create PAGE_SIZE=20\n.*--create --secret PAY_API_KEY\n/)
   assert.doesNotMatch(stderr, /MAIL_TOKEN|SEARCH|COLOUR/)
-  assert.match(text, /credentials.*: MAIL_TOKEN.*addresses.*: SEARCH.*needs: COLOUR/s)
+  assert.match(text, /web needs.*: COLOUR, SEARCH\n/)
   assert.doesNotMatch(text + stderr, /hunter2/)
 })
 
@@ -929,7 +926,7 @@ test('the migration of Knex or Sequelize uses a section that its settings have',
   const onlyDevelopment = `module.exports = {\n development: ${section},\n // production: {}\n}`
   const knex = nodeApp(LISTENS, ['pg'])
   const sequelize = nodeApp(LISTENS, ['pg', 'sequelize-cli'])
-  const cases: [files: Files, release: string, warning?: RegExp][] = [
+  const cases: [files: Files, release: string][] = [
     [{ ...knex, 'knexfile.js': onlyDevelopment }, 'knex migrate:latest --env development'],
     [{ ...knex, 'knexfile.js': `module.exports = ${section}` }, 'knex migrate:latest'],
     [
@@ -944,11 +941,6 @@ test('the migration of Knex or Sequelize uses a section that its settings have',
       'knex migrate:latest --env development',
     ],
     [
-      { ...knex, 'knexfile.js': onlyDevelopment, 'db.js': 'knex(config[process.env.NODE_ENV])' },
-      'knex migrate:latest --env development',
-      /knexfile\.js has no section "production".*db\.js/,
-    ],
-    [
       {
         ...sequelize,
         '.sequelizerc': "module.exports = { 'config': path.resolve('src', 'db.js') }",
@@ -959,13 +951,11 @@ test('the migration of Knex or Sequelize uses a section that its settings have',
     [
       { ...sequelize, 'config/config.json': '{"development":{},"production":{"host":"127.0.0.1"}}' },
       'sequelize-cli db:migrate',
-      /config\/config\.json reads no variable/,
     ],
   ]
-  for (const [files, release, warning] of cases) {
+  for (const [files, release] of cases) {
     const { services, stderr, text } = await servicesOf(t, files)
     assert.equal(services['web']?.release, release, text)
-    if (warning) assert.match(stderr, warning)
-    else assert.doesNotMatch(stderr, /warning/)
+    assert.doesNotMatch(stderr, /warning/)
   }
 })

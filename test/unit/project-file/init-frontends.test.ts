@@ -27,10 +27,10 @@ async function propose(t: TestContext, files: Files, nodes?: NodeAbilities) {
   const folder = realpathSync(temporaryDirectory(t))
   await writeFolder(folder, files)
 
-  const { text } = await proposeProject(folder, { name: 'shop', domain: 'test.example', nodes })
+  const { text, summary } = await proposeProject(folder, { name: 'shop', domain: 'test.example', nodes })
   const { services } = parseProjectFile(text, 'p2p.yaml')
   const routesOf = (key: string): string => String(services[key]?.hosts).replaceAll('.test.example', '')
-  return { text, services, routesOf }
+  return { text, summary, services, routesOf }
 }
 
 function proposePair(t: TestContext, client: Files, server: Files = {}): ReturnType<typeof propose> {
@@ -64,8 +64,7 @@ test("routes the paths of a development proxy to the API, on the frontend's host
     ['src/setupProxy.js', `app.use('/api', createProxyMiddleware({ ${target} }))`, 'shop/api'],
     ['nginx.conf', 'location /api/ { proxy_pass http://server:3001/; }', 'shop/api', ['/api']],
     ['next.config.js', `rewrites: [{ source: '/api/:p*', destination: 'http://localhost:1/api/:p*' }]`, 'shop/api'],
-    ['src/a.js', `import a from './api/a'; fetch('/todos/1'); fetch('/data.json')`, 'shop/todos'],
-    ['src/a.vue', `axios.create({ baseURL: '/api' }); client.post('/login')`, 'shop/api'],
+    ['package.json', VITE['package.json'].replace('{', '{"proxy":"http://localhost:3001",'), 'shop/api'],
   ]
   for (const [file, source, routes, stripped] of cases) {
     const { services, routesOf } = await proposePair(t, { [file]: source })
@@ -78,30 +77,38 @@ test("routes the paths of a development proxy to the API, on the frontend's host
 })
 
 test("gives a frontend its API's address in the form of the example", async (t) => {
-  const prefixed = { 'routes.js': `app.use('/api/v1/items', items)` }
-  const cases: [example: string, path: string, server: Files, value: string, routes: string][] = [
-    ['http://localhost:3001', '/api/v1/items', prefixed, 'https://{host:client}', 'shop/api'],
-    ['http://localhost:3001/api/v1/', 'items', prefixed, 'https://{host:client}/api/v1/', 'shop/api'],
-    ['', '/items', prefixed, 'https://{host:client}/api/v1', 'shop/api'],
-    ['ws://localhost:3001/live', '', {}, 'wss://{host:client}/live', 'shop/live'],
-    ['http://localhost:3001', '/items', {}, 'https://{host:client}/api', 'shop/api'],
-    ['http://localhost:3001', '/items', { 'a.js': 'app.use(cors())' }, 'https://{host:server}', 'shop-server'],
+  const cases: [example: string, value: string, routes: string][] = [
+    ['http://localhost:3001/api/v1/', 'https://{host:client}/api/v1/', 'shop/api'],
+    ['/api', '/api', 'shop/api'],
+    ['ws://localhost:3001/live', 'wss://{host:client}/live', 'shop/live'],
+    ['http://localhost:3001', 'https://{host:server}', 'shop-server'],
   ]
-  for (const [example, path, server, value, routes] of cases) {
-    const client = {
-      '.env.example': `VITE_API_URL=${example}`,
-      'src/a.js': `fetch(import.meta.env.VITE_API_URL + '${path}')`,
-    }
-    const { services, routesOf } = await proposePair(t, client, server)
+  for (const [example, value, routes] of cases) {
+    const { services, routesOf } = await proposePair(t, { '.env.example': `VITE_API_URL=${example}` })
     assert.deepEqual([services['client']?.env, routesOf('server')], [{ VITE_API_URL: value }, routes])
   }
 })
 
+test("a frontend with a server keeps its own paths, and never gets its own address as its API's", async (t) => {
+  const next = {
+    'package.json': '{"scripts":{"build":"next build","start":"next start"},"dependencies":{"next":"15"}}',
+    'app/a.js': `process.env.NEXT_PUBLIC_SERVER_URL ?? 'http://localhost:3001'`,
+  }
+
+  const declared = await proposePair(t, { ...next, '.env.example': 'NEXT_PUBLIC_SERVER_URL=http://localhost:3001/api' })
+  assert.deepEqual(declared.services['client']?.env, { NEXT_PUBLIC_SERVER_URL: 'https://{host:server}/api' })
+
+  const undeclared = await proposePair(t, next)
+  assert.equal(undeclared.services['client']?.env, undefined)
+  assert.match(undeclared.text, /not known how client reaches an API.*NEXT_PUBLIC_SERVER_URL/s)
+})
+
 test('connects an API in another language, above or below its frontend, and tells it the origin', async (t) => {
-  const client = { ...VITE, 'src/a.js': `fetch('/api/items')` }
+  const client = { ...VITE, 'vite.config.js': `proxy: { '/api': 'http://localhost:8000' }` }
   const server = {
     ...FASTAPI,
-    'config.py': 'class Settings(BaseSettings):\n    cors_origins: list[str] = []\n    secret_key: str\n',
+    'config.py': 'class Settings(BaseSettings):\n    secret_key: str\n',
+    '.env.example': 'CORS_ORIGINS=["http://localhost:5173"]',
   }
 
   const above = await propose(t, { ...server, ...below('frontend', client) })
@@ -114,26 +121,19 @@ test('connects an API in another language, above or below its frontend, and tell
 })
 
 test('a server that serves its frontend stays one service, whose build gets the address', async (t) => {
-  const client = { ...VITE, 'src/a.js': `import.meta.env.VITE_API_URL ?? 'http://localhost:3001'` }
-  const { services } = await propose(t, {
-    ...EXPRESS,
-    'a.js': `express.static('client/dist')`,
-    ...below('client', client),
-  })
+  const files = { ...EXPRESS, 'a.js': `express.static('client/dist')`, ...below('client', VITE) }
+  const { services } = await propose(t, { ...files, 'client/.env.example': 'VITE_API_URL=http://localhost:3001' })
 
   assert.deepEqual(Object.keys(services), ['web'])
   assert.equal(services['web']?.env?.['VITE_API_URL'], 'https://{host:web}')
+  assert.match((await propose(t, files)).summary.join(), /If client calls its API at localhost/)
 })
 
 test('warns where it cannot connect a frontend', async (t) => {
   const cases: [client: Files, warning: RegExp][] = [
-    [{}, /not known how client reaches an API/],
-    [
-      { 'src/a.js': `fetch('http://localhost:3001/api/a')` },
-      /client\/src\/a\.js seems to call http:\/\/localhost:3001/,
-    ],
-    [{ 'src/a.js': `fetch('/login'); [{ path: '/login' }]` }, /both use \/login/],
-    [{ 'src/a.js': `import.meta.env.VITE_API_URL || 'https://api.other.dev'` }, /points VITE_API_URL at another site/],
+    [{ 'src/a.js': `fetch('/api/a')` }, /not known how client reaches an API.*init\.md/],
+    [{ '.env.example': 'VITE_API_URL=https://api.other.dev' }, /not known how client reaches an API/],
+    [{ '.env.example': 'VITE_API_URL=http://localhost:3001' }, /CORS settings of server/],
     [{ 'vite.config.js': `proxy: { '/a': 'https://api.other.dev' }` }, /forwards \/a to another site/],
     [
       { 'vite.config.js': `proxy: { '/a': { target, rewrite: (p) => p.replace('/a', '/b') } }` },
@@ -184,10 +184,11 @@ test('proposes a database that is installed, or says that none is', async (t) =>
 test('a program gets the port and the volume of the Dockerfile that it cannot use', async (t) => {
   const files = {
     'go.mod': 'module wiki',
-    'main.go': 'package main\nfunc main() { http.ListenAndServe(address, nil) }',
+    'main.go': 'package main\nfunc main() { go http.ListenAndServe("127.0.0.1:6060", nil); serve(address) }',
     Dockerfile: 'FROM golang\nWORKDIR /wiki\nVOLUME /wiki/pages\nEXPOSE 8081\nCMD ["wiki"]',
   }
   const { services, text } = await propose(t, files, { hasEngine: false })
   assert.deepEqual([services['web']?.ports, services['web']?.volumes], [{ http: 8081 }, ['pages:pages']])
   assert.match(text, /takes port 8081 of its machine/)
+  assert.doesNotMatch(text, /6060/)
 })

@@ -125,25 +125,16 @@ test("the variable that selects Flask's settings is set to the code's name for p
   assert.deepEqual(byClass.web['env'], { APP_SETTINGS: 'config.ProdConfig' })
 })
 
-test('tables that the server does not create are created in the release, unless that could drop them', async (t) => {
-  const withCode = (code: string) => propose(t, flask(`SQLALCHEMY_DATABASE_URI = "sqlite:///a.db"\n${code}`))
+test('tables that the server does not create get a warning, and no guessed command', async (t) => {
+  const setups = [
+    '@app.cli.command("init-app")\ndef prepare():\n    db.create_all()',
+    'if __name__ == "__main__":\n    db.create_all()\n    app.run()',
+  ]
 
-  const command = await withCode('@app.cli.command("init-app")\ndef prepare():\n    db.create_all()')
-  assert.equal(command.web['release'], 'python3 -m flask init-app')
-  assert.doesNotMatch(command.text, /when it starts/)
-
-  const main = await withCode('if __name__ == "__main__":\n    db.create_all()\n    app.run()')
-  assert.match(String(main.web['release']), /from app import app, db.*create_all/)
-
-  const called = await withCode(
-    'def prepare():\n  db.create_all()\nif __name__ == "__main__":\n  prepare()\n  app.run()',
-  )
-  assert.match(String(called.web['release']), /import app, prepare;.* prepare\(\)/)
-
-  for (const step of ['db.drop_all()', 'start_over()']) {
-    const risky = await withCode(`@app.cli.command()\ndef init_db():\n    ${step}\n    db.create_all()`)
-    assert.equal(risky.web['release'], undefined)
-    assert.match(risky.steps.join(), /run "flask init-db" once/)
+  for (const setup of setups) {
+    const { web, steps } = await propose(t, flask(`SQLALCHEMY_DATABASE_URI = "sqlite:///a.db"\n${setup}`))
+    assert.equal(web['release'], undefined)
+    assert.match(steps.join(), /no migration was found/)
   }
 })
 

@@ -28,28 +28,20 @@ async function propose(t: TestContext, files: Files) {
   return { ...proposed, web: parseProjectFile(proposed.text, 'p2p.yaml').services['web'] ?? {} }
 }
 
-test('a required variable is a question in each language, and an optional one is not', async (t) => {
+test('a declared variable that the app needs is a question, and an optional one is not', async (t) => {
   const apps = [
-    node('const a = process.env.NEEDED\nif (!a) throw new Error()\nconst b = process.env.SPARE ?? 1'),
-    node('requireEnv("NEEDED")\nif (!process.env.SPARE_URL) console.warn("SPARE_URL is not set")'),
-    node('const envSchema = z.object({\n  NEEDED: z.string(),\n  SPARE: z.string().optional(),\n})'),
-    node('import "class-validator"\n  @IsString()\n  NEEDED: string;\n\n  @IsOptional()\n  SPARE: string;'),
     {
       ...node('use(process.env.NEEDED, process.env.SPARE, process.env.SIZE || 1)\nif (process.env.MAIL) mail()'),
       '.env.example': 'NEEDED=\r\nSIZE=\r\nMAIL=\r\nUNUSED=\r\n\r\n# Optional\r\nSPARE=',
     },
     {
-      ...node('import "class-validator"\n  @ValidateIf(() =>\n    a,\n  )\n  @IsString()\n  SPARE: string;'),
+      ...node('const schema = {\n  SPARE: z.string().optional(),\n}'),
       'config.js': 'use(process.env.NEEDED, process.env.SPARE, process.env.SIZE)',
       '.env.example': 'NEEDED=\nSPARE=\nSIZE=',
       Dockerfile: 'FROM node\nENV SIZE=1\nCMD node server.js',
     },
-    go('A int `env:"SERVER_PORT,required"`\nB bool `env:"DB_DEBUG,required"`\nC int `env:"NEEDED,notEmpty"`'),
-    python('a = os.getenv("NEEDED")\nif not a:\n    raise ValueError()\nb = os.getenv("SPARE")'),
-    python('int(os.getenv("NEEDED"))\nint(os.getenv("SPARE", 1))'),
-    go('a := os.Getenv("NEEDED")\nif a == "" {\nlog.Fatal()\n}\nb := os.Getenv("SPARE")\nif b == "" {\nb = "1"\n}'),
-    go('A string `envconfig:"NEEDED" required:"true"`\nB string `env:"SPARE,required" envDefault:"1"`'),
-    go('A string `env:"NEEDED" env-required:"true"`\nB string `json:"b" validate:"required"`'),
+    { ...python('os.environ["NEEDED"]\nos.getenv("SPARE", 1)'), '.env.example': 'NEEDED=\nSPARE=' },
+    { Gemfile: 'gem "puma"', 'config.ru': '', 'app.rb': 'ENV.fetch("NEEDED")\nENV.fetch("SPARE") { 1 }' },
     { ...spring('a: ${SPARE}'), 'src/main/resources/application-prod.properties': 'a=1\nb=${NEEDED}' },
     {
       'pom.xml': '<artifactId>quarkus-rest</artifactId>',
@@ -63,14 +55,9 @@ test('a required variable is a question in each language, and an optional one is
     assert.deepEqual((await propose(t, files)).missingVariables, ['NEEDED'], JSON.stringify(files))
 })
 
-test('the prefixes of Go settings are part of the name, and a required time zone is filled in', async (t) => {
-  const nested =
-    'Mail Mail `envPrefix:"MAIL_"`\nZone string `env:"TZ,required"`\ntype Mail struct {\nA string `env:"FROM,required"`'
-  const { missingVariables, web } = await propose(t, go(nested))
-  assert.deepEqual([missingVariables, web.env?.['TZ']], [['MAIL_FROM'], 'UTC'])
-
-  const untagged = 'envconfig.Process("shop", &c)\nAPIRegion string `required:"true" split_words:"true"`'
-  assert.deepEqual((await propose(t, go(untagged))).missingVariables, ['SHOP_API_REGION'])
+test('a name that only the code has is neither asked for nor listed', async (t) => {
+  const { text } = await propose(t, node('if (!process.env.ISSUER) throw new Error("OIDC_ISSUER must be set")'))
+  assert.doesNotMatch(text, /ISSUER/)
 })
 
 test('each question comes with its command, which quotes neither a credential nor shell syntax', async (t) => {

@@ -1,7 +1,6 @@
-/* Gives each frontend and its API one origin, and tells them each other's address. See docs/reference/init.md. */
+/* Connects a frontend with its API, as far as its proxy settings and `.env` files say how. See docs/reference/init.md. */
 import { join, posix } from 'node:path'
 import { isPublicName } from '../../../base/text/variables.ts'
-import { codeSigns, type CodeFile } from '../../../builds/detect/app-code.ts'
 import type { AppFacts } from '../../../builds/detect/app-facts.ts'
 import { has, names, text } from '../../../builds/detect/project.ts'
 import { embeddedFrontends } from '../../../builds/generators/frontends.ts'
@@ -9,42 +8,44 @@ import { readPackageJson } from '../../../builds/packing/installed-packages.ts'
 import { pathFrom } from '../../../builds/workspaces/repository.ts'
 import { hostPlaceholder } from '../../project/host-placeholder.ts'
 import { addVariables, type Draft, isSet, type Proposal } from '../proposal.ts'
-import { pathOf } from './dev-proxies.ts'
-import { planRoutes, type RoutePlan, withGuessedPath } from './plan-routes.ts'
-import { type ApiFacts, readApi } from './read-api.ts'
+import { pathOf, type ProxyRule, proxyRules } from './dev-proxies.ts'
 import {
   type AddressVariable,
-  codeOf,
-  type FrontendFacts,
+  apiVariables,
   frontendKind,
   LOCAL_ORIGIN,
-  readFrontend,
+  localAddresses,
+  servedFolder,
 } from './read-frontend.ts'
 
-interface Server {
-  draft: Draft
-  api: ApiFacts
-  /** The frontends that call it. */
-  sites: Draft[]
-}
-
-const PATHS_MAX = 16
+/** The variables that tell an API the address of its frontend. */
+const ORIGIN_NAME = /CORS|ORIGIN|(^|_)(FRONT(_?END)?|CLIENT|WEB|UI)(_BASE)?_(UR[LI]S?|HOST)$/
+const USUAL_PATH = '/api'
+const DOCS = 'docs/reference/init.md#a-frontend-and-its-api'
 
 /** Runs before the services are completed, so that its variables take precedence over the general guesses. */
 export async function connectFrontends(proposal: Proposal): Promise<void> {
   const served = proposal.drafts.filter(({ hosts, keys }) => hosts && keys.path && has(proposal.folder, keys.path))
   const sites = served.filter((draft) => kindOf(proposal, draft) !== undefined)
+  const servers = served.filter((draft) => !sites.includes(draft))
+  const [server] = servers
+  if (!server) return
 
-  const servers: Server[] = []
-  for (const draft of served.filter((each) => !sites.includes(each))) {
-    const code = await ownCode(proposal, draft)
-    if (sites.length === 0) await connectServedFrontend(proposal, draft, code)
-    else servers.push({ draft, api: readApi(folderOf(proposal, draft), proposal.folder, code), sites: [] })
+  if (sites.length === 0) {
+    for (const each of servers) await connectServedFrontend(proposal, each)
+    return
   }
-  if (servers.length === 0) return
 
-  for (const site of sites) await connectSite(proposal, site, servers)
-  for (const server of servers) addOriginVariables(proposal, server)
+  const connected: Draft[] = []
+  for (const site of sites) {
+    site.frontend = kindOf(proposal, site)
+    keepOutputInside(site, folderOf(proposal, site))
+
+    // The settings name ports of the developer's machine, which do not say which of several servers is meant.
+    if (servers.length === 1 && connectSite(proposal, site, server)) connected.push(site)
+    else nameUnconnected(proposal, site, servers)
+  }
+  addOriginVariables(proposal, server, connected)
 }
 
 /** One server may be the other's frontend, as with Streamlit, but only frontends in JavaScript are connected. */
@@ -61,7 +62,6 @@ export function nameSeparateServers(proposal: Proposal): void {
 /** A static frontend may contain its API's folder or import its types, but needs neither its database nor its keys. */
 export function withoutServerNeeds(app: AppFacts): AppFacts {
   const { variables } = app
-  const onlyPublic = (all: Set<string>): Set<string> => new Set([...all].filter(isPublicName))
 
   return {
     ...app,
@@ -69,8 +69,7 @@ export function withoutServerNeeds(app: AppFacts): AppFacts {
     signs: {},
     variables: {
       ...variables,
-      read: onlyPublic(variables.read),
-      required: onlyPublic(variables.required),
+      read: new Set([...variables.read].filter(isPublicName)),
       schemes: new Map(),
     },
   }
@@ -87,80 +86,68 @@ function kindOf(proposal: Proposal, draft: Draft): ReturnType<typeof frontendKin
   return kind === 'static' && draft.keys.command !== undefined ? undefined : kind
 }
 
-function ownCode(proposal: Proposal, draft: Draft): Promise<CodeFile[]> {
-  const others = proposal.drafts.map(({ keys }) => posix.relative(draft.keys.path ?? '.', keys.path ?? '.'))
-  return codeOf(folderOf(proposal, draft), others)
-}
-
 /** A server that sends the frontend's files has one origin already, so only the addresses are missing. */
-async function connectServedFrontend(proposal: Proposal, draft: Draft, code: readonly CodeFile[]): Promise<void> {
+async function connectServedFrontend(proposal: Proposal, draft: Draft): Promise<void> {
+  if (draft.dockerfile !== undefined) return
+
   const server = folderOf(proposal, draft)
+  const others = proposal.drafts.map(({ keys }) => posix.relative(draft.keys.path ?? '.', keys.path ?? '.'))
   const [embedded] = embeddedFrontends(server)
-  const path = embedded === undefined ? codeSigns(code).servedFolder?.value : pathFrom(server, embedded)
-  if (path === undefined || !has(server, `${path}/package.json`) || draft.dockerfile !== undefined) return
+  const path = embedded === undefined ? await servedFolder(server, others) : pathFrom(server, embedded)
+  if (path === undefined || frontendKind(join(server, path)) === undefined) return
 
   const folder = join(server, path)
-  const frontend = readFrontend(folder, proposal.folder, await codeOf(folder, []))
-  const api = readApi(server, proposal.folder, code)
-  for (const variable of frontend.variables.filter((each) => isPublicName(each.name)))
-    setAddress(proposal, draft, withGuessedPath(variable, frontend, api), hostPlaceholder(draft.key))
+  const variables = apiVariables(folder, proposal.folder).filter(({ name }) => isPublicName(name))
+  for (const variable of variables) setAddress(proposal, draft, variable, draft)
+  addOriginVariables(proposal, draft, [draft])
 
-  addOriginVariables(proposal, { draft, api, sites: [draft] })
-  nameFixedAddress(proposal, posix.join(draft.keys.path ?? '.', path), frontend)
+  if (variables.length + proxyRules(folder).length === 0)
+    proposal.summary.add(
+      `If ${pathFrom(proposal.folder, folder)} calls its API at localhost, make it call its own host instead. See ${DOCS}`,
+    )
 }
 
-async function connectSite(proposal: Proposal, site: Draft, servers: readonly Server[]): Promise<void> {
+/** @returns whether the frontend declares how it reaches the server */
+function connectSite(proposal: Proposal, site: Draft, server: Draft): boolean {
   const folder = folderOf(proposal, site)
-  const isRendered = kindOf(proposal, site) === 'rendered'
-  const code = await ownCode(proposal, site)
-  const frontend = readFrontend(folder, proposal.folder, [...code, ['index.html', text(folder, 'index.html')]])
-  frontend.variables = frontend.variables.filter(({ name }) => !isSet(site, name) && (isRendered || isPublicName(name)))
-  site.isStaticFrontend = !isRendered
+  const rules = usableRules(proposal, site, proxyRules(folder))
+  const variables = apiVariables(folder, proposal.folder).filter(({ name }) => !isSet(site, name))
 
-  for (const server of servers) {
-    const part = partFor(frontend, server, servers)
-    const plan = planRoutes(part, server.api, isRendered)
-    if (plan.paths.length === 0 && !plan.isSeparate) continue
+  // A proxy for every request names no path.
+  const pathOfRule = ({ path }: ProxyRule): string => (path === '/' ? USUAL_PATH : path)
+  const paths = rules.map(pathOfRule)
+  const stripped = rules.filter(({ rewrite }) => rewrite === 'strip').map(pathOfRule)
 
-    applyPlan(proposal, site, server, plan)
-    const host = hostPlaceholder(plan.isSeparate ? server.draft.key : site.key)
-    for (const variable of part.variables) setAddress(proposal, site, variable, host + plan.prefix)
-    nameConflicts(proposal, site, server, { ...part, plan })
+  for (const variable of variables) {
+    const path = pathOf(variable.example).split('/', 2).join('/')
+    const isRelative = variable.example.startsWith('/')
+    // A frontend with a server may have routes of its own at that path.
+    const canShareHost = path !== '' && site.frontend === 'static' && !stripped.includes(path)
+
+    if (canShareHost) paths.push(path)
+    if (canShareHost || isRelative) setAddress(proposal, site, variable, site)
+    else callOwnHost(proposal, site, server, variable)
   }
 
-  if (!servers.some(({ sites }) => sites.includes(site))) nameUnconnected(proposal, site, servers)
-  for (const name of frontend.ownAddressVariables)
-    addVariables(site, { [name]: `https://${hostPlaceholder(site.key)}` })
-  nameOtherSites(proposal, site, frontend)
-  nameFixedAddress(proposal, site.keys.path ?? '.', frontend)
-  keepOutputInside(site, folder)
+  mountPaths(proposal, site, server, paths, stripped)
+  return paths.length > 0 || variables.some(({ example }) => !example.startsWith('/'))
 }
 
-/** Returns the rules, variables and calls of a frontend that lead to one of the servers. */
-function partFor(frontend: FrontendFacts, server: Server, servers: readonly Server[]): FrontendFacts {
-  const isMain = serverAt(frontend.rules.find(({ path }) => path === '/')?.target ?? '', servers) === server
-  const variables = frontend.variables.filter(({ example }) => serverAt(example, servers) === server)
-  const rules = frontend.rules.filter(({ target = '' }) => !isForeign(target) && serverAt(target, servers) === server)
+/** Returns the first rule for each path that leads to this project, and warns of those that a host cannot follow. */
+function usableRules({ warnings }: Proposal, { key }: Draft, all: readonly ProxyRule[]): ProxyRule[] {
+  const rules = all.filter(({ path }, index) => all.findIndex((each) => each.path === path) === index)
 
-  // The calls may belong to a rule or a variable that leads elsewhere.
-  const leadsElsewhere = frontend.rules.length + frontend.variables.length + frontend.foreignVariables.length > 0
-  const getsCalls = variables.length + rules.length > 0 || (isMain && !leadsElsewhere)
-
-  return {
-    ...frontend,
-    rules,
-    variables: variables.map((variable) => withGuessedPath(variable, frontend, server.api)),
-    ...(!getsCalls && { calls: [], fixedAddress: undefined, usesSocketIo: false }),
+  for (const { file, path, target = '', rewrite } of rules) {
+    if (isForeign(target))
+      warnings.add(
+        `${file} of ${key} forwards ${path} to another site, which a host does not do. Call that site directly, or add the path to the "hosts" of a service`,
+      )
+    else if (rewrite === 'other')
+      warnings.add(
+        `${file} of ${key} rewrites ${path} in a way that a host cannot. Make ${key} call the paths that the API serves, and list them in the API's "hosts"`,
+      )
   }
-}
-
-/** Finds the server that has an address in development: the only one, the one with that port, or else by its name. */
-function serverAt(address: string, servers: readonly Server[]): Server | undefined {
-  const [, port = ''] = /:(\d+)/.exec(address) ?? []
-  const byPort = servers.filter(({ api }) => api.ports.includes(port))
-  const byName = servers.filter(({ draft }) => /^(api|back-?end|server)$/i.test(draft.key))
-
-  return [servers, byPort, byName].find(({ length }) => length === 1)?.[0]
+  return rules.filter(({ target = '' }) => !isForeign(target))
 }
 
 /** A name without a dot is that of a container. */
@@ -168,34 +155,31 @@ function isForeign(address: string): boolean {
   return /:\/\/[\w-]+\.[\w.-]*[a-z]/.test(address) && !LOCAL_ORIGIN.test(address) && !address.includes('.internal')
 }
 
-function applyPlan({ drafts, guesses }: Proposal, site: Draft, server: Server, plan: RoutePlan): void {
-  const { draft } = server
-  server.sites.push(site)
-  if (plan.isSeparate) {
-    draft.keepsHost = true
-    guesses.add(
-      `${draft.key} has its own host, because its routes have no prefix that sets them apart from ${site.key}`,
-    )
-  }
-
-  const taken = drafts.flatMap(({ mounts = [] }) => mounts.filter((each) => each.site === site).map(({ path }) => path))
-  const paths = plan.paths.filter((path) => !taken.includes(path)).slice(0, PATHS_MAX)
+function mountPaths({ summary }: Proposal, site: Draft, server: Draft, all: string[], stripped: string[]): void {
+  const paths = [...new Set(all)]
   if (paths.length === 0) return
 
-  draft.mounts = [...(draft.mounts ?? []), ...paths.map((path) => ({ site, path }))]
-  guesses.add(
-    `${draft.key} gets ${paths.join(', ')} on the host of ${site.key}. Add any other path of the API to its "hosts"`,
+  server.mounts = [...(server.mounts ?? []), ...paths.map((path) => ({ site, path }))]
+  summary.add(
+    `${server.key} gets ${paths.join(', ')} on the host of ${site.key}. Add any other path of the API, such as that of its uploads, to its "hosts"`,
   )
 
-  const stripped = new Set([draft.keys['strip-prefix'] ?? [], plan.stripped].flat())
-  if (stripped.size > 0) draft.keys['strip-prefix'] = [...stripped]
+  const prefixes = new Set([server.keys['strip-prefix'] ?? [], stripped].flat())
+  if (prefixes.size > 0) server.keys['strip-prefix'] = [...prefixes]
 }
 
-/** @param place a hostname, with the prefix of the API if it has one */
-function setAddress(proposal: Proposal, site: Draft, variable: AddressVariable, place: string): void {
+function callOwnHost(proposal: Proposal, site: Draft, server: Draft, variable: AddressVariable): void {
+  server.keepsHost = true
+  setAddress(proposal, site, variable, server)
+  proposal.warnings.add(
+    `${site.key} calls ${server.key} on another host, as in development. Check that the CORS settings of ${server.key} allow the origin of ${site.key}`,
+  )
+}
+
+/** @param target the service whose host the variable names */
+function setAddress(proposal: Proposal, site: Draft, { name, example }: AddressVariable, target: Draft): void {
   const { key, keys, dockerfile } = site
-  const { name } = variable
-  const value = productionAddress(variable, place)
+  const value = productionAddress(example, hostPlaceholder(target.key))
   addVariables(site, { [name]: value })
   if (dockerfile === undefined || !isPublicName(name)) return
 
@@ -208,25 +192,25 @@ function setAddress(proposal: Proposal, site: Draft, variable: AddressVariable, 
     )
 }
 
-/** Keeps the form of the example, because the code may add a scheme or a slash itself. */
-function productionAddress({ name, example }: AddressVariable, place: string): string {
+/** Keeps the form of the example, because the code may add a slash itself. */
+function productionAddress(example: string, host: string): string {
   const path = pathOf(example) + (example.endsWith('/') ? '/' : '')
   if (example.startsWith('/')) return path
-  if (example !== '' && !example.includes('://')) return place + path
 
-  const isSocket = example === '' ? /_(WS|WEBSOCKET)(_|$)/.test(name) : example.startsWith('ws')
-  return `${isSocket ? 'wss' : 'https'}://${place}${path}`
+  return `${example.startsWith('ws') ? 'wss' : 'https'}://${host}${path}`
 }
 
-function addOriginVariables({ drafts }: Proposal, { draft, api, sites }: Server): void {
+function addOriginVariables(proposal: Proposal, server: Draft, sites: readonly Draft[]): void {
   const origins = sites.map(({ key }) => `https://${hostPlaceholder(key)}`)
   if (origins.length === 0) return
 
+  const addresses = localAddresses([folderOf(proposal, server), proposal.folder])
   // Workers load the same settings, and put the address in their mails.
-  const processes = drafts.filter(({ keys }) => keys.path === draft.keys.path)
-  for (const { name, isJsonList } of api.originVariables) {
-    const listed = /(S|LIST)$/.test(name) ? origins : origins.slice(0, 1)
-    const value = isJsonList ? JSON.stringify(origins) : listed.join(',')
+  const processes = proposal.drafts.filter(({ keys }) => keys.path === server.keys.path)
+
+  for (const { name, example } of addresses.filter((each) => ORIGIN_NAME.test(each.name) && !isPublicName(each.name))) {
+    const listed = name.endsWith('S') || name.endsWith('LIST') ? origins : origins.slice(0, 1)
+    const value = example.startsWith('[') ? JSON.stringify(origins) : listed.join(',')
     for (const each of processes) addVariables(each, { [name]: value })
   }
 }
@@ -240,62 +224,10 @@ function keepOutputInside({ keys, dockerfile }: Draft, folder: string): void {
   keys.build = { command: 'npm run build -- --outDir dist', ...(typeof keys.build === 'object' && keys.build) }
 }
 
-function nameConflicts(
-  { warnings }: Proposal,
-  site: Draft,
-  { draft: { key }, api }: Server,
-  { rules, ownPaths, plan }: FrontendFacts & { plan: RoutePlan },
-): void {
-  for (const { file, path } of rules.filter(({ rewrite }) => rewrite === 'other'))
-    warnings.add(
-      `${posix.join(site.keys.path ?? '.', file)} rewrites ${path} in a way that a host cannot. Make ${site.key} call the paths that ${key} serves, and list them in the "hosts" of ${key}`,
-    )
-
-  const shared = plan.paths.filter((path) => ownPaths.includes(path))
-  if (shared.length > 0)
-    warnings.add(
-      `${site.key} and ${key} both use ${shared.join(', ')}. Those requests go to ${key}, so reloading such a page fails. Move the API below /api`,
-    )
-  if (plan.paths.length > PATHS_MAX)
-    warnings.add(`${site.key} calls more than ${PATHS_MAX} paths of ${key}. Add the others to the "hosts" of ${key}`)
-  if (api.mountsFrontendIn !== undefined)
-    warnings.add(
-      `${api.mountsFrontendIn} of ${key} fails without the files that ${site.key} now serves. Remove that mount, or pass check_dir=False`,
-    )
-  if (plan.isSeparate && !api.acceptsOtherOrigin)
-    warnings.add(
-      `${site.key} calls ${key} on another host. Allow the origin of ${site.key} in the CORS settings of ${key}`,
-    )
-}
-
-function nameUnconnected(proposal: Proposal, site: Draft, servers: readonly Server[]): void {
-  const keys = servers.map(({ draft }) => draft.key)
+function nameUnconnected(proposal: Proposal, site: Draft, servers: readonly Draft[]): void {
+  const keys = servers.map(({ key }) => key)
   proposal.warn(
-    `${keys.join(', ')} and ${site.key} are separate services, and it is not known how ${site.key} reaches an API. If it calls one, give it that address, or add a path such as HOST/api to the API's "hosts"`,
+    `${keys.join(', ')} and ${site.key} are separate services, and it is not known how ${site.key} reaches an API. If it calls one, give it that address, or add a path such as HOST/api to the API's "hosts". See ${DOCS}`,
     { until: { service: keys[0] ?? site.key, path: ['hosts'] } },
-  )
-}
-
-function nameOtherSites(proposal: Proposal, { key }: Draft, { rules, foreignVariables }: FrontendFacts): void {
-  for (const name of foreignVariables)
-    proposal.warn(
-      `the repository points ${name} at another site. To use this project's API, set it for ${key} under "env"`,
-      {
-        until: { service: key, path: ['env', name] },
-      },
-    )
-
-  for (const { file, path } of rules.filter(({ target = '' }) => isForeign(target)))
-    proposal.warnings.add(
-      `${file} of ${key} forwards ${path} to another site, which a host does not do. Call that site directly, or add the path to the "hosts" of a service`,
-    )
-}
-
-function nameFixedAddress({ warnings }: Proposal, path: string, { fixedAddress }: FrontendFacts): void {
-  if (!fixedAddress) return
-
-  const { file, origin } = fixedAddress
-  warnings.add(
-    `${posix.join(path, file)} seems to call ${origin}, which visitors cannot reach. Remove that origin wherever the code has it, so that requests go to the site's own host`,
   )
 }

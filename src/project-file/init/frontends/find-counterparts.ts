@@ -1,6 +1,5 @@
 /* Finds the other half of an app whose root is only its frontend, or only its API. */
 import { basename, join } from 'node:path'
-import { codeSigns } from '../../../builds/detect/app-code.ts'
 import { partsBelow } from '../../../builds/detect/app-facts.ts'
 import { dependencyNames } from '../../../builds/detect/dependencies.ts'
 import { startsPreview } from '../../../builds/detect/node-apps.ts'
@@ -9,8 +8,8 @@ import { text } from '../../../builds/detect/project.ts'
 import { runtimesOf } from '../../../builds/detect/runtime-pins.ts'
 import { readPackageJson } from '../../../builds/packing/installed-packages.ts'
 import type { Draft } from '../proposal.ts'
-import { nginxRules } from './dev-proxies.ts'
-import { codeOf, frontendKind, readFrontend } from './read-frontend.ts'
+import { nginxRules, proxyRules } from './dev-proxies.ts'
+import { apiVariables, frontendKind, servedFolder } from './read-frontend.ts'
 
 const API_FOLDER = /(^|[_-])(api|server|back-?end)$/i
 /** With these, the server renders the pages, and the other folder only holds their scripts. */
@@ -28,19 +27,12 @@ export async function findCounterparts(folder: string, root: Draft): Promise<str
   if (dependencyNames(folder).some((name) => RENDERS_PAGES.test(name))) return []
 
   // The build of a Node.js server includes the frontend that it serves.
-  const served = runtimesOf(folder).includes('node') && codeSigns(await codeOf(folder, parts)).servedFolder?.value
-  const frontends: string[] = []
-  for (const path of parts.filter((each) => each !== served)) {
-    if (await callsApi(join(folder, path), folder)) frontends.push(path)
-  }
-  return frontends
+  const served = runtimesOf(folder).includes('node') && (await servedFolder(folder, parts))
+  return parts.filter((path) => path !== served && declaresApi(join(folder, path), folder))
 }
 
-async function callsApi(folder: string, root: string): Promise<boolean> {
-  if (frontendKind(folder) === undefined) return false
-
-  const { rules, variables, calls, fixedAddress } = readFrontend(folder, root, await codeOf(folder, []))
-  return rules.length + variables.length + calls.length > 0 || fixedAddress !== undefined
+function declaresApi(folder: string, root: string): boolean {
+  return frontendKind(folder) !== undefined && proxyRules(folder).length + apiVariables(folder, root).length > 0
 }
 
 /** Finds why a static frontend's Dockerfile works only in development or in Compose. @returns a clause */

@@ -1,4 +1,4 @@
-/* Asks for the variables that an app seems to need and only the user knows, and lists the others that it declares. */
+/* Asks for the variables that an app seems to need and only the user knows, and lists the optional ones. */
 import { join } from 'node:path'
 import { cutText } from '../../base/text/cut-text.ts'
 import { isPublicName, looksLikeSecret } from '../../base/text/variables.ts'
@@ -29,7 +29,7 @@ const SIMPLE_VALUE = /^[\w./:@+-]{1,80}$/
 const PERSONAL = /(^|_)(S?ID|HOST|USER(NAME)?|EMAIL|NUMBER|KEY|TOKEN|BUCKET|DIALECT|URL|DOMAIN)$/
 const NAMES_CHARACTERS_MAX = 600
 
-/** Asks for the required variables that a service still lacks. The others of its example file appear only in the file's comments. */
+/** Asks for the required variables that a service still lacks. The others appear only in the file's comments. */
 export function proposeQuestions(proposal: Proposal, draft: Draft, app: AppFacts): void {
   const folder = join(proposal.folder, draft.keys.path ?? '.')
   const ofImage = draft.dockerfile === undefined ? undefined : imageLayout(folder, draft.dockerfile).variables
@@ -76,7 +76,7 @@ function unsetVariables(draft: Draft, { framework, variables }: AppFacts): strin
     if (variables.overrides.get(name)?.every((other) => isSet(draft, other))) return false
     if (variables.required.has(name)) return true
 
-    return !(isConnected && DATABASE_PART.test(name)) && !framework?.optional?.test(name)
+    return !(isConnected && DATABASE_PART.test(name)) && !name.startsWith('HTTP_') && !framework?.optional?.test(name)
   })
 }
 
@@ -94,11 +94,13 @@ function whyNeeded(name: string, { variables }: AppFacts): string | undefined {
   return undefined
 }
 
-/** Other names in the code are often not variables, or lack a prefix that the app adds. */
 function listOptional({ checks }: Proposal, { key }: Draft, { variables }: AppFacts, names: readonly string[]): void {
-  const declared = names.filter((name) => variables.examples.has(name) || isPublicName(name))
-  if (declared.length === 0) return
+  const { declared, guessed } = Object.groupBy(names, (name) => (variables.examples.has(name) ? 'declared' : 'guessed'))
+  const list = (group: string[]): string => cutText(group.join(', '), NAMES_CHARACTERS_MAX)
 
-  const list = cutText(declared.join(', '), NAMES_CHARACTERS_MAX)
-  checks.add(`Set those of these variables that ${key} needs, with credentials under "secrets": ${list}`)
+  if (declared)
+    checks.add(
+      `Set those variables of ${variables.exampleFile ?? 'its packages'} that ${key} needs, with credentials under "secrets": ${list(declared)}`,
+    )
+  if (guessed) checks.add(`The code of ${key} may read these variables, perhaps with a prefix: ${list(guessed)}`)
 }

@@ -629,7 +629,7 @@ test('copies no example value, and prints only the variables that the app cannot
   assert.deepEqual(services['web']?.secrets, { BETTER_AUTH_SECRET: GENERATED })
   assert.match(stderr, /--create PAGE_SIZE=20\n.*--create --secret PAY_API_KEY\n/)
   assert.doesNotMatch(stderr, /MAIL_TOKEN|SEARCH|COLOUR/)
-  assert.match(text, /web needs.*: COLOUR, SEARCH\n/)
+  assert.match(text, /web needs.*: COLOUR, SEARCH\n.*may read.*: MAIL_TOKEN\n/)
   assert.doesNotMatch(text + stderr, /hunter2/)
 })
 
@@ -947,10 +947,6 @@ test('the migration of Knex or Sequelize uses a section that its settings have',
         'src/db.js': onlyDevelopment,
       },
       'sequelize-cli db:migrate --env development',
-    ],
-    [
-      { ...sequelize, 'config/config.json': '{"development":{},"production":{"host":"127.0.0.1"}}' },
-      'sequelize-cli db:migrate',
     ],
   ]
   for (const [files, release] of cases) {

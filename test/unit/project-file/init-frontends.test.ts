@@ -95,10 +95,14 @@ test("a frontend with a server keeps its own paths, and never gets its own addre
     'app/a.js': `process.env.NEXT_PUBLIC_SERVER_URL ?? 'http://localhost:3001'`,
   }
 
-  const declared = await proposePair(t, { ...next, '.env.example': 'NEXT_PUBLIC_SERVER_URL=http://localhost:3001/api' })
+  const files = { ...below('client', next), ...below('server', EXPRESS) }
+  const declared = await propose(t, {
+    ...files,
+    'client/.env.example': 'NEXT_PUBLIC_SERVER_URL=http://localhost:3001/api',
+  })
   assert.deepEqual(declared.services['client']?.env, { NEXT_PUBLIC_SERVER_URL: 'https://{host:server}/api' })
 
-  const undeclared = await proposePair(t, next)
+  const undeclared = await propose(t, files)
   assert.equal(undeclared.services['client']?.env, undefined)
   assert.match(undeclared.text, /not known how client reaches an API.*NEXT_PUBLIC_SERVER_URL/s)
 })

@@ -31,7 +31,7 @@ async function propose(t: TestContext, files: Files) {
 test('a declared variable that the app needs is a question, and an optional one is not', async (t) => {
   const apps = [
     {
-      ...node('use(process.env.NEEDED, process.env.SPARE, process.env.SIZE || 1)\nif (process.env.MAIL) mail()'),
+      ...node('use(process.env.NEEDED, process.env.SPARE)\nprocess.env.SIZE || 1\nif (process.env.MAIL) mail()'),
       '.env.example': 'NEEDED=\r\nSIZE=\r\nMAIL=\r\nUNUSED=\r\n\r\n# Optional\r\nSPARE=',
     },
     {
@@ -55,9 +55,10 @@ test('a declared variable that the app needs is a question, and an optional one 
     assert.deepEqual((await propose(t, files)).missingVariables, ['NEEDED'], JSON.stringify(files))
 })
 
-test('a name that only the code has is neither asked for nor listed', async (t) => {
-  const { text } = await propose(t, node('if (!process.env.ISSUER) throw new Error("OIDC_ISSUER must be set")'))
-  assert.doesNotMatch(text, /ISSUER/)
+test('a name that only the code has is listed, but not asked for', async (t) => {
+  const { text, steps } = await propose(t, node('if (!process.env.ISSUER) throw new Error("OIDC_ISSUER must be set")'))
+  assert.deepEqual(steps, [])
+  assert.match(text, /may read these variables.*: ISSUER\n/)
 })
 
 test('each question comes with its command, which quotes neither a credential nor shell syntax', async (t) => {

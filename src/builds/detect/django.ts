@@ -22,8 +22,6 @@ export function describeDjango(folder: string): Framework | false {
   const hasDriver = dependencies.some((name) => /psycopg|mysql/.test(name))
 
   const warnings: string[] = []
-  if (!hasDriver && /ssl_require|backends\.postg/.test(source))
-    warnings.push('the requirements have no driver for PostgreSQL. Add psycopg[binary], and run p2p init again')
   if (dependencies.includes('channels') && !has(folder, 'Procfile'))
     warnings.push('gunicorn serves no WebSockets. Set "command" to daphne or uvicorn with the ASGI application')
 

@@ -19,7 +19,8 @@ import {
 } from './read-frontend.ts'
 
 /** The variables that tell an API the address of its frontend. */
-const ORIGIN_NAME = /CORS|ORIGIN|(^|_)(FRONT(_?END)?|CLIENT|WEB|UI)(_BASE)?_(UR[LI]S?|HOST)$/
+const ORIGIN_NAME =
+  /CORS|(ALLOW(ED)?|TRUSTED)_ORIGIN|(^|_)(FRONT(_?END)?|CLIENT|WEB|UI)(_BASE)?_(UR[LI]S?|ORIGINS?|HOST)$/
 const USUAL_PATH = '/api'
 const DOCS = 'docs/reference/init.md#a-frontend-and-its-api'
 

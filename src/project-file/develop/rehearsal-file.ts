@@ -54,15 +54,15 @@ export function rehearsalFile(text: string, path: string, port: number, environm
 }
 
 /** The rehearsal would run its migrations and its test on production's data. */
-function refuseExternalDatabases({ services, inherits, placeOf }: ParsedFile, hasEnvironment: boolean): void {
-  const problems = Object.entries(services).flatMap(([key, { env = {} }]) =>
+function refuseExternalDatabases(file: ParsedFile, hasEnvironment: boolean): void {
+  const problems = Object.entries(file.services).flatMap(([key, { env = {} }]) =>
     Object.entries(env).flatMap(([name, value]) => {
       const path = ['services', key, 'env', name]
-      const isOwn = hasEnvironment && !(inherits(path) && inherits(['env', name]))
+      const isOwn = hasEnvironment && !(file.inherits(path) && file.inherits(['env', name]))
       if (isOwn || !EXTERNAL_DATABASE.test(String(value))) return []
 
       const fix = `Give it another value under environments.${PREVIEW_ENVIRONMENT}.services.${key}.env`
-      return `${placeOf(path)}: ${name} names a database outside the project, which a rehearsal would change. ${fix}`
+      return `${file.placeOf(path)}: ${name} names a database outside the project, which a rehearsal would change. ${fix}`
     }),
   )
   if (problems.length > 0) throw fileError(problems)

@@ -328,8 +328,9 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     ['orchestrator/install_service', 'update_manager/start_update', 'update_manager/rollback'],
   ],
   ['create a project as a member', OPERATORS, ['POST /api/projects']],
-  ['remove a preview', DEPLOYERS, ['DELETE /api/previews/{project}/{name}']],
-  ['rehearse a project', DEPLOYERS, [...REHEARSING, 'GET /api/projects/{project}/rehearsal']],
+  // A token that deploys a whole project may also use these, but only for the rehearsal of its deploy.
+  ['remove a preview', OPERATORS, ['DELETE /api/previews/{project}/{name}']],
+  ['rehearse a project', OPERATORS, [...REHEARSING, 'GET /api/projects/{project}/rehearsal']],
   ["widen what a project's code may reach", ADMINS, ['POST /api/projects/{project}/access']],
   ['limit a project', ADMINS, ['POST /api/projects/{project}/limits']],
   ['allow previews', ADMINS, ['PUT /api/previews/{project}', 'DELETE /api/previews/{project}']],

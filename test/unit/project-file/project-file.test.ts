@@ -93,7 +93,7 @@ test('refuses aliases that expand without bound, through lists or through merge 
 test('has a key for each flag of p2p deploy that describes a service', async () => {
   const deploy = (await createFullProgram()).commands.find((command) => command.name() === 'deploy')
   const ofCommand =
-    /^(url|profile|output|detach|force|intended|yes|empty-volumes|reason|environment|preview|prune|merge|unset-.*|no-.*)$/
+    /^(url|profile|output|detach|force|intended|skip-rehearsal|yes|empty-volumes|reason|environment|preview|prune|merge|unset-.*|no-.*)$/
   const flags = (deploy?.options ?? []).map(({ long = '' }) => long.slice(2)).filter((flag) => !ofCommand.test(flag))
   assert.ok(flags.length > 25)
   assert.deepEqual(

@@ -4,7 +4,6 @@ import { basename, dirname, join } from 'node:path'
 import { messageOf, type P2PError, usageError } from '../../base/errors.ts'
 import { toCamelCase, toSnakeCase } from '../../base/json/field-names.ts'
 import { defaultHost } from '../../base/net/default-host.ts'
-import { cutText } from '../../base/text/cut-text.ts'
 import { partsBelow } from '../../builds/detect/app-facts.ts'
 import { runtimePins } from '../../builds/detect/runtime-pins.ts'
 import { git } from '../../builds/packing/git.ts'
@@ -14,7 +13,7 @@ import type { ProposedProject } from '../../project-file/init/propose-project.ts
 import { projectFileOf } from '../../project-file/project/read-project.ts'
 import type { SentFailure } from '../../pushes/contract/push-result.ts'
 import type { PushClientInput } from '../../pushes/contract/repository.ts'
-import { REMARK_CHARACTERS_MAX, REMARKS_MAX } from '../../pushes/contract/setup.ts'
+import { cutRemark, REMARKS_MAX } from '../../pushes/contract/setup.ts'
 import type { ProjectFiles } from '../../pushes/contract/stored-file.ts'
 
 const PARTS_SHOWN_MAX = 10
@@ -86,8 +85,7 @@ export async function reviewProposal(
 }
 
 function reportOf({ text, files, summary, missingVariables, setup }: ProposedProject): ProposedFile {
-  const bounded = (lines: readonly string[]): string[] =>
-    lines.slice(0, REMARKS_MAX).map((line) => cutText(line, REMARK_CHARACTERS_MAX))
+  const bounded = (lines: readonly string[]): string[] => lines.slice(0, REMARKS_MAX).map(cutRemark)
   return {
     files: Object.entries({ 'p2p.yaml': text, ...files }).map(([path, text]) => ({ path, text })),
     notes: bounded(summary),

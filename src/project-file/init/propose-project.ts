@@ -27,7 +27,7 @@ import { nameOmittedParts } from './omitted-parts.ts'
 import { nameOmittedScripts } from './omitted-scripts.ts'
 import { type Draft, isSet, Proposal } from './proposal.ts'
 import { openQuestions } from './propose-questions.ts'
-import { setupOf } from './review-file.ts'
+import { setupOf } from './record-setup.ts'
 import { bucketLines } from './propose-bucket.ts'
 
 /** Files that say how an app is deployed elsewhere. */

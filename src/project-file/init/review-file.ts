@@ -1,180 +1,131 @@
-/* Compares a proposed p2p.yaml, which the user may have edited since, with what its proposal left to the user. */
-import { hash } from 'node:crypto'
+/* Finds the questions and warnings of a proposal that are still open in its p2p.yaml, which the user may have edited. */
 import { posix } from 'node:path'
-import { P2PError } from '../../base/errors.ts'
-import { toSnakeCase } from '../../base/json/field-names.ts'
-import { ownValue } from '../../base/json/own-value.ts'
-import { DATABASE_TITLES } from '../../base/services/databases.ts'
-import { cutText } from '../../base/text/cut-text.ts'
 import {
   type FileReview,
-  QUESTIONS_MAX,
-  REMARK_CHARACTERS_MAX,
   REMARKS_MAX,
-  REMEDY,
-  type Remedy,
   type ServiceEdit,
   type Setup,
-  VARIABLE_QUESTION,
   type VariableQuestion,
 } from '../../pushes/contract/setup.ts'
-import { parseProjectFile } from '../project/project-file.ts'
 import type { ServiceKeys } from '../project/service-keys.ts'
-import type { Proposal } from './proposal.ts'
-import { s3Variables } from '../project/s3-variables.ts'
+import { digestAt, type FilePlace, type FileServices, parseServices, valueAt } from './file-values.ts'
+import { serviceCard } from './service-card.ts'
 
-type Services = ReadonlyMap<string, ServiceKeys>
-type Place = NonNullable<Remedy['until']>
-/** Returns the present key of a proposed service, or undefined if the user has removed it. */
-type KeyFinder = (proposed: string) => string | undefined
-
-const NO_ADDRESS = 'The cluster has no default domain, so the app has an address only if the file sets "hosts"'
-
-/** Records what later reviews need to know of a proposal. @param text its file */
-export function setupOf(proposal: Proposal, questions: readonly VariableQuestion[], text: string): Setup {
-  const { drafts, remedies, domain } = proposal
-  const services = servicesIn(text) ?? new Map()
-
-  const warnings = Array.from(proposal.warnings, (warning) => {
-    const remedy = remedies.get(warning) ?? {}
-    // A fix that quotes a very long command cannot be stored, and the warning's text names it anyway.
-    const storable: Remedy = REMEDY.safeParse(toSnakeCase(remedy)).success ? remedy : { isFatal: remedy.isFatal }
-    return { ...storable, text: cut(warning) }
-  })
-  const unrouted = domain === undefined ? drafts.find(({ hosts }) => hosts) : undefined
-  if (unrouted) warnings.unshift({ text: NO_ADDRESS, until: { service: unrouted.key, path: ['hosts'] } })
-  warnings.sort((a, b) => Number(b.isFatal === true) - Number(a.isFatal === true))
-
-  return {
-    services: drafts
-      .slice(0, REMARKS_MAX)
-      .map(({ key, keys, title }) => ({ key, folder: keys.path && cut(keys.path), title: title && cut(title) })),
-    notes: [...proposal.summary].slice(0, REMARKS_MAX).map(cut),
-    questions: questions
-      .map((question) => ({ ...question, why: cut(question.why) }))
-      .filter((question) => VARIABLE_QUESTION.safeParse(toSnakeCase(question)).success)
-      .slice(0, QUESTIONS_MAX),
-    warnings: warnings.slice(0, REMARKS_MAX).map((warning) => {
-      const places = [...(warning.fix?.edits ?? []), ...(warning.until ? [warning.until] : [])]
-      return { ...warning, proposed: places.map((place) => digestAt(services.get(place.service), place)) }
-    }),
-  }
+interface EditedFile {
+  services: FileServices
+  /** Returns the key that a proposed service has now, or undefined if the user has removed it. */
+  currentKey(proposedKey: string): string | undefined
 }
 
-/** Describes a file's services, and lists what it leaves open. An invalid file settles nothing. */
-export function reviewFile(text: string, setup: Setup): FileReview {
-  const services = servicesIn(text)
+/**
+ * Describes a file's services, and lists what it leaves open. If the file is invalid, everything stays open, and no fix is offered.
+ * @param setup what `setupOf` has recorded of the proposal
+ */
+export function reviewFile(fileText: string, setup: Setup): FileReview {
+  const services = parseServices(fileText)
   if (!services) {
     const warnings = setup.warnings.map(({ text, isFatal }) => ({ text, isFatal }))
     return { services: [], notes: setup.notes, questions: setup.questions, warnings }
   }
 
-  const keyOf = keyFinder(setup, services)
-  const titles = new Map(setup.services.map(({ key, title }) => [keyOf(key), title]))
+  const file: EditedFile = { services, currentKey: (key) => findCurrentKey(key, setup, services) }
   return {
-    services: [...services].slice(0, REMARKS_MAX).map(([key, keys]) => cardOf(key, keys, services, titles.get(key))),
+    services: serviceCards(setup, file),
     notes: setup.notes,
-    questions: setup.questions.flatMap((question) => openQuestion(question, services, keyOf) ?? []),
-    warnings: setup.warnings.flatMap((warning) => openWarning(warning, services, keyOf) ?? []),
+    questions: setup.questions.flatMap((question) => openQuestion(question, file) ?? []),
+    warnings: setup.warnings.flatMap((warning) => openWarning(warning, file) ?? []),
   }
 }
 
-function servicesIn(text: string): Services | undefined {
-  try {
-    return new Map(Object.entries(parseProjectFile(text, 'p2p.yaml').services))
-  } catch (error) {
-    if (error instanceof P2PError) return undefined
-    throw error
+/** A proposed service that is missing counts as renamed if a new service has its folder. */
+function findCurrentKey(proposedKey: string, setup: Setup, services: FileServices): string | undefined {
+  if (services.has(proposedKey)) return proposedKey
+
+  const proposedFolders = new Map(setup.services.map(({ key, folder }) => [key, folder]))
+  const folder = proposedFolders.get(proposedKey)
+  if (folder === undefined) return undefined
+
+  for (const [key, { path }] of services) {
+    const isNew = !proposedFolders.has(key)
+    if (isNew && path === folder) return key
   }
+  return undefined
 }
 
-/** A new service with the folder of a missing one is that service under another name. */
-function keyFinder(setup: Setup, services: Services): KeyFinder {
-  const folders = new Map(setup.services.map(({ key, folder }) => [key, folder]))
-  const added = [...services].filter(([key, { path }]) => path !== undefined && !folders.has(key))
-  return (key) => (services.has(key) ? key : added.find(([, { path }]) => path === folders.get(key))?.[0])
+function serviceCards(setup: Setup, { services, currentKey }: EditedFile): FileReview['services'] {
+  const proposedTitles = new Map(setup.services.map(({ key, title }) => [currentKey(key), title]))
+  const shown = [...services].slice(0, REMARKS_MAX)
+  return shown.map(([key, keys]) => serviceCard(key, keys, services, proposedTitles.get(key)))
 }
 
-function openQuestion(question: VariableQuestion, services: Services, keyOf: KeyFinder): VariableQuestion | undefined {
-  const present = question.services.flatMap((key) => keyOf(key) ?? [])
-  const isUnset = (key: string): boolean => valueAt(services.get(key), ['env', question.variable]) === undefined
-
-  // Only the plan knows whether a secret that the file lists is still missing.
-  const lacking = question.isListed ? present : present.filter(isUnset)
-  return lacking.length > 0 ? { ...question, services: lacking } : undefined
-}
-
-/** Keeps only the edits that remain, so that the fix never replaces what the user has written. */
-function openWarning(
-  { text, isFatal, fix, until, proposed }: Setup['warnings'][number],
-  services: Services,
-  keyOf: KeyFinder,
-): FileReview['warnings'][number] | undefined {
-  const isDone = (place: Place | ServiceEdit): boolean => {
-    const keys = services.get(keyOf(place.service) ?? '')
-    if (!keys) return true
-
-    const value = valueAt(keys, place.path)
-    if (value === undefined) return false
-    if ('add' in place) return [value].flat().some((item) => typeof item === 'string' && covers(item, place))
-    return !proposed.includes(digestAt(keys, place)) || ('set' in place && value === place.set)
+/** Narrows a question to the services that still lack its variable. Returns undefined if there are none. */
+function openQuestion(question: VariableQuestion, { services, currentKey }: EditedFile): VariableQuestion | undefined {
+  const lacksValue = (key: string): boolean => {
+    // A secret that the file lists stays open here, because only the plan knows whether the cluster has its value.
+    if (question.isListed) return true
+    return valueAt(services.get(key), ['env', question.variable]) === undefined
   }
 
-  if (until && isDone(until)) return undefined
+  const remaining = question.services.flatMap((key) => currentKey(key) ?? [])
+  const lacking = remaining.filter(lacksValue)
+  if (lacking.length === 0) return undefined
+
+  return { ...question, services: lacking }
+}
+
+/** Returns undefined if the user has dealt with a warning. Its fix keeps only the open edits, so that it never replaces what the user has written. */
+function openWarning(warning: Setup['warnings'][number], file: EditedFile): FileReview['warnings'][number] | undefined {
+  const { text, isFatal, fix, until, proposed } = warning
+  if (until && isSettled(until, proposed, file)) return undefined
   if (!fix) return { text, isFatal }
 
-  const remaining = fix.edits.filter((edit) => !isDone(edit))
-  const edits = remaining.map((edit) => ({ ...edit, service: keyOf(edit.service) ?? edit.service }))
-  return edits.length > 0 ? { text, isFatal, fix: { label: fix.label, edits } } : undefined
+  const open = fix.edits.filter((edit) => !isSettled(edit, proposed, file))
+  if (open.length === 0) return undefined
+
+  const edits = open.map((edit) => ({ ...edit, service: file.currentKey(edit.service) ?? edit.service }))
+  return { text, isFatal, fix: { label: fix.label, edits } }
 }
 
-/** Any volume at or above a folder keeps its files, whatever its name. */
-function covers(item: string, { path, add }: Place & { add: string }): boolean {
-  const [, mounted] = item.split(':')
-  const [, wanted] = add.split(':')
-  if (path[0] !== 'volumes' || mounted === undefined || wanted === undefined) return item === add
-  return posix.normalize(`${wanted}/`).startsWith(posix.normalize(`${mounted}/`))
+/**
+ * Whether nothing is left to do at a place: its service is gone, the edit has been made, or the user has chosen another value.
+ * @param proposedDigests the digests of the values that the proposed file had
+ */
+function isSettled(place: FilePlace | ServiceEdit, proposedDigests: readonly string[], file: EditedFile): boolean {
+  const keys = currentService(place.service, file)
+  if (!keys) return true
+
+  const value = valueAt(keys, place.path)
+  if (value === undefined) return false
+  if ('add' in place) return hasItem(value, place)
+  if ('set' in place && value === place.set) return true
+
+  const isAsProposed = proposedDigests.includes(digestAt(keys, place))
+  return !isAsProposed
 }
 
-/** A variable counts wherever the service sets it. */
-function valueAt(keys: ServiceKeys = {}, path: readonly string[]): unknown {
-  const variables = { ...s3Variables(keys), ...keys.env, ...keys.secrets }
-  let value: unknown = { ...keys, env: variables, secrets: variables }
-
-  for (const key of path) {
-    if (typeof value !== 'object' || value === null) return undefined
-    value = ownValue(value as Record<string, unknown>, key)
-  }
-  return value
+function currentService(proposedKey: string, { services, currentKey }: EditedFile): ServiceKeys | undefined {
+  const key = currentKey(proposedKey)
+  return key === undefined ? undefined : services.get(key)
 }
 
-function digestAt(keys: ServiceKeys | undefined, { service, path }: Place): string {
-  return hash('sha256', JSON.stringify([service, path, valueAt(keys, path)]), 'base64url')
+/** Whether a list, or a single item, already has what an edit would add. */
+function hasItem(value: unknown, { path, add }: FilePlace & { add: string }): boolean {
+  const items = [value].flat().filter((item) => typeof item === 'string')
+  if (path[0] === 'volumes') return items.some((volume) => coversVolume(volume, add))
+  return items.includes(add)
 }
 
-function cardOf(key: string, keys: ServiceKeys, services: Services, title?: string): FileReview['services'][number] {
-  const list = (items: string | string[] = []): string[] => [items].flat().slice(0, REMARKS_MAX).map(cut)
-  const variables = JSON.stringify(keys.env ?? {})
-  const used = Array.from(variables.matchAll(/\{url:([\w-]+)/g), ([, other = '']) => other)
+/** A volume (`NAME:FOLDER`) covers another if it is mounted at or above that one's folder. Its name does not matter, because it keeps the same files. */
+function coversVolume(volume: string, wanted: string): boolean {
+  const folder = mountFolder(volume)
+  const wantedFolder = mountFolder(wanted)
+  if (folder === undefined || wantedFolder === undefined) return volume === wanted
 
-  return {
-    key: cut(key),
-    title: cut(serverTitle(keys) ?? keys.image ?? title ?? keys.command ?? 'an app'),
-    hosts: list(keys.hosts),
-    databases: list([...new Set(used)].filter((other) => services.get(other)?.database)),
-    volumes: list(keys.volumes),
-    publicPaths: list(Object.keys(valueAt(keys, ['serve']) ?? {})),
-    release: keys.release ? cut(keys.release) : undefined,
-  }
+  return wantedFolder.startsWith(folder)
 }
 
-function serverTitle({ database, bucket }: ServiceKeys): string | undefined {
-  if (bucket) return `a ${bucket} bucket`
-  if (database === undefined) return undefined
-  const [kind = '', version = ''] = database.split(':')
-  return `${ownValue(DATABASE_TITLES, kind) ?? kind} ${version}`
-}
-
-function cut(text: string): string {
-  return cutText(text, REMARK_CHARACTERS_MAX)
+/** Ends with a slash, so that `var/dat` is not a prefix of `var/data`. */
+function mountFolder(volume: string): string | undefined {
+  const [, folder] = volume.split(':')
+  return folder === undefined ? undefined : posix.normalize(`${folder}/`)
 }

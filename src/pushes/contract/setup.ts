@@ -2,6 +2,7 @@
 import { z } from 'zod'
 import type { Internal } from '../../base/json/field-names.ts'
 import { describe } from '../../base/json/schema-docs.ts'
+import { cutText } from '../../base/text/cut-text.ts'
 import { VARIABLE_NAME } from '../../base/text/variables.ts'
 
 export const REMARKS_MAX = 32
@@ -77,6 +78,11 @@ export type FileReview = Internal<typeof FILE_REVIEW>
 export type VariableQuestion = Internal<typeof VARIABLE_QUESTION>
 export type ServiceEdit = Internal<typeof SERVICE_EDIT>
 export type Remedy = Internal<typeof REMEDY>
+
+/** Shortens a text to what a setup or a review can hold. */
+export function cutRemark(text: string): string {
+  return cutText(text, REMARK_CHARACTERS_MAX)
+}
 
 export function isStorable(value: object): boolean {
   return new TextEncoder().encode(JSON.stringify(value)).length <= SETUP_BYTES_MAX

@@ -14,7 +14,7 @@ import { serviceCard } from './service-card.ts'
 interface EditedFile {
   services: FileServices
   /** Returns the key that a proposed service has now, or undefined if the user has removed it. */
-  currentKey(proposedKey: string): string | undefined
+  currentKey: (proposedKey: string) => string | undefined
 }
 
 /**

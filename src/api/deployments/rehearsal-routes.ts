@@ -48,7 +48,8 @@ export function registerRehearsalRoutes(app: App, needs: RouteNeeds): void {
         'It is an upgrade like that of `GET /services/{name}/forward/{port}`. A rehearsal is removed a minute after its last such connection or operation. An agent may also name a preview that only agents have deployed.',
       response: responses({}),
     },
-    handler: () => {
+    handler: ({ params, rights }) => {
+      rights.own().requirePreview(params)
       const message = `This route supports only an upgrade to ${PORT_FORWARD_PROTOCOL}. Use p2p try`
       throw new RpcError('P2P_HTTP_UPGRADE_REQUIRED', message)
     },

@@ -12,6 +12,14 @@ const JAVASCRIPT = /^((text|application)\/(x-)?(java|ecma)script|text\/(javascri
 /** A browser loads nothing that is named inside these. */
 const INERT: ReadonlySet<string> = new Set(['template', 'noscript', 'svg', 'math'])
 
+/** As in `main.3f9a1c.js` and `jquery-3.7.1.js`. */
+const HEX_HASH_OR_VERSION = /[\da-f]{6,}|\d+(\.\d+)+/g
+/** Eight characters before the extension, as in Vite's `index-BxK3_z9Q.js`. */
+const FILE_HASH = /(?<=[-./])[\w-]{8}(?=\.\w+$)/
+/** A folder with a long name, such as the build ID of Next.js. */
+const FOLDER_HASH = /(?<=\/)[\w-]{20,}(?=\/)/g
+const ASSET_KEY_CHARACTERS = 8
+
 export interface PageAsset {
   url: URL
   kind: 'script' | 'module' | 'stylesheet'
@@ -107,10 +115,16 @@ export function looksLikeHtml(body: string): boolean {
 
 /** Identifies an asset across builds, which change its query and the hashes and versions in its path. */
 export function assetKey({ url }: PageAsset): string {
-  const withoutHash = (part: string): string => (/[\dA-Z]/.test(part) ? '#' : part)
-  const path = url.pathname
-    .replace(/[\da-f]{6,}|\d+(\.\d+)+/g, (part) => '0'.repeat(part.length))
-    .replace(/(?<=[-./])[\w-]{8}(?=\.\w+$)|(?<=\/)[\w-]{20,}(?=\/)/g, withoutHash)
-    .replace(/0+/g, '0')
-  return hash('sha256', url.hostname + path, 'base64url').slice(0, 8)
+  // The zeros keep the length for now, because a mixed hash is recognised by its length and may contain a run of hex digits.
+  const zeroed = url.pathname.replace(HEX_HASH_OR_VERSION, (part) => '0'.repeat(part.length))
+  const masked = zeroed.replace(FILE_HASH, maskUnlessWord).replace(FOLDER_HASH, maskUnlessWord)
+  // Now the length must go, so that version 1.9 equals version 1.10.
+  const stablePath = masked.replace(/0+/g, '0')
+
+  return hash('sha256', url.hostname + stablePath, 'base64url').slice(0, ASSET_KEY_CHARACTERS)
+}
+
+/** A word such as "calendar" has the length of a hash, but no digit or capital. */
+function maskUnlessWord(part: string): string {
+  return /[\dA-Z]/.test(part) ? '#' : part
 }

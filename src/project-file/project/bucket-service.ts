@@ -1,6 +1,7 @@
 /* Turns a service with the key `bucket` into the keys that any other service has. */
 import { codeOf, messageOf } from '../../base/errors.ts'
 import { toSnakeCase } from '../../base/json/field-names.ts'
+import { mapStrings, stringsIn } from '../../base/json/nested-strings.ts'
 import { BUCKET_COPIES, BUCKET_DEADLINE_MS, BUCKET_SECRETS, BUCKET_SECRET_DIGITS } from '../../base/services/buckets.ts'
 import type { Session } from '../../client/session/connect.ts'
 import type { Manifest } from '../../service/index.ts'
@@ -94,11 +95,15 @@ export function originPlaceholder(key: string): string {
 
 /** Returns the keys of the buckets whose {@link originPlaceholder} a service has. */
 export function neededOrigins(keys: ResolvedKeys): string[] {
-  return [...new Set(Array.from(JSON.stringify(keys).matchAll(ORIGIN_PLACEHOLDER), ([, key = '']) => key))]
+  const placeholders = stringsIn(keys).flatMap((text) => [...text.matchAll(ORIGIN_PLACEHOLDER)])
+  const buckets = placeholders.map(([, bucket = '']) => bucket)
+  return [...new Set(buckets)]
 }
 
+/** Replaces the {@link originPlaceholder} of one bucket in all of a service's values. */
 export function withOrigin(keys: ResolvedKeys, bucket: string, origin: string): ResolvedKeys {
-  return JSON.parse(JSON.stringify(keys).replaceAll(originPlaceholder(bucket), origin)) as ResolvedKeys
+  const placeholder = originPlaceholder(bucket)
+  return mapStrings(keys, (text) => text.replaceAll(placeholder, origin))
 }
 
 /** Returns the keys that run a bucket with its manifest. */

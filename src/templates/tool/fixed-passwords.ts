@@ -1,4 +1,5 @@
-import { mapStrings, type TemplateService } from './template-compose.ts'
+import { stringsIn } from '../../base/json/nested-strings.ts'
+import type { TemplateService } from './template-compose.ts'
 import type { TemplateSecrets } from './template-secrets.ts'
 import { newPassword } from './template-settings.ts'
 
@@ -36,8 +37,7 @@ export function replaceFixedPasswords(
     ...places.map(valueAt).filter((value) => /(pass(word)?|pwd)\W*[=:] ?\S/i.test(value) && !value.includes('@')),
   ]
   for (const { command, entrypoint, healthcheck } of Object.values(services)) {
-    const words: string[] = []
-    mapStrings([command, entrypoint, healthcheck], (text) => String(words.push(text)))
+    const words = stringsIn([command, entrypoint, healthcheck])
     // Its arguments are names, which often equal the password.
     elsewhere.push(words.join(' ').replace(/pg_isready[^;&|\n]*/g, ''))
   }

@@ -1,6 +1,7 @@
 /* Reads a template's Compose file, and makes it independent of the variables and files of the computer that deploys it. */
 import { parse } from 'yaml'
 import { z } from 'zod'
+import { mapStrings } from '../../base/json/nested-strings.ts'
 import { interpolate, type Variables } from './interpolate.ts'
 import { parseFile } from './template-settings.ts'
 
@@ -51,14 +52,6 @@ const COMPOSE = z.object({
 
 export type TemplateService = z.infer<typeof SERVICE> & { environment?: Record<string, string> }
 export type TemplateCompose = Omit<z.infer<typeof COMPOSE>, 'services'> & { services: Record<string, TemplateService> }
-
-/** Returns a copy in which each string, but no key, is changed. */
-export function mapStrings<Value>(value: Value, change: (text: string) => string): Value {
-  if (typeof value === 'string') return change(value) as Value
-  if (typeof value !== 'object' || value === null) return value
-  if (Array.isArray(value)) return value.map((item: unknown) => mapStrings(item, change)) as Value
-  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, mapStrings(item, change)])) as Value
-}
 
 /** @param env the template's `.env` @returns the file with literal strings */
 export function readCompose(yaml: string, env: ReadonlyMap<string, string>, variables: Variables): TemplateCompose {

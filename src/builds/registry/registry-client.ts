@@ -6,6 +6,7 @@ import { cutText } from '../../base/text/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import { isLoopback } from '../../base/net/is-loopback.ts'
 import { tryParseJson } from '../../base/json/parse-json.ts'
+import { proxySettings } from '../../base/net/proxy-settings.ts'
 import { retryAfterMsOf } from '../../base/net/retry-after.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
 import { VERSION } from '../../base/version.ts'
@@ -85,15 +86,16 @@ export class RegistryClient {
     const url = new URL(`https://${reference.host === DOCKER_HUB ? DOCKER_HUB_API : reference.host}`)
     this.#origin = url.origin
     this.#isLocal = isLoopback(url.hostname)
-    const variable = (name: string): string =>
-      context.environment[name] || context.environment[name.toUpperCase()] || ''
-    const proxy = variable('https_proxy').replace(/^(?!\w+:\/\/)(?=.)/, 'http://')
+
+    const settings = proxySettings(context.environment)
+    const proxy = settings.httpsProxy
     if (proxy && !this.#isLocal && !/^https?:$/.test(URL.parse(proxy)?.protocol ?? ''))
       throw this.#failure('HTTPS_PROXY is not an HTTP or HTTPS URL. Correct it')
+    this.#hasProxy = URL.canParse(proxy)
+
     const local = new Agent({ connect: { rejectUnauthorized: false } })
-    const proxies = { httpProxy: '', httpsProxy: URL.canParse(proxy) ? proxy : '', noProxy: variable('no_proxy') }
-    this.#hasProxy = proxies.httpsProxy !== ''
-    this.#agents = { local, remote: new EnvHttpProxyAgent(proxies) }
+    const remote = new EnvHttpProxyAgent({ ...settings, httpsProxy: this.#hasProxy ? proxy : '' })
+    this.#agents = { local, remote }
   }
 
   /** @param version a tag or a digest */

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { EnvHttpProxyAgent, fetch } from 'undici'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import { isLoopback } from '../../base/net/is-loopback.ts'
+import { proxySettings } from '../../base/net/proxy-settings.ts'
 import type { Architecture } from '../../base/system/architecture.ts'
 import { BUNDLE_LIMITS } from '../../bundles/index.ts'
 import { extractNodejs, type NodejsBinary } from './nodejs-archive.ts'
@@ -116,11 +117,8 @@ export class NodejsDownloads {
   }
 
   #createDispatcher(): EnvHttpProxyAgent {
-    const variable = (name: string): string => this.#environment[name] || this.#environment[name.toUpperCase()] || ''
     return new EnvHttpProxyAgent({
-      httpProxy: '',
-      httpsProxy: variable('https_proxy').replace(/^(?!\w+:\/\/)(?=.)/, 'http://'),
-      noProxy: variable('no_proxy'),
+      ...proxySettings(this.#environment),
       headersTimeout: SILENCE_MS_MAX,
       bodyTimeout: SILENCE_MS_MAX,
     })

@@ -1,6 +1,6 @@
 import { plural } from '../../base/text/plural.ts'
 import { withVersion } from '../../deploy/contract/deployment.ts'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
@@ -14,6 +14,7 @@ import { packBundle, packImage } from '../../builds/packing/pack-bundle.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
 import type { Manifest } from '../../service/index.ts'
 import type { CliContext } from '../../client/context.ts'
+import { createTemporaryFolder } from '../../client/temporary-folder.ts'
 import { canRedraw, createLiveText } from '../../client/terminal/live-text.ts'
 import { progressBar } from '../../base/text/progress-bar.ts'
 import { plain } from '../../client/terminal/style.ts'
@@ -151,14 +152,11 @@ export async function packThenUpload(
     worded?: ((text: string) => string) | undefined
   } = {},
 ): Promise<UploadedBundle | undefined> {
-  const temporary = mkdtempSync(join(tmpdir(), 'p2p-bundle-'))
-  const removeTemporary = () => rmSync(temporary, { recursive: true, force: true })
-  // A closed pipe or a second Ctrl-C exits the process without running `finally`.
-  process.once('exit', removeTemporary)
+  using temporary = createTemporaryFolder('p2p-bundle-')
   const interruption = cli.interruption()
   const { signal } = interruption
   try {
-    const file = join(temporary, 'bundle')
+    const file = join(temporary.path, 'bundle')
     const packed = await pack(file, signal, true)
     const { manifest, patch } = packed
     if (manifest.manifest.pythonService) await requirePythonRelease(session)
@@ -198,8 +196,6 @@ export async function packThenUpload(
     return undefined
   } finally {
     interruption.dispose()
-    process.off('exit', removeTemporary)
-    removeTemporary()
   }
 }
 

@@ -1,6 +1,5 @@
-import { mkdtempSync, rmSync, statSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { basename, join, resolve } from 'node:path'
+import { statSync } from 'node:fs'
+import { basename, resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
 import type { ApiRollout } from '../../../api/types.ts'
 import { DEPLOYED_SERVICE } from '../../../base/services/bounds.ts'
@@ -22,6 +21,7 @@ import {
   withConnection,
   withOutput,
 } from '../../../client/options.ts'
+import { createTemporaryFolder } from '../../../client/temporary-folder.ts'
 import { show } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { callMethod } from '../../../client/session/call-method.ts'
@@ -100,17 +100,9 @@ async function upgrade(cli: CliContext, file: string | undefined, flags: Flags):
 
   // Suppress the usual notice that the CLI is outdated, because this command prints a similar notice when it finishes.
   const session = await connect(cli, flags, async () => {})
-  const directory = mkdtempSync(join(tmpdir(), 'p2p-upgrade-'))
-  const removeDirectory = (): void => rmSync(directory, { recursive: true, force: true })
-  // A closed pipe or a second Ctrl-C exits the process without running `finally`.
-  process.once('exit', removeDirectory)
-  try {
-    const target = await readTarget(cli, { tarball, nodejs: flags.nodejs, directory })
-    return target ? await upgradeTo(cli, session, { ...target, file }, flags) : INTERRUPTED
-  } finally {
-    process.off('exit', removeDirectory)
-    removeDirectory()
-  }
+  using temporary = createTemporaryFolder('p2p-upgrade-')
+  const target = await readTarget(cli, { tarball, nodejs: flags.nodejs, directory: temporary.path })
+  return target ? await upgradeTo(cli, session, { ...target, file }, flags) : INTERRUPTED
 }
 
 interface Target {

@@ -164,6 +164,8 @@ const PROGRAM = {
   target: 'node24',
   conditions: ['source'],
   external: EXTERNAL,
+  // Its main file is UMD, whose calls of `require` esbuild cannot follow.
+  alias: { 'jsonc-parser': join(root, 'node_modules/jsonc-parser/lib/esm/main.js') },
   plugins: [usedOfBuiltins, versionOutside, withoutUnused, englishLocaleOnly, namesOfPackages, zod3Names, scriptFiles],
   banner: { js: REQUIRE_BANNER },
   legalComments: 'none',

@@ -58,6 +58,13 @@ test("an existing server keeps the user's settings, but not a token", async (t) 
   assert.deepEqual(after.mcpServers.p2p, { ...own, env: { A: '1', ...CLUSTER, P2P_TOKEN: '${P2P_AGENT_TOKEN}' } })
 })
 
+test('of two equal JSON keys, the one that clients read is edited', async (t) => {
+  const before = '{"mcpServers":{"p2p":{"env":{"P2P_TOKEN":"unread","P2P_TOKEN":"P2PP1-a"}}}}'
+  const after = JSON.parse(await edited(t, CLIENTS.claude, before))
+
+  assert.equal(after.mcpServers.p2p.env.P2P_TOKEN, '${P2P_AGENT_TOKEN}')
+})
+
 test('TOML keeps everything around the server', async (t) => {
   const head = '\uFEFF# mine\r\nnotes = """\r\n[mcp_servers.p2p]\r\n"""\r\n'
   const own =

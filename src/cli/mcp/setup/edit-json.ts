@@ -1,16 +1,8 @@
 /* Edits JSON that may have comments and trailing commas, and leaves the rest of its text as it is. */
 import { isDeepStrictEqual } from 'node:util'
+import { type Node, parseTree } from 'jsonc-parser'
 import { blankJsonComments } from '../../../base/text/json-comments.ts'
 import { isTable, type Table } from './table.ts'
-
-/** A string, a punctuation mark, or a number or keyword. */
-const TOKEN = /"(?:[^"\\]|\\.)*"|[{}[\]:,]|[^\s{}[\]:,]+/g
-
-/** The place of a value in the text. `end` is exclusive. */
-interface Span {
-  start: number
-  end: number
-}
 
 /** @throws {Error} which does not quote the text, because it may hold credentials */
 export function parseJson(text: string): unknown {
@@ -22,33 +14,37 @@ export function parseJson(text: string): unknown {
   }
 }
 
-/** Merges values into the text of a valid JSON object, at every depth. New lines end with `newline`. */
+/**
+ * Merges values into the text of a valid JSON object, at every depth. New lines end with `newline`. The library's own `modify` would reformat
+ * the user's lines, and edit the first of two equal keys although clients read the last.
+ */
 export function mergeIntoJson(text: string, values: Table, newline: string): string {
   const indent = /^[ \t]+(?=")/m.exec(text)?.[0] ?? '  '
   let edited = text
-  merge(blankJsonComments(text).indexOf('{'), values, 1)
+  merge([], values)
   return edited
 
-  function merge(objectStart: number, table: Table, depth: number): void {
+  function merge(path: string[], table: Table): void {
+    const depth = path.length + 1
     for (const [key, value] of Object.entries(table)) {
-      const members = membersOf(edited, objectStart)
-      const span = members.get(key)
-      if (!span) {
+      const object = path.reduce(memberOf, parseTree(edited)) as Node
+      const node = memberOf(object, key)
+      if (!node) {
         // As the first member, it separates no other member from its comment.
         const member = `${lineAt(depth)}${JSON.stringify(key)}: ${format(value, depth)}`
-        const ending = members.size > 0 ? ',' : lineAt(depth - 1)
-        replace({ start: objectStart + 1, end: objectStart + 1 }, member + ending)
+        const ending = object.children?.length ? ',' : lineAt(depth - 1)
+        replace({ offset: object.offset + 1, length: 0 }, member + ending)
         continue
       }
 
-      const current = parseJson(edited.slice(span.start, span.end))
-      if (isTable(current) && isTable(value)) merge(span.start, value, depth + 1)
-      else if (!isDeepStrictEqual(current, value)) replace(span, format(value, depth))
+      const current = parseJson(edited.slice(node.offset, node.offset + node.length))
+      if (isTable(current) && isTable(value)) merge([...path, key], value)
+      else if (!isDeepStrictEqual(current, value)) replace(node, format(value, depth))
     }
   }
 
-  function replace({ start, end }: Span, replacement: string): void {
-    edited = edited.slice(0, start) + replacement + edited.slice(end)
+  function replace({ offset, length }: Pick<Node, 'offset' | 'length'>, replacement: string): void {
+    edited = edited.slice(0, offset) + replacement + edited.slice(offset + length)
   }
 
   function format(value: unknown, depth: number): string {
@@ -60,30 +56,8 @@ export function mergeIntoJson(text: string, values: Table, newline: string): str
   }
 }
 
-/** Locates the values of the object whose brace is at `objectStart`. As in `JSON.parse`, the last of two equal keys wins. */
-function membersOf(text: string, objectStart: number): Map<string, Span> {
-  const members = new Map<string, Span>()
-  let depth = 0
-  let member: RegExpExecArray[] = []
-
-  for (const token of blankJsonComments(text).matchAll(TOKEN)) {
-    if (token.index <= objectStart) continue
-
-    const [word] = token
-    const endsMember = depth === 0 && (word === ',' || word === '}')
-    if (!endsMember) {
-      if (word === '{' || word === '[') depth++
-      if (word === '}' || word === ']') depth--
-      member.push(token)
-      continue
-    }
-
-    const [key, _colon, first] = member
-    const last = member.at(-1)
-    if (key && first && last)
-      members.set(JSON.parse(key[0]) as string, { start: first.index, end: last.index + last[0].length })
-    if (word === '}') break
-    member = []
-  }
-  return members
+/** Returns the value of an object's member. As in `JSON.parse`, the last of two equal keys wins. */
+function memberOf(object: Node | undefined, key: string): Node | undefined {
+  const property = object?.children?.findLast(({ children }) => children?.[0]?.value === key)
+  return property?.children?.[1]
 }

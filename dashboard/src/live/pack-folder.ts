@@ -1,3 +1,4 @@
+import { TAR_BLOCK_BYTES } from '../../../src/base/binary/tar-block.ts'
 import { nearServiceName } from '../../../src/base/services/service-name.ts'
 import { UNVERSIONED } from '../../../src/bundles/contract/artifact.ts'
 import { credentialIn } from '../../../src/service/definition/credential-content.ts'
@@ -7,7 +8,7 @@ import { findServerCode, serverCodeText } from '../../../src/service/definition/
 import { isWebAppManifest } from '../../../src/service/definition/web-app-manifest.ts'
 import { BUNDLE_MANIFEST_NAME, exclusionOf } from '../../../src/bundles/archive/exclusions.ts'
 import { versionInPython, versionInSource } from '../../../src/builds/packing/version-in-source.ts'
-import { TAR_BLOCK_BYTES, tarHeader } from '../../../src/bundles/archive/tar-header.ts'
+import { tarHeader, tarPadding } from '../../../src/bundles/archive/tar-header.ts'
 
 /** A file in a folder that the user dropped or selected. */
 export interface FolderFile {
@@ -173,12 +174,16 @@ async function pack(
     })),
   )
   const head = new TextEncoder().encode(JSON.stringify({ format: 1, ...metadata, files: listed }))
-  const parts: Uint8Array[] = [tarHeader(BUNDLE_MANIFEST_NAME, head.byteLength, false), head, padding(head.byteLength)]
+  const parts: Uint8Array[] = [
+    tarHeader(BUNDLE_MANIFEST_NAME, head.byteLength, false),
+    head,
+    tarPadding(head.byteLength),
+  ]
   contents.forEach(({ path, bytes }, index) => {
     parts.push(
       tarHeader(path, bytes.byteLength, listed[index]?.isExecutable ?? false),
       bytes,
-      padding(bytes.byteLength),
+      tarPadding(bytes.byteLength),
     )
   })
   parts.push(new Uint8Array(2 * TAR_BLOCK_BYTES))
@@ -192,10 +197,6 @@ async function pack(
     digest: await sha256(bytes),
     bytes,
   }
-}
-
-function padding(sizeBytes: number): Uint8Array {
-  return new Uint8Array(-sizeBytes & (TAR_BLOCK_BYTES - 1))
 }
 
 async function sha256(bytes: Uint8Array<ArrayBuffer>): Promise<string> {

@@ -1,5 +1,6 @@
 import { createHash, type Hash, hash as hashOnce } from 'node:crypto'
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import { TAR_BLOCK_BYTES } from '../../base/binary/tar-block.ts'
 import type { BundleSegment } from '../contract/artifact-uploads.ts'
 import type { ArtifactDigest } from '../contract/artifact.ts'
 import { bundleError } from './bundle-error.ts'
@@ -16,7 +17,7 @@ import { ByteStreamReader } from './byte-reader.ts'
 import { unexpectedEntry } from './unexpected-entry.ts'
 import { inflate, inflateAhead, MeasuredSource } from './inflate.ts'
 import { checkSegmentCount, idOfFiles, notASegment, peekHeader } from './segments.ts'
-import { TAR_BLOCK_BYTES, tarEntryBytes, tarHeader } from './tar-header.ts'
+import { tarEntryBytes, tarHeader } from './tar-header.ts'
 
 export interface ReadBundleOptions {
   /** Expected SHA-256 of the bytes. */

@@ -1,7 +1,7 @@
+import { readField, TAR_FIELDS, type TarField, tarChecksum } from '../../base/binary/tar-block.ts'
 import { bundleError } from './bundle-error.ts'
 import type { BundleFile, BundleManifest } from './bundle-manifest.ts'
 import { nameFault } from './entry-name.ts'
-import { TAR_BLOCK_BYTES, tarChecksum } from './tar-header.ts'
 
 /** Entry types other than regular files, by type flag (POSIX pax, GNU tar), with the reason each is rejected. */
 const KINDS: Readonly<Record<string, readonly [reason: string, sentence: string]>> = {
@@ -78,21 +78,15 @@ function headerFields(header: Uint8Array): {
   sizeBytes: number
   checksum: number
 } {
-  const block = Buffer.from(header.buffer, header.byteOffset, TAR_BLOCK_BYTES)
-  const text = (from: number, length: number): string => {
-    const field = block.subarray(from, from + length)
-    const end = field.indexOf(0)
-    return field.subarray(0, end < 0 ? length : end).toString('utf8')
-  }
-  const number = (from: number, length: number): number => Number.parseInt(text(from, length).trim(), 8)
-  const prefix = text(345, 155)
-  const name = text(0, 100)
-  const flag = block[156] ?? 0
+  const text = (field: TarField): string => Buffer.from(readField(header, field), 'latin1').toString()
+  const number = (field: TarField): number => Number.parseInt(text(field), 8)
+  const prefix = text(TAR_FIELDS.prefix)
+  const name = text(TAR_FIELDS.name)
   return {
     path: prefix === '' ? name : `${prefix}/${name}`,
-    type: flag === 0 ? '0' : String.fromCharCode(flag),
-    mode: number(100, 8),
-    sizeBytes: number(124, 12),
-    checksum: number(148, 8),
+    type: readField(header, TAR_FIELDS.type) || '0',
+    mode: number(TAR_FIELDS.mode),
+    sizeBytes: number(TAR_FIELDS.size),
+    checksum: number(TAR_FIELDS.checksum),
   }
 }

@@ -3,11 +3,12 @@ import type { FileHandle } from 'node:fs/promises'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { crc32, createGzip } from 'node:zlib'
+import { TAR_BLOCK_BYTES } from '../../base/binary/tar-block.ts'
 import type { BaseBundle } from '../contract/artifact-uploads.ts'
 import type { BundleFile } from './bundle-manifest.ts'
 import { BUNDLE_MANIFEST_NAME } from './exclusions.ts'
 import { checkSegmentCount, encodeHeader, idOfFiles, type Reference, SEGMENT_HEADER_BYTES } from './segments.ts'
-import { TAR_BLOCK_BYTES, tarEntryBytes, tarHeader, tarPadding } from './tar-header.ts'
+import { tarEntryBytes, tarHeader, tarPadding } from './tar-header.ts'
 
 /** A part of the archive that is compressed on its own. */
 export interface PlannedSegment {

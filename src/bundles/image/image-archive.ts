@@ -1,5 +1,6 @@
 import { utf8 } from '../../base/binary/bytes.ts'
-import { TAR_BLOCK_BYTES, tarHeader } from '../archive/tar-header.ts'
+import { TAR_BLOCK_BYTES } from '../../base/binary/tar-block.ts'
+import { tarHeader } from '../archive/tar-header.ts'
 import type { StoredLayer } from '../contract/artifact-uploads.ts'
 import { type BundleImage, parseImageConfig } from './bundle-image.ts'
 

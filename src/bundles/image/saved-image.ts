@@ -10,10 +10,10 @@ import { promisify } from 'node:util'
 import { createZstdDecompress, gzip } from 'node:zlib'
 import { z } from 'zod'
 import { formatBytes } from '../../base/binary/bytes.ts'
+import { TAR_BLOCK_BYTES } from '../../base/binary/tar-block.ts'
 import { CliError, messageOf } from '../../base/errors.ts'
 import { tryParseJson } from '../../base/json/parse-json.ts'
 import { plain } from '../../base/text/plain.ts'
-import { TAR_BLOCK_BYTES } from '../archive/tar-header.ts'
 import { type ImageConfig, parseImageConfig } from './bundle-image.ts'
 
 /** `manifest.json`, which Docker also writes next to the OCI layout that it has used since version 25. */

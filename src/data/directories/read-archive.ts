@@ -2,13 +2,14 @@ import { posix } from 'node:path'
 import { pipeline, Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'
 import { formatBytes } from '../../base/binary/bytes.ts'
+import { paddingOf, TAR_BLOCK_BYTES } from '../../base/binary/tar-block.ts'
 import { codeOf, messageOf } from '../../base/errors.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
-import { ByteStreamReader, TAR_BLOCK_BYTES } from '../../bundles/index.ts'
+import { ByteStreamReader } from '../../bundles/index.ts'
 import { freeAfterUse } from './chunks.ts'
 import { type BytePath, quote } from './data-entries.ts'
 import { type DataItem, FORMAT } from './data-stream.ts'
-import { decodeHeader, decodePax, invalidArchive, paddingOf, TAR_TYPES, type TarEntry, untilNul } from './tar-format.ts'
+import { decodeHeader, decodePax, invalidArchive, TAR_TYPES, type TarEntry, untilNul } from './tar-format.ts'
 
 /** Maximum size of a long name or an extended header. */
 const EXTENSION_BYTES_MAX = 1024 * 1024

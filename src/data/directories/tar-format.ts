@@ -2,8 +2,17 @@
  * Tar headers. Writing uses the GNU format; reading also accepts ustar and pax (POSIX.1-2001). Names are handled as bytes, because file
  * names need not be valid UTF-8, which tar libraries assume.
  */
+import {
+  octal,
+  paddingOf,
+  readField,
+  TAR_BLOCK_BYTES,
+  TAR_FIELDS,
+  type TarField,
+  tarChecksum,
+  writeField,
+} from '../../base/binary/tar-block.ts'
 import { DeployError } from '../../base/errors.ts'
-import { TAR_BLOCK_BYTES, tarChecksum } from '../../bundles/index.ts'
 import type { BytePath } from './data-entries.ts'
 
 export const TAR_TYPES = {
@@ -27,9 +36,9 @@ export interface TarEntry {
   gid?: number
 }
 
-const NAME_BYTES = 100
+const NAME_BYTES = TAR_FIELDS.name.length
 const GNU_MAGIC = 'ustar  \0'
-const USTAR_MAGIC = 'ustar\0'
+const USTAR_MAGIC = 'ustar'
 
 /** Returns an entry's header, preceded by extra entries for a long name or link target. */
 export function encodeHeaders(entry: TarEntry): Buffer {
@@ -46,26 +55,20 @@ export function encodeHeaders(entry: TarEntry): Buffer {
   ])
 }
 
-/** Returns the number of bytes between the end of an entry's content and the next header. */
-export function paddingOf(sizeBytes: number): number {
-  return (TAR_BLOCK_BYTES - (sizeBytes % TAR_BLOCK_BYTES)) % TAR_BLOCK_BYTES
-}
-
 /** @returns undefined if the block is not a valid header */
 export function decodeHeader(block: Buffer): TarEntry | undefined {
-  const text = (at: number, length: number): string => untilNul(block.toString('latin1', at, at + length))
-  const prefix = block.toString('latin1', 257, 263) === USTAR_MAGIC ? text(345, 155) : ''
+  const prefix = readField(block, TAR_FIELDS.magic) === USTAR_MAGIC ? readField(block, TAR_FIELDS.prefix) : ''
   const entry = {
-    type: text(156, 1) || TAR_TYPES.file,
-    path: `${prefix}${prefix && '/'}${text(0, NAME_BYTES)}`,
-    target: text(157, NAME_BYTES),
-    mode: readNumber(block.subarray(100, 108)) & 0o7777,
-    uid: readNumber(block.subarray(108, 116)) || 0,
-    gid: readNumber(block.subarray(116, 124)) || 0,
-    sizeBytes: readNumber(block.subarray(124, 136)),
-    modifiedMs: readNumber(block.subarray(136, 148)) * 1_000,
+    type: readField(block, TAR_FIELDS.type) || TAR_TYPES.file,
+    path: `${prefix}${prefix && '/'}${readField(block, TAR_FIELDS.name)}`,
+    target: readField(block, TAR_FIELDS.target),
+    mode: readNumber(block, TAR_FIELDS.mode) & 0o7777,
+    uid: readNumber(block, TAR_FIELDS.uid) || 0,
+    gid: readNumber(block, TAR_FIELDS.gid) || 0,
+    sizeBytes: readNumber(block, TAR_FIELDS.size),
+    modifiedMs: readNumber(block, TAR_FIELDS.modified) * 1_000,
   }
-  return readNumber(block.subarray(148, 156)) === tarChecksum(block) && isValid(entry) ? entry : undefined
+  return readNumber(block, TAR_FIELDS.checksum) === tarChecksum(block) && isValid(entry) ? entry : undefined
 }
 
 /** Returns the fields that a pax extended header overrides. @throws {DeployError} P2P_DEPLOY_INVALID */
@@ -101,31 +104,32 @@ function isValid({ sizeBytes = 0, modifiedMs = 0 }: Partial<TarEntry>): boolean 
 
 function encodeHeader({ type, path, target, mode, sizeBytes, modifiedMs, uid = 0, gid = 0 }: TarEntry): Buffer {
   const block = Buffer.alloc(TAR_BLOCK_BYTES)
-  block.write(path, 0, NAME_BYTES, 'latin1')
-  writeNumber(block.subarray(100, 108), mode)
-  writeNumber(block.subarray(108, 116), uid)
-  writeNumber(block.subarray(116, 124), gid)
-  writeNumber(block.subarray(124, 136), sizeBytes)
-  writeNumber(block.subarray(136, 148), Math.floor(modifiedMs / 1_000))
-  block.write(type, 156, 'latin1')
-  block.write(target, 157, NAME_BYTES, 'latin1')
-  block.write(GNU_MAGIC, 257, 'latin1')
-  block.write(`${tarChecksum(block).toString(8).padStart(6, '0')}\0 `, 148, 'latin1')
+  writeField(block, TAR_FIELDS.name, path.slice(0, NAME_BYTES))
+  writeNumber(block, TAR_FIELDS.mode, mode)
+  writeNumber(block, TAR_FIELDS.uid, uid)
+  writeNumber(block, TAR_FIELDS.gid, gid)
+  writeNumber(block, TAR_FIELDS.size, sizeBytes)
+  writeNumber(block, TAR_FIELDS.modified, Math.floor(modifiedMs / 1_000))
+  writeField(block, TAR_FIELDS.type, type)
+  writeField(block, TAR_FIELDS.target, target.slice(0, NAME_BYTES))
+  writeField(block, TAR_FIELDS.magic, GNU_MAGIC)
+  writeField(block, TAR_FIELDS.checksum, `${octal(tarChecksum(block), 6)}\0 `)
   return block
 }
 
 /** Writes octal digits. Negative numbers and sizes from 8 GiB are written in base 256, marked by the highest bit. */
-function writeNumber(field: Buffer, value: number): void {
-  const digits = value.toString(8).padStart(field.length - 1, '0')
-  if (value >= 0 && digits.length < field.length) field.write(digits, 'latin1')
-  else {
-    field.fill(value < 0 ? 0xff : 0).writeBigInt64BE(BigInt(value), field.length - 8)
-    field.writeUInt8(value < 0 ? 0xff : 0x80, 0)
-  }
+function writeNumber(block: Buffer, field: TarField, value: number): void {
+  const { offset, length } = field
+  const digits = octal(value, length - 1)
+  if (value >= 0 && digits.length < length) return writeField(block, field, digits)
+
+  block.fill(value < 0 ? 0xff : 0, offset, offset + length)
+  block.writeBigInt64BE(BigInt(value), offset + length - 8)
+  block.writeUInt8(value < 0 ? 0xff : 0x80, offset)
 }
 
-function readNumber(field: Buffer): number {
-  if (field.readUInt8(0) & 0x80) return Number(field.readBigInt64BE(field.length - 8))
-  const digits = untilNul(field.toString('latin1')).trim()
+function readNumber(block: Buffer, field: TarField): number {
+  if (block.readUInt8(field.offset) & 0x80) return Number(block.readBigInt64BE(field.offset + field.length - 8))
+  const digits = readField(block, field).trim()
   return /^[0-7]*$/.test(digits) ? Number.parseInt(digits || '0', 8) : Number.NaN
 }

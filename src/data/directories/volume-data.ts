@@ -1,14 +1,15 @@
 import { lstat, mkdir, realpath, unlink } from 'node:fs/promises'
 import { basename, dirname, join, posix } from 'node:path'
+import { paddingOf, TAR_BLOCK_BYTES } from '../../base/binary/tar-block.ts'
 import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
 import type { EngineFiles } from '../../runtime/index.ts'
-import { ByteStreamReader, TAR_BLOCK_BYTES } from '../../bundles/index.ts'
+import { ByteStreamReader } from '../../bundles/index.ts'
 import { disksOf, removeData } from './data-disks.ts'
 import { type BytePath, bytePathOf, namesIn, pathIn, quote } from './data-entries.ts'
 import { archiveError, decompress, headers, innerPath } from './read-archive.ts'
 import { syncFileSystem } from './receive-data.ts'
-import { encodeHeaders, invalidArchive, paddingOf, TAR_TYPES, type TarEntry } from './tar-format.ts'
+import { encodeHeaders, invalidArchive, TAR_TYPES, type TarEntry } from './tar-format.ts'
 
 /** Measuring reads all the data, so it stops early and returns a lower bound. */
 const MEASURE_MS_MAX = 20_000

@@ -1,7 +1,8 @@
 import { constants, type FileHandle, open, realpath, stat } from 'node:fs/promises'
 import { posix } from 'node:path'
+import { paddingOf, TAR_BLOCK_BYTES } from '../../base/binary/tar-block.ts'
 import { DeployError } from '../../base/errors.ts'
-import { CHUNK_BYTES_MAX, TAR_BLOCK_BYTES } from '../../bundles/index.ts'
+import { CHUNK_BYTES_MAX } from '../../bundles/index.ts'
 import {
   attributesOf,
   type BytePath,
@@ -14,7 +15,7 @@ import {
 } from './data-entries.ts'
 import type { TreeItem } from './data-tree.ts'
 import { isLinkInside } from './read-archive.ts'
-import { encodeHeaders, paddingOf, TAR_TYPES, type TarEntry } from './tar-format.ts'
+import { encodeHeaders, TAR_TYPES, type TarEntry } from './tar-format.ts'
 
 export interface ArchiveOptions {
   /** Receives the content of all files in turn, so that reading makes no garbage. Each chunk is then valid only until the next is requested. */

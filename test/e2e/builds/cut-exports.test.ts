@@ -1,4 +1,5 @@
 /* Cuts what real engines export. A cut must end in an error with cause and fix, and never in a part of an image or a file. */
+import { TAR_BLOCK_BYTES } from '../../../src/base/binary/tar-block.ts'
 import { busyboxImage, NO_ENGINE, startBuilder, startEngine, type TestEngine } from '../support/engine.ts'
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -13,7 +14,6 @@ import { type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { gunzipSync } from 'node:zlib'
 import { extractLayers } from '../../../src/builds/dockerfile/build-tasks.ts'
-import { TAR_BLOCK_BYTES } from '../../../src/bundles/index.ts'
 import { systemClock } from '../../../src/platform/index.ts'
 import { readContainerFile } from '../../../src/runtime/containers/container-files.ts'
 import { EngineClient } from '../../../src/runtime/index.ts'

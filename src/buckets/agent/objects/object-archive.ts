@@ -1,12 +1,13 @@
 /* A backup of a bucket is a tar archive with two entries for each object. docs/reference/service-backups.md describes it. */
 import { hash } from 'node:crypto'
 import { z } from 'zod'
+import { paddingOf, TAR_BLOCK_BYTES } from '../../../base/binary/tar-block.ts'
 import { tryParseJson } from '../../../base/json/parse-json.ts'
 import { isoTime } from '../../../base/time.ts'
-import { ByteStreamReader, TAR_BLOCK_BYTES } from '../../../bundles/index.ts'
+import { ByteStreamReader } from '../../../bundles/index.ts'
 import { bytePathOf } from '../../../data/directories/data-entries.ts'
 import { archiveError, headers as tarEntries } from '../../../data/directories/read-archive.ts'
-import { encodeHeaders, invalidArchive, paddingOf, TAR_TYPES } from '../../../data/directories/tar-format.ts'
+import { encodeHeaders, invalidArchive, TAR_TYPES } from '../../../data/directories/tar-format.ts'
 import { type BucketObject, STORED_HEADER } from './object-client.ts'
 import { type Content, HEADER_BYTES_MAX } from './s3-connection.ts'
 

@@ -1,7 +1,7 @@
 import { z } from 'zod'
+import { TAR_BLOCK_BYTES } from '../../../base/binary/tar-block.ts'
 import { messageOf } from '../../../base/errors.ts'
 import type { WriteChunk } from '../../../base/binary/bytes.ts'
-import { TAR_BLOCK_BYTES } from '../../../bundles/index.ts'
 import { type LogDamage, PRUNED_MAX, type TaskOf, type TaskResult } from '../../../backups/contract/backup-task.ts'
 import { essential, expiredPieces, type LogPiece, nextPiece, piecesToReplay, spansOf } from './log-pieces.ts'
 import { factsOf, type ScriptRunner } from '../service-script.ts'

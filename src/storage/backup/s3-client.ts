@@ -1,17 +1,15 @@
-import { Buffer } from 'node:buffer'
+import type { Buffer } from 'node:buffer'
 import { createHash, hash } from 'node:crypto'
-import http, { type IncomingHttpHeaders } from 'node:http'
-import https from 'node:https'
+import type { IncomingHttpHeaders } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { AwsV4Signer } from 'aws4fetch'
 import { backoffMs } from '../../base/async/backoff.ts'
 import { cutText } from '../../base/text/cut-text.ts'
-import { endInSlices } from '../../base/async/end-in-slices.ts'
+import { percentDecode } from '../../base/text/percent-decode.ts'
 import { messageOf, StorageError } from '../../base/errors.ts'
 import { retryAfterMsOf } from '../../base/net/retry-after.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
 import { VERSION } from '../../base/version.ts'
-import { xmlRoot, xmlValues } from './s3-xml.ts'
+import { encodeKey, encodeQuery, readBody, sendRequest, signHeaders, xmlRoot, xmlValues } from '../../s3/index.ts'
 
 export interface S3ClientOptions {
   bucket: string
@@ -138,32 +136,36 @@ export class S3Client {
     }
   }
 
-  async #sendOnce({ method, key, query = {}, body }: S3Request): Promise<S3Response> {
-    const { accessKeyId, secretAccessKey, sessionToken, idleTimeoutMs = IDLE_TIMEOUT_MS } = this.#options
-    const path = key === undefined ? '' : `/${key.split('/').map(encode).join('/')}`
-    const url = new URL(bucketUrl({ ...this.#options, endpoint: this.#endpoint }) + path)
-    url.search = Object.entries(query)
-      .map((pair) => pair.map(encode).join('='))
-      .join('&')
-    const signer = new AwsV4Signer({
-      method,
-      url: url.href,
-      headers: {
-        'user-agent': `p2p-core/${VERSION}`,
-        'x-amz-content-sha256': hash('sha256', body ?? '', 'hex'),
-        // Object Lock requires a checksum, and this is the only one that every provider accepts.
-        ...(body && { 'content-md5': createHash('md5').update(body).digest('base64') }),
-      },
-      accessKeyId,
-      secretAccessKey,
-      ...(sessionToken !== undefined && { sessionToken }),
-      service: 's3',
-      region: this.#region,
-      datetime: new Date(Date.now() + this.#clockOffsetMs).toISOString().replace(/[:-]|\.\d+/g, ''),
-    })
-    const headers = Object.fromEntries((await signer.sign()).headers)
+  async #sendOnce(request: S3Request): Promise<S3Response> {
+    const { method, key, body } = request
+    const { accessKeyId, secretAccessKey, onProgress, idleTimeoutMs = IDLE_TIMEOUT_MS } = this.#options
+    const sessionToken = this.#options.sessionToken?.trim()
+    const bucket = bucketUrl({ ...this.#options, endpoint: this.#endpoint })
+    const { origin, host, pathname } = new URL(key === undefined ? bucket : `${bucket}/${encodeKey(key)}`)
+    const query = encodeQuery(request.query)
+
+    const own = {
+      host,
+      'x-amz-content-sha256': hash('sha256', body ?? '', 'hex'),
+      ...(sessionToken && { 'x-amz-security-token': sessionToken }),
+      // Object Lock requires a checksum, and this is the only one that every provider accepts.
+      ...(body && { 'content-md5': createHash('md5').update(body).digest('base64') }),
+    }
+    // The endpoint may have a path, which the user has encoded in any way.
+    const signedPath = encodeKey(percentDecode(pathname) ?? pathname)
+    const wallMs = Date.now() + this.#clockOffsetMs
+    const signer = { accessKeyId, secretAccessKey, region: this.#region, wallMs, collapsesSpaces: true }
+    const signed = signHeaders({ method, path: signedPath, query, headers: own }, signer)
+    const headers = { ...signed, 'user-agent': `p2p-core/${VERSION}`, ...(body && { 'content-length': body.length }) }
+
+    const idle = { timeoutMs: idleTimeoutMs, message: `no response for ${idleTimeoutMs / 1_000} s` }
     const bytesMax = method === 'GET' && key !== undefined ? OBJECT_BYTES_MAX : DOCUMENT_BYTES_MAX
-    return exchange(url, { method, headers, timeout: idleTimeoutMs }, body, bytesMax, this.#options.onProgress)
+    const outgoing = { method, origin, path: pathname, query, headers, body, idle, onProgress, agent: false }
+    return sendRequest(outgoing, async (response) => ({
+      status: response.statusCode ?? 0,
+      headers: response.headers,
+      body: await readBody(response, bytesMax, onProgress),
+    }))
   }
 
   /**
@@ -243,11 +245,6 @@ export function regionalEndpoint(endpoint: string, region: string): string {
   return AMAZON.test(regional) ? regional : endpoint
 }
 
-/** Percent-encodes everything except the unreserved characters, as Signature Version 4 does. */
-function encode(text: string): string {
-  return encodeURIComponent(text).replace(/[!'()*]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`)
-}
-
 /** @returns undefined for a success. S3 may also report an error in the body of a 200 response. */
 function failureOf({ status, headers, body }: S3Response): S3Failure | undefined {
   const text = body.toString('utf8', 0, ERROR_BYTES_READ)
@@ -258,43 +255,4 @@ function failureOf({ status, headers, body }: S3Response): S3Failure | undefined
   const region =
     headers['x-amz-bucket-region']?.toString() ?? xmlValues(text, 'Region')[0] ?? /expecting '(.+?)'/.exec(message)?.[1]
   return { status, headers, code, message, region }
-}
-
-/** One HTTP request, without redirects. `options.timeout` limits idle time, so a slow transfer may take as long as it needs. */
-function exchange(
-  url: URL,
-  options: { method: string; headers: Record<string, string>; timeout: number },
-  body: Uint8Array | undefined,
-  bytesMax: number,
-  onProgress: (() => void) | undefined,
-): Promise<S3Response> {
-  return new Promise((resolve, reject) => {
-    const outgoing = (url.protocol === 'https:' ? https : http).request(url, { ...options, agent: false })
-    const fail = (error: Error): void => {
-      reject(error)
-      outgoing.destroy()
-    }
-    outgoing.on('error', fail)
-    outgoing.on('timeout', () => {
-      fail(Object.assign(new Error(`no response for ${options.timeout / 1_000} s`), { code: 'ETIMEDOUT' }))
-    })
-    outgoing.on('response', (incoming) => {
-      const chunks: Buffer[] = []
-      let bytes = 0
-      incoming.on('data', (chunk: Buffer) => {
-        onProgress?.()
-        bytes += chunk.length
-        if (bytes > bytesMax) fail(new Error(`the response is larger than ${bytesMax} bytes`))
-        else chunks.push(chunk)
-      })
-      incoming.on('error', () => {
-        fail(Object.assign(new Error('the connection closed in the middle of the response'), { code: 'ECONNRESET' }))
-      })
-      incoming.on('end', () => {
-        resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body: Buffer.concat(chunks) })
-      })
-    })
-    if (body) outgoing.setHeader('content-length', body.length)
-    endInSlices(outgoing, body, onProgress)
-  })
 }

@@ -1,7 +1,7 @@
 import { StorageError } from '../../base/errors.ts'
+import { xmlRoot, xmlValues } from '../../s3/index.ts'
 import type { BackupDestination } from './backup-destination.ts'
 import { S3Client, type S3ClientOptions } from './s3-client.ts'
-import { xmlRoot, xmlValues } from './s3-xml.ts'
 
 export interface S3Options extends S3ClientOptions {
   /** No leading or trailing slash. May be empty. */

@@ -7,7 +7,8 @@ import { cutText } from '../../../base/text/cut-text.ts'
 import { type Clock, delay } from '../../../base/time.ts'
 import { ByteStreamReader } from '../../../bundles/index.ts'
 import type { ServiceHost, ServiceSpec } from '../../../runtime/index.ts'
-import { type Content, elementIn, S3Connection, S3Refusal, type S3Request, textOf } from './s3-connection.ts'
+import { type S3Content, xmlValues } from '../../../s3/index.ts'
+import { S3Connection, S3Refusal, type S3Request, textOf } from './s3-connection.ts'
 
 /** Parsing a larger page would hold up the event loop. */
 const KEYS_PER_PAGE = 250
@@ -30,7 +31,7 @@ export interface BucketObject {
   parts?: number[] | undefined
   /** When its upload began. Backups before 3.20 lack this, and a server cannot be told it. */
   modifiedMs?: number | undefined
-  content: Content
+  content: S3Content
 }
 
 export interface ListedObject extends ObjectVersion {
@@ -251,7 +252,7 @@ export function awaitedLater<T>(work: Promise<T>): Promise<T> {
 function listedIn(entry: string): ListedObject {
   return {
     key: decodeURIComponent(required(entry, 'Key')),
-    etag: required(entry, 'ETag').replace(/"|&quot;/g, ''),
+    etag: required(entry, 'ETag').replaceAll('"', ''),
     sizeBytes: Number(required(entry, 'Size')),
     modifiedMs: Date.parse(required(entry, 'LastModified')),
   }
@@ -262,7 +263,7 @@ function objectError(action: 'read' | 'store', key: string, cause: unknown): Err
 }
 
 function required(xml: string, name: string): string {
-  const text = elementIn(xml, name)
+  const [text] = xmlValues(xml, name)
   if (text === undefined) throw new Error(`Garage's response has no ${name}`)
   return text
 }

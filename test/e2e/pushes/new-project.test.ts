@@ -33,13 +33,14 @@ const APP = {
     dependencies: { express: 'file:express.tgz', pg: 'file:pg.tgz' },
   }),
   '.npmrc': 'offline=true\n',
+  '.env.example': 'OWNER=\n',
   'app.json': JSON.stringify({
     name: 'guestbook',
     env: { MAIL_API_KEY: { required: true }, TITLE: { value: MARKUP } },
   }),
   'server.js': `const express = require('express')
 const pool = new (require('pg').Pool)({ connectionString: process.env.DATABASE_URL })
-if (!process.env.OWNER) throw new Error('OWNER is required')
+console.log('Run by', process.env.OWNER.trim())
 const app = express().use(express.urlencoded())
 app.get('/', async (_, response) => {
   const { rows } = await pool.query('SELECT text FROM notes')

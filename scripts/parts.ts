@@ -244,7 +244,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'django, psycopg2, tcpdump',
-    usedBy: 'the tutorial',
+    usedBy: 'the Django project',
     isThere: () =>
       ['django-admin', 'tcpdump'].every(hasCommand) &&
       hasPackages(['python3-psycopg2', 'python3-dj-database-url', 'python3-pip']),
@@ -721,7 +721,7 @@ export const PARTS: readonly Part[] = [
   {
     name: 'django wheels',
     tier: 'listed',
-    usedBy: 'the tutorial and the guides',
+    usedBy: 'the Django project and the guides',
     isThere: () => existsSync(downloadedPackages('new-django')),
     debianPackages: [],
     requires: LANGUAGES.python.tools,

@@ -69,7 +69,7 @@ test("the README's two nodes run its service and answer its call", { skip }, asy
 
     const admin = await open(await run('login', '--link'))
     const services = admin.getByRole('region', { name: 'Services outside projects' })
-    await services.getByRole('row', { name: /^greeter 2 of 2/ }).waitFor()
+    await services.getByRole('row', { name: /^prices 2 of 2/ }).waitFor()
     for (const node of ['coordinator-1', 'worker-1']) await admin.getByRole('row', usageOf(node)).waitFor()
 
     for (const name of ['shop', 'blog']) {
@@ -80,7 +80,7 @@ test("the README's two nodes run its service and answer its call", { skip }, asy
     await admin.reload()
     await admin.getByRole('list', { name: 'Projects' }).getByRole('link', { name: 'blog' }).waitFor()
     await services.waitFor()
-    assert.deepEqual(await services.getByRole('table').getByRole('link').allInnerTexts(), ['greeter'])
+    assert.deepEqual(await services.getByRole('table').getByRole('link').allInnerTexts(), ['prices'])
 
     await run('users', 'add', 'ada', '--role', 'operator', '--project', 'shop', '--password')
     const member = await open(admin.url())
@@ -89,6 +89,6 @@ test("the README's two nodes run its service and answer its call", { skip }, asy
     await member.keyboard.press('Enter')
     await member.getByRole('list', { name: 'Projects' }).getByRole('link', { name: 'shop' }).waitFor()
     await member.getByRole('row', usageOf('worker-1')).waitFor()
-    assert.doesNotMatch(await member.locator('main').innerText(), /greeter|blog|Services/)
+    assert.doesNotMatch(await member.locator('main').innerText(), /prices|blog|Services/)
   })
 })

@@ -4,223 +4,85 @@
  */
 import '../support/own-network.ts'
 import assert from 'node:assert/strict'
-import { execFile, execFileSync, spawn } from 'node:child_process'
+import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
-import {
-  chmodSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
-import { tmpdir } from 'node:os'
-import { delimiter, dirname, join } from 'node:path'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { promisify } from 'node:util'
-import { RESTIC } from '../../../scripts/parts.ts'
-import { findCommand } from '../../../src/runtime/processes/system-tools.ts'
-import { P2P } from '../support/node-process.ts'
-import { useWheels } from '../support/django-wheels.ts'
-import { isLeftOut } from '../support/left-out.ts'
-import { POSTGRES_PROGRAM } from '../support/server-programs.ts'
+import { openTerminals, stepsOf } from '../support/walkthrough.ts'
 
-const PAGE = readFileSync(join(import.meta.dirname, '../../../docs/getting-started/tutorial.md'), 'utf8')
+const ROOT = join(import.meta.dirname, '../../..')
+const STEPS = stepsOf(join(ROOT, 'docs/getting-started/tutorial.md'))
 
-/** Each shell block, with the output block that directly follows it. */
-const STEPS = [...PAGE.matchAll(/^```bash\n([^]*?)^```\n(?:\n```text\n([^]*?)^```)?/gm)].map(
-  ([, script = '', shown]) => ({ script, shown }),
-)
-
-const [, ROTATE_IN_IMAGE = ''] =
-  /^```bash\n([^]*?)^```/m.exec(readFileSync(join(import.meta.dirname, '../../../docs/guides/databases.md'), 'utf8')) ??
-  []
-
-/** Deploys `db`, which behaves like the PostgreSQL image: it reads the password only once, and trusts its Unix socket. */
-const DEPLOY_LIKE_IMAGE = `
-cp -r postgres db
-sed -i -e '/ALTER ROLE/,+1d' -e 's/--auth=/--auth-local=trust --auth-host=/' -e 's/-k .*/-k "$PGHOST"/' db/start.sh
-sed -i 's/"PGPORT"/"PGHOST": "{data}", &/' db/manifest.json
-echo first | p2p secrets set db/password
-p2p deploy ./db --name db --count 1 --grant net --healthy-for 1s --secret password=db/password
-`
-
-/** Deploys a handwritten manifest with a table, and then converts it as docs/guides/databases.md says. */
-const CONVERT = `
-echo "it's a/password" | p2p secrets set old/password
-echo '{ name: old, services: { db: { path: postgres, grant: net, healthy-for: 1s } } }' > p2p.old.yaml
-p2p deploy p2p.old.yaml
-p2p exec old-db -- sh -c 'PGPASSWORD=$(cat "$PASSWORD") psql -U postgres -h 127.0.0.1 -c "create table kept as select 42"'
-sed -i 's/path: postgres, grant: net/database: "postgres:15", secrets: { POSTGRES_PASSWORD: password }/' p2p.old.yaml
-p2p deploy p2p.old.yaml
-p2p db shell old -- -Atc 'table kept'
-`
-
-/** Logs in to a database with the password that its service has been given. */
-const logIn = (service: string): string =>
-  `p2p exec ${service} -- sh -c 'PGPASSWORD=$(cat "$PASSWORD") psql -U postgres -h 127.0.0.1 -c "select 1"'`
-
-/** The ports on which the nodes of `p2p local` communicate with each other. */
-const NODE_PORTS = 'portrange 8001-8003'
+/** The commands that keep their terminal, and what each prints when it is ready. */
+const READY = new Map([
+  ['p2p dev', /shop is ready/],
+  ['p2p local', /nodes are up/],
+  ['git daemon', /Ready to rumble/],
+])
 
 function reasonToSkip(): string | false {
-  if (isLeftOut('django wheels')) return "Django's wheels are not downloaded"
   if (!existsSync('/usr/lib/postgresql/15/bin/postgres')) return 'PostgreSQL 15 is not installed'
-  const missing = ['django-admin', 'gunicorn', 'tcpdump'].find((command) => findCommand(command, '/') === undefined)
-  if (missing !== undefined) return `${missing} is not installed`
-  if (!existsSync(join(RESTIC.oldest, 'restic'))) return 'restic is not installed'
   return process.env['P2P_TEST_OWN_NETWORK'] === undefined && 'the fixed ports need a network namespace'
 }
 
-/** Starts capturing all loopback traffic. @returns a function that stops the capture */
-async function startCapture(file: string): Promise<() => Promise<void>> {
-  const tcpdump = spawn('tcpdump', ['-i', 'lo', '-Z', 'root', '--immediate-mode', '-B', '65536', '-w', file], {
-    stdio: ['ignore', 'ignore', 'pipe'],
-  })
-  const closed = once(tcpdump, 'close')
-  await once(tcpdump.stderr, 'data')
-  return async () => {
-    tcpdump.kill('SIGINT')
-    await closed
-  }
+/** Packs an installed package and its dependencies into `folder`, so that npm needs no network. */
+function packInstalled(name: string, folder: string): void {
+  execFileSync('tar', ['-czf', join(folder, `${name}.tgz`), '-C', join(ROOT, 'node_modules'), name])
+
+  const { dependencies, optionalDependencies } = JSON.parse(
+    readFileSync(join(ROOT, 'node_modules', name, 'package.json'), 'utf8'),
+  )
+  for (const dependency of Object.keys({ ...dependencies, ...optionalDependencies })) packInstalled(dependency, folder)
 }
 
-/** Requests the guestbook from two clients until `done` settles. @returns every distinct response or error */
-async function responsesUntil(done: Promise<unknown>, home: string): Promise<string[]> {
-  const finished = new AbortController()
-  void done.finally(() => finished.abort())
-  const args = ['-sS', '--noproxy', '*', '-m', '60', '--cacert', join(home, '.config/p2p/ca.pem')]
-  // Each run of curl opens a new connection and then reuses it.
-  const urls = Array<string>(5).fill('https://guestbook.localhost:8443/')
-  const seen = new Set<string>()
-  const client = async (): Promise<void> => {
-    const { stdout, stderr } = await promisify(execFile)('curl', [...args, ...urls]).catch((error: unknown) => ({
-      stdout: '',
-      stderr: String(error),
-    }))
-    for (const line of `${stdout}${stderr}`.trimEnd().split('\n')) seen.add(line)
-    if (!finished.signal.aborted) await client()
-  }
-  await Promise.all([client(), client()])
-  return [...seen].sort()
+/** Matches an output block, in which `…` stands for any text. Other lines must be complete. */
+function patternOf(shown: string): RegExp {
+  const parts = shown.trimEnd().split(/\n?…\n?/)
+  const literals = parts.map((part) => part.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'))
+  return new RegExp(`^${literals.join('[^]*')}\\n?$`)
 }
 
-test('the tutorial takes a Django project through a migration, a staging environment, a move, a restore and a new password', {
+test('the tutorial takes a project from p2p dev through a rehearsal, a deploy and an undo to a push', {
   skip: reasonToSkip(),
 }, async (t) => {
-  const home = mkdtempSync(join(tmpdir(), 'p2p-tutorial-'))
-  const cwd = join(home, 'tutorial')
-  const bin = join(home, 'bin')
-  // PostgreSQL runs as its own user, which must be able to reach its data directory.
-  chmodSync(home, 0o755)
-  mkdirSync(cwd)
-  mkdirSync(bin)
-  symlinkSync(P2P, join(bin, 'p2p'))
-  // Debian's python3 comes before any other, because it has Django.
-  const env = {
-    HOME: home,
-    PATH: [bin, dirname(process.execPath), RESTIC.oldest, '/usr/bin', process.env['PATH']].join(delimiter),
-  }
-  const shell = (script: string, folder = cwd) =>
-    spawn('bash', ['-e', '-o', 'pipefail', '-c', `exec 2>&1\n${script}`], {
-      cwd: folder,
-      env,
-      stdio: ['ignore', 'pipe', 'inherit'],
-    })
+  const { home, cwd, shell, keepRunning } = openTerminals(t)
+  writeFileSync(join(home, '.gitconfig'), '[user]\nname = Ada\nemail = ada@example.com\n')
+  mkdirSync(join(cwd, 'web/packages'), { recursive: true })
+  packInstalled('pg', join(cwd, 'web/packages'))
+  writeFileSync(join(cwd, 'web/.npmrc'), 'offline=true\naudit=false\n')
 
-  const [first, ...steps] = STEPS
-  assert.equal(first?.script, 'p2p local\n')
-  const cluster = shell(`exec ${first.script}`)
-  const exited = once(cluster, 'close')
-  t.after(async () => {
-    cluster.kill('SIGINT')
-    await exited
-    rmSync(home, { recursive: true, force: true, maxRetries: 5 })
-  })
-  await new Promise<void>((resolve, reject) => {
-    let output = ''
-    cluster.stdout.setEncoding('utf8').on('data', (chunk: string) => {
-      output += chunk
-      if (output.includes('nodes are up')) resolve()
-    })
-    cluster.once('close', () => reject(new Error(`p2p local exited:\n${output}`)))
-  })
-
-  const capture = join(home, 'loopback.pcap')
-  const stopCapture = await startCapture(capture)
-  t.after(stopCapture)
-  let pages = 0
-  let duringUpdate: string[] = []
-  let folder = cwd
-  for (const { script, shown } of steps) {
-    const child = shell(script, folder)
-    const closed = once(child, 'close')
-    const printed = text(child.stdout)
-    if (script.includes('city = ')) duringUpdate = await responsesUntil(closed, home)
-    const [output, [code]] = await Promise.all([printed, closed])
-    if (process.env['P2P_TUTORIAL_OUTPUT'] === '1' && output !== '')
-      console.log(`$ ${script.trim().split('\n').at(-1)}\n${output}`)
-    assert.equal(code, Number(/# exits with code (\d+)/.exec(script)?.[1] ?? 0), `${script}\n${output}`)
-    if (script.includes('\ncd guestbook\n')) folder = join(cwd, 'guestbook')
-    if (script.startsWith('p2p init ')) {
-      for (const line of shown?.match(/^[^…\n]+$/gm) ?? [])
-        assert.ok(output.includes(`\n${line}\n`), `${line}\n${output}`)
-      useWheels(folder)
-    }
-    for (const line of shown?.match(/^(\S+ {3}\| |.+: nothing to change|Skipped: ).*/gm) ?? [])
-      assert.ok(output.includes(line), `${line}\n${output}`)
-    if (script.startsWith('p2p move ')) assert.match(output, /^Moved: guestbook-db is on worker-2/m)
-    if (!script.startsWith('curl ')) continue
-    assert.equal(output, shown, script)
-    pages++
-  }
-  assert.equal(pages, 9)
-  assert.deepEqual(duringUpdate, ['Guests: Margaret', 'Guests: Margaret (None)'], 'no request fails during the update')
-
-  await stopCapture()
-  const packets = (filter: string): Buffer =>
-    execFileSync('tcpdump', ['-Z', 'root', '-r', '-', '-w', '-', filter], {
-      input: readFileSync(capture),
-      maxBuffer: 2 ** 30,
-      stdio: 'pipe',
-    })
-  const betweenNodes = packets(NODE_PORTS)
-  const local = packets(`not ${NODE_PORTS}`)
-  assert.ok(betweenNodes.length > 1_000_000, 'the capture includes the traffic between nodes')
-  for (const plain of ['Margaret', 'guestbook_entry']) {
-    assert.ok(local.includes(plain), `${plain} is readable between a program and its own node`)
-    assert.ok(!betweenNodes.includes(plain), `${plain} is not readable between nodes`)
-  }
-
+  let stopDev: (() => Promise<void>) | undefined
   const run = async (script: string): Promise<string> => {
-    const child = shell(script)
+    const ready = READY.get(script.split(/\s/, 2).join(' '))
+    if (ready) {
+      await stopDev?.()
+      const { output, stop } = await keepRunning(script, ready)
+      if (script.startsWith('p2p dev')) stopDev = stop
+      return output
+    }
+
+    const child = shell(script.replace('npm install pg', 'npm install ./packages/*.tgz'))
     const [output, [code]] = await Promise.all([text(child.stdout), once(child, 'close')])
-    assert.equal(code, 0, `${script}\n${output}`)
+    assert.equal(code, Number(/# exits with code (\d+)/.exec(script)?.[1] ?? 0), `${script}\n${output}`)
     return output
   }
-  const lastPage = steps.findLast(({ script }) => script.startsWith('curl '))
-  await run(`p2p data export guestbook-db db.tar.gz --yes\n${lastPage?.script.trim()} -d name=Spam`)
-  await run('p2p data import guestbook-db db.tar.gz --yes')
-  assert.equal(await run(lastPage?.script ?? ''), lastPage?.shown, 'an export of the files restores the database too')
-  const rotation = run('p2p db rotate guestbook')
-  assert.deepEqual(
-    await responsesUntil(
-      rotation.catch(() => {}),
-      home,
-    ),
-    [lastPage?.shown?.trim()],
-    'no request fails during a rotation',
-  )
-  await rotation
-  await run('p2p rollback guestbook-db')
-  assert.equal(await run(lastPage?.script ?? ''), lastPage?.shown, 'the app logs in with the new password')
-  mkdirSync(join(cwd, 'postgres'))
-  // Two of these servers run at once.
-  for (const [name, content] of Object.entries(POSTGRES_PROGRAM))
-    writeFileSync(join(cwd, 'postgres', name), content.replace('5432', '0'), { mode: 0o755 })
-  assert.match(await run(CONVERT), /\n42\n$/)
-  await run(`${DEPLOY_LIKE_IMAGE}${ROTATE_IN_IMAGE}${logIn('db')}`)
+
+  for (const { script, shown } of STEPS) {
+    const output = await run(script)
+    if (process.env['P2P_TUTORIAL_OUTPUT'] === '1') console.log(`$ ${script.trim().split('\n').at(-1)}\n${output}`)
+    if (shown !== undefined) assert.match(output, patternOf(shown), `${script}\n${output}`)
+  }
+
+  const commit = await run('git rev-parse --short=7 HEAD')
+  assert.match(await run('p2p history shop'), new RegExp(`succeeded, current +${commit.trim()}`), 'the push is live')
+})
+
+test("the README shows the tutorial's project", () => {
+  const [, project] = /^```yaml\n([^]*?)^```/m.exec(readFileSync(join(ROOT, 'README.md'), 'utf8')) ?? []
+  const [, written] = /^cat > p2p.yaml <<'EOF'\n([^]*?)^EOF/m.exec(STEPS.map(({ script }) => script).join('')) ?? []
+
+  assert.ok(written)
+  assert.equal(project, written.replace('shop.localhost', 'shop.example').replace('postgres:15', 'postgres:17'))
 })

@@ -10,7 +10,7 @@ export function checkInstalled(folder: string, used: ReadonlyMap<string, Package
     if (isOptional || findPackage(folder, name) !== undefined) continue
     const remedy =
       findInParents(folder, '.pnp.cjs') === undefined
-        ? 'Add it to "dependencies" in package.json and run "npm install", or the equivalent for your package manager.'
+        ? 'Add it to "dependencies" in package.json and run "npm install", or the equivalent for your package manager. To let a node do that, as a push must, set "build: true" in p2p.yaml.'
         : 'Yarn Plug\'n\'Play stores packages in archives. Set "nodeLinker: node-modules" in .yarnrc.yml and run "yarn install".'
     throw refusalError('not-installed', relative(folder, file), `imports "${name}", which is not installed. ${remedy}`)
   }

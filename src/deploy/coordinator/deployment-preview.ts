@@ -75,6 +75,9 @@ export class DeploymentPreview {
     const current = plan && deploymentOf(plan)
     const requested = artifact ?? current?.artifact
     if (requested === undefined || (requested === current?.artifact && !config)) return new Map()
+    // Its methods are known only after its build, and the rollout compares them then.
+    if (this.#needs.artifacts.get(requested)?.isSource) return new Map()
+
     const [before, after] = await Promise.all([
       current && current.artifact !== requested ? this.#contracts.of(current.artifact) : undefined,
       this.#contracts.of(requested, config ?? current?.config ?? {}),
@@ -105,6 +108,7 @@ export class DeploymentPreview {
       artifact: requested === undefined ? undefined : artifacts.get(requested),
       artifactBefore: current === undefined ? undefined : artifacts.get(current),
       manifestOf: ({ artifact }) => artifacts.get(artifact)?.manifest,
+      isUnbuilt: ({ artifact }) => artifacts.get(artifact)?.isSource === true,
       contracts: {
         before: requested === current ? undefined : contracts.get(current ?? ''),
         after: contracts.get(requested ?? ''),

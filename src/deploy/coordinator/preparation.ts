@@ -37,6 +37,7 @@ export interface PreparationInput {
   /** Metadata of the currently running artifact. */
   artifactBefore: ArtifactFacts | undefined
   manifestOf: UseContext['manifestOf']
+  isUnbuilt: NonNullable<UseContext['isUnbuilt']>
   /**
    * The contracts to compare. `before` is set only if a different bundle is currently running. `after` is set only if the bundle or the
    * configuration changes.

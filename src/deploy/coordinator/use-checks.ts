@@ -11,6 +11,8 @@ export interface UseContext {
   plans: readonly ServicePlan[]
   nodes: readonly PlanNode[]
   manifestOf: (deployment: Deployment) => Manifest | undefined
+  /** Whether its bundle is source, whose manifest describes a program whatever the build will make of it. */
+  isUnbuilt?: (deployment: Deployment) => boolean
 }
 
 /** Returns the reasons to reject a deployment's `uses` entries. */
@@ -51,12 +53,15 @@ function methodsRefusals({ uses = {}, release }: Deployment, manifest: Manifest 
   )
 }
 
-function hasMethods(manifest: Manifest): boolean {
+/** Source that opens no port may become a service. Its rollout checks that again after the build. */
+function mayHaveMethods(manifest: Manifest, isUnbuilt = false): boolean {
+  const opensPort = Object.keys(manifest.ports ?? {}).length > 0
+  if (isUnbuilt && !manifest.container && !opensPort) return true
   return programOf(manifest) === undefined && !isWholeSite(manifest)
 }
 
 /** Lists the other services' `uses` entries that this deployment would break. */
-export function brokenUses(deployment: Deployment, { plans, manifestOf }: UseContext): string[] {
+export function brokenUses(deployment: Deployment, { plans, manifestOf, isUnbuilt }: UseContext): string[] {
   const manifest = manifestOf(deployment)
   return plans.flatMap((plan) =>
     [...new Set(Object.values(deploymentOf(plan).uses ?? {}))].flatMap((target) => {
@@ -65,7 +70,7 @@ export function brokenUses(deployment: Deployment, { plans, manifestOf }: UseCon
       if (deployment.job)
         return `${plan.service} uses ${target}, but this deployment makes ${service} a job, and "uses" requires a long-running service. Change ${plan.service} first`
       if (port === METHODS_PORT)
-        return hasMethods(manifest)
+        return mayHaveMethods(manifest, isUnbuilt?.(deployment))
           ? []
           : `${plan.service} calls the methods of ${service}, but this version is not written with the SDK. Change ${plan.service} first`
       if (deployment.bucket ? port === BUCKET_PORT : Object.hasOwn(manifest.ports ?? {}, port)) return []
@@ -109,7 +114,7 @@ export function useWarnings(
   })
 }
 
-function targetProblem(target: string, { plans, nodes, manifestOf }: UseContext): string | undefined {
+function targetProblem(target: string, { plans, nodes, manifestOf, isUnbuilt }: UseContext): string | undefined {
   const { service, port } = parseUse(target)
   const plan = plans.find((each) => each.service === service)
   if (!plan) {
@@ -126,7 +131,7 @@ function targetProblem(target: string, { plans, nodes, manifestOf }: UseContext)
   const manifest = manifestOf(deployment)
   const ports = Object.keys(manifest?.ports ?? {})
   if (port === METHODS_PORT) {
-    if (!manifest || hasMethods(manifest)) return undefined
+    if (!manifest || mayHaveMethods(manifest, isUnbuilt?.(deployment))) return undefined
 
     return `${service} has no methods, because it is not written with the SDK. For its site, use "https://{host:KEY}", and for one of its ports, "uses"`
   }

@@ -21,7 +21,7 @@ test('the tarball installed by npm is all that a new user needs', async (t) => {
   const { stdout: names } = await run('tar', ['-tzf', tarball])
   assert.doesNotMatch(
     names,
-    /^package\/(data\/|dist\/services\/plot)|^package\/(?!examples\/).*(?<!\.d)\.ts$/m,
+    /^package\/(data\/|dist\/services\/plot)|^package\/(?!examples\/|templates\/client\/fetch\.ts$).*(?<!\.d)\.ts$/m,
     'no key file, no state, no sources',
   )
   await run('npm', ['install', '--global', '--prefer-offline', tarball], { cwd: prefix, env })

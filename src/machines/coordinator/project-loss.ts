@@ -123,7 +123,7 @@ function costText(loss: NodeLoss): string {
 }
 
 /**
- * A cluster that is too small for copies is told to grow, unless something is more urgent: an offline machine, or data without a backup.
+ * Advises adding machines if the cluster is too small for copies, unless something is more urgent: an offline machine, or data without a backup.
  * Otherwise, only a loss that keeps a service down gets a fix.
  */
 function firstFix(loss: NodeLoss, { nodes }: LossFacts): string | undefined {

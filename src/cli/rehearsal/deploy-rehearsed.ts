@@ -20,7 +20,7 @@ interface RehearsalResult {
 /** `p2p deploy` of a project with `rehearse: true`. @returns the exit code */
 export async function deployRehearsed(cli: CliContext, project: Project, flags: ProjectDeployFlags): Promise<number> {
   const session = await connect(cli, flags)
-  const first = await rehearsalStart(session, project.name)
+  const start = await rehearsalStart(session, project.name)
   const prepared = await prepareProject(cli, session, project, flags, true)
   if (!prepared) return INTERRUPTED
 
@@ -30,7 +30,7 @@ export async function deployRehearsed(cli: CliContext, project: Project, flags: 
     return exitCode
   }
 
-  async function rehearseFrom(start: RehearsalStart): Promise<number | undefined> {
+  async function rehearse(): Promise<number | undefined> {
     const result = await rehearseChange(cli, project, { ...flags, start })
     if (!result) return stop(INTERRUPTED, 'Its rehearsal is being deleted')
 
@@ -41,7 +41,7 @@ export async function deployRehearsed(cli: CliContext, project: Project, flags: 
         `To look at the rehearsal, run: ${tryCommand(flags, start)}. To deploy without one, add --skip-rehearsal`,
       )
 
-    // The plan that the user has seen no longer holds either, and the deploy might take back a colleague's commit.
+    // If other code runs now, the plan and the rehearsal are outdated, and this deploy might undo a colleague's commit.
     const now = await rehearsalStart(session, project.name)
     if (now.request !== start.request) {
       const message = `${project.name} was not changed, because someone else has deployed it during the rehearsal. Deploy again`
@@ -53,7 +53,7 @@ export async function deployRehearsed(cli: CliContext, project: Project, flags: 
   }
 
   return deployPrepared({ cli, session, project, flags }, prepared, async (plan) =>
-    needsRehearsal(plan, first, body.prune === true) ? rehearseFrom(first) : undefined,
+    needsRehearsal(plan, start, body.prune === true) ? rehearse() : undefined,
   )
 }
 

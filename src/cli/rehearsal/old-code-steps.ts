@@ -34,7 +34,7 @@ export class OldCodeSteps {
       return undefined
     }
 
-    this.#runner.begin('deploy', `Starting ${OLD_CODE}, that of revision ${revision}`)
+    this.#runner.begin('deploy', `Starting ${OLD_CODE} (revision ${revision})`)
     const failure = await deploys.deployOld(request)
     if (failure) {
       this.warnings.push(`Revision ${revision} did not start, ${unmigrated}: ${failure.message}`)

@@ -110,7 +110,7 @@ export class RehearsalDeploys {
   async requireOwn(): Promise<void> {
     const { session, project } = this.#needs
     await requestProjectPlan(session, project, this.#change).catch((error: unknown) => {
-      if (!isOfOther(error)) return
+      if (!isNameTaken(error)) return
 
       this.#isOwn = false
       throw error
@@ -150,7 +150,7 @@ export class RehearsalDeploys {
         if (codeOf(error) !== 'P2P_DEPLOY_BUSY' || cli.wallMs() > untilMs) throw error
 
         // An agent must not be able to hold up production.
-        const isOfAgent = isOfOther(error) && error.details['rehearser'] === 'agent'
+        const isOfAgent = isNameTaken(error) && error.details['rehearser'] === 'agent'
         if (isOfAgent && session.login.program !== 'agent')
           await session.call('DELETE /api/previews/{project}/{name}', { params })
         else if (reason !== lastReason) cli.stderr.write(`Waiting: ${plain(reason)}\n`)
@@ -193,7 +193,7 @@ export class RehearsalDeploys {
   }
 }
 
-function isOfOther(error: unknown): error is P2PError {
+function isNameTaken(error: unknown): error is P2PError {
   return error instanceof P2PError && error.details['rehearser'] !== undefined
 }
 

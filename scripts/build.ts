@@ -1,7 +1,7 @@
 /*
- * Builds dist/*.js, dist/services/<name>/main.js, dist/assets (API pages), dist/python, dist/dashboard and dist/types. P2P Core ships as a few bundles
- * because loading 80 modules through type stripping costs 0.4 s and 40 MB on every start. Never touches dist/services/plot or services that it
- * did not build.
+ * Builds dist/*.js, dist/services/<name>/main.js, dist/assets (API pages), dist/python, dist/dashboard, dist/types and the third-party notices.
+ * P2P Core ships as a few bundles because loading 80 modules through type stripping costs 0.4 s and 40 MB on every start. Never touches
+ * dist/services/plot or services that it did not build.
  */
 import { spawnSync } from 'node:child_process'
 import {
@@ -17,12 +17,13 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { isBuiltin } from 'node:module'
-import { basename, dirname, join, relative, resolve } from 'node:path'
+import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path'
 import { brotliCompressSync, constants, gzipSync } from 'node:zlib'
 import { build, type BuildOptions, type BuildResult, type OutputFile, type Plugin } from 'esbuild'
 import { build as buildPage } from 'vite'
 import { ASSET_SOURCES, asServed } from '../src/api/docs/docs-assets.ts'
 import { COMMANDS, type CommandEntry } from '../src/cli/command-table.ts'
+import { thirdPartyNotices } from './third-party-notices.ts'
 
 const root = resolve(import.meta.dirname, '..')
 const dist = join(root, 'dist')
@@ -168,7 +169,9 @@ const PROGRAM = {
   alias: { 'jsonc-parser': join(root, 'node_modules/jsonc-parser/lib/esm/main.js') },
   plugins: [usedOfBuiltins, versionOutside, withoutUnused, englishLocaleOnly, namesOfPackages, zod3Names, scriptFiles],
   banner: { js: REQUIRE_BANNER },
+  absWorkingDir: root,
   legalComments: 'none',
+  metafile: true,
   minifySyntax: true,
   minifyWhitespace: true,
   logLevel: 'warning',
@@ -254,7 +257,7 @@ function withModuleUrl(file: string): Pick<BuildOptions, 'banner' | 'define'> {
   }
 }
 
-function buildCommands(): Promise<BuildResult<{ write: false }>>[] {
+function buildCommands(): Promise<BuildResult<{ write: false; metafile: true }>>[] {
   const commands = Object.values(COMMANDS)
     .flat()
     .filter(({ name }) => [...FREQUENT_COMMANDS, ...PACKING_COMMANDS].includes(name))
@@ -262,7 +265,6 @@ function buildCommands(): Promise<BuildResult<{ write: false }>>[] {
     build({
       ...COMMON_JS,
       entryPoints: LAZY_PACKAGES.map((name) => ({ in: name, out: `chunks/package-${name}` })),
-      absWorkingDir: root,
     }),
     build({ ...COMMON_JS, entryPoints: { 'chunks/code-cache': join(root, 'src/client/code-cache.ts') } }),
     ...commands.map((command) =>
@@ -277,8 +279,11 @@ function buildCommands(): Promise<BuildResult<{ write: false }>>[] {
   ]
 }
 
-/** Keeps the previous build in place until the new one is complete, because it may be in use. */
-async function buildProgram(): Promise<void> {
+/**
+ * Keeps the previous build in place until the new one is complete, because it may be in use.
+ * @returns the bundled files
+ */
+async function buildProgram(): Promise<string[]> {
   const outputs = await Promise.all([
     build({
       entryPoints: {
@@ -324,6 +329,10 @@ async function buildProgram(): Promise<void> {
   for (const name of readdirSync(chunks)) {
     if (!written.has(join(chunks, name))) rmSync(join(chunks, name))
   }
+
+  const inputs = outputs.flatMap(({ metafile }) => Object.keys(metafile.inputs))
+  // A plugin's virtual module is listed as `namespace:path`.
+  return inputs.filter((input) => !input.includes(':')).map((input) => join(root, input))
 }
 
 /** Whether a file is an entry point or is referenced by another file. Other chunks belong to code that was tree-shaken. */
@@ -356,8 +365,11 @@ async function buildServices(): Promise<void> {
   }
 }
 
-/** Copies the scripts for the API pages from their packages, so that they are served from the node's own origin. */
-function copyAssets(): void {
+/**
+ * Copies the scripts for the API pages from their packages, so that they are served from the node's own origin.
+ * @returns the copied files
+ */
+function copyAssets(): string[] {
   const assets = join(dist, 'assets')
   mkdirSync(assets, { recursive: true })
   for (const [name, source] of Object.entries(ASSET_SOURCES)) {
@@ -365,6 +377,7 @@ function copyAssets(): void {
     writeFileSync(join(assets, name), asServed(name as keyof typeof ASSET_SOURCES, content))
     writeCompressed(join(assets, name))
   }
+  return Object.values(ASSET_SOURCES).map((source) => join(root, 'node_modules', source))
 }
 
 function copyPython(): void {
@@ -383,13 +396,16 @@ function writeCompressed(path: string): void {
   writeFileSync(`${path}.gz`, gzipSync(content, { level: 9 }))
 }
 
-async function buildDashboard(): Promise<void> {
+/** @returns the bundled files */
+async function buildDashboard(): Promise<string[]> {
   const directory = join(dist, 'dashboard')
   const fresh = `${directory}.${process.pid}`
+  const modules: string[] = []
   await buildPage({
     configFile: join(root, 'dashboard/vite.config.ts'),
     logLevel: 'warn',
     build: { outDir: fresh, emptyOutDir: true },
+    plugins: [{ name: 'list-modules', moduleParsed: ({ id }) => void modules.push(id) }],
   })
   for (const entry of readdirSync(fresh, { recursive: true, withFileTypes: true })) {
     if (!entry.isFile()) continue
@@ -397,6 +413,7 @@ async function buildDashboard(): Promise<void> {
   }
   rmSync(directory, { recursive: true, force: true })
   renameSync(fresh, directory)
+  return modules.filter((id) => isAbsolute(id))
 }
 
 function emitTypes(): void {
@@ -407,9 +424,10 @@ function emitTypes(): void {
   if (result.status !== 0) throw new Error('emitting dist/types failed')
 }
 
-await buildProgram()
+const inProgram = await buildProgram()
 await buildServices()
-copyAssets()
+const inAssets = copyAssets()
 copyPython()
-await buildDashboard()
+const inDashboard = await buildDashboard()
 emitTypes()
+writeFileSync(join(dist, 'THIRD-PARTY-NOTICES.txt'), thirdPartyNotices([...inProgram, ...inAssets, ...inDashboard]))

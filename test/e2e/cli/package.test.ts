@@ -73,3 +73,18 @@ test('every link in the packed documentation points to a packed file', () => {
   )
   assert.deepEqual(dead, [])
 })
+
+test('the package has the licence of every package that is listed as bundled', () => {
+  const notices = readFileSync(join(installedProgram(), 'dist/THIRD-PARTY-NOTICES.txt'), 'utf8')
+  const page = readFileSync(join(root, 'docs/internals/dependencies.md'), 'utf8')
+  const section = page.split('\n## ').find((text) => text.startsWith('Bundled')) ?? ''
+  const bundled = [...section.matchAll(/^\| ([@a-z]\S*) \|/gm)].map(([, name]) => name)
+
+  assert.ok(bundled.includes('fastify') && bundled.includes('react'), 'the page was understood')
+  assert.deepEqual(
+    bundled.filter((name) => !notices.includes(`\n${name} `)),
+    ['valibot'],
+    'only a peer dependency is missing, whose code nothing imports',
+  )
+  assert.match(notices, /Permission is hereby granted/)
+})

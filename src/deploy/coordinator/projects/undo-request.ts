@@ -3,7 +3,7 @@ import type { Deployment } from '../../contract/deployment.ts'
 import type { StoredVariable } from '../../contract/project-variables.ts'
 import { isVersion, type ProjectRequest, type RollbackChoice } from '../../contract/project.ts'
 import type { SecretValue } from '../../contract/secrets.ts'
-import { variablesRequest } from '../variables/change-variables.ts'
+import { findSharedSecret, variablesRequest } from '../variables/change-variables.ts'
 import { storedVariables } from '../variables/stored-variables.ts'
 import type { ProjectNeeds } from './project-needs.ts'
 import { currentState, deploymentIn } from './project-state.ts'
@@ -58,6 +58,16 @@ function reversalOf(needs: ProjectNeeds, caller: Caller, undone: Revision): Proj
 
   const variables = previousVariables(needs, project, undone)
   const secretValues = previousSecrets(needs, project, undone)
+  const shared = findSharedSecret(needs, project, secretValues)
+  if (shared) {
+    const fix = `Set the previous value with p2p secrets set ${shared.name}`
+    throw cannotUndo(
+      project,
+      number,
+      `${shared.service} also uses the secret ${shared.name}, and would keep its value. ${fix}`,
+    )
+  }
+
   return variablesRequest(needs, { ...common, variables, secretValues })
 }
 

@@ -145,18 +145,29 @@ function serviceWarnings(
 }
 
 /** A pasted file must not replace a database's password, or a secret whose other users this change would not reach. */
-function requireUnshared(
-  { state, artifacts, isDatabase }: ProjectNeeds,
+function requireUnshared(needs: ProjectNeeds, project: string, values: readonly SecretValue[]): void {
+  const shared = findSharedSecret(needs, project, values)
+  if (!shared) return
+
+  const message = `${shared.service} uses the secret ${shared.name}. Leave that variable out, or replace it with p2p secrets set ${shared.name}. Nothing was changed`
+  throw new DeployError('P2P_DEPLOY_REFUSED', message, { project })
+}
+
+/** Finds a secret that would get a new value, although a database or a service of another project uses it. */
+export function findSharedSecret(
+  { state, artifacts, isDatabase, secrets }: ProjectNeeds,
   project: string,
   values: readonly SecretValue[],
-): void {
+): { name: string; service: string } | undefined {
+  const changed = values.filter(({ name, value }) => !secrets.isLatest(name, value))
+
   for (const deployment of state.plans().map((plan) => deploymentOf(plan))) {
-    const used = values.find(({ name }) => Object.values(deployment.secrets).includes(name))
+    const used = changed.find(({ name }) => Object.values(deployment.secrets).includes(name))
     const artifact = artifacts.get(deployment.artifact)
-    if (!used || (deployment.project === project && !(artifact && isDatabase(artifact)))) continue
-    const message = `${deployment.service} uses the secret ${used.name}. Leave that variable out, or replace it with p2p secrets set ${used.name}. Nothing was changed`
-    throw new DeployError('P2P_DEPLOY_REFUSED', message, { project })
+    const isReached = deployment.project === project && !(artifact && isDatabase(artifact))
+    if (used && !isReached) return { name: used.name, service: deployment.service }
   }
+  return undefined
 }
 
 function reasonOf({ variables, changed }: EditedVariables): string {

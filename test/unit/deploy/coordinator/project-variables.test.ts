@@ -186,6 +186,21 @@ test("a service's own changes and rollbacks keep the variables, however many cha
   assert.deepEqual(seenBy('shop-web'), { VERSION: '1', A: 'last' })
 })
 
+test('undoing a secret that a database has come to use is refused, with a command that sets it everywhere', async (t) => {
+  const { shop, change, deploy, request } = await openShop(t)
+  await deploy()
+  await change({ name: 'KEY', value: 'first', isSecret: true })
+  await change({ name: 'KEY', value: 'second', isSecret: true })
+  const whole = request()
+  Object.assign(whole.services[0]!.request.secrets!, { KEY: 'shop/KEY' })
+  await shop.ended(await shop.send(whole))
+
+  assert.throws(
+    () => shop.leader.projects.undoRequest({ project: 'shop', revision: 3, actor: 'user', rights: 'admin' }),
+    /Cannot undo revision 3 of shop: shop-db also uses the secret shop\/KEY.* p2p secrets set shop\/KEY$/,
+  )
+})
+
 test('a rollback after a change of variables says how to undo that change', async (t) => {
   const { shop, deploy, change, rollBack } = await openShop(t)
   await deploy()

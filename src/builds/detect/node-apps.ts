@@ -22,7 +22,8 @@ const NODE_PROGRAM = 'a Node.js program'
 export function builtApp(folder: string): DetectedProgram {
   const node = (...args: string[]): KnownProgram['exec'] => ({ command: 'node', args, env: { ...NODE_ENV } })
   const nitro = '.output/server/index.mjs'
-  if (has(folder, nitro)) return { name: 'a Nuxt app', why: `it has ${nitro}`, exec: node(nitro), files: ['.output'] }
+  if (has(folder, nitro))
+    return { name: 'a Nuxt or Nitro app', why: `it has ${nitro}`, exec: node(nitro), files: ['.output'] }
   const adonis = adonisApp(folder)
   if (adonis) return adonis
   if (has(folder, 'build/handler.js')) {

@@ -28,6 +28,9 @@ import { thirdPartyNotices } from './third-party-notices.ts'
 const root = resolve(import.meta.dirname, '..')
 const dist = join(root, 'dist')
 
+/** Each step adds the files whose code it has put into the build. */
+const bundledFiles = new Set<string>()
+
 /** Packages with their own executable or native code. They are installed as dependencies instead of being bundled. */
 const EXTERNAL = ['esbuild', 'lz4-napi']
 
@@ -279,11 +282,8 @@ function buildCommands(): Promise<BuildResult<{ write: false; metafile: true }>>
   ]
 }
 
-/**
- * Keeps the previous build in place until the new one is complete, because it may be in use.
- * @returns the bundled files
- */
-async function buildProgram(): Promise<string[]> {
+/** Keeps the previous build in place until the new one is complete, because it may be in use. */
+async function buildProgram(): Promise<void> {
   const outputs = await Promise.all([
     build({
       entryPoints: {
@@ -332,7 +332,7 @@ async function buildProgram(): Promise<string[]> {
 
   const inputs = outputs.flatMap(({ metafile }) => Object.keys(metafile.inputs))
   // A plugin's virtual module is listed as `namespace:path`.
-  return inputs.filter((input) => !input.includes(':')).map((input) => join(root, input))
+  for (const input of inputs) if (!input.includes(':')) bundledFiles.add(join(root, input))
 }
 
 /** Whether a file is an entry point or is referenced by another file. Other chunks belong to code that was tree-shaken. */
@@ -365,19 +365,18 @@ async function buildServices(): Promise<void> {
   }
 }
 
-/**
- * Copies the scripts for the API pages from their packages, so that they are served from the node's own origin.
- * @returns the copied files
- */
-function copyAssets(): string[] {
+/** Copies the scripts for the API pages from their packages, so that they are served from the node's own origin. */
+function copyAssets(): void {
   const assets = join(dist, 'assets')
   mkdirSync(assets, { recursive: true })
   for (const [name, source] of Object.entries(ASSET_SOURCES)) {
-    const content = readFileSync(join(root, 'node_modules', source))
+    const file = join(root, 'node_modules', source)
+    bundledFiles.add(file)
+
+    const content = readFileSync(file)
     writeFileSync(join(assets, name), asServed(name as keyof typeof ASSET_SOURCES, content))
     writeCompressed(join(assets, name))
   }
-  return Object.values(ASSET_SOURCES).map((source) => join(root, 'node_modules', source))
 }
 
 function copyPython(): void {
@@ -396,8 +395,7 @@ function writeCompressed(path: string): void {
   writeFileSync(`${path}.gz`, gzipSync(content, { level: 9 }))
 }
 
-/** @returns the bundled files */
-async function buildDashboard(): Promise<string[]> {
+async function buildDashboard(): Promise<void> {
   const directory = join(dist, 'dashboard')
   const fresh = `${directory}.${process.pid}`
   const modules: string[] = []
@@ -413,7 +411,8 @@ async function buildDashboard(): Promise<string[]> {
   }
   rmSync(directory, { recursive: true, force: true })
   renameSync(fresh, directory)
-  return modules.filter((id) => isAbsolute(id))
+
+  for (const id of modules) if (isAbsolute(id)) bundledFiles.add(id)
 }
 
 function emitTypes(): void {
@@ -424,10 +423,10 @@ function emitTypes(): void {
   if (result.status !== 0) throw new Error('emitting dist/types failed')
 }
 
-const inProgram = await buildProgram()
+await buildProgram()
 await buildServices()
-const inAssets = copyAssets()
+copyAssets()
 copyPython()
-const inDashboard = await buildDashboard()
+await buildDashboard()
 emitTypes()
-writeFileSync(join(dist, 'THIRD-PARTY-NOTICES.txt'), thirdPartyNotices([...inProgram, ...inAssets, ...inDashboard]))
+writeFileSync(join(dist, 'THIRD-PARTY-NOTICES.txt'), thirdPartyNotices([...bundledFiles]))

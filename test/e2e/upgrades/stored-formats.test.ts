@@ -26,6 +26,7 @@ import {
   usersAndAudit,
 } from '../support/stored-formats/services.ts'
 import { startStoredCluster, type StoredData } from '../support/stored-formats/stored-cluster.ts'
+import { rehearsedRevision, tasksInDatabase } from '../support/stored-formats/tasks-and-rehearsals.ts'
 
 interface Format extends Release {
   /** What its release stores beside `IN_EVERY_FORMAT`. */
@@ -62,6 +63,12 @@ const FORMATS: Format[] = [
   },
   { version: '3.14.2', commit: 'd4d86facb1ecd7800b39c2267d7ff9ab40f3e957', data: [storedFileAndVariables] },
   { version: '3.19.2', commit: 'a686bb1c7af5881def39802b00c34d144d436e2e', data: [memberCalls, trials] },
+  {
+    version: '3.20.0',
+    commit: 'ee8e4f9c68f49b79c8b937334945f34eb7998449',
+    data: [tasksInDatabase, rehearsedRevision],
+    parts: [POSTGRES],
+  },
 ]
 
 const releaseOf = ({ version, commit }: Format): Release => ({ version, commit, isProgramOnly: true })

@@ -10,7 +10,10 @@ import type { StoredCluster, StoredData } from './stored-cluster.ts'
 
 const IDLE = { path: '.', command: 'sleep 86400', count: 1, label: { node: 'c1' } }
 
-async function deploy({ write, run }: StoredCluster, project: { name: string; [key: string]: unknown }): Promise<void> {
+export async function deploy(
+  { write, run }: StoredCluster,
+  project: { name: string; [key: string]: unknown },
+): Promise<void> {
   await write({ [`${project.name}/p2p.yaml`]: project })
   await run('deploy', project.name, ...QUICKLY)
 }
@@ -84,7 +87,7 @@ export const builtApp: StoredData = async (cluster) => {
   }
 }
 
-const POSTGRES = { database: 'postgres:15', container: false }
+export const POSTGRES = { database: 'postgres:15', container: false }
 const CREATE_ORDERS = 'CREATE TABLE orders AS SELECT generate_series(1, 100) AS id'
 const SUM_ORDERS = 'SELECT sum(id) FROM orders'
 

@@ -125,6 +125,17 @@ const englishLocaleOnly: Plugin = {
   },
 }
 
+/** Escapes the Cyrillic letters in a package's regular expressions. esbuild leaves them, and V8 would store the whole file at twice its size. */
+const latin1Only: Plugin = {
+  name: 'latin-1-only',
+  setup(pluginBuild) {
+    const escape = (letter: string): string => `\\u${letter.charCodeAt(0).toString(16).padStart(4, '0')}`
+    pluginBuild.onLoad({ filter: /systeminformation[\\/]lib[\\/]\w+\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replaceAll(/\p{Script=Cyrillic}/gu, escape),
+    }))
+  },
+}
+
 /**
  * With code splitting, esbuild exposes only `default` for a CommonJS package loaded through `import()`. The sources rely on the named exports
  * that Node.js also provides, so this plugin re-exports each one.
@@ -170,7 +181,16 @@ const PROGRAM = {
   external: EXTERNAL,
   // Its main file is UMD, whose calls of `require` esbuild cannot follow.
   alias: { 'jsonc-parser': join(root, 'node_modules/jsonc-parser/lib/esm/main.js') },
-  plugins: [usedOfBuiltins, versionOutside, withoutUnused, englishLocaleOnly, namesOfPackages, zod3Names, scriptFiles],
+  plugins: [
+    usedOfBuiltins,
+    versionOutside,
+    withoutUnused,
+    englishLocaleOnly,
+    latin1Only,
+    namesOfPackages,
+    zod3Names,
+    scriptFiles,
+  ],
   banner: { js: REQUIRE_BANNER },
   absWorkingDir: root,
   legalComments: 'none',

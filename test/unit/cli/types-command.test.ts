@@ -59,7 +59,6 @@ test('generates types for running services with methods, and types streams as it
   const { user } = await cluster(t)
   const { code, output } = await user.run('types')
   assert.equal(code, 0)
-  assert.match(output, /from cluster c1/)
   assert.match(output, /readonly library: OnNodes<Library>/)
   assert.match(output, /tail\(params\?: object, options\?: CallOptions\): Promise<AsyncIterable<string>>/)
   assert.doesNotMatch(output, /[Ww]eb|[Gg]one/)
@@ -94,6 +93,16 @@ test('types the keys of p2p.yaml with the services of the chosen environment', a
   const staging = await user.run('types', 'books', '--environment', 'staging')
   assert.match(staging.output, /readonly books: OnNodes<ShopStagingBooks>/)
   assert.doesNotMatch(staging.output, /library/i)
+})
+
+test('--check accepts the same types from another cluster, with Windows line endings', async (t) => {
+  const { user } = await cluster(t)
+  const { output } = await user.run('types')
+  const saved = output.replace('"p2p types"', '$& from cluster other').replaceAll('\n', '\r\n')
+  writeFileSync(join(user.folder, 'services.ts'), saved)
+
+  assert.doesNotMatch(output, /\bc1\b/)
+  assert.equal((await user.run('types', '--file', 'services.ts', '--check')).code, 0)
 })
 
 test('--check reports an outdated file through its exit code and writes nothing', async (t) => {

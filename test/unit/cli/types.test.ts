@@ -117,7 +117,7 @@ test('generates a file that compiles and types calls, targets, tasks and keys', 
     { ...details('stock', [{ name: 'foreign' }]) },
     { ...details('neighbour', []), private_method_details: hidden },
   ]
-  writeFileSync(join(folder, 'services.ts'), clientTypes(services, 'a\ntest'))
+  writeFileSync(join(folder, 'services.ts'), clientTypes(services))
   const use = (line: string): string =>
     `import type { ClusterServices } from './services.ts'\ndeclare const s: ClusterServices\ndeclare const proxy: import('p2p-core/service').ServiceProxy\nvoid [s, proxy]\n${line}\n`
   const good = [

@@ -38,14 +38,17 @@ const BURST_MS = 15_000
 const INDEPENDENT_REQUESTS_MAX = 20
 export const SLOT_MS = 5_000
 
-const REPORT_DELAY_MS_MAX = 6_000
 /** How long after a rollout the counts may still be those of the old version, because they are reported late. */
-const REPORT_DELAYS = [
-  { delayMs: -Infinity, probability: 0.5 },
-  { delayMs: 500, probability: 0.2 },
-  { delayMs: 2_000, probability: 0.15 },
-  { delayMs: 4_000, probability: 0.1 },
-  { delayMs: REPORT_DELAY_MS_MAX, probability: 0.05 },
+const REPORT_DELAY_MS_MAX = 6_000
+/** How likely a slot that ends with the rollout is to hold counts of the old version. That falls with the square of the remaining delay. */
+const MIXED_PROBABILITY_MAX = 0.7
+/** The new version's part of such a slot depends on when each node changed and reported. */
+const MIXTURES = [
+  { ofNewVersion: 0, probability: 0.52 },
+  { ofNewVersion: 0.25, probability: 0.12 },
+  { ofNewVersion: 0.5, probability: 0.12 },
+  { ofNewVersion: 0.7, probability: 0.12 },
+  { ofNewVersion: 0.9, probability: 0.12 },
 ] as const
 
 /** A smaller share, ratio of the odds of failing or number of failures is no regression however certain it is. */
@@ -212,14 +215,16 @@ function fitsOf(slot: RouteSlot, clusterSize: number, takeover: Course['takeover
   if (!takeover || slot.fromMs >= takeover.endedAtMs + REPORT_DELAY_MS_MAX)
     return LEVELS.map(({ ofFailure, ofSuccess }) => Math.exp(failures * ofFailure + successes * ofSuccess))
 
-  const fitAt = (share: number): number => Math.exp(weight * logFit(slot, share))
-  const mixtures = REPORT_DELAYS.map(({ delayMs, probability }) => {
-    const ofNewVersion = Math.min(1, Math.max(0, (slot.toMs - takeover.endedAtMs - delayMs) / spanMs))
-    return { probability, ofNewVersion, fromOldVersion: (1 - ofNewVersion) * takeover.shareBefore }
+  const fitAt = (share: number, ofNewVersion: number): number => {
+    const mixed = ofNewVersion * share + (1 - ofNewVersion) * takeover.shareBefore
+    return Math.exp(weight * logFit(slot, mixed))
+  }
+  const remainingMs = takeover.endedAtMs + REPORT_DELAY_MS_MAX - slot.fromMs
+  const mixedProbability = MIXED_PROBABILITY_MAX * Math.min(1, remainingMs / (REPORT_DELAY_MS_MAX + SLOT_MS)) ** 2
+  return LEVELS.map(({ share }) => {
+    const ifMixed = sum(MIXTURES.map(({ ofNewVersion, probability }) => probability * fitAt(share, ofNewVersion)))
+    return mixedProbability * ifMixed + (1 - mixedProbability) * fitAt(share, 1)
   })
-  return LEVELS.map(({ share }) =>
-    sum(mixtures.map((each) => each.probability * fitAt(each.ofNewVersion * share + each.fromOldVersion))),
-  )
 }
 
 function logFit({ requests, failures }: RequestCounts, share: number): number {

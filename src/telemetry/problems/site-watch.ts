@@ -187,12 +187,14 @@ export class SiteWatch implements Component {
     })
   }
 
-  /** TypeScript services call their siblings without declaring it, so all of those count, with what they need. */
+  /** TypeScript services call their siblings without declaring it, so a site that is or uses one depends on all of them, and on what they need. */
   #servicesBehind(status: DeploymentStatus, statuses: Statuses): { behind: string[]; own: string[] } {
     const { project } = status.deployment
     const callsSiblings = ({ deployment, job }: DeploymentStatus): boolean =>
       deployment.project === project && !job && !deployment.isStopped && this.#needs.makesCalls(deployment)
-    const siblings = project !== undefined && callsSiblings(status) ? statuses.values().filter(callsSiblings) : []
+    const used = neededBy(status).flatMap((service) => statuses.get(service) ?? [])
+    const reachesSiblings = project !== undefined && [status, ...used].some(callsSiblings)
+    const siblings = reachesSiblings ? statuses.values().filter(callsSiblings) : []
     const behind = [...new Set([status, ...siblings].flatMap((each) => [each.deployment.service, ...neededBy(each)]))]
 
     // Members of this project must not read the log of another.

@@ -52,6 +52,8 @@ export class TrialWorld {
   hasHost = true
   /** Whether the site and the worker are TypeScript services. */
   usesSdk = false
+  /** Whether the site is a program that uses `api`, which is a TypeScript service like the worker. */
+  usesApi = false
   /** What the leader finds out when it asks why the site is slow. */
   evidence: SlowEvidence = { databases: [], client: undefined, cpu: [] }
   sites!: SiteWatch
@@ -104,7 +106,8 @@ export class TrialWorld {
     const logs = {
       query: async (filter: LogFilter) => ({ lines: this.#log, total: this.#countOutput(filter), latest: 0 }),
     }
-    const deployments = { list: () => ['web', 'worker', 'db'].map((service) => this.#statusOf(service)) }
+    const services = (): string[] => ['web', 'worker', 'db', ...(this.usesApi ? ['api'] : [])]
+    const deployments = { list: () => services().map((service) => this.#statusOf(service)) }
     this.#problems = new ClusterProblems({ clock, logs, deployments, store: STORE } as unknown as ClusterProblemsNeeds)
     await this.#problems.load()
 
@@ -127,7 +130,8 @@ export class TrialWorld {
       },
       deployments,
       projects: { trials, get: () => undefined },
-      makesCalls: ({ service }: { service: string }) => this.usesSdk && service !== 'db',
+      makesCalls: ({ service }: { service: string }) =>
+        service !== 'db' && (this.usesSdk || (this.usesApi && service !== 'web')),
     } as unknown as SiteWatchNeeds)
     this.trials = new Trials({
       clock,
@@ -259,7 +263,8 @@ export class TrialWorld {
 
   #statusOf(service: string): object {
     const isDatabase = service === 'db'
-    const deployment = { service, project: 'shop', dependsOn: isDatabase ? [] : [{ service: 'db' }] }
+    const uses = service === 'web' && this.usesApi ? { api: 'api' } : {}
+    const deployment = { service, project: 'shop', uses, dependsOn: isDatabase ? [] : [{ service: 'db' }] }
     const healthy = isDatabase && this.isDatabaseDown ? 0 : 1
     return { deployment, healthy, wanted: 1, rollout: { state: 'succeeded', generation: 0 } }
   }

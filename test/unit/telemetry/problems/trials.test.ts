@@ -404,3 +404,10 @@ test("a TypeScript service's route fails the trial of a change to its sibling, w
     assert.deepEqual(world.undone, usesSdk ? [2] : [])
   }
 })
+
+test("a program's route fails the trial of a change to a service that it reaches through another one", async () => {
+  const world = await afterChange({ changedServices: ['worker'] })
+  world.usesApi = true
+  await checkOut(world, 90, 500)
+  assert.deepEqual(world.undone, [2])
+})

@@ -79,8 +79,10 @@ export class Rehearsal {
     const failure = await this.#runner.runTest()
     if (!failure || !oldRun?.hasPassed) return failure
 
-    const advice = `It had passed on ${OLD_CODE}, whose data is still there. If it cannot run twice, give its users and texts new names`
-    return { ...failure, message: `${failure.message}. ${advice}` }
+    const [failedRequest] = this.#needs.traffic.failures
+    const evidence = failedRequest === undefined ? [] : [`Its first failed request was ${failedRequest}`]
+    const causes = `It had passed on ${OLD_CODE}, so either the change has broken the app, or the test cannot run twice on the same data and needs new names for its users and texts`
+    return { ...failure, message: [failure.message, ...evidence, causes].join('. ') }
   }
 
   async #checkData(): Promise<Outcome> {

@@ -60,8 +60,11 @@ export function newerDataText({ service, commit, outcome }: ReleaseEvent): strin
 }
 
 export function missingReleaseText(deployment: Deployment, { directory, restoredToMs }: ReplacementEvent): string {
-  const origin = restoredToMs === undefined ? 'comes from elsewhere, and may need' : 'is from before'
-  return `The data of ${directory} ${origin} the release command of ${deployment.service}. ${howToRun(deployment)}`
+  const { service, project = service } = deployment
+  const release = `the release command of ${service}. ${howToRun(deployment)}`
+  if (restoredToMs === undefined) return `The data of ${directory} comes from elsewhere, and may need ${release}`
+
+  return `The data of ${directory} is from before ${release}. If that command did the damage, return to the earlier code instead: p2p rollback ${project}`
 }
 
 function howToRun({ project, service }: Deployment): string {

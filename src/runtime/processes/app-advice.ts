@@ -61,7 +61,7 @@ export function appAdvice(
   const [, setting] = HOST_SETTINGS.find(([pattern]) => pattern.test(line)) ?? []
   if (setting !== undefined) return `The app rejects this host. Add it to ${setting}`
   if (MISSING_SCHEMA.test(line))
-    return `The database lacks this table or column. Check that a migration creates it, and that ${isCompose ? 'it runs before the app starts' : '"release: COMMAND" in p2p.yaml runs the migrations'}`
+    return `The database lacks this table or column. Check that a migration creates it, that no later one has removed it, and that ${isCompose ? 'it runs before the app starts' : '"release: COMMAND" in p2p.yaml runs the migrations'}`
   return connectionAdvice(line, spec)
 }
 

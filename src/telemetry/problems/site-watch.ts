@@ -340,7 +340,7 @@ function missingReleaseAdvice(
   projects: SiteWatchNeeds['projects'],
 ): string | undefined {
   if (project === undefined || !projects.get(project)?.missingReleases) return undefined
-  return `Its data was replaced, and the release command has not run since. To run it: p2p migrate ${project}`
+  return `Its data was replaced, and the release command has not run since. To run it: p2p migrate ${project}. To return to the earlier code instead: p2p rollback ${project}`
 }
 
 /** Many apps do not log a failed write. Nothing proves one, so this only states what the service lacks. */

@@ -204,7 +204,7 @@ function withdrawnCode(before: Deployment, after: Deployment, context: Compariso
 
   const rollback = versions.find(({ kind }) => kind !== 'file' && kind !== 'update')
   if (rollback?.rollbackTo === undefined) return undefined
-  return `The rollback to revision ${rollback.rollbackTo} ends`
+  return `New code ends the rollback to revision ${rollback.rollbackTo}`
 }
 
 function firstRevisionOf(deployment: Deployment, revisions: readonly Revision[]): number | undefined {

@@ -47,7 +47,7 @@ test('a plan says when it takes back a commit, newer data or a rollback', async 
   const rollback = projects.rollbackRequest({ ...CALLER, actor: 'user' })
   assert.match((await takenBack(rollback)).join(), /migrated by commit 0000002 of shop-web, and stays as it is/)
   await apply(rollback)
-  assert.deepEqual(await takenBack(commit(2)), ['The rollback to revision 1 ends'])
+  assert.deepEqual(await takenBack(commit(2)), ['New code ends the rollback to revision 1'])
   assert.deepEqual(await takenBack({ ...commit(1, 'edited'), kind: 'file' }), [])
 })
 
@@ -65,7 +65,7 @@ test('a plan names an added host that loses its service', async (t) => {
 test('a restore offers the missing release command, and an unchanged deploy runs it once', async (t) => {
   const { shop, finish, commit, apply } = await openShop(t)
   const { operations } = shop.leader
-  assert.match(JSON.stringify(operations.planRestore({ name: 'shop-db' }).comparison), /p2p migrate shop/)
+  assert.match(JSON.stringify(operations.planRestore({ name: 'shop-db' }).comparison), /p2p migrate shop.*p2p rollback shop/)
   await finish(operations.restore({ name: 'shop-db' }, 'ada'))
 
   await apply(commit(2))

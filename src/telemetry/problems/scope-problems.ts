@@ -9,9 +9,9 @@ export function productionCallProblem({ service, project, production, methods }:
     severity: 'warning',
     title: `${service} calls production: ${first}`,
     brief: `calls production: ${first}`,
-    detail: `${project} is an environment of ${production}, so its calls there can read or change real data.`,
+    detail: `${project} is an environment of ${production}, but its calls there are not refused, so they can read or change real data.`,
     evidence: methods.map((method) => `It has called ${method}`),
-    remedy: `Call siblings by their keys in p2p.yaml, and deploy ${project} again. If the calls are intended, run: p2p projects allow ${project} ${production}`,
+    remedy: `Call siblings by their keys in p2p.yaml, and deploy ${project} again. If the calls are intended, confirm that: p2p projects allow ${project} ${production}`,
     service,
   }
 }

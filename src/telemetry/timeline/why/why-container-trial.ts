@@ -1,6 +1,7 @@
 import type { ContainerTrial } from '../../../base/services/container-trial.ts'
 import { codeOf, messageOf } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/cluster/identity.ts'
+import { stepsOf } from '../../contract/problem-parts.ts'
 import type { WhyAnswer } from '../../contract/why-schemas.ts'
 import { categoryOf } from '../../problems/causes.ts'
 import { sentence } from '../../problems/wording.ts'
@@ -58,15 +59,11 @@ function withFirewallCause(answer: WhyAnswer, trials: readonly NodeTrial[]): Why
   if (!first) return undefined
 
   const text = sentence(`On ${namesOf(blocks)}, ${first.reason}`)
-  return {
-    ...answer,
-    ...(answer.state === 'well' && {
-      state: 'degraded',
-      summary: `${answer.name} cannot reach the services that it uses.`,
-    }),
-    cause: { code: 'dependency', what: categoryOf('dependency'), text },
-    remedy: `Run this on ${namesOf(blocks.filter(({ rule }) => rule === first.rule))}: ${first.rule}`,
-  }
+  const remedy = `Run this on ${namesOf(blocks.filter(({ rule }) => rule === first.rule))}: ${first.rule}`
+  const explained = withCause(answer, { code: 'dependency', what: categoryOf('dependency'), text }, remedy)
+  if (answer.state !== 'well') return explained
+
+  return { ...explained, state: 'degraded', summary: `${answer.name} cannot reach the services that it uses.` }
 }
 
 /** Not every image needs signals, so the cause that was found before stays in the text. */
@@ -77,11 +74,17 @@ function withSignalCause(answer: WhyAnswer, trials: readonly NodeTrial[]): WhyAn
 
   const names = namesOf(denials.filter(({ reason }) => reason === first.reason))
   const text = [sentence(`On ${names}, ${first.reason}`), answer.cause?.text ?? []].flat().join(' ')
-  return {
-    ...answer,
-    cause: { ...answer.cause, code: 'container-signals', what: categoryOf('container-signals'), text },
-    remedy: sentence(`On ${names}, ${first.remedy}`),
-  }
+  const cause = { ...answer.cause, code: 'container-signals', what: categoryOf('container-signals'), text } as const
+  return withCause(answer, cause, sentence(`On ${names}, ${first.remedy}`))
+}
+
+/** Clients show `parts`, so those of the earlier cause must go with it. */
+function withCause(
+  { problem_id: _explained, ...answer }: WhyAnswer,
+  cause: NonNullable<WhyAnswer['cause']>,
+  remedy: string,
+): WhyAnswer {
+  return { ...answer, cause, remedy, parts: { reason: cause.text, evidence: [], ...stepsOf(remedy) } }
 }
 
 function uncheckedFirewall({ nodeId, failure }: NodeTrial): string[] {

@@ -6,6 +6,7 @@ import type { PlanReport } from '../../deploy/model.ts'
 import type { DataSource } from '../../databases/plan/data-source.ts'
 import { deploymentOf, type ServicePlan } from '../../deploy/plan/index.ts'
 import { groupPlans } from '../../deploy/plan/move-group.ts'
+import { type BackedUpData, storeNode } from '../plan/backup-cover.ts'
 import { bestSource, copyAdvice, hasEnoughCopies, survivingCopies } from '../plan/best-source.ts'
 import { copyOn } from '../../buckets/contract/layout.ts'
 
@@ -69,6 +70,13 @@ export function planRepair({ plans, directories, reports }: RepairFacts, request
       })
     })
   return { directories: repairs }
+}
+
+/** Names the data that had backups on one of these nodes. Its history is lost with them, even if the data survives. */
+export function lostBackups(data: readonly BackedUpData[], nodes: readonly NodeId[]): string[] {
+  const isLost = (store: BackedUpData['stores'][number]): boolean =>
+    store.latest !== undefined && nodes.includes(storeNode(store) ?? '')
+  return data.filter(({ stores }) => stores.some(isLost)).map(({ name }) => name)
 }
 
 /** A bucket is restored once, however many of its copies are lost. */

@@ -11,7 +11,7 @@ import type { ProjectStore } from '../../deploy/coordinator/projects/project-sto
 import type { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
 import type { Repairs, Restores } from '../../backups/contract/restore-operations.ts'
 import { createRestores } from '../../backups/coordinator/cluster-restores.ts'
-import { planRepair } from '../../backups/coordinator/plan-repair.ts'
+import { lostBackups, planRepair } from '../../backups/coordinator/plan-repair.ts'
 import { DataReplacements } from '../../backups/coordinator/data-replacements.ts'
 import { restoreRules, upgradeRules } from '../../backups/coordinator/data-rules.ts'
 import { type DataStepNeeds, dataSteps } from '../../backups/coordinator/data-steps.ts'
@@ -153,11 +153,10 @@ export function createOperations(needs: OperationsNeeds): {
     moveProblem: (route) => needs.visits.moveProblem(route),
     ...createDrains(needs, runner, (...drain) => [...handOverSteps(...drain), ...bucketHandOverSteps(...drain)]),
     ...createRestores(backups, replacements),
-    planRepair: (request) =>
-      planRepair(
-        { plans: needs.state.plans(), directories: backups.list(), reports: needs.reconciler.reports() },
-        request,
-      ),
+    planRepair(request) {
+      const facts = { plans: needs.state.plans(), directories: backups.list(), reports: needs.reconciler.reports() }
+      return { ...planRepair(facts, request), lost_backups: lostBackups(backups.backedUpData(), request.nodes) }
+    },
   } satisfies Operations & ServiceRoutes & Repairs & DataKeeping & VolumeImporting
   return { runner, replacements, changes, imports, operations }
 }

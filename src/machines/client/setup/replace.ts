@@ -3,7 +3,7 @@ import { plain } from '../../../client/terminal/style.ts'
 import { connect } from '../../../client/session/connect.ts'
 import type { Cluster, SetupClusterState } from './cluster.ts'
 import { refuse } from './connections.ts'
-import { planDataRepair, repairData } from './lost-data.ts'
+import { type DataRepair, planDataRepair, repairData } from './lost-data.ts'
 import type { Machine, Succession } from './machine.ts'
 import { configuredLabels, pairUp, type Repair, type RepairNeeds, stillRunning } from './repair.ts'
 import type { SetupRequest } from './request.ts'
@@ -86,6 +86,7 @@ export async function planReplacement(
           : `The old ${nodeId} has been removed already, so its labels are not known.`
       }),
       ...data.directories.map(({ text }) => `${text}.`),
+      ...lostBackupLines(data),
     ],
     async beforeJoining(running) {
       for (const { nodeId: id } of toRemove) {
@@ -104,4 +105,11 @@ export async function planReplacement(
       return [...tasks, ...moved]
     },
   }
+}
+
+function lostBackupLines({ lost_backups: names = [], request }: DataRepair): string[] {
+  if (names.length === 0) return []
+
+  const loss = `The backups of ${plain(names.join(', '))} on ${request.nodes.join(', ')} are lost, so the times that only they covered cannot be restored`
+  return [`${loss}. To keep backups outside the cluster: p2p backups set NAME --to DESTINATION`]
 }

@@ -185,6 +185,12 @@ test('default backups leave a dead node, whose backups can be restored once it r
     [['elsewhere node:c1', 'elsewhere node:c1'], 'node:c1', []],
   )
   assert.equal(backups().get('shop-db').backups.length, 1)
+  const lostWith = (node: string) =>
+    leader()
+      .operations.planRepair({ nodes: [node] })
+      .lost_backups?.toSorted()
+  assert.deepEqual([lostWith('w2'), lostWith('w1')], [['shop-db', 'shop_volumes'], []])
+
   await cluster.startWorker('w2')
   await cluster.awaited(leader().operations.restore({ name: 'shop-db', id }, 'ada'))
   await wait(30)

@@ -54,7 +54,7 @@ test('the printed commands repair a disk that PostgreSQL has filled', {
     return sql('SELECT 1')
   }
   await eventually(fillAndQuery, ({ stderr }) => stderr.includes('Cannot write to the audit log'))
-  await untilWhy(/taken by the database shop-db .* p2p nodes free-space c1\./)
+  await untilWhy(/taken by the database shop-db .* p2p nodes free-space c1 /)
   assert.match((await p2p(['why', 'shop'], { cwd })).stdout, /The disk of c1 is \d+ % full/)
   await eventually(
     () => p2p(['status'], { cwd }),

@@ -66,7 +66,7 @@ test('the printed commands repair a disk that PostgreSQL has filled', {
     () => sql('SELECT 1'),
     ({ code }) => code === 0,
   )
-  await untilWhy(/p2p db export shop-db shop-db\.sql\. .* p2p db shell shop-db -- -c 'TRUNCATE events'/)
+  await untilWhy(/p2p db export shop-db shop-db\.sql .* p2p db shell shop-db -- -c 'TRUNCATE events'/)
   await run('db', 'export', 'shop-db', 'shop-db.sql')
   assert.ok(readFileSync(join(cwd, 'shop-db.sql')).includes('first order'))
   await run('db', 'shell', 'shop-db', '--', '-c', 'TRUNCATE events')

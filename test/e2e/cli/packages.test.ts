@@ -54,8 +54,8 @@ test('packages contain the runtime files and nothing else', { skip }, async () =
   const own = names.filter((name) => !name.includes('/node_modules/'))
   assert.deepEqual(
     own.filter((name) => /\/plot$|package-lock|^(?!lib\/p2p-core\/examples\/).*\.ts$(?<!\.d\.ts)/.test(name)),
-    [],
-    'no key, and no source except the examples',
+    ['lib/p2p-core/templates/client/fetch.ts'],
+    'no key, and no source except the examples and the template that p2p types copies',
   )
 })
 

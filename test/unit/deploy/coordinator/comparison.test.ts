@@ -65,7 +65,10 @@ test('a plan names an added host that loses its service', async (t) => {
 test('a restore offers the missing release command, and an unchanged deploy runs it once', async (t) => {
   const { shop, finish, commit, apply } = await openShop(t)
   const { operations } = shop.leader
-  assert.match(JSON.stringify(operations.planRestore({ name: 'shop-db' }).comparison), /p2p migrate shop.*p2p rollback shop/)
+  assert.match(
+    JSON.stringify(operations.planRestore({ name: 'shop-db' }).comparison),
+    /p2p migrate shop.*p2p rollback shop/,
+  )
   await finish(operations.restore({ name: 'shop-db' }, 'ada'))
 
   await apply(commit(2))

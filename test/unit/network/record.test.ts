@@ -70,11 +70,18 @@ test('rejects a malformed record before verifying its signature', () => {
   }
 })
 
-test('prevents prototype pollution through labels', () => {
-  const text = JSON.stringify(nodeRecord('a')).replace('"labels":{}', '"labels":{"__proto__":{"x":"y"},"ok":"1"}')
-  const opened = openRecord(sealRecord(Buffer.from(text), simulatedSigner(identity)), simulatedVerifier, 'test')
-  assert.deepEqual(opened?.record.labels, { ok: '1' })
-  assert.equal(Object.getPrototypeOf(opened?.record.labels), Object.prototype)
+test('prevents prototype pollution through labels and runtimes', () => {
+  const openWith = (key: 'labels' | 'runtimes') => {
+    const clean = JSON.stringify({ ...nodeRecord('a'), [key]: {} })
+    const text = clean.replace(`"${key}":{}`, `"${key}":{"__proto__":{"x":"y"},"ok":"1"}`)
+    return openRecord(sealRecord(Buffer.from(text), simulatedSigner(identity)), simulatedVerifier, 'test')
+  }
+
+  assert.equal(openWith('labels'), undefined, 'it is refused like any other invalid label')
+
+  const runtimes = openWith('runtimes')?.record.runtimes
+  assert.deepEqual(runtimes, { ok: '1' })
+  assert.equal(Object.getPrototypeOf(runtimes), Object.prototype)
 })
 
 test('relays unknown fields from a later version without exposing them', () => {

@@ -65,9 +65,12 @@ for (const [name, subject] of Object.entries({
     const shop = await startShop(t)
     const { cluster, leader, primary = '' } = shop
     const clones = Promise.withResolvers<void>()
-    shop.beforeClone = () => clones.promise
+    const beforeClone = t.mock.method(shop, 'beforeClone', () => clones.promise)
     await cluster.awaited(subject.begin(shop))
-    await shop.wait(10)
+    await shop.wait(60, () => beforeClone.mock.callCount() === 2)
+    assert.equal(beforeClone.mock.callCount(), 2)
+    // The nodes report what they have set aside.
+    await shop.wait(5)
     await cluster.killWorker(primary)
     clones.resolve()
     await shop.ended(leader.operations.list().find(({ state }) => state === 'running')?.id)

@@ -155,7 +155,7 @@ export class InterruptedRun {
 
     const [command = ''] = advised
     this.followed.push(command)
-    return commands[command]?.() ?? assert.fail(`No advice: ${printed}`)
+    return commands[command]?.() ?? assert.fail(`No advice: ${printed} ${JSON.stringify(this.#operations())}`)
   }
 
   #printed(): string {

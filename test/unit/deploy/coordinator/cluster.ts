@@ -58,6 +58,8 @@ export interface Uploaded {
 /** Number of versions per service that the coordinator retains. */
 export const VERSIONS_KEPT = 3
 const DEAD_AFTER_MS = 6_000
+/** Iterations of the event loop in which calls between the nodes come to an end. */
+const ITERATIONS_TO_SETTLE = 40
 
 /** A coordinator and workers on one simulated clock, each with its own vault. Calls between them are plain function calls. */
 export class Cluster {
@@ -312,10 +314,17 @@ export class Cluster {
   /** Advances simulated time. */
   async pass(ms: number): Promise<void> {
     await this.clock.run(ms)
-    await this.settled()
     // Real disk I/O must take no simulated time. Otherwise a slow disk would look like a stalled move.
-    while (countOf(/^(FSReq|CloseReq|FileHandle)/) > 0 || countOf(/^ProcessWrap/) > this.#otherProcesses)
-      await this.settled()
+    // One idle iteration proves nothing, because there are some just before and after a child process.
+    let idleIterations = 0
+    while (idleIterations < ITERATIONS_TO_SETTLE) {
+      await this.clock.run(0)
+      idleIterations = this.#isDiskBusy() ? 0 : idleIterations + 1
+    }
+  }
+
+  #isDiskBusy(): boolean {
+    return countOf(/^(FSReq|CloseReq|FileHandle)/) > 0 || countOf(/^ProcessWrap/) > this.#otherProcesses
   }
 
   /** Advances time until a request has its response, such as a change that waits for its turn. */
@@ -336,7 +345,7 @@ export class Cluster {
   }
 
   async settled(): Promise<void> {
-    for (let i = 0; i < 40; i++) await this.clock.run(0)
+    for (let i = 0; i < ITERATIONS_TO_SETTLE; i++) await this.clock.run(0)
   }
 
   async stop(): Promise<void> {

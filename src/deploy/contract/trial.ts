@@ -72,6 +72,8 @@ export interface TrialRevision {
   withdrawnAtMs: number | undefined
   /** Whether a later revision has set out to undo it, with whatever result. */
   hasUndoAttempt: boolean
+  /** Whether no earlier revision has succeeded. */
+  isFirst: boolean
   /** Whether it is itself a rollback or an undo. */
   isReturn: boolean
   wantsAutoUndo: boolean

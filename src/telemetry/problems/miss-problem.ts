@@ -33,6 +33,7 @@ const LATE_SHARE_MIN = 0.9
 /** Misses in a slot that ends this soon after a change may be those of the version before it. */
 const REPORT_DELAY_MS = 10_000
 const ROUTES_NAMED_MAX = 3
+const WORKED_AT_FIRST = 'That revision worked at first, so the cause may be elsewhere'
 const IF_INTENDED = "If that is intended, ignore this warning, which ends with the revision's trial"
 
 export type Miss = MissKind & { regression: Regression }
@@ -61,6 +62,7 @@ export function missProblem(host: string, misses: readonly Miss[]): Finding | un
   const { change, sinceMs } = regression
   const others = new Set(misses.map((each) => each.route).filter((each) => each !== route && each !== ALL_PAGES))
   const evidence = [`That affects ${countsText(regression, worst.isUnfollowed ? 'page views' : 'requests')}`]
+  if (regression.isLate) evidence.push(WORKED_AT_FIRST)
   if (others.size > 0) evidence.push(`Also affected: ${[...others].slice(0, ROUTES_NAMED_MAX - 1).join(', ')}`)
   const common = { detail: `Since ${change.label}, ${symptomOf(worst)}.`, remedy: change.remedy, sinceMs }
 
@@ -155,12 +157,13 @@ function lateRegression(slots: readonly RouteSlot[], circumstances: Circumstance
   if (onsetMs === undefined) return undefined
 
   const change = circumstances.changes.findLast(({ endedAtMs }) => endedAtMs < onsetMs)
-  if (!change || circumstances.outageMs >= change.startedAtMs) return undefined
+  // A first revision has replaced nothing, so it is no more suspect than any other cause.
+  if (!change || change.revision?.isFirst || circumstances.outageMs >= change.startedAtMs) return undefined
 
   // The last slot with successes may also hold the first misses.
   const moved = { ...change, startedAtMs: (slots[workedAt] as RouteSlot).fromMs + 1, endedAtMs: onsetMs }
   const found = findRegression(slots, { ...circumstances, changes: [moved] })
-  return found && hasStoppedSucceeding(found) ? found : undefined
+  return found && hasStoppedSucceeding(found) ? { ...found, isLate: true } : undefined
 }
 
 /** A tab from before the deploy stops asking for an old script once it is reloaded. */

@@ -41,6 +41,8 @@ export interface Regression extends Comparison {
   alternative?: RecentChange | undefined
   /** Set while the failures are too recent to report. */
   isPending: boolean
+  /** Set if it began only after the change had worked for a while. `before` then includes that time. */
+  isLate?: true
 }
 
 /** Only `confirmed` undoes a revision. `unconfirmed` fails its trial, but one client may have caused it. */

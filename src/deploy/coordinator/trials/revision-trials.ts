@@ -71,6 +71,7 @@ function trialRevision(project: string, revision: Revision, history: History): T
     isWithdrawn: withdrawal !== undefined,
     withdrawnAtMs: withdrawal?.endedAtMs,
     hasUndoAttempt: history.some(({ undoes }) => undoes === number),
+    isFirst: previous === undefined,
     isReturn: (revision.rollbackTo ?? revision.undoes) !== undefined,
     wantsAutoUndo: revision.undo === 'auto',
     undoObstacle: verdict.answer === 'go' ? undefined : verdict.reason,

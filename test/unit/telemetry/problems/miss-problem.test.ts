@@ -56,17 +56,29 @@ function problemOf({ sites }: TrialWorld): string {
     .join()
 }
 
+const HANGS_LATER: Visits = (turn) => ({ url: '/', ...(turn >= 10 && { status: 499, waitS: 5 }) })
+
 test('a route that hangs after ten views is an error until it responds again', async () => {
-  const world = await deployBetween({ url: '/' }, (turn) => ({
-    url: '/',
-    ...(turn >= 10 && { status: 499, waitS: 5 }),
-  }))
+  const world = await deployBetween({ url: '/' }, HANGS_LATER)
   await world.electLeader()
   await world.run(600)
   assert.match(problemOf(world), /^error route-regressed: Since revision 2, .*GET \/,.*20 of 20.*p2p rollback shop$/)
 
   await browse(world, { url: '/' })
   assert.equal(problemOf(world), '')
+})
+
+test('a route that hangs long after its deploy says that the revision worked at first', async () => {
+  const world = await deployBetween({ url: '/' }, { url: '/' })
+  await browse(world, HANGS_LATER)
+  assert.match(problemOf(world), /Since revision 2, .*worked at first, so the cause may be elsewhere/)
+})
+
+test('a first revision is not blamed for a route that begins to hang', async () => {
+  const world = await TrialWorld.open(0)
+  await browse(world, { url: '/' })
+  await browse(world, HANGS_LATER)
+  assert.doesNotMatch(problemOf(world), /revision/)
 })
 
 test('a route that now returns 4xx is a warning that ends with the trial', async () => {

@@ -68,11 +68,12 @@ export class TrialWorld {
   #failedMs = -Infinity
 
   /** Starts with a first revision that has run for an hour. */
-  static async open(): Promise<TrialWorld> {
+  /** @param ageMs how long ago the first revision was deployed */
+  static async open(ageMs = 3_600_000): Promise<TrialWorld> {
     const world = new TrialWorld()
     world.#routes.setHosts(new Set([HOST]))
     await world.change()
-    world.clock.advance(3_600_000)
+    world.clock.advance(ageMs)
     await world.electLeader()
     return world
   }

@@ -60,6 +60,8 @@ export const VERSIONS_KEPT = 3
 const DEAD_AFTER_MS = 6_000
 /** Iterations of the event loop in which calls between the nodes come to an end. */
 const ITERATIONS_TO_SETTLE = 40
+/** A child process that is not the first in line waits for a real timer before it starts. */
+const PROCESS_OR_ITS_TURN = /^(ProcessWrap|Timeout)/
 
 /** A coordinator and workers on one simulated clock, each with its own vault. Calls between them are plain function calls. */
 export class Cluster {
@@ -68,7 +70,7 @@ export class Cluster {
     withdrawalOf: () => undefined,
     visitorsWithout: () => [],
   }
-  readonly #otherProcesses = countOf(/^ProcessWrap/)
+  readonly #otherProcesses = countOf(PROCESS_OR_ITS_TURN)
   readonly clock = new SimulatedClock()
   /** The coordinator's machine, with its own wall clock. */
   readonly machine = new SimulatedHost(this.clock)
@@ -324,7 +326,7 @@ export class Cluster {
   }
 
   #isDiskBusy(): boolean {
-    return countOf(/^(FSReq|CloseReq|FileHandle)/) > 0 || countOf(/^ProcessWrap/) > this.#otherProcesses
+    return countOf(/^(FSReq|CloseReq|FileHandle)/) > 0 || countOf(PROCESS_OR_ITS_TURN) > this.#otherProcesses
   }
 
   /** Advances time until a request has its response, such as a change that waits for its turn. */

@@ -297,12 +297,13 @@ class SqliteLogStore implements LogStore {
     const isChanged = index !== undefined && index !== this.#sentProjects
     const result = await writer.ask('commit', { jobs, ...(isChanged && { projects: index.projects }) })
     this.#sentProjects = index
-    this.#counts.removed += this.#count(result)
     for (const { nodeId, epoch, last, rows } of jobs) {
       this.#noteEpoch(nodeId, epoch, last)
       this.#lineCounts.set(nodeId, (this.#lineCounts.get(nodeId) ?? 0) + rows.length)
     }
     this.#counts.added += stored.length
+    // The removed lines may include some that were just added.
+    this.#counts.removed += this.#count(result)
     this.#tail.add(stored)
     this.#indexing.update()
     for (const eviction of result.evictions) this.#reportEviction(eviction)

@@ -104,6 +104,7 @@ eachFlood('the log store deletes only the noisy project’s lines, and says so i
       times(400, (at) => flood.noisy(sent + at)),
     )
   assert.ok(store.stats().removed > quietLines)
+  assert.equal(store.stats().total, store.stats().added - store.stats().removed)
   assert.ok(store.stats().total * flood.characters < bytesMax)
   assert.equal((await store.query({ within: [QUIET] }, { limit: 1 })).total, quietLines)
   assert.ok(warned.has(`Service.${flood.noisy(0)}`) && !warned.has(`Service.${QUIET}`))

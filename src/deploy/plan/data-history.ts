@@ -94,6 +94,9 @@ export function dataAgeOf(all: DataHistory, deployment: Deployment, directories:
     (event) => event.operation !== own?.operation && mayShareData(event, deployment, directories),
   )
 
+  // A restore makes older code repeat its command, so only the first runs show which code is newer.
+  const ofNewerCode = related.filter(({ code }) => firstRunOf(all, code) > firstRunOf(all, codeOf(deployment)))
+
   let successors = related.filter((event) => isSameApp(event, deployment))
   for (const directory of directories) {
     const replacement = history.findLast((event) => isReplacementOf(directory, event))
@@ -104,13 +107,19 @@ export function dataAgeOf(all: DataHistory, deployment: Deployment, directories:
     const completed = applied.filter(({ hasSucceeded }) => hasSucceeded)
     const last = completed.findLast(({ service }) => service === deployment.service) ?? completed.at(-1)
     // A later command that has failed may have got far enough that this one would undo its changes.
-    const isUpToDate = last?.code === codeOf(deployment) || applied.some((event) => related.includes(event))
+    const superseding = own && applied.includes(own) ? related : ofNewerCode
+    const isUpToDate = last?.code === codeOf(deployment) || applied.some((event) => superseding.includes(event))
     if (!isUpToDate) return { kind: 'older', cause: replacement }
   }
 
   const newest = successors.at(-1)
   if (newest) return { kind: 'newer', cause: newest }
   return own && related.length === 0 ? { kind: 'current' } : { kind: 'unknown' }
+}
+
+/** @returns -1 if the history does not reach back to this code */
+function firstRunOf(history: DataHistory, code: string): number {
+  return history.findIndex((event) => event.kind === 'release' && event.code === code)
 }
 
 /** Returns the releases whose changes a directory still has: a restore takes back those after the time of its backup. */

@@ -177,6 +177,19 @@ test('with "rehearse: true", production gets only what has passed', { skip }, as
     running = emptied
   })
 
+  await t.test('a test that fails only on the new code names its first failed request', async () => {
+    const files = filesOf(running, 'shop')
+    files['server.js'] = (files['server.js'] as string).replace('INSERT INTO notes', 'INSERT INTO missing')
+    await writeFolder(join(cwd, 'shop'), files)
+
+    const { code, stdout } = await p2p(['try', 'shop', '--from-running', '-o', 'json'], { cwd })
+    assert.equal(code, 1)
+    assert.match(
+      JSON.parse(stdout).message,
+      /first failed request was POST \/notes: 500.*the change has broken the app/,
+    )
+  })
+
   await t.test("a renamed service and an environment's own keys are rehearsed as they would be deployed", async () => {
     const { web } = parse(filesOf(running, 'shop')['p2p.yaml'] as string).services
     await writeFolder(join(cwd, 'shop'), filesOf(running, 'shop', { services: { site: web } }))

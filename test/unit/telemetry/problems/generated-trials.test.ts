@@ -10,7 +10,10 @@ const CHANGES = Number(process.env['P2P_SIMULATION_SEEDS'] ?? (IS_EXPLORING ? 3_
 const FOUND_S_MAX = 120
 const CIRCUMSTANCES = 15
 
-/** The target is 1 in 1,000, but fewer changes can only rule out a higher rate. */
+/**
+ * The target is 1 in 1,000, but fewer changes can only rule out a higher rate. The usual rate is so close to the target that a fresh seed
+ * may take tens of thousands of changes, and half an hour.
+ */
 const ONE_IN = Math.min(1_000, CHANGES / 2)
 
 /** Returns the problems that name a revision as the time at which they began. */

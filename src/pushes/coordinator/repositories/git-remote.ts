@@ -27,6 +27,8 @@ export interface Remote {
   external?: ExternalHosts | undefined
 }
 
+const BROKEN_CONNECTION_FIX = 'The connection broke off. If that keeps happening, check the server and the network'
+
 /** The causes that git and ssh report only as text, each with its fix. */
 const FAILURES: readonly [pattern: RegExp, reason: string, fix: string][] = [
   [
@@ -46,9 +48,21 @@ const FAILURES: readonly [pattern: RegExp, reason: string, fix: string][] = [
     'Check the URL, and run p2p repos add with --token and a token that can read the repository. If the token has its own user name, write the URL as https://NAME@HOST/PATH. Submodules and LFS files on other servers must be public',
   ],
   [
-    /resolve host|connection (refused|reset|closed)|(failed|unable) to connect|unreachable|timed out|timeout|too slow|early EOF|hung up|error: (429|5\d\d)/i,
+    /resolve host|connection refused|(failed|unable) to connect|unreachable|timed out|timeout|too slow|error: (429|5\d\d)/i,
     'network',
     'Check that the coordinators can reach the server',
+  ],
+  // A connection that breaks off, as ssh, git and git-lfs report it.
+  [
+    /connection (reset|closed)|closed by remote host|broken pipe|unexpected disconnect|hung up|\bEOF\b/i,
+    'network',
+    BROKEN_CONNECTION_FIX,
+  ],
+  // The same from curl, with GnuTLS or OpenSSL. Its codes stand for a partial or empty response, a failed handshake, send, receive or stream.
+  [
+    /curl (18|35|52|55|56|92)\b|Empty reply|transfer closed|GnuTLS recv error|TLS packet|non-properly terminated|pu(ll|sh) function|SSL_ERROR_SYSCALL/,
+    'network',
+    BROKEN_CONNECTION_FIX,
   ],
   [/transport '.*' not allowed/, 'protocol', 'Give the submodule a relative, SSH or HTTPS URL'],
   [

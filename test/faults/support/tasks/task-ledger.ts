@@ -191,7 +191,8 @@ export class TaskLedger {
 
   /** Returns the IDs that `p2p tasks` lists. */
   async listed(...flags: string[]): Promise<string[]> {
-    const { stdout } = await this.#machines.attempt('tasks', '--output', 'json', ...flags)
+    const { stdout, stderr } = await this.#machines.attempt('tasks', '--output', 'json', ...flags)
+    assert.notEqual(stdout, '', stderr)
     return (JSON.parse(stdout) as { task: string }[]).map(({ task }) => task)
   }
 

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
+import { Semaphore } from '../../../base/async/semaphore.ts'
 import type { Random } from '../../../base/random.ts'
 import type { HostSteps } from '../../contract/host-steps.ts'
 import type { OperationKind, OperationStatus } from '../../contract/operation.ts'
@@ -33,6 +34,9 @@ interface AcceptedChange {
   by: string
 }
 
+/** How many bundles a standby is asked to copy at once. */
+const COPIES_MAX = 4
+
 const OPERATION_KINDS: Readonly<Record<RevisionKind, OperationKind>> = {
   deploy: 'deploy',
   file: 'deploy',
@@ -58,7 +62,7 @@ export async function beginChange(needs: ChangeNeeds, change: AcceptedChange): P
   const last = parts.flatMap((part) => part.last ?? [])
   const pruned = request.prune ? plan.unlisted : []
   const steps = withFirstSteps(first, deploySteps({ rollouts, last, hosts, pruned, owners: ownersOf(needs, request) }))
-  for (const digest of parts.flatMap((part) => part.inputs ?? [])) await needs.artifacts.replicate?.(digest)
+  await replicateBundles(needs, planned)
 
   const revision = revisionFor(needs, change, steps)
   const isIdle = steps.length === last.length && (keepsFile(request) || repeatsLatest(needs, project, revision))
@@ -81,6 +85,17 @@ export async function beginChange(needs: ChangeNeeds, change: AcceptedChange): P
   // Otherwise, variables are stored only once the services have accepted them.
   if (variables) await saveVariables(needs, project, variables)
   return steps.length > 0 ? operations.begin(operation) : undefined
+}
+
+/** The next leader continues the operation, so it must have the bundles of the steps that have not begun. */
+async function replicateBundles({ artifacts }: ChangeNeeds, { rollouts, parts }: PlannedProject): Promise<void> {
+  const inputs = parts.flatMap((part) => part.inputs ?? [])
+  const deployed = rollouts.flatMap((step) => (step.action === 'deploy' ? (step.request?.artifact ?? []) : []))
+  // A bundle that has yet to be built is copied by its build.
+  const digests = new Set([...inputs, ...deployed.filter((digest) => artifacts.get(digest))])
+
+  const slots = new Semaphore(COPIES_MAX)
+  await Promise.all([...digests].map((digest) => slots.run(async () => artifacts.replicate?.(digest))))
 }
 
 /** Returns every service that the project has, has had, or is about to get. */

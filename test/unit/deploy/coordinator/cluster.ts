@@ -95,6 +95,8 @@ export class Cluster {
   readonly #silent = new Set<NodeId>()
   /** Awaited before each call between nodes. */
   onCall: (method: string, to: NodeId) => Promise<void> = async () => {}
+  /** Copies a bundle to a standby. */
+  replicate: (digest: string) => Promise<void> = async () => {}
   /** Carries a stream from one node to another. */
   onStream: (items: AsyncIterable<unknown>, from: NodeId, to: NodeId) => AsyncIterable<unknown> = (items) => items
   /** Stands in for restic, which simulated nodes do not have. */
@@ -436,6 +438,7 @@ export class Cluster {
         if (contract) return contract(config)
         throw new Error(unreadable ?? 'its code was not asked')
       },
+      replicate: (digest) => this.replicate(digest),
       discard: async (digest) => void this.uploaded.delete(digest),
       keepOnly: async (digests) => {
         this.kept = digests

@@ -3,6 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { jsonValue, parseJsonValue } from '../../../../src/base/store/control-store.ts'
+import { delay } from '../../../../src/base/time.ts'
 import type { BackupSettings } from '../../../../src/backups/contract/service-backups.ts'
 import type { ProjectRequest } from '../../../../src/deploy/contract/project.ts'
 import { Cluster } from './cluster.ts'
@@ -392,6 +393,33 @@ test('a cancelled deploy takes back the finished rollouts too, even across a cha
     /^Cancelled by ada. shop runs revision 1. Now shop-db 1.0.0/,
   )
   assert.deepEqual(running(cluster), { db: 1, web: 1 })
+})
+
+test('a standby finishes a stored deploy although the leader is lost with its bundles', async (t) => {
+  const copyMs = 3_000
+
+  for (const lostAfterMs of [0, 1.5 * copyMs, 3 * copyMs]) {
+    const cluster = await started(t)
+    const onStandby = new Set<string>()
+    const lost = new AbortController()
+    cluster.replicate = async (digest) => {
+      if (!onStandby.has(digest)) await delay(cluster.clock, copyMs, lost.signal)
+      onStandby.add(digest)
+    }
+
+    deploy(cluster, { db: 1, web: 1, worker: 1 }).catch(() => {})
+    for (let waitedMs = 0; waitedMs < 5 * copyMs && leaderOf(cluster).operations.list().length === 0; waitedMs += 500)
+      await cluster.pass(500)
+    await cluster.pass(lostAfterMs)
+
+    for (const digest of cluster.uploaded.keys()) if (!onStandby.has(digest)) cluster.uploaded.delete(digest)
+    const restart = cluster.loseCoordinatorsPower()
+    lost.abort()
+    await restart
+
+    const operation = await ended(cluster)
+    assert.equal(operation?.state, 'succeeded', `after ${lostAfterMs} ms: ${operation?.message}`)
+  }
 })
 
 test('a cancelled stop starts the services again, and a cancelled drain allows services on its node', async (t) => {

@@ -12,7 +12,7 @@ const CIRCUMSTANCES = 15
 
 /**
  * The target is 1 in 1,000, but fewer changes can only rule out a higher rate. The usual rate is so close to the target that a fresh seed
- * may take tens of thousands of changes, and half an hour.
+ * may take tens of thousands of changes, and an hour or more.
  */
 const ONE_IN = Math.min(1_000, CHANGES / 2)
 

@@ -13,7 +13,7 @@ export interface Release {
 }
 
 /** Update this after each release (docs/internals/checklists/release.md). */
-export const PREVIOUS_RELEASE = { version: '3.19.2', commit: 'a686bb1c7af5881def39802b00c34d144d436e2e' }
+export const PREVIOUS_RELEASE = { version: '3.20.0', commit: '3f0f45b1908932e34143bacc3ee0804f1fc130a7' }
 /** The last release without image advisories, `x-p2p-login` and writable mounted files. */
 export const RELEASE_3_14 = { version: '3.14.2', commit: 'd4d86facb1ecd7800b39c2267d7ff9ab40f3e957' }
 /** The first release with `p2p setup` and the key `database`. */

@@ -73,9 +73,9 @@ units that are outdated. Nodes keep their Node.js, unless --nodejs chooses anoth
 Exit codes: 0 done, 1 refused or failed, 130 interrupted.
 
 Examples:
-  npm pack && p2p upgrade p2p-core-3.20.0.tgz      in a clone of the new version
-  p2p upgrade p2p-core-3.20.0.tgz --dry-run
-  p2p upgrade p2p-core-3.20.0.tgz --node worker-1 --node worker-2
+  npm pack && p2p upgrade p2p-core-4.0.0.tgz      in a clone of the new version
+  p2p upgrade p2p-core-4.0.0.tgz --dry-run
+  p2p upgrade p2p-core-4.0.0.tgz --node worker-1 --node worker-2
   p2p upgrade --nodejs 26                          the newest Node.js 26, and the same P2P Core
 `,
     )

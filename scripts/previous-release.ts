@@ -12,8 +12,10 @@ export interface Release {
   isProgramOnly?: boolean
 }
 
+/** The last release in which projects heard each other's events by default. */
+export const RELEASE_3_20 = { version: '3.20.0', commit: '3f0f45b1908932e34143bacc3ee0804f1fc130a7' }
 /** Update this after each release (docs/internals/checklists/release.md). */
-export const PREVIOUS_RELEASE = { version: '3.20.0', commit: '3f0f45b1908932e34143bacc3ee0804f1fc130a7' }
+export const PREVIOUS_RELEASE = RELEASE_3_20
 /** The last release without image advisories, `x-p2p-login` and writable mounted files. */
 export const RELEASE_3_14 = { version: '3.14.2', commit: 'd4d86facb1ecd7800b39c2267d7ff9ab40f3e957' }
 /** The first release with `p2p setup` and the key `database`. */

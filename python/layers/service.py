@@ -121,7 +121,7 @@ class BaseService:
             if not hasattr(type(self), name):
                 setattr(self, name, getattr(runtime, name))
 
-        public = [name for name, method in marked_methods(type(self)).items() if method._service_method["public"]]
+        public = [name for name, it in marked_methods(type(self)).items() if it._service_method.get("public", True)]
         description = inspect.cleandoc(type(self).__doc__ or "")
         self.info = ServiceInfo(service_name, description=description, exposed_methods=public)
 
@@ -184,7 +184,7 @@ def service_method(description: Function, /) -> Function: ...
 @overload
 def service_method(
     description: str = "",
-    public: bool = True,
+    public: bool | None = None,
     cache_ttl: float = 0,
     requires_auth: bool = True,
     track_metrics: bool = True,
@@ -200,7 +200,7 @@ def service_method(
 ) -> Callable[[Function], Function]: ...
 def service_method(
     description: Any = "",
-    public: bool = True,
+    public: bool | None = None,
     cache_ttl: float = 0,
     requires_auth: bool = True,
     track_metrics: bool = True,
@@ -217,7 +217,8 @@ def service_method(
     """Makes a method callable. Its type hints become its schema, and an async generator becomes a stream.
 
     The options mean what they do in TypeScript (docs/reference/python.md). Times are in seconds, and `rate` is the
-    calls per minute and the burst. `description` defaults to the first paragraph of the docstring.
+    calls per minute and the burst. `description` defaults to the first paragraph of the docstring. In a project,
+    only the project's own services may call the method, unless it has `public=True`.
     """
     if callable(description):
         return service_method()(description)

@@ -5,7 +5,7 @@ import type { NodeId } from '../base/cluster/identity.ts'
 import type { UsePermit } from '../base/services/uses.ts'
 import type { Replication } from '../databases/contract/replication.ts'
 import type { BucketLayout } from '../buckets/contract/layout.ts'
-import type { ProjectScope } from '../base/services/scope.ts'
+import type { OtherScope, ProjectScope } from '../base/services/scope.ts'
 import type { Site } from '../base/services/pages.ts'
 
 export type { AssignmentReport, LeaseReport, MoveProgress, PlanReport, UnusedData } from './contract/node-report.ts'
@@ -56,6 +56,8 @@ export interface NodePlan {
   sites?: readonly Site[]
   /** The projects of this node's TypeScript services, and those whose tasks it runs. */
   scopes?: readonly ProjectScope[]
+  /** The environments and previews of the cluster, if one of `scopes` may call other projects. */
+  otherScopes?: readonly OtherScope[]
   /** Services of this node that an operation or a rollout keeps stopped. Requests wait for them. */
   held?: readonly string[]
   isDraining: boolean

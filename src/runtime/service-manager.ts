@@ -40,6 +40,7 @@ import type { ResultCache } from '../service/calls/dispatch/result-cache.ts'
 import { type DiallableMembership, Router } from '../service/calls/routing/router.ts'
 import { ScopedCaller } from '../service/calls/scopes/scoped-caller.ts'
 import { ServiceScopes } from '../service/calls/scopes/service-scopes.ts'
+import { isPublicIn } from '../service/calls/dispatch/access.ts'
 import { type EventMethod, publicScope } from '../base/services/scope.ts'
 import { handleRpcBody } from '../service/calls/rpc-endpoint.ts'
 import type { ServiceDefinition } from '../service/sdk/define-service.ts'
@@ -334,11 +335,12 @@ class NodeServiceManager implements ServiceManager, Component {
   }
 
   list(): ServiceDescription[] {
-    return this.#ordered().map((service) => service.describe())
+    return this.#ordered().map((service) => this.#describe(service))
   }
 
   get(name: string): ServiceDescription | undefined {
-    return (this.#builtins.get(name) ?? this.#host.get(name))?.describe()
+    const service = this.#builtins.get(name) ?? this.#host.get(name)
+    return service && this.#describe(service)
   }
 
   records(): ServiceRecord[] {
@@ -416,7 +418,7 @@ class NodeServiceManager implements ServiceManager, Component {
    * need for routing.
    */
   #recordOf(service: ServiceLifecycle | InstancePool): ServiceRecord {
-    const { methods, isBuiltin } = service.describe()
+    const { methods, isBuiltin } = this.#describe(service)
     const advertised = methods.filter(({ isPublic }) => isPublic || !isBuiltin)
     const idempotent = advertised.filter(({ isIdempotent }) => isIdempotent)
     const privateMethods = advertised.flatMap(({ name, isPublic }) => (isPublic ? [] : name))
@@ -424,6 +426,7 @@ class NodeServiceManager implements ServiceManager, Component {
     const isExpected = !(service instanceof InstancePool && service.isStopped)
     const events = this.#events.patternsOf(service.name, isExpected)
     const record = service.record()
+    if (scope) record.methods = methods.flatMap(({ name, isPublic }) => (isPublic ? name : []))
     return {
       ...record,
       ...(record.methods.length === 0 && this.#expected.has(service.name) && WAITS_HERE),
@@ -432,6 +435,18 @@ class NodeServiceManager implements ServiceManager, Component {
       ...(events.length > 0 && { events }),
       ...(events.length > 0 && scope && { scope: publicScope(scope) }),
       ...this.#projectIdOf(service.name),
+    }
+  }
+
+  /** Says which methods are public under the service's scope, which can change while the service runs. */
+  #describe(service: ServiceLifecycle | InstancePool): ServiceDescription {
+    const description = service.describe()
+    const scope = this.scopes.of(service.name)
+    if (!scope) return description
+
+    return {
+      ...description,
+      methods: description.methods.map((each) => ({ ...each, isPublic: isPublicIn(scope, each) })),
     }
   }
 

@@ -2,7 +2,7 @@ export type { Call, CallTarget } from '../rpc/index.ts'
 export { bothListeners, type CallSpan, openSpan, type SpanListener } from './calls/call-span.ts'
 export { currentTraceId } from './calls/invocation.ts'
 export { neverRan } from './calls/routing/resilience.ts'
-export { isSibling, requireAllowed, serviceOf, ServiceScopes } from './calls/scopes/service-scopes.ts'
+export { isSibling, serviceOf, ServiceScopes } from './calls/scopes/service-scopes.ts'
 export type { PublishedEvent } from './events/subscribers.ts'
 export type { ResultCache } from './calls/dispatch/result-cache.ts'
 export type {
@@ -74,4 +74,5 @@ export {
   PYTHON_PACKAGES,
   RUNTIME_PROGRAMS,
 } from './definition/built-folder.ts'
+export { matchesTopic } from './events/event-topic.ts'
 export { topicPatternOf } from './events/subscribers.ts'

@@ -90,7 +90,10 @@ export class StandaloneService {
     const manifest = { web: {}, ...(project && { name: project.key, renamedFrom: '.' }) }
     this.#source = sourceOf(service, manifest, options.nameOfClass)
     this.name = this.#source.name
-    const scopes = { of: () => project && { ...project.scope, eventMethods: this.#hub.eventMethodsOf(this.name) } }
+    const scopes = {
+      of: () => project && { ...project.scope, eventMethods: this.#hub.eventMethodsOf(this.name) },
+      ofCaller: () => undefined,
+    }
     this.#dispatch = new MethodDispatcher({ clock, random, log, scopes }, nodeId)
     const remote = new PeerRpc({ clock, log, peers: NO_PEERS, serve: () => this.#noRouteError() })
     const membership = { members: () => [], targetOf: () => undefined }

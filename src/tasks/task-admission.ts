@@ -1,7 +1,7 @@
 import { isOnline, type Membership } from '../base/cluster/member.ts'
 import { RpcError } from '../base/errors.ts'
 import type { ProjectScope } from '../base/services/scope.ts'
-import { isSibling, requireAllowed, serviceOf, type ServiceScopes } from '../service/index.ts'
+import { isSibling, serviceOf, type ServiceScopes } from '../service/index.ts'
 import type { TaskRequest } from './task.ts'
 import type { TaskQueueNeeds } from './task-queue.ts'
 
@@ -9,7 +9,7 @@ type Routing = ReturnType<TaskQueueNeeds['admit']>
 
 export interface TaskAdmissionNeeds {
   membership: Pick<Membership, 'self' | 'members' | 'onChange'>
-  scopes: Pick<ServiceScopes, 'of' | 'admit'>
+  scopes: Pick<ServiceScopes, 'of' | 'admit' | 'requireAllowed'>
 }
 
 /** Applies the rule for calls to a task: when it is queued, and again before each attempt, because it may have waited for long. */
@@ -51,10 +51,12 @@ export class TaskAdmission {
     const { service, method } = request
     this.#requireSameTarget(request)
 
-    const scope = this.#needs.scopes.of(service)
-    if (scope) requireAllowed(scope, service, method)
+    const { scopes } = this.#needs
+    const scope = scopes.of(service)
+    if (scope) scopes.requireAllowed(scope, service, method)
 
     const isToSibling = request.isToSibling ?? isSibling(scope, service, serviceOf(method))
+    if (!isToSibling && !scope && request.projectId !== undefined) this.#requirePublicHere(method)
     if (!isToSibling) this.#requireReachable(method)
     return { isToSibling }
   }
@@ -65,13 +67,20 @@ export class TaskAdmission {
     const target = serviceOf(method)
     if (!scope.services.includes(target)) this.#requireSameTarget(request)
 
-    if (scope.services.includes(service)) requireAllowed(scope, service, method)
+    if (scope.services.includes(service)) this.#needs.scopes.requireAllowed(scope, service, method)
     else if (service !== target || !scope.eventMethods?.some((each) => each.method === method))
       throw denial(method, `${service} does not belong to ${scope.project}, and the method does not get its events`)
 
     const isToSibling = isSibling(scope, service, target)
     if (!isToSibling) this.#requireReachable(method)
     return { isToSibling, isSpread: true }
+  }
+
+  /** A drain can bring a project's task to a node that does not know the project, and would take its service for a local one. */
+  #requirePublicHere(method: string): void {
+    const target = serviceOf(method)
+    const local = this.#needs.membership.self().record.services.find(({ name }) => name === target)
+    if (local?.privateMethods?.includes(method.slice(target.length + 1))) throw denial(method, 'it is not public')
   }
 
   /** Such a task fails and is retried on its own. If it waited for its method instead, it would hold up the tasks that may call that. */

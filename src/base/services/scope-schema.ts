@@ -10,5 +10,6 @@ export const SCOPE = z.object({
   environment: NAME.optional(),
   isPreview: z.literal(true).optional(),
   isConfined: z.literal(true).optional(),
+  isSeparate: z.literal(true).optional(),
   grants: z.array(NAME).max(GRANTS_MAX).optional(),
 }) satisfies z.ZodType<ServiceScope>

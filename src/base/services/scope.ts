@@ -1,22 +1,33 @@
 import type { NodeId } from '../cluster/identity.ts'
+import { isBuiltInService } from './service-name.ts'
 
-/* Who may reach whom: the one rule for calls, tasks and events. See docs/adr/0089-scopes.md. */
+/* Who may reach whom: the one rule for calls, tasks and events. See docs/adr/0108-separate-projects.md. */
 
-/** The grant that lifts a project's confinement. */
+/** The grant for everything. */
 export const GRANT_ALL = '*'
 export const GRANTS_MAX = 32
+export const METHOD_GRANTS_MAX = 256
+
+/** The built-in methods that need no grant, because they describe only a machine. */
+const OPEN_BUILT_INS: ReadonlySet<string> = new Set([
+  'system/get_system_info',
+  'system/get_system_metrics',
+  'system/ping',
+])
 
 /** What the rule needs to know about a service's project. It travels with events, and in the gossip record of their subscribers. */
 export interface ServiceScope {
   project: string
   /** Set for an environment: the project that it was made from. */
   production?: string | undefined
-  /** Such as `staging`. An environment that an earlier release has deployed has none until its next deploy. */
+  /** Such as `staging`. Absent for production. */
   environment?: string | undefined
   isPreview?: true | undefined
   /** Set if its code may reach only the project itself and its `grants`. Every preview is confined. */
   isConfined?: true | undefined
-  /** The projects and services that an admin has named. */
+  /** Absent only until the cluster's upgrade from 3.20 has given the project the grants that it relies on. It then still reaches everything. */
+  isSeparate?: true | undefined
+  /** The projects and services that an admin has named, or {@link GRANT_ALL}. */
   grants?: readonly string[] | undefined
 }
 
@@ -48,6 +59,10 @@ export interface ProjectScope extends ServiceScope {
   keys: Readonly<Record<string, string>>
   /** The same for its programs, which `callers` may name. */
   programKeys?: Readonly<Record<string, string>>
+  /** Set for an environment: the service of the same environment that each name of a production's service stands for. */
+  aliases?: Readonly<Record<string, string>>
+  /** Methods that are not marked public, as `service/method`. One of its own counts as public. Any other may be called by the project. */
+  methodGrants?: readonly string[]
   /** The project of each service in `production` and in `grants`. */
   neighbours?: Readonly<Record<string, string>>
   /** Its services that a deploy is about to change. */
@@ -63,26 +78,40 @@ export interface Party {
   scope: ServiceScope | undefined
 }
 
-/** Whether `from` may call a method of `to`, or queue a task for it. The method's own options apply as well. */
-export function mayCall(from: Party, to: Party): boolean {
-  return !from.scope?.isConfined || isSameProject(from, to) || isGranted(from, to)
+/** An environment or preview, as the signed plan describes it to the nodes whose services could otherwise mistake it for production. */
+export interface OtherScope extends Pick<ServiceScope, 'project' | 'production' | 'environment' | 'isPreview'> {
+  /** Those that can be called. */
+  services: readonly string[]
+}
+
+/**
+ * Whether `from` may call a method of `to`, or queue a task for it. The method's own options apply as well.
+ * @param method as `service/method`
+ */
+export function mayCall(from: Party, to: Party, method: string): boolean {
+  if (reachesAll(from.scope) || isSameProject(from, to) || isGranted(from, to)) return true
+  if (from.scope?.isConfined) return false
+
+  return isBuiltInService(to.service) ? OPEN_BUILT_INS.has(method) : isSameEnvironment(from.scope, to.scope)
 }
 
 /** Whether an event may reach a subscriber. */
 export function mayHear(publisher: Party, subscriber: Party): boolean {
   if (isSameProject(publisher, subscriber)) return true
   if (!isSameEnvironment(publisher.scope, subscriber.scope)) return false
-
-  // An admin who grants the subscriber the publisher wants it to get these events.
   if (isGranted(subscriber, publisher)) return true
 
-  // Hearing reads the publisher's data, and publishing runs the subscriber's code.
-  return mayCall(subscriber, publisher) && mayCall(publisher, subscriber)
+  // A service outside projects has no grants, so the publisher's grant decides.
+  if (!subscriber.scope) return reachesAll(publisher.scope) || isGranted(publisher, subscriber)
+
+  // Publishing runs the subscriber's code, which a confined project may do only where an admin has named one of the two.
+  return reachesAll(subscriber.scope) && (!publisher.scope?.isConfined || isGranted(publisher, subscriber))
 }
 
-/** Whether an environment calls the project that it was made from, without an admin's consent. */
-export function callsOwnProduction(from: Party, to: Party): boolean {
-  return to.scope !== undefined && from.scope?.production === to.scope.project && !isGranted(from, to)
+/** Whether a service may call every public method. That holds for services outside projects. */
+export function reachesAll(scope: ServiceScope | undefined): boolean {
+  if (!scope) return true
+  return !scope.isConfined && (!scope.isSeparate || (scope.grants?.includes(GRANT_ALL) ?? false))
 }
 
 /** Leaves out what only a project's own nodes need. */
@@ -92,6 +121,7 @@ export function publicScope({
   environment,
   isPreview,
   isConfined,
+  isSeparate,
   grants,
 }: ServiceScope): ServiceScope {
   return {
@@ -100,6 +130,7 @@ export function publicScope({
     ...(environment !== undefined && { environment }),
     ...(isPreview && { isPreview }),
     ...(isConfined && { isConfined }),
+    ...(isSeparate && { isSeparate }),
     ...(grants && { grants }),
   }
 }

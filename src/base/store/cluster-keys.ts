@@ -30,6 +30,7 @@ const OWNERS: Readonly<Record<string, KeyOwner>> = {
   'gateway/': 'cluster',
   'gateway/plan/': 'node',
   'import/': 'node',
+  'migrations/': 'cluster',
   'node/': 'node',
   'pki/': 'cluster',
   'secrets/': 'cluster',

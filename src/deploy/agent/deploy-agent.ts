@@ -253,8 +253,6 @@ class VaultDeployAgent implements DeployAgent {
       membership.onChange(() => this.#membersChanged()),
     )
     if (this.#needs.writes) this.#unsubscribe.push(this.#needs.writes.onChange(() => this.#reports.request()))
-    const unfollow = this.#needs.messaging?.scopes.onProductionCall(() => this.#reports.request())
-    if (unfollow) this.#unsubscribe.push(unfollow)
     this.#callerTimer = clock.every(CALLERS_MS, () => this.#checkCallers(), { coalesce: true })
     this.#leases.start(this.#plan.value?.leases ?? [])
     this.#membersChanged()

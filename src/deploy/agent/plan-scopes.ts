@@ -15,17 +15,13 @@ export function applyScopes({ scopes }: Messaging, host: ServiceHost, plan: Node
     return { project, id: '', isPreview: true, isConfined: true, services, keys: {} }
   })
 
-  scopes.apply([...planned, ...previews], deployments, (service) => host.stateOf(service) !== undefined)
+  scopes.apply(
+    { scopes: [...planned, ...previews], others: plan?.otherScopes ?? [], services: deployments },
+    (service) => host.stateOf(service) !== undefined,
+  )
 }
 
-export function messagingReport(
-  messaging: Messaging,
-  service: string,
-): Pick<AssignmentReport, 'eventMethods' | 'productionCalls'> {
+export function messagingReport(messaging: Messaging, service: string): Pick<AssignmentReport, 'eventMethods'> {
   const eventMethods = messaging.eventMethodsOf(service)
-  const productionCalls = messaging.scopes.productionCallsOf(service)
-  return {
-    ...(eventMethods.length > 0 && { eventMethods }),
-    ...(productionCalls.length > 0 && { productionCalls }),
-  }
+  return eventMethods.length > 0 ? { eventMethods } : {}
 }

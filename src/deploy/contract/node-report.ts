@@ -132,8 +132,6 @@ const ASSIGNMENT = z.object({
   callers: optional(CALLERS),
   /** The methods with `on` that its running instances have. */
   eventMethods: optional(z.array(z.object({ pattern: z.string().max(128), method: z.string().max(128) })).max(512)),
-  /** For a service of an environment: the methods of production that its current processes have called or queued. */
-  productionCalls: optional(z.array(z.string().max(128)).max(64)),
 })
 
 const LEASE = z.object({

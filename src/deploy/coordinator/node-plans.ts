@@ -1,6 +1,5 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Membership } from '../../base/cluster/member.ts'
-import type { ProjectScope } from '../../base/services/scope.ts'
 import { parseUse, type UsePermit } from '../../base/services/uses.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Assignment, NodePlan, PlanReport } from '../model.ts'
@@ -20,8 +19,8 @@ export interface NodePlansNeeds {
   upcomingBundles(): ReadonlyMap<NodeId, readonly ArtifactDigest[]>
   /** Is called once for all nodes. */
   sites(): ReturnType<typeof planSites>
-  /** Is called once for all nodes. The result computes `NodePlan.scopes`. */
-  scopes?: () => (nodeId: NodeId, assignments: readonly Assignment[]) => ProjectScope[]
+  /** Is called once for all nodes. The result computes the scopes in one node's plan. */
+  scopes?: () => (nodeId: NodeId, assignments: readonly Assignment[]) => Pick<PlanContent, 'scopes' | 'otherScopes'>
 }
 
 /** Derives the content of each node's plan from the plans of the services. */
@@ -90,7 +89,6 @@ export class NodePlans {
       const canLease = this.#reportOf(nodeId)?.leases !== undefined
       const assignments = canLease ? planned : planned.filter(({ deployment }) => !deployment.isSingleton)
       const sites = sitesOf(assignments)
-      const scopes = scopesOf?.(nodeId, assignments) ?? []
       return {
         cluster: this.#cluster,
         nodeId,
@@ -98,7 +96,7 @@ export class NodePlans {
         ...(permits.length > 0 && { permits }),
         ...(upcoming && { upcoming }),
         ...(sites.length > 0 && { sites }),
-        ...(scopes.length > 0 && { scopes }),
+        ...scopesOf?.(nodeId, assignments),
         ...(held && { held }),
         isDraining,
         ...(leases && { leases }),

@@ -13,6 +13,8 @@ export interface OrchestratorArtifacts {
    * @throws {P2PError} if the methods cannot be determined without running the service
    */
   describe(facts: ArtifactFacts, config: Deployment['config']): Promise<ServiceContract>
+  /** Streams a bundle. Omitted in a simulation. */
+  read?: (digest: ArtifactDigest, signal: AbortSignal) => AsyncIterable<Uint8Array>
   /** Accepts what nodes have built. Omitted in a simulation. */
   uploads?: Pick<ArtifactUploads, 'list' | 'findLayers' | 'begin' | 'append' | 'commit'>
   /** Resolves once the artifact would survive the loss of this machine. Omitted if there is no other coordinator. */

@@ -9,7 +9,7 @@ export interface RecordedCall {
 }
 
 /**
- * Warns if a service would run on a different node from a service whose non-public method it calls. Across projects, those can only be called
+ * Warns if a service would run on a different node from a service whose non-public method it calls. Outside projects, those can only be called
  * within a node.
  */
 export function lostPrivateCalls(

@@ -39,11 +39,10 @@ import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
 import { isNearlyFull, type LimitUse } from '../../base/cluster/limit-use.ts'
 import {
   DiskWatch,
-  inheritedAccessProblem,
-  productionCallProblem,
   removedTaskDatabaseProblem,
   strandedTaskProblems,
   Trials,
+  unconfirmedGrantsProblem,
 } from '../../telemetry/coordinator/index.ts'
 
 /** The timeout is short because the worker responds as soon as it has scheduled the renewal. */
@@ -175,8 +174,7 @@ export async function buildControlPlane(
         ...limitUses().filter(isNearlyFull).map(nearlyFullProblem),
         ...strandedTaskProblems(deployments.tasks, clock.wallMs()),
         ...deployments.scopes.removedTaskDatabases().map(removedTaskDatabaseProblem),
-        ...deployments.scopes.productionCalls().map(productionCallProblem),
-        ...deployments.scopes.inheritedProjects().map(inheritedAccessProblem),
+        ...deployments.scopes.unconfirmedGrants().map(unconfirmedGrantsProblem),
         ...unlistedServiceProblems(gossip.members()),
         ...(backups?.findings() ?? []),
         ...(term.group?.problems() ?? []),

@@ -105,10 +105,14 @@ import { bucketDeployments, deployedBuckets } from '../../buckets/coordinator/bu
 import type { LimitUse } from '../../base/cluster/limit-use.ts'
 import { serviceLimitUses } from '../../deploy/coordinator/limits/service-limits.ts'
 import { PlanSizeLimit } from '../../deploy/coordinator/plan-size-limit.ts'
-import type { ProductionCalls } from '../../deploy/contract/project-access.ts'
+import type { UnconfirmedGrants } from '../../deploy/contract/project-access.ts'
 import { ProjectConfinement, type Deployers } from '../../deploy/coordinator/scopes/confinement.ts'
 import { ProjectScopes } from '../../deploy/coordinator/scopes/project-scopes.ts'
-import { noteEventMethods, productionCalls } from '../../deploy/coordinator/scopes/reported-messaging.ts'
+import { ProjectGrants } from '../../deploy/coordinator/scopes/project-grants.ts'
+import { noteEventMethods } from '../../deploy/coordinator/scopes/reported-messaging.ts'
+import { inheritedAccess } from './migrations/0001-inherited-access.ts'
+import { SEPARATE_PROJECTS, separateProjects } from './migrations/0002-separate-projects.ts'
+import { Migrations } from './migrations/migrations.ts'
 import { type TaskCounts, withWaitingTasks } from '../../deploy/coordinator/scopes/waiting-tasks.ts'
 import type { HeldTasks } from '../../tasks/contract/task-holdings.ts'
 import { LastResult } from '../../base/last-result.ts'
@@ -168,9 +172,7 @@ export interface DeployCoordinator extends Component {
   readonly scopes: Pick<ProjectScopes, 'withTasks' | 'isStopped' | 'hasOwnCode' | 'removedTaskDatabases'> & {
     /** Also knows the services that a project no longer has. */
     projectOf(service: string): string | undefined
-    productionCalls(): ProductionCalls[]
-    /** Returns the projects with TypeScript services that reach everything only because they did before 3.20. */
-    inheritedProjects(): string[]
+    unconfirmedGrants(): UnconfirmedGrants[]
   }
   readonly bucketFormOf: BucketFormOf
   readonly deployedBuckets: () => DeployedBucket[]
@@ -238,23 +240,15 @@ export function createDeployCoordinator(
   let hosts: HostRouter | undefined
   const hostLayout = new LastResult<HostLayout>()
   const isPreview = (project: string): boolean => previewStore.previews.get(project) !== undefined
-  const confinement = new ProjectConfinement({
-    ...needs,
-    log,
-    state,
-    records,
-    callers,
-    isPreview,
-    onChange: (): void => reconciler.requestPass(),
-  })
+  const onChange = (): void => reconciler.requestPass()
+  const migrations = new Migrations({ clock, log, store, onChange })
+  const isMigrated = (): boolean => migrations.has(SEPARATE_PROJECTS)
+  const confinement = new ProjectConfinement({ ...needs, log, records, isMigrated, onChange })
   const runningOperations = (): ReturnType<OperationStore['running']> => operationStore.running()
   const scopes = new ProjectScopes({ state, records, artifacts, membership, confinement, runningOperations })
-  const messagingNeeds = {
-    state,
-    records,
-    scopes,
-    reports: (): ReturnType<Reconciler['reports']> => reconciler.reports(),
-  }
+  const accessNeeds = { ...needs, log, state, records, callers, scopes, confinement, isPreview, onChange }
+  const grants = new ProjectGrants(accessNeeds)
+  const messagingNeeds = { state, records, reports: (): ReturnType<Reconciler['reports']> => reconciler.reports() }
   const reconciler = new Reconciler(
     {
       clock,
@@ -439,7 +433,7 @@ export function createDeployCoordinator(
     callers,
     scopes,
     confinement,
-    access: confinement,
+    access: grants,
     tasks: needs.tasks,
     planNodes: () => reconciler.planNodes(),
     limitChecks,
@@ -512,8 +506,7 @@ export function createDeployCoordinator(
       hasOwnCode: (deployment) => scopes.hasOwnCode(deployment),
       removedTaskDatabases: () => scopes.removedTaskDatabases(),
       projectOf: (service) => scopes.projectOf(service),
-      productionCalls: () => productionCalls(messagingNeeds),
-      inheritedProjects: () => confinement.inheritedProjects().filter((project) => scopes.hasCallers(project)),
+      unconfirmedGrants: () => grants.unconfirmed(),
     },
     startOperations(provided) {
       hosts = provided
@@ -562,7 +555,7 @@ export function createDeployCoordinator(
             })
             await secretStore.load()
             await records.load()
-            await confinement.load()
+            confinement.load()
             await previewStore.load()
             await proposals.load()
             await deleted.load()
@@ -570,6 +563,8 @@ export function createDeployCoordinator(
             await operationStore.load()
             await callers.load()
             await serviceBackups.load()
+            await migrations.load()
+            await migrations.run([inheritedAccess(accessNeeds), separateProjects(accessNeeds)])
           },
           async takeReport(report, startedAtMs) {
             await reconciler.takeReport(report, startedAtMs)
@@ -605,6 +600,7 @@ export function createDeployCoordinator(
     async start() {
       rolloutWatch.start()
       confinement.start()
+      migrations.start()
       reconciler.start()
       serviceBackups.start()
       await rememberRemovedSecrets(variableNeeds).catch((error: unknown) =>
@@ -619,7 +615,7 @@ export function createDeployCoordinator(
       deletions.stop()
       rolloutWatch.stop()
       confinement.stop()
-      await Promise.all([previews.stop(), limits.stop(), runner.stop(), serviceBackups.stop()])
+      await Promise.all([migrations.stop(), previews.stop(), limits.stop(), runner.stop(), serviceBackups.stop()])
       await reconciler.stop()
     },
   }

@@ -110,6 +110,7 @@ export function createOrchestration(
       recovery,
       artifacts: {
         get: (digest) => store.get(digest),
+        read: (digest, signal) => store.read(digest, 0, signal),
         describe,
         replicate: async (digest) => term.group?.replicate(digest),
         uploads: repository,

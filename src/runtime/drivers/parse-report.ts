@@ -27,6 +27,7 @@ const METHOD = z.object({
   name: NAME.refine(isMethodName),
   description: TEXT,
   isPublic: z.boolean(),
+  isUnmarked: z.boolean().optional(),
   timeoutMs: z.number().positive(),
   hasOwnTimeout: z.boolean().optional(),
   cacheTtlMs: z.number().min(0),

@@ -17,8 +17,10 @@ export interface MethodDescriptor {
   service: string
   name: string
   description: string
-  /** Whether users and all services may call the method. If false, only services of the same project or on the same node may. */
+  /** Whether users and all services may call the method. If false, only its own project may. `isPublicIn` has the exceptions. */
   isPublic: boolean
+  /** Set for a Python method without the option `public`. It is private in a project, and public outside projects. */
+  isUnmarked?: boolean
   /** If set, only these services may call the method. Users may not call it. */
   callers?: readonly string[]
   /** Schema of `params`. If undefined, any value is accepted. */

@@ -6,8 +6,11 @@ import type { MethodOptions } from '../sdk/method.ts'
 
 const TIMEOUT_MS = 30_000
 
+/** The options that a service has written, and what its language adds. */
+export type LoadedOptions = MethodOptions & Pick<MethodDescriptor, 'isUnmarked'>
+
 /** Builds the published descriptor of a method from its options. */
-export function describeMethod(service: string, name: string, options: MethodOptions): MethodDescriptor {
+export function describeMethod(service: string, name: string, options: LoadedOptions): MethodDescriptor {
   const undescribed: string[] = []
   const params = describeSchema(options.params, 'input', 'params', undescribed)
   const result = describeSchema(options.result, 'output', 'result', undescribed)
@@ -18,6 +21,7 @@ export function describeMethod(service: string, name: string, options: MethodOpt
     name,
     description: options.description,
     isPublic: options.public ?? false,
+    ...(options.isUnmarked && { isUnmarked: true }),
     ...(callers && { callers }),
     ...(params && { params }),
     ...(result && { result }),

@@ -29,7 +29,7 @@ export function unknownMethod(method: string, known: readonly string[], where: s
     own.length > 0 && near === undefined ? `; available methods: ${own.slice(0, NAMES_SHOWN_MAX).join(', ')}` : ''
   const hint =
     isElsewhere && own.length > 0
-      ? ' (if the method exists, it needs "public: true" to be called from other projects on other nodes)'
+      ? ' (if the method exists, it needs "public: true", or public=True in Python, to be called from here)'
       : ''
   const message = `${what} on ${where}${suggestion}${listed}${hint}`
   return new RpcError('P2P_RPC_METHOD_NOT_FOUND', message, { method, ...(near !== undefined && { suggestion: near }) })

@@ -21,7 +21,7 @@ export interface MethodOptions<
 > {
   /** One-sentence summary, shown in OpenAPI, the CLI and the dashboard. */
   description: string
-  /** Whether users and services of other projects may call the method. Default: false (only its own project, and services on the same node). */
+  /** Whether users and services of other projects may call the method. Default: false (only its own project). */
   public?: boolean
   /** Restricts the method to these services, named by their keys in p2p.yaml or their names in the cluster. Those of other projects also need `public: true`. Default: no restriction. */
   callers?: readonly string[]

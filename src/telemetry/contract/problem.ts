@@ -56,7 +56,6 @@ export const PROBLEM_CAUSE = z
     'tasks-on-drained-node',
     'tasks-on-lost-node',
     'tasks-unavailable',
-    'calls-production',
     'inherited-access',
     'backup',
     'service-backup',

@@ -19,8 +19,7 @@ export { Trials } from '../problems/trials.ts'
 export { DatabaseWatch } from '../problems/database-watch.ts'
 export { DiskWatch } from '../problems/disk-watch.ts'
 export {
-  inheritedAccessProblem,
-  productionCallProblem,
+  unconfirmedGrantsProblem,
   removedTaskDatabaseProblem,
 } from '../problems/scope-problems.ts'
 export { strandedTaskProblems } from '../problems/task-problems.ts'

@@ -1,30 +1,23 @@
-import type { ProductionCalls } from '../../deploy/contract/project-access.ts'
+import type { UnconfirmedGrants } from '../../deploy/contract/project-access.ts'
+import { GRANT_ALL } from '../../base/services/scope.ts'
 import type { Finding } from '../contract/problem.ts'
 
-export function productionCallProblem({ service, project, production, methods }: ProductionCalls): Finding {
-  const [first = ''] = methods
-  return {
-    id: `calls-production/${service}`,
-    cause: 'calls-production',
-    severity: 'warning',
-    title: `${service} calls production: ${first}`,
-    brief: `calls production: ${first}`,
-    detail: `${project} is an environment of ${production}, but its calls there are not refused, so they can read or change real data.`,
-    evidence: methods.map((method) => `It has called ${method}`),
-    remedy: `Call siblings by their keys in p2p.yaml, and deploy ${project} again. If the calls are intended, confirm that: p2p projects allow ${project} ${production}`,
-    service,
-  }
-}
+const NAMES_SHOWN_MAX = 4
 
 /** It is informational, so that an upgrade leaves the cluster healthy. */
-export function inheritedAccessProblem(project: string): Finding {
+export function unconfirmedGrantsProblem({ project, names }: UnconfirmedGrants): Finding {
+  const more = names.length - NAMES_SHOWN_MAX
+  const shown = names.slice(0, NAMES_SHOWN_MAX).join(', ') + (more > 0 ? ` and ${more} more` : '')
   return {
     id: `inherited-access/${project}`,
     cause: 'inherited-access',
     severity: 'info',
-    title: `The code of ${project} can reach every project, although some who deploy it cannot`,
-    detail: 'It has kept the calls, events and logs that it had before release 3.20.',
-    remedy: `To see its calls, and to narrow or confirm that, run: p2p projects allow ${project}`,
+    title: names.includes(GRANT_ALL)
+      ? `The code of ${project} can reach every project, through a grant that no admin has confirmed`
+      : `${project} has grants that no admin has confirmed: ${shown}`,
+    detail:
+      'The upgrade added them, so that the calls and events that crossed the border of the project keep working. It cannot tell whether those were intended.',
+    remedy: `To see the grants, and to keep or remove them, run: p2p projects allow ${project}`,
   }
 }
 

@@ -94,35 +94,38 @@ test('no call fails while generated changes to both sides of two calls are deplo
   assert.deepEqual([...results.keys()], ['done'], JSON.stringify([...results]))
 })
 
-test('a first member confines a project until an admin allows more, and calls to production are reported', async (t) => {
+test('a first member confines a project until an admin allows more, and staging reaches production only with a grant', async (t) => {
   const { cwd, run, write, call } = await startSite(t)
   const calling = (target: string): string =>
     `public: true, handler: (_, { service }) => service.proxy['${target}'].read().catch((error) => error.message)`
   await write(
     'shop',
-    { stock: serviceOf('stock', { read: "public: true, handler: () => 'stock'", check: calling('shop-stock') }) },
+    {
+      stock: serviceOf('stock', {
+        read: 'public: true, handler: (_, { service }) => service.name',
+        check: calling('shop-stock'),
+      }),
+    },
     1,
   )
-  await write(
-    'blog',
-    { posts: serviceOf('posts', { check: calling('shop-stock'), note: "on: 'stock.low', handler: () => {}" }) },
-    1,
-  )
+  await write('blog', { posts: serviceOf('posts', { check: calling('shop-stock') }) }, 1)
   await run('deploy', 'shop')
   await run('deploy', 'blog')
-  await run('deploy', 'shop', '--environment', 'staging')
+  await run('deploy', 'blog', '--environment', 'staging')
   const answers = (method: string, pattern: RegExp) =>
     eventually(
       () => call(method),
       (text) => pattern.test(text),
     )
-  const status = async (): Promise<string> => (await p2p(['status'], { cwd })).stdout
 
-  assert.equal(await call('blog-posts/check'), 'stock')
-  assert.equal(await call('shop-staging-stock/check'), 'stock')
-  await eventually(status, (text) => text.includes('shop-staging-stock calls production: shop-stock/read'))
-  await run('projects', 'allow', 'shop-staging', 'shop')
-  await eventually(status, (text) => !text.includes('calls production'))
+  assert.equal(await call('blog-posts/check'), 'shop-stock')
+  assert.match(await call('blog-staging-posts/check'), /may not call shop-stock\/read.*allow blog-staging shop-stock/)
+
+  await run('deploy', 'shop', '--environment', 'staging')
+  assert.equal(await call('shop-staging-stock/check'), 'shop-staging-stock')
+  await answers('blog-staging-posts/check', /^shop-staging-stock$/)
+  await run('projects', 'allow', 'blog-staging', 'shop')
+  await answers('blog-staging-posts/check', /^shop-stock$/)
 
   await eventually(
     () => run('projects', 'allow', 'blog'),
@@ -133,12 +136,11 @@ test('a first member confines a project until an admin allows more, and calls to
     added,
     /These calls will stop:\n +blog-posts → shop-stock\/read\nTo keep them, run: p2p projects allow blog shop-stock/,
   )
-  assert.match(added, /It subscribes to stock\.low, and will no longer get those events/)
   await answers('blog-posts/check', /may not call shop-stock\/read.*p2p projects allow blog shop-stock/)
 
   assert.match((await p2p(['projects', 'allow', 'blog', 'shob'], { cwd })).stderr, /Did you mean shop\?/)
-  assert.match(await run('projects', 'allow', 'blog', 'shop'), /reaches only its own services, and shop/)
-  await answers('blog-posts/check', /^stock$/)
+  assert.match(await run('projects', 'allow', 'blog', 'shop'), /reaches only its own services.*\nIts grants: shop/)
+  await answers('blog-posts/check', /^shop-stock$/)
 
   // Whoever takes the name next has not been granted.
   await run('projects', 'delete', 'shop', '--delete-data', '--yes')

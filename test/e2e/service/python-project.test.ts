@@ -17,18 +17,18 @@ import { service } from '../support/service-node.ts'
 const skip = isLeftOut('python tools') || isLeftOut('bubblewrap')
 
 const STOCK = `seen = []
-@service_method(public=False)
+@service_method
 async def reserve(self, item: str, count: int = 1) -> list[str]:
   await self.events.publish("reserved", {"item": item, "count": count})
   return [item, tiny.VERSION, self.secrets["KEY"], os.environ["MODE"], self.config["unit"]]
 @service_method(on="reserved")
 async def record(self, item: str):
   await self.proxy.orders.later.confirm(item=item)
-@service_method
+@service_method(public=True)
 async def look(self, path: str): return [os.path.exists(path), [name for _, name in socket.if_nameindex()]]
-@service_method
+@service_method(public=True)
 def write(self, own: bool): open("file" if own else __file__ + ".bak", "w").close()
-@service_method(cache_ttl=600)
+@service_method(public=True, cache_ttl=600)
 async def random(self): return os.urandom(8).hex()`
 
 const ORDERS = service(

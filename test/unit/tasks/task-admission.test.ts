@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Member } from '../../../src/base/cluster/member.ts'
 import type { ProjectScope } from '../../../src/base/services/scope.ts'
+import { ServiceScopes } from '../../../src/service/index.ts'
 import { TaskAdmission } from '../../../src/tasks/task-admission.ts'
 
 const ORDER = { method: 'shop-mail/send', params: {}, service: 'shop-web', traceId: 'a'.repeat(32), hops: 0 }
@@ -11,10 +12,13 @@ function admissionIn(id: string) {
   const scope: ProjectScope = { project: 'shop', id, services: ['shop-mail', 'shop-web'], keys: {} }
   const services = scope.services.map((name) => ({ name, projectId: id }))
   const self = { status: 'alive', record: { nodeId: 'n1', services } } as unknown as Member
+  const scopes = new ServiceScopes()
+  const planned = scope.services.map((service) => ({ service, project: 'shop' }))
+  scopes.apply({ scopes: [scope], others: [], services: planned }, () => false)
 
   const admission = new TaskAdmission({
     membership: { self: () => self, members: () => [self], onChange: () => () => {} },
-    scopes: { of: (service) => (scope.services.includes(service) ? scope : undefined), admit: (_, method) => method },
+    scopes,
   })
   return { admission, scope }
 }

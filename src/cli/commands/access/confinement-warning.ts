@@ -10,7 +10,7 @@ const CALLS_SHOWN_MAX = 10
 
 type Status = SnakeCased<AccessStatus>
 
-/** Before projects get their first member or deploy token, names the calls and events that this will stop. A terminal is asked. */
+/** Before projects get their first member or deploy token, names the calls that this will stop. A terminal is asked. */
 export async function warnOfConfinement(cli: CliContext, session: Session, projects: readonly string[]): Promise<void> {
   const warnings = await Promise.all(projects.map((project) => warningFor(session, project)))
   const text = warnings.join('')
@@ -25,13 +25,13 @@ async function warningFor(session: Session, project: string): Promise<string> {
   const status = await session
     .call('GET /api/projects/{project}/access', { params: { project } })
     .catch(() => undefined)
-  if (!status || status.is_confined || status.is_inherited || status.grants.includes(GRANT_ALL)) return ''
+  if (!status || status.is_confined || status.grants.includes(GRANT_ALL)) return ''
 
   const stopping = status.outside_calls.filter((call) => !call.is_granted)
-  const details = [...callLines(project, stopping), ...eventLines(status)]
+  const details = callLines(project, stopping)
   if (details.length === 0) return ''
 
-  const lines = [`warning: The code of ${project} will reach only its own services, in calls and events.`, ...details]
+  const lines = [`warning: The code of ${project} will call only its own services.`, ...details]
   return lines.map((line) => `${plain(line)}\n`).join('')
 }
 
@@ -46,15 +46,4 @@ function callLines(project: string, calls: Status['outside_calls']): string[] {
     ...(more > 0 ? [`  and ${more} more`] : []),
     `To keep them, run: p2p projects allow ${project} ${[...services].join(' ')}`,
   ]
-}
-
-function eventLines({ project, subscriptions, has_outside_subscribers: isHeard }: Status): string[] {
-  const lines = [
-    subscriptions.length > 0 &&
-      `It subscribes to ${subscriptions.join(', ')}, and will no longer get those events from other projects`,
-    isHeard && 'Subscribers in other projects will no longer get its events',
-  ].filter((line) => line !== false)
-  return lines.length === 0
-    ? []
-    : [...lines, `To exchange events with a project, run: p2p projects allow ${project} NAME`]
 }

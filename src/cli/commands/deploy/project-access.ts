@@ -23,11 +23,14 @@ export const allowCommand = (command: Command) =>
     .addHelpText(
       'after',
       `
-A project with a member, an owner or a deploy token reaches only its own services. Only an admin can allow more.
+A project hears only its own events, and an environment never calls production. A project with a member, an owner
+or a deploy token also calls only its own services. Only an admin can allow more.
 
 Examples:
   p2p projects allow blog
-  p2p projects allow blog shop rates     calls, tasks and events, with the project shop and the service rates
+  p2p projects allow blog shop rates          blog calls the project shop and the service rates, and hears their events
+  p2p projects allow blog log_collector       blog reads the logs of all projects
+  p2p projects allow blog blog-feed/list      this method of blog counts as public
   p2p projects allow blog rates --remove
 `,
     )
@@ -56,19 +59,16 @@ export async function allow(
 }
 
 function statusText(status: SnakeCased<AccessStatus>): string {
-  const { project, is_confined: isConfined, is_inherited: isInherited, outside_calls: calls } = status
+  const { project, grants, unconfirmed = [], outside_calls: calls } = status
   const callLines = calls.map(({ caller, method, is_granted: isGranted }) => {
-    const note = isConfined && !isGranted ? ' (now refused)' : ''
+    const note = status.is_confined && !isGranted ? ' (now refused)' : ''
     return `  ${caller} → ${method}${note}`
   })
   const lines = [
     reachText(status),
+    ...(grants.length > 0 && !grants.includes(GRANT_ALL) ? [`Its grants: ${grants.join(', ')}`] : []),
     ...(calls.length > 0 ? ['Its calls to other services in the last seven days:', ...callLines] : []),
-    ...(isInherited
-      ? [
-          `To narrow that, name what it needs: p2p projects allow ${project} NAME, or use --none. To confirm it, use --all`,
-        ]
-      : []),
+    ...unconfirmedLines(project, unconfirmed),
   ]
   return lines.map((line) => `${plain(line)}\n`).join('')
 }
@@ -76,14 +76,28 @@ function statusText(status: SnakeCased<AccessStatus>): string {
 function reachText({
   project,
   is_confined: isConfined,
-  is_inherited: isInherited,
+  environment,
   grants,
+  ...status
 }: SnakeCased<AccessStatus>): string {
-  if (isConfined)
-    return `The code of ${project} reaches only its own services${grants.length > 0 ? `, and ${grants.join(', ')}` : ''}`
-  if (isInherited) return `The code of ${project} reaches everything, as it did before release 3.20`
+  const granted = grants.length > 0 ? ', apart from its grants' : ''
+  if (status.is_inherited) return `The code of ${project} reaches everything, as it did before the upgrade`
   if (grants.includes(GRANT_ALL)) return `The code of ${project} reaches everything, because an admin has allowed that`
+  if (isConfined) return `The code of ${project} reaches only its own services${granted}`
 
-  const granted = grants.length > 0 ? `. Its grants: ${grants.join(', ')}` : ''
-  return `The code of ${project} reaches everything, because it has no member, owner or deploy token${granted}`
+  const others = environment === undefined ? 'other productions' : `other environments named ${environment}`
+  return `The code of ${project} calls its own services and the public methods of ${others}, and hears only its own events${granted}`
+}
+
+function unconfirmedLines(project: string, names: readonly string[]): string[] {
+  const command = `p2p projects allow ${project}`
+  if (names.length === 0) return []
+  if (names.includes(GRANT_ALL))
+    return [`To narrow that, name what it needs: ${command} NAME, or use --none. To confirm it, use --all`]
+
+  return [
+    `The upgrade added these grants, because ${project} seemed to rely on them: ${names.join(', ')}`,
+    `To keep them, run:   ${command} ${names.join(' ')}`,
+    `To remove them, run: ${command} ${names.join(' ')} --remove`,
+  ]
 }

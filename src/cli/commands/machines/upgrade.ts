@@ -29,6 +29,7 @@ import { connect, type Session } from '../../../client/session/connect.ts'
 import { INTERRUPTED } from '../../../client/session/follow/follow-rollout.ts'
 import { followUpgrade } from '../../../client/session/follow/follow-upgrade.ts'
 import { olderCommand } from '../../../client/session/older-command.ts'
+import { affectedProjectsText } from './affected-projects.ts'
 import type { NodejsChoice } from './upgrade-nodejs.ts'
 
 /** Coordinators of earlier releases do not wait for running jobs before an upgrade, so in that case this command waits for them. */
@@ -160,6 +161,8 @@ async function upgradeTo(
     await show(cli, flags.output, plan, () => '')
     return 0
   }
+
+  cli.stderr.write(await affectedProjectsText(session, plan.from_version, plan.to_version))
 
   const architectures = plan.nodejs?.architectures ?? []
   nodejs?.requireBuilds(architectures)

@@ -144,5 +144,6 @@ async function describe(
   const suggestion = didYouMean(method, names)
   const more =
     suggestion === undefined ? `available methods: ${names.join(', ') || 'none'}` : `did you mean ${suggestion}?`
-  throw new CliError('P2P_CLI_USAGE', `Service ${service} has no method "${method}"; ${more}`)
+  const hint = 'Users can call only methods that have "public: true", or public=True in Python'
+  throw new CliError('P2P_CLI_USAGE', `Service ${service} has no method "${method}"; ${more}\n${hint}`)
 }

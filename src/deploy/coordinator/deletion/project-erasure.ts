@@ -11,7 +11,7 @@ import { directoriesIn } from '../../plan/move-group.ts'
 import type { SecretStore } from '../../secrets/secret-store.ts'
 import type { OperationRunner } from '../operations/operation-runner.ts'
 import type { ProjectStore } from '../projects/project-store.ts'
-import { withdrawGrants } from '../scopes/confinement.ts'
+import { withdrawGrants } from '../scopes/project-grants.ts'
 import type { ServiceMoverNeeds } from '../service-mover.ts'
 import { ownDirectories, ownSecrets, ownServices } from './project-property.ts'
 

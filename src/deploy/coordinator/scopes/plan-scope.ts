@@ -10,13 +10,12 @@ import { keepsFile, type ProjectRequest } from '../../contract/project.ts'
 import { outdatedText, type PlanNode } from '../../plan/index.ts'
 import type { ProjectRecord, ProjectStore } from '../projects/project-store.ts'
 import type { ProjectConfinement } from './confinement.ts'
-import { type ProjectScopes, usualKeyOf } from './project-scopes.ts'
+import { environmentOf, usualKeyOf } from './project-names.ts'
+import type { ProjectScopes } from './project-scopes.ts'
 import type { StoredScope } from './stored-scope.ts'
 import { type TaskCounts, waitingTasksWarning } from './waiting-tasks.ts'
 
 const ID_BYTES = 6
-/** An environment with such a name is production, and exchanges events with it. */
-const PRODUCTION_NAMES = ['production', 'prod']
 
 export interface ScopePlanningNeeds {
   random: Random
@@ -63,10 +62,7 @@ export async function planScope(
   if (scope && !request.rollback) {
     planned.rows.push(...taskRows(before, scope))
     planned.refusals.push(...taskRefusals(needs, scope, change))
-    planned.warnings.push(
-      ...keyWarnings(needs, request, scope, callable),
-      ...otherWarnings(needs, request, scope, callable),
-    )
+    planned.warnings.push(...keyWarnings(needs, request, scope, callable), ...otherWarnings(needs, scope, callable))
   }
 
   planned.refusals.push(...(await prunedDatabaseRefusals(needs, project, change.pruned)))
@@ -99,17 +95,6 @@ function nextScope(needs: ScopePlanningNeeds, request: ProjectRequest, { deploym
     ...(tasks !== undefined && { tasks }),
     ...(formerTasks.length > 0 && { formerTasks }),
   }
-}
-
-function environmentOf({
-  project,
-  environment,
-  source,
-}: ProjectRequest): Pick<StoredScope, 'production' | 'environment'> {
-  // A client before 3.20 says only whose environment it deploys.
-  const production = environment ? environment.of : (source?.environmentOf ?? undefined)
-  const name = environment?.name ?? (production && (usualKeyOf(production, project) ?? project))
-  return { production, environment: name === undefined || PRODUCTION_NAMES.includes(name) ? undefined : name }
 }
 
 function taskRows(before: StoredScope | undefined, { tasks }: StoredScope): ComparisonRow[] {
@@ -177,23 +162,17 @@ function keyWarnings(
 
 function otherWarnings(
   needs: ScopePlanningNeeds,
-  { project, preview }: ProjectRequest,
   { environment, tasks }: StoredScope,
   callable: readonly string[],
 ): string[] {
-  const { scope: before, knownServices } = needs.records.get(project)
   if (callable.length === 0)
     return tasks === undefined ? [] : ['"tasks" has no effect until the project has a TypeScript service']
 
-  const isSeparated =
-    !preview && environment !== undefined && knownServices.length > 0 && before?.environment === undefined
   const outdated = callable.length > 1 || environment !== undefined ? outdatedNodes(needs) : []
-  const warnings = [
-    isSeparated && `From now on, ${project} exchanges events only with environments named ${environment}`,
-    outdated.length > 0 &&
-      `On ${nodeList(outdated)}, services cannot call each other by their keys, and events cross environments: run p2p upgrade`,
+  if (outdated.length === 0) return []
+  return [
+    `On ${nodeList(outdated)}, services cannot call each other by their keys, and events cross environments: run p2p upgrade`,
   ]
-  return warnings.filter((warning) => warning !== false)
 }
 
 function outdatedNodes({ planNodes }: ScopePlanningNeeds): string[] {

@@ -5,7 +5,10 @@ import { ownValue } from '../../../base/json/own-value.ts'
 import {
   type EventMethod,
   mayHear,
+  type OtherScope,
+  type Party,
   type ProjectScope,
+  reachesAll,
   type ServiceScope,
   type TaskDatabase,
 } from '../../../base/services/scope.ts'
@@ -13,7 +16,7 @@ import { isBuiltInService, runsProgram } from '../../../base/services/service-na
 import { usesMethods } from '../../../base/services/uses.ts'
 import { isWholeSite } from '../../../service/index.ts'
 import type { Deployment } from '../../contract/deployment.ts'
-import { type Assignment, deploymentsIn } from '../../model.ts'
+import { type Assignment, deploymentsIn, type NodePlan } from '../../model.ts'
 import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
 import { isPreview } from '../../plan/plan-node.ts'
 import type { DesiredState } from '../desired-state.ts'
@@ -22,13 +25,14 @@ import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
 import { unorderedPlansOf } from '../projects/project-services.ts'
 import type { ProjectStore } from '../projects/project-store.ts'
 import type { ProjectConfinement } from './confinement.ts'
+import { environmentOfRecord, usualKeyOf } from './project-names.ts'
 
 export interface ProjectScopesNeeds {
   state: DesiredState
   records: ProjectStore
   artifacts: Pick<OrchestratorArtifacts, 'get'>
   membership: Pick<Membership, 'members'>
-  confinement: Pick<ProjectConfinement, 'of'>
+  confinement: Pick<ProjectConfinement, 'of' | 'isMigrated'>
   runningOperations(): readonly StoredOperation[]
 }
 
@@ -47,15 +51,16 @@ export class ProjectScopes {
     this.#needs = needs
   }
 
-  /** Returns a function that computes `NodePlan.scopes`. A node learns only of its own projects, so that few plans change with one. */
-  forPlans(): (nodeId: NodeId, assignments: readonly Assignment[]) => ProjectScope[] {
+  /** Returns a function that computes the scopes in a node's plan. Grants go only to a project's own nodes, so that few plans change with one. */
+  forPlans(): (nodeId: NodeId, assignments: readonly Assignment[]) => Pick<NodePlan, 'scopes' | 'otherScopes'> {
+    const others = this.#otherScopes()
     const withTasks = this.#needs.records.all().filter(({ scope }) => scope?.tasks ?? scope?.formerTasks)
     const holders = withTasks.flatMap(({ name }) => this.taskDatabasesOf(name).map(({ nodeId }) => ({ nodeId, name })))
     const subscribers = withTasks.length > 0 ? this.#subscribers() : []
 
     const known = new Map<string, ProjectScope>()
     const scopeOf = (project: string): ProjectScope => {
-      const scope = known.get(project) ?? this.#scopeOf(project, subscribers)
+      const scope = known.get(project) ?? this.#scopeOf(project, subscribers, others)
       known.set(project, scope)
       return scope
     }
@@ -64,13 +69,15 @@ export class ProjectScopes {
       const callers = assignments.flatMap(deploymentsIn).filter((each) => this.makesCalls(each) || usesMethods(each))
       const running = callers.flatMap(({ project }) => project ?? [])
       const held = holders.flatMap((holder) => (holder.nodeId === nodeId ? holder.name : []))
-      return [...new Set([...running, ...held])].sort().map(scopeOf)
+      const scopes = [...new Set([...running, ...held])].sort().map(scopeOf)
+      const needsOthers = others.length > 0 && scopes.some((scope) => !scope.isConfined && !reachesAll(scope))
+      return { ...(scopes.length > 0 && { scopes }), ...(needsOthers && { otherScopes: others }) }
     }
   }
 
   /** Returns a project's scope without the methods that its events invoke, if it has or has had a database for its tasks. */
   withTasks(project: string): ProjectScope | undefined {
-    return this.taskDatabasesOf(project).length > 0 ? this.#scopeOf(project, []) : undefined
+    return this.taskDatabasesOf(project).length > 0 ? this.#scopeOf(project, [], []) : undefined
   }
 
   /** Whether a deployment is a TypeScript service. One whose bundle this coordinator lacks may be. */
@@ -106,17 +113,24 @@ export class ProjectScopes {
   /** Returns what the rule needs to know about a project. */
   ruleScopeOf(project: string): ServiceScope {
     const { records, confinement } = this.#needs
-    if (this.#deploymentsOf(project).some(isPreview)) return { project, isPreview: true, isConfined: true }
+    if (this.#deploymentsOf(project).some(isPreview))
+      return { project, isPreview: true, isConfined: true, isSeparate: true }
 
-    const { scope, source } = records.get(project)
-    const production = scope ? scope.production : (source?.environmentOf ?? undefined)
-    const environment = scope?.environment
+    const { production, environment } = environmentOfRecord(records.get(project))
     return {
       project,
       ...(production && { production }),
       ...(environment && { environment }),
+      ...((environment !== undefined || confinement.isMigrated) && { isSeparate: true }),
       ...confinement.of(project),
     }
+  }
+
+  /** Returns a service as the rule sees it. */
+  partyOf(service: string): Party {
+    const plan = this.#needs.state.plan(service)
+    const project = plan && deploymentOf(plan).project
+    return { service, scope: project === undefined ? undefined : this.ruleScopeOf(project) }
   }
 
   /** A database gets tasks once it has run, so that a deploy which adds it, or fails to, holds none up. */
@@ -175,9 +189,9 @@ export class ProjectScopes {
     return (scope ? (scope.yieldedKeys ?? []) : earlierKeys()).filter((key) => this.isClusterName(key, rule))
   }
 
-  #scopeOf(project: string, subscribers: readonly Subscriber[]): ProjectScope {
+  #scopeOf(project: string, subscribers: readonly Subscriber[], others: readonly OtherScope[]): ProjectScope {
     const { state, records } = this.#needs
-    const { scope: stored, knownServices } = records.get(project)
+    const { scope: stored, knownServices, access: { methods: methodGrants = [] } = {} } = records.get(project)
     const rule = this.ruleScopeOf(project)
     const deployments = this.#deploymentsOf(project)
     const changing = this.#changingServices(project)
@@ -193,6 +207,7 @@ export class ProjectScopes {
     const programs = deployments.flatMap(({ service, database, bucket }) =>
       (database ?? bucket) || callable.includes(service) ? [] : service,
     )
+    const aliases = this.#aliasesOf(rule, others)
     const neighbours = this.#neighboursOf(rule)
     const taskDatabases = this.taskDatabasesOf(project)
     const eventMethods = taskDatabases.length > 0 ? invokedMethods(rule, callable, subscribers) : []
@@ -202,6 +217,8 @@ export class ProjectScopes {
       services,
       keys: this.#keysOf(project, callable),
       ...(programs.length > 0 && { programKeys: this.#keysOf(project, programs.sort()) }),
+      ...(aliases.length > 0 && { aliases: Object.fromEntries(aliases) }),
+      ...(methodGrants.length > 0 && { methodGrants }),
       ...(neighbours.length > 0 && { neighbours: Object.fromEntries(neighbours) }),
       ...(callable.length > 1 && changing.length > 0 && { changing }),
       ...(taskDatabases.length > 0 && { taskDatabases }),
@@ -223,6 +240,41 @@ export class ProjectScopes {
     // The full name of one of its own services always means that service.
     for (const service of services) if (keys.get(service) !== service) keys.delete(service)
     return Object.fromEntries(keys)
+  }
+
+  /** Lists the projects that were made from another one, and the previews, if they have a service that can be called. */
+  #otherScopes(): OtherScope[] {
+    return this.#needs.records.all().flatMap(({ name: project }) => {
+      const { production, environment, isPreview: isOfPreview } = this.ruleScopeOf(project)
+      if (production === undefined && environment === undefined && !isOfPreview) return []
+
+      const callable = this.#deploymentsOf(project).filter((each) => this.hasOwnCode(each))
+      const services = callable.map(({ service }) => service).sort()
+      return services.length > 0 ? { project, production, environment, isPreview: isOfPreview, services } : []
+    })
+  }
+
+  /** Pairs the services of productions with their counterparts in an environment's name. A granted service keeps standing for itself. */
+  #aliasesOf(scope: ServiceScope, others: readonly OtherScope[]): [name: string, service: string][] {
+    const { project, environment, isConfined, grants = [] } = scope
+    if (environment === undefined || reachesAll(scope)) return []
+
+    // Whoever deploys a project says whose environment it is. That counts only from an admin, or under the name that is reserved for it.
+    const isTrusted = (other: OtherScope): boolean =>
+      other.project === `${other.production}-${environment}` || !this.#needs.confinement.of(other.project).isConfined
+    const isReached = (other: OtherScope): boolean =>
+      other.project === project || grants.includes(other.project) || (!isConfined && isTrusted(other))
+
+    const namesakes = others.filter((other) => other.environment === environment && isReached(other))
+    return namesakes.flatMap(({ project: namesake, production, services }) => {
+      if (production === undefined || grants.includes(production)) return []
+
+      const { keys = {} } = this.#needs.records.get(production).scope ?? {}
+      const counterparts = Object.entries(this.#keysOf(namesake, services))
+      return counterparts
+        .map(([key, service]): [string, string] => [ownValue(keys, key) ?? `${production}-${key}`, service])
+        .filter(([name]) => !grants.includes(name) && (this.projectOf(name) ?? production) === production)
+    })
   }
 
   /** Lists the services of a project's production and of the projects that it is granted, each with its project. */
@@ -256,11 +308,6 @@ export class ProjectScopes {
   #deploymentsOf(project: string): Deployment[] {
     return unorderedPlansOf(project, this.#needs.state.plans()).map((plan) => deploymentOf(plan))
   }
-}
-
-/** Returns KEY for a service named PROJECT-KEY. */
-export function usualKeyOf(project: string, service: string): string | undefined {
-  return service.startsWith(`${project}-`) ? service.slice(project.length + 1) : undefined
 }
 
 function hasRun({ data, rollout }: ServicePlan): boolean {

@@ -2,20 +2,17 @@ import { isDeepStrictEqual } from 'node:util'
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import { ownValue } from '../../../base/json/own-value.ts'
 import type { EventMethod } from '../../../base/services/scope.ts'
-import type { ProductionCalls } from '../../contract/project-access.ts'
 import type { AssignmentReport, PlanReport } from '../../model.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import type { DesiredState } from '../desired-state.ts'
 import type { ProjectStore } from '../projects/project-store.ts'
-import type { ProjectScopes } from './project-scopes.ts'
 import type { StoredEventMethods } from './stored-scope.ts'
 
-/* What the nodes' reports say about the calls and events of their services. */
+/* What the nodes' reports say about the events of their services. */
 
 export interface ReportedMessagingNeeds {
   state: DesiredState
   records: ProjectStore
-  scopes: Pick<ProjectScopes, 'ruleScopeOf'>
   /** Returns the latest report of each online node. */
   reports: () => ReadonlyMap<NodeId, PlanReport>
 }
@@ -72,21 +69,4 @@ function nextEventMethods(
 
 function reportsOn({ reports }: ReportedMessagingNeeds, service: string): AssignmentReport[] {
   return [...reports().values()].flatMap(({ assignments }) => assignments.filter((each) => each.service === service))
-}
-
-/** Returns the calls that the running services of environments have made to production. */
-export function productionCalls({ state, scopes, reports }: ReportedMessagingNeeds): ProductionCalls[] {
-  const calling = [...reports().values()].flatMap(({ assignments }) =>
-    assignments.filter((each) => each.productionCalls),
-  )
-
-  return [...Map.groupBy(calling, ({ service }) => service)].flatMap(([service, own]) => {
-    const plan = state.plan(service)
-    const project = plan && deploymentOf(plan).project
-    const production = project === undefined ? undefined : scopes.ruleScopeOf(project).production
-    if (project === undefined || production === undefined) return []
-
-    const methods = [...new Set(own.flatMap((report) => report.productionCalls ?? []))].sort()
-    return { service, project, production, methods }
-  })
 }

@@ -21,8 +21,12 @@ export interface StoredScope {
 export interface StoredAccess {
   /** Set once it has had a member or a deploy token. It stays, because their code does. */
   hasHadDeployers?: true | undefined
-  /** Absent until an admin has decided. */
+  /** Projects, services, or `*`. */
   grants?: readonly string[] | undefined
+  /** See `ProjectScope.methodGrants`. */
+  methods?: readonly string[] | undefined
+  /** The names in both lists that an upgrade has added, and that no admin has kept or removed yet. */
+  unconfirmed?: readonly string[] | undefined
 }
 
 /** The methods with `on` that a service's instances have reported. They still count while no instance runs. */

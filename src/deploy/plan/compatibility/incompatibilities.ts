@@ -4,7 +4,7 @@ import { schemaFindings } from './schema-comparison.ts'
 
 export const METHOD_REMOVED = 'the method was removed'
 export const NO_LONGER_PUBLIC =
-  'the method is no longer public: only its own project and services on the same node may call it'
+  'the method is no longer public: only its own project may call it, or without a project, the services on its node'
 
 export interface MethodChange {
   method: string

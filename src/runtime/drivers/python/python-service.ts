@@ -18,9 +18,9 @@ import {
   type LoadedService,
   type ServiceSource,
 } from '../../../service/definition/loaded-service.ts'
-import { checkMethodOptions, loadError } from '../../../service/definition/method-descriptor.ts'
+import { checkMethodOptions, type LoadedOptions, loadError } from '../../../service/definition/method-descriptor.ts'
 import { defineConfig } from '../../../service/sdk/define-config.ts'
-import type { MethodCall, MethodOptions } from '../../../service/sdk/method.ts'
+import type { MethodCall } from '../../../service/sdk/method.ts'
 import type { ServiceEvent } from '../../../service/sdk/service-events.ts'
 import type { ServiceRuntime } from '../../../service/sdk/service-runtime.ts'
 import { USAGE } from '../parse-report.ts'
@@ -145,10 +145,11 @@ export class PythonService {
   #methodOf(service: string, { name, params, result, item, ...rest }: PythonMethod): LoadedMethod {
     const options = {
       ...rest,
+      ...(rest.public === undefined && { public: true, isUnmarked: true }),
       params: schemaOfJson(params, true),
       ...(result && { result: schemaOfJson(result, false) }),
       ...(item && { item: schemaOfJson(item, false) }),
-    } as MethodOptions
+    } as LoadedOptions
     checkMethodName(service, name)
     checkMethodOptions(`method ${name} of service ${service}`, options)
     return { name, options, invoke: (checked, call) => this.#invoke(service, name, checked, call) }

@@ -4,30 +4,40 @@ import type { ProjectScope } from '../../../base/services/scope.ts'
 import { isBuiltInService, isReservedName } from '../../../base/services/service-name.ts'
 import type { ReceivedCall } from '../../../rpc/index.ts'
 import type { MethodDescriptor } from '../../definition/descriptor.ts'
-import { isSibling, resolveService } from '../scopes/service-scopes.ts'
+import { isSibling, resolveService, type ServiceScopes } from '../scopes/service-scopes.ts'
 import type { LocalMethod } from './local-method.ts'
 
 const RANK = { viewer: 0, operator: 1, admin: 2 } as const
 
+export type KnownScopes = Pick<ServiceScopes, 'of' | 'ofCaller'>
+
+/** Whether users and the services of other projects may call a method. @param scope that of the method's service */
+export function isPublicIn(scope: ProjectScope | undefined, method: MethodDescriptor): boolean {
+  const isPublic = method.isPublic && !(method.isUnmarked && scope?.isSeparate)
+  return isPublic || (scope?.methodGrants?.includes(nameOf(method)) ?? false)
+}
+
 /**
  * Checks whether `caller` may call the method on the node `self`.
- * @param scope that of the method's service
  * @returns the error, or undefined if the call is allowed
  */
 export function refusalOf(
   method: MethodDescriptor,
   caller: Principal,
   self: NodeId,
-  scope?: ProjectScope,
+  scopes?: KnownScopes,
 ): RpcError | undefined {
+  const scope = scopes?.of(method.service)
   switch (caller.kind) {
     case 'anonymous':
       return unauthenticated(method)
     case 'node':
-      return serviceRefusalOf(method, caller, self, scope)
+      if (!isPublicIn(scope, method) && !mayCallPrivate(method, caller, self, scopes))
+        return deniedError(caller, method, notPublic(method, self, scope))
+      return unlistedCallerRefusalOf(method, caller, scope)
     case 'person':
       if (method.callers) return deniedError(caller, method, onlyServices(method.callers))
-      if (!method.isPublic) return deniedError(caller, method, notPublic(self, scope))
+      if (!isPublicIn(scope, method)) return deniedError(caller, method, notPublic(method, self, scope))
       if (RANK[caller.role] >= RANK[method.requiredRole]) return undefined
       return deniedError(
         caller,
@@ -37,19 +47,30 @@ export function refusalOf(
   }
 }
 
-function serviceRefusalOf(
+type NodeCaller = Extract<Principal, { kind: 'node' }>
+
+/** A project's private method is open to that project. Outside projects, it is open to the other such services on its node. */
+function mayCallPrivate(method: MethodDescriptor, caller: NodeCaller, self: NodeId, scopes?: KnownScopes): boolean {
+  const { service, nodeId } = caller
+  // Every node has the built-in services, and their names must not open another node's private methods.
+  if (service === undefined || isReservedName(service)) return nodeId === self
+  // Which built-in methods a project may call is checked before the call is routed.
+  if (isBuiltInService(method.service)) return nodeId === self
+
+  const scope = scopes?.of(method.service)
+  if (isSibling(scope, method.service, service)) return true
+  if (nodeId !== self || scope?.isSeparate) return false
+
+  const callerScope = scopes?.ofCaller(service)
+  return !callerScope?.isSeparate || (callerScope.methodGrants?.includes(nameOf(method)) ?? false)
+}
+
+function unlistedCallerRefusalOf(
   method: MethodDescriptor,
-  caller: Extract<Principal, { kind: 'node' }>,
-  self: NodeId,
+  caller: NodeCaller,
   scope: ProjectScope | undefined,
 ): RpcError | undefined {
   const { service } = caller
-  if (!method.isPublic && caller.nodeId !== self) {
-    // Every node has the built-in services, and their names must not open another node's private methods.
-    const isOfProject = service !== undefined && !isReservedName(service) && isSibling(scope, method.service, service)
-    if (!isOfProject) return deniedError(caller, method, notPublic(self, scope))
-  }
-
   // A service may always call itself. Events that trigger its methods rely on this.
   if (!method.callers || service === method.service) return undefined
   const isNamed = (name: string): boolean =>
@@ -58,8 +79,9 @@ function serviceRefusalOf(
   return deniedError(caller, method, onlyServices(method.callers))
 }
 
-function notPublic(self: NodeId, scope: ProjectScope | undefined): string {
-  return `only services ${scope ? `of ${scope.project} or ` : ''}on node ${self} may call it`
+function notPublic({ isUnmarked }: MethodDescriptor, self: NodeId, scope: ProjectScope | undefined): string {
+  const callers = scope ? `services of ${scope.project}` : `services on node ${self} that belong to no project`
+  return `only ${callers} may call it. To open it to others, ${isUnmarked ? 'give it public=True' : 'mark it as public'}`
 }
 
 /** The privileged built-in methods that a worker may call. Each handler also checks which part of the worker is calling. */

@@ -5,7 +5,7 @@ import type { Logger } from '../../../base/logging/log.ts'
 import type { Random } from '../../../base/random.ts'
 import { type Clock, delay } from '../../../base/time.ts'
 import { RECORD_MS_MAX } from '../routing/resilience.ts'
-import { builtInRefusalOf, refusalOf } from './access.ts'
+import { builtInRefusalOf, type KnownScopes, refusalOf } from './access.ts'
 import { CallerErrorMapper } from './caller-error-mapper.ts'
 import { SwapRemoveList } from '../../../base/binary/swap-remove-list.ts'
 import {
@@ -26,7 +26,6 @@ import { isPrivileged, PrivilegedCalls } from './privileged-calls.ts'
 import { PARAMS_BYTES_MAX, peerOf, PeerShares } from './peer-shares.ts'
 import { RESULT_SCOPE, type ResultCache, resultKey } from './result-cache.ts'
 import { checkedParams, namedParams, parsedParams, parsedResult } from '../../definition/schema-check.ts'
-import type { ServiceScopes } from '../scopes/service-scopes.ts'
 import type { Schema } from '../../sdk/schema.ts'
 import { type SpanListener, spanError } from '../call-span.ts'
 import { removedStackOf } from '../thrown-at.ts'
@@ -49,7 +48,7 @@ export interface MethodDispatcherNeeds {
   /** Receives a span for each call. Absent in a service's process, because the node reports the spans. */
   spans?: SpanListener | undefined
   /** Absent if no service belongs to a project. */
-  scopes?: Pick<ServiceScopes, 'of'> | undefined
+  scopes?: KnownScopes | undefined
   /** Set in a service's process. Its node has already checked the caller, and only the node knows the service's project. */
   isAccessChecked?: true
 }
@@ -184,7 +183,7 @@ export class MethodDispatcher {
 
   #accessError({ descriptor }: LocalMethod, { caller }: ReceivedCall): RpcError | undefined {
     const { scopes, isAccessChecked } = this.#needs
-    return isAccessChecked ? undefined : refusalOf(descriptor, caller, this.#nodeId, scopes?.of(descriptor.service))
+    return isAccessChecked ? undefined : refusalOf(descriptor, caller, this.#nodeId, scopes)
   }
 
   #begin(invocation: Invocation, params: unknown, guarded: Guarded | undefined): void {

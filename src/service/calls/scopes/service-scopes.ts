@@ -2,58 +2,42 @@ import { Listeners } from '../../../base/async/listeners.ts'
 import { RpcError } from '../../../base/errors.ts'
 import { ownValue } from '../../../base/json/own-value.ts'
 import {
-  callsOwnProduction,
   mayCall,
+  type OtherScope,
   type Party,
   type ProjectScope,
   type ServiceScope,
 } from '../../../base/services/scope.ts'
+import { isBuiltInService } from '../../../base/services/service-name.ts'
 import { didYouMean } from '../../../base/text/did-you-mean.ts'
-import { parseMethodName } from '../../../rpc/index.ts'
 
-/** Maximum number of calls to production that are remembered for one service. */
-const PRODUCTION_CALLS_MAX = 16
 const KEYS_SHOWN_MAX = 12
 
-/** A service in the node's plan. */
-export interface ScopedService {
-  service: string
-  project?: string | undefined
-  /** Changes when the service gets new processes. */
-  processGeneration: number
-}
-
-interface Entry {
-  scope: ProjectScope
-  processGeneration: number
-  /** The methods of production that its current processes have called. */
-  productionCalls: Set<string>
+/** The part of a node's plan that says whom its services reach. */
+export interface PlannedScopes {
+  scopes: readonly ProjectScope[]
+  others: readonly OtherScope[]
+  services: readonly { service: string; project?: string | undefined }[]
 }
 
 /** The scopes of this node's services. They come from the node's signed plan, never from a service's process. */
 export class ServiceScopes {
   readonly #planListeners = new Listeners()
-  readonly #callListeners = new Listeners()
   readonly #applied = Promise.withResolvers<void>()
   #projects: ReadonlyMap<string, ProjectScope> = new Map()
-  #entries = new Map<string, Entry>()
+  #byService = new Map<string, ProjectScope>()
+  #others: ReadonlyMap<string, OtherScope> = new Map()
 
   /** @param isRunning whether a service is still on this node. One that has left the plan keeps its scope until it has stopped */
-  apply(
-    scopes: readonly ProjectScope[],
-    services: readonly ScopedService[],
-    isRunning: (service: string) => boolean,
-  ): void {
-    const before = this.#entries
+  apply({ scopes, others, services }: PlannedScopes, isRunning: (service: string) => boolean): void {
     this.#projects = new Map(scopes.map((scope) => [scope.project, scope]))
-    this.#entries = new Map([...before].filter(([service]) => isRunning(service)))
+    this.#others = new Map(others.flatMap((other) => other.services.map((service) => [service, other])))
+    this.#byService = new Map([...this.#byService].filter(([service]) => isRunning(service)))
 
-    for (const { service, project, processGeneration } of services) {
+    for (const { service, project } of services) {
       const scope = project === undefined ? undefined : this.#projects.get(project)
-      const known = before.get(service)
-      const productionCalls = known?.processGeneration === processGeneration ? known.productionCalls : new Set<string>()
-      if (scope) this.#entries.set(service, { scope, processGeneration, productionCalls })
-      else this.#entries.delete(service)
+      if (scope) this.#byService.set(service, scope)
+      else this.#byService.delete(service)
     }
 
     this.#applied.resolve()
@@ -67,7 +51,12 @@ export class ServiceScopes {
 
   /** Returns undefined for a service outside projects, and for one that this node does not run. */
   of(service: string): ProjectScope | undefined {
-    return this.#entries.get(service)?.scope
+    return this.#byService.get(service)
+  }
+
+  /** Like {@link of}, but also knows the services elsewhere whose tasks this node runs. */
+  ofCaller(service: string): ProjectScope | undefined {
+    return this.of(service) ?? this.#projects.values().find(({ services }) => services.includes(service))
   }
 
   projects(): ReadonlyMap<string, ProjectScope> {
@@ -80,44 +69,37 @@ export class ServiceScopes {
    * @throws {RpcError} P2P_RPC_ACCESS_DENIED
    */
   admit(caller: string, written: string): string {
-    const entry = this.#entries.get(caller)
-    if (!entry) return written
+    const scope = this.of(caller)
+    if (!scope) return written
 
-    const { scope, productionCalls } = entry
     const method = resolveMethod(scope, written)
-    if (!scope.isConfined && scope.production === undefined) return method
-
-    requireAllowed(scope, caller, method)
-    const isNew = productionCalls.size < PRODUCTION_CALLS_MAX && !productionCalls.has(method)
-    if (isNew && isProductionCall(scope, caller, method)) {
-      productionCalls.add(method)
-      this.#callListeners.emit()
-    }
+    this.requireAllowed(scope, caller, method)
     return method
   }
 
-  /** Returns the methods of production that a service of an environment has called since its processes started. */
-  productionCallsOf(service: string): string[] {
-    const entry = this.#entries.get(service)
-    return [...(entry?.productionCalls ?? [])].filter(
-      (method) => entry && isProductionCall(entry.scope, service, method),
-    )
+  /** @param method its name in the cluster @throws {RpcError} P2P_RPC_ACCESS_DENIED */
+  requireAllowed(scope: ProjectScope, caller: string, method: string): void {
+    const service = serviceOf(method)
+    if (scope.services.includes(service) || scope.methodGrants?.includes(method)) return
+
+    const target = partyIn(scope, service, this.#others.get(service))
+    if (mayCall({ service: caller, scope }, target, method)) return
+
+    const meant = didYouMean(service, Object.keys(scope.keys))
+    const message = `${caller} may not call ${method}${meant ? ` (did you mean ${meant}?)` : ''}: ${refusalReason(scope, target)}`
+    throw new RpcError('P2P_RPC_ACCESS_DENIED', message, { method })
   }
 
   /** @returns a function that unsubscribes */
   onPlan(listener: () => void): () => void {
     return this.#planListeners.add(listener)
   }
-
-  /** @returns a function that unsubscribes */
-  onProductionCall(listener: () => void): () => void {
-    return this.#callListeners.add(listener)
-  }
 }
 
-/** A name is first a key of the caller's project, and otherwise a name in the cluster. */
+/** A name is first a key of the caller's project, and otherwise a name in the cluster. In an environment, that means the same environment. */
 export function resolveService(scope: ProjectScope | undefined, name: string): string {
-  return (scope && ownValue(scope.keys, name)) ?? name
+  if (!scope) return name
+  return ownValue(scope.keys, name) ?? (scope.aliases && ownValue(scope.aliases, name)) ?? name
 }
 
 /** Whether `other` is the service itself, or belongs to the same project. @param scope that of `service` */
@@ -125,30 +107,12 @@ export function isSibling(scope: ProjectScope | undefined, service: string, othe
   return service === other || (scope?.services.includes(other) ?? false)
 }
 
-/** @param method its name in the cluster @throws {RpcError} P2P_RPC_ACCESS_DENIED */
-export function requireAllowed(scope: ProjectScope, caller: string, method: string): void {
-  const target = serviceOf(method)
-  if (mayCall({ service: caller, scope }, partyIn(scope, target))) return
-
-  const keys = Object.keys(scope.keys).slice(0, KEYS_SHOWN_MAX).join(', ')
-  const own = `only its own services${keys && ` (${keys})`}`
-  const meant = didYouMean(target, Object.keys(scope.keys))
-  const reason = scope.isPreview
-    ? `a preview reaches ${own}`
-    : `${scope.project} has members or a deploy token, so it reaches ${own} and what an admin allows. To allow it, run: p2p projects allow ${scope.project} ${target}`
-  throw new RpcError(
-    'P2P_RPC_ACCESS_DENIED',
-    `${caller} may not call ${method}${meant ? ` (did you mean ${meant}?)` : ''}: ${reason}`,
-    { method },
-  )
-}
-
 /** Returns the part of `service/method` before the slash. */
 export function serviceOf(method: string): string {
   return method.slice(0, Math.max(0, method.indexOf('/')))
 }
 
-/** Describes a service as far as a project's plan does. @param stated what the service's own node says, unless its release is too old */
+/** Describes a service as far as a project's plan does. @param stated the service's scope, if it is known from elsewhere */
 export function partyIn(scope: ProjectScope | undefined, service: string, stated?: ServiceScope): Party {
   if (stated) return { service, scope: stated }
   if (scope?.services.includes(service)) return { service, scope }
@@ -163,7 +127,15 @@ function resolveMethod(scope: ProjectScope, method: string): string {
   return service === name ? method : service + method.slice(name.length)
 }
 
-function isProductionCall(scope: ProjectScope, caller: string, method: string): boolean {
-  const isToProduction = callsOwnProduction({ service: caller, scope }, partyIn(scope, serviceOf(method)))
-  return isToProduction && parseMethodName(method) !== undefined
+function refusalReason({ project, environment, isPreview, isConfined, keys }: ProjectScope, target: Party): string {
+  const shownKeys = Object.keys(keys).slice(0, KEYS_SHOWN_MAX).join(', ')
+  const own = `only its own services${shownKeys && ` (${shownKeys})`}`
+  const fix = `To allow it, run: p2p projects allow ${project} ${target.service}`
+
+  if (isPreview) return `a preview reaches ${own}`
+  if (isConfined)
+    return `${project} has members or a deploy token, so it reaches ${own} and what an admin allows. ${fix}`
+  if (isBuiltInService(target.service)) return `this built-in service has the data of all projects. ${fix}`
+  if (environment === undefined) return `${target.service} belongs to another environment or to a preview. ${fix}`
+  return `${project} reaches only the environments named ${environment}, and none of them has that service. If its project has no such environment, deploy one with --environment ${environment}. ${fix}`
 }

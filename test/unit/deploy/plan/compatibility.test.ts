@@ -315,7 +315,7 @@ test('finds removed, hidden and changed methods with their callers', () => {
     { method: 'gone', what: 'the method was removed', callers: ['web', 'cron'] },
     {
       method: 'hidden',
-      what: 'the method is no longer public: only its own project and services on the same node may call it',
+      what: 'the method is no longer public: only its own project may call it, or without a project, the services on its node',
       callers: [],
     },
     { method: 'changed', what: 'params.title is now required', callers: [] },

@@ -12,7 +12,15 @@ import type { ProjectRequest } from '../../../../src/deploy/contract/project.ts'
 import { fc } from '../../../support/fast-check.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { Shop } from '../../deploy/coordinator/shop-file.ts'
-import { isConfined, type ModelProject, type ModelService, receivesCall, receivesEvent, resolve } from './model.ts'
+import {
+  isConfined,
+  type ModelProject,
+  type ModelService,
+  readsLogs,
+  receivesCall,
+  receivesEvent,
+  resolve,
+} from './model.ts'
 import { Probes } from './probes.ts'
 
 const NODES = ['w1', 'w2']
@@ -30,12 +38,16 @@ const PROJECT = fc.record({
   member: fc.constantFrom('none', 'none', 'first', 'later', 'removed'),
   /** Indexes of the names that can be granted. */
   grants: fc.array(fc.nat(), { maxLength: 3 }),
+  /** Whose private method it is granted. */
+  method: fc.constantFrom(undefined, undefined, 'own', LONE),
 })
 type Generated = typeof PROJECT extends fc.Arbitrary<infer Value> ? Value : never
 
 const WORLD = fc.record({
   projects: fc.uniqueArray(PROJECT, { minLength: 3, maxLength: 5, selector: nameOf }),
   changesLeader: fc.boolean(),
+  /** Without members and grants, every project has only what the shortest file gives it. */
+  isDefault: fc.boolean(),
 })
 
 function nameOf({ family, environment }: Pick<ModelProject, 'family' | 'environment'>): string {
@@ -81,10 +93,19 @@ class World extends Shop {
     return project
   }
 
-  async grant(project: ModelProject, indexes: readonly number[]): Promise<void> {
+  async grant(project: ModelProject, { grants: indexes, method }: Generated): Promise<void> {
     const others = this.services.filter((service) => service.project !== project)
     const names = ['*', ...others.flatMap((other) => [other.name, other.project?.name ?? other.name])]
     const allow = indexes.map((index) => names[index % names.length] ?? '')
+    if (method) {
+      const service = method === LONE ? LONE : (project.services.a ?? '')
+      const { node } = this.services.find(({ name }) => name === service) ?? assert.fail(service)
+      const { record } = this.cluster.members.get(node) ?? assert.fail(node)
+      const announced = { name: service, version: '1.0.0', description: '', health: 'healthy' as const, methods: [] }
+      record.services = [...record.services, { ...announced, privateMethods: ['inner'] }]
+      allow.push(`${service}/inner`)
+    }
+
     const change = this.cluster.awaited(this.leader.projects.access.change(project.name, { allow }, 'ada'))
     if (project.environment === 'preview') return assert.rejects(change, /is a preview/)
 
@@ -119,7 +140,8 @@ async function sendCalls(from: ModelService, world: World, probes: Probes, note:
   const expected: string[] = []
   const names = new Set([...world.services.map(({ name }) => name), ...Object.keys(from.project?.services ?? {})])
   for (const written of names) {
-    const to = world.services.find(({ name }) => name === resolve(from, written)) ?? assert.fail(written)
+    const to =
+      world.services.find(({ name }) => name === resolve(from, written, world.services)) ?? assert.fail(written)
     for (const method of METHODS) {
       const isAllowed = receivesCall(from, to, method)
       const label = `${from.name} called ${written}`
@@ -133,14 +155,17 @@ async function sendCalls(from: ModelService, world: World, probes: Probes, note:
       )
       if (isAllowed) expected.push(`${queued} ${method} -> ${to.name}`)
 
+      if (to.project !== from.project && method === 'inner' && to.node === from.node)
+        note(isAllowed ? 'granted private call' : 'refused call of a neighbour')
       if (to.project !== from.project && isConfined(from)) note(isAllowed ? 'granted call' : 'refused call')
       if (to.project === from.project && method === 'inner' && to.node !== from.node) note('private call between nodes')
     }
-    if (to.name !== written && world.services.some(({ name }) => name === written)) note('key that hides a name')
+    if (to.name !== written && world.services.some(({ name }) => name === written))
+      note(from.project?.services[written] ? 'key that hides a name' : 'name of production in an environment')
   }
 
   await proxy.system?.open?.({ label: from.name }).catch(() => {})
-  if (!isConfined(from)) expected.push(`${from.name} open -> system`)
+  if (readsLogs(from)) expected.push(`${from.name} open -> system`)
   return expected
 }
 
@@ -149,14 +174,17 @@ test('calls, tasks and events reach exactly the services that the model names', 
   const seen = new Map<string, number>()
   const note = (what: string): void => void seen.set(what, (seen.get(what) ?? 0) + 1)
 
-  const property = fc.asyncProperty(WORLD, async ({ projects, changesLeader }) => {
+  const property = fc.asyncProperty(WORLD, async ({ projects: generatedProjects, changesLeader, isDefault }) => {
+    const projects = generatedProjects.map(
+      (each): Generated => (isDefault ? { ...each, member: 'none', grants: [], method: undefined } : each),
+    )
     const world = new World()
     const probes = new Probes()
     try {
       await world.start()
       const added = []
-      for (const generated of projects) added.push([await world.add(generated), generated.grants] as const)
-      for (const [project, grants] of added) await world.grant(project, grants)
+      for (const generated of projects) added.push([await world.add(generated), generated] as const)
+      for (const [project, generated] of added) await world.grant(project, generated)
       if (changesLeader) {
         await world.cluster.killCoordinator()
         await world.cluster.startCoordinator()
@@ -182,14 +210,16 @@ test('calls, tasks and events reach exactly the services that the model names', 
       await world.cluster.stop()
     }
   })
-  await fc.assert(property, { numRuns: 10, endOnFailure: true })
+  await fc.assert(property, { numRuns: 16, endOnFailure: true })
 
   t.diagnostic(JSON.stringify(Object.fromEntries([...seen].sort())))
   for (const what of [
     'granted call',
     'refused call',
     'private call between nodes',
+    'refused call of a neighbour',
     'key that hides a name',
+    'name of production in an environment',
     'heard event of production',
     'unheard event of production',
   ])

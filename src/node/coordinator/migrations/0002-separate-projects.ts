@@ -12,7 +12,7 @@ import type { ProjectScopes } from '../../../deploy/coordinator/scopes/project-s
 import { deploymentOf } from '../../../deploy/plan/index.ts'
 import { matchesTopic, topicPatternOf } from '../../../service/index.ts'
 import type { Migration } from './migrations.ts'
-import { scanBundle, type SourceFacts, UNKNOWN_SOURCE } from './source-facts.ts'
+import { scanBundle, type ScannedCode, UNKNOWN_SOURCE } from './source-scan.ts'
 import { addUnconfirmedGrants, type GrantNeeds } from './unconfirmed-grants.ts'
 
 export const SEPARATE_PROJECTS = 2
@@ -78,7 +78,7 @@ class Reliance {
   readonly #signal: AbortSignal
   /** The instances in gossip, by service. Those of nodes that are away count too. */
   readonly #instances: ReadonlyMap<string, ServiceRecord[]>
-  readonly #sources = new Map<string, SourceFacts>()
+  readonly #sources = new Map<string, ScannedCode>()
 
   constructor(needs: SeparateProjectsNeeds, signal: AbortSignal) {
     const instances = needs.membership.members().flatMap(({ record }) => record.services)
@@ -162,14 +162,14 @@ class Reliance {
     return [...announced, ...(stored?.methods ?? []).map(({ pattern }) => pattern)]
   }
 
-  async #sourceOf(service: string): Promise<SourceFacts> {
+  async #sourceOf(service: string): Promise<ScannedCode> {
     const facts = this.#sources.get(service) ?? (await this.#scan(service))
     this.#sources.set(service, facts)
     return facts
   }
 
   /** The coordinator has no code of a service from a node's folder, and a build's output is not among a bundle's files. */
-  async #scan(service: string): Promise<SourceFacts> {
+  async #scan(service: string): Promise<ScannedCode> {
     const { artifacts, log } = this.#needs
     const bundle = artifacts.get(this.#deploymentOf(service)?.artifact ?? '')
     if (!bundle || bundle.output || !artifacts.read) return UNKNOWN_SOURCE

@@ -72,7 +72,9 @@ export class Migrations {
 
   #retryAfter(waitMs: number): void {
     if (this.#waiting.length === 0 || this.#stopped.signal.aborted) return
-    this.#timer = this.#needs.clock.after(waitMs, () => (this.#running = this.#applyReady()))
+    this.#timer = this.#needs.clock.after(waitMs, () => {
+      this.#running = this.#applyReady()
+    })
   }
 
   /** Never rejects. */

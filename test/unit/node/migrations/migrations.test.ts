@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
-import { SourceScan } from '../../../../src/node/coordinator/migrations/source-facts.ts'
+import { SourceScan } from '../../../../src/node/coordinator/migrations/source-scan.ts'
 import { type Migration, Migrations } from '../../../../src/node/coordinator/migrations/migrations.ts'
 import { SimulatedClock } from '../../../../src/testing/index.ts'
 import { openVault, world } from '../../storage/support.ts'

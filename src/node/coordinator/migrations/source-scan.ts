@@ -11,21 +11,21 @@ const PUBLISH = /\bpublish\b(?:\(\s*(?:topic\s*=\s*)?(["'`])([\w.-]+)\1\s*[,)])?
 const SDK_PUBLISH = new RegExp(String.raw`\bevents\??\.${PUBLISH.source}`, 'g')
 const PYTHON_METHOD = /@(?:\w+\.)*service_method\b([^]*?)\bdef\s+(\w+)/g
 
-export interface SourceFacts {
+export interface ScannedCode {
   /** The topics that it publishes. Undefined if it may publish any, because it computes one. */
   topics: ReadonlySet<string> | undefined
   /** The Python methods that have `public=True` wherever they are defined. */
   markedMethods: ReadonlySet<string>
 }
 
-export const UNKNOWN_SOURCE: SourceFacts = { topics: undefined, markedMethods: new Set() }
+export const UNKNOWN_SOURCE: ScannedCode = { topics: undefined, markedMethods: new Set() }
 
 /** @throws {DeployError} as {@link readBundle} does */
 export async function scanBundle(
   bytes: AsyncIterable<Uint8Array>,
   { digest, sizeBytes }: ArtifactFacts,
   signal: AbortSignal,
-): Promise<SourceFacts> {
+): Promise<ScannedCode> {
   const scan = new SourceScan()
   await readBundle(bytes, {
     digest,
@@ -59,7 +59,7 @@ export class SourceScan {
     }
   }
 
-  facts(): SourceFacts {
+  facts(): ScannedCode {
     return { topics: this.#topics, markedMethods: this.#marked.difference(this.#unmarked) }
   }
 }

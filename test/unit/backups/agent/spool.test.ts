@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { Spool } from '../../../../src/backups/agent/spool.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
+import { until } from '../../../support/until.ts'
 
 const smallSpool = async (t: TestContext): Promise<Spool> =>
   new Spool(await open(join(temporaryDirectory(t), 'spool'), 'w+'), async (sizeBytes) => sizeBytes < 1_000)
@@ -34,7 +35,11 @@ test('passes on more data than the disk has room for', async (t) => {
     async (write) => {
       for (const chunk of chunks) await write(chunk)
     },
-    async (chunk) => void received.push(Buffer.from(chunk)),
+    async (chunk) => {
+      // A consumer that keeps up with the producer would never let the spool fill.
+      await until(() => spool.wasFull)
+      received.push(Buffer.from(chunk))
+    },
   )
   assert.ok(Buffer.concat(chunks).equals(Buffer.concat(received)))
   assert.equal(spool.wasFull, true)

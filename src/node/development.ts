@@ -43,7 +43,7 @@ export function developmentSettings(
   const config = { ...spec.config, ...development.configOf(folder) }
   const secrets = Object.fromEntries(values) as Record<string, string>
   const inspectPort = inspectPortOf(spec, development)
-  return { config, secrets, ...(inspectPort !== undefined && debuggable(spec, inspectPort)) }
+  return { config, secrets, nodeEnv: 'development', ...(inspectPort !== undefined && debuggable(spec, inspectPort)) }
 }
 
 /** Moves a deployed service to the folder that its bundle links to. Databases and containers have no link, and stay as they are. */
@@ -58,7 +58,7 @@ export async function inSourceFolder(
   await development.admit?.(bundled, digest, signal)
   const { folder, path } = JSON.parse(readFileSync(file, 'utf8')) as SourceLink
   const config = { ...bundled.config, ...development.configOf(folder) }
-  const spec = { ...bundled, folder, source: { path }, config }
+  const spec: ServiceSpec = { ...bundled, folder, source: { path }, config, nodeEnv: 'development' }
 
   const inspectPort = inspectPortOf(spec, development)
   return inspectPort === undefined ? spec : { ...spec, ...debuggable(spec, inspectPort) }

@@ -58,6 +58,8 @@ export interface ServiceSpec {
   volumes?: Readonly<Record<string, Volume>>
   /** Files that are in volumes, with links in their places. */
   keptFiles?: readonly { path: string; volume: string }[]
+  /** The value of `NODE_ENV`, unless the service sets one. A local service folder gets `production` without it. */
+  nodeEnv?: 'production' | 'development'
   /** Port on 127.0.0.1 where a debugger can attach to the process. */
   inspectPort?: number
   /** How long the deployment waits for an instance to become healthy. */

@@ -103,6 +103,7 @@ export async function specOf(
     config: { ...manifest.config, ...deployment.config },
     secrets,
     ...(env && { env }),
+    ...(deployment.nodeEnv && { nodeEnv: deployment.nodeEnv }),
     ...(deployment.inherited && { projectEnv: projectEnvOf(deployment.inherited, secrets) }),
     ...(uses && { uses }),
     ...(usedDatabases && { usedDatabases }),

@@ -54,6 +54,8 @@ export interface Deployment extends Omit<Internal<typeof schemas.DEPLOYMENT>, 'e
   callsOnly?: readonly string[]
   /** Set for a service that was first built by 3.17 or later. A program can then write to its folder. */
   hasProductionDefaults?: true
+  /** The value of `NODE_ENV` for its processes, unless the service sets one. An earlier node ignores this. */
+  nodeEnv?: 'production'
   /** Only for a preview: the most instances that it may have, and the memory limit of each. */
   previewLimits?: { instances: number; memoryMb: number }
   /** The limits that its project had when its processes started. No single instance may exceed them. */

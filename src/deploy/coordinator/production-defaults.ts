@@ -1,6 +1,8 @@
-import { type Manifest, PRODUCTION_DEFAULTS } from '../../service/index.ts'
+import { isWholeSite, type Manifest, PRODUCTION_DEFAULTS } from '../../service/index.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import { isBuiltProgram } from './folder-settings.ts'
+
+const NODE_COMMAND = /\b(node|npm|npx|pnpm|yarn)\b/
 
 /**
  * Gives a service that we build the defaults of 3.17, such as a writable folder and threads. One that has been built
@@ -15,4 +17,35 @@ export function withProductionDefaults(
   const isNewContainer = !base && container?.env?.[PRODUCTION_DEFAULTS] !== undefined
   const hasDefaults = base?.hasProductionDefaults ?? (isNewProgram || isNewContainer)
   return hasDefaults ? { ...deployment, hasProductionDefaults: true } : deployment
+}
+
+/**
+ * Gives a service `NODE_ENV=production`, without which packages such as Express show stack traces to visitors. Any program may start Node.js,
+ * so each gets it, but a container keeps its image's variables.
+ *
+ * The variable changes what code does, so it arrives only with a deploy that replaces the processes, where a failure is rolled back.
+ */
+export function withNodeEnv(deployment: Deployment, base: Deployment | undefined, manifest: Manifest = {}): Deployment {
+  const keepsProcesses = deployment.processGeneration === base?.processGeneration
+  const runsOwnCode =
+    !manifest.container && !manifest.managedDatabase && !manifest.managedBucket && !isWholeSite(manifest)
+  const hasNodeEnv = keepsProcesses ? base.nodeEnv !== undefined : runsOwnCode
+  return hasNodeEnv ? { ...deployment, nodeEnv: 'production' } : deployment
+}
+
+/** Tells the user when a deploy sets `NODE_ENV` for a Node.js service that has run without it. */
+export function nodeEnvNotes(base: Deployment | undefined, deployment: Deployment, manifest: Manifest): string[] {
+  if (!base || base.nodeEnv || !deployment.nodeEnv) return []
+
+  const { exec, pythonService } = manifest
+  const runsNode = exec ? NODE_COMMAND.test([exec.command, ...exec.args].join(' ')) : !pythonService
+  const variables = {
+    ...exec?.env,
+    ...manifest.env,
+    ...deployment.env,
+    ...deployment.secrets,
+    ...deployment.inherited?.env,
+  }
+  if (!runsNode || 'NODE_ENV' in variables) return []
+  return [`${deployment.service} now runs with NODE_ENV=production. To use another value, set NODE_ENV under "env"`]
 }

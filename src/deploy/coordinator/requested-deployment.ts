@@ -6,7 +6,7 @@ import { deploymentOf, jobProgress, type ServicePlan } from '../plan/index.ts'
 import { isFromSecret } from './check-variables.ts'
 import { startDefaults, withEngineLabel } from './container-checks.ts'
 import { applyChanges, isSameProcess, keptFrom, nextDeployment, withProcessGeneration } from './next-deployment.ts'
-import { withProductionDefaults } from './production-defaults.ts'
+import { withNodeEnv, withProductionDefaults } from './production-defaults.ts'
 import { releaseSettings } from './release-command.ts'
 import { requiredFeatures } from './required-features.ts'
 import { usesDataDirectory } from './shared-data.ts'
@@ -21,8 +21,9 @@ import { withFormerKeptPaths, withKeptVolumes } from '../plan/kept-paths.ts'
 /** Builds the deployment that a request asks for, including its project's variables. It may well be invalid. */
 export function requestedDeployment(input: PreparationInput, plan: ServicePlan | undefined): Deployment {
   const request = plan ? input.request : withFormerKeptPaths(input.request, input.directories)
-  const own = deploymentFor({ ...input, request }, plan && deploymentOf(plan))
-  return withProjectVariables(input, plan, own)
+  const base = plan && deploymentOf(plan)
+  const own = deploymentFor({ ...input, request }, base)
+  return withNodeEnv(withProjectVariables(input, plan, own), base, input.artifact?.manifest)
 }
 
 /** Combines the request, its bundle and the current deployment, `base`, into the next deployment. */

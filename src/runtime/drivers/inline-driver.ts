@@ -19,6 +19,7 @@ import { webOpener } from '../../service/web/open-web.ts'
 import { withinLimit } from '../../service/within-limit.ts'
 import type { DriverNeeds } from './driver-needs.ts'
 import type { Settings } from '../../service/child/child-message.ts'
+import { defaultVariables } from './service-variables.ts'
 import { findMain } from './main-file.ts'
 import type { Driver, RunEvents, RunSpec, InstanceRun } from './instance-run.ts'
 import type { RunExit } from '../supervision/run-exit.ts'
@@ -139,6 +140,10 @@ class InlineRun implements InstanceRun {
     if (main === undefined && spec.manifest.web?.files === undefined) {
       throw new RpcError('P2P_SERVICE_LOAD_FAILED', `No main.ts or main.js found in ${spec.folder}`)
     }
+
+    // The service shares the node's variables, and a value that the node was started with stays.
+    for (const [name, value] of Object.entries(defaultVariables(spec))) process.env[name] ??= value
+
     const limit = { limitMs: startTimeoutMs, what: 'loading', setting: 'startTimeoutMs', signal }
     const source =
       main === undefined

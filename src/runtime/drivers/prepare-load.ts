@@ -11,7 +11,7 @@ import { dataDirectoryOf } from '../processes/service-directories.ts'
 import { StablePaths } from '../processes/stable-paths.ts'
 import { systemTools } from '../processes/system-tools.ts'
 import { programVolumes } from '../processes/volume-folders.ts'
-import { serviceVariables } from './service-variables.ts'
+import { defaultVariables, serviceVariables } from './service-variables.ts'
 import type { TranspileCache } from './transpile-cache.ts'
 
 /** @returns undefined if the directory has since been removed */
@@ -46,6 +46,10 @@ export async function prepareLoad(
   const volumes = new StablePaths(stateDirectory, spec, hasSandbox).volumes(await programVolumes(stateDirectory, spec))
   const uses = (runSpec.isOnlyDescribed ? undefined : await runSpec.uses?.open()) ?? {}
   const instance = runSpec.id.slice(runSpec.id.indexOf('#') + 1)
+  // Code that is loaded only to list its methods has no secrets, so the placeholders could not be expanded.
+  const variables = runSpec.isOnlyDescribed
+    ? { ...spec.manifest.env, ...spec.env }
+    : serviceVariables(spec, { ports, folder, data, volumes, instance, config, secrets, files: {}, uses })
   return {
     type: 'load',
     nodeId: identity.nodeId,
@@ -60,10 +64,7 @@ export async function prepareLoad(
       : await translations.of(spec.folder, main, usesNeighbours(runSpec))),
     config,
     secrets,
-    // Code that is loaded only to list its methods has no secrets, so the placeholders could not be expanded.
-    env: runSpec.isOnlyDescribed
-      ? { ...spec.manifest.env, ...spec.env }
-      : serviceVariables(spec, { ports, folder, data, volumes, instance, config, secrets, files: {}, uses }),
+    env: { ...defaultVariables(spec), ...variables },
     dataDirectory: data,
     callTimeoutMs,
     startTimeoutMs,

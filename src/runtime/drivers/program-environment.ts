@@ -20,7 +20,7 @@ import type { SpawnRequest } from '../processes/spawn-process.ts'
 import { findCommand, systemTools } from '../processes/system-tools.ts'
 import { expandPlaceholders, expandUses, expandVolumes, type Placeholders, portOf } from './placeholders.ts'
 import type { RunSpec } from './instance-run.ts'
-import { serviceVariables } from './service-variables.ts'
+import { defaultVariables, serviceVariables } from './service-variables.ts'
 import { TRUST_VARIABLE, writeTrustedCertificates } from './trusted-certificates.ts'
 import { linkProgramFiles } from '../writes/kept-files.ts'
 import { isWatched } from '../writes/write-watch.ts'
@@ -223,6 +223,7 @@ export class ProgramEnvironment {
     const { pythonPath, spec } = this.#runSpec
     const ofBuild = (this.#root ?? pythonPath ?? spec.source) !== undefined && { PATH: this.#searchPath() }
     return {
+      ...defaultVariables(spec),
       ...ofUser,
       ...ofHome,
       ...ofBuild,

@@ -39,6 +39,13 @@ export function serviceVariables(spec: ServiceSpec, values: Placeholders): Recor
   throw new RpcError('P2P_SERVICE_LOAD_FAILED', message, { service: spec.name })
 }
 
+/** Returns the variables that a service outside a container gets unless it sets them itself. */
+export function defaultVariables({ nodeEnv, generation }: ServiceSpec): { NODE_ENV?: string } {
+  const isDeployed = generation !== undefined
+  if (nodeEnv === undefined && isDeployed) return {}
+  return { NODE_ENV: nodeEnv ?? 'production' }
+}
+
 /** Most of PostgreSQL's drivers send this variable to the server, which then shows whose session holds a lock. */
 function sessionName(spec: ServiceSpec, variables: Readonly<Record<string, string>>): Record<string, string> {
   const { name, manifest, uses = manifest.uses ?? {} } = spec

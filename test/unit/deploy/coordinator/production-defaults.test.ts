@@ -1,7 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
-import { withProductionDefaults } from '../../../../src/deploy/coordinator/production-defaults.ts'
+import {
+  nodeEnvNotes,
+  withNodeEnv,
+  withProductionDefaults,
+} from '../../../../src/deploy/coordinator/production-defaults.ts'
+import { defaultVariables } from '../../../../src/runtime/drivers/service-variables.ts'
+import { isSameDeployment } from '../../../../src/runtime/host/spec-changes.ts'
+import type { ServiceSpec } from '../../../../src/runtime/index.ts'
 import { type Manifest, PRODUCTION_DEFAULTS } from '../../../../src/service/index.ts'
 
 const BUILT: [Partial<Deployment>, Manifest][] = [
@@ -21,4 +28,30 @@ test('a new service that we build keeps the production defaults, and an older on
 
 test('a service that we do not build gets no defaults', () => {
   assert.deepEqual(withProductionDefaults({} as Deployment, undefined, { container: {} }), {})
+})
+
+const running = (processGeneration: number): Deployment => ({ service: 'web', processGeneration }) as Deployment
+
+test('NODE_ENV arrives with the first deploy that replaces the processes, which says so, and then stays', () => {
+  const older = running(1)
+  const replaced = withNodeEnv(running(2), older)
+
+  assert.equal(withNodeEnv(running(1), undefined).nodeEnv, 'production')
+  assert.equal(withNodeEnv(running(1), older).nodeEnv, undefined)
+  assert.equal(replaced.nodeEnv, 'production')
+  assert.equal(withNodeEnv(running(2), replaced).nodeEnv, 'production')
+  assert.equal(withNodeEnv(running(2), older, { container: {} }).nodeEnv, undefined)
+
+  assert.match(nodeEnvNotes(older, replaced, {}).join(), /web now runs with NODE_ENV=production/)
+  assert.deepEqual(nodeEnvNotes(replaced, replaced, {}), [])
+  assert.deepEqual(nodeEnvNotes(older, replaced, { env: { NODE_ENV: 'staging' } }), [])
+  assert.deepEqual(nodeEnvNotes(older, replaced, { exec: { command: './server', args: [], env: {} } }), [])
+})
+
+test('an upgraded node neither restarts a program for NODE_ENV nor gives it to a deployment that has none', () => {
+  const recorded = { name: 'web', generation: 1 } as ServiceSpec
+
+  assert.ok(isSameDeployment({ ...recorded, nodeEnv: 'production' }, recorded))
+  assert.deepEqual(defaultVariables(recorded), {})
+  assert.deepEqual(defaultVariables({ ...recorded, nodeEnv: 'development' }), { NODE_ENV: 'development' })
 })

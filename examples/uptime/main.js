@@ -20,6 +20,7 @@ export default defineService({
       params: z.strictObject({}),
       result: Report,
       cacheTtlMs: 1_000,
+      sharedCache: true,
       handler() {
         const seconds = uptime()
         return {

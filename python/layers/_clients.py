@@ -11,7 +11,7 @@ import logging
 from collections.abc import AsyncIterator, Awaitable, Coroutine, Generator, Mapping
 from typing import Any, Callable, Literal, NamedTuple
 
-from ._link import Link, Message
+from ._link import CURRENT_CALL, Call, Link, Message
 from ._values import BadValue, to_json
 
 
@@ -24,8 +24,9 @@ class Proxy:
     - `await proxy(timeout=2).stock.reserve(...)` sets options.
     """
 
-    def __init__(self, link: Link | None, options: Message | None = None) -> None:
+    def __init__(self, link: Link | None, options: Message | None = None, call: Call | None = None) -> None:
         self._link = link
+        self._bound_call = call
         self._options = options or {}
 
     def __call__(
@@ -35,11 +36,15 @@ class Proxy:
         retries: int | None = None,
         delay: float | None = None,
         subject: Mapping[str, Any] | None = None,
+        call: Call | None = None,
     ) -> Proxy:
-        """Returns a proxy with these options. Times are in seconds, and `delay` is for tasks."""
+        """Returns a proxy with these options. Times are in seconds, and `delay` is for tasks.
+
+        With `call=current_call()`, the proxy stays part of that call in a function that another task or thread runs.
+        """
         options = {"timeoutMs": milliseconds(timeout), "retries": retries, "delayMs": milliseconds(delay)}
         given = {name: it for name, it in {**options, "subject": subject}.items() if it is not None}
-        return Proxy(self._link, {**self._options, **to_json(given)})
+        return Proxy(self._link, {**self._options, **to_json(given)}, call or self._bound_call)
 
     def __getitem__(self, service: str) -> Route:
         return Route(self, (service,))
@@ -47,12 +52,12 @@ class Proxy:
     def __getattr__(self, service: str) -> Route:
         return self[_public(service)]
 
-    async def _call(self, path: tuple[str, ...], params: Any) -> Any:
+    async def _call(self, path: tuple[str, ...], params: Any, call: Call | None) -> Any:
         if self._link is None:
             raise RuntimeError(f"Cannot call {'.'.join(path)} without a node. In a test, pass a mock as proxy_client")
 
         request = {"type": "call", "service": path[0], "method": path[-1], "params": params, **self._options}
-        number, pending = self._link.request({**request, "target": path[1]} if len(path) == 3 else request)
+        number, pending = self._link.request({**request, "target": path[1]} if len(path) == 3 else request, call)
         response = await asyncio.wrap_future(pending)
         return _items_of(self._link, number) if response.get("isStream") else response.get("value")
 
@@ -74,7 +79,10 @@ class Route:
         name = ".".join(("proxy", *self._path))
         if len(self._path) not in (2, 3):
             raise TypeError(f"{name} is not a method. Write proxy.SERVICE.METHOD or proxy.SERVICE.TARGET.METHOD")
-        return self._proxy._call(self._path, _sendable(params, "", f"Cannot call {name}"))
+
+        # Whichever task awaits the coroutine, it belongs to the call that has created it.
+        call = self._proxy._bound_call or CURRENT_CALL.get()
+        return self._proxy._call(self._path, _sendable(params, "", f"Cannot call {name}"), call)
 
 
 class Event(NamedTuple):
@@ -113,10 +121,13 @@ class Events:
         #: The subscriptions that must succeed for the service to start. None once it has started.
         self._starting: list[Confirmation] | None = []
 
-    def publish(self, topic: str, data: Any = None) -> Awaitable[None]:
-        """Publishes immediately. Await the result to know that the node has accepted the event."""
+    def publish(self, topic: str, data: Any = None, *, call: Call | None = None) -> Awaitable[None]:
+        """Publishes immediately. Await the result to know that the node has accepted the event.
+
+        The event is part of `call`, by default the current call.
+        """
         sendable = _sendable(data, "data", f"Cannot publish {topic}")
-        return self._request({"type": "publish", "topic": topic, "data": sendable})
+        return self._request({"type": "publish", "topic": topic, "data": sendable}, call or CURRENT_CALL.get())
 
     def subscribe(
         self, pattern: str, handler: Callable[..., Any], *, delivery: Literal["balanced", "all"] = "balanced"
@@ -136,8 +147,8 @@ class Events:
 
         return unsubscribe
 
-    def _request(self, message: Message) -> Confirmation:
-        return Confirmation(self._link.request(message)[1] if self._link else None)
+    def _request(self, message: Message, call: Call | None = None) -> Confirmation:
+        return Confirmation(self._link.request(message, call)[1] if self._link else None)
 
     async def _started(self) -> None:
         starting, self._starting = self._starting, None
@@ -179,7 +190,7 @@ def _sendable(value: Any, root: str, failure: str) -> Any:
 async def _items_of(link: Link, stream: int) -> AsyncIterator[Any]:
     try:
         while True:
-            response = await asyncio.wrap_future(link.request({"type": "next", "stream": stream})[1])
+            response = await asyncio.wrap_future(link.request({"type": "next", "stream": stream}, None)[1])
             if response.get("isDone"):
                 return
             yield response.get("value")

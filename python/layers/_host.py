@@ -46,7 +46,7 @@ class NodeLog(logging.Handler):
             if self._link.is_forked:
                 print(record.levelname, self.format(record), file=sys.stderr)
             else:
-                self._link.notify(self._message_of(record))
+                self._link.notify(self._message_of(record), CURRENT_CALL.get())
         except Exception:
             self.handleError(record)
 
@@ -127,6 +127,8 @@ class Host:
             if error.code:
                 logging.getLogger(__name__).critical("The service called sys.exit", exc_info=error)
             raise
+        finally:
+            call.has_ended = call.id not in self._streams
 
     def _finished(self, number: int, task: asyncio.Task[None]) -> None:
         del self._running[number]
@@ -148,7 +150,7 @@ class Host:
 
         if number in self._streams:
             items, _, call = self._streams.pop(number)
-            call.is_cancelled = True
+            call.is_cancelled = call.has_ended = True
             closing = self._loop.create_task(_close(items))
             self._closing.add(closing)
             closing.add_done_callback(self._closing.discard)

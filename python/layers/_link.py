@@ -49,6 +49,8 @@ class Call:
     deadline: float = float("inf")
     #: Whether the caller has stopped waiting. An `async` method also gets `CancelledError`.
     is_cancelled: bool = False
+    #: Whether the method or handler has returned, or its stream has closed.
+    has_ended: bool = False
 
     @classmethod
     def of(cls, request: Message) -> Call:
@@ -89,18 +91,17 @@ class Link:
         with self._lock, contextlib.suppress(ConnectionError):
             self.socket.sendall(HEADER.pack(len(payload), JSON_FRAME) + payload)
 
-    def notify(self, message: Message) -> None:
-        """Sends a message as part of the current call."""
-        call = CURRENT_CALL.get()
+    def notify(self, message: Message, call: Call | None) -> None:
+        """Sends a message as part of `call`."""
         self.send({**message, "parent": call.id} if call else message)
 
-    def request(self, message: Message) -> tuple[int, concurrent.futures.Future[Message]]:
+    def request(self, message: Message, call: Call | None) -> tuple[int, concurrent.futures.Future[Message]]:
         """Returns the request's ID and its response. Cancelling the future cancels the request."""
         number = next(self._ids)
         response: concurrent.futures.Future[Message] = concurrent.futures.Future()
         self._waiting[number] = response
         try:
-            self.notify({**message, "id": number})
+            self.notify({**message, "id": number}, call)
         except BaseException:
             del self._waiting[number]
             raise

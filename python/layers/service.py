@@ -175,8 +175,12 @@ class _Done:
 
 
 def current_call() -> Call | None:
-    """Returns the caller, subject, trace ID and deadline of the call or event that is being handled."""
-    return CURRENT_CALL.get()
+    """Returns the caller, subject, trace ID and deadline of the call or event that is being handled.
+
+    A task that outlives its call gets neither caller nor subject, because it may be working for other users by now.
+    """
+    call = CURRENT_CALL.get()
+    return dataclasses.replace(call, caller=None, subject=None) if call and call.has_ended else call
 
 
 @overload
@@ -197,6 +201,7 @@ def service_method(
     rate: tuple[float, int] | None = None,
     concurrency: int | None = None,
     queue: int | None = None,
+    shared_cache: bool = False,
 ) -> Callable[[Function], Function]: ...
 def service_method(
     description: Any = "",
@@ -213,6 +218,7 @@ def service_method(
     rate: tuple[float, int] | None = None,
     concurrency: int | None = None,
     queue: int | None = None,
+    shared_cache: bool = False,
 ) -> Any:
     """Makes a method callable. Its type hints become its schema, and an async generator becomes a stream.
 
@@ -234,6 +240,7 @@ def service_method(
             "description": description or " ".join((inspect.getdoc(function) or "").split("\n\n")[0].split()),
             "public": public,
             "cacheTtlMs": milliseconds(cache_ttl),
+            "sharedCache": shared_cache or None,
             "on": [on] if isinstance(on, str) else on,
             "timeoutMs": milliseconds(timeout),
             "idempotent": idempotent,

@@ -24,6 +24,7 @@ export class Run extends BaseService {
     params: None,
     result: Summary,
     cacheTtlMs: 5_000,
+    sharedCache: true,
   })
   summary() {
     return summary()
@@ -36,6 +37,7 @@ export class Run extends BaseService {
     params: None,
     result: Disks,
     cacheTtlMs: 5_000,
+    sharedCache: true,
   })
   disks() {
     return disks()
@@ -48,6 +50,7 @@ export class Run extends BaseService {
     params: None,
     result: Network,
     cacheTtlMs: 2_000,
+    sharedCache: true,
   })
   network() {
     return network()
@@ -60,6 +63,7 @@ export class Run extends BaseService {
     params: Top,
     result: Processes,
     cacheTtlMs: 2_000,
+    sharedCache: true,
   })
   processes({ top }: z.infer<typeof Top>, call: MethodCall) {
     return processes(top, call.signal)

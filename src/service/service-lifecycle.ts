@@ -10,6 +10,8 @@ import type { MethodMetrics, ServiceContract, ServiceDescription, ServiceStatus 
 import { prepareToDescribe } from './definition/describe-schema.ts'
 import type { Settings } from './child/child-message.ts'
 import { formatMethodName } from '../rpc/index.ts'
+import { withEventServices } from './calls/bound-service.ts'
+import { callScope } from './calls/call-scope.ts'
 import type { MethodDispatcher } from './calls/dispatch/method-dispatcher.ts'
 import type { LocalMethod } from './calls/dispatch/local-method.ts'
 import { describeMethod } from './definition/method-descriptor.ts'
@@ -103,7 +105,7 @@ export class ServiceLifecycle {
       name,
       logger: needs.log.child(`Service.${name}`),
       proxy: needs.createProxy(name, () => this.#runtime),
-      events: this.#events,
+      events: withEventServices(this.#events, () => this.#runtime),
       metrics: this.#metrics,
       get config() {
         return settings().config
@@ -135,7 +137,7 @@ export class ServiceLifecycle {
   /** Starts the service. Resolves when it is running, has failed or has been stopped. */
   start(source: ServiceSource): Promise<void> {
     assert(!this.#started, `service ${this.name} must be started only once`)
-    this.#started = this.#start(source)
+    this.#started = outsideCalls(() => this.#start(source))
     return this.#started
   }
 
@@ -180,7 +182,7 @@ export class ServiceLifecycle {
         setting: 'startTimeoutMs',
         signal: this.#stopping.signal,
       }
-      await withinLimit(this.#needs.clock, limit, () => this.#body?.reconfigure(change))
+      await withinLimit(this.#needs.clock, limit, () => outsideCalls(() => this.#body?.reconfigure(change)))
     } catch (error) {
       this.#settings = before
       throw error
@@ -336,7 +338,7 @@ export class ServiceLifecycle {
     if (!body) return
     try {
       const limit = { limitMs: this.#options.stopTimeoutMs, what: 'cleanup', setting: 'stopTimeoutMs' }
-      await withinLimit(this.#needs.clock, limit, () => body.cleanup())
+      await withinLimit(this.#needs.clock, limit, () => outsideCalls(() => body.cleanup()))
     } catch (error) {
       this.#needs.log.warning('Service cleanup failed', { service: this.name, reason: messageOf(error), error })
     }
@@ -426,6 +428,11 @@ export class ServiceLifecycle {
       ...snapshot,
     }
   }
+}
+
+/** A hook of an `inline` service would otherwise run as part of the call that starts or stops the service, and act for that call's user. */
+function outsideCalls<Result>(hook: () => Result): Result {
+  return callScope.run(undefined, hook)
 }
 
 function schemasOf({ options: { params, result, item } }: LoadedMethod): (Schema | undefined)[] {

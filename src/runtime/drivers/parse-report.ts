@@ -31,6 +31,7 @@ const METHOD = z.object({
   timeoutMs: z.number().positive(),
   hasOwnTimeout: z.boolean().optional(),
   cacheTtlMs: z.number().min(0),
+  hasSharedCache: z.boolean().optional(),
   requiredRole: z.enum(USER_ROLES),
   params: SCHEMA.optional(),
   result: SCHEMA.optional(),

@@ -1,8 +1,9 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
 import type { IndexedItem } from '../../base/binary/swap-remove-list.ts'
-import { type Call, Cancellation, newSpanId, type ReceivedCall, type Reply } from '../../rpc/index.ts'
+import { Cancellation, newSpanId, type ReceivedCall, type Reply } from '../../rpc/index.ts'
 import type { NodeId, Principal, Subject } from '../../base/cluster/identity.ts'
 import type { Random } from '../../base/random.ts'
+import { boundService } from './bound-service.ts'
+import type { CallCause } from './call-scope.ts'
 import type { LocalMethod } from './dispatch/local-method.ts'
 import type { MethodGuard } from './dispatch/method-guard.ts'
 import type { PeerShare } from './dispatch/peer-shares.ts'
@@ -15,7 +16,7 @@ export interface Abortable {
 }
 
 /**
- * An in-flight call to a local method. The method receives this object as its `call` argument. The signal and span ID are created lazily,
+ * An in-flight call to a local method. The method receives this object as its `call` argument. The service, signal and span ID are created lazily,
  * because most methods never read them.
  */
 export class Invocation implements MethodCall, IndexedItem, CallCause {
@@ -44,6 +45,7 @@ export class Invocation implements MethodCall, IndexedItem, CallCause {
   paramsBytes = 0
   readonly #random: Random
   #spanId: string | undefined
+  #service: ServiceRuntime | undefined
   /** Receives the outcome. If undefined, the outcome is available only through `result`. */
   readonly #reply: Reply | undefined
   #result: PromiseWithResolvers<unknown> | undefined
@@ -79,7 +81,7 @@ export class Invocation implements MethodCall, IndexedItem, CallCause {
   }
 
   get service(): ServiceRuntime {
-    return this.method.runtime
+    return (this.#service ??= boundService(this.method.runtime, this))
   }
 
   /** Settles with the call's outcome. The promise is created lazily, because forwarded calls use a `Reply` instead. */
@@ -194,25 +196,4 @@ function settle(reply: Reply, outcome: Outcome): void {
 /** Returns the subject (end user) implied by the caller. A user always calls on their own behalf. */
 function ownSubjectOf(caller: Principal): Subject | undefined {
   return caller.kind === 'person' ? { user: caller.name } : undefined
-}
-
-/** The call or event that the current code is handling. Nested calls and events inherit its trace, subject, deadline and cancellation. */
-export interface CallCause extends Pick<Call, 'traceId' | 'isSampled' | 'deadlineMs' | 'subject'> {
-  /** Number of calls and events in the chain that led to this call or event. */
-  readonly hops: number
-  readonly spanId: string | undefined
-  readonly cancellation: Cancellation | undefined
-  readonly hasEnded: boolean
-}
-
-export const callScope = new AsyncLocalStorage<CallCause>()
-
-/** Returns the current call or event. Returns undefined in background work that outlives its call. */
-export function currentCause(): CallCause | undefined {
-  const cause = callScope.getStore()
-  return cause?.hasEnded === false ? cause : undefined
-}
-
-export function currentTraceId(): string | undefined {
-  return currentCause()?.traceId
 }

@@ -42,8 +42,10 @@ export interface MethodDescriptor {
   /** Maximum number of concurrent calls. `queue` limits the number of waiting calls. */
   concurrency?: number
   queue?: number
-  /** How long a result is cached for the same parameters; 0 disables caching. */
+  /** How long a result is cached for the same parameters, subject and caller; 0 disables caching. */
   cacheTtlMs: number
+  /** Whether all subjects and callers share the cached results. */
+  hasSharedCache?: boolean
   /** Minimum role that a user needs to call the method. */
   requiredRole: UserRole
 }

@@ -32,6 +32,7 @@ export function describeMethod(service: string, name: string, options: LoadedOpt
     ...(options.timeoutMs !== undefined && { hasOwnTimeout: true }),
     ...(options.idempotent && { isIdempotent: true }),
     cacheTtlMs: options.cacheTtlMs ?? 0,
+    ...(options.sharedCache === true && { hasSharedCache: true }),
     ...(rate && { rate }),
     ...(concurrency !== undefined && { concurrency }),
     ...(queue !== undefined && { queue }),
@@ -65,6 +66,7 @@ export function checkMethodOptions(method: string, options: MethodOptions): void
   if (typeof description !== 'string') throw loadError(`${method} needs a description`)
   if (!(timeoutMs > 0)) throw loadError(`timeoutMs of ${method} must be greater than 0`)
   if (!(cacheTtlMs >= 0)) throw loadError(`cacheTtlMs of ${method} must not be negative`)
+  checkSharedCache(method, options)
   if (!Array.isArray(callers) || !callers.every((name) => typeof name === 'string' && isServiceName(name))) {
     throw loadError(`the callers option of ${method} must be an array of service names`)
   }
@@ -84,6 +86,12 @@ export function checkMethodOptions(method: string, options: MethodOptions): void
   if (options.stream && cacheTtlMs > 0)
     throw loadError(`${method} is a streaming method, and streams cannot be cached: remove cacheTtlMs`)
   if (options.item && !options.stream) throw loadError(`${method} sets the item option, which requires stream: true`)
+}
+
+function checkSharedCache(method: string, { sharedCache = false, cacheTtlMs }: MethodOptions): void {
+  if (typeof sharedCache !== 'boolean') throw loadError(`the sharedCache option of ${method} must be true or false`)
+  if (sharedCache && !cacheTtlMs)
+    throw loadError(`the sharedCache option of ${method} has no effect without cacheTtlMs`)
 }
 
 export function loadError(reason: string): RpcError {

@@ -1,6 +1,6 @@
 import type { Random } from '../../base/random.ts'
 import { type Call, newTraceId } from '../../rpc/index.ts'
-import { callScope, type CallCause, currentCause } from '../calls/invocation.ts'
+import { callScope, type CallCause, currentCause } from '../calls/call-scope.ts'
 
 /** What an event inherits from the call or event that caused it. */
 export interface InheritedEventScope extends Pick<Call, 'traceId' | 'subject'> {

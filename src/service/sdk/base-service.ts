@@ -2,7 +2,6 @@ import { type Logger, silentLogger } from '../../base/logging/log.ts'
 import type { IncomingCall } from './around-call.ts'
 import { ATTACH, SERVICE_CLASS } from './symbols.ts'
 import { createServiceMetrics, type ServiceMetrics } from './service-metrics.ts'
-import type { ServiceEvents } from './service-events.ts'
 import type { ServiceProxy } from './service-proxy.ts'
 import type { ServiceRuntime, SettingsChange } from './service-runtime.ts'
 
@@ -40,11 +39,15 @@ export class BaseService {
     return this.#runtime.logger
   }
 
+  /**
+   * Makes calls as part of whichever call is running this code. In a callback that a shared queue, batcher or emitter runs, that may be
+   * another user's call, so use the method's own `call.service.proxy` there. The same applies to `events` and `logger`.
+   */
   get proxy(): ServiceProxy {
     return this.#runtime.proxy
   }
 
-  get events(): ServiceEvents {
+  get events(): ServiceRuntime['events'] {
     return this.#runtime.events
   }
 
@@ -130,7 +133,7 @@ function standaloneRuntime(name: string, proxy: ServiceProxy | undefined): Servi
 }
 
 /** Without a node, published events are discarded and subscriptions never fire. */
-const unconnectedEvents: ServiceEvents = { publish: async () => {}, subscribe: () => () => {} }
+const unconnectedEvents: ServiceRuntime['events'] = { publish: async () => {}, subscribe: () => () => {} }
 
 const unconnectedProxy = new Proxy({} as ServiceProxy, {
   get(_target, service) {

@@ -10,6 +10,10 @@ export interface MethodCall extends Readonly<Call> {
   readonly signal: AbortSignal
   /** Span ID of this call (16 hex digits). Outgoing calls use it as their W3C Trace Context parent-id. */
   readonly spanId: string
+  /**
+   * The service's runtime, bound to this call. Its calls, tasks, events and log lines belong to this call even in a callback that a queue
+   * runs later. Once the call has ended, they belong to no call and have no subject, so do not keep it for other calls.
+   */
   readonly service: ServiceRuntime
 }
 
@@ -51,10 +55,15 @@ export interface MethodOptions<
   /** Whether the method is safe to run twice. If true, a call that fails in transit is retried, on another instance if possible. */
   idempotent?: boolean
   /**
-   * Caches each result for this many milliseconds, keyed by the parameters. The cache is shared by all callers, so do not use it if the result
-   * depends on the caller. Default: 0 (no caching).
+   * Caches each result for this many milliseconds. A result is reused only for the same parameters, subject (end user) and caller. Default: 0
+   * (no caching).
    */
   cacheTtlMs?: number
+  /**
+   * Gives every caller and end user the same cached result. The method then runs for nobody in particular: its call has no subject, and its
+   * caller is `anonymous`. Requires `cacheTtlMs`. Default: false.
+   */
+  sharedCache?: boolean
   /**
    * Rate limit for each caller on each node. `perMinute` is the sustained rate, and `burst` the number of calls allowed at once. Default:
    * unlimited.

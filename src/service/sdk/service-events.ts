@@ -24,7 +24,7 @@ export interface SubscribeOptions<Data = unknown> {
  * Publishes and subscribes to events within the service's environment. A subscription gets each event at most once: it is lost if the subscriber
  * exits, is unreachable or falls too far behind. If you cannot afford that, use a method with `on`, and `tasks` in p2p.yaml.
  */
-export interface ServiceEvents {
+export interface ServiceEvents<Event extends ServiceEvent = ServiceEvent> {
   /**
    * Publishes an event without waiting for its delivery.
    * @param topic dot-separated words of letters, digits, `_` and `-`; at most 128 characters
@@ -42,7 +42,7 @@ export interface ServiceEvents {
    */
   subscribe<Data = unknown>(
     pattern: string,
-    handler: (data: Data, event: ServiceEvent) => void | Promise<void>,
+    handler: (data: Data, event: Event) => void | Promise<void>,
     options?: SubscribeOptions<Data>,
   ): () => void
 }

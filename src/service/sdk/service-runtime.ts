@@ -1,5 +1,5 @@
 import type { Logger } from '../../base/logging/log.ts'
-import type { ServiceEvents } from './service-events.ts'
+import type { ServiceEvent, ServiceEvents } from './service-events.ts'
 import type { ServiceMetrics } from './service-metrics.ts'
 import type { ServiceProxy } from './service-proxy.ts'
 
@@ -9,6 +9,12 @@ export interface SettingsChange {
   readonly secrets: readonly string[]
 }
 
+/** The second argument of an event's handler. */
+export interface ReceivedEvent extends ServiceEvent {
+  /** The service's runtime, bound to this event as a method's `service` is bound to its call. */
+  readonly service: ServiceRuntime
+}
+
 /** The APIs that a node provides to a service. */
 export interface ServiceRuntime {
   readonly name: string
@@ -16,7 +22,7 @@ export interface ServiceRuntime {
   readonly logger: Logger
   readonly proxy: ServiceProxy
   /** Publishes events and subscribes to events from other services. */
-  readonly events: ServiceEvents
+  readonly events: ServiceEvents<ReceivedEvent>
   readonly metrics: ServiceMetrics
   /**
    * The deployment's configuration, merged over the defaults in `manifest.json`. A change normally restarts the service. With `"reload":

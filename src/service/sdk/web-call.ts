@@ -10,6 +10,7 @@ export interface WebCall {
   readonly clientAddress: string
   /** Trace ID of the request. It is the same on every hop and in every related log line. */
   readonly traceId: string
+  /** The service's runtime, bound to this request. */
   readonly service: ServiceRuntime
 }
 

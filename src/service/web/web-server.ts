@@ -6,7 +6,8 @@ import { USER_ROLES, type UserRole } from '../../base/cluster/identity.ts'
 import type { Random } from '../../base/random.ts'
 import { parseTraceparent } from '../../base/logging/traceparent.ts'
 import { Cancellation, newTraceId } from '../../rpc/index.ts'
-import { type CallCause, callScope, currentTraceId } from '../calls/invocation.ts'
+import { boundService, webService } from '../calls/bound-service.ts'
+import { type CallCause, callScope } from '../calls/call-scope.ts'
 import type { ServiceRuntime } from '../sdk/service-runtime.ts'
 import type { WebHandlers } from '../sdk/web-call.ts'
 
@@ -43,7 +44,7 @@ export class WebServer {
     if (handlers.fetch) {
       server.on('request', (request, response) => void result({ service, handlers, files }, request, response))
     }
-    await handlers.serve?.(server, service)
+    await handlers.serve?.(server, webService(service))
     return new WebServer(server)
   }
 
@@ -137,7 +138,8 @@ async function result(
   incoming: IncomingMessage,
   outgoing: ServerResponse,
 ): Promise<void> {
-  const traceId = currentTraceId() as string
+  const visit = callScope.getStore() as CallCause
+  const { traceId } = visit
   let request: Request
   try {
     // Every connection comes from a gateway by way of the node, so the forwarding headers can be trusted.
@@ -152,7 +154,7 @@ async function result(
       caller: callerOf(request.headers),
       clientAddress,
       traceId,
-      service,
+      service: boundService(service, visit),
     })
     if (response) await sendResponse(outgoing, response)
     else respondNotFound(files, incoming, outgoing)

@@ -13,7 +13,7 @@ import {
   type ServiceSpec,
   type UseListeners,
 } from '../../../src/runtime/index.ts'
-import type { SpanListener } from '../../../src/service/index.ts'
+import type { ResultCache, SpanListener } from '../../../src/service/index.ts'
 import { parseManifest } from '../../../src/service/definition/manifest.ts'
 import { MemoryNetwork } from '../../unit/service/support/memory-peers.ts'
 import { StubMembership } from '../../unit/service/support/node.ts'
@@ -48,11 +48,12 @@ export async function startServices(
     state?: string
     stopped?: string[]
     spans?: SpanListener
+    cache?: ResultCache
     uses?: UseListeners
     engine?: ContainerEngine
   } = {},
 ): Promise<ServiceNode> {
-  const { stopped, state: keptState, spans, uses, engine, ...rest } = options
+  const { stopped, state: keptState, spans, cache, uses, engine, ...rest } = options
   const root = realpathSync(mkdtempSync(join(tmpdir(), 'p2p-services-')))
   const directory = join(root, 'services')
   const state = keptState ?? join(root, 'state')
@@ -93,6 +94,7 @@ export async function startServices(
       membership,
       peers: new MemoryNetwork().join(identity),
       ...(spans && { spans }),
+      ...(cache && { cache }),
       ...(uses && { uses }),
       engine,
       ...(stopped && {

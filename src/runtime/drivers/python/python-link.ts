@@ -1,6 +1,6 @@
 import { RpcError } from '../../../base/errors.ts'
 import { recordOf } from '../../../base/json/parse-json.ts'
-import { type CallCause, callScope } from '../../../service/calls/invocation.ts'
+import { type CallCause, callScope } from '../../../service/calls/call-scope.ts'
 import type { ChildChannel } from '../../../service/child/child-channel.ts'
 import { describeForPython } from './python-error.ts'
 
@@ -61,7 +61,7 @@ export class PythonLink {
     if (type === 'cancel') return this.#cancel(id)
 
     const cause = this.#sent.get(parent as number)?.cause ?? this.#streamCauses.get(parent as number)
-    callScope.run(cause as CallCause, () => void this.#serve(message))
+    callScope.run(cause, () => void this.#serve(message))
   }
 
   async #exchange(id: number, message: LinkMessage, cause: CallCause | undefined): Promise<LinkMessage> {

@@ -16,6 +16,7 @@ const METHOD = z.object({
   timeoutMs: z.number(),
   idempotent: z.boolean().optional(),
   cacheTtlMs: z.number().optional(),
+  sharedCache: z.boolean().optional(),
   rate: z.object({ perMinute: z.number(), burst: z.number() }).optional(),
   concurrency: z.number().optional(),
   queue: z.number().optional(),

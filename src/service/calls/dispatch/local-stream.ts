@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { callScope, type Invocation } from '../invocation.ts'
+import { callScope } from '../call-scope.ts'
+import type { Invocation } from '../invocation.ts'
 
 /** Connects a {@link LocalStream} to the dispatcher that runs its method. */
 export interface StreamHooks {

@@ -18,13 +18,14 @@ import {
   type ReceivedCall,
   type Reply,
 } from '../../../rpc/index.ts'
-import { callScope, Invocation } from '../invocation.ts'
+import { callScope } from '../call-scope.ts'
+import { Invocation } from '../invocation.ts'
 import type { LocalMethod } from './local-method.ts'
 import { LocalStream } from './local-stream.ts'
 import { isGuarded, MethodGuard } from './method-guard.ts'
 import { isPrivileged, PrivilegedCalls } from './privileged-calls.ts'
 import { PARAMS_BYTES_MAX, peerOf, PeerShares } from './peer-shares.ts'
-import { RESULT_SCOPE, type ResultCache, resultKey } from './result-cache.ts'
+import { EVERYONE, RESULT_SCOPE, type ResultCache, type ResultOwner, resultKey } from './result-cache.ts'
 import { checkedParams, namedParams, parsedParams, parsedResult } from '../../definition/schema-check.ts'
 import type { Schema } from '../../sdk/schema.ts'
 import { type SpanListener, spanError } from '../call-span.ts'
@@ -367,18 +368,22 @@ export class MethodDispatcher {
   #fromCache(invocation: Invocation, named: unknown, input: unknown): Promise<unknown> | undefined {
     const { method } = invocation
     const { cache } = this.#needs
-    const { cacheTtlMs } = method.descriptor
+    const { cacheTtlMs, hasSharedCache } = method.descriptor
     if (!cache || !this.#isCached(method)) return undefined
-    const key = resultKey(this.#nodeId, method.name, method.results.id, readParams(method.name, named))
+    const owner = hasSharedCache ? EVERYONE : invocation
+    const key = resultKey(this.#nodeId, method.name, method.results.id, owner, readParams(method.name, named))
     if (key === undefined) return undefined
-    return cache.getOrCompute(RESULT_SCOPE, key, cacheTtlMs, () => this.#compute(invocation, input))
+    return cache.getOrCompute(RESULT_SCOPE, key, cacheTtlMs, () => this.#compute(invocation, owner, input))
   }
 
-  /** Computes a result that several callers may share. The computation gets the method's full timeout, and no single caller can cancel it. */
-  async #compute(first: Invocation, input: unknown): Promise<unknown> {
+  /** Computes a result that several calls may share. The computation gets the method's full timeout, and no single caller can cancel it. */
+  async #compute(first: Invocation, { caller, subject, relayedBy }: ResultOwner, input: unknown): Promise<unknown> {
     const { clock, random } = this.#needs
     const nowMs = clock.nowMs()
-    const invocation = new Invocation(first.method, first, nowMs + first.method.descriptor.timeoutMs, nowMs, random)
+    const { traceId, parentSpanId, isSampled, hops, ownSpanId } = first
+    const deadlineMs = nowMs + first.method.descriptor.timeoutMs
+    const origin = { caller, subject, relayedBy, traceId, parentSpanId, isSampled, hops, ownSpanId, deadlineMs }
+    const invocation = new Invocation(first.method, origin, deadlineMs, nowMs, random)
     this.#track(invocation)
     const settle = (end: () => void): void => {
       this.#unfinished--

@@ -330,7 +330,7 @@ describe('a method with cacheTtlMs', () => {
       await call(node, 'cached/get', { a: 1, b: [{ c: 3, d: 4 }, 2] })
       assert.equal(runs(), 2)
       assert.deepEqual(cache.ttls, [5_000, 5_000, 5_000])
-      assert.match(cache.keys[0] as string, /^rpc n1\/cached\/get@[\d.]+\?[\w-]{43}$/)
+      assert.match(cache.keys[0] as string, /^rpc n1\/cached\/get@[\d.]+#[\w-]{43}$/)
     })
   })
 

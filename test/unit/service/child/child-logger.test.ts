@@ -5,7 +5,8 @@ import { handleFor } from '../../../../src/service/events/event-scope.ts'
 import type { ChildReport } from '../../../../src/service/child/child-message.ts'
 import { createChildLogger } from '../../../../src/service/child/child-logger.ts'
 import { parseReport } from '../../../../src/runtime/drivers/parse-report.ts'
-import { callScope, type Invocation } from '../../../../src/service/calls/invocation.ts'
+import { callScope } from '../../../../src/service/calls/call-scope.ts'
+import type { Invocation } from '../../../../src/service/calls/invocation.ts'
 
 const TRACE = '0af7651916cd43dd8448eb211c80319c'
 

@@ -298,6 +298,8 @@ describe('invalid options are rejected when the service is loaded', () => {
     [{ concurrency: 1, queue: -1 }, /queue/],
     [{ rate: { perMinute: 0, burst: 1 } }, /rate/],
     [{ stream: true, cacheTtlMs: 5 }, /streams cannot be cached/],
+    [{ sharedCache: true }, /sharedCache option .* has no effect without cacheTtlMs/],
+    [{ cacheTtlMs: 5, sharedCache: 'no' as never }, /sharedCache option .* must be true or false/],
     [{ stream: true, result: {} as never }, /use the item option instead of the result option/],
     [{ item: {} as never }, /sets the item option, which requires stream/],
   ]

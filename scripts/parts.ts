@@ -44,6 +44,10 @@ export const PARTS_DIRECTORY = resolve(import.meta.dirname, '../node_modules/.ca
 
 export const EXPRESS = join(PARTS_DIRECTORY, 'node_modules/express')
 
+const P_QUEUE = join(PARTS_DIRECTORY, 'node_modules/p-queue')
+
+const DATALOADER = join(PARTS_DIRECTORY, 'node_modules/dataloader')
+
 export const KNEX = join(PARTS_DIRECTORY, 'node_modules/knex')
 
 /** The oldest Node.js that package.json supports. It comes from npm because conda-forge starts at 24.3, and the point is to test 24.0. */
@@ -546,6 +550,22 @@ export const PARTS: readonly Part[] = [
     isThere: () => [EARLIER_NODE, nodejsArchive(PINNED_NODE.version)].every(existsSync),
     debianPackages: [],
     build: fetchNodejsArchives,
+  },
+  {
+    name: 'p-queue',
+    tier: 'quick',
+    usedBy: 'generated calls of several end users',
+    isThere: () => existsSync(P_QUEUE),
+    debianPackages: [],
+    npmPackage: 'p-queue@9.3.5',
+  },
+  {
+    name: 'dataloader',
+    tier: 'quick',
+    usedBy: 'generated calls of several end users',
+    isThere: () => existsSync(DATALOADER),
+    debianPackages: [],
+    npmPackage: 'dataloader@2.2.3',
   },
   {
     name: 'express',

@@ -18,10 +18,14 @@ export function projectJsonSchema(): object {
       ]),
     ),
   }
+  const shared = {
+    description: 'The variables, files and keys of production that this environment gets on purpose.',
+    anyOf: [{ type: 'string' }, { type: 'array', items: { type: 'string' } }],
+  }
   const environment = {
     ...file,
     required: [],
-    properties: { ...file.properties, services: servicesOf(orNull(override)) },
+    properties: { ...file.properties, services: servicesOf(orNull(override)), shared },
   }
   return {
     $schema: 'http://json-schema.org/draft-07/schema#',

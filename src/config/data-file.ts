@@ -75,6 +75,11 @@ export class DataFile {
     return isScalar(node) ? node.source : undefined
   }
 
+  /** Whether a value is written at this path itself, and not reached through an alias or a merge key. */
+  isWrittenAt(path: readonly string[]): boolean {
+    return this.#document.hasIn(path)
+  }
+
   /** Whether an alias refers to a value, or to a part of it. */
   isAliased(path: readonly string[]): boolean {
     const { value } = this.#find(path) ?? {}

@@ -1,4 +1,5 @@
 /* What every layer knows about the databases that the key `database` of p2p.yaml describes. How each works is in data/databases/. */
+import { isProductionName } from './environments.ts'
 
 export const DATABASE_KINDS = ['postgres', 'mysql', 'mariadb', 'redis', 'valkey'] as const
 export type DatabaseKind = (typeof DATABASE_KINDS)[number]
@@ -100,7 +101,7 @@ export function fileObstacleToCopies(
   { volumes = [], ports = {} }: { volumes?: string | readonly string[] | undefined; ports?: object | undefined },
   environment: string | undefined,
 ): string | undefined {
-  if (![undefined, 'production', 'prod'].includes(environment)) return 'its environment is not production'
+  if (environment !== undefined && !isProductionName(environment)) return 'its environment is not production'
   if (volumes.length > 0) return 'it has "volumes", which other services may share'
   // Its clients would lose it whenever the primary changes.
   if (Object.values(ports).some((port) => port !== 0)) return 'it has a fixed port'

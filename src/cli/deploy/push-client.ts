@@ -144,7 +144,8 @@ async function flagsFor(
     )
 
   const isCompose = described?.isComplete === false
-  return { ...flags, yes: true, ...(preview && { preview }), ...(isCompose && { name: project }) }
+  const copy = isOwnFile && input.environment ? { environment: input.environment } : {}
+  return { ...flags, yes: true, ...(preview && { preview }), ...(isCompose && { ...copy, name: project }) }
 }
 
 async function requireProject(cli: CliContext, target: string | undefined, flags: ProjectFlags): Promise<Project> {

@@ -111,7 +111,7 @@ export async function rehearsalStart(session: Session, project: string): Promise
 async function readRehearsal(
   cli: CliContext,
   path: string,
-  { file, sites, notes }: RehearsalFile,
+  { file, copy, sites, notes }: RehearsalFile,
   { params, label, grant, platform, pull }: RehearsalFlags & Pick<OpenRehearsal, 'params'>,
 ): Promise<Project> {
   if (file.test !== undefined && sites.length === 0)
@@ -125,7 +125,7 @@ async function readRehearsal(
     ...(pull && { pull }),
   }
   const flags = { ...shared, name: params.project, preview: params.name, job: true }
-  const project = await readFileProject(cli, path, flags, { file, packerOf: () => undefined })
+  const project = await readFileProject(cli, path, flags, { copy, file, packerOf: () => undefined })
   return { ...project, preview: { ...params, is_rehearsal: true, rehearsal_id: randomUUID() } }
 }
 

@@ -3,12 +3,13 @@ import { z } from 'zod'
 import type { BackupSettings } from '../../backups/contract/service-backups.ts'
 import { USER_ROLES, type UserRole } from '../../base/cluster/identity.ts'
 import { PROJECT_BACKUP, resolveBackup, SERVICE_BACKUP_KEYS } from '../project/project-backups.ts'
-import { CHECK_KEY } from '../project/service-keys.ts'
+import { CHECK_KEY, SHARED_KEY } from '../project/service-keys.ts'
 import { RATE_LIMIT } from '../../gateway/contract/host-schemas.ts'
 import { type ClientRulesBody, clientRulesBody, DENY_KEY } from '../project/client-keys.ts'
 
 const PREFIX = 'x-p2p-'
 const BACKUP = 'x-p2p-backup'
+export const SHARED = 'x-p2p-shared'
 /** A file that matches may have our keys, or name another file that has them. */
 export const MAY_HAVE_EXTENSIONS = /x-p2p-|\b(?:include|extends)["']?\s*:/
 
@@ -28,6 +29,7 @@ const SERVICE_KEYS = {
 }
 const KEYS = z.object({
   [BACKUP]: PROJECT_BACKUP.optional(),
+  [SHARED]: z.record(z.string(), SHARED_KEY, 'must be a map such as { preview: [NAME] }').default({}),
   services: z.record(z.string(), z.looseObject(SERVICE_KEYS)).default({}),
 })
 
@@ -41,6 +43,8 @@ export interface ComposeExtensions {
   checks: Map<string, boolean | string[]>
   oldKeys: Map<string, string>
   startEmpty: Map<string, string[]>
+  /** What each environment shares with production, by the environment's name. */
+  shared: Map<string, string[]>
   problems: string[]
 }
 
@@ -65,6 +69,7 @@ export function composeExtensions(project: string, yaml = '{}', isPreview = fals
     checks: new Map(),
     oldKeys: new Map(),
     startEmpty: new Map(),
+    shared: new Map(Object.entries(data?.[SHARED] ?? {}).map(([name, names]) => [name, [names].flat()])),
     problems,
   }
   for (const [key, service] of Object.entries(data?.services ?? {})) {

@@ -23,8 +23,6 @@ export type ComposeProject = z.infer<typeof PROJECT> & {
   ignored: Map<string, string[]>
   /** The same project as YAML, if it may have keys that start with `x-p2p-`. */
   yaml?: string
-  /** The paths in `env_file`, as they are written. Compose's output has only their values. */
-  envFiles?: () => string[]
 }
 
 type Path = readonly PropertyKey[]
@@ -48,7 +46,6 @@ export async function readComposeFile(cli: CliContext, file: string, ...others: 
     const project = parseComposeProject(await config(files), file)
     const texts = await Promise.all(paths.map((path) => readFile(path, 'utf8')))
     if (texts.some((text) => MAY_HAVE_EXTENSIONS.test(text))) project.yaml = await config(files, 'yaml')
-    project.envFiles = () => [...new Set(texts.flatMap(envFilesIn))]
     const sources = [project.secrets, project.configs].flatMap((section) => Object.values(section))
     const names = [...new Set(sources.flatMap((source) => source.environment ?? []))]
     const values = await resolveVariables(names, (path) => config(['--project-directory', folder, '--file', path]))
@@ -56,16 +53,6 @@ export async function readComposeFile(cli: CliContext, file: string, ...others: 
     return project
   }
   return cli.pushVariables ? withDotEnv(folder, cli.pushVariables, read) : read()
-}
-
-function envFilesIn(text: string): string[] {
-  type Entry = string | { path: string }
-  const file = parse(text, { merge: true, logLevel: 'silent', maxAliasCount: -1 }) as {
-    services?: Record<string, { env_file?: Entry | Entry[] } | null>
-  } | null
-  return Object.values(file?.services ?? {})
-    .flatMap((service) => service?.env_file ?? [])
-    .map((entry) => (typeof entry === 'string' ? entry : entry.path))
 }
 
 /** Returns the values that Compose gives to the variables of an env file, in which it expands `$NAME` and `$$`. @throws {CliError} */

@@ -2,11 +2,13 @@ import { dirname, resolve } from 'node:path'
 import type { ApiDeployment, ApiDeploymentStatus, ApiDeployRequest } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import { ENGINE_LABEL } from '../../base/cluster/member.ts'
+import { isProductionName } from '../../base/services/environments.ts'
 import { missingGrants, NO_PERMISSIONS } from '../../bundles/index.ts'
 import { packContainer } from '../../builds/packing/pack-container.ts'
-import { previewProjectOf } from '../../pushes/contract/previews.ts'
+import { PREVIEW_ENVIRONMENT, previewProjectOf } from '../../pushes/contract/previews.ts'
 import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
+import { composeInheritanceProblems } from '../inheritance/compose-inheritance.ts'
 import { deployBody } from '../service/deploy-flags.ts'
 import { imageError, isImageError } from '../../builds/registry/image-reference.ts'
 import { grantedOf } from '../service/service-settings.ts'
@@ -31,7 +33,7 @@ export async function readComposeProject(
   [file, ...others]: readonly [string, ...string[]],
   flags: ProjectFlags,
 ): Promise<Project> {
-  refuseServiceFlags(flags, ['host', 'login', 'merge'], 'a Compose file')
+  refuseServiceFlags(flags, ['host', 'login', 'merge', 'environment'], 'a Compose file')
   const {
     force: _force,
     reason: _reason,
@@ -56,11 +58,16 @@ export async function readComposeProject(
     checks,
     oldKeys,
     startEmpty,
+    shared,
     problems,
   } = composeExtensions(project.name, project.yaml, preview !== undefined)
   project.problems.push(...problems)
+  const environment = preview ? PREVIEW_ENVIRONMENT : flags.environment
+  if (environment !== undefined && !isProductionName(environment)) {
+    const copy = { environment, files: [file, ...others] as const, project, shared, backups }
+    project.problems.push(...(await composeInheritanceProblems(cli, copy)))
+  }
   if (preview) unpublishPorts(cli, project)
-  if (preview) warnOfEnvFiles(cli, project)
   const { services, notes } = projectServices(file, { project, oldKeys, folder, environment: cli.environment })
   for (const note of notes) cli.stderr.write(`${plain(note)}\n`)
   const other = services.find(
@@ -165,16 +172,6 @@ function unpublishPorts(cli: CliContext, { services }: ComposeProject): void {
     if (!service.ports.some(({ published, host_ip: address }) => published ?? address)) continue
     cli.stderr.write(`warning: Left out of the preview: the node's ports and addresses in ${plain(key)}.ports\n`)
     service.ports = service.ports.map(({ target, protocol }) => ({ target, protocol }))
-  }
-}
-
-/** A Compose file has no section for previews, so its files cannot be left out. A push fills `.env` with the previews' own secrets. */
-function warnOfEnvFiles(cli: CliContext, { envFiles }: ComposeProject): void {
-  for (const path of envFiles?.() ?? []) {
-    if (path.includes('$') || (cli.pushVariables && /^(\.\/)?\.env$/.test(path))) continue
-    cli.stderr.write(
-      `warning: The preview reads the env_file ${plain(path)}, as production does. To give it another, write the path as a variable\n`,
-    )
   }
 }
 

@@ -60,14 +60,6 @@ export function localFile(written: ParsedFile, machine: LocalMachine): { file: P
     }
     if (original.count === 0) keys.count = 0
 
-    const isOwn = (name: string): boolean =>
-      written.environments.includes(LOCAL_ENVIRONMENT) && !written.inherits(['services', key, name])
-    const place = `environments.${LOCAL_ENVIRONMENT}.services.${key}`
-    if (keys['env-file'] !== undefined && !isOwn('env-file')) {
-      notes.push(`${key} gets nothing from its "env-file", which may be production's. Set one under ${place}`)
-      delete keys['env-file']
-    }
-
     if (keys.hosts !== undefined) keys.hosts = [keys.hosts].flat().map((host) => localHost(host, main))
     if (keys.env) keys.env = withLocalVariables(keys.env, machine.sitePort)
     if (typeof keys.build === 'object' && keys.build.env)

@@ -11,7 +11,7 @@ import type { ProjectFileService } from '../project/project.ts'
 import { resolveServices } from '../project/resolve-keys.ts'
 import type { ServiceKeys } from '../project/service-keys.ts'
 import { siblingCalls } from '../project/sibling-calls.ts'
-import { localFile, type LocalMachine, parseLocalFile } from './local-file.ts'
+import { LOCAL_ENVIRONMENT, localFile, type LocalMachine, parseLocalFile } from './local-file.ts'
 import { type SourceService, sourceService } from './source-service.ts'
 
 export interface LocalPlanOptions extends LocalMachine {
@@ -49,7 +49,8 @@ export interface LocalPlan {
 export async function readLocalPlan(cli: CliContext, session: Session, options: LocalPlanOptions): Promise<LocalPlan> {
   const root = dirname(options.file)
   const shown = relative(cli.workingDirectory, options.file)
-  const { file, notes } = localFile(parseLocalFile(await readText(options.file, shown), shown), options)
+  const written = parseLocalFile(await readText(options.file, shown), shown)
+  const { file, notes } = localFile(written, options)
 
   const sources = new Map<string, SourceService>()
   for (const [key, keys] of Object.entries(file.services)) {
@@ -72,7 +73,8 @@ export async function readLocalPlan(cli: CliContext, session: Session, options: 
       return packed
     }
   }
-  const project = await readFileProject(cli, shown, { job: true }, { file, packerOf })
+  const copy = { kind: 'development', environment: LOCAL_ENVIRONMENT, file: written } as const
+  const project = await readFileProject(cli, shown, { job: true }, { copy, file, packerOf })
 
   const listed = await project.members(session)
 

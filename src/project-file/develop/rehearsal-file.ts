@@ -1,17 +1,16 @@
 /* Turns a `p2p.yaml` into the file that `p2p try` deploys as a preview. */
 import { PREVIEW_ENVIRONMENT } from '../../pushes/contract/previews.ts'
-import { fileError, type ParsedFile, parseProjectFile } from '../project/project-file.ts'
+import type { FileCopy } from '../inheritance/file-inheritance.ts'
+import { type ParsedFile, parseProjectFile } from '../project/project-file.ts'
 import { bucketOfS3Key } from '../project/s3-variables.ts'
 import type { ServiceKeys } from '../project/service-keys.ts'
 import { localHost, mainHostname, withSecureLocalOrigins } from './local-hosts.ts'
 
 const WORKER_HEALTHY_FOR = '3s'
-/** The URL of a database whose host is not a placeholder. */
-const EXTERNAL_DATABASE =
-  /^(?:jdbc:)?(?:postgres(?:ql)?|mysql2?|mariadb|mongodb|rediss?|amqps?)(?:\+\w+)?:\/\/(?!.*\{(?:uses|url):)/
 
 export interface RehearsalFile {
   file: ParsedFile
+  copy: FileCopy
   /** The hosts of apps, such as `localhost` and `api.localhost/v1`. The main site comes first. */
   sites: string[]
   /** A sentence for each difference from a preview. */
@@ -28,7 +27,6 @@ export function rehearsalFile(text: string, path: string, port: number, environm
   const hasEnvironment = production.environments.includes(PREVIEW_ENVIRONMENT)
   const written = hasEnvironment ? parseProjectFile(text, path, PREVIEW_ENVIRONMENT, environment) : production
   const main = mainHostname(production.services)
-  refuseExternalDatabases(written, hasEnvironment)
 
   const notes: string[] = []
   const services = Object.entries(written.services).map(([key, original]) => {
@@ -47,25 +45,11 @@ export function rehearsalFile(text: string, path: string, port: number, environm
     ...written,
     test: written.test ?? production.test,
     services: Object.fromEntries(services),
-    // A preview leaves out what it inherits from production, such as an env-file. These hosts are its own.
+    // A preview leaves out the hosts that it inherits from production. These hosts are its own.
     inherits: (keyPath) => keyPath.at(-1) !== 'hosts' && (!hasEnvironment || written.inherits(keyPath)),
   }
-  return { file, notes, sites: sites.toSorted((a, b) => rankOf(a) - rankOf(b)) }
-}
-
-/** The rehearsal would run its migrations and its test on production's data. */
-function refuseExternalDatabases(file: ParsedFile, hasEnvironment: boolean): void {
-  const problems = Object.entries(file.services).flatMap(([key, { env = {} }]) =>
-    Object.entries(env).flatMap(([name, value]) => {
-      const path = ['services', key, 'env', name]
-      const isOwn = hasEnvironment && !(file.inherits(path) && file.inherits(['env', name]))
-      if (isOwn || !EXTERNAL_DATABASE.test(String(value))) return []
-
-      const fix = `Give it another value under environments.${PREVIEW_ENVIRONMENT}.services.${key}.env`
-      return `${file.placeOf(path)}: ${name} names a database outside the project, which a rehearsal would change. ${fix}`
-    }),
-  )
-  if (problems.length > 0) throw fileError(problems)
+  const copy = { kind: 'rehearsal', environment: PREVIEW_ENVIRONMENT, file: written } as const
+  return { file, copy, notes, sites: sites.toSorted((a, b) => rankOf(a) - rankOf(b)) }
 }
 
 function rankOf(host: string): number {

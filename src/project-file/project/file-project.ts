@@ -4,6 +4,7 @@ import { buffer } from 'node:stream/consumers'
 import { canHoldTasks } from '../../base/services/databases.ts'
 import type { ApiDeployRequest } from '../../api/types.ts'
 import { CliError, DeployError, messageOf } from '../../base/errors.ts'
+import { isProductionName } from '../../base/services/environments.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
 import { decodeText } from '../../base/text/text-encoding.ts'
 import { parseUse } from '../../base/services/uses.ts'
@@ -20,6 +21,7 @@ import type { Manifest } from '../../service/index.ts'
 import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
 import { isWithinRoot, outsideRootText } from '../../client/within-root.ts'
+import { type FileCopy, fileInheritanceProblems } from '../inheritance/file-inheritance.ts'
 import { checkLocalBuild } from '../service/check-local-build.ts'
 import { checkOptions } from '../service/check-options.ts'
 import { deployBody, specOf } from '../service/deploy-flags.ts'
@@ -76,8 +78,9 @@ interface FileContext {
   local: LocalRun | undefined
 }
 
-/** How `p2p dev` departs from a deploy. */
+/** How `p2p dev` or a rehearsal departs from a deploy. */
 export interface LocalRun {
+  copy: FileCopy
   /** Replaces the file, with the changes that one machine needs. */
   file: ParsedFile
   /** Returns the packer of a service that runs in its source folder, or undefined if it needs a real bundle. */
@@ -145,6 +148,8 @@ export async function readFileProject(
       problems.push(problemAt(file, key, error instanceof SpecError ? error.key : undefined, error.message))
     }
   }
+  const copy = local?.copy ?? copyOf(parsed, preview !== undefined)
+  if (copy) problems.push(...(await fileInheritanceProblems(context.cli, copy)))
   if (problems.length > 0) throw fileError(problems)
   warnOfIdleKeys(cli, entries)
   const warnings = [
@@ -167,6 +172,16 @@ export async function readFileProject(
     tasks: file.tasks === undefined ? undefined : names.get(file.tasks),
     members: async () => members,
   }
+}
+
+/** @returns undefined for production. An environment that takes the file's own `name` deploys that same project */
+function copyOf(file: ParsedFile, isPreview: boolean): FileCopy | undefined {
+  const { environment, name, variants } = file
+  if (environment === undefined) return undefined
+  if (isPreview) return { kind: 'preview', environment, file }
+
+  const isProduction = isProductionName(environment) || name === variants[0]?.name
+  return isProduction ? undefined : { kind: 'environment', environment, file }
 }
 
 function warnOfIdleKeys(cli: CliContext, entries: readonly [string, ResolvedKeys][]): void {
@@ -247,19 +262,9 @@ function cycleProblems(file: ResolvedFile): string[] {
   return [problemAt(file, first, key, `dependency cycle: ${found.cycle.join(' → ')}; remove one of the dependencies`)]
 }
 
-/**
- * A host or a name belongs to one project, so an environment that is deployed first would take it from production. Its backups would fill
- * production's destination.
- */
+/** A host or a name belongs to one project, so an environment that is deployed first would take it from production. */
 function inheritanceWarnings({ file, flags }: FileContext): string[] {
-  const destinations = Object.entries(file.services).flatMap(([service, { backup }]) => {
-    const to = backup === false ? undefined : (backup?.to ?? file.backup?.to)
-    const path = [...(backup && backup.to !== undefined ? ['services', service] : []), 'backup', 'to']
-    return to !== undefined && file.inherits(path)
-      ? `${file.placeOf(path)}: ${flags.environment} inherits "backup", so its data goes to ${to} too; set "backup" in the environment, or remove it there with null`
-      : []
-  })
-  const exclusive = Object.entries(file.services).flatMap(([service, keys]) =>
+  return Object.entries(file.services).flatMap(([service, keys]) =>
     (['hosts', 'name'] as const)
       .filter((key) => listOf(keys[key]).length > 0 && file.inherits(['services', service, key]))
       .map((key) =>
@@ -271,7 +276,6 @@ function inheritanceWarnings({ file, flags }: FileContext): string[] {
         ),
       ),
   )
-  return [...exclusive, ...new Set(destinations)]
 }
 
 /** Returns the names in a service's placeholders of one kind. */

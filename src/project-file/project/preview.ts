@@ -61,13 +61,6 @@ export function previewFile(
       unrouted.push(key)
       leaveOut(`${hosts.join(', ')}. To give it a host, set "hosts" under environments.preview.services.${key}`)
     }
-    const files = [keys['env-file'] ?? []].flat()
-    if (files.length > 0 && file.inherits(['services', key, 'env-file'])) {
-      delete keys['env-file']
-      leaveOut(
-        `the env-file ${files.join(', ')}. To use it or another, set "env-file" under environments.preview.services.${key}`,
-      )
-    }
     return [key, withPreviewName(keys, preview.name)] as const
   })
   const name = previewProjectOf(preview.project, preview.name)

@@ -1,9 +1,11 @@
+import { isDeepStrictEqual } from 'node:util'
 import type { z } from 'zod'
+import { isProductionName } from '../../base/services/environments.ts'
 import { didYouMean } from '../../base/text/did-you-mean.ts'
 import { CliError, messageOf } from '../../base/errors.ts'
 import { DataFile } from '../../config/index.ts'
 import { manifestIssueText } from '../../service/index.ts'
-import { PROJECT_FILE, type ProjectFile, SERVICE, type ServiceKeys } from './service-keys.ts'
+import { PROJECT_FILE, type ProjectFile, SERVICE, type ServiceKeys, SHARED_KEY } from './service-keys.ts'
 
 type Path = readonly string[]
 type Mapping = Record<string, unknown>
@@ -12,7 +14,11 @@ type Mapping = Record<string, unknown>
 export interface ParsedFile extends ProjectFile {
   /** Returns `file:line:column` of a key, or of its nearest parent that the file has. */
   placeOf(path: Path): string
-  /** Whether an environment was applied and takes this key from the rest of the file. */
+  /** The environment that was applied. */
+  environment: string | undefined
+  /** The names of the settings that this environment shares with production. */
+  shared: readonly string[]
+  /** Whether an environment was applied and takes this key from the rest of the file, also if a YAML alias copies it from there. */
   inherits(path: Path): boolean
   /** The keys of the services that the environment removes. */
   removed: readonly string[]
@@ -59,11 +65,13 @@ export function parseProjectFile(text: string, file: string, environment?: strin
       : `Add it under "environments"${known.length > 0 ? `, which has ${known.join(', ')}` : ''}`
     throw fileError([`${at(['environments'])}: there is no environment ${environment}. ${fix}`])
   }
-  const overridesOf = (name: string | undefined): unknown => (name === undefined ? {} : (environments[name] ?? {}))
+  const overridesOf = (name: string | undefined): unknown =>
+    name === undefined ? {} : withoutShared(environments[name] ?? {})
   const variant = (name: string | undefined, own = overridesOf(name)) => {
     const prefix = name === undefined ? [] : ['environments', name]
     const placeOf = (path: Path): string =>
       data.placeOf([...prefix, ...path]) ??
+      (beneath === undefined ? undefined : data.placeOf(['environments', beneath, ...path])) ??
       data.placeOf(path) ??
       (path.length > 0 ? placeOf(path.slice(0, -1)) : at(path))
     if (!isMapping(own))
@@ -80,6 +88,7 @@ export function parseProjectFile(text: string, file: string, environment?: strin
   const variants = [undefined, ...Object.keys(environments)].map((name) => variant(name))
   const problems = [
     ...variants.flatMap((each) => each.problems),
+    ...Object.entries(environments).flatMap(([name, own]) => sharedProblems(data, name, own)),
     ...(environment === undefined ? [] : ignoredOverrides(data, environment)),
   ]
   if (problems.length > 0) throw fileError([...new Set(problems)])
@@ -87,14 +96,53 @@ export function parseProjectFile(text: string, file: string, environment?: strin
   const { value, placeOf, problems: ofBoth } = variant(environment, own)
   if (ofBoth.length > 0) throw fileError(ofBoth)
   const project = withSharedVariables(value as ProjectFile, own as Overrides)
+  const origins = [undefined, beneath].map((name) =>
+    withSharedVariables(variant(name).value as ProjectFile, overridesOf(name) as Overrides),
+  )
+  const isOwn = (path: Path): boolean => {
+    const override = valueAt(overridesOf(environment), path)
+    if (override === undefined) return isProjectVariable(project, path) && isOwn(path.slice(2))
+
+    const isCopied = origins.some((origin) => isDeepStrictEqual(valueAt(origin, path), override))
+    return !isCopied || data.isWrittenAt(['environments', environment ?? '', ...path])
+  }
   return {
     ...project,
     placeOf,
+    environment,
+    shared: [valueAt(environments, [environment ?? '', 'shared']) ?? []].flat() as string[],
     environments: Object.keys(environments),
     variants: variants.map((each) => each.value as ProjectFile),
-    inherits: (path) => environment !== undefined && data.placeOf(['environments', environment, ...path]) === undefined,
+    inherits: (path) => environment !== undefined && !isOwn(path),
     removed: Object.keys(base['services'] as Mapping).filter((key) => !Object.hasOwn(project.services, key)),
   }
+}
+
+function valueAt(value: unknown, path: Path): unknown {
+  return path.reduce((inner, key) => (isMapping(inner) && Object.hasOwn(inner, key) ? inner[key] : undefined), value)
+}
+
+/** Whether a path names a service's variable that the top-level `env` can set. */
+function isProjectVariable({ services }: ProjectFile, [section, key = '', map, name]: Path): boolean {
+  const { database, bucket } = services[key] ?? {}
+  return section === 'services' && map === 'env' && name !== undefined && (database ?? bucket) === undefined
+}
+
+/** `shared` describes an environment, and overrides nothing. */
+function withoutShared(environment: unknown): unknown {
+  if (!isMapping(environment)) return environment
+
+  const { shared: _shared, ...overrides } = environment
+  return overrides
+}
+
+function sharedProblems(data: DataFile, name: string, environment: unknown): string[] {
+  const shared = valueAt(environment, ['shared'])
+  if (shared === undefined) return []
+
+  const place = `${data.nearestPlace(['environments', name, 'shared'])}: environments.${name}.shared`
+  if (isProductionName(name)) return [`${place}: ${name} is production, and gets all of the file. Remove this key`]
+  return SHARED_KEY.safeParse(shared).success ? [] : [`${place}: must be a list of names, such as [DATABASE_URL]`]
 }
 
 /** YAML copies a shared block into the services before an environment is applied, so overriding the block itself would change nothing. */
@@ -201,9 +249,11 @@ function issueLines(issue: z.core.$ZodIssue, file: Mapping): [Path, string][] {
       const fix =
         key === 'volumes'
           ? 'list volumes in the services that use them'
-          : meant
-            ? `did you mean ${meant}?`
-            : `known keys: ${known.join(', ')}`
+          : key === 'shared'
+            ? 'write it directly under an environment, as environments.staging.shared'
+            : meant
+              ? `did you mean ${meant}?`
+              : `known keys: ${known.join(', ')}`
       return [[...path, key], `${[...path, key].join('.')}: unknown key; ${fix}`]
     })
   }

@@ -38,6 +38,9 @@ const DEV_KEY = z.union([
     .partial(),
 ])
 
+/** The variables, files and keys of production that an environment gets on purpose. */
+export const SHARED_KEY = z.union([TEXT, z.array(TEXT).max(256)])
+
 export const CHECK_KEY = z.union([z.boolean(), CHECK_PATH, CHECK_PATHS])
 
 /** The keys that are flags of `p2p deploy`. `requestOf` checks how they combine. */

@@ -141,7 +141,7 @@ services:
 environments:
   local:
     services:
-      api: { env: { MAIL: none } }
+      api: { env: { MAIL: none }, env-file: null }
 `
 
 const API = `const knex = require('knex')(require('./knexfile.js'))
@@ -192,7 +192,6 @@ test('programs run from their source, and what cannot run waits for its fix', {
   await dev.said(/app is incomplete: waiting for a fix to .*\n/)
   for (const line of [
     /These keys apply only to a cluster: count\n/,
-    /api gets nothing from its "env-file"/,
     /admin needs no sign-in here/,
     /app-front cannot start: the package vite is not installed\. Run "npm install" in front/,
     /app-admin cannot start: p2p\.yaml:\d+:\d+: .*p2p secrets set app\/key --profile dev/,

@@ -218,7 +218,9 @@ test("a preview never stands in production's way", async (t) => {
     'env-file': 'live.env',
     'healthy-for': '0s',
   }
-  const preview = { services: { web: { hosts: ['{preview}.shop.example'], count: 50, memory: 4_096 } } }
+  const preview = {
+    services: { web: { hosts: ['{preview}.shop.example'], count: 50, memory: 4_096, 'env-file': null } },
+  }
   await writeFolder(join(cwd, 'shop'), {
     'p2p.yaml': stringify({ name: 'shop', services: { web }, environments: { preview } }),
     'live.env': 'MODE=live',
@@ -226,10 +228,7 @@ test("a preview never stands in production's way", async (t) => {
 require('http').createServer((_, response) => response.end(String(held.length))).listen(process.env.PORT)`,
   })
   const service = 'shop-preview-api-web'
-  assert.match(
-    await run('deploy', 'shop', '--preview', 'api'),
-    /Left out .* env-file live\.env.*count of \S+ to 1\n.*to 128 MB/s,
-  )
+  assert.match(await run('deploy', 'shop', '--preview', 'api'), /count of \S+ to 1\n.*to 128 MB/s)
   assert.deepEqual(await json('env', 'list', service), [])
   assert.match((await p2p(['scale', service, '2', '--yes'], { cwd })).stderr, /limit of instances is 1/)
 

@@ -198,9 +198,10 @@ async function startSite(cleanup: Cleanup) {
       env: { DATA: '{volume:data}', ORIGIN: 'https://{host:web}' },
       ...keys,
     }
+    const preview = { services: { web: { 'env-file': null } } }
     rmSync(join(folder, 'jar'), { force: true })
     await writeFolder(folder, {
-      'p2p.yaml': stringify({ name: 'shop', test: command, services: { web } }),
+      'p2p.yaml': stringify({ name: 'shop', test: command, services: { web }, environments: { preview } }),
       'production.env': 'MAIL_KEY=production\n',
       'server.js': notesApp(variant),
       'test.mjs': playwrightTest(),

@@ -191,6 +191,19 @@ test('pushes to a real Gitea are deployed', { skip, concurrency: true }, async (
     )
     await run('repos', 'log', 'store-copy', '--follow')
     await shows('copy.example', 'for-the-copy  ', '/env')
+
+    const inheriting = { ...web, ports: ['8000'], environment: { KEY: 'postgres://db.example/live' } }
+    await push(
+      'store',
+      'outside',
+      { 'compose.yaml': stringify({ name: 'store', services: { web: inheriting } }) },
+      'copy',
+    )
+    assert.match(
+      (await p2p(['repos', 'log', 'store-copy', '--follow'], { cwd })).stderr,
+      /failed: .*copy would inherit KEY of web.*x-p2p-shared: \{ copy: \[KEY\] \}/,
+    )
+    assert.equal(await page('copy.example', '/env'), 'for-the-copy  ')
     for (const name of ['store', 'store-copy']) await run('repos', 'remove', name)
     for (const result of [/Removed/, /has no preview/])
       assert.match(await run('previews', 'remove', 'store', 'try-sale', '--if-exists'), result)

@@ -50,11 +50,11 @@ suite('the local file', () => {
   const read = (text: string, machine = {}) =>
     localFile(parseLocalFile(text, 'p2p.yaml'), { sitePort: 3000, hasEngine: false, servers: [], ...machine })
 
-  test("names every key that it drops, and reads no env-file of production's", () => {
+  test('names every key that it drops', () => {
     const { file, notes } = read(`name: shop
 undo: auto
 services:
-  web: { path: ., count: 3, label: { disk: ssd }, env-file: live.env, env: { URL: "https://{host:web}/a" } }
+  web: { path: ., count: 3, label: { disk: ssd }, env: { URL: "https://{host:web}/a" } }
   off: { path: ., count: 0, env-file: live.env }
 environments:
   local: { services: { off: { env-file: own.env } } }`)
@@ -64,8 +64,7 @@ environments:
       web: { path: '.', env: { URL: 'http://{host:web}:3000/a' }, 'healthy-for': '0s' },
       off: { path: '.', count: 0, 'env-file': 'own.env', 'healthy-for': '0s' },
     })
-    assert.equal(notes[0], 'These keys apply only to a cluster: undo, count, label')
-    assert.match(notes[1] ?? '', /^web gets nothing from its "env-file"/)
+    assert.deepEqual(notes, ['These keys apply only to a cluster: undo, count, label'])
   })
 
   test('uses another version of a database only if the requested one cannot run', () => {

@@ -72,7 +72,7 @@ test('a placeholder names a secret of the environment', async (t) => {
   const web = { ...APP, env: { DATABASE_URL: 'postgres://shop:{secret:password}@db/shop' } }
   const { request } = await prepared(
     t,
-    { services: { web }, environments: { staging: {} } },
+    { services: { web }, environments: { staging: { shared: ['DATABASE_URL'] } } },
     { environment: 'staging' },
   )
   assert.deepEqual(request.secrets, { password: 'shop-staging/password' })
@@ -102,11 +102,11 @@ test('an environment warns about the hosts and the name of production, and does 
   }
 })
 
-test("an environment warns that its data goes to production's backup destination", async (t) => {
+test("an environment is refused if its data would go to production's backup destination", async (t) => {
   const environments = { staging: { backup: { keep: 3 } }, own: { backup: { to: '/other' } }, none: { backup: null } }
   const file = { services: { web: APP }, backup: { to: '/nas' }, environments }
-  const { stderr } = await prepared(t, file, { environment: 'staging' })
-  assert.match(stderr, /^warning: p2p\.yaml:\d+:\d+: staging inherits "backup", so its data goes to \/nas too/)
+  const refusal = /p2p\.yaml:\d+:\d+: staging would inherit "backup\.to", which is production's backup destination/
+  await assert.rejects(prepared(t, file, { environment: 'staging' }), refusal)
   for (const flags of [{}, { environment: 'own' }, { environment: 'none' }])
     assert.equal((await prepared(t, file, flags)).stderr, '')
 })

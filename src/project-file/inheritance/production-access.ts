@@ -1,0 +1,183 @@
+/* Recognises the values with which a copy of a project could act as production: credentials, and addresses of outside databases. */
+import { redactCommand } from '../../base/secrets/redact-command.ts'
+import { REDACTED, redactSecrets } from '../../base/secrets/redact-secrets.ts'
+import { isPublicName, looksLikeSecret } from '../../base/text/variables.ts'
+
+/** A credential or a database's address within a value. Never print `text` or `part`. */
+export interface ProductionAccess {
+  kind: 'credential' | 'database'
+  /** The whole URL, connection string or value. */
+  text: string
+  /** The password or the host within `text`. */
+  part: string
+}
+
+/** Whether a host belongs to the project. The host is empty for a local socket. */
+export type IsOwnHost = (host: string) => boolean
+
+/** Stands for a placeholder or a reference to a variable. Each copy of a project fills those with its own values. */
+const REFERENCE = '\uFFFC'
+const PLACEHOLDER =
+  /\$\{[^{}]*\}|\{\{[^{}]*\}\}|<%.{0,200}?%>|\{(?:url|uses|secret|file|config|volume|port|data|folder|host|instance|git|preview)(?::[^{}\s]*)?\}/g
+const SHELL_REFERENCE = /\$(?:[A-Za-z_]\w*|\([^()]*\))/g
+const DEFAULT_VALUE = /\$\{\w+:?[-=]([^{}]*)\}/g
+
+/** Values that switch a feature on or off, as in `ALLOW_EMPTY_PASSWORD=yes`, and the paths of mounted secrets. */
+const NO_CREDENTIAL = /^(|true|false|yes|no|on|off|null|none|basic|\d{1,5}|\/run\/secrets\/.*)$/i
+const NAME_SUFFIX = /_(PROD|PRODUCTION|LIVE|OLD|NEW|V?\d+|B64|BASE64|JSON)$/
+const OTHER_SECRET_NAME = /(^|_)(PWD|PW|AUTHORIZATION|REQUIREPASS|MASTERAUTH|SECRETS|TOKENS)$/
+/** Most keys are credentials, as `STRIPE_KEY` is. These words name the other kinds. */
+const KEY_NAME = /^(?!.*(PUBLIC|PUBLISHABLE|SITE|CACHE|SORT|PARTITION|PRIMARY|ROUTING)_?KEY).+_KEYS?$/
+const KEY_VALUE = /^(?!\.{0,2}\/).{8}/
+/** The first group of each pattern is a credential, wherever it appears. */
+const CREDENTIALS = [
+  /:\/\/[^\s/:@]{0,256}:([^\s/@]{1,256})@/g,
+  /:\/\/([\w-]{20,256})@(?!\S*sentry)/g,
+  /(?<![^\s"'=])\w{1,64}:([^\s/@]{1,256})@(?:tcp|unix)\(/g,
+  /(?:password|passwd|\bpwd|secret|token|(?:api|access|account)[-_]?key|\bsig)=["']?([^\s;&"']+)/gi,
+  /\bBearer ([\w.~+/=-]{8,})/g,
+  /\b((?:[sr]k_live_|whsec_)[\w-]+)/g,
+  /\b(?:hooks\.slack\.com\/services|discord(?:app)?\.com\/api\/webhooks)\/(\S+)/g,
+]
+
+/** Caches and queues count as databases, because a copy would read and change production's entries there too. */
+const SERVER_SCHEME =
+  /sql|postg|maria|mongo|cockroach|redshift|timescale|oracle|odbc|^(jdbc|r2dbc):|redis|valkey|memcache|pylibmc|amqp|nats|kafka|clickhouse|couch|cassandra|neo4j|^bolt|elasticsearch|opensearch|snowflake|db2|firebird|prisma|^(pg|ecto|trilogy)$/i
+const FILE_SCHEME = /sqlite|spatialite|duckdb|^file$|:(file|mem|memory)$/i
+const URL_PARTS = /([a-z][\w+.:-]{0,40}):\/\/([^\s"'<>]*)/gi
+/** The first group of each pattern is a database's address: in Go's MySQL driver, in Oracle's JDBC driver, and in the options of a client. */
+const ADDRESSES = [
+  /\S{0,512}@tcp\(([^)]+)\)\S*/g,
+  /\bjdbc:oracle:\w+:[^\s@]*@(?:\/\/|\(.*?HOST ?= ?)?([^\s/)]+)\S*/gi,
+  /\b(?:psql|pg_\w+|(?:create|drop)db|mysql\w*|mariadb[\w-]*|mongo\w*|(?:redis|valkey)-cli)(?= )[^;|&\n]{0,512}? (?:-h ?|--host[ =])["']?([^\s"']+)[^;|&\n]*/g,
+]
+/** Connection strings of libpq, PDO, ODBC and ADO.NET name a host beside a database or a user. */
+const HOST_SETTING = /(?<![\w-])(?:host|hostaddr|server|data source) ?= ?['"]?(?:tcp:)?([^\s;&'"]+)/gi
+const DATABASE_SETTING = /(?<![\w-])(?:dbname|database|initial catalog|user id|uid|user(?:name)?) ?=/i
+const STORE_WORD =
+  '(DB|DATABASES?|DATASOURCE|SQL|POSTGRES(QL)?|POSTGIS|PG|MYSQL|MSSQL|MARIADB|ORACLE|MONGO(DB)?|SUPABASE|TURSO|REDIS|VALKEY|MEMCACHED?|RABBITMQ|AMQP|KAFKA|NATS|BROKER|CLICKHOUSE|COUCHDB|CASSANDRA|NEO4J|INFLUX(DB)?|ELASTIC(SEARCH)?|OPENSEARCH)'
+const ADDRESS_WORD =
+  '(HOSTS?|HOSTNAME|HOSTADDR|SERVERS?|ADDR|ADDRESS|URLS?|URI|DSN|ENDPOINT|BROKERS|SOCKET|CONNECTION_STRING)'
+const ADDRESS_NAME = new RegExp(
+  `(^|_)${STORE_WORD}(_[A-Z\\d]+){0,2}_?${ADDRESS_WORD}(_(READ|WRITE|REPLICA|UNPOOLED))?$|_DB_(POSTGRES|MYSQL)$`,
+)
+/** A server's own settings say where it listens, and who may connect. */
+const LISTENING_NAME = /(^|_)(LISTEN|BIND|ADVERTISED?|ALLOWED|ROOT)_/
+const DATABASE_FILE = /^(\.|:memory:|file:|data source ?=)|sqlite|\.db(\?|$)|^jdbc:(h2|hsqldb|derby):/i
+const LOOPBACK = /^(|localhost|127\.[\d.]+|\[?::1\]?)$/
+
+const ASSIGNMENT = /(?<![^\s;&|("'])(?:-{0,2}([\w.-]+)=|--([\w.-]+) +(?!-))["']?([^\s;&|"']+)/g
+
+export function isLoopback(host: string): boolean {
+  return LOOPBACK.test(host)
+}
+
+export function hasPlaceholder(text: string): boolean {
+  return withReferences(text) !== text
+}
+
+/** @param name a variable, or the path of a setting such as `database.host`. It may be empty */
+export function accessInValue(name: string, value: string, isOwnHost: IsOwnHost): ProductionAccess[] {
+  const text = withReferences(value).trim()
+  const variable = variableOf(name)
+  return [...databasesIn(variable, text, isOwnHost), ...credentialsIn(variable, text)]
+}
+
+export function accessInCommand(command: string, isOwnHost: IsOwnHost): ProductionAccess[] {
+  const line = withReferences(command).replace(SHELL_REFERENCE, REFERENCE)
+  const assigned = [...line.matchAll(ASSIGNMENT)].flatMap(([, variable, option, value = '']) =>
+    accessInValue(variable ?? option ?? '', value, isOwnHost),
+  )
+
+  // The audit log knows the options with which common programs take a password.
+  const visible = redactCommand([line]).split(REDACTED)
+  const [, ...hidden] =
+    new RegExp(`^${visible.map((each) => RegExp.escape(each)).join('(.+?)')}$`, 's').exec(line) ?? []
+  const passwords = hidden.map((part) => part.replaceAll(/^["']|["']$/g, '')).filter(isCredential)
+
+  const credentials = passwords.map((part): ProductionAccess => ({ kind: 'credential', text: part, part }))
+  return [...accessInValue('', line, isOwnHost), ...assigned, ...credentials]
+}
+
+/** Searches a map of settings, such as a service's `config`. @returns the access for each text in it, with the path of that text */
+export function accessInSettings(
+  value: unknown,
+  isOwnHost: IsOwnHost,
+  path: readonly string[] = [],
+): { path: readonly string[]; found: ProductionAccess[] }[] {
+  if (typeof value !== 'object' || value === null)
+    return [{ path, found: accessInValue(path.join('.'), String(value), isOwnHost) }]
+
+  if (!Array.isArray(value))
+    return Object.entries(value).flatMap(([key, inner]) => accessInSettings(inner, isOwnHost, [...path, key]))
+
+  const found = value.flatMap((item) => accessInSettings(item, isOwnHost, path)).flatMap((each) => each.found)
+  return [{ path, found }]
+}
+
+function withReferences(text: string): string {
+  return text.replace(DEFAULT_VALUE, '$1').replace(PLACEHOLDER, REFERENCE)
+}
+
+/** Turns `database.apiKey` into `DATABASE_API_KEY`. */
+function variableOf(name: string): string {
+  const words = name.replaceAll(/(?<=[a-z])(?=[A-Z])|[\W_]+/g, '_')
+  return words.toUpperCase().replace(NAME_SUFFIX, '')
+}
+
+function isCredential(part: string): boolean {
+  return !part.includes(REFERENCE) && !NO_CREDENTIAL.test(part)
+}
+
+function credentialsIn(variable: string, text: string): ProductionAccess[] {
+  const inner = CREDENTIALS.flatMap((pattern) => [...text.matchAll(pattern)].map(([, part = '']) => part))
+  if (inner.length > 0) return inner.filter(isCredential).map((part) => ({ kind: 'credential', text: part, part }))
+
+  const hasOtherName = OTHER_SECRET_NAME.test(variable) || (KEY_NAME.test(variable) && KEY_VALUE.test(text))
+  const isSecret =
+    looksLikeSecret(variable, text) || redactSecrets(text) !== text || (hasOtherName && !isPublicName(variable))
+  return isSecret && isCredential(text) ? [{ kind: 'credential', text, part: text }] : []
+}
+
+function databasesIn(variable: string, text: string, isOwnHost: IsOwnHost): ProductionAccess[] {
+  const isAddressName = ADDRESS_NAME.test(variable) && !LISTENING_NAME.test(variable)
+  const urls = [...text.matchAll(URL_PARTS)]
+  const ofUrls = urls
+    .filter(([, scheme = '']) => (isAddressName || SERVER_SCHEME.test(scheme)) && !FILE_SCHEME.test(scheme))
+    .map(([url, , rest = '']) => ({ text: url, address: addressOfUrl(rest) }))
+
+  const patterns = urls.length === 0 && DATABASE_SETTING.test(text) ? [...ADDRESSES, HOST_SETTING] : ADDRESSES
+  const others = patterns.flatMap((pattern) =>
+    [...text.matchAll(pattern)].map(([whole, address = '']) => ({
+      text: pattern === HOST_SETTING ? text : whole,
+      address,
+    })),
+  )
+
+  const isBare = isAddressName && urls.length + others.length === 0 && isBareAddress(variable, text)
+  return [...ofUrls, ...others, ...(isBare ? [{ text, address: text }] : [])].flatMap(({ text: whole, address }) => {
+    const hosts = address
+      .split(/,(?!\d+$)/)
+      .map((each) => (each.startsWith('/') ? '' : each.replace(/[:,][^\]]*$/, '')))
+    // A program reaches the project's own ports on loopback, and takes their numbers from placeholders.
+    const hasOwnPort = (host: string): boolean => isLoopback(host) && hasReferencedPort(whole, address)
+    const outside = hosts.filter((host) => !host.includes(REFERENCE) && !hasOwnPort(host) && !isOwnHost(host))
+    return outside.map((part): ProductionAccess => ({ kind: 'database', text: whole, part }))
+  })
+}
+
+/** @param rest what follows `://`. A URL without a host may name one in its query, and otherwise means a local socket */
+function addressOfUrl(rest: string): string {
+  const [address = ''] = rest.replace(/^[^/?]*@/, '').split(/[/?;]/)
+  return address || (/[?&;](?:host|unix_socket|socket|serverName)=([^&;]*)/.exec(rest)?.[1] ?? '')
+}
+
+function hasReferencedPort(text: string, address: string): boolean {
+  return address.includes(REFERENCE) || new RegExp(`(port|-p)[ =]?["']?${REFERENCE}`, 'i').test(text)
+}
+
+/** Whether the value of a variable such as `DB_HOST` is a server's address, and not a switch or a database file. */
+function isBareAddress(variable: string, text: string): boolean {
+  if (NO_CREDENTIAL.test(text) || DATABASE_FILE.test(text) || /^(0\.0\.0\.0|[%*]$)/.test(text)) return false
+  return !text.startsWith('/') || /(HOST|SOCKET)$/.test(variable)
+}

@@ -5,6 +5,7 @@ import { appendFileSync, closeSync, mkdtempSync, openSync, readFileSync, rmSync 
 import { cpus, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { CRASH_FILE_VARIABLE } from '../src/platform/os/report-crash.ts'
+import { SHARED_NETWORK } from '../test/support/shared-network.ts'
 import { createCrashFile, takeUnexpectedCrashes } from './crash-file.ts'
 import { FAILURE_LINES_MIN, failureExcerpt } from './failure-excerpt.ts'
 
@@ -134,7 +135,7 @@ export async function retryFailed(results: readonly JobResult[], hooks: RunHooks
 export async function runJob(job: Job): Promise<JobResult> {
   const { args, node = process.execPath } = job
   const crashFile = createCrashFile()
-  const env = { ...(job.env ?? process.env), [CRASH_FILE_VARIABLE]: crashFile }
+  const env = { ...(job.env ?? process.env), ...SHARED_NETWORK, [CRASH_FILE_VARIABLE]: crashFile }
 
   const startedMs = performance.now()
   const directory = mkdtempSync(join(tmpdir(), 'p2p-test-output-'))

@@ -83,7 +83,7 @@ Architecture: ${DEBIAN_NAMES[processor]}
 Maintainer: P2P Core <p2p-core@localhost>
 Installed-Size: ${sizeKib}
 Depends: libc6 (>= 2.28), libstdc++6 (>= 5.1), libgcc-s1 | libgcc1, libatomic1, passwd
-Recommends: bubblewrap, restic
+Recommends: bubblewrap, nftables, restic
 Section: admin
 Priority: optional
 Description: ${description}

@@ -135,6 +135,7 @@ function resolveValues(
     role,
     bindAddress: values.bind_address ?? allAddresses(),
     gatewayInterfaces: values.gateway_interfaces,
+    trustsFirewall: values.trust_firewall,
     port: values.port ?? (role === 'coordinator' ? COORDINATOR_PORT : WORKER_PORT),
     advertiseAddress: values.advertise_address,
     publicAddress: values.public_address,

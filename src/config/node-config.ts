@@ -36,6 +36,7 @@ export interface NodeConfig {
   readonly role: NodeRole
   readonly bindAddress: string
   readonly gatewayInterfaces: GatewayInterfaces
+  readonly trustsFirewall: boolean
   /** 0 lets the operating system choose a port. */
   readonly port: number
   /** IP address or hostname, without a port. If undefined, it is detected from the interfaces. */

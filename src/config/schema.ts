@@ -112,6 +112,10 @@ export const CONFIG_SCHEMA = z.strictObject({
     description:
       'Where a gateway on this node listens, whatever `bind_address` is. `loopback` is 127.0.0.1 and ::1. `auto`, which `p2p local` sets, is `all` for ports 80 and 443, and otherwise `loopback`. With either, the gateway restarts with its node.',
   }),
+  trust_firewall: flag(
+    false,
+    "Whether another firewall keeps other machines from programs' ports. The node then neither reports an open port nor refuses a host with a login in front of it. A node that runs as root also no longer installs its own rule.",
+  ),
   advertise_address: key(z.string().max(253).refine(isHost).optional(), {
     expects: 'an IP address or hostname, without a port',
     fallback: 'detected from the network interfaces',

@@ -86,6 +86,11 @@ export class HostTable {
     return guarded.filter(({ segments }) => mayBeBelow(reading, segments)).map(({ host }) => host)
   }
 
+  /** Whether a login, a password or an allow list keeps some visitors from a host. */
+  isRestricted(host: Host): boolean {
+    return this.covering(host).some(({ login, passwordHash, allow }) => (login ?? passwordHash ?? allow) !== undefined)
+  }
+
   /**
    * Collects the access rules for a request path. Backends interpret paths differently, so a host's rules apply if any interpretation falls
    * under that host's path. A path's own password overrides the passwords of its parent paths, but only if the request is unambiguously for

@@ -3,7 +3,7 @@ import type { Component } from '../base/component.ts'
 import { type ControlStore, getJson, jsonValue, put } from '../base/store/control-store.ts'
 import { VERSION } from '../base/version.ts'
 import { nodePaths } from '../config/index.ts'
-import { createServiceManager, type ServiceManager, ShimListeners } from '../runtime/index.ts'
+import { createServiceManager, PortGuard, type ServiceManager, ShimListeners } from '../runtime/index.ts'
 import { bothListeners, requireService, method, type ServiceDefinition } from '../service/index.ts'
 import {
   createMachineFacts,
@@ -26,6 +26,7 @@ import type { ComponentStack } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
 import { sdkUrl, serviceProcessEntry } from '../platform/release-files.ts'
 import { redactedConfig } from './redacted-config.ts'
+import { checkPortsMethod, portGuardOptions } from './system/ports.ts'
 import { createSystemService } from './system/system.ts'
 import { createMetrics, type Metrics } from './telemetry/metrics.ts'
 import { createTasks } from './services/tasks.ts'
@@ -93,6 +94,12 @@ export async function buildServices(
       shim: shim && new ShimListeners(shim),
     }),
   )
+  const portGuard = await stack.start(
+    new PortGuard(
+      { clock, log: log.child('Ports'), siteOf: (service) => siteOf(service) },
+      portGuardOptions(config, development !== undefined),
+    ),
+  )
   const services = createServiceManager(
     {
       clock,
@@ -109,6 +116,7 @@ export async function buildServices(
       uses,
       engine: access.engine,
       writes: access.writes,
+      portGuard,
       shim,
       projects: projects.known,
       queueEvent: (event, methods): Promise<void> => tasks.queueEvent(event, methods),
@@ -175,6 +183,7 @@ export async function buildServices(
       tasks: () => tasks.report(),
       cluster: () => control.coordinator?.metrics,
       staleParts: options.staleParts,
+      openPorts: () => portGuard.openPorts(),
       imageBytes: engine && (() => imageBytesOf(engine)),
     },
     { identity, stateDirectory },
@@ -209,7 +218,8 @@ export async function buildServices(
     )
     const coordinate = coordinateMethod(access.coordination)
     const freeSpace = freeSpaceMethod(reserve, deployments.clearBuildCaches)
-    return { ...system, methods: { ...system.methods, coordinate, free_space: freeSpace } }
+    const checkPorts = checkPortsMethod(portGuard)
+    return { ...system, methods: { ...system.methods, coordinate, free_space: freeSpace, check_ports: checkPorts } }
   }
   const logCollector = (): ServiceDefinition =>
     createLogCollectorService(

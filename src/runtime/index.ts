@@ -31,6 +31,8 @@ export {
   restrictsUserNamespaces,
   USERNS_LAUNCHER,
 } from './processes/apparmor.ts'
+export { PortGuard, type PortGuardOptions } from './ports/port-guard.ts'
+export { findNft, hasPortRule, installPortRule } from './ports/port-rule.ts'
 export { confinementGap } from './processes/confinement.ts'
 export { overlaySupport } from './processes/folder-overlay.ts'
 export { folderSandbox, passesThrough } from './processes/folder-sandbox.ts'

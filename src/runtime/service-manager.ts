@@ -49,6 +49,7 @@ import { ServiceLifecycle } from '../service/service-lifecycle.ts'
 import type { ServiceHost } from './service-spec.ts'
 import type { CheckedSite } from '../base/services/pages.ts'
 import type { KnownProjects } from '../base/services/project-index.ts'
+import type { PortGuard } from './ports/port-guard.ts'
 import type { WriteWatch } from './writes/write-watch.ts'
 
 const CALL_TIMEOUT_MS = 45_000
@@ -82,6 +83,8 @@ export interface ServiceManagerNeeds {
   /** If absent, containers cannot start. */
   engine?: ContainerEngine | undefined
   writes?: WriteWatch | undefined
+  /** If absent, the ports of programs are left as they are. */
+  portGuard?: PortGuard | undefined
   /** If absent, all services stop with the node process. */
   shim?: ShimClient | undefined
   /** Projects get equal shares of the log. */
@@ -239,6 +242,7 @@ class NodeServiceManager implements ServiceManager, Component {
         uses: needs.uses,
         engine: needs.engine,
         writes: needs.writes,
+        portGuard: needs.portGuard,
         shim: needs.shim,
         settingsOf: needs.settingsOf,
         isBuiltin: (name) => this.#builtins.has(name),

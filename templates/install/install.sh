@@ -80,8 +80,8 @@ check_input() {
   set -f
   for name in $without; do
     case $name in
-      docker | restic | bubblewrap | git | compilers) ;;
-      *) fail "invalid P2P_WITHOUT \"$name\": expected docker, restic, bubblewrap, git or compilers, separated by commas." ;;
+      docker | restic | bubblewrap | git | compilers | nftables) ;;
+      *) fail "invalid P2P_WITHOUT \"$name\": expected docker, restic, bubblewrap, git, compilers or nftables, separated by commas." ;;
     esac
   done
   set +f

@@ -68,7 +68,7 @@ write_config() {
 missing_packages() {
   if [ -e "$unfinished" ]; then cat "$unfinished"; fi
   for entry in docker:dockerd:docker.io restic:restic:restic bubblewrap:bwrap:bubblewrap git:git:git git:git-lfs:git-lfs \
-    compilers:g++:g++ compilers:make:make compilers:python3:python3; do
+    nftables:nft:nftables compilers:g++:g++ compilers:make:make compilers:python3:python3; do
     executable=${entry#*:}
     if is_wanted "${entry%%:*}" && ! PATH=$PATH:/usr/sbin:/snap/bin command -v "${executable%:*}" >/dev/null; then echo "${entry##*:}"; fi
   done

@@ -89,6 +89,7 @@ inspect() {
   if is_wanted security-updates; then fact security_updates "$(updates_state)"; fi
   if command -v etcd >/dev/null; then fact etcd yes; fi
   if lacks_launcher; then fact lacks_launcher yes; fi
+  if is_wanted nftables && ! systemctl is-active --quiet p2p-ports; then fact lacks_port_rule yes; fi
   docker_fact
   if [ -n "$backup_parent" ] && [ -d "$backup_parent" ]; then fact backup_parent yes; fi
   if grep -qs '^AWS_SECRET_ACCESS_KEY=' /etc/p2p/secrets.env; then fact s3_credentials yes; fi
@@ -271,6 +272,9 @@ start() {
   make_backup_directory
   export P2P_JOIN_TOKEN AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_SESSION_TOKEN
   before=$(systemctl show p2p -P MainPID)
+  if [ -n "$closes_ports" ]; then
+    said=$("$p2p" service close-ports 2>&1 9>&-) || say "Warning: $said"
+  fi
   if [ -n "$installs_unit" ]; then
     say 'Installing the service'
     said=$("$p2p" service install --config "$config" --yes 2>&1 9>&-) || fail "$(printf %s "$said" | grep -v P2PR- | tail -n 14)"

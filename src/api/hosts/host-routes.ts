@@ -140,13 +140,13 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       let change = await permit()
       requireKnownPort(needs, admin.hosts(), change)
 
-      const route = force ? undefined : movedRoute(needs, admin.hosts(), change)
-      if (route) {
+      if (!force) {
         await admin.setHost(change, { move, dryRun: true })
-        const problem = await needs.operations?.moveProblem(route)
+        const route = movedRoute(needs, admin.hosts(), change)
+        const problem = (route && (await needs.operations?.moveProblem(route))) || (await admin.openPortProblem(change))
         if (problem)
           throw new RpcError('P2P_DEPLOY_REFUSED', `${problem}. To route it anyway, run p2p hosts set with --force`)
-        // The host may have changed hands during the visits.
+        // The host may have changed hands during the checks.
         change = await permit()
       }
 

@@ -20,7 +20,8 @@ export const SET_HOST_BODY = z
       .optional()
       .register(SCHEMA_DOCS, { description: 'With `redirect`: the project whose owners manage it' }),
     force: z.boolean().optional().register(SCHEMA_DOCS, {
-      description: "Whether to move a project's working host although its pages would break",
+      description:
+        "Whether to change the host although a project's pages would break, or an open port bypasses its access rules",
     }),
     move: z
       .boolean()

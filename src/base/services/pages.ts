@@ -50,6 +50,10 @@ export interface Site {
   migration?: { states: PageStates; advice: string }
   /** For a candidate without hosts: the proxy on the same node through which its visitors come. */
   proxy?: string
+  /** The names of the ports to which hosts with a login, a password or an allow list route. See `WEB_PORT`. */
+  guardedPorts?: readonly string[]
+  /** The process generation that is being rolled out for the first time. It is refused if one of `guardedPorts` is open. */
+  portCandidate?: number
 }
 
 /** A site with the key `check` and the generation of its deployment. */

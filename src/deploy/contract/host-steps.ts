@@ -36,6 +36,8 @@ export interface RoutedHost extends Pick<HostRoute, 'host' | 'service'> {
 
 export interface ListedHost extends HostRoute, SiteHost {
   grpc?: boolean | undefined
+  /** Whether a login, a password or an allow list applies to it, including one that it inherits. */
+  isGuarded?: boolean | undefined
 }
 
 /** Changes hosts for an operation. */
@@ -63,6 +65,8 @@ export interface HostRouter {
    * @param settings what the host had before it was removed; ignored if it exists
    */
   route(route: HostRoute, owners: readonly string[], by: string, settings?: object): Promise<void>
+  /** Says why a route would put access rules in front of a port that other machines can reach, if it would. */
+  openPortProblem?(route: HostRoute): Promise<string | undefined>
   remove(host: string): Promise<void>
   /** Deletes the certificates that were issued for a removed host, unless its name is still in use. */
   deleteCertificates(host: string): Promise<void>

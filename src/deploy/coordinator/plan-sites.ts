@@ -1,4 +1,5 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
+import { WEB_PORT } from '../../base/services/open-ports.ts'
 import { isUsable, type PageStates } from '../../base/services/page-state.ts'
 import { isWorking, type Site } from '../../base/services/pages.ts'
 import type { Deployment } from '../contract/deployment.ts'
@@ -25,7 +26,7 @@ export interface SiteSources {
 
 /** What follows from the hosts alone. It takes long to compute, and rarely changes. */
 export interface HostLayout {
-  named: ReadonlyMap<string, readonly { host: string }[]>
+  named: ReadonlyMap<string, readonly ListedHost[]>
   /** A new version need not serve the hosts that it is about to lose. */
   eventual: SiteHosts
   present: SiteHosts
@@ -60,9 +61,28 @@ function siteIn({ named, eventual, present, sites }: HostLayout, service: string
   const hostnames = [...names].sort(wildcardsLast).slice(0, HOSTS_MAX)
   const hosts = eventual.hostsOf(service)
   const taken = hosts.flatMap(({ host }) => ((present.holderOf(host)?.service ?? service) === service ? [] : host))
-  const found = { site: { service, hostnames, hosts, routes: eventual.routesOf(service) }, taken }
+  const site: Site = { service, hostnames, hosts, routes: eventual.routesOf(service) }
+  const guardedPorts = guardedPortsOf(named.get(service) ?? [])
+  if (guardedPorts.length > 0) site.guardedPorts = guardedPorts
+
+  const found = { site, taken }
   if (named.has(service)) sites.set(service, found)
   return found
+}
+
+/** @param hosts a service's hosts, and the routes that are about to add or change one */
+function guardedPortsOf(hosts: readonly ListedHost[]): string[] {
+  const losingLogin = new Set(hosts.filter(({ login }) => login === null).map(({ host }) => host))
+  const guarded = hosts.filter(({ host, login, isGuarded }) => (isGuarded ?? login) && !losingLogin.has(host))
+  return [...new Set(guarded.map(({ port = WEB_PORT }) => port))]
+}
+
+/** A rollback is not checked for open ports, because it may be the way out of an outage. */
+function portGateOf({ state }: SiteSources, { service, guardedPorts }: Site): Partial<Site> | undefined {
+  const plan = guardedPorts && state.plan(service)
+  return plan && startsNewVersion(plan) && !plan.rollout.isRollback
+    ? { portCandidate: plan.rollout.toProcess }
+    : undefined
 }
 
 /** Returns a function that computes `NodePlan.sites` for a node's assignments. */
@@ -88,7 +108,8 @@ export function planSites(
   const siteOf = (service: string): Site => {
     const { site, taken } = siteIn(layout, service)
     const gate = gateOf(sources, service, taken)
-    return gate ? { ...site, ...gate } : site
+    const portGate = portGateOf(sources, site)
+    return gate || portGate ? { ...site, ...gate, ...portGate } : site
   }
 
   return (assignments) =>

@@ -239,6 +239,8 @@ export interface GatewayAdmin {
    * @throws {RpcError} P2P_GATEWAY_HOST_TAKEN or P2P_GATEWAY_LIMIT; P2P_GATEWAY_HOST_INVALID if it would have no target or cannot have a login
    */
   setHost(change: HostChange, options?: SetHostOptions): Promise<Host>
+  /** Says why a change would put a login, a password or an allow list in front of a port that other machines can reach, if it would. */
+  openPortProblem(change: HostChange): Promise<string | undefined>
   /** Returns the status of a hostname's certificate. If the certificate is not publicly trusted, `problem` gives the reason. */
   certificateOf(name: string): { beganMs?: number; endsMs?: number; isPublic: boolean; problem?: string } | undefined
   /** Returns the scheme, name and port at which a client that verifies certificates can reach a present or future host. */

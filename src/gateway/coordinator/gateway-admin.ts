@@ -32,6 +32,7 @@ import { collectFailingRoutes, collectMisses, collectRoutes } from './collect-ro
 import { planOfGateway } from './gateway-plan.ts'
 import { CustomCertificates } from './custom-certificates.ts'
 import { DOMAIN_GRANTS, StoredDomainGrants } from './domain-grants.ts'
+import { type GuardedPortsNeeds, openPortProblem } from './guarded-ports.ts'
 import { checkHost, type HostProbes } from './host-check.ts'
 import { GatewayRecovery } from './host-recovery.ts'
 import { OWN_CERTIFICATES, OwnCertificates, type OwnCertificatesNeeds } from './own-certificates.ts'
@@ -272,6 +273,17 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
       this.#requireClientRules(this.gateways(), [changed])
     }
     return this.#hosts.set(change, options)
+  }
+
+  async openPortProblem(change: HostChange): Promise<string | undefined> {
+    const { membership, calls } = this.#needs
+    const changed = await this.#hosts.set(change, { move: true, dryRun: true })
+    const checkPorts: GuardedPortsNeeds['checkPorts'] = async (nodeId, params) => {
+      const signal = AbortSignal.timeout(ROUTES_MS_MAX)
+      const context = contextOfNode(this.#needs, this.#identity, 'front_door', ROUTES_MS_MAX, signal)
+      return (await calls.call('system/check_ports', params, context, nodeId)) as { refusal?: string }
+    }
+    return openPortProblem({ membership, checkPorts }, this.hosts(), changed)
   }
 
   /** Withholding a host from an older gateway would turn the remedy of an incident into an outage, so the change is refused. */

@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/time.ts'
 import type { HostRouter, ListedHost } from '../../deploy/contract/host-steps.ts'
 import type { createGatewayAdmin } from '../../gateway/coordinator/index.ts'
-import { formatHost, parseHost } from '../../gateway/index.ts'
+import { formatHost, HostTable, parseHost } from '../../gateway/index.ts'
 import { clientRulesOf } from '../../base/net/client-rules.ts'
 import { LastResult } from '../../base/last-result.ts'
 import type { Host } from '../../gateway/contract/gateway-admin.ts'
@@ -17,7 +17,7 @@ export function projectRouter(admin: ReturnType<typeof createGatewayAdmin>, cloc
   // The planner recognises unchanged hosts by the identity of their list.
   const listed = new LastResult<ListedHost[]>()
   return {
-    list: () => listed.get(admin.hosts(), () => admin.hosts().flatMap(listedHost)),
+    list: () => listed.get(admin.hosts(), () => listedHosts(admin.hosts())),
     redirects: () => admin.hosts().flatMap((host) => (host.service === undefined ? formatHost(host) : [])),
     gateways: () =>
       admin
@@ -43,11 +43,24 @@ export function projectRouter(admin: ReturnType<typeof createGatewayAdmin>, cloc
         { move: current !== undefined && owners.includes(current.service) },
       )
     },
+    openPortProblem: ({ host, service, login }) =>
+      admin.openPortProblem({
+        ...parseHost(host),
+        service,
+        settings: login === undefined ? {} : { login },
+        by: '',
+        atMs: clock.wallMs(),
+      }),
     remove: async (host) => void (await admin.removeHost(parseHost(host))),
     deleteCertificates: (host) => admin.deleteIssuedCertificates(parseHost(host).name),
   }
 }
 
-function listedHost({ name, path, service, port, stripPrefix, grpc, login }: Host): ListedHost | [] {
-  return service === undefined ? [] : { host: formatHost({ name, path }), service, port, stripPrefix, grpc, login }
+function listedHosts(hosts: readonly Host[]): ListedHost[] {
+  const table = new HostTable(hosts)
+  return hosts.flatMap((host) => {
+    const { service, port, stripPrefix, grpc, login } = host
+    if (service === undefined) return []
+    return { host: formatHost(host), service, port, stripPrefix, grpc, login, isGuarded: table.isRestricted(host) }
+  })
 }

@@ -2,6 +2,7 @@ import type { Component } from '../../base/component.ts'
 import type { NodeIdentity } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Membership } from '../../base/cluster/member.ts'
+import type { OpenPort } from '../../base/services/open-ports.ts'
 import type { StalePart } from '../../base/system/stale-part.ts'
 import { VERSION } from '../../base/version.ts'
 import {
@@ -39,6 +40,7 @@ export interface MetricsNeeds {
   /** Returns the metrics of all nodes while this node is a coordinator. */
   cluster: () => ClusterMetrics | undefined
   staleParts: (() => Promise<StalePart[]>) | undefined
+  openPorts: () => Promise<OpenPort[]>
   /** Set if the node has a container engine. */
   imageBytes: (() => Promise<number>) | undefined
 }
@@ -55,7 +57,19 @@ export interface Metrics {
 }
 
 export function createMetrics(
-  { log, machine, membership, services, certificate, traffic, tasks, cluster, staleParts, imageBytes }: MetricsNeeds,
+  {
+    log,
+    machine,
+    membership,
+    services,
+    certificate,
+    traffic,
+    tasks,
+    cluster,
+    staleParts,
+    openPorts,
+    imageBytes,
+  }: MetricsNeeds,
   { identity: { nodeId, role }, stateDirectory }: { identity: NodeIdentity; stateDirectory: string },
 ): Metrics {
   const sampler = createMachineSampler(
@@ -87,6 +101,7 @@ export function createMetrics(
       tasks,
       sandboxFailure,
       staleParts: previousResult(staleParts, []),
+      openPorts: previousResult(openPorts, []),
       needsReboot: previousResult(needsReboot, false),
       dockerUpdate: previousResult(watchDockerPackages(), undefined),
       own: { report: (from, report) => void cluster()?.report(from, report) },

@@ -1,9 +1,8 @@
 import { randomInt } from 'node:crypto'
 import { createServer } from 'node:net'
 import { RpcError } from '../../base/errors.ts'
+import { CHOSEN_PORTS } from '../../base/net/port-table.ts'
 
-/** Below the ephemeral ports of Linux and macOS, so that an outgoing connection cannot take a port before its program listens on it. */
-const CHOSEN_PORTS = { min: 12_000, max: 17_999 } as const
 const REMEMBERED_MAX = 2_000
 const ATTEMPTS_MAX = 200
 

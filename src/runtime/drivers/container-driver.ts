@@ -280,6 +280,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     const removed = container && this.#persist(() => this.#retire(container)).then(this.#removeGuard, () => {})
     await Promise.race([removed, this.#abandoned.promise])
     if (this.#owner) this.#owner.#guests.delete(this)
+    await this.#needs.portGuard?.release(this.#runSpec.id)
     await this.#runSpec.kept?.finishOutput()
     this.#events.ended(
       this.#hasLostNetwork ? { cause: 'killed', reason: 'the container whose network it shares has stopped' } : end,
@@ -292,6 +293,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     const { spec, id, kept } = this.#runSpec
     const { signal } = this.#stopping
     this.ports = await chosenPorts(spec.manifest.ports)
+    await this.#needs.portGuard?.hold(id, spec, this.ports)
     // Fails without a reserved name if the engine is down, so that the run does not wait to remove a container that never existed.
     await engine.client.call('HEAD', '/_ping', { signal })
     const owner = await this.#joinOwner(signal)
@@ -338,6 +340,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     const container = new Container(this.#needs, this.#runSpec, name)
     this.#container = container
     this.ports = record.ports
+    void this.#needs.portGuard?.hold(this.#runSpec.id, this.#runSpec.spec, this.ports)
     // All adopted runs are created in one turn, so each finds its owner afterwards.
     if (!record.exit) this.#running.add(this)
     await container.adopt(record)

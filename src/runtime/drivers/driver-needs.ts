@@ -6,6 +6,7 @@ import type { Logger } from '../../base/logging/log.ts'
 import type { NodePaths } from '../../base/system/node-paths.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Caller } from '../../service/definition/descriptor.ts'
+import type { PortGuard } from '../ports/port-guard.ts'
 import type { MemoryWatch } from '../processes/memory-watch.ts'
 import type { LogBudget } from '../processes/output/log-budget.ts'
 import { ServiceLog } from '../processes/output/service-log.ts'
@@ -58,6 +59,8 @@ export interface DriverNeeds {
   shim?: ShimClient | undefined
   /** Absent if files outside volumes are not watched. */
   writes?: WriteWatch | undefined
+  /** Absent if the ports of programs are left as they are. */
+  portGuard?: PortGuard | undefined
 }
 
 export interface DriverOptions {

@@ -126,6 +126,7 @@ class ExecRun implements InstanceRun {
     }
     await this.#runSpec.kept?.finishOutput()
     await this.#writes?.ended()
+    await this.#needs.portGuard?.release(this.#runSpec.id)
     await this.#setting?.remove().catch((error: unknown) => {
       this.#needs.log.warning('Failed to remove the temporary files of a program', {
         instance: this.#runSpec.id,
@@ -156,6 +157,7 @@ class ExecRun implements InstanceRun {
     const { files, processes } = this.#needs
     const { spec, mask, kept, stopTimeoutMs } = this.#runSpec
     this.ports = await chosenPorts(spec.manifest.ports)
+    await this.#needs.portGuard?.hold(this.#runSpec.id, spec, this.ports)
     const needs = await processes.needs()
     this.#setting = await ProgramEnvironment.prepare(files, this.#options.stateDirectory, this.#runSpec, this.ports)
     await this.#setting.fillScratch()
@@ -180,6 +182,7 @@ class ExecRun implements InstanceRun {
     const child = new KeptProgram(kept)
     this.#process = child
     this.ports = kept.record.ports
+    void this.#needs.portGuard?.hold(this.#runSpec.id, this.#runSpec.spec, this.ports)
     const { stateDirectory } = this.#options
     try {
       this.#setting = await ProgramEnvironment.prepare(files, stateDirectory, this.#runSpec, this.ports, {

@@ -15,6 +15,7 @@ import { PoolCalls, type PoolCallsNeeds } from './pool-calls.ts'
 import { descriptionOf, type PoolSnapshot, recordOf, stateOf } from './pool-reports.ts'
 import type { KeptRun } from '../shim/run-record.ts'
 import { hasSameContent, isSameDeployment, takesSettings } from './spec-changes.ts'
+import type { PortGuard } from '../ports/port-guard.ts'
 import { type PageGate, PoolPages, type PoolPagesNeeds } from './pages/pool-pages.ts'
 
 export interface PoolNeeds extends PoolCallsNeeds, PoolPagesNeeds {
@@ -24,6 +25,7 @@ export interface PoolNeeds extends PoolCallsNeeds, PoolPagesNeeds {
   createInstance(spec: ServiceSpec, owner: InstanceOwner, slot: number, survivor?: KeptRun): InstanceSupervisor
   /** Returns undefined if services have no data directory. */
   dataFolder(onChange: () => void): DataFolder | undefined
+  portGuard?: Pick<PortGuard, 'gate'> | undefined
   homeFolder?(onChange: () => void): HomeFolder | undefined
   /**
    * Claims the name that a service folder's code declares.
@@ -415,7 +417,7 @@ export class InstancePool implements InstanceOwner {
     const old = this.#instances
     const fresh = this.#create(spec, spec.instances)
     const isStopFirst = (await this.#isStopFirst(spec)) && old.length > 0
-    const gate = await this.pages.gate(spec, isStopFirst, options)
+    const gate = await this.#gateOf(spec, isStopFirst, options)
     if (old.length === 0 && !gate) {
       this.#spec = spec
       this.#instances = fresh
@@ -430,6 +432,18 @@ export class InstancePool implements InstanceOwner {
     for (const instance of fresh) this.#others.delete(instance)
     this.changed()
     await this.#retireInBackground(old)
+  }
+
+  /** Returns what a new version must pass before it gets visitors: the check of its ports, and then that of its pages. */
+  async #gateOf(spec: ServiceSpec, isStopFirst: boolean, options: DeployOptions): Promise<PageGate | undefined> {
+    const ofPages = await this.pages.gate(spec, isStopFirst, options)
+    const ofPorts = await this.#needs.portGuard?.gate(spec)
+    if (!ofPorts) return ofPages
+
+    return async (instance) => {
+      await ofPorts(instance.id)
+      await ofPages?.(instance)
+    }
   }
 
   /**

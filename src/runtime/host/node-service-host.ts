@@ -38,6 +38,7 @@ import { sortSurvivors } from './sort-survivors.ts'
 import type { CheckedPage, VisitRequest } from '../../base/services/pages.ts'
 import { visitForLeader } from './pages/check-pages.ts'
 import type { InstanceSupervisor } from './instance-supervisor.ts'
+import type { PortGuard } from '../ports/port-guard.ts'
 import type { WriteWatch } from '../writes/write-watch.ts'
 
 /** Time for in-flight HTTP requests when the node process restarts and its services continue. */
@@ -61,6 +62,7 @@ export interface NodeServiceHostNeeds extends InstanceFactoryNeeds, LocalService
   uses?: UseListeners | undefined
   engine?: ContainerEngine | undefined
   writes?: WriteWatch | undefined
+  portGuard?: PortGuard | undefined
   isBuiltin(name: string): boolean
   onChange(): void
 }
@@ -487,6 +489,7 @@ export class NodeServiceHost implements ServiceHost {
         clock,
         dispatch,
         stops: this.#stops,
+        portGuard: this.#needs.portGuard,
         siteOf: (name) => this.#needs.siteOf?.(name),
         serving: (name) => this.#serving(name),
         createInstance: (...instance) => this.#factory.create(...instance),

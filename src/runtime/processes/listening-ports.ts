@@ -28,6 +28,12 @@ export async function isListening(port: number, protocol: Protocol = 'tcp'): Pro
   return sockets.some((socket) => socket.port === port && REACHED_HERE.test(socket.address))
 }
 
+/** Returns the TCP and UDP ports on which anything listens at an address other than loopback. */
+export async function portsBeyondLoopback(): Promise<Set<number>> {
+  const sockets = [...(await waitingSockets('tcp')), ...(await waitingSockets('udp'))]
+  return new Set(sockets.filter(({ address }) => !LOOPBACK.test(address)).map(({ port }) => port))
+}
+
 /** Returns the ports on which a process and its descendants listen, in ascending order. Empty if they cannot be determined. */
 export async function portsOf(pid: number): Promise<number[]> {
   const own = new Set((await Promise.all((await familyOf(pid)).map(socketsOf))).flat())

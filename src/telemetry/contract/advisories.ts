@@ -2,7 +2,7 @@ import type { ProblemCause } from './problem.ts'
 
 /** Whether a problem is a matter of security that leaves the cluster healthy, such as a published flaw. */
 export function isAdvisory({ cause }: { cause: ProblemCause }): boolean {
-  return cause === 'image-advisory' || cause === 'nodejs-advisory' || cause === 'inherited-access'
+  return ['image-advisory', 'nodejs-advisory', 'inherited-access', 'open-port'].includes(cause)
 }
 
 /** The causes that say which protection data lacks, although nothing has failed. */

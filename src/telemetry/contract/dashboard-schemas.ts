@@ -268,6 +268,8 @@ export type QueueReport = z.infer<typeof QUEUE_REPORT>
  * The report that a node sends to each coordinator every few seconds. Unknown keys are ignored, so that the node and the coordinator can run
  * different releases.
  */
+export const OPEN_PORTS_MAX = 64
+
 export const NODE_REPORT = z.object({
   worker_id: describe(NAME, 'ID of the calling node. A node may report only its own metrics'),
   sent_at: describe(z.number(), "The node's clock, in Unix milliseconds"),
@@ -291,6 +293,14 @@ export const NODE_REPORT = z.object({
       .optional()
       .catch(undefined),
     'Present if a Linux node has no sandbox. `programs` counts the services of kind `exec` that run there',
+  ),
+  open_ports: describe(
+    z
+      .array(z.object({ service: text(200), port: z.int(), is_fixed: z.boolean(), is_guarded: z.boolean() }))
+      .max(OPEN_PORTS_MAX)
+      .optional()
+      .catch(undefined),
+    'Present if other machines can reach programs without passing the gateway. `is_guarded` says that this bypasses access rules',
   ),
   needs_reboot: describe(z.literal(true).optional(), 'Set if an installed update needs a reboot of the machine'),
   docker_update: describe(

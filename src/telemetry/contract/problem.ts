@@ -30,6 +30,7 @@ export const PROBLEM_CAUSE = z
     'indirect-path',
     'clock',
     'no-sandbox',
+    'open-port',
     'stale-installation',
     'needs-reboot',
     'docker-update',

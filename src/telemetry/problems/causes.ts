@@ -89,6 +89,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   'indirect-path': ['node', 'Open the port in both directions if you want a direct connection'],
   clock: ['node', 'Enable time synchronisation (NTP) on both machines.'],
   'no-sandbox': ['node', 'Run p2p doctor on {node}.'],
+  'open-port': ['node', 'Run p2p doctor on {node}.'],
   'needs-reboot': ['node', 'Reboot it: p2p nodes reboot {node}'],
   'docker-update': ['node', 'Drain it, install the update and reboot: p2p nodes reboot {node} --update-docker'],
   'stale-installation': ['node', 'Install the release that {node} runs, then run p2p service install there.'],

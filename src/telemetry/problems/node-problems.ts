@@ -6,6 +6,7 @@ import type { PendingNode } from '../../pki/contract/enrolment.ts'
 import { DAY_MS, HOUR_MS } from '../../base/time.ts'
 import type { MetricsReport } from '../contract/dashboard-schemas.ts'
 import type { Finding } from '../contract/problem.ts'
+import { openPortProblems } from './port-problems.ts'
 import { spanText } from './wording.ts'
 
 /** A certificate issued to an ACME client, which is responsible for renewing it. */
@@ -25,6 +26,7 @@ export interface MachineProblemFacts {
   certificate: { notBeforeMs: number; notAfterMs: number } | undefined
   noSandbox?: MetricsReport['no_sandbox']
   staleParts?: readonly StalePart[] | undefined
+  openPorts?: MetricsReport['open_ports']
   needsReboot?: boolean | undefined
   dockerUpdate?: MetricsReport['docker_update']
 }
@@ -121,6 +123,7 @@ export function machineProblems(machine: MachineProblemFacts, nowMs: number): Fi
     ...diskProblems(machine),
     ...clockProblems(machine),
     ...sandboxProblems(machine),
+    ...openPortProblems(machine),
     ...installationProblems(machine),
     ...rebootProblems(machine),
     ...dockerUpdateProblems(machine),

@@ -152,6 +152,7 @@ export class ReportedProblems {
       certificate: certificate && { notBeforeMs: certificate.not_before, notAfterMs: certificate.not_after },
       noSandbox: report.no_sandbox,
       staleParts: report.stale_parts,
+      openPorts: report.open_ports,
       needsReboot: report.needs_reboot,
       dockerUpdate: report.docker_update,
     }

@@ -7,6 +7,7 @@ import { test } from 'node:test'
 import { stringify } from 'yaml'
 import { SANDBOX } from '../../../scripts/parts.ts'
 import { CRASH_REPORTING } from '../../support/crashes.ts'
+import { SHARED_NETWORK } from '../../support/shared-network.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
 import { BROWSER_FLAGS, chromiumPath } from '../support/browser.ts'
 import { startCluster } from '../support/cluster.ts'
@@ -55,7 +56,7 @@ test('an agent rehearses, and reaches only what is its own', { skip }, async (t)
   async function open(path: string, ...flags: string[]) {
     const client = new Client({ name: 'test', version: '1' })
     const personal = { HOME: userHome, XDG_CONFIG_HOME: join(cwd, 'xdg'), CLOUD_KEY: 'okapi' }
-    const env = { ...CRASH_REPORTING, ...login, ...personal, PATH: path }
+    const env = { ...CRASH_REPORTING, ...SHARED_NETWORK, ...login, ...personal, PATH: path }
     const args = [P2P, 'mcp', ...flags]
     await client.connect(new StdioClientTransport({ command: process.execPath, args, cwd: folder, env }))
     t.after(() => client.close())

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { installedProgram } from '../../../scripts/install-program.ts'
 import type { NodeEvent } from '../../../src/node/index.ts'
+import '../../support/shared-network.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 export { freePort } from '../../support/free-port.ts'

@@ -4,6 +4,7 @@ import { mkdtempSync, rmdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { CRASH_REPORTING } from '../../support/crashes.ts'
+import { SHARED_NETWORK } from '../../support/shared-network.ts'
 import type { Cleanup } from './node-process.ts'
 
 /** An overlay of this machine's file system. Changes are kept in memory and discarded after the test. The only network is loopback. */
@@ -50,6 +51,7 @@ export async function makeOverlayRoot(t: Cleanup, room: string): Promise<Overlay
       LC_ALL: 'C.UTF-8',
       NO_COLOR: '1',
       ...CRASH_REPORTING,
+      ...SHARED_NETWORK,
     }
     return spawn('nsenter', [...inside, ...command], { stdio: ['ignore', 'pipe', 'pipe'], env })
   }

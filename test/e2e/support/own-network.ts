@@ -4,6 +4,7 @@
  * exits, even after a crash.
  */
 import { execFileSync } from 'node:child_process'
+import '../../support/shared-network.ts'
 import { isLeftOut } from './left-out.ts'
 
 const MARK = 'P2P_TEST_OWN_NETWORK'

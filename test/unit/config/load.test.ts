@@ -49,6 +49,7 @@ test('loads the README coordinator file with the documented values and units', (
     role: 'coordinator',
     bindAddress: '0.0.0.0',
     gatewayInterfaces: 'all',
+    trustsFirewall: false,
     port: 8001,
     advertiseAddress: undefined,
     publicAddress: undefined,

@@ -188,7 +188,10 @@ const setHostCommand = (command: Command) =>
     .option('--no-compress', 'do not compress responses')
     .option('--grpc', 'connect to the service over HTTP/2, as gRPC requires')
     .option('--no-grpc', 'connect to the service over HTTP/1.1')
-    .option('--force', "move a project's working host even if its pages would break")
+    .option(
+      '--force',
+      "change the host even if a project's pages would break, or an open port bypasses its access rules",
+    )
     .addHelpText(
       'after',
       '\nExamples:\n  p2p hosts set shop.example --service shop\n  p2p hosts set www.shop.example --redirect https://shop.example\n  p2p hosts set shop.example --timeout 5m --max-body 1GB\n  p2p hosts set grafana.example --login viewer\n  p2p hosts set shop.example --deny 203.0.113.7 --rate-limit 300/m\n  p2p hosts set shop.example/api --service api --strip-prefix --allow 10.0.0.0/8\n',

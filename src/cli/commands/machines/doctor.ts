@@ -12,6 +12,7 @@ import { checkLogin } from '../../../machines/client/doctor/login-check.ts'
 import { checkEnvironment, checkNodeVersion } from '../../../machines/client/doctor/machine-checks.ts'
 import { checkCoordinators, checkPorts } from '../../../machines/client/doctor/network-checks.ts'
 import { checkOidc } from '../../../machines/client/doctor/oidc-check.ts'
+import { checkPortRule } from '../../../machines/client/doctor/port-rule-check.ts'
 import { checkRedis } from '../../../machines/client/doctor/redis-check.ts'
 import { checkSandboxes } from '../../../machines/client/doctor/sandbox-check.ts'
 import { checkService, checkServiceUser } from '../../../machines/client/doctor/service-checks.ts'
@@ -130,6 +131,7 @@ async function checkConfiguration(
     checkRedis(config.redisUrl),
     checkEngine(config.containerEngineSocket, config.stateDirectory),
     checkOidc(config.oidc),
+    checkPortRule(cli.platform, config),
   ])
   return [ok('Configuration', `${file}: ${role} ${config.nodeId}`), ...findings, ...checked.flat()]
 }

@@ -24,6 +24,7 @@ import { managerOf, requireManager } from '../../../machines/client/system-servi
 import { type MachineUser, createSystemUser } from '../../../machines/client/system-service/machine-user.ts'
 import { NEEDRESTART_FILE, NEEDRESTART_OVERRIDE } from '../../../machines/client/system-service/needrestart.ts'
 import { findForeignFiles } from '../../../machines/client/system-service/node-files.ts'
+import { hasPortsUnit, installPortsUnit, PORTS_UNIT_FILE } from '../../../machines/client/system-service/ports-unit.ts'
 import { commandLine, runTool } from '../../../client/run-tool.ts'
 import { secretNames, secretsFileWith } from '../../../machines/client/system-service/secrets-file.ts'
 import type {
@@ -34,6 +35,7 @@ import { writeDurably } from '../../../machines/client/system-service/write-dura
 import type { FlagsOf } from '../../../client/options.ts'
 import { USERNS_LAUNCHER } from '../../../runtime/index.ts'
 import { announce } from '../../run-node.ts'
+import { closePorts, portRuleProblem } from './service-close-ports.ts'
 import { isResponding, requireRoot, RUNNING_WORK, servicesWithData } from './service-checks.ts'
 
 /** Maximum time to wait for a node to open its port. */
@@ -99,6 +101,8 @@ export async function installService(cli: CliContext, flags: FlagsOf<typeof inst
 
   const changes = await findPendingChanges(cli, installation, before)
   if (changes.isUpToDate) {
+    if (manager.name === 'systemd' && !hasPortsUnit()) return await closePorts(cli).then(() => 0)
+
     cli.stderr.write(`Nothing to do: the system service for ${configFile} is already installed and running\n`)
     return 0
   }
@@ -164,6 +168,8 @@ async function installAndStart(
   changes: PendingChanges,
 ): Promise<number> {
   const { manager, configFile, config, plan } = installation
+  if (manager.name === 'systemd') await closePortsOrWarn(cli)
+
   const putBack = before?.isRunning ? stopForChange(cli, manager, before) : undefined
 
   // Skip the trial start if the node was already running with this configuration.
@@ -198,6 +204,13 @@ function writeServiceFiles(
   if (changes.needsAppArmorProfile) installProfileOrWarn(cli, user)
   if (changes.needsNeedrestartOverride) writeDurably(NEEDRESTART_FILE, NEEDRESTART_OVERRIDE, 0o644)
   writeDurably(manager.file, definition, 0o644)
+}
+
+/** A node is useful without the rule, and refuses to put a login in front of an open port. */
+async function closePortsOrWarn(cli: CliContext): Promise<void> {
+  installPortsUnit()
+  const problem = await portRuleProblem()
+  if (problem !== undefined) cli.stderr.write(`Warning: ${problem}\n`)
 }
 
 /** Stops the running service. @returns a function that starts it again, with the definition, secrets and user that it had */
@@ -241,6 +254,9 @@ function planText(
     ...(replaced === undefined ? [] : [`  replaces  the service for ${replaced}, stopping that node`]),
     `  writes    ${file}`,
     ...(name === 'systemd' ? [`  writes    ${NEEDRESTART_FILE}, so that apt does not restart the node`] : []),
+    ...(name === 'systemd'
+      ? [`  writes    ${PORTS_UNIT_FILE}, so that other machines cannot reach programs' ports`]
+      : []),
     ...(needsProfile()
       ? [`  writes    ${PROFILE_FILE} and ${USERNS_LAUNCHER}, so that AppArmor allows the node's sandboxes`]
       : []),

@@ -9,6 +9,7 @@ import type { CliContext } from '../../../client/context.ts'
 import { removeProfile } from '../../../machines/client/system-service/apparmor-profile.ts'
 import { managerOf } from '../../../machines/client/system-service/machine-manager.ts'
 import { NEEDRESTART_FILE } from '../../../machines/client/system-service/needrestart.ts'
+import { removePortsUnit } from '../../../machines/client/system-service/ports-unit.ts'
 import type {
   SystemServiceManager,
   SystemServiceState,
@@ -17,12 +18,14 @@ import { SERVICE_NAME } from '../../../machines/client/system-service/systemd-un
 import { type ActionWrapper, type FlagsOf, withOutput } from '../../../client/options.ts'
 import { facts, show } from '../../../client/terminal/show.ts'
 import { isResponding, requireRoot, RUNNING_WORK, servicesWithData } from './service-checks.ts'
+import { closePorts, closePortsCommand } from './service-close-ports.ts'
 import { installService, installServiceCommand } from './service-install.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   installServiceCommand(command).action(wrap(installService))
   showServiceCommand(command).action(wrap(showService))
   reloadServiceCommand(command).action(wrap(reloadService))
+  closePortsCommand(command).action(wrap(closePorts))
   uninstallServiceCommand(command).action(wrap(uninstallService))
   command.addHelpText(
     'after',
@@ -154,6 +157,7 @@ async function uninstallService(cli: CliContext, flags: FlagsOf<typeof uninstall
 function remove(cli: CliContext, manager: SystemServiceManager, { file }: SystemServiceState): void {
   manager.disable()
   manager.stop()
+  removePortsUnit()
   if (file === manager.file) {
     rmSync(file)
     rmSync(NEEDRESTART_FILE, { force: true })

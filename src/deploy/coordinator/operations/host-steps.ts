@@ -1,6 +1,6 @@
 import type { HostRouter } from '../../contract/host-steps.ts'
 import type { ProjectStore } from '../projects/project-store.ts'
-import type { StepRunners } from './operation.ts'
+import { hasEnded, type StepRunners, stepsOf } from './operation.ts'
 import { overrideAdvice } from '../../../base/services/pages.ts'
 import type { SiteVisits } from '../pages/site-visits.ts'
 
@@ -15,13 +15,20 @@ export function hostSteps(
 ): Pick<StepRunners, 'route' | 'unroute'> {
   return {
     route: {
-      async run({ route, owners, isChecked }, context) {
+      async run({ route, owners, isChecked, isUndo }, context) {
         const { kind, subject, by } = context.operation()
         const isRollback = kind === 'rollback'
         const { stripPrefix } = route
         const target = { host: route.host, service: route.service, ...(stripPrefix !== undefined && { stripPrefix }) }
         const problem = isChecked && (await context.waitFor(visits.moveProblem(target, isRollback)))
         if (problem) return { state: 'failed', message: `${problem}. ${overrideAdvice(isRollback)}` }
+
+        // A new version may close the port, so its rollout is checked instead.
+        const awaitsVersion = stepsOf(context.operation(), 'deploy').some(
+          (step) => step.service === route.service && !hasEnded(step),
+        )
+        const openPort = !awaitsVersion && !isRollback && !isUndo && (await router().openPortProblem?.(route))
+        if (openPort) return { state: 'failed', message: openPort }
 
         const removed = isRollback ? records.get(subject).removedHosts : undefined
         await router().route(route, owners, by, removed?.find(({ host }) => host === route.host)?.settings)

@@ -153,6 +153,7 @@ export class SetupRun {
       config_text: (machine.hasVault ? changed : newConfig(one.nodeId, leadAddresses.get(machine), keys)).trimEnd(),
       backup_directory: directory ?? '',
       installs_unit: one.installsUnit ? 'yes' : '',
+      closes_ports: one.closesPorts ? 'yes' : '',
       restarts: one.restarts ? 'yes' : '',
       ...(one.addsS3Credentials && request.s3Credentials),
       ...variables,

@@ -63,6 +63,8 @@ export interface Machine {
   hasEtcd: boolean
   /** Whether the node needs the launcher of its AppArmor profile, and has none. */
   lacksLauncher: boolean
+  /** Whether the unit that closes programs' ports is not running. */
+  lacksPortRule: boolean
   hasDocker: boolean
   /** The major version. */
   dockerVersion: number | undefined
@@ -132,6 +134,7 @@ export function machineOf(
     securityUpdates: facts.get('security_updates'),
     hasEtcd: facts.has('etcd'),
     lacksLauncher: facts.has('lacks_launcher'),
+    lacksPortRule: facts.has('lacks_port_rule'),
     ...dockerOf(facts),
     hasBackupParent: facts.has('backup_parent'),
     hasS3Credentials: facts.has('s3_credentials'),

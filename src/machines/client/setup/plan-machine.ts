@@ -27,6 +27,8 @@ export interface MachinePlan {
   addsDocker: boolean
   addsS3Credentials: boolean
   installsUnit: boolean
+  /** Whether it gets the firewall rule for programs' ports. */
+  closesPorts: boolean
   /** Whether a running node is restarted, with its programs and containers. */
   restarts: boolean
   /** Whether it needs a join token. */
@@ -92,6 +94,8 @@ export function planMachine(
     addsDocker,
     addsS3Credentials,
     installsUnit,
+    // The command of an earlier release cannot do it.
+    closesPorts: machine.lacksPortRule && (installsProgram || machine.installedVersion === VERSION),
     restarts: needsRestart(machine, { installsUnit, addsDocker, installsProgram }),
     joins: machine !== layout.lead && !isSetUp,
   }

@@ -1,5 +1,14 @@
 /** The programs that setup installs or configures, by the names that `--without` takes. */
-export const PROGRAMS = ['docker', 'restic', 'bubblewrap', 'git', 'compilers', 'ufw', 'security-updates'] as const
+export const PROGRAMS = [
+  'docker',
+  'restic',
+  'bubblewrap',
+  'git',
+  'compilers',
+  'nftables',
+  'ufw',
+  'security-updates',
+] as const
 
 /** What the user has asked for. */
 export interface SetupRequest {

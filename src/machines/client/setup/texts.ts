@@ -25,6 +25,7 @@ export function changesOf(plan: MachinePlan): string[] {
     ...membershipChanges(plan),
     ...configChanges(plan),
     ...systemdChanges(plan),
+    ...(plan.closesPorts ? ["close programs' ports to other machines, with an nftables table"] : []),
     ...restartChanges(plan),
     ...roleChanges(plan),
   ]

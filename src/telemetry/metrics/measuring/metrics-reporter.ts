@@ -7,12 +7,13 @@ import type { Logger } from '../../../base/logging/log.ts'
 import { isOnline, type Membership } from '../../../base/cluster/member.ts'
 import type { Random } from '../../../base/random.ts'
 import type { Clock, Timer } from '../../../base/time.ts'
+import type { OpenPort } from '../../../base/services/open-ports.ts'
 import type { StalePart } from '../../../base/system/stale-part.ts'
 import type { GatewayTraffic } from '../../../gateway/contract/host-traffic.ts'
 import type { SandboxFailure } from '../../../runtime/index.ts'
 import { type Caller, defineService, method, type ServiceDefinition } from '../../../service/index.ts'
 import type { TaskReport } from '../../../tasks/index.ts'
-import type { MetricsReport } from '../../contract/dashboard-schemas.ts'
+import { type MetricsReport, OPEN_PORTS_MAX } from '../../contract/dashboard-schemas.ts'
 import { HISTORY_POINT, HISTORY_POINTS_MAX, HISTORY_RANGES, MACHINE_METRICS } from '../../contract/machine-metrics.ts'
 import { DISK_USE } from '../../contract/disk-use.ts'
 import { DiskMeter, type DiskMeterNeeds } from './disk-use.ts'
@@ -37,6 +38,8 @@ export interface MetricsReporterNeeds extends ServiceMeterNeeds, DiskMeterNeeds 
   sandboxFailure?: () => SandboxFailure | undefined
   /** Returns the parts of the node's installation that do not match the others. */
   staleParts?: () => StalePart[]
+  /** Returns the ports at which other machines reach programs without passing the gateway. */
+  openPorts?: () => OpenPort[]
   needsReboot?: () => boolean
   dockerUpdate?: () => MetricsReport['docker_update']
   /** Returns the validity period of the node's certificate, in Unix milliseconds. */
@@ -172,6 +175,7 @@ class PeriodicReporter implements MetricsReporter, Component {
     const failure = this.#needs.sandboxFailure?.()
     const dockerUpdate = this.#needs.dockerUpdate?.()
     const stale = this.#needs.staleParts?.() ?? []
+    const openPorts = reportedPorts(this.#needs.openPorts?.() ?? [])
     const report: MetricsReport = {
       worker_id: this.#options.nodeId,
       sent_at: clock.wallMs(),
@@ -184,6 +188,7 @@ class PeriodicReporter implements MetricsReporter, Component {
       ...(tasks && { tasks, task_holdings: holdings }),
       ...(failure && { no_sandbox: this.#withPrograms(failure) }),
       ...(stale.length > 0 && { stale_parts: stale }),
+      ...(openPorts.length > 0 && { open_ports: openPorts }),
       ...(this.#needs.needsReboot?.() && { needs_reboot: true }),
       ...(dockerUpdate && { docker_update: dockerUpdate }),
     }
@@ -332,4 +337,12 @@ const REPORTER_STATE = z.object({
 function increases(before: ReadonlyMap<NodeId, number>, now: ReadonlyMap<NodeId, number>): Record<NodeId, number> {
   const rises = [...now].map(([nodeId, calls]): [NodeId, number] => [nodeId, calls - (before.get(nodeId) ?? 0)])
   return Object.fromEntries(rises.filter(([, calls]) => calls > 0))
+}
+
+/** The ports that bypass access rules come first, so that the limit leaves out the others. */
+function reportedPorts(ports: readonly OpenPort[]): NonNullable<MetricsReport['open_ports']> {
+  return ports
+    .toSorted((a, b) => Number(b.isGuarded) - Number(a.isGuarded))
+    .slice(0, OPEN_PORTS_MAX)
+    .map(({ service, port, isFixed, isGuarded }) => ({ service, port, is_fixed: isFixed, is_guarded: isGuarded }))
 }

@@ -20,6 +20,7 @@ export class StubGatewayAdmin implements GatewayAdmin {
   setDefaultDomain = async (): Promise<void> => {}
   certificateOf = (): undefined => undefined
   setHost = async (change: HostChange): Promise<Host> => change
+  openPortProblem = async (): Promise<undefined> => undefined
   certificates = (): CustomCertificate[] => []
   addCertificate = async (): Promise<CustomCertificate> => ({ names: [], issuer: '', endsMs: 0, by: '', atMs: 0 })
   removeCertificate = async (): Promise<boolean> => true

@@ -672,7 +672,7 @@ export const PARTS: readonly Part[] = [
     name: 'systemd-nspawn',
     usedBy: 'running a node as a systemd service across reboots',
     isThere: canBootMachines,
-    debianPackages: ['systemd-container', 'systemd', 'dbus'],
+    debianPackages: ['systemd-container', 'systemd', 'dbus', 'nftables'],
   },
   {
     name: 'sshd, sudo',

@@ -77,12 +77,11 @@ function guardedPortsOf(hosts: readonly ListedHost[]): string[] {
   return [...new Set(guarded.map(({ port = WEB_PORT }) => port))]
 }
 
-/** A rollback is not checked for open ports, because it may be the way out of an outage. */
-function portGateOf({ state }: SiteSources, { service, guardedPorts }: Site): Partial<Site> | undefined {
-  const plan = guardedPorts && state.plan(service)
-  return plan && startsNewVersion(plan) && !plan.rollout.isRollback
-    ? { portCandidate: plan.rollout.toProcess }
-    : undefined
+/** Only a deploy is checked for open ports. A restart, a new secret or a rollback may be the way out of an outage. */
+function portGateOf({ state }: SiteSources, site: Site, deploying: ReadonlySet<string>): Partial<Site> | undefined {
+  const plan = site.guardedPorts && deploying.has(site.service) ? state.plan(site.service) : undefined
+  if (!plan || !startsNewVersion(plan) || plan.rollout.isRollback) return undefined
+  return { portCandidate: plan.rollout.toProcess }
 }
 
 /** Returns a function that computes `NodePlan.sites` for a node's assignments. */
@@ -108,7 +107,7 @@ export function planSites(
   const siteOf = (service: string): Site => {
     const { site, taken } = siteIn(layout, service)
     const gate = gateOf(sources, service, taken)
-    const portGate = portGateOf(sources, site)
+    const portGate = portGateOf(sources, site, changing)
     return gate || portGate ? { ...site, ...gate, ...portGate } : site
   }
 

@@ -148,7 +148,7 @@ function startAsDeclared(app: DeclaredApp): void {
     addImageVariables(app, found)
     if (found.scripts.includes('0.0.0.0'))
       proposal.warnings.add(
-        `the script that starts ${draft.key} seems to listen on all addresses, so visitors could bypass the gateway. Make it listen on $HOST, or block its ports in your firewall`,
+        `the script that starts ${draft.key} seems to listen on all addresses. Other machines can then reach every port that it opens, except the one in $PORT. Make it listen on $HOST`,
       )
     return
   }

@@ -9,7 +9,7 @@ import type { CliContext } from '../../../client/context.ts'
 import { removeProfile } from '../../../machines/client/system-service/apparmor-profile.ts'
 import { managerOf } from '../../../machines/client/system-service/machine-manager.ts'
 import { NEEDRESTART_FILE } from '../../../machines/client/system-service/needrestart.ts'
-import { removePortsUnit } from '../../../machines/client/system-service/ports-unit.ts'
+import { PORTS_UNIT_FILE, removePortsUnit } from '../../../machines/client/system-service/ports-unit.ts'
 import type {
   SystemServiceManager,
   SystemServiceState,
@@ -127,6 +127,12 @@ const uninstallServiceCommand = (command: Command) =>
 async function uninstallService(cli: CliContext, flags: FlagsOf<typeof uninstallServiceCommand>): Promise<void> {
   const manager = managerOf(cli)
   const state = manager.state()
+  if (!state && manager.name === 'systemd' && manager.isHere() && existsSync(PORTS_UNIT_FILE)) {
+    requireRoot(cli, ['uninstall'])
+    removePortsUnit()
+    cli.stderr.write(`No node is installed as a system service. Removed ${PORTS_UNIT_FILE} and its firewall rule\n`)
+    return
+  }
   if (!state) {
     cli.stderr.write('No system service is installed\n')
     return

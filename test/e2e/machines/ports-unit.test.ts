@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { PORTS_UNIT_FILE } from '../../../src/machines/client/system-service/ports-unit.ts'
+import { isLeftOut } from '../support/left-out.ts'
+import { bootMachine } from '../support/machine.ts'
+import { eventually } from '../support/node-process.ts'
+
+const skip = (isLeftOut('systemd-nspawn') || isLeftOut('network namespaces')) && 'no machine can be booted here'
+const CONFIGURATION = '/srv/team/config/coordinator.yaml'
+const FILES = {
+  [CONFIGURATION]: 'coordinator_mode: true\n',
+  '/srv/app/manifest.json': JSON.stringify({
+    version: '1.0.0',
+    exec: { command: 'sleep', args: ['4321'] },
+    ports: { http: 0 },
+    health: { kind: 'none' },
+    permissions: { net: true },
+  }),
+}
+
+test("systemd keeps an unprivileged node's ports closed through a flush and a reboot", { skip }, async (t) => {
+  const machine = await bootMachine(t)
+  for (const [path, text] of Object.entries(FILES)) {
+    mkdirSync(join(machine.root, path, '..'), { recursive: true })
+    writeFileSync(join(machine.root, path), text)
+  }
+  const p2p = async (...args: string[]): Promise<void> => {
+    const { code, stderr } = await machine.p2p(args)
+    assert.equal(code, 0, stderr)
+  }
+  const rules = (): Promise<string> => machine.must(['/usr/sbin/nft', 'list', 'ruleset'])
+  const portIsClosed = (): Promise<string> => eventually(rules, (text) => /elements = \{ \d+ \}/.test(text))
+  const program = (): Promise<string> => machine.must(['pgrep', '-xf', '[^ ]*sleep 4321'])
+
+  await p2p('service', 'install', '--config', CONFIGURATION, '--yes')
+  await p2p('login', '--credential-file', '/srv/team/data/coordinator/operator.json')
+  await p2p('deploy', '/srv/app', '--grant', 'net', '--healthy-for', '1s')
+  await portIsClosed()
+
+  await machine.must(['/usr/sbin/nft', 'flush', 'ruleset'])
+  await portIsClosed()
+
+  // An upgraded machine has a running node, and no unit for its ports.
+  const before = await program()
+  await machine.must(['sh', '-ec', `systemctl disable --now p2p-ports; rm ${PORTS_UNIT_FILE}; systemctl daemon-reload`])
+  assert.equal(await rules(), '')
+  await p2p('service', 'close-ports')
+  await portIsClosed()
+  assert.equal(await program(), before)
+
+  await machine.reboot()
+  await portIsClosed()
+
+  await p2p('service', 'uninstall', '--yes')
+  assert.equal(await rules(), '')
+  assert.equal(existsSync(join(machine.root, PORTS_UNIT_FILE)), false)
+})

@@ -8,6 +8,9 @@ export interface OpenPort {
   isGuarded: boolean
 }
 
+/** The most that a node reports. */
+export const OPEN_PORTS_MAX = 64
+
 /** Stands for a service's web port in a list of port names, as it does when a host names no port. */
 export const WEB_PORT = ''
 

@@ -52,7 +52,7 @@ export interface Site {
   proxy?: string
   /** The names of the ports to which hosts with a login, a password or an allow list route. See `WEB_PORT`. */
   guardedPorts?: readonly string[]
-  /** The process generation that is being rolled out for the first time. It is refused if one of `guardedPorts` is open. */
+  /** The process generation that a deploy is rolling out. It is refused if one of `guardedPorts` is open. */
   portCandidate?: number
 }
 

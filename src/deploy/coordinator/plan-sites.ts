@@ -7,7 +7,7 @@ import type { ListedHost } from '../contract/host-steps.ts'
 import type { Assignment, PlanReport } from '../model.ts'
 import { deploymentOf, type ServicePlan } from '../plan/index.ts'
 import type { DesiredState } from './desired-state.ts'
-import { firstVisitOf, hasEnded, stepsOf, type StoredOperation } from './operations/operation.ts'
+import { firstVisitOf, hasEnded, isDeploying, stepsOf, type StoredOperation } from './operations/operation.ts'
 import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 import { migrationAdvice } from './pages/migration-advice.ts'
 import { eventualHosts, HOSTS_MAX, SiteHosts, wildcardsLast } from './pages/site-hosts.ts'
@@ -78,10 +78,12 @@ function guardedPortsOf(hosts: readonly ListedHost[]): string[] {
 }
 
 /** Only a deploy is checked for open ports. A restart, a new secret or a rollback may be the way out of an outage. */
-function portGateOf({ state }: SiteSources, site: Site, deploying: ReadonlySet<string>): Partial<Site> | undefined {
-  const plan = site.guardedPorts && deploying.has(site.service) ? state.plan(site.service) : undefined
+function portGateOf({ state, running }: SiteSources, { service, guardedPorts }: Site): Partial<Site> | undefined {
+  const plan = guardedPorts && state.plan(service)
   if (!plan || !startsNewVersion(plan) || plan.rollout.isRollback) return undefined
-  return { portCandidate: plan.rollout.toProcess }
+
+  const isDeployed = running.some((operation) => isDeploying(operation, service))
+  return isDeployed ? { portCandidate: plan.rollout.toProcess } : undefined
 }
 
 /** Returns a function that computes `NodePlan.sites` for a node's assignments. */
@@ -107,7 +109,7 @@ export function planSites(
   const siteOf = (service: string): Site => {
     const { site, taken } = siteIn(layout, service)
     const gate = gateOf(sources, service, taken)
-    const portGate = portGateOf(sources, site, changing)
+    const portGate = portGateOf(sources, site)
     return gate || portGate ? { ...site, ...gate, ...portGate } : site
   }
 

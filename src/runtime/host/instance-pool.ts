@@ -437,7 +437,7 @@ export class InstancePool implements InstanceOwner {
   /** Returns what a new version must pass before it gets visitors: the check of its ports, and then that of its pages. */
   async #gateOf(spec: ServiceSpec, isStopFirst: boolean, options: DeployOptions): Promise<PageGate | undefined> {
     const ofPages = await this.pages.gate(spec, isStopFirst, options)
-    const ofPorts = await this.#needs.portGuard?.gate(spec)
+    const ofPorts = await this.#needs.portGuard?.gate(spec, options.signal)
     if (!ofPorts) return ofPages
 
     return async (instance) => {

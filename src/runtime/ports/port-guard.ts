@@ -6,8 +6,9 @@ import { isLoopback } from '../../base/net/is-loopback.ts'
 import { isInChosenRange } from '../../base/net/port-table.ts'
 import { type OpenPort, openPortRefusal, WEB_PORT } from '../../base/services/open-ports.ts'
 import type { Site } from '../../base/services/pages.ts'
-import type { Clock, Timer } from '../../base/time.ts'
+import { type Clock, delay, type Timer } from '../../base/time.ts'
 import type { Manifest } from '../../service/definition/manifest.ts'
+import { isListening } from '../processes/listening-ports.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 import { exposedPorts } from './exposed-ports.ts'
 import { findNft, installPortRule, type PortRequest, requestPorts } from './port-rule.ts'
@@ -16,6 +17,8 @@ import { findNft, installPortRule, type PortRequest, requestPorts } from './port
 const REPEAT_MS = 2_000
 /** The delay before `nft` is run again after it has failed, as it always does in a container without NET_ADMIN. */
 const INSTALL_RETRY_MS = 60_000
+/** A program that listens even later is not refused, and only reported. */
+const LISTEN_WAIT = { limitMs: 20_000, pauseMs: 200 }
 
 export interface PortGuardNeeds {
   clock: Clock
@@ -134,10 +137,13 @@ export class PortGuard implements Component {
   }
 
   /**
-   * Returns the check that a new version must pass before it gets visitors, unless its guarded ports are sure to be closed. A version that
-   * has run before is never refused, so that a restart, a move or a rollback cannot take a site down.
+   * Returns the check that a new version must pass before it gets visitors, unless its guarded ports are sure to be closed. The leader
+   * names that version only during a deploy, so that a restart, a move or a rollback is never refused.
    */
-  async gate({ name, generation, manifest }: ServiceSpec): Promise<((instance: string) => Promise<void>) | undefined> {
+  async gate(
+    { name, generation, manifest }: ServiceSpec,
+    signal?: AbortSignal,
+  ): Promise<((instance: string) => Promise<void>) | undefined> {
     const { guardedPorts = [], portCandidate } = this.#needs.siteOf(name) ?? {}
     if (this.#options.onOpenPort !== 'refuse' || generation === undefined || generation !== portCandidate)
       return undefined
@@ -150,8 +156,25 @@ export class PortGuard implements Component {
     if (!kinds.includes('fixed') && (await this.#requests.run(() => this.#send([])))) return undefined
 
     return async (instance) => {
+      await this.#untilListening(instance, guardedPorts, signal)
+
       const refusal = await this.refusalOf(name, guardedPorts, instance)
       if (refusal !== undefined) throw new RpcError('P2P_SERVICE_START_FAILED', refusal, { service: name })
+    }
+  }
+
+  /** A program without a health check of its port counts as ready before it listens. */
+  async #untilListening(instance: string, names: readonly string[], signal: AbortSignal | undefined): Promise<void> {
+    if (process.platform !== 'linux') return
+
+    const { clock } = this.#needs
+    const limitMs = clock.nowMs() + LISTEN_WAIT.limitMs
+    while (clock.nowMs() < limitMs) {
+      const routed = [...this.#held].filter((each) => each.instance === instance && isAmong(each, names))
+      const listening = await Promise.all(routed.map(({ port }) => isListening(port)))
+      if (listening.every(Boolean) || (await this.#openAmong(routed)).length > 0) return
+
+      await delay(clock, LISTEN_WAIT.pauseMs, signal)
     }
   }
 

@@ -7,6 +7,7 @@ import { PROBLEM_CAUSE, PROBLEM_PARTS } from './problem.ts'
 import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
 import { z } from 'zod'
+import { OPEN_PORTS_MAX } from '../../base/services/open-ports.ts'
 import { cutText } from '../../base/text/cut-text.ts'
 import { MEASURED_METHODS_MAX } from '../../base/cluster/limits.ts'
 import { isNodeId } from '../../base/cluster/identity.ts'
@@ -268,8 +269,6 @@ export type QueueReport = z.infer<typeof QUEUE_REPORT>
  * The report that a node sends to each coordinator every few seconds. Unknown keys are ignored, so that the node and the coordinator can run
  * different releases.
  */
-export const OPEN_PORTS_MAX = 64
-
 export const NODE_REPORT = z.object({
   worker_id: describe(NAME, 'ID of the calling node. A node may report only its own metrics'),
   sent_at: describe(z.number(), "The node's clock, in Unix milliseconds"),

@@ -17,7 +17,7 @@ export function openPortProblems({ nodeId, openPorts = [], staleParts = [] }: Po
   const remedyOf = (isFixed: boolean): string => {
     const remedy = `${openPortRemedy({ isFixed }, nodeId, true)}.`
     if (isFixed || !otherCommand) return remedy
-    return `${remedy} The p2p command on ${nodeId} is of another release. To update it first, ${otherCommand.remedy}`
+    return `${remedy} The CLI on ${nodeId} is of another release. To update it first, ${otherCommand.remedy}`
   }
 
   const guarded = openPorts.filter((each) => each.is_guarded)

@@ -39,6 +39,8 @@ test("systemd keeps an unprivileged node's ports closed through a flush and a re
   await p2p('deploy', '/srv/app', '--grant', 'net', '--healthy-for', '1s')
   await portIsClosed()
 
+  // The new node process adopts the program, as it does in an upgrade.
+  await p2p('service', 'reload')
   await machine.must(['/usr/sbin/nft', 'flush', 'ruleset'])
   await portIsClosed()
 

@@ -103,7 +103,7 @@ async function startServer(t: Cleanup, privileges: readonly string[]) {
     node,
     status: async () => JSON.parse((await p2p(['status', '-o', 'json'], where)).stdout) as ApiNodeStatus,
 
-    deploy(project: string, apps: readonly App[]) {
+    deploy: (project: string, apps: readonly App[]) => {
       const folder = join(home.directory, project)
       const services = apps.map(({ name, language, address, ports, keys }) => {
         const { command, source } = PROGRAMS[language]
@@ -120,7 +120,7 @@ async function startServer(t: Cleanup, privileges: readonly string[]) {
     },
 
     /** The kernel lists the ports to try, so the scan does not depend on what the node knows. */
-    async scan(): Promise<string[]> {
+    scan: async (): Promise<string[]> => {
       const sockets = await runOn(server, 'ss', '-Hlntu')
       const ports = [...new Set(sockets.match(/(?<=:)\d+(?= )/g))].map(Number)
       const found = await runOn(stranger, process.execPath, '-e', SCANNER, JSON.stringify([server.addresses, ports]))
@@ -128,7 +128,7 @@ async function startServer(t: Cleanup, privileges: readonly string[]) {
     },
 
     /** Returns the status and the body that the other machine gets from the gateway. */
-    visit(host: string): Promise<string> {
+    visit: (host: string): Promise<string> => {
       const options = JSON.stringify({
         host: server.address,
         servername: host,
@@ -246,6 +246,7 @@ test('without the rule, no access rule goes live in front of an open port', { sk
 
   await t.test('a first deploy with a login is refused, and leaves nothing listening', async () => {
     await isRefused(deploy('tool', app('tool', '0.0.0.0', login)))
+    await isRefused(deploy('tool', app('tool', '::', { ...login, health: { kind: 'none' } })))
     await eventually(markers, (found) => found.join() === 'shop')
   })
 

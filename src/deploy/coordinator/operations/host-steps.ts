@@ -1,6 +1,6 @@
 import type { HostRouter } from '../../contract/host-steps.ts'
 import type { ProjectStore } from '../projects/project-store.ts'
-import { hasEnded, type StepRunners, stepsOf } from './operation.ts'
+import { isDeploying, type StepRunners } from './operation.ts'
 import { overrideAdvice } from '../../../base/services/pages.ts'
 import type { SiteVisits } from '../pages/site-visits.ts'
 
@@ -24,9 +24,7 @@ export function hostSteps(
         if (problem) return { state: 'failed', message: `${problem}. ${overrideAdvice(isRollback)}` }
 
         // A new version may close the port, so its rollout is checked instead.
-        const awaitsVersion = stepsOf(context.operation(), 'deploy').some(
-          (step) => step.service === route.service && !hasEnded(step),
-        )
+        const awaitsVersion = isDeploying(context.operation(), route.service)
         const openPort = !awaitsVersion && !isRollback && !isUndo && (await router().openPortProblem?.(route))
         if (openPort) return { state: 'failed', message: openPort }
 

@@ -215,3 +215,9 @@ export function releaseTimeOf(operation: Pick<StoredOperation, 'steps'>): number
 export function allOf(steps: readonly unknown[]): number[] {
   return steps.map((_, index) => index)
 }
+
+/** Whether an operation still has to deploy a service. A restart or a rollback has the same kind of step, and does not count. */
+export function isDeploying(operation: StoredOperation, service: string): boolean {
+  if (operation.kind !== 'deploy') return false
+  return stepsOf(operation, 'deploy').some((step) => step.service === service && !hasEnded(step))
+}

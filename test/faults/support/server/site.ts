@@ -156,8 +156,9 @@ export class Site {
     // The server's package source lacks this package.
     const updates = findings.find(({ check }) => check === 'Security updates')
     assert.equal(updates?.detail, 'off, because unattended-upgrades is not installed')
+    // The nftables of user-mode Linux lacks IPv4, so the rule for programs' ports cannot be installed.
     return findings
-      .filter((finding) => finding !== updates)
+      .filter((finding) => finding !== updates && finding.check !== 'Program ports')
       .filter(({ result, remedy }) => /warning|problem/.test(result) && !remedy?.startsWith('upgrade to Docker 28'))
   }
 }

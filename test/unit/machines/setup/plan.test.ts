@@ -251,6 +251,19 @@ test("installs the launcher of the AppArmor profile, unless the machine's comman
   assert.equal(installsUnit({ lacks_launcher: 'yes', package: '{"version":"3.0.0"}' }, '3.0.0'), false)
 })
 
+test("closes the ports of a running node without a restart, unless the machine's command is too old for that", () => {
+  const leadOfPlan = (changes: Changes, version = VERSION) =>
+    plan([coordinator('a', changes)], { ...viewOf('a'), version }).lead
+  assert.equal(leadOfPlan({}).closesPorts, false)
+  assert.deepEqual(changesOf(leadOfPlan({ lacks_port_rule: 'yes' })), [
+    "close programs' ports to other machines, with an nftables table",
+  ])
+
+  const old = { lacks_port_rule: 'yes', package: '{"version":"3.0.0"}' }
+  assert.equal(leadOfPlan(old, '3.0.0').closesPorts, false)
+  assert.partialDeepStrictEqual(leadOfPlan(old), { installsProgram: true, closesPorts: true, restarts: false })
+})
+
 test('refuses systems that cannot run a node', () => {
   const problem = (changes: Changes): string => systemProblems([empty('a', changes)]).join()
   for (const release of [

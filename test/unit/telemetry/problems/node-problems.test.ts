@@ -212,6 +212,17 @@ test('a missing sandbox degrades the cluster only if programs run although bubbl
   ])
 })
 
+test('an open port degrades the cluster only if it bypasses access rules, and its fix begins with an old CLI', () => {
+  const found = (isGuarded: boolean) => {
+    const openPorts = [{ service: 'shop', port: 12_345, is_fixed: false, is_guarded: isGuarded }]
+    const staleParts = [{ part: 'command', detail: 'It is older', remedy: 'run: the update' }] as const
+    return machineProblems({ ...MACHINE, openPorts, staleParts }, NOW_MS).filter(({ cause }) => cause === 'open-port')
+  }
+  assert.partialDeepStrictEqual(found(false), [{ severity: 'info' }])
+  assert.partialDeepStrictEqual(found(true), [{ severity: 'warning', service: 'shop' }])
+  assert.match(found(true)[0]?.remedy ?? '', /sudo p2p service close-ports.*To update it first, run: the update/)
+})
+
 test('an outdated unit explains a failing sandbox, and an outdated command does not degrade the cluster', () => {
   const noSandbox = { is_installed: true, reason: 'it fails', remedy: 'change the kernel', programs: 1 }
   const staleParts = (['command', 'unit'] as const).map((part) => ({

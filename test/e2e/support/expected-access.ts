@@ -653,6 +653,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['upgrades/report', { node_id: 'worker-1', version: '9.0.0' }],
       'gateway/end_session',
       'gateway/redeem_code',
+      'system/check_ports',
       'system/coordinate',
       'system/list_revoked_certificates',
       'system/list_revoked_tokens',

@@ -12,7 +12,7 @@ export const PORTS_UNIT_FILE = `/etc/systemd/system/${UNIT}`
  * It is a unit of its own, so that adding it restarts neither the node nor its programs. It runs no file that the node's user can write.
  * The commands are in a variable, because systemd would split a command line at their semicolons.
  */
-export const PORTS_UNIT = `[Unit]
+const PORTS_UNIT = `[Unit]
 Description=P2P Core firewall rule that closes programs' ports
 # nftables.service begins by removing all rules.
 After=nftables.service

@@ -13,6 +13,13 @@ import { type PythonData, pythonData } from './python-data.ts'
 const SELECTOR =
   /(?:getenv|environ\.get)\(\s*["'](\w*(?:CONFIG|ENV|SETTINGS|MODE)\w*)["'](?:, *(?:default=)?|\) *or +)["']((?:\w+\.)*)(dev\w*|default|local)["']/i
 const REMOTE_STORAGE = /^(django-(storages|s3-storage|cloudinary-storage)|cloudinary)$/
+/** The route from Django's documentation, with which anyone may read every upload. It has no view or subfolder of its own. */
+const PUBLIC_MEDIA_ROUTE =
+  /\bstatic\(\s*(?:prefix *= *)?(?:settings\.)?MEDIA_URL,\s*document_root *= *(?:settings\.)?MEDIA_ROOT(?:,\s*show_indexes *= *\w+)?,?\s*\)/
+/** Code that sends files itself, or puts a login in front of every route. Either may be there to keep uploads private. */
+const GUARDS_FILES =
+  /\bFileResponse\(|sendfile|X-Accel-Redirect|Content-Disposition|private_storage|downloadview|Login\w*Middleware|stronghold|decorator_include|HttpResponse\([^\n]*\.(?:read|open)\(/i
+const COMMENT_OR_DOCSTRING = /#.*|"{3}[^]*?"{3}|'{3}[^]*?'{3}/g
 
 /** The settings of Django that are wrong for production, and that no variable of the app's own can correct. */
 export type FixedSetting = 'SECRET_KEY' | 'ALLOWED_HOSTS' | 'DEBUG' | 'MEDIA_ROOT' | 'SERVE_STATIC'
@@ -24,6 +31,8 @@ export interface PythonFacts extends PythonData {
   fixedSettings: FixedSetting[]
   /** Django's MEDIA_URL without its final slash, unless the app has a view for those files. */
   mediaUrl?: string | undefined
+  /** Set if the app's own routes let anyone read the files at MEDIA_URL, and nothing in its code seems to guard them. */
+  hasPublicMedia?: boolean
 }
 
 export function pythonFacts(folder: string, allCode: readonly CodeFile[], framework?: Framework): PythonFacts {
@@ -46,13 +55,19 @@ function djangoFacts(folder: string, code: readonly CodeFile[]): PythonFacts {
     env: {},
     fixedSettings: fixedSettings(settings, code, dependencyNames(folder)),
     mediaUrl: mediaPath && !hasMediaView(code, mediaPath) ? `/${mediaPath}` : undefined,
+    hasPublicMedia: declaresPublicMedia(code),
   }
 }
 
 /** Such a view may check who asks for a file. */
 function hasMediaView(code: readonly CodeFile[], mediaPath: string): boolean {
   const route = new RegExp(String.raw`(?:path|url)\(\s*(?:r?["']\^?${mediaPath}/|.{0,40}MEDIA_URL)`)
-  return mentions(code, route) || mentions(code, /sendfile|X-Accel-Redirect/i)
+  return mentions(code, route)
+}
+
+function declaresPublicMedia(code: readonly CodeFile[]): boolean {
+  const isRouted = code.some(([, source]) => PUBLIC_MEDIA_ROUTE.test(source.replaceAll(COMMENT_OR_DOCSTRING, '')))
+  return isRouted && !mentions(code, GUARDS_FILES)
 }
 
 function fixedSettings(settings: DjangoSettings, code: readonly CodeFile[], dependencies: string[]): FixedSetting[] {

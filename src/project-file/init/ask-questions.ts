@@ -14,6 +14,7 @@ import { openQuestions } from './propose-questions.ts'
 /** Adds plain answers to the proposal, and stores secret ones in the cluster. A skipped question stays open. */
 export async function askQuestions(cli: CliContext, flags: ConnectionFlags, proposal: Proposal): Promise<void> {
   await askCommands(cli, proposal)
+  await askAboutUploads(cli, proposal)
 
   const questions = openQuestions(proposal)
   if (questions.length === 0) return
@@ -40,6 +41,21 @@ async function askCommands(cli: CliContext, proposal: Proposal): Promise<void> {
     cli.stderr.write(`warning: ${plain(warning)}\n`)
     const command = (await askText(cli, `  Command that starts ${draft.key} (Enter skips it): `)).trim()
     if (command !== '') proposal.setCommand(draft, command)
+  }
+}
+
+/** Only "yes" makes uploads public. The warning stays if the user skips the question. */
+async function askAboutUploads(cli: CliContext, proposal: Proposal): Promise<void> {
+  for (const { draft, serve, warning } of proposal.privateUploads) {
+    const paths = plain(Object.keys(serve).join(', '))
+    const typed = await askText(
+      cli,
+      `May anyone read all uploads of ${draft.key} at ${paths}, without signing in? [y/N] `,
+    )
+    const answer = typed.trim().toLowerCase()
+
+    if (/^y(es)?$/.test(answer)) draft.keys.serve = serve
+    if (/^(y|yes|n|no)$/.test(answer)) proposal.warnings.delete(warning)
   }
 }
 

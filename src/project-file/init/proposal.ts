@@ -59,6 +59,15 @@ interface ProposedBucket {
   host?: string
 }
 
+/** Uploads that the app links to, and that only the user can declare public. */
+interface PrivateUploads {
+  draft: Draft
+  /** The value of the key that makes them public. */
+  serve: Record<string, string>
+  /** The warning that an answer ends. */
+  warning: string
+}
+
 interface QuestionDetails {
   why: string
   isSecret?: boolean | undefined
@@ -93,6 +102,7 @@ export class Proposal {
   readonly remedies = new Map<string, Remedy>()
   /** The variables whose values only the user knows, by name. */
   readonly questions = new Map<string, VariableQuestion>()
+  readonly privateUploads: PrivateUploads[] = []
   /** The folders whose version of Node.js is to be written down, each with the package that needs an earlier one. */
   readonly unpinned = new Map<string, AppFacts['datedPackage']>()
 

@@ -4,7 +4,7 @@ import type { AppFacts } from '../../builds/detect/app-facts.ts'
 import type { ImageLayout } from '../../builds/detect/image-layout.ts'
 import type { FixedSetting } from '../../builds/detect/python-facts.ts'
 import { volumeName } from '../../builds/packing/image-defaults.ts'
-import { addVariables, addVolume, type Draft, isContainer, isSet, type Proposal } from './proposal.ts'
+import { addVariables, addVolume, type Draft, isContainer, isSet, type Proposal, untilSet } from './proposal.ts'
 
 /** The start-up hook of our builds reads the variables that begin with this. */
 const OVERRIDE = 'DJANGO_OVERRIDE_'
@@ -93,6 +93,7 @@ function overrideSettings({ proposal, draft, host }: PythonService, settings: re
   proposal.guesses.add(`The variables that start with ${OVERRIDE} replace settings that are not fit for production`)
 }
 
+/** Uploads become public only if the app's own code says that they are. Otherwise the user decides. */
 function serveMedia({ proposal, draft, app }: PythonService, url: string): void {
   const { key, keys } = draft
   const volume = keys.volumes?.map((entry) => entry.replace(/:.*/, '')).find((name) => /(^|-)media$/.test(name))
@@ -100,10 +101,20 @@ function serveMedia({ proposal, draft, app }: PythonService, url: string): void 
 
   const folders = app.dependencies.includes('wagtail') ? WAGTAIL_PUBLIC_FOLDERS : ['.']
   const served = folders.map((folder) => [posix.join(url, folder), posix.join(volume, folder)] as const)
-  keys.serve = Object.fromEntries(served)
+  const serve = Object.fromEntries(served)
+  const paths = Object.keys(serve).join(', ')
 
-  const paths = served.map(([path]) => path).join(', ')
-  proposal.summary.add(
-    `${key} serves its uploads at ${paths}, which makes those files public. If they are private, remove "serve"`,
-  )
+  if (app.python?.hasPublicMedia) {
+    keys.serve = serve
+    proposal.summary.add(
+      `${key} serves its uploads at ${paths}, because its URLs pass MEDIA_URL to static(). That makes those files public. If they are private, remove "serve"`,
+    )
+    return
+  }
+
+  const entries = served.map(([path, folder]) => `${path}: ${folder}`).join(', ')
+  const warning = `the uploads of ${key} stay private, so links to ${paths} respond with 404. If anyone may read all of those files, add "serve: { ${entries} }"`
+  const edits = served.map(([path, folder]) => ({ service: key, path: ['serve', path], set: folder }))
+  proposal.warn(warning, { fix: { label: 'Make the uploads public', edits }, ...untilSet(draft, 'serve') })
+  proposal.privateUploads.push({ draft, serve, warning })
 }

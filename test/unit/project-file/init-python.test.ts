@@ -1,6 +1,11 @@
 import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
 import { test, type TestContext } from 'node:test'
 import { parse } from 'yaml'
+import { applyEdits } from '../../../dashboard/src/components/project-file/additions.ts'
+import type { CliContext } from '../../../src/client/context.ts'
+import { askQuestions } from '../../../src/project-file/init/ask-questions.ts'
+import type { Proposal } from '../../../src/project-file/init/proposal.ts'
 import { proposeProject } from '../../../src/project-file/init/propose-project.ts'
 import { parseProjectFile } from '../../../src/project-file/project/project-file.ts'
 import { writeFolder } from '../bundles/archive/support.ts'
@@ -17,11 +22,11 @@ DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": BASE_DI
 `
 const MEDIA = 'MEDIA_ROOT = os.path.join(BASE_DIR, "var", "media")\nMEDIA_URL = "files/"\n'
 
-async function propose(t: TestContext, files: Files) {
+async function propose(t: TestContext, files: Files, ask?: (proposal: Proposal) => Promise<void>) {
   const { folder } = fakeUser(t)
   await writeFolder(folder, files)
 
-  const proposed = await proposeProject(folder, { name: 'shop', domain: 'apps.example' })
+  const proposed = await proposeProject(folder, { name: 'shop', domain: 'apps.example', ask })
   parseProjectFile(proposed.text, 'p2p.yaml')
   const { services } = parse(proposed.text) as { services: { web: Record<string, unknown> } }
   return { ...proposed, web: services.web }
@@ -66,19 +71,57 @@ test("an app's own Dockerfile gets warnings instead of overrides that it would i
   assert.match(steps.join(), /SECRET_KEY.*ALLOWED_HOSTS.*DEBUG/)
 })
 
-test('uploads are served and called public, except for those that the app guards itself', async (t) => {
-  const plain = await propose(t, django(SETTINGS + MEDIA))
+const PUBLIC_ROUTE = 'urlpatterns += static(settings.MEDIA_URL, document_root=settings.MEDIA_ROOT)\n'
+
+test('uploads are served and called public if the URLs of the app publish them', async (t) => {
+  const plain = await propose(t, { ...django(SETTINGS + MEDIA), 'shop/urls.py': PUBLIC_ROUTE })
   assert.partialDeepStrictEqual(plain.web, { volumes: ['media:var/media'], serve: { '/files': 'media' } })
   assert.match(plain.summary.join(), /makes those files public/)
 
-  const wagtail = await propose(t, django(SETTINGS + MEDIA, 'django\nwagtail'))
+  const wagtail = await propose(t, { ...django(SETTINGS + MEDIA, 'django\nwagtail'), 'shop/urls.py': PUBLIC_ROUTE })
   assert.ok(Object.keys(wagtail.web['serve'] as object).every((path) => path.endsWith('images')))
+})
 
-  const guarded = await propose(t, {
-    ...django(SETTINGS + MEDIA),
-    'shop/urls.py': 'path("files/<path:name>", private)',
-  })
-  assert.equal(guarded.web['serve'], undefined)
+test('any other uploads stay private, and the user learns the line that publishes them', async (t) => {
+  const routes = [
+    '',
+    `# ${PUBLIC_ROUTE}`,
+    `'''Example:\n${PUBLIC_ROUTE}'''`,
+    'urlpatterns += static(settings.STATIC_URL, document_root=settings.STATIC_ROOT)',
+    'urlpatterns += static(settings.MEDIA_URL, view=login_required(serve), document_root=settings.MEDIA_ROOT)',
+    'urlpatterns += static(settings.MEDIA_URL + "logos/", document_root=settings.MEDIA_ROOT / "logos")',
+    `${PUBLIC_ROUTE}def download(request, name):\n    return FileResponse(default_storage.open(name))`,
+    `${PUBLIC_ROUTE}MIDDLEWARE = ["django.contrib.auth.middleware.LoginRequiredMiddleware"]`,
+  ]
+  for (const urls of routes) {
+    const { web, steps } = await propose(t, { ...django(SETTINGS + MEDIA), 'shop/urls.py': urls })
+
+    assert.equal(web['serve'], undefined, urls)
+    assert.match(steps.join(), /stay private.*add "serve: \{ \/files: media \}"/, urls)
+  }
+})
+
+test('an app with its own view at MEDIA_URL gets neither "serve" nor a question', async (t) => {
+  const urls = `path("files/<path:name>", private)\n${PUBLIC_ROUTE}`
+  const { web, steps } = await propose(t, { ...django(SETTINGS + MEDIA), 'shop/urls.py': urls })
+
+  assert.deepEqual([web['serve'], steps], [undefined, []])
+})
+
+test('at a terminal, only "yes" makes uploads public', async (t) => {
+  for (const answer of ['y', 'Yes', 'n', '', 'maybe']) {
+    const cli = { input: Readable.from([`${answer}\n`]), stderr: { write: () => true } } as unknown as CliContext
+    const { web } = await propose(t, django(SETTINGS + MEDIA), (proposal) => askQuestions(cli, {}, proposal))
+
+    assert.deepEqual(web['serve'], /^y/i.test(answer) ? { '/files': 'media' } : undefined, answer)
+  }
+})
+
+test("New project's button makes the uploads public", async (t) => {
+  const { text, setup } = await propose(t, django(SETTINGS + MEDIA))
+  const edits = setup.warnings.flatMap(({ fix }) => fix?.edits ?? [])
+
+  assert.partialDeepStrictEqual(parse(applyEdits(text, edits)), { services: { web: { serve: { '/files': 'media' } } } })
 })
 
 test('file fields without MEDIA_ROOT get a volume, which stays private', async (t) => {

@@ -1,8 +1,9 @@
 import { TAR_BLOCK_BYTES } from '../../../src/base/binary/tar-block.ts'
 import { nearServiceName } from '../../../src/base/services/service-name.ts'
 import { UNVERSIONED } from '../../../src/bundles/contract/artifact.ts'
-import { credentialIn } from '../../../src/service/definition/credential-content.ts'
+import { credentialIn, type ReadableFile } from '../../../src/service/definition/credential-content.ts'
 import { isPlainSite, SITE_PAGE, sourceOfPage } from '../../../src/service/definition/plain-site.ts'
+import { findPrivateData, isBuildFolder, privateDataText } from '../../../src/service/definition/private-data.ts'
 import { isPythonService, PYTHON_MAIN } from '../../../src/service/definition/python-service.ts'
 import { findServerCode, serverCodeText } from '../../../src/service/definition/server-code.ts'
 import { isWebAppManifest } from '../../../src/service/definition/web-app-manifest.ts'
@@ -61,6 +62,7 @@ export async function packFolder(folder: string, found: readonly FolderFile[]): 
   const kind = manifest['kind'] ?? (manifest['exec'] === undefined ? 'process' : 'exec')
   const files = selectListedFiles(found, manifest['files'])
   if (isSite) await checkPublic(files, page ?? '')
+  await checkData(folder, files, manifest)
   if (!isSite && packages.some((name) => name !== SDK)) {
     throw new Error('Services with npm dependencies cannot be packed in the browser. Use the command below.')
   }
@@ -99,7 +101,7 @@ function checkSize(files: readonly FolderFile[]): void {
 
 /** @throws {Error} if a static site would publish server code or credentials */
 async function checkPublic(files: readonly FolderFile[], page: string): Promise<void> {
-  const readable = files.map(({ path, file }) => ({ path, sizeBytes: file.size, text: () => file.text() }))
+  const readable = files.map(readableOf)
   const code = await findServerCode(readable, page)
   if (code.length > 0) {
     throw new Error(
@@ -113,6 +115,28 @@ async function checkPublic(files: readonly FolderFile[], page: string): Promise<
         `${file.path} appears to contain ${kind}, which anyone could download. Remove it from the folder.`,
       )
   }
+}
+
+/** @throws {Error} if a site would publish a dump or data file that is not part of it */
+async function checkData(folder: string, files: readonly FolderFile[], manifest: Json): Promise<void> {
+  const site = textOf((manifest['web'] as Json | undefined)?.['files'])
+  if (site === undefined) return
+
+  const parts = site.split('/').filter((part) => part !== '' && part !== '.')
+  const prefix = parts.map((part) => `${part}/`).join('')
+  const listed = Array.isArray(manifest['files']) ? manifest['files'].map(String) : []
+  const isBuilt = isBuildFolder(parts.at(-1) ?? folder)
+  const paths = await findPrivateData(files.map(readableOf), { prefix, listed, isBuilt })
+  if (paths.length === 0) return
+
+  const { names, line } = privateDataText(paths, listed)
+  throw new Error(
+    `No page refers to these files, and they may hold private data: ${names}. Remove them from the folder. To publish one, name it, as in ${line} in manifest.json.`,
+  )
+}
+
+function readableOf({ path, file }: FolderFile): ReadableFile {
+  return { path, sizeBytes: file.size, text: () => file.text() }
 }
 
 async function jsonOf(files: readonly FolderFile[], name: string): Promise<Json> {

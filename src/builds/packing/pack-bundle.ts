@@ -18,7 +18,7 @@ import { checkSubmodules, missingSubmodules, refuseLfsPointers } from './incompl
 import { PROJECT_FILES } from '../../bundles/archive/exclusions.ts'
 import { dependenciesOf, readPackageJson, SDK_PACKAGE } from './installed-packages.ts'
 import { nativePackages } from '../../bundles/archive/native-code.ts'
-import { protectPrivateFiles, protectServedFolder } from './private-files.ts'
+import { leaveOutPrivateData, protectPrivateFiles, protectServedFolder } from './private-files.ts'
 import { applyReserved, type ReservedFile } from './reserved-files.ts'
 import { checkWritableFolders, markEmptyFolders } from './program-folders.ts'
 import { completeSettings, type ProjectSettings, withSettings } from './project-settings.ts'
@@ -46,6 +46,8 @@ export interface PackOptions extends ReadOptions, SegmentedBundleOptions {
   imageOf?: ContainerOptions['imageOf']
   /** Packs a program in place of the usual selection of files, because a node has built its folder. */
   packBuilt?: (program: BuiltProgram) => Promise<PackedBundle>
+  /** Set if the folder is a site that a node has built: its path in the service's folder. */
+  outputFolder?: string
   signal?: AbortSignal
 }
 
@@ -254,6 +256,8 @@ async function selectContents(
   const reserved = applyReserved(folder, selection, manifest, options.reserved ?? [])
   notes.push(...protectServedFolder(folder, selection, manifest, reserved))
   notes.push(...(await protectPrivateFiles(selection, manifest, { hasOwnManifest, reserved })))
+  const origin = { isAfterBuild: options.packBuilt !== undefined, outputFolder: options.outputFolder }
+  notes.push(...(await leaveOutPrivateData(folder, selection, manifest, origin)))
   notes.push(...checkWritableFolders(manifest, selection))
   return { selection, notes }
 }

@@ -1,7 +1,16 @@
-import { posix } from 'node:path'
+import { basename, posix } from 'node:path'
 import { isCredentialName } from '../../base/secrets/credential-name.ts'
 import { isAtOrBelow } from '../../base/system/is-within.ts'
-import { credentialIn, findServerCode, type Manifest, SITE_PAGE, serverCodeText } from '../../service/index.ts'
+import {
+  credentialIn,
+  findPrivateData,
+  findServerCode,
+  isBuildFolder,
+  type Manifest,
+  privateDataText,
+  SITE_PAGE,
+  serverCodeText,
+} from '../../service/index.ts'
 import { documentRootIn, hasRouter, phpRouter } from '../detect/php-site.ts'
 import { commandTexts } from '../detect/project.ts'
 import { wordsOf } from './ignored-files.ts'
@@ -10,9 +19,19 @@ import { leaveOut } from './reserved-files.ts'
 import type { Selection } from './service-folder.ts'
 
 const WARNINGS_MAX = 8
-/** Matches source and data files that a static site rarely publishes on purpose. */
+/** Matches source and settings files that a static site rarely publishes on purpose. */
 const RARELY_PUBLIC =
-  /^(?!(.*\/)?(\.|_downloads\/)).*\.(py|rb|go|rs|java|cs|sh|sql|sqlite3?|db|log|bak)$|^(config|secrets|(docker-)?compose)[^/]*\.(ya?ml|toml|ini)$/i
+  /^(?!(.*\/)?(\.|_downloads\/)).*\.(py|rb|go|rs|java|cs|sh)$|^(config|secrets|(docker-)?compose)[^/]*\.(ya?ml|toml|ini)$/i
+
+/** Every bundle has these files, if its folder does. */
+const DESCRIPTION = /^(manifest|package)\.json$/
+
+interface SiteOrigin {
+  /** Whether a node has just built the service. */
+  isAfterBuild: boolean
+  /** Set if the packed folder is a build's output: its path in the service's folder. */
+  outputFolder: string | undefined
+}
 
 interface PrivateFileOptions {
   /** False if manifest.json is a web app manifest, which browsers need. */
@@ -55,6 +74,43 @@ export function protectServedFolder(
   ]
 }
 
+/** Returns the folder that a static site serves, with a final slash. It is empty if that is the whole bundle. */
+function sitePrefixOf({ web }: Manifest): string | undefined {
+  return web?.files === undefined ? undefined : posix.join(web.files, '/').replace(/^\.\/$/, '')
+}
+
+/**
+ * Removes from a static site the dumps, databases, logs and data files that are not part of it.
+ * @returns a warning that names them, without a final full stop
+ */
+export async function leaveOutPrivateData(
+  folder: string,
+  { files }: Selection,
+  manifest: Manifest,
+  { isAfterBuild, outputFolder }: SiteOrigin,
+): Promise<string[]> {
+  const prefix = sitePrefixOf(manifest)
+  if (prefix === undefined) return []
+
+  const listed = Array.isArray(manifest['files']) ? manifest['files'].map(String) : []
+  const isOutput = outputFolder !== undefined || (isAfterBuild && prefix !== '')
+  const isBuilt = isOutput || isBuildFolder(basename(prefix || folder))
+  const own = [...files.values()].filter(({ path }) => !/(^|\/)node_modules\//.test(path))
+  const paths = await findPrivateData(own.map(readable), { prefix, listed, isBuilt })
+  if (paths.length === 0) return []
+
+  for (const path of paths) files.delete(path)
+
+  // The user writes paths from the service's folder. Without "files", a site in a subfolder is packed alone.
+  const asWritten = (path: string): string => (outputFolder ? posix.join(outputFolder, path) : path)
+  const isPackedAlone = prefix !== '' && files.keys().every((path) => path.startsWith(prefix) || DESCRIPTION.test(path))
+  const current = listed.length === 0 && isPackedAlone ? [prefix.slice(0, -1)] : listed
+  const { names, line } = privateDataText(paths.map(asWritten), current.map(asWritten))
+  return [
+    `Warning: left out of the site, because no page refers to these files and they may hold private data: ${names}. To publish a file or a subfolder, name it, as in ${line} in manifest.json`,
+  ]
+}
+
 /**
  * Prevents private files from being served. Credentials in a static site are removed from the selection. A program may need its credentials,
  * so they are packed, with a warning unless "files" lists them. A PHP site gets a router that does not serve them.
@@ -65,7 +121,7 @@ export async function protectPrivateFiles(
   manifest: Manifest,
   { hasOwnManifest, reserved = [], credentialFix }: PrivateFileOptions,
 ): Promise<string[]> {
-  const site = manifest.web?.files === undefined ? undefined : posix.join(manifest.web.files, '/').replace(/^\.\/$/, '')
+  const site = sitePrefixOf(manifest)
   const named = Array.isArray(manifest['files']) ? manifest['files'].map((path) => posix.normalize(String(path))) : []
   const own = [...files.values()]
     .filter(({ path }) => !/(^|\/)(node_modules|vendor|site-packages)\//.test(path))

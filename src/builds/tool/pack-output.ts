@@ -124,9 +124,10 @@ async function packSite(
   const pages = join(folder, site)
   const isSinglePage = APP_SHELL.test(text(pages, 'index.html')) && !has(pages, '404.html')
   const served = { ...(isSinglePage && { fallback: 'index.html' }), ...web, files: '.' }
-  const { files: _files, ...rest } = project.manifest
-  const manifest = { version, ...rest, web: served }
-  const packed = await packBundle(pages, output, { ...options, project: { ...project, manifest } })
+  const { files: listed, ...rest } = project.manifest
+  const named = pathsBelow(site, listed)
+  const manifest = { version, ...rest, ...(named.length > 0 && { files: ['.', ...named] }), web: served }
+  const packed = await packBundle(pages, output, { ...options, outputFolder: site, project: { ...project, manifest } })
   const note = `${service} is a static site, because the build has written ${site}/index.html (override with "command" or "web.files" in p2p.yaml)`
   const fallback = served.fallback === undefined ? [] : [`Unknown paths get ${served.fallback}`]
   const script = startsPreview(folder) ? undefined : startScriptName(folder)
@@ -135,6 +136,12 @@ async function packSite(
       ? []
       : [`The script "${script}" does not run. If it starts a server, set "command: npm run ${script}"`]
   return { ...packed, notes: [note, ...unused, ...fallback, ...(packed.notes ?? [])] }
+}
+
+/** Returns the entries of `files` that name something in a subfolder, relative to that subfolder. */
+function pathsBelow(subfolder: string, listed: unknown): string[] {
+  const paths = Array.isArray(listed) ? listed.map((entry) => posix.relative(subfolder, String(entry))) : []
+  return paths.filter((path) => path !== '' && !path.startsWith('..'))
 }
 
 async function packProgram(

@@ -1,0 +1,150 @@
+/*
+ * Reads which files a site's pages and scripts ask for.
+ * This module must not depend on Node.js, because the dashboard also uses it in the browser to pack directories.
+ */
+
+const PAGE_OR_ASSET = /\.(x?html?|[cm]?js|css|svg|xml|json|webmanifest)$/i
+const SCRIPT = /\.[cm]?js$/i
+/** Such a script runs on the developer's computer, so the files that it reads are not part of the site. */
+const TOOL_SCRIPT = /^#!|^(import .*from |(const|let|var) .*= *require\()["'](node:)?fs(\/promises)?["']/m
+/** The files that these list are those of the project, not of the site. */
+const TOOL_SETTINGS = /(^|\/)(package(-lock)?|[jt]sconfig[\w.]*|composer)\.json$/i
+const COMMENT = /<!--[^]{0,10000}?-->|^[ \t]*(\/\/.*|\/\*[^]{0,10000}?\*\/)/gm
+
+/** Stands for the part of a path that a script computes. */
+const COMPUTED = '\0'
+const PLACEHOLDER = /\$\{[^{}\n]{1,100}\}|\{\{[\w. ]{1,40}\}\}/g
+/** The middle of `'data/' + name + '.json'`, and the end of `'data/' + name`. */
+const JOINED_MIDDLE = /["'] *\+ *[\w$.()[\]]{1,100} *\+ *["']/g
+const JOINED_END = /\/(["']) *\+/g
+/** Lookahead keeps the closing quote, because an apostrophe in the text may have been taken for the opening one. */
+const QUOTED =
+  /"([^"<>\n]{1,300})(?=")|'([^'<>\n]{1,300})(?=')|`([^`<>\n]{1,300})(?=`)|(?:\b(?:href|src)=|url\()([^\s"'()<>]{1,300})/g
+
+export function isPageOrAsset(path: string): boolean {
+  return PAGE_OR_ASSET.test(path) && !TOOL_SETTINGS.test(path)
+}
+
+/** Returns every string and attribute value of a file, because any of them may be a path. */
+export function findReferences(path: string, text: string): string[] {
+  if (SCRIPT.test(path) && TOOL_SCRIPT.test(text)) return []
+
+  const marked = text
+    .replaceAll(COMMENT, '')
+    .replaceAll(String.raw`\/`, '/')
+    .replaceAll(PLACEHOLDER, COMPUTED)
+    .replaceAll(JOINED_MIDDLE, COMPUTED)
+    .replaceAll(JOINED_END, `/${COMPUTED}$1`)
+  return Array.from(marked.matchAll(QUOTED), (match) => match[1] ?? match[2] ?? match[3] ?? match[4] ?? '')
+}
+
+/** Collects the references of a site's files. All paths are relative to the site's folder. */
+export class SiteReferences {
+  readonly #existing: ReadonlySet<string>
+  /** The references that lead to a file. */
+  readonly #resolved = new Set<string>()
+  /** The others, whose start a script or the host's path may supply. */
+  readonly #partial = new Set<string>()
+  /** The endings of those, for a link that has the site's full address. */
+  readonly #endings = new Set<string>()
+  /** The paths with a computed part, by the fixed folder before that part. */
+  readonly #computed = new Map<string, Set<string>>()
+
+  constructor(existing: readonly string[]) {
+    this.#existing = new Set(existing)
+  }
+
+  /** @param from the file that has the references */
+  add(from: string, references: readonly string[]): void {
+    for (const reference of new Set(references)) {
+      const path = decoded(reference.replace(/[?#].*/, '').trim())
+      const tail = path.replace(/^(\.{0,2}\/|\0\/(?=.*\/))+/, '')
+
+      if (tail.includes(COMPUTED)) this.#addComputed(tail)
+      else this.#addFixed(from, path, tail)
+    }
+  }
+
+  /** Whether a reference has this file's name. */
+  names(path: string): boolean {
+    return this.#resolved.has(path) || this.#endings.has(path) || endingsOf(path).some((end) => this.#partial.has(end))
+  }
+
+  /** Whether a script computes a path that may be this file's, such as `locales/${language}.json`. */
+  mayCompute(path: string): boolean {
+    // A script may add the extension to a name that it takes from a list.
+    const [, stem = '', extension = ''] = /([^/]+)(\.\w+)$/.exec(path) ?? []
+    const addsExtension = this.#partial.has(extension) || this.#computed.get('')?.has(extension)
+    if (addsExtension && this.#partial.has(stem)) return true
+
+    const folders = path.split('/').slice(0, -1)
+    return (
+      folders.some((folder) =>
+        this.#computed
+          .get(folder)
+          ?.values()
+          .some((end) => path.endsWith(end)),
+      ) || this.#hasStart(path)
+    )
+  }
+
+  /** For `sales-${year}.csv`, which names no folder. */
+  #hasStart(path: string): boolean {
+    const name = path.slice(path.lastIndexOf('/') + 1)
+    const start = /^[^._-]+[._-]/.exec(name)?.[0]
+    return (
+      start !== undefined &&
+      this.#computed
+        .get(start)
+        ?.values()
+        .some((end) => name.endsWith(end)) === true
+    )
+  }
+
+  #addFixed(from: string, path: string, tail: string): void {
+    const beside = path.startsWith('/') ? tail : normalised(from.replace(/[^/]*$/, '') + path)
+    // A script's paths are relative to the page, which is usually at the top.
+    const found = [beside, tail].find((candidate) => this.#existing.has(candidate))
+
+    if (found !== undefined) this.#resolved.add(found)
+    else if (/^(https?:)?\//.test(path)) for (const ending of endingsOf(tail)) this.#endings.add(ending)
+    else this.#partial.add(tail)
+  }
+
+  #addComputed(path: string): void {
+    const start = path.slice(0, path.indexOf(COMPUTED))
+    const end = path.slice(path.lastIndexOf(COMPUTED) + 1)
+
+    // In `${base}/prices.csv`, the name is fixed.
+    if (start === '' && /^\/?[^./]/.test(end)) this.#partial.add(end.replace(/^\//, ''))
+
+    const folder = start.split('/').at(-2)
+    const key = folder ?? /^[^._-]+[._-]/.exec(start)?.[0] ?? start
+    // Without a folder, only an extension shows that the text is a file's name.
+    if (folder !== undefined || end.includes('.'))
+      this.#computed.set(key, (this.#computed.get(key) ?? new Set()).add(end))
+  }
+}
+
+/** For `a/b/c`, returns `a/b/c`, `b/c` and `c`. */
+function endingsOf(path: string): string[] {
+  const parts = path.split('/')
+  return parts.map((_, index) => parts.slice(index).join('/'))
+}
+
+function normalised(path: string): string {
+  const parts: string[] = []
+  for (const part of path.split('/')) {
+    if (part === '..') parts.pop()
+    else if (part !== '.') parts.push(part)
+  }
+  return parts.join('/')
+}
+
+function decoded(path: string): string {
+  try {
+    return decodeURIComponent(path).normalize('NFC')
+  } catch {
+    return path
+  }
+}

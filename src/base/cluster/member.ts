@@ -79,6 +79,7 @@ export const NODE_FEATURES = {
   rateLimits: 'rate limits and denied addresses',
   release: 'release commands',
   scopes: 'confining a project, keys as names of services, and the key "tasks"',
+  secretVariables: 'rolling back to a version from before a variable became a secret',
   servedVolumes: 'serving files from a volume',
   sharedCaches: 'a build cache that several projects use',
   singleton: 'singletons',

@@ -32,6 +32,14 @@ export function looksLikeSecret(name: string, value: string): boolean {
   return (SECRET_NAME.test(name) && !isPublicName(name)) || SECRET_VALUE.test(value)
 }
 
+/**
+ * Returns the value with which a deployment's variable takes the deployment's secret of the same name. A rollback writes it for a variable
+ * that has since become a secret, because the earlier bundle does not know that secret.
+ */
+export function secretReference(name: string): string {
+  return `{secret:${name}}`
+}
+
 /** Drops the line break that ends a value which was typed or pasted, unless it has several lines. OpenSSH rejects a key without it. */
 export function typedValue(text: string): string {
   const line = withoutFinalNewline(text)

@@ -1,6 +1,6 @@
 import { errorLines } from '../../base/services/error-lines.ts'
 import { isMethodsTarget, parseUse } from '../../base/services/uses.ts'
-import { isBuildTimeName, isPublicName } from '../../base/text/variables.ts'
+import { isBuildTimeName, isPublicName, secretReference } from '../../base/text/variables.ts'
 import { ARGUMENT_CHARACTERS_MAX } from '../../bundles/contract/build.ts'
 import { escapePlaceholders } from '../../runtime/index.ts'
 import type { Manifest } from '../../service/index.ts'
@@ -57,6 +57,7 @@ export function buildVariables(
   const withheld = secretNamesOf(own).filter((name) => /^\w+$/.test(name) && isMissing(name))
   for (const [name, written] of Object.entries({ ...manifest.env, ...own.env })) {
     if (written === null || !isMissing(name)) continue
+    if (written === secretReference(name) && withheld.includes(name)) continue
     const value = withStandIns(written)
     // The folder's own manifest describes only the running program.
     const isForProgram =

@@ -5,6 +5,7 @@ import { isFromFile } from '../contract/setting-text.ts'
 import { diffManifests } from '../plan/diff-manifests.ts'
 import { diffDeployments } from '../plan/index.ts'
 import { hasPlaceholder } from './unused-options.ts'
+import { secretBehind } from '../plan/secret-variables.ts'
 
 /** Maximum size of a deployment's variables, which are included in the plan of every node that runs it. */
 export const ENV_BYTES_MAX = 64 * 1_024
@@ -77,7 +78,8 @@ export function variableWarnings(
   const { deployment, manifest } = next
   const provided = Object.entries(request.env ?? {})
   const set = provided.filter(
-    (entry): entry is [string, string] => entry[1] !== null && entry[0] in (deployment.env ?? {}),
+    (entry): entry is [string, string] =>
+      entry[1] !== null && entry[0] in (deployment.env ?? {}) && secretBehind(deployment, entry[0]) === undefined,
   )
   const ofManifest = request.artifact === undefined ? [] : Object.entries(manifest.env ?? {})
   const sensitive = new Set([...set, ...ofManifest].filter((pair) => looksLikeSecret(...pair)).map(([name]) => name))

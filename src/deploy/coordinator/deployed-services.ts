@@ -8,6 +8,7 @@ import { withBestRemedy } from '../plan/data-problem.ts'
 import type { DeploymentPreviewNeeds } from './deployment-preview.ts'
 import { rolloutStatus, serviceStatus, stillWanted } from './service-status.ts'
 import type { DesiredState } from './desired-state.ts'
+import { withoutSecretValues } from '../plan/secret-variables.ts'
 
 type DeployedServicesNeeds = Pick<
   DeploymentPreviewNeeds,
@@ -57,6 +58,12 @@ export class DeployedServices {
   async history(service: string): Promise<HistoryEntry[]> {
     knownPlan(this.#needs.state, service)
     return this.#needs.state.history(service)
+  }
+
+  /** Returns the history as users may see it. */
+  async shownHistory(service: string): Promise<HistoryEntry[]> {
+    const history = await this.history(service)
+    return withoutSecretValues(history, ({ artifact }) => this.#needs.artifacts.get(artifact)?.manifest)
   }
 
   async *follow(service: string, signal: AbortSignal): AsyncGenerator<RolloutStatus, void, undefined> {

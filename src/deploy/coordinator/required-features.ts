@@ -5,6 +5,7 @@ import { derivesKeyIds, encodesSecrets } from '../../runtime/index.ts'
 import { CONTAINER_OPTIONS, type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployPlan } from '../contract/deployment.ts'
 import { outdatedRemedy, outdatedText, type PlanNode, type ServicePlan, isEligible } from '../plan/index.ts'
+import { secretBehind } from '../plan/secret-variables.ts'
 
 /** Lists the features that a node needs to run a deployment. A node of an earlier release would silently ignore them. */
 export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}, isBuilt = false): NodeFeature[] {
@@ -54,6 +55,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     release: deployment.release !== undefined,
     // This depends on the project.
     scopes: false,
+    secretVariables: Object.keys(deployment.env ?? {}).some((name) => secretBehind(deployment, name) !== undefined),
     servedVolumes: manifest.serve !== undefined,
     sharedCaches: false,
     singleton: deployment.isSingleton === true,

@@ -18,6 +18,7 @@ import { abandonedVolumes } from './volume-checks.ts'
 import { withCurrentVariables } from './variables/inheritance.ts'
 import { checkClusterSecrets } from './cluster-secrets.ts'
 import { withCurrentKeptPaths } from '../plan/kept-paths.ts'
+import { withLaterSecrets } from '../plan/secret-variables.ts'
 import { copiesOf } from './undo/change-effects.ts'
 import { restoredAccess, versionIn } from './undo/service-access.ts'
 
@@ -63,7 +64,9 @@ export function prepareRollback(
     generation === undefined
       ? lastOtherVersion(current, history)
       : history.find(({ deployment }) => deployment.generation === generation)?.deployment
-  const target = earlier && withCurrentLogins(needs, request.isExact ? earlier : withCurrentKeptPaths(earlier, current))
+  const target =
+    earlier &&
+    withCurrentLogins(needs, request.isExact ? earlier : withLastingChanges(needs, earlier, current, history))
   if (!target) {
     const message =
       generation === undefined
@@ -105,6 +108,24 @@ export function prepareRollback(
     ],
   })
   return { preview, outcome: { deployment } }
+}
+
+/** A rollback takes no file out of its volume, and turns no secret back into a plain variable. */
+function withLastingChanges(
+  { artifacts }: RollbackNeeds,
+  earlier: Deployment,
+  current: Deployment,
+  history: readonly HistoryEntry[],
+): Deployment {
+  const later = history
+    .filter(({ deployment, state }) => state === 'succeeded' && deployment.generation > earlier.generation)
+    .map(({ deployment }) => deployment)
+  const withSecrets = withLaterSecrets(
+    earlier,
+    [current, ...later],
+    ({ artifact }) => artifacts.get(artifact)?.manifest,
+  )
+  return withCurrentKeptPaths(withSecrets, current)
 }
 
 interface Decision extends Pick<RollbackPreview, 'summary'>, Partial<Pick<RollbackPreview, 'refusals' | 'notes'>> {

@@ -3,8 +3,9 @@ import { plural } from '../../base/text/plural.ts'
 import { DEPLOYMENT_DEFAULTS } from '../deployment-defaults.ts'
 import type { Deployment, DeployPlan, JobRule } from '../contract/deployment.ts'
 import { ownValue } from '../../base/json/own-value.ts'
-import { looksLikeSecret } from '../../base/text/variables.ts'
+import { looksLikeSecret, secretReference } from '../../base/text/variables.ts'
 import { quotaText } from '../../base/services/buckets.ts'
+import { secretBehind } from './secret-variables.ts'
 
 export type Change = DeployPlan['changes'][number]
 
@@ -42,17 +43,29 @@ export function diffDeployments(before: Deployment | undefined, after: Deploymen
     }
   }
   const paths = new Set([...to.keys(), ...from.keys()])
+  const compared = before ? [before, after] : [after]
   return [...paths]
     .filter((path) => from.get(path) !== to.get(path))
-    .map((path) => ({ path, from: displayText(path, from.get(path)), to: displayText(path, to.get(path)) }))
+    .map((path) => ({
+      path,
+      from: displayText(path, from.get(path), compared),
+      to: displayText(path, to.get(path), compared),
+    }))
 }
 
-/** Abbreviates a value. Hides a variable that looks like a secret, because plans end up in build logs. */
-function displayText(path: string, value: string | undefined): string | undefined {
+/** Abbreviates a value. Hides a variable that is or looks like a secret in either deployment, because plans end up in build logs. */
+function displayText(path: string, value: string | undefined, compared: readonly Deployment[]): string | undefined {
   // A deploy token may see a plan, but not the values of project variables.
   if (value !== undefined && path.startsWith('variables.')) return '(set for the project)'
-  const isHidden = value !== undefined && path.startsWith('env.') && looksLikeSecret(path.slice('env.'.length), value)
-  return isHidden ? '(hidden)' : shorten(value)
+  if (value === undefined || !path.startsWith('env.')) return shorten(value)
+
+  const name = path.slice('env.'.length)
+  if (value === secretReference(name)) return '(secret)'
+
+  const hasSecret = (deployment: Deployment): boolean =>
+    secretBehind(deployment, name) !== undefined || ownValue(deployment.env ?? {}, name)?.includes('{secret:') === true
+  const isSecret = !/\{(secret|uses):/.test(value) && compared.some(hasSecret)
+  return isSecret || looksLikeSecret(name, value) ? '(hidden)' : shorten(value)
 }
 
 function serverFields({ database, bucket }: Deployment): Record<string, unknown> {

@@ -15,6 +15,8 @@ const IN_DEPLOYMENT: ReadonlySet<string> = new Set([
   'managedBucket',
 ])
 const HIDDEN = '(hidden)'
+/** A setting that changes to or from this has a secret's value on its other side. */
+const SECRET_REFERENCE = /^\{secret:[\w.-]+\}$/
 /** Characters that are shown before the first difference of two long values. */
 const CONTEXT = 30
 
@@ -26,7 +28,9 @@ export function diffManifests(before: Manifest, after: Manifest): Change[] {
     .filter((path) => from.get(path) !== to.get(path))
     .sort()
     .map((path) => {
-      const [old, next] = [from, to].map((settings) => masked(path, settings.get(path)))
+      const texts = [from.get(path), to.get(path)]
+      const isSecret = texts.some((text) => SECRET_REFERENCE.test(text ?? ''))
+      const [old, next] = texts.map((text) => (isSecret && text && !text.includes('{') ? HIDDEN : masked(path, text)))
       const start = Math.max(0, commonLength(old, next) - CONTEXT)
       const isLong = shorten(old) !== old || shorten(next) !== next
       const shown = (text?: string) => shorten(isLong && start > 0 ? `…${text?.slice(start)}` : text)

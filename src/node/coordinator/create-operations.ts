@@ -169,7 +169,7 @@ export function withOperations(stored: StoredOrchestrator, changes: ServiceChang
     wanted: () => stored.wanted(),
     get: (service) => stored.get(service),
     variables: (service) => stored.variables(service),
-    history: (service) => stored.history(service),
+    history: (service) => stored.shownHistory(service),
     follow: (service, signal) => stored.follow(service, signal),
     onChange: (listener) => stored.onChange(listener),
     previewRollback: (service, request) => changes.previewRollback(service, request),

@@ -1,3 +1,4 @@
+import { secretReference } from '../../base/text/variables.ts'
 import type { ApiDeployment, ApiHost } from '../../api/types.ts'
 import { serverLabel } from '../../base/services/databases.ts'
 import { toCamelCase } from '../../base/json/field-names.ts'
@@ -117,7 +118,9 @@ function exportedVariables({ definition, env }: ExportedService): object {
   // `{url:db.host}` is deployed as a plain variable with `{uses:db.host}`.
   const withPlaceholders = Object.entries(defined).filter(([, text]) => /\{(url|git):/.test(String(text)))
   const implied = s3Variables(definition)
-  const running = Object.entries(env).filter(([name]) => !Object.hasOwn(implied, name))
+  const running = Object.entries(env).filter(
+    ([name, text]) => !Object.hasOwn(implied, name) && text !== secretReference(name),
+  )
   return { ...defined, ...Object.fromEntries(running), ...Object.fromEntries(withPlaceholders) }
 }
 

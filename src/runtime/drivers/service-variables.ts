@@ -1,6 +1,8 @@
 import { totalmem } from 'node:os'
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
+import { ownValue } from '../../base/json/own-value.ts'
+import { secretReference } from '../../base/text/variables.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 import { expandPlaceholders, expandUses, expandVolumes, type Placeholders } from './placeholders.ts'
 import { javaOptions } from './java-options.ts'
@@ -9,7 +11,7 @@ import { javaOptions } from './java-options.ts'
  * Returns the environment variables that a service's manifest and deployment set. The deployment overrides `env`, which overrides `exec.env`
  * or `container.env`. The variables in `container.envSecret` have the lowest precedence.
  * The deployment's values are plain text except for `{uses:…}` and `{volume:…}`, because they come from shells and files that know nothing about
- * the other placeholders.
+ * the other placeholders. The one exception is {@link secretReference}.
  * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a placeholder has no value, or a variable contains a null character
  */
 export function serviceVariables(spec: ServiceSpec, values: Placeholders): Record<string, string> {
@@ -24,9 +26,10 @@ export function serviceVariables(spec: ServiceSpec, values: Placeholders): Recor
   const expanded = [...ofManifest]
     .filter(([name]) => !Object.hasOwn(env, name))
     .map(([name, { text, where }]) => [name, expandPlaceholders(text, values, where)] as const)
-  const own = withSource('env', env).map(
-    ([name, { text, where }]) => [name, expandUses(expandVolumes(text, values), values.uses, where)] as const,
-  )
+  const own = withSource('env', env).map(([name, { text, where }]) => {
+    const secret = text === secretReference(name) ? ownValue(spec.secrets, name) : undefined
+    return [name, secret ?? expandUses(expandVolumes(text, values), values.uses, where)] as const
+  })
   const ofSecret = secretVariables(spec)
   // The coordinator has left out the other names that the service sets itself.
   const ofProject = Object.entries(spec.projectEnv ?? {}).filter(([name]) => !Object.hasOwn(ofSecret, name))

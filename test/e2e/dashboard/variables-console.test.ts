@@ -82,6 +82,8 @@ test('a member edits variables and opens consoles', { skip }, async (t) => {
     assert.equal(JSON.parse(await run('history', 'shop-web', '-o', 'json')).length, 2)
     await page.getByLabel('Name', { exact: true }).fill('MAIL_TOKEN')
     await page.getByLabel('Value', { exact: true }).fill('from-the-form\n')
+    const isMasked = "getComputedStyle(document.querySelector('.variables-add textarea')).webkitTextSecurity === 'disc'"
+    assert.ok(await page.evaluate(isMasked), "a secret's field does not show what is typed")
     await click('Add and redeploy')
     await row('MAIL_TOKEN').getByText('secret shop/MAIL_TOKEN').waitFor()
     assert.equal(

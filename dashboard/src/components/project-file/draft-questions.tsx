@@ -71,11 +71,12 @@ export async function saveAnswers(project: string, fields: readonly Field[]): Pr
 }
 
 export function DraftQuestions(props: { fields: readonly Field[]; onChange: (name: string, text: string) => void }) {
-  return props.fields.map(({ name, label, description, text }) => (
+  return props.fields.map(({ name, kind, label, description, text }) => (
     <Textarea
       key={name}
       label={escapeInvisible(label)}
       description={description && escapeInvisible(description)}
+      classNames={{ input: kind === 'variable' ? '' : 'secret-input' }}
       rows={text.includes('\n') ? 4 : 1}
       spellCheck={false}
       autoCapitalize="none"

@@ -50,7 +50,14 @@ export function SetSecretButton(props: { name: string; isNew?: boolean; supplied
             data-autofocus
           />
         )}
-        <Textarea label="New value" ref={field} spellCheck={false} autoComplete="off" data-autofocus />
+        <Textarea
+          label="New value"
+          classNames={{ input: 'secret-input' }}
+          ref={field}
+          spellCheck={false}
+          autoComplete="off"
+          data-autofocus
+        />
         {isNew && current && <p className="note note-warn">This secret exists. Saving replaces its value.</p>}
         <p>
           {users

@@ -49,6 +49,7 @@ function useFields(editing: Editing, row?: Variable) {
         )}
         <Textarea
           label={row?.is_secret ? 'New value' : 'Value'}
+          classNames={{ input: isSecret ? 'secret-input' : '' }}
           rows={row || value.includes('\n') ? 4 : 1}
           value={typed.value ?? value}
           onChange={(event) => setTyped({ ...typed, value: event.currentTarget.value })}

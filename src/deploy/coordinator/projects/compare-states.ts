@@ -65,11 +65,12 @@ export function compareStates(current: ProjectState, next: ProjectState, context
   return takenBackFirst(rows)
 }
 
-/** Only operators can change these variables, and they may read the values. */
+/** Only operators can change these variables, and they may read the values, except that of a variable which becomes a secret. */
 function compareVariables(current: ProjectState, next: ProjectState, context: ComparisonContext): ComparisonRow[] {
+  const secrets = [...current.variables, ...next.variables].flatMap(({ name, secret }) => (secret ? name : []))
   const textOf = ({ name, value }: StoredVariable): string | undefined => {
     if (value === undefined) return '(secret)'
-    return looksLikeSecret(name, value) ? '(hidden)' : shorten(value)
+    return secrets.includes(name) || looksLikeSecret(name, value) ? '(hidden)' : shorten(value)
   }
 
   const rows: ComparisonRow[] = []

@@ -5,6 +5,7 @@ import type { Deployment } from '../../contract/deployment.ts'
 import type { ProjectRequest, RequestedService, RollbackChoice } from '../../contract/project.ts'
 import { codeOf } from '../../plan/data-history.ts'
 import { deploymentOf } from '../../plan/index.ts'
+import { withLaterSecrets } from '../../plan/secret-variables.ts'
 import { isSameApartFromSecretValues } from '../next-deployment.ts'
 import type { ProjectNeeds } from './project-needs.ts'
 import { plansOf } from './project-services.ts'
@@ -28,8 +29,11 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
     const plan = state.plan(service)
     return plan && deploymentOf(plan)
   }
+  const specified = target.deployments.map((deployment) => withSecretsSince(needs, project, target.number, deployment))
+  const hasNewSecrets = specified.some((deployment) => !target.deployments.includes(deployment))
+
   // A one-off job would run again, and a service that had already left the file need not return.
-  const deployments = target.deployments.flatMap((deployment) => {
+  const deployments = specified.flatMap((deployment) => {
     const current = currentOf(deployment.service)
     if (target.unlisted.includes(deployment.service)) return current ?? []
     return deployment.job?.kind === 'once' && current?.job?.kind === 'once'
@@ -106,7 +110,8 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
     prune: mayPrune(rights),
     file: target.file,
     source: target.source,
-    rehearsed: target.rehearsed,
+    // The record of its rehearsal has the plain values.
+    rehearsed: hasNewSecrets ? undefined : target.rehearsed,
     reason: `rollback to revision ${target.number}`,
     rollback: {
       to: target.number,
@@ -122,6 +127,24 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
       ),
     },
   }
+}
+
+/** Gives a deployment the secrets that its variables have become since a revision. */
+export function withSecretsSince(
+  { state, records, artifacts }: ProjectNeeds,
+  project: string,
+  number: number,
+  earlier: Deployment,
+): Deployment {
+  const plan = state.plan(earlier.service)
+  const later = records
+    .revisions(project)
+    .filter((revision) => revision.number > number && revision.state === 'succeeded')
+    .flatMap(({ deployments, replaced }) => [...deployments, ...(replaced?.deployment ? [replaced.deployment] : [])])
+    .filter(({ service }) => service === earlier.service)
+
+  const current = plan ? [deploymentOf(plan)] : []
+  return withLaterSecrets(earlier, [...current, ...later], ({ artifact }) => artifacts.get(artifact)?.manifest)
 }
 
 /** Copies follow the cluster, not a revision. They are part of a server's bundle, so its other settings stay too. */

@@ -5,11 +5,12 @@ import { isVersion, type ProjectRequest, type RollbackChoice } from '../../contr
 import type { SecretValue } from '../../contract/secrets.ts'
 import { findSharedSecret, variablesRequest } from '../variables/change-variables.ts'
 import { storedVariables } from '../variables/stored-variables.ts'
+import { changedVariables } from './compare-states.ts'
 import type { ProjectNeeds } from './project-needs.ts'
 import { currentState, deploymentIn } from './project-state.ts'
 import type { Revision } from './project-store.ts'
 import { kindOf } from './revisions.ts'
-import { requestFor, rollbackRequest, withCurrentCopies } from './rollback-request.ts'
+import { requestFor, rollbackRequest, withCurrentCopies, withSecretsSince } from './rollback-request.ts'
 import { undoVerdict } from '../../contract/undo-verdict.ts'
 import { effectsToUndo } from '../undo/revision-effects.ts'
 
@@ -56,8 +57,7 @@ function reversalOf(needs: ProjectNeeds, caller: Caller, undone: Revision): Proj
   if (!replaced.variables)
     throw cannotUndo(project, number, 'what it replaced was not recorded. Set the previous values yourself')
 
-  const variables = previousVariables(needs, project, undone)
-  const secretValues = previousSecrets(needs, project, undone)
+  const { variables, secretValues } = previousValues(needs, project, undone)
   const shared = findSharedSecret(needs, project, secretValues)
   if (shared) {
     const fix = `Set the previous value with p2p secrets set ${shared.name}`
@@ -98,8 +98,46 @@ function previousService(
 
   // As in a rollback of the service, scaling and moves stay.
   const { count, placement, isStopped } = current
-  const request = requestFor({ ...withCurrentCopies(previous, current), count, placement })
+  const withSecrets = withSecretsSince(needs, project, number, previous)
+  const request = requestFor({ ...withCurrentCopies(withSecrets, current), count, placement })
   return { service, request: { ...request, isComplete: true, rollback: { secretVersions: {}, isStopped } } }
+}
+
+/** A variable that has become a secret stays one, so its previous value returns as the value of that secret. */
+function previousValues(
+  needs: ProjectNeeds,
+  project: string,
+  undone: Revision,
+): { variables: StoredVariable[]; secretValues: SecretValue[] } {
+  const current = storedVariables(needs, project)
+  const { removedSecrets = {} } = needs.records.get(project)
+  const values = new Map(previousSecrets(needs, project, undone).map(({ name, value }) => [name, value]))
+
+  const staying: string[] = []
+  const variables = previousVariables(needs, project, undone).map((variable): StoredVariable => {
+    const { value, ...rest } = variable
+    const secret = `${project}/${variable.name}`
+    const now = current.find((each) => each.secret === secret)
+    const isRestored = Object.hasOwn(undone.replaced?.variables ?? {}, variable.name)
+    if (!value || !isRestored || !(now ?? Object.hasOwn(removedSecrets, secret))) return variable
+
+    values.set(secret, value)
+    if (!now || !needs.secrets.isLatest(secret, value)) return { ...rest, secret }
+    staying.push(variable.name)
+    return now
+  })
+
+  const secretValues = [...values].map(([name, value]) => ({ name, value }))
+  const changesSecret = secretValues.some(({ name, value }) => !needs.secrets.isLatest(name, value))
+  if (staying.length > 0 && !changesSecret && changedVariables(current, variables).length === 0) {
+    const fix = `To get a plain variable, first run: p2p env unset ${project} ${staying.join(' ')}`
+    throw cannotUndo(
+      project,
+      undone.number,
+      `it has only made ${staying.join(', ')} secret, and a secret stays one. ${fix}`,
+    )
+  }
+  return { variables, secretValues }
 }
 
 function previousVariables(needs: ProjectNeeds, project: string, { number, replaced }: Revision): StoredVariable[] {

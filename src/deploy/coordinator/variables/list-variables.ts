@@ -4,6 +4,7 @@ import type { Manifest } from '../../../service/index.ts'
 import type { Deployment } from '../../contract/deployment.ts'
 import type { ListedVariable, ProjectVariables, StoredVariable } from '../../contract/project-variables.ts'
 import { deploymentOf } from '../../plan/index.ts'
+import { secretBehind } from '../../plan/secret-variables.ts'
 import type { ProjectNeeds } from '../projects/project-needs.ts'
 import { plansOf } from '../projects/project-services.ts'
 import { runningRevision, settledDeployment } from '../projects/revisions.ts'
@@ -19,6 +20,10 @@ export function listVariables(needs: ProjectNeeds, project: string): ReturnType<
   const own = storedVariables(needs, project)
   const stored = [...rowsOf(own, 'project'), ...rowsOf(sharedVariables(needs, project, own), 'previews')]
   const wanted = variableSetOf(needs, project)
+  const { removedSecrets = {} } = records.get(project)
+  const hasBeenSecret = (name: string): boolean =>
+    Object.hasOwn(wanted.secrets, name) ||
+    (!Object.hasOwn(wanted.env, name) && Object.hasOwn(removedSecrets, `${project}/${name}`))
   const others = new Map<string, ListedVariable>()
   const plans = plansOf(project, state.plans())
   const { basedOn, number = 0 } = runningRevision(records.revisions(project), plans)?.revision ?? {}
@@ -46,7 +51,10 @@ export function listVariables(needs: ProjectNeeds, project: string): ReturnType<
       } else if (found?.source === 'file' || found?.source === 'service') row.overriddenIn.push(service)
       else if (due.has(row.name)) row.pendingIn.push(service)
     }
-    for (const [name, value] of values) {
+    for (const [name, found] of values) {
+      // A service that has not restarted yet still has the plain value of a variable that has become a secret.
+      const isNowSecret = found.source === 'project' && !found.isSecret && hasBeenSecret(name)
+      const value = isNowSecret ? { source: found.source, isSecret: true } : found
       const key = JSON.stringify([name, value])
       const services = [...(others.get(key)?.services ?? []), service]
       others.set(key, { name, ...value, services, ...(value.source === 'project' && { isOutdated: true }) })
@@ -104,7 +112,9 @@ function valuesOf(
     if (!ofCompose.includes(name)) setSecret(name, 'project', secret)
   for (const [name, value] of Object.entries(env)) {
     const isFiled = !container?.compose && filed.some((each) => each.service === service && each.env?.[name] === value)
-    setPlain(name, isFiled ? 'file' : 'service', value)
+    const secret = secretBehind(deployment, name)
+    if (secret === undefined) setPlain(name, isFiled ? 'file' : 'service', value)
+    else setSecret(name, isFiled ? 'file' : 'service', secret)
   }
   return values
 }

@@ -63,7 +63,7 @@ async function main(t: Cleanup, rounds: number, count: number, isSsh: boolean): 
     const response = await ask(api, {
       method: 'POST',
       path: '/api/repos',
-      body: { ...access, project, branch: 'main' },
+      body: { ...access, project, branch: 'main', without_sandbox: true },
     })
     const connected = JSON.parse((await response.toArray()).join('')) as ApiResult<'POST /api/repos'>
     const key = connected.repository.deploy_key

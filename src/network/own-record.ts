@@ -33,6 +33,7 @@ export type RecordPatch = Partial<
     | 'nodejs'
     | 'installedNodejs'
     | 'runtimes'
+    | 'lacksSandbox'
     | 'servers'
     | 'features'
     | 'certificateSerial'

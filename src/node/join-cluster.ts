@@ -24,7 +24,7 @@ import { LazyCoordination } from './control/lazy-coordination.ts'
 import type { ComponentStack } from './lifecycle.ts'
 import type { NodeStorage } from './open-storage.ts'
 import { nodeLabels, startEngine } from './services/engine.ts'
-import { type ContainerEngine, installedRuntimes, WriteWatch } from '../runtime/index.ts'
+import { type ContainerEngine, installedRuntimes, systemTools, WriteWatch } from '../runtime/index.ts'
 import { installedServers } from '../databases/agent/installed-servers.ts'
 import type { NodeOptions } from './options.ts'
 import type { MachineFacts } from './system/machine-facts.ts'
@@ -145,7 +145,12 @@ export async function joinCluster(
   const host = createMachineFacts()
   const addresses = (): string[] => advertisedAddresses(config, transport.address().port)
   const signer = createRecordSigner(credentials)
-  const [runtimes, databases, garage] = await Promise.all([installedRuntimes(), installedServers(), installedGarage()])
+  const [runtimes, databases, garage, { bwrap }] = await Promise.all([
+    installedRuntimes(),
+    installedServers(),
+    installedGarage(),
+    systemTools(),
+  ])
   const servers = [...databases, ...garage]
   let methodPriority: MethodPriority = () => 0
   const gossip = createGossip(
@@ -176,6 +181,7 @@ export async function joinCluster(
         nodejs: process.versions.node,
         ...(!installedNodejs().isRunning && { installedNodejs: installedNodejs().version }),
         runtimes,
+        ...(bwrap === undefined && { lacksSandbox: true }),
         servers,
       },
       seeds: trust.coordinators,

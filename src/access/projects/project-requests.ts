@@ -65,7 +65,7 @@ export function projectRequests(needs: ProjectRequestNeeds) {
     project: string,
     rights: Rights,
     preview?: ProjectRequest['preview'],
-  ): Pick<ProjectRequest, 'project' | 'rights' | 'isAgent' | 'precedesDeploy'> {
+  ): Pick<ProjectRequest, 'project' | 'rights' | 'isAgent' | 'precedesDeploy' | 'isFromDeployer'> {
     const { isAgent } = rights
     if (!preview) {
       rights.own().requireProject(project, projects().servicesOf(project))
@@ -81,8 +81,15 @@ export function projectRequests(needs: ProjectRequestNeeds) {
       .some((settings) => settings.project === preview.project)
     if (preview.isRehearsal && !isAllowed && !isAgent && !precedesDeploy)
       rights.own().requireProject(preview.project, projects().servicesOf(preview.project))
+    const isFromDeployer = !isAgent && (precedesDeploy || rights.own().hasProject(preview.project))
     // A preview has the same limits whoever deploys it. `confine` completes them.
-    return { project, isAgent, precedesDeploy, rights: { services: [], expectedProjects: expectedProjects(needs) } }
+    return {
+      project,
+      isAgent,
+      precedesDeploy,
+      isFromDeployer,
+      rights: { services: [], expectedProjects: expectedProjects(needs) },
+    }
   }
 
   function requestOf(project: string, body: Internal<typeof PROJECT_REQUEST>, rights: Rights): ProjectRequest {

@@ -64,7 +64,8 @@ export function registerPreviewRoutes(app: App, needs: RouteNeeds): void {
       const { params, body, caller } = request
       const settings = { ...params, ...toCamelCase(body) }
       const seed = body.seed === undefined ? [] : [`seeded from ${body.seed}`]
-      request.actNote = [...body.hosts, body.is_public ? 'public' : 'with a login', ...seed].join(', ')
+      const risks = body.without_sandbox ? ['without a sandbox'] : []
+      request.actNote = [...body.hosts, body.is_public ? 'public' : 'with a login', ...seed, ...risks].join(', ')
       await previews().allow(settings, principalLabel(caller))
       return toSnakeCase(settings)
     },

@@ -83,7 +83,7 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
       const settings = rights.isAdmin ? body : { ...body, project: ownersProject(rights, body) }
       const connected = await repositories().add(toCamelCase(settings), principalLabel(caller), !rights.isAdmin)
       const { name, url, branch } = connected.repository
-      request.actNote = `${name} from ${branch} of ${url}`
+      request.actNote = `${name} from ${branch} of ${url}${body.without_sandbox ? ', without a sandbox' : ''}`
       return { ...toSnakeCase(connected), repository: shown(connected.repository, rights.own()) }
     },
   })

@@ -175,6 +175,8 @@ export interface NodeRecord {
   installedNodejs?: string | undefined
   /** The versions of `node`, `python`, `php`, `ruby` and `go` that the node had when it started, or `unknown`. */
   runtimes?: Record<string, string> | undefined
+  /** Set if the node runs programs and builds without a sandbox. Releases before 4.0 do not say. */
+  lacksSandbox?: true | undefined
   /** The database servers that were installed when the node started, such as `postgres:17.2`. */
   servers?: string[] | undefined
   certificateSerial: string

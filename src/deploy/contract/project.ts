@@ -69,6 +69,8 @@ export interface ProjectRequest extends Omit<SentRequest, 'services'> {
   }
   /** Set for the rehearsal of a deploy that its sender may make. It shares production's build caches. */
   precedesDeploy?: boolean
+  /** Set for a preview whose sender may also deploy the project itself. */
+  isFromDeployer?: boolean
   /** The agent whose proposal a user has approved. */
   proposedBy?: string
   /** Set if an agent sent the request. */

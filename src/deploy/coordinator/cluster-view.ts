@@ -63,6 +63,7 @@ export class ClusterView {
         ...(paths && { paths }),
         ...(platform !== undefined && { platform }),
         ...(runtimes && { runtimes }),
+        ...(record.lacksSandbox && { lacksSandbox: true }),
         ...(record.isRestarting && { isRestarting: true }),
         ...((hasOlderCoordinator || !takesLargePlans(record)) && { needsSmallPlan: true }),
         ...(planFailure !== undefined && { planFailure }),

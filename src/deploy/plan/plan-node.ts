@@ -19,6 +19,7 @@ export interface PlanNode {
   platform?: string | undefined
   /** The versions that were installed when the node started. */
   runtimes?: Readonly<Record<string, string>> | undefined
+  lacksSandbox?: true
   status: MemberStatus
   /** Set if the node has left only to restart its process, so its services still run. */
   isRestarting?: true

@@ -8,7 +8,6 @@ import { runPushJob } from '../../pushes/coordinator/jobs/push-job.ts'
 import type { GatewayControl } from '../gateway/gateway-control.ts'
 import { dashboardOrigin, httpsPortOf } from '../../gateway/index.ts'
 import { diskFacts, systemClock as clock, systemRandom as random } from '../../platform/index.ts'
-import { systemTools } from '../../runtime/index.ts'
 import type { ExternalHosts } from '../../base/net/external-hosts.ts'
 import type { Finding } from '../../telemetry/contract/problem.ts'
 import { formatHostPort } from '../../transport/index.ts'
@@ -81,7 +80,8 @@ export function createRepositories(
       const [gateway] = gateways.gateways()
       return `https://${host.replace(/(?=\/|$)/, gateway ? httpsPortOf(gateway) : '')}`
     },
-    hasSandbox: async () => (await systemTools()).bwrap !== undefined,
+    nodes: () =>
+      node.gossip.members().map(({ status, record: { nodeId, lacksSandbox } }) => ({ nodeId, status, lacksSandbox })),
   })
   return { repositories, findings: () => repositoryProblems(repositories, clock.wallMs()) }
 }

@@ -34,6 +34,7 @@ export const ALLOW_PREVIEWS = z.strictObject({
     'Maximum memory of each instance',
   ),
   seed: describe(PROJECT_NAME.optional(), 'The project whose latest backup fills a new preview'),
+  without_sandbox: describe(z.boolean().optional(), 'Accept that they run although a node has no sandbox'),
 })
 
 export const PREVIEW_SETTINGS = z
@@ -46,6 +47,7 @@ export const PREVIEW_SETTINGS = z
     instances: describe(z.int().optional(), 'Absent before 3.11, like `memory_mb`'),
     memory_mb: z.int().optional(),
     seed: z.string().optional(),
+    without_sandbox: z.boolean().optional(),
   })
   .register(SCHEMA_DOCS, { id: 'PreviewSettings' })
 

@@ -45,6 +45,10 @@ const SETTINGS = z.strictObject({
       .optional(),
     "A push waits until the commit's checks with these names have passed. `*` matches any text",
   ),
+  without_sandbox: describe(
+    z.boolean().optional(),
+    'Deploy pushes although a node has no sandbox. Only an admin can set it',
+  ),
 })
 
 export const REPOSITORY_REQUEST = SETTINGS.extend({

@@ -197,6 +197,7 @@ test('an owner needs no admin, and reaches neither another project nor the clust
       `${chat}/moved.git`,
     ])
       assert.match(await add(url), /^[1-9].*only an admin can/is, url)
+    assert.match(await add(`${forge.url}/team/blog.git`, ' --without-sandbox'), /^[1-9].*Only an admin can accept/s)
     for (const url of [`file://${cwd}/blog`, `${cwd}/blog`])
       assert.match(await add(url), /^[1-9].*URL is not valid/s, url)
     assert.match(await add(`${forge.url}/team/blog.git`, ` --token --forge-url ${inside}`), /^[1-9]/)

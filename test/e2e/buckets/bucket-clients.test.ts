@@ -181,7 +181,7 @@ test('apps and their visitors use a bucket', { skip }, async (t) => {
   })
 
   await t.test('a preview gets an empty bucket without a login, whose key does not open production', async () => {
-    await run('previews', 'allow', 'shop', '--hosts', '*.preview.localhost')
+    await run('previews', 'allow', 'shop', '--hosts', '*.preview.localhost', '--without-sandbox')
     const services = {
       files: { hosts: ['{preview}-files.preview.localhost'] },
       web: { hosts: ['{preview}.preview.localhost'], s3: 'files.local' },

@@ -195,7 +195,7 @@ test('a node builds a project from its source', async (t) => {
     const build = { command: `${wait} && mkdir dist && cp page.html dist/index.html`, label: { node: 'builder' } }
     const services = { site: { path: 'site', build, grant: ['net'], 'healthy-for': '0s' } }
     writeFileSync(join(folder, 'p2p.branch.yaml'), stringify({ name: 'shop', services, environments: { preview: {} } }))
-    await run('previews', 'allow', 'shop')
+    await run('previews', 'allow', 'shop', '--without-sandbox')
     const deployed = run('deploy', 'shop/p2p.branch.yaml', '--preview', 'slow')
     const interrupted = once((await request)[1] as ServerResponse, 'close')
     const ofProduction = await begin()

@@ -91,7 +91,7 @@ test('an agent rehearses, and reaches only what is its own', { skip }, async (t)
   await t.test('it needs previews to be allowed, but no host for them', async () => {
     assert.match(await call('request'), /^failed .*Call try first/s)
     assert.match(await call('try'), /^failed .*p2p previews allow shop$/ms)
-    await run('previews', 'allow', 'shop')
+    await run('previews', 'allow', 'shop', '--without-sandbox')
   })
 
   await t.test('a failed rehearsal stays to be examined, until the next one passes', async () => {
@@ -142,7 +142,7 @@ test('an agent rehearses, and reaches only what is its own', { skip }, async (t)
   })
 
   await t.test("its own preview is open to it, but not production or a user's preview", async () => {
-    await run('previews', 'allow', 'shop', '--hosts', '*.shop.example')
+    await run('previews', 'allow', 'shop', '--hosts', '*.shop.example', '--without-sandbox')
     assert.match(await call('deploy', { preview: 'mine' }), /^ok /)
     const signIn = { preview: 'shop-preview-mine', method: 'POST', url: '/sign-in', form: { user: 'bo' } }
     assert.match(await call('request', signIn), /^ok .*GET https:\/\/mine\.shop\.example\/notes: 200/s)

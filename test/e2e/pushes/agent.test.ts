@@ -46,7 +46,7 @@ test('an agent ships through previews and proposals', async (t) => {
     )
   await run('login', '--credential-file', cluster.operatorFile, cluster.url)
   await run('gateways', 'add', 'coordinator-1', '--http-port', String(port), '--https-port', String(await freePort()))
-  await run(...'previews allow shop --hosts *.shop.example --public --seed shop'.split(' '))
+  await run(...'previews allow shop --hosts *.shop.example --public --seed shop --without-sandbox'.split(' '))
   const configured = (await json('mcp', '--print', 'config')).mcpServers.p2p.env as Record<string, string>
   const variablesFor = async (line: string) => ({
     ...configured,

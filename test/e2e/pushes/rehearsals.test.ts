@@ -132,7 +132,7 @@ test('a rehearsal is honest, and leaves nothing behind', { skip }, (t) =>
         assert.match(stderr, /are not allowed|cannot deploy the project/)
       }
 
-      await run('previews', 'allow', 'shop')
+      await run('previews', 'allow', 'shop', '--without-sandbox')
       for (const env of tokens) assert.equal((await site.attempt([], env)).verdict, 'passed')
       await run('previews', 'disallow', 'shop')
     })

@@ -56,7 +56,7 @@ export async function startTwoProjects(t: TestContext, env: Record<string, strin
   }
   for (const name of ['shop', MARKER]) {
     await send(admin, 'PUT', `/api/secrets/${name}%2F${name}-key`, { value: `secret-of-${name}` })
-    await send(admin, 'PUT', `/api/previews/${name}`, { hosts: [`*.${name}.localhost`] })
+    await send(admin, 'PUT', `/api/previews/${name}`, { hosts: [`*.${name}.localhost`], without_sandbox: true })
     await write(name, name === MARKER ? { uses: { shop: 'shop-web:http' } } : {})
     await run('deploy', name)
   }

@@ -95,7 +95,7 @@ scenario(
     writeFileSync(join(cluster.cwd, 'shop/app.txt'), '')
     writeFileSync(join(cluster.cwd, 'shop/p2p.yaml'), fileOf(project))
     assert.equal((await run('deploy', 'shop', '--healthy-for', '1s')).match(/See: p2p nodes check/g)?.length, 1)
-    await run('previews', 'allow', 'shop', '--hosts', '*.shop.example')
+    await run('previews', 'allow', 'shop', '--hosts', '*.shop.example', '--without-sandbox')
     if (project.hasPreview) await run('deploy', 'shop', '--preview', 'cart', '--healthy-for', '1s')
     await run('exec', 'shop-web', '--', 'sh', '-c', 'echo kept >"$FILES/upload"')
     await run('db', 'shell', 'shop-db', '--', 'SET', 'order', 'kept')

@@ -172,7 +172,7 @@ async function simulate(previewsMax = 100) {
       publicUrl: () => 'https://cluster.example',
       hostUrl: (host) => `https://${host}`,
       proposalDefaults: () => ({}),
-      hasSandbox: async () => true,
+      nodes: () => [],
     })
   let leader = create()
   await leader.start()

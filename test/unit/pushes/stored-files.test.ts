@@ -103,7 +103,7 @@ function simulate() {
       proposalDefaults: () => ({}),
       publicUrl: () => '',
       hostUrl: () => '',
-      hasSandbox: async () => true,
+      nodes: () => [],
     })
   const world = { clock, store, deploys, revisions, passed, deploy, create, head: '#0', leader: create() }
   return world

@@ -81,6 +81,7 @@ function settingsText({
   seed,
   instances,
   memory_mb: memoryMb,
+  without_sandbox: withoutSandbox,
 }: ApiPreviewSettings): string {
   const parts = [
     `up to ${max}`,
@@ -90,6 +91,7 @@ function settingsText({
       : []),
     `removed ${spanText(expireMs)} after their last deploy`,
     ...(seed === undefined ? [] : [`seeded from the latest backup of ${seed}`]),
+    ...(withoutSandbox ? ['even without a sandbox'] : []),
   ]
   return `Previews of ${project} are allowed: ${parts.join(', ')}`
 }
@@ -111,13 +113,23 @@ const allowCommand = (command: Command) =>
     .option('--memory <MB>', 'maximum memory of each instance (default: 1024)', wholeNumber(16, 1_048_576))
     .option('--expire <duration>', 'remove a preview this long after its last deploy (default: 7d)', lifetime)
     .option('--seed <project>', "fill a new preview with the data of this project's latest backup")
+    .option('--without-sandbox', "run them even if a node has no sandbox, so that their code can read that node's keys")
 
 /** `p2p previews allow PROJECT` */
 async function allow(cli: CliContext, project: string, flags: FlagsOf<typeof allowCommand>): Promise<void> {
   const session = await connect(cli, flags)
   const before = await requirePreviews(session)
   const { hosts = [], max, expire, seed, instances, memory } = flags
-  const body = { hosts, is_public: flags.public, max, expire_ms: expire, seed, instances, memory_mb: memory }
+  const body = {
+    hosts,
+    is_public: flags.public,
+    max,
+    expire_ms: expire,
+    seed,
+    instances,
+    memory_mb: memory,
+    without_sandbox: flags.withoutSandbox,
+  }
   const settings = await session.call('PUT /api/previews/{project}', { params: { project }, body })
   const exposed = [`the secrets under ${previewPrefixOf(project)}/`, ...(seed ? [`the data of ${seed}`] : [])]
   cli.stderr.write(`${plain(settingsText(settings))}\n`)

@@ -98,6 +98,8 @@ function problemLines(repository: Repository): string[] {
     error,
     error && key && `its deploy key is ${key}`,
     repository.replaced_by,
+    repository.without_sandbox &&
+      'its pushes run even without a sandbox. To end that, repeat p2p repos add with --require-sandbox',
     repository.stored_file?.has_draft &&
       !last?.is_draft &&
       `its stored file has a draft. See it with: p2p repos file ${name}`,
@@ -138,6 +140,11 @@ const addCommand = (command: Command) =>
       .option('--wait-for-checks', 'deploy a commit only after its checks on GitHub, GitLab or Gitea have passed')
       .option('--no-wait-for-checks', 'deploy without waiting for checks')
       .option('--check <name>', 'wait only for this check; * matches any text (repeatable)', collect)
+      .option(
+        '--without-sandbox',
+        "deploy pushes even if a node has no sandbox, so that a commit can read that node's keys",
+      )
+      .addOption(new Option('--require-sandbox', 'take --without-sandbox back').conflicts('withoutSandbox'))
       .option('--token', 'read an access token from a prompt or stdin, for HTTPS, commit statuses and checks')
       .option('--forge-url <url>', "the forge's web address, if the repository's URL does not show it")
       .option('--host-key <fingerprint>', 'accept only this key of the SSH server (SHA256:…)')
@@ -161,6 +168,7 @@ async function add(cli: CliContext, url: string, flags: FlagsOf<typeof addComman
     previews,
     checks,
     token,
+    without_sandbox: flags.requireSandbox ? false : flags.withoutSandbox,
     switch_branch: flags.switchBranch,
     forge_url: forgeUrl,
     host_key: hostKey,

@@ -10,6 +10,7 @@ import type { PackedPush, PushResult } from '../../contract/push-result.ts'
 import { needsRehearsal } from '../../contract/needs-rehearsal.ts'
 import type { PushClientInput } from '../../contract/repository.ts'
 import type { FileReport } from '../../contract/stored-file.ts'
+import { pushRefusal } from '../../plan/missing-sandbox.ts'
 import type { AttemptResult, Push } from '../../plan/pushes.ts'
 import { chooseCode, type CodeChoice, codeRevision, withdrawnFileRevision } from '../../plan/running-code.ts'
 import { filesFor, isOnlyProposed, withProposal, withReview } from '../../plan/stored-file.ts'
@@ -49,6 +50,10 @@ export class PushAttempt {
 
   /** @returns what to plan, or the attempt's result if there is nothing to plan */
   async pack(): Promise<ReviewInput | AttemptResult> {
+    // The settings of previews decide for their branches.
+    const refusal = this.#preview ? undefined : pushRefusal(this.#watched.needs.nodes(), this.#watched.record())
+    if (refusal !== undefined) return this.#fail(refusal)
+
     const { branch, commit: head } = this.#push
     const code = this.#code
     const commit = code.kind === 'running' ? code.commit : head
@@ -294,6 +299,10 @@ export class PushAttempt {
   #cannotKeep(cause: string): AttemptResult {
     const { project, branch } = this.#push
     const message = `The file cannot be deployed with the code that ${project} runs, because ${cause}. Push that code first, or replace it with the newest commit of ${branch}: p2p repos file ${project} --set FILE --head`
+    return this.#fail(message)
+  }
+
+  #fail(message: string): AttemptResult {
     this.#log.write(`error: ${message}`)
     return { state: 'failed', message }
   }

@@ -28,6 +28,7 @@ import type { ProjectErasureNeeds } from '../../../deploy/coordinator/deletion/p
 import { PreviewRemoval } from './preview-removal.ts'
 import type { PreviewRecord, PreviewStore } from './preview-store.ts'
 import type { ArtifactStore } from '../../../bundles/index.ts'
+import { previewRefusal } from '../../plan/missing-sandbox.ts'
 
 /** How often previews are checked for expiry, and a removal that had to wait is continued. */
 const CHECK_MS = 5_000
@@ -47,6 +48,7 @@ interface Purpose {
   isAgent?: boolean | undefined
   isRehearsal?: boolean | undefined
   rehearsalId?: string | undefined
+  isFromDeployer?: boolean | undefined
 }
 
 /** Decides which previews may exist, and seeds, expires and removes them. Their deploys are those of any project. */
@@ -124,9 +126,9 @@ export class StoredPreviews implements Previews {
 
   /** Records a preview just before its deploy changes anything. @throws {DeployError} like {@link confine} */
   async admit(request: ProjectRequest, by: string): Promise<void> {
-    const { project, preview, isAgent, confinement } = request
+    const { project, preview, isAgent, isFromDeployer, confinement } = request
     const rehearsal = confinement?.rehearsedHosts && { hosts: confinement.rehearsedHosts, id: preview?.rehearsalId }
-    if (preview) await this.#renew(preview.project, preview.name, by, { isAgent, rehearsal })
+    if (preview) await this.#renew(preview.project, preview.name, by, { isAgent, isFromDeployer, rehearsal })
     else this.#requireOrdinary(project)
   }
 
@@ -156,6 +158,7 @@ export class StoredPreviews implements Previews {
       isBucket: (artifact) => this.#needs.artifacts.get(artifact)?.manifest.managedBucket !== undefined,
       settings: this.#check(preview.project, preview.name, {
         isAgent: request.isAgent,
+        isFromDeployer: request.isFromDeployer,
         isRehearsal: request.preview?.isRehearsal,
         rehearsalId: request.preview?.rehearsalId,
       }),
@@ -218,6 +221,7 @@ export class StoredPreviews implements Previews {
     const { isAgent, isRehearsal = false, rehearsalId } = purpose
     const { records, state, secrets, projects, reconciler } = this.#needs
     const settings = this.#settingsFor(project, purpose)
+    this.#requireSandbox(settings, purpose)
     // Any coordinator may have to take over.
     const outdated = reconciler
       .planNodes()
@@ -263,6 +267,14 @@ export class StoredPreviews implements Previews {
     return settings
   }
 
+  /** Whoever may deploy the project can already run code on its nodes, so their rehearsal adds no risk. */
+  #requireSandbox(settings: PreviewSettings, { isRehearsal, isFromDeployer }: Purpose): void {
+    if (isRehearsal && isFromDeployer) return
+
+    const message = previewRefusal(this.#needs.reconciler.planNodes(), settings)
+    if (message !== undefined) throw refusal(message)
+  }
+
   #hasBackup(project: string): boolean {
     const { projects, restores } = this.#needs
     return projects.servicesOf(project).length > 0 && restores.restorePoints(project).length > 0
@@ -277,12 +289,14 @@ export class StoredPreviews implements Previews {
       branch,
       repository,
       isAgent,
+      isFromDeployer,
       rehearsal,
-    }: { branch?: string; repository?: string } & Pick<Purpose, 'isAgent'> & Pick<PreviewRecord, 'rehearsal'>,
+    }: { branch?: string; repository?: string } & Pick<Purpose, 'isAgent' | 'isFromDeployer'> &
+      Pick<PreviewRecord, 'rehearsal'>,
   ): Promise<PreviewRecord> {
     const runsAs = previewProjectOf(project, name)
     return this.#changes.run(async () => {
-      const purpose = { isAgent, isRehearsal: rehearsal !== undefined, rehearsalId: rehearsal?.id }
+      const purpose = { isAgent, isFromDeployer, isRehearsal: rehearsal !== undefined, rehearsalId: rehearsal?.id }
       const { expireMs, seed } = this.#check(project, name, purpose)
       const from = isAgent ? undefined : seed
       const current = this.#previewsOf(project).find((record) => record.name === name)

@@ -43,6 +43,7 @@ import { withTrial } from '../../plan/push-trial.ts'
 import { CLUSTER_LIMITS } from '../../../base/cluster/limits.ts'
 import { type Holding, limitRefusal, type LimitUse } from '../../../base/cluster/limit-use.ts'
 import type { ProjectMembers } from '../../../base/services/project-index.ts'
+import { pushRefusal } from '../../plan/missing-sandbox.ts'
 
 /** Each poll starts git, so many repositories are polled less often. */
 const POLL_GAP_MS = 150
@@ -51,8 +52,6 @@ export interface RepositoriesNeeds extends WatcherNeeds {
   random: Random
   members?: ProjectMembers
   findForge: typeof findForge
-  /** Whether jobs on this node run in a sandbox. */
-  hasSandbox: () => Promise<boolean>
 }
 
 /** The connected repositories. See docs/adr/0049-repositories.md. */
@@ -119,7 +118,7 @@ export class ClusterRepositories implements Repositories, Component {
   }
 
   async add(request: RepositoryRequest, by: string, isOwner = false): Promise<ConnectedRepository> {
-    const { recovery, log, hasSandbox } = this.#needs
+    const { recovery, log, nodes } = this.#needs
     requireConfirmed(recovery, 'No repository can be connected')
     const watcher = await this.#changes.run(async () => {
       const record = await this.#recordOf(request, by, isOwner)
@@ -133,6 +132,7 @@ export class ClusterRepositories implements Repositories, Component {
     // The new settings may fix a push that has failed. The status shows a failure to read the branch.
     await (watcher.pushes.get(branch)?.state === 'failed' ? watcher.redeploy(branch).catch(() => {}) : watcher.poll())
     const allowsPreviews = this.#needs.previews.settings().some((settings) => settings.project === project)
+    const refusal = pushRefusal(nodes(), watcher.record)
     const notes = [
       `Whoever can push to ${branch} now has the rights of a deploy token for ${name}: to run its services with network access, use the secrets under ${name}/, and claim unused hosts outside connected zones and other projects' domains`,
       `A push removes the services that have left the file, and keeps their data. If it needs more rights or would start with empty data, it waits for: p2p repos approve ${name}`,
@@ -150,8 +150,9 @@ export class ClusterRepositories implements Repositories, Component {
       token !== undefined &&
         !forge &&
         'warning: no commit statuses are sent, because no API of GitHub, GitLab, Gitea or Bitbucket Cloud accepted the token. That is normal for a deploy token. If the forge has another address, add --forge-url',
-      !(await hasSandbox()) &&
-        "warning: the leader has no sandbox, so a commit can read that node's files, including the cluster's keys. Run p2p doctor there",
+      refusal !== undefined && `warning: ${refusal}`,
+      watcher.record.withoutSandbox &&
+        "warning: on a node without a sandbox, a commit can read that node's files. On a coordinator, those include the cluster's keys",
     ]
     return {
       repository: this.#statusOf(watcher),
@@ -304,6 +305,9 @@ export class ClusterRepositories implements Repositories, Component {
    * @throws {DeployError}
    */
   async #recordOf(request: RepositoryRequest, by: string, isOwner: boolean): Promise<RepositoryRecord> {
+    if (isOwner && request.withoutSandbox)
+      throw refused('Only an admin can accept pushes without a sandbox. Ask one, or omit --without-sandbox')
+
     const connection = this.#resolveRequest(request, isOwner)
     const { known, name, project, previews, checks, isExternal } = connection
     const isWatched = this.#watchers.has(name)
@@ -339,6 +343,7 @@ export class ClusterRepositories implements Repositories, Component {
       branch,
       previews,
       checks,
+      withoutSandbox: (request.withoutSandbox ?? known?.withoutSandbox) || undefined,
       forge,
       webhookSecret,
       by,
@@ -462,6 +467,7 @@ export class ClusterRepositories implements Repositories, Component {
       path,
       previews,
       checks,
+      withoutSandbox: record.withoutSandbox,
       by,
       statusError,
       state: failure ? 'unreachable' : heads ? 'connected' : 'unknown',

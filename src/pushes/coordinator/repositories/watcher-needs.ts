@@ -16,6 +16,7 @@ import type { ForgeChecks } from './forge-checks.ts'
 import type { listBranches } from './git-remote.ts'
 import type { PushStore } from './push-store.ts'
 import type { RepositoryRecord } from './repository-record.ts'
+import type { SandboxFacts } from '../../plan/missing-sandbox.ts'
 
 export interface WatcherNeeds {
   clock: Clock
@@ -25,6 +26,7 @@ export interface WatcherNeeds {
   projects: Pick<Projects, 'get' | 'revisions' | 'servicesOf' | 'rehearsalStart'>
   operations: Pick<Operations, 'list' | 'get'>
   previews: Pick<Previews, 'list' | 'reserve' | 'remove' | 'settings'>
+  nodes: () => readonly SandboxFacts[]
   external: ExternalHosts
   listBranches: typeof listBranches
   sendCommitStatus: typeof sendCommitStatus

@@ -35,25 +35,25 @@ async function openShop(t: TestContext) {
     run,
     undoRequest,
     /** @param secret the value of OF_FILE, if the file has it under "secrets" */
-    file(env: Record<string, string>, secret?: string): ProjectRequest {
+    file(this: void, env: Record<string, string>, secret?: string): ProjectRequest {
       const request = shop.request({ web: {} })
       const web = request.services[0] ?? assert.fail()
       Object.assign(web.request, { env }, secret && { secrets: { OF_FILE: 'shop-web/of-file' } })
       if (secret) web.secretValues = [{ name: 'shop-web/of-file', value: secret }]
       return request
     },
-    async change(...variables: VariablesChange['variables']): Promise<string> {
+    async change(this: void, ...variables: VariablesChange['variables']): Promise<string> {
       const change = { project: 'shop', rights: 'operator', variables, authorise: () => {} } as const
       const result = await awaited(projects.variables.change(change, 'ada'))
       await shop.ended(result.operation?.id)
       return JSON.stringify(result)
     },
-    seen(): Record<string, string> {
+    seen(this: void): Record<string, string> {
       const spec = shop.specs().find(({ name }) => name === 'shop-web') ?? assert.fail()
       return serviceVariables(spec, PLACEHOLDERS)
     },
     /** Returns everything that a user can read, including the plan of each possible rollback and undo. */
-    async readable(): Promise<string> {
+    async readable(this: void): Promise<string> {
       const revisions = projects.revisions('shop')
       const history = await awaited(orchestrator.history('shop-web'))
       const shown: unknown[] = [revisions, projects.get('shop')?.deploy, shop.leader.operations.list()]

@@ -112,6 +112,7 @@ import { ProjectGrants } from '../../deploy/coordinator/scopes/project-grants.ts
 import { noteEventMethods } from '../../deploy/coordinator/scopes/reported-messaging.ts'
 import { inheritedAccess } from './migrations/0001-inherited-access.ts'
 import { SEPARATE_PROJECTS, separateProjects } from './migrations/0002-separate-projects.ts'
+import { pushesWithoutSandbox } from './migrations/0003-pushes-without-sandbox.ts'
 import { Migrations } from './migrations/migrations.ts'
 import { type TaskCounts, withWaitingTasks } from '../../deploy/coordinator/scopes/waiting-tasks.ts'
 import type { HeldTasks } from '../../tasks/contract/task-holdings.ts'
@@ -564,7 +565,11 @@ export function createDeployCoordinator(
             await callers.load()
             await serviceBackups.load()
             await migrations.load()
-            await migrations.run([inheritedAccess(accessNeeds), separateProjects(accessNeeds)])
+            await migrations.run([
+              inheritedAccess(accessNeeds),
+              separateProjects(accessNeeds),
+              pushesWithoutSandbox(needs),
+            ])
           },
           async takeReport(report, startedAtMs) {
             await reconciler.takeReport(report, startedAtMs)

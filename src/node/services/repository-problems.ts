@@ -9,7 +9,7 @@ const OUTAGE_MS = MINUTE_MS
 
 /** Lists why a project does not run the head of its branch, and the warnings of its last push. IDs start with `repository/PROJECT`. */
 export function repositoryProblems(repositories: ClusterRepositories, nowMs: number): Finding[] {
-  return repositories.conditions().flatMap(({ name, failure, push, replacedBy }) => {
+  return repositories.conditions().flatMap(({ name, failure, push, replacedBy, isSandboxUnconfirmed }) => {
     const found: Omit<Finding, 'cause'>[] = []
     const id = `repository/${name}`
     if (failure && nowMs - failure.sinceMs >= OUTAGE_MS) {
@@ -24,6 +24,16 @@ export function repositoryProblems(repositories: ClusterRepositories, nowMs: num
         title: `${name} differs from its branch`,
         detail: replacedBy,
         remedy,
+      })
+    }
+    if (isSandboxUnconfirmed) {
+      found.push({
+        id: `${id}/sandbox`,
+        severity: 'info',
+        title: `Pushes of ${name} may run without a sandbox, which no admin has confirmed`,
+        detail: "The upgrade has kept them working. On a node without a sandbox, a commit can read that node's keys.",
+        remedy:
+          'Install bubblewrap on every node, and repeat p2p repos add with --require-sandbox. To accept the risk, repeat it with --without-sandbox',
       })
     }
     const subject = `The push of ${commitText(push)} to ${name}`

@@ -1,9 +1,7 @@
+import { isProductionName } from '../../../base/services/environments.ts'
 import type { ProjectRequest } from '../../contract/project.ts'
 import type { ProjectRecord } from '../projects/project-store.ts'
 import type { StoredScope } from './stored-scope.ts'
-
-/** An environment with such a name is production. */
-const PRODUCTION_NAMES = ['production', 'prod']
 
 type Environment = Pick<StoredScope, 'production' | 'environment'>
 
@@ -20,7 +18,7 @@ export function environmentOf({
   // A client before 3.20 says only whose environment it deploys.
   const production = environment ? environment.of : (source?.environmentOf ?? undefined)
   const name = environment?.name ?? (production && (usualKeyOf(production, project) ?? project))
-  return { production, environment: name === undefined || PRODUCTION_NAMES.includes(name) ? undefined : name }
+  return { production, environment: name === undefined || isProductionName(name) ? undefined : name }
 }
 
 export function environmentOfRecord({ name, scope, source }: ProjectRecord): Environment {

@@ -104,6 +104,7 @@ export class ClusterRepositories implements Repositories, Component {
     failure: RepositoryWatcher['failure']
     push: PushStatus | undefined
     replacedBy: string | undefined
+    isSandboxUnconfirmed: boolean
   }[] {
     return [...this.#watchers].map(([name, { record, failure, pushes }]) => {
       // A draft that waits, or has a mistake, is not a problem of the project.
@@ -113,6 +114,7 @@ export class ClusterRepositories implements Repositories, Component {
         failure,
         push: push && (push.isDraft || revisionAfter(this.#needs, push)) ? undefined : push,
         replacedBy: replacementOf(this.#needs, push),
+        isSandboxUnconfirmed: record.isSandboxUnconfirmed === true,
       }
     })
   }
@@ -344,6 +346,7 @@ export class ClusterRepositories implements Repositories, Component {
       previews,
       checks,
       withoutSandbox: (request.withoutSandbox ?? known?.withoutSandbox) || undefined,
+      isSandboxUnconfirmed: request.withoutSandbox === undefined ? known?.isSandboxUnconfirmed : undefined,
       forge,
       webhookSecret,
       by,

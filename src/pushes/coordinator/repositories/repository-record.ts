@@ -21,6 +21,8 @@ export interface RepositoryRecord extends RepositorySettings, Omit<Remote, 'exte
   by: string
   /** Set if an owner has connected it. It must then be outside the cluster, even after an admin has changed its settings. */
   isExternal?: true | undefined
+  /** Set if an upgrade has set `withoutSandbox`, and no admin has decided yet. */
+  isSandboxUnconfirmed?: true | undefined
 }
 
 export function recordKey({ name, checks, isExternal }: RepositoryRecord): string {

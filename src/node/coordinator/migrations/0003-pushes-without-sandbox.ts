@@ -6,16 +6,16 @@ import type { Migration } from './migrations.ts'
 
 export interface PushesWithoutSandboxNeeds {
   store: ControlStore
-  membership: Pick<Membership, 'self'>
+  membership: Pick<Membership, 'members'>
 }
 
 /** Before 4.0, a leader without a sandbox deployed pushes after a warning. The pushes of productions keep working there, until an admin decides. */
 export function pushesWithoutSandbox({ store, membership }: PushesWithoutSandboxNeeds): Migration {
   return {
     number: 3,
-    title: "Accept the pushes of productions if the leader's machine has no sandbox",
+    title: "Accept the pushes of productions if a node has no sandbox",
     async apply() {
-      if (!membership.self().record.lacksSandbox) return
+      if (!membership.members().some(({ record }) => record.lacksSandbox)) return
 
       for (const prefix of RECORD_PREFIXES)
         for (const { key, value } of await store.range(prefix)) {

@@ -78,27 +78,18 @@ export class SiteReferences {
     if (addsExtension && this.#partial.has(stem)) return true
 
     const folders = path.split('/').slice(0, -1)
-    return (
-      folders.some((folder) =>
-        this.#computed
-          .get(folder)
-          ?.values()
-          .some((end) => path.endsWith(end)),
-      ) || this.#hasStart(path)
-    )
+    return folders.some((folder) => this.#hasEnd(folder, path)) || this.#hasStart(path)
   }
 
   /** For `sales-${year}.csv`, which names no folder. */
   #hasStart(path: string): boolean {
     const name = path.slice(path.lastIndexOf('/') + 1)
     const start = /^[^._-]+[._-]/.exec(name)?.[0]
-    return (
-      start !== undefined &&
-      this.#computed
-        .get(start)
-        ?.values()
-        .some((end) => name.endsWith(end)) === true
-    )
+    return start !== undefined && this.#hasEnd(start, name)
+  }
+
+  #hasEnd(start: string, text: string): boolean {
+    return [...(this.#computed.get(start) ?? [])].some((end) => text.endsWith(end))
   }
 
   #addFixed(from: string, path: string, tail: string): void {

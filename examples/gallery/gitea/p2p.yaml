@@ -6,7 +6,6 @@ services:
     user: nobody
     hosts: [forge.example]
     volumes: [data]
-    update: { order: stop-first }
     env: { GITEA_WORK_DIR: "{volume:data}" }
     release: mkdir -p {volume:data}/custom/conf && cp -n --no-preserve=mode app.ini {volume:data}/custom/conf
 environments:

@@ -84,6 +84,7 @@ export const NODE_FEATURES = {
   sharedCaches: 'a build cache that several projects use',
   singleton: 'singletons',
   stagedRestore: 'preparing a restore while the service runs',
+  stopFirstOnVolume: 'stopping a web service with a volume before its replacement starts',
   stopFirstOnWrite: 'stopping a service with a write= grant before its replacement starts',
   twoPasswords: 'changing the password of MySQL or MariaDB without changing the login',
   updates: 'p2p update',

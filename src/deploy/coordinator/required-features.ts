@@ -62,6 +62,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     // The leader checks this for each restore.
     stagedRestore: false,
     // The plan only warns, so that a service which already runs on such a node can still be updated.
+    stopFirstOnVolume: false,
     stopFirstOnWrite: false,
     twoPasswords: false,
     updates: false,

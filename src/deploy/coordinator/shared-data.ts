@@ -1,5 +1,6 @@
+import type { NodeFeature } from '../../base/cluster/member.ts'
 import { isWithin } from '../../base/system/is-within.ts'
-import { stopFirstReason } from '../../service/index.ts'
+import { stopFirstReason, writtenVolumes } from '../../service/index.ts'
 import type { DeployPlan } from '../contract/deployment.ts'
 import { settingTextOf } from '../contract/setting-text.ts'
 import { effectivePermissions, NO_PERMISSIONS } from '../../bundles/index.ts'
@@ -69,12 +70,10 @@ function orderNotes({ before, next, placed, plans, nodes }: Change): string[] {
   const reason = stopFirstReason(next.manifest, { hasFiles, write, volumes })
   if (reason !== undefined)
     return [`Update order: stop-first, because ${reason}. The old instances stop before the new ones start`]
-  if (volumes.length > 0 && next.manifest.update?.order === undefined)
-    return [
-      `Update order: start-first, so both versions can write to the volume ${volumes.join(', ')} during the update. If it holds a database, set "update: {order: stop-first}"`,
-    ]
-  if (write.length === 0) return []
-  return [`Update order: start-first, so both versions can write to ${write.join(', ')} during the update`]
+
+  const shared = [...writtenVolumes(next.manifest, volumes).map((name) => `the volume ${name}`), ...write]
+  if (shared.length === 0) return []
+  return [`Update order: start-first, so both versions can write to ${shared.join(', ')} during the update`]
 }
 
 /** Warns when instances on one node begin to share a data directory or a granted path. */
@@ -127,12 +126,17 @@ function otherWriters({ before, next, placed, plans, manifestOf }: Change): stri
 
 /** A node of an earlier release starts the new instances first, unless the manifest says otherwise. */
 function outdatedNodes({ next, placed, nodes }: Change): string[] {
-  const write = writablePaths(next)
-  if (next.deployment.job || write.length === 0) return []
-  if (next.manifest.update || stopFirstReason(next.manifest, { hasFiles: false, write: [] })) return []
+  const { job, volumes = {} } = next.deployment
+  const { update, singleton, ports = {}, web, container } = next.manifest
+  if (job || update || singleton || Object.values(ports).some((port) => port !== 0)) return []
+
+  const requires: NodeFeature[] = []
+  if (writablePaths(next).length > 0) requires.push('stopFirstOnWrite')
+  else if (web && !container && Object.keys(volumes).length > 0) requires.push('stopFirstOnVolume')
+
   return nodes
     .filter((node) => placed.some(({ nodeId, replaces }) => replaces && nodeId === node.nodeId))
-    .flatMap((node) => outdatedText(node, { requires: ['stopFirstOnWrite'] }) ?? [])
+    .flatMap((node) => outdatedText(node, { requires }) ?? [])
     .map((text) => `${text}. Run p2p upgrade, or set the update order to stop-first`)
 }
 

@@ -71,10 +71,7 @@ function fileUrl({ engine, options }: JdbcUrl, folder: string): string {
 
 function keepFolder({ guesses }: Proposal, draft: Draft, { title }: JdbcUrl, folder: string): void {
   const volume = draft.keys.volumes?.find((each) => each.endsWith(`:${folder}`)) ?? addVolume(draft, 'data', folder)
-  draft.keys.update ??= { order: 'stop-first' }
-  guesses.add(
-    `${draft.key} keeps its ${title} database in the volume ${volume}. The old version stops first, because it locks the files`,
-  )
+  guesses.add(`${draft.key} keeps its ${title} database in the volume ${volume}`)
 }
 
 function moveToVolume(
@@ -107,7 +104,7 @@ function warnOfLoss(proposal: Proposal, { key, dockerfile }: Draft, database: Em
   const steps = [
     ...(url.isInMemory && unrepeatable ? [`make ${unrepeatable} safe to run at every start`] : []),
     ...(dockerfile === undefined ? [] : [`create /data for the image's user in ${dockerfile}`]),
-    `add "volumes: [data:${posix.normalize(folder)}]" and "update: { order: stop-first }"`,
+    `add "volumes: [data:${posix.normalize(folder)}]"`,
     `and set ${settings.map(([name, value]) => `${name} to ${value}`).join(', ')}`,
   ]
   proposal.warn(

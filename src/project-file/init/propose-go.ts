@@ -71,8 +71,6 @@ function servePocketBase({ summary, name: project }: Proposal, { key, keys }: Dr
 
 function keepPocketBaseData(proposal: Proposal, draft: Draft, startup: string, image: ImageLayout | undefined): void {
   const { key, keys } = draft
-  keys.update ??= { order: 'stop-first' }
-
   const named = /--dir[ =]([\w./-]+)/.exec(startup)?.[1]
   const program = /([\w./-]*\/[\w.-]+) +serve\b/.exec(startup)?.[1]
   const path = named ?? (program && posix.join(posix.dirname(program), 'pb_data'))

@@ -40,6 +40,12 @@ export class HomeFolder {
     this.#stop()
   }
 
+  /** Checks the home now. Never rejects. */
+  async hasFiles(): Promise<boolean> {
+    if (this.#isFollowed) await this.#check()
+    return this.keptEntry !== undefined
+  }
+
   close(): void {
     this.#isClosed = true
     this.#isFollowed = false

@@ -49,10 +49,10 @@ export function systemFolderAdvice(line: string): string | undefined {
   return undefined
 }
 
-/** If the line says that something is locked, and the previous version may still be using the program's volumes, names the key to add. */
+/** If the line says that something is locked, and the previous version may still be using the program's volumes, names the key to remove. */
 export function lockAdvice(line: string, { manifest, volumes = {} }: ServiceSpec): string | undefined {
-  const isShared = Object.keys(volumes).length > 0 && manifest.web && manifest.update?.order !== 'stop-first'
-  return isShared && !manifest.singleton && LOCKED.test(line)
-    ? 'Two versions share a volume during an update. If the program locks it, add "update: { order: stop-first }" to p2p.yaml'
+  const isShared = Object.keys(volumes).length > 0 && manifest.update?.order === 'start-first'
+  return isShared && LOCKED.test(line)
+    ? 'Two versions share a volume during an update, because the update order is start-first. If the program locks the volume, remove that order'
     : undefined
 }

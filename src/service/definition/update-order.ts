@@ -4,6 +4,8 @@ import type { Manifest } from './manifest.ts'
 export interface ServiceStorage {
   /** Whether its data directory contains files. */
   hasFiles: boolean
+  /** Whether its home contains more than caches. */
+  hasHomeFiles?: boolean
   /** The paths that it is granted to write to. */
   write: readonly string[]
   /** Its own names for the project's volumes that it uses. */
@@ -16,19 +18,33 @@ export interface ServiceStorage {
  * @returns a clause, or undefined if the new instances start first
  */
 export function stopFirstReason(
-  { singleton, update, ports = {}, data, web, container }: Manifest,
-  { hasFiles, write, volumes = [] }: ServiceStorage,
+  manifest: Manifest,
+  { hasFiles, hasHomeFiles, write, volumes = [] }: ServiceStorage,
 ): string | undefined {
+  const { singleton, update, ports = {}, data, exec, env } = manifest
   if (singleton) return 'it is a singleton'
   if (update) return update.order === 'stop-first' ? 'its update order says so' : undefined
   if (write.length > 0) return `it can write to ${write.join(', ')}`
-  if (hasFiles && data !== 'ephemeral') return 'its data directory contains files'
-  const isWritten = (name: string): boolean =>
-    Object.entries(container?.volumes ?? {}).some(
-      ([path, each]) => each === name && !container?.volumeOptions?.[path]?.readOnly,
-    )
-  // A program that serves requests keeps uploads in a volume, which two versions can share.
-  const written = container ? volumes.find(isWritten) : web ? undefined : volumes[0]
+
+  if (data !== 'ephemeral') {
+    if (hasFiles) return 'its data directory contains files'
+    // The old version may write its first file while the new one starts.
+    if (JSON.stringify([exec, env]).includes('{data}')) return 'it can write to its data directory'
+    if (hasHomeFiles) return 'its home contains files'
+  }
+
+  const [written] = writtenVolumes(manifest, volumes)
   if (written !== undefined) return `it can write to the volume ${written}`
+
   return Object.values(ports).some((port) => port !== 0) ? 'it has a fixed port' : undefined
+}
+
+/** Returns those of a service's volumes that it can write to. Only a container can mount a volume read-only. */
+export function writtenVolumes({ container }: Manifest, volumes: readonly string[]): readonly string[] {
+  if (!container) return volumes
+
+  const writable = Object.entries(container.volumes ?? {}).filter(
+    ([path]) => !container.volumeOptions?.[path]?.readOnly,
+  )
+  return volumes.filter((name) => writable.some(([, mounted]) => mounted === name))
 }

@@ -8,7 +8,6 @@ services:
     exec: { files: { users: "username,password\nadmin,{secret:ADMIN_PASSWORD}\n" } }
     hosts: ["{{host}}"]
     volumes: [wiki:wiki]
-    update: { order: stop-first }
     secrets: { ADMIN_PASSWORD: { generate: true, length: 32 } }
 environments:
   staging:

@@ -7,7 +7,6 @@ services:
     command: verdaccio --config {file:config.yaml} --listen 127.0.0.1:$PORT
     hosts: ["{{host}}"]
     volumes: [storage]
-    update: { order: stop-first }
     secrets: { ADMIN_PASSWORD: { generate: true, length: 32 } }
     exec:
       files:

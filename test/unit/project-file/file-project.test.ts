@@ -78,7 +78,7 @@ test('a placeholder names a secret of the environment', async (t) => {
   assert.deepEqual(request.secrets, { password: 'shop-staging/password' })
 })
 
-test('two versions of a command with a port share a volume only if it serves web requests', async (t) => {
+test('a command with a port and a volume, but no hosts, stops first on nodes of every release', async (t) => {
   const orderOf = async (keys: object) =>
     (await prepared(t, { services: { db: { ...APP, ports: { main: 0 }, ...keys } } })).manifest.update?.order
   assert.equal(await orderOf({ volumes: ['data'] }), 'stop-first')

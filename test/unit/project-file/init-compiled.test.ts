@@ -11,7 +11,7 @@ const RESOURCES = 'src/main/resources'
 const PROPERTIES = `${RESOURCES}/application.properties`
 const MAIN = 'func main() {}'
 const H2 = { 'pom.xml': pom('spring-boot-starter-data-jpa', 'h2') }
-const KEPT = { volumes: ['data:data'], update: { order: 'stop-first' } }
+const KEPT = { volumes: ['data:data'] }
 
 function pom(...artifacts: string[]): string {
   return artifacts.map((name) => `<artifactId>${name}</artifactId>`).join('')

@@ -33,7 +33,8 @@ test('no advice grants a directory that holds the files of other programs', () =
 test('a lock error names the update order if two versions share a volume', () => {
   const line = 'unable to lock level db at /service/volumes/data/queues: resource temporarily unavailable'
   const adviceFor = (manifest: object, volumes = {}) => lockAdvice(line, { manifest, volumes } as ServiceSpec)
-  assert.match(adviceFor({ web: {} }, { data: {} }) ?? '', /update: \{ order: stop-first \}/)
-  assert.equal(adviceFor({ web: {} }), undefined)
-  assert.equal(adviceFor({ web: {}, update: { order: 'stop-first' } }, { data: {} }), undefined)
+  const update = { order: 'start-first' }
+  assert.match(adviceFor({ update }, { data: {} }) ?? '', /the update order is start-first.* remove that order/)
+  assert.equal(adviceFor({ update }), undefined)
+  assert.equal(adviceFor({ web: {} }, { data: {} }), undefined)
 })

@@ -1,0 +1,100 @@
+import assert from 'node:assert/strict'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { request } from 'node:http'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { test } from 'node:test'
+import { setTimeout } from 'node:timers/promises'
+import { startCluster } from '../support/cluster.ts'
+import { eventually, freePort, makeHome, p2pRunner } from '../support/node-process.ts'
+
+/** Reads its orders when it starts and writes them all with each new one, so a second version would overwrite those of the first. */
+const SERVER = `
+const fs = require('fs')
+const file = (process.env.DATA ?? process.env.HOME) + '/orders.json'
+const orders = fs.existsSync(file) ? JSON.parse(fs.readFileSync(file)) : []
+const server = require('http').createServer((request, response) => {
+  if (request.method !== 'POST') return response.end(JSON.stringify(orders))
+  orders.push(request.url)
+  fs.writeFileSync(file + '.new', JSON.stringify(orders))
+  fs.renameSync(file + '.new', file)
+  response.end('saved')
+})
+setTimeout(() => server.listen(process.env.PORT), 300)
+`
+
+const PLACES = {
+  volume: { volumes: ['orders'], env: { DATA: '{volume:orders}' } },
+  data: { env: { DATA: '{data}' } },
+  home: {},
+}
+
+test('no change of a web app without an update order loses an order or fails a request', async (t) => {
+  const home = makeHome(t)
+  const cwd = home.directory
+  const cluster = await startCluster(t, home, {
+    coordinatorId: 'c1',
+    workers: {},
+    config: { rate_limit_enabled: false },
+  })
+  const run = p2pRunner({ cwd, includesStderr: true })
+  const port = await freePort()
+  await run('login', '--credential-file', cluster.operatorFile)
+  await run('gateways', 'add', 'c1', '--http-port', String(port), '--https-port', String(await freePort()))
+
+  const send = (place: string, method: string, path: string): Promise<string> =>
+    new Promise((resolve, reject) => {
+      const options = { host: '127.0.0.1', port, method, path, headers: { host: `${place}.example` }, agent: false }
+      request(options, (response) => resolve(text(response)))
+        .on('error', reject)
+        .end()
+    })
+  const deploy = (version: number): Promise<string> => {
+    writeFileSync(join(cwd, 'shop/server.js'), `${SERVER}// Version ${version}`)
+    return run('deploy', 'shop')
+  }
+
+  const places = Object.keys(PLACES)
+  const services = Object.entries(PLACES).map(([place, keys]) => [
+    place,
+    { path: '.', hosts: [`${place}.example`], 'healthy-for': '0s', ...keys },
+  ])
+  mkdirSync(join(cwd, 'shop'))
+  writeFileSync(join(cwd, 'shop/p2p.yaml'), JSON.stringify({ name: 'shop', services: Object.fromEntries(services) }))
+  writeFileSync(join(cwd, 'shop/package.json'), '{ "scripts": { "start": "node server.js" } }')
+  await deploy(1)
+  for (const place of places)
+    await eventually(
+      () => send(place, 'GET', '/'),
+      (body) => body === '[]',
+    )
+
+  const closed = new AbortController()
+  const customers = places.map(async (place) => {
+    const answers = new Map<string, string>()
+    let longestMs = 0
+    while (!closed.signal.aborted) {
+      const order = `/${answers.size}`
+      const startedMs = performance.now()
+      answers.set(order, await send(place, 'POST', order).catch(String))
+      longestMs = Math.max(longestMs, performance.now() - startedMs)
+      await setTimeout(50)
+    }
+    return { place, answers, longestMs }
+  })
+
+  try {
+    assert.match(await deploy(2), /stop-first, because it can write to the volume orders/)
+    await run('rollback', 'shop', '--force')
+    await run('env', 'set', 'shop', 'GREETING=hello')
+    for (const place of places) await run('restart', `shop-${place}`)
+  } finally {
+    closed.abort()
+  }
+
+  for (const { place, answers, longestMs } of await Promise.all(customers)) {
+    t.diagnostic(`${place}: ${answers.size} orders, of which the slowest waited ${Math.round(longestMs)} ms`)
+    assert.deepEqual(new Set(answers.values()), new Set(['saved']), place)
+    assert.deepEqual(JSON.parse(await send(place, 'GET', '/')), [...answers.keys()], place)
+  }
+})

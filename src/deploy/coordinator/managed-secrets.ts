@@ -3,6 +3,7 @@ import { SecretMask } from '../../base/secrets/secret-mask.ts'
 import type { SecretStore } from '../secrets/secret-store.ts'
 import type { SecretFacts, SecretMode, Secrets, SecretValue } from '../contract/secrets.ts'
 import { deploymentOf, type ServicePlan } from '../plan/index.ts'
+import { loginProblem } from './database-logins.ts'
 import type { DesiredState } from './desired-state.ts'
 import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 import type { Reconciler } from './reconciler.ts'
@@ -15,7 +16,7 @@ export interface ManagedSecretsNeeds {
   store: SecretStore
   orchestrator: Pick<StoredOrchestrator, 'usersOf'>
   reconciler: Reconciler
-  state: Pick<DesiredState, 'plan'>
+  state: Pick<DesiredState, 'plan' | 'index'>
   artifacts: Pick<OrchestratorArtifacts, 'get'>
   /** Rolls out the latest values of secrets to the services that use them. */
   renew: (names: readonly string[], by: string) => Promise<void>
@@ -42,7 +43,11 @@ export class ManagedSecrets implements Secrets {
   async setAll(values: readonly SecretValue[], by: string, mode: SecretMode = 'rollout'): Promise<SecretFacts[]> {
     const { store, orchestrator, reconciler, renew } = this.#needs
     const results = await reconciler.inTurn(async () => {
-      for (const value of values) this.#requireValidBucketKey(value)
+      for (const value of values) {
+        this.#requireNoLogin(value)
+        this.#requireValidBucketKey(value)
+      }
+
       const changes = values.map(({ name, value }) => ({
         name,
         ...(store.isLatest(name, value) && { isUnchanged: true as const }),
@@ -62,6 +67,11 @@ export class ManagedSecrets implements Secrets {
         by,
       )
     return results
+  }
+
+  #requireNoLogin(value: SecretValue): void {
+    const problem = loginProblem({ state: this.#needs.state, secrets: this.#needs.store }, value)
+    if (problem !== undefined) throw new DeployError('P2P_DEPLOY_REFUSED', problem, { name: value.name })
   }
 
   /** The apps would get a key that their bucket cannot accept. */

@@ -205,9 +205,17 @@ export class ServiceChanges {
     const services = [...new Set(names.flatMap((name) => orchestrator.usersOf(name)))].filter(
       (service) => dueFor(service).length > 0 && !isRefused(service),
     )
+    const isServer = (service: string): boolean => {
+      const { database, bucket } = orchestrator.get(service).deployment
+      return database !== undefined || bucket !== undefined
+    }
+
+    // An app that signs in as it starts would fail with a password that its database or bucket does not have yet.
+    services.sort((a, b) => Number(isServer(b)) - Number(isServer(a)))
     for (const users of Map.groupBy(services, (service) => JSON.stringify(this.targetOf({ service }))).values()) {
       const [service = ''] = users
-      const steps = users.map(stepOf)
+      const needs = [...users.filter(isServer).keys()]
+      const steps = users.map((user) => ({ ...stepOf(user), ...(needs.length > 0 && !isServer(user) && { needs }) }))
       const only = users.length === 1 && { service }
       await runner.begin({ ...this.targetOf({ service }), ...only, kind: 'secret', by, steps })
     }

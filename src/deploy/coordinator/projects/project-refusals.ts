@@ -2,6 +2,7 @@ import type { DeployPlan } from '../../contract/deployment.ts'
 import type { ProjectRequest, RequestedService } from '../../contract/project.ts'
 import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
 import { secretProblem } from '../../secrets/secret-store.ts'
+import { loginProblem } from '../database-logins.ts'
 import { isWaitedFor } from '../operations/operation-runner.ts'
 import { busyText } from '../operations/operation-text.ts'
 import { REPLACEABLE, stepsOf } from '../operations/operation.ts'
@@ -36,6 +37,7 @@ export function memberRefusals(
       !prune &&
       `it would use a volume or port of ${replaces.join(', ')}, which ${rollback ? 'only an admin or a token of the project may remove: ask one of them' : 'is no longer in the file but still runs: use --prune to replace it'}, or stop it first`,
     ...secretValues.map(({ name, value }) => secretProblem(name, value)),
+    ...secretValues.map((value) => loginProblem(needs, value)),
   ]
   return messages.flatMap((message) => (message ? { code: 'P2P_DEPLOY_REFUSED', message } : []))
 }

@@ -159,3 +159,51 @@ test('a rotation revokes the old login only after the apps have the new one, and
   await cluster.ended('shop-web')
   assert.equal(secretsOf('w2', 'shop-web')['password'], current, 'a rollback keeps the password')
 })
+
+test("no route sets or deletes the login of a database's apps, and the refusal names the rotation", async (t) => {
+  const { cluster, coordinator, requestOf, deploy, refusals, secretsOf } = await started(t)
+  const { secrets } = coordinator()
+  await secrets.set('shop/db.password', 'first', 'ada')
+  await secrets.set('shop/db.password', 'chosen', 'ada')
+  await deploy()
+  assert.equal(secretsOf('w2', 'shop-web')['password'], 'chosen')
+
+  const refusal = /would lock them out.* p2p db rotate shop-db/
+  for (const name of ['shop/db.password', 'shop/db.user']) {
+    const secretValues = [
+      { name: 'shop/KEY', value: 'other' },
+      { name, value: 'other' },
+    ]
+    for (const mode of ['rollout', 'store', 'compare'] as const)
+      await assert.rejects(secrets.set(name, 'other', 'ada', mode), refusal)
+    await assert.rejects(secrets.setAll(secretValues, 'ada'), refusal)
+    await assert.rejects(secrets.delete(name, 'ada'), /is used by/)
+
+    // A deploy carries only secrets that are named after their service.
+    const named = { service: 'shop', request: { artifact: cluster.upload('shop', '1.0.0') }, secretValues }
+    const services = [...requestOf().services, named]
+    assert.match(await refusals(requestOf('postgres:15', { services })), refusal)
+  }
+
+  assert.equal((await secrets.set('shop/db.password', 'chosen', 'ada')).isUnchanged, true)
+  assert.equal(secrets.list(['shop/KEY'])[0]?.version, 1)
+})
+
+test("a database gets its admin's new password before an app that signs in with it", async (t) => {
+  const { cluster, coordinator, requestOf, deploy, secretsOf } = await started(t)
+  const request = {
+    artifact: cluster.upload('shop-accounts', '1.0.0'),
+    secrets: { password: 'shop/db.admin' },
+    placement: { labels: { node: 'w2' } },
+  }
+  await deploy(requestOf('postgres:15', { services: [{ service: 'shop-accounts', request }, ...requestOf().services] }))
+
+  await coordinator().secrets.set('shop/db.admin', 'new', 'ada')
+  const seen = new Set<string>()
+  for (let count = 0; count < 600; count++) {
+    const hasNew = [secretsOf('w1', 'shop-db')['admin.password'], secretsOf('w2', 'shop-accounts')['password']]
+    seen.add(hasNew.map((value) => (value === 'new' ? 'new' : 'old')).join(' '))
+    await cluster.pass(100)
+  }
+  assert.deepEqual([...seen].slice(-2), ['new old', 'new new'])
+})

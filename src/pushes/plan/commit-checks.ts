@@ -21,6 +21,8 @@ export interface Check {
   state: 'passed' | 'failed' | 'pending' | 'ignored'
   /** The branch for which it has run, if the forge says so. */
   branch?: string | undefined
+  /** Set if something other than the commit has started it, such as a user. It counts only for a name that matches no other check. */
+  needsName?: true
 }
 
 export interface ChecksVerdict {
@@ -32,7 +34,11 @@ export interface ChecksVerdict {
 /** A commit passes if each pattern matches a check that has passed, and none that has failed or has yet to end. */
 export function judgeChecks(patterns: readonly string[], branch: string, reported: readonly Check[]): ChecksVerdict {
   const checks = checksFor(branch, reported)
-  const matching = (pattern: string): Check[] => checks.filter(({ name }) => matchesPattern(pattern, name))
+  const matching = (pattern: string): Check[] => {
+    const matches = checks.filter(({ name }) => matchesPattern(pattern, name))
+    const usual = matches.filter(({ needsName }) => !needsName)
+    return usual.length > 0 || pattern === ALL_CHECKS ? usual : matches
+  }
   const required = patterns.flatMap(matching)
 
   const failed = required.filter(({ state }) => state === 'failed')

@@ -6,6 +6,7 @@ import { test, type TestContext } from 'node:test'
 import { type Connection, probeRepository } from '../../../src/pushes/coordinator/repositories/connection.ts'
 import type { Forge } from '../../../src/pushes/coordinator/repositories/forge.ts'
 import { forgeChecks } from '../../../src/pushes/coordinator/repositories/forge-checks.ts'
+import { judgeChecks } from '../../../src/pushes/plan/commit-checks.ts'
 
 const access = { token: 'token', signal: new AbortController().signal, external: undefined }
 
@@ -128,6 +129,8 @@ test("GitLab's latest jobs count, except those of schedules and those that may f
       { id: 3, source: 'schedule' },
       { id: 2, source: 'web' },
     ],
+    '/pipelines/1/bridges': [],
+    '/pipelines/2/bridges': [],
     '/repository/commits/abc': '{"message":"Fix"}',
   })
   assert.deepEqual(await read(forge), [
@@ -139,6 +142,92 @@ test("GitLab's latest jobs count, except those of schedules and those that may f
     'later=pending@main',
   ])
   assert.equal(await forgeChecks.readMessage(forge, 'abc', access), 'Fix')
+})
+
+async function verdictOf(forge: Forge, pattern = '*'): Promise<string> {
+  return judgeChecks([pattern], 'main', await forgeChecks.read(forge, 'abc', access)).reason
+}
+
+test("GitHub's code scans and pull_request_target count, but a manual run or Dependabot's only by name", async (t) => {
+  const verdict = async (fields: object, pattern?: string) => {
+    const runs = [workflow(2, 'Other', 'failure', fields), workflow(1, 'CI', 'success')]
+    return verdictOf(await serve(t, 'github', { ...EMPTY_GITHUB, '/actions/runs': runs }), pattern)
+  }
+  const scan = { event: 'dynamic', path: 'dynamic/github-code-scanning/codeql', head_branch: 'refs/pull/1/head' }
+  for (const fields of [scan, { event: 'pull_request_target' }]) assert.equal(await verdict(fields), 'Failed: Other')
+
+  for (const fields of [
+    { event: 'workflow_dispatch' },
+    { event: 'dynamic', path: 'dynamic/dependabot/dependabot-updates' },
+  ]) {
+    assert.equal(await verdict(fields), 'Passed: CI')
+    assert.equal(await verdict(fields, 'Other'), 'Failed: Other')
+    assert.equal(await verdict({ ...fields, name: 'CI' }, 'CI'), 'Passed: CI')
+  }
+  assert.match(await verdict({ event: 'schedule' }, 'Other'), /^No check matches/)
+})
+
+test("a chained workflow of GitHub counts, and another branch's run neither hides nor replaces it", async (t) => {
+  const at = (seconds: number) => new Date(Date.UTC(2027, 0, 1, 0, 0, seconds)).toISOString()
+  const build = (conclusion: string | null) =>
+    workflow(1, 'Build', conclusion, { created_at: at(0), updated_at: at(100) })
+  const chained = (name: string, second: number, conclusion: string | null) =>
+    workflow(second, name, conclusion, {
+      event: 'workflow_run',
+      workflow_id: 100 + name.length,
+      created_at: at(second),
+      updated_at: at(second + 200),
+    })
+  const verdict = async (runs: object[], pattern?: string) =>
+    verdictOf(await serve(t, 'github', { ...EMPTY_GITHUB, '/actions/runs': runs }), pattern)
+  const built = build('success')
+
+  assert.equal(await verdict([built, chained('E2E', 102, 'success')], 'E2E'), 'Passed: E2E')
+  assert.equal(await verdict([built, chained('E2E', 102, null)]), 'Not finished: E2E')
+  assert.equal(await verdict([built, chained('E2E', 900, 'failure')]), 'Failed: E2E')
+  assert.equal(
+    await verdict([built, chained('E2E', 102, 'success'), chained('Smoke', 303, 'failure')]),
+    'Failed: Smoke',
+  )
+
+  for (const second of [50, 110, 400])
+    assert.equal(
+      await verdict([built, chained('E2E', 102, 'failure'), chained('E2E', second, 'success')]),
+      'Failed: E2E',
+    )
+  for (const second of [50, 400]) {
+    const runs = [built, chained('E2E', 102, 'success'), chained('E2E', second, 'failure')]
+    assert.equal(await verdict(runs), 'Passed: Build, E2E')
+  }
+  assert.match(await verdict([build(null), chained('E2E', 102, 'success')], 'E2E'), /^No check matches/)
+})
+
+test("the pipelines that GitLab's trigger jobs have started count, although those jobs have passed", async (t) => {
+  const job = (id: number, name: string, status: string, fields: object = {}) => ({
+    id,
+    name,
+    status,
+    ref: 'main',
+    ...fields,
+  })
+  const trigger = (id: number, name: string, status: string, sha = 'abc', fields: object = {}) =>
+    job(id, name, 'success', { downstream_pipeline: { id, status, sha }, ...fields })
+  const forge = await serve(t, 'gitlab', {
+    '/repository/commits/abc/statuses': [job(2, 'api', 'success', { pipeline_id: 1 })],
+    '/pipelines': [],
+    '/pipelines/1/bridges': [
+      trigger(2, 'api', 'success'),
+      trigger(4, 'other project', 'running', 'def'),
+      trigger(5, 'optional', 'failed', 'abc', { allow_failure: true }),
+    ],
+    '/pipelines/2/jobs': [job(20, 'unit', 'success')],
+    '/pipelines/2/bridges': [trigger(3, 'browsers', 'failed')],
+    '/pipelines/3/jobs': [job(30, 'firefox', 'failed')],
+  })
+  assert.equal(await verdictOf(forge), 'Failed: browsers, firefox')
+  assert.equal(await verdictOf(forge, 'unit'), 'Passed: unit')
+  assert.equal(await verdictOf(forge, 'other project'), 'Not finished: other project')
+  assert.match(await verdictOf(forge, 'optional'), /^Skipped or allowed to fail/)
 })
 
 test('every page is read, and an incomplete or unknown response is an error', async (t) => {

@@ -5,8 +5,14 @@ import { type Forge, type ForgeAccess, ForgeRefusal, readResource } from './forg
 
 const PAGES_MAX = 10
 const PAGE_SIZE = 100
-/** Scheduled and manual workflows also name the branch's head, but do not test it. */
-const TESTING_EVENTS: ReadonlySet<string> = new Set(['push', 'pull_request', 'merge_group'])
+/** The events of GitHub that start a workflow for a branch. Scheduled and manual workflows also name the branch's head, but do not test it. */
+const BRANCH_EVENTS: ReadonlySet<string> = new Set(['push', 'pull_request', 'pull_request_target', 'merge_group'])
+/** GitHub's own workflows have the event `dynamic`. Unlike CodeQL, these ones do not test the commit that they name. */
+const UPKEEP_WORKFLOW = /^dynamic\/(dependabot|dependency-graph|copilot)/
+/** GitHub creates a chained run within seconds of the end of the run that it follows. */
+const CHAIN_DELAY_MS = { min: -5_000, max: 60_000 }
+/** GitLab allows children and grandchildren. */
+const CHILD_LEVELS_MAX = 2
 
 /** The results of all three forges. Any other value means that the check has yet to end. */
 const STATES: ReadonlyMap<string, Check['state']> = new Map([
@@ -36,12 +42,20 @@ const RUN = z.object({
   status: z.string(),
   conclusion: z.string().nullish(),
 })
+const TIME_MS = z
+  .string()
+  .nullish()
+  .transform((text) => Date.parse(text ?? '') || 0)
 const WORKFLOW_RUN = RUN.extend({
   event: z.string(),
   workflow_id: z.number(),
   check_suite_id: z.number().optional(),
   head_branch: z.string().nullish(),
+  path: z.string().nullish(),
+  created_at: TIME_MS,
+  updated_at: TIME_MS,
 })
+type WorkflowRun = z.infer<typeof WORKFLOW_RUN>
 const CHECK_RUN = RUN.extend({
   app: z.object({ slug: z.string().optional() }).nullish(),
   check_suite: z.object({ id: z.number() }).nullish(),
@@ -54,6 +68,13 @@ const GITLAB_JOB = z.object({
   allow_failure: z.boolean().nullish(),
   pipeline_id: z.number().nullish(),
 })
+type GitlabJob = z.infer<typeof GITLAB_JOB>
+const GITLAB_TRIGGER = GITLAB_JOB.extend({
+  downstream_pipeline: z.object({ id: z.number(), status: z.string(), sha: z.string().nullish() }).nullish(),
+})
+
+/** Reads every page of a resource of one commit. */
+type ReadList = <Item>(resource: List<Item>) => Promise<Item[]>
 
 /** A paginated resource. */
 interface List<Item> {
@@ -88,6 +109,11 @@ const GITLAB = {
     (commit) => `pipelines?sha=${commit}&source=schedule&`,
     z.array(z.object({ id: z.number(), source: z.string().optional() })),
   ),
+}
+
+const GITLAB_PIPELINE = {
+  jobs: (id: number) => list(() => `pipelines/${id}/jobs?`, z.array(GITLAB_JOB)),
+  triggers: (id: number) => list(() => `pipelines/${id}/bridges?`, z.array(GITLAB_TRIGGER)),
 }
 
 const GITEA_STATUSES = list(
@@ -133,9 +159,9 @@ export const forgeChecks: ForgeChecks = {
   },
 
   async read(forge, commit, access) {
-    const all = <Item>(resource: List<Item>): Promise<Item[]> => readList(forge, resource, commit, access)
+    const all: ReadList = (resource) => readList(forge, resource, commit, access)
 
-    if (forge.kind === 'gitlab') return gitlabChecks(await all(GITLAB.jobs), await all(GITLAB.schedules))
+    if (forge.kind === 'gitlab') return readGitlabChecks(all, commit)
     if (forge.kind === 'gitea')
       return (await all(GITEA_STATUSES)).map(({ context, status }) => ({ name: context, state: stateOf(status) }))
 
@@ -164,13 +190,11 @@ export function checksErrorText({ kind }: Forge, error: Error): string {
 }
 
 /** A job that waits for another has no check run yet, so each workflow is a check too. */
-function githubChecks(
-  workflowRuns: readonly z.infer<typeof WORKFLOW_RUN>[],
-  checkRuns: readonly z.infer<typeof CHECK_RUN>[],
-): Check[] {
-  const testing = workflowRuns.filter(({ event }) => TESTING_EVENTS.has(event))
-  const workflows = latestOf(testing, (run) => [run.workflow_id, run.event, run.head_branch])
-  const checks = workflows.map((run): Check => ({ ...checkOf(run), branch: run.head_branch ?? undefined }))
+function githubChecks(workflowRuns: readonly WorkflowRun[], checkRuns: readonly z.infer<typeof CHECK_RUN>[]): Check[] {
+  const direct = workflowRuns.filter(({ event }) => event !== 'schedule' && event !== 'workflow_run')
+  const latest = latestOf(direct, (run) => [run.workflow_id, run.event, run.head_branch])
+  const workflows = [...latest, ...chainedRuns(workflowRuns, latest.filter(testsCommit))]
+  const checks = workflows.map((run): Check => ({ ...checkOf(run), ...scopeOf(run) }))
 
   for (const run of latestOf(checkRuns, ({ name, check_suite: suite }) => [name, suite?.id])) {
     const check = checkOf(run)
@@ -181,13 +205,48 @@ function githubChecks(
   return checks
 }
 
+function testsCommit({ event, path }: WorkflowRun): boolean {
+  if (event === 'dynamic') return !UPKEEP_WORKFLOW.test(path ?? '')
+  return event === 'workflow_run' || BRANCH_EVENTS.has(event)
+}
+
+function scopeOf(run: WorkflowRun): Pick<Check, 'branch' | 'needsName'> {
+  if (BRANCH_EVENTS.has(run.event)) return { branch: run.head_branch ?? undefined }
+  return testsCommit(run) ? {} : { needsName: true }
+}
+
+/**
+ * Returns the runs that follow a commit's own runs through `on: workflow_run`. GitHub files such a run under the head of the default branch,
+ * whichever branch has caused it, and does not say which run it follows. So the times decide, and in doubt every candidate counts.
+ */
+function chainedRuns(runs: readonly WorkflowRun[], own: readonly WorkflowRun[]): WorkflowRun[] {
+  const chained = runs.filter(({ event }) => event === 'workflow_run').toSorted((a, b) => a.id - b.id)
+  const follows = (run: WorkflowRun, earlier: WorkflowRun, delayMsMax: number): boolean => {
+    const delayMs = run.created_at - earlier.updated_at
+    return earlier.status === 'completed' && delayMs >= CHAIN_DELAY_MS.min && delayMs <= delayMsMax
+  }
+
+  const prompt: WorkflowRun[] = []
+  for (const run of chained)
+    if ([...own, ...prompt].some((earlier) => follows(run, earlier, CHAIN_DELAY_MS.max))) prompt.push(run)
+
+  // While one of the commit's own runs is unfinished, a later run may be another branch's, and the real one yet to start.
+  if (own.some(({ status }) => status !== 'completed')) return prompt
+
+  // GitHub may have been slow.
+  const late = chained
+    .filter((run) => !prompt.some(({ workflow_id: workflow }) => workflow === run.workflow_id))
+    .filter((run) => own.some((earlier) => follows(run, earlier, Infinity)))
+  return [...prompt, ...late]
+}
+
 /** Only its workflow's result shows whether a job was allowed to fail. */
-function jobOf(job: Check, workflow: z.infer<typeof WORKFLOW_RUN>): Check {
-  const branch = workflow.head_branch ?? undefined
-  if (job.state !== 'failed') return { ...job, branch }
+function jobOf(job: Check, workflow: WorkflowRun): Check {
+  const scoped = { ...job, ...scopeOf(workflow) }
+  if (job.state !== 'failed') return scoped
 
   const { state } = checkOf(workflow)
-  return { ...job, branch, state: state === 'passed' ? 'ignored' : state }
+  return { ...scoped, state: state === 'passed' ? 'ignored' : state }
 }
 
 function checkOf({ name, status, conclusion }: z.infer<typeof RUN>): Check {
@@ -195,18 +254,51 @@ function checkOf({ name, status, conclusion }: z.infer<typeof RUN>): Check {
 }
 
 /** The pipeline's own status is of no use, because it includes the statuses of deploys. */
-function gitlabChecks(
-  jobs: readonly z.infer<typeof GITLAB_JOB>[],
-  pipelines: readonly { id: number; source?: string | undefined }[],
-): Check[] {
+async function readGitlabChecks(all: ReadList, commit: string): Promise<Check[]> {
+  const jobs = await all(GITLAB.jobs)
+  const pipelines = await all(GITLAB.schedules)
   const scheduled = new Set(pipelines.filter(({ source }) => source === 'schedule').map(({ id }) => id))
-  const testing = jobs.filter((job) => !scheduled.has(job.pipeline_id ?? 0))
+  const testing = latestJobs(jobs.filter((job) => !scheduled.has(job.pipeline_id ?? 0)))
 
-  return latestOf(testing, ({ name, ref }) => [name, ref]).map(({ name, ref, status, allow_failure: mayFail }) => ({
-    name,
-    branch: ref ?? undefined,
-    state: mayFail && status !== 'success' ? 'ignored' : stateOf(status),
-  }))
+  const parents = new Set(testing.flatMap((job) => job.pipeline_id ?? []))
+  return [...testing.map(gitlabCheckOf), ...(await readDownstreamChecks(all, commit, [...parents]))]
+}
+
+/**
+ * Reads the pipelines that trigger jobs have started. A commit's statuses leave them out, and a trigger job without a `strategy` passes as soon
+ * as its pipeline exists. Each pipeline is a check under the name of its trigger job, and the jobs of a child are checks too.
+ */
+async function readDownstreamChecks(
+  all: ReadList,
+  commit: string,
+  parents: readonly number[],
+  level = 1,
+): Promise<Check[]> {
+  const triggers: z.infer<typeof GITLAB_TRIGGER>[] = []
+  for (const id of parents) triggers.push(...(await all(GITLAB_PIPELINE.triggers(id))))
+
+  const checks: Check[] = []
+  for (const trigger of latestJobs(triggers)) {
+    const { downstream_pipeline: pipeline, ref } = trigger
+    checks.push(gitlabCheckOf({ ...trigger, status: pipeline?.status ?? trigger.status }))
+
+    // A pipeline of another project has another commit, and the token may be unable to read its jobs.
+    const isChild = pipeline && (pipeline.sha ?? commit) === commit
+    if (!isChild || trigger.allow_failure) continue
+
+    const jobs = await all(GITLAB_PIPELINE.jobs(pipeline.id))
+    checks.push(...jobs.map((job) => gitlabCheckOf({ ...job, ref })))
+    if (level < CHILD_LEVELS_MAX) checks.push(...(await readDownstreamChecks(all, commit, [pipeline.id], level + 1)))
+  }
+  return checks
+}
+
+function latestJobs<Job extends GitlabJob>(jobs: readonly Job[]): Job[] {
+  return latestOf(jobs, ({ name, ref }) => [name, ref])
+}
+
+function gitlabCheckOf({ name, ref, status, allow_failure: mayFail }: GitlabJob): Check {
+  return { name, branch: ref ?? undefined, state: mayFail && status !== 'success' ? 'ignored' : stateOf(status) }
 }
 
 function stateOf(result: string): Check['state'] {

@@ -182,7 +182,7 @@ test("no route sets or deletes the login of a database's apps, and the refusal n
     // A deploy carries only secrets that are named after their service.
     const named = { service: 'shop', request: { artifact: cluster.upload('shop', '1.0.0') }, secretValues }
     const services = [...requestOf().services, named]
-    assert.match(await refusals(requestOf('postgres:15', { services })), refusal)
+    assert.match(await refusals(requestOf('postgres:15', { services, rights: 'admin' })), refusal)
   }
 
   assert.equal((await secrets.set('shop/db.password', 'chosen', 'ada')).isUnchanged, true)

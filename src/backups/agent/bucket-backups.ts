@@ -61,7 +61,7 @@ export class BucketBackups {
   }
 }
 
-/** An archive cannot take back the start of an object, so the backup begins again without it. */
+/** An archive cannot take back the start of an object, so the backup begins again without it, and then tests each large object first. */
 async function skippingDamage<T>(damaged: Set<string>, store: () => Promise<T>): Promise<T> {
   for (let restarts = 0; ; restarts++) {
     try {

@@ -220,3 +220,22 @@ test('a backup names the objects whose blocks are lost, and the next one tries t
   await restore('repaired', backups)
   assert.deepEqual(await contentsOf(host, 'repaired'), await contentsOf(host, 'live'))
 })
+
+test('a backup skips many objects that break after their first megabyte', OPTIONS, async (t) => {
+  const clock: typeof systemClock = Object.create(systemClock, {
+    after: { value: (_ms: number, run: () => void) => systemClock.after(1, run) },
+  })
+  const { root, host, backups, backUp, restore } = await startLoneBackups(t, { clock })
+  for (const key of 'abcdefg') await host.send('live', 'PUT', key, { body: bytesOf(key, 3 * MIB + 30_000) })
+  await host.send('live', 'PUT', 'intact', { body: bytesOf('intact', 3 * MIB) })
+
+  const lastBlocks = readdirSync(join(root, 'live'), { recursive: true, encoding: 'utf8' })
+    .map((path) => join(root, 'live', path))
+    .filter((path) => /blocks\/..\/..\//.test(path) && Math.floor(statSync(path).size / 1_000) === 30)
+  assert.equal(lastBlocks.length, 7)
+  for (const path of lastBlocks) rmSync(path)
+
+  assert.match((await backUp('full')).warning ?? '', /lacks 7 objects/)
+  await restore('damaged', backups)
+  assert.deepEqual(await host.keys('damaged'), ['intact'])
+})

@@ -26,7 +26,7 @@ type Entry = BucketObject | RemovedObject
 
 /**
  * Reads objects of a bucket that is in use. Each is one whole version. An object's content must be read before the next object.
- * @throws {DamagedObject} from the content of an object that fails after its first megabyte
+ * @throws {DamagedObject} from the content of an object that fails after its first megabyte, unless an earlier object was damaged
  */
 export async function* downloadAll(
   clock: Clock,
@@ -38,6 +38,9 @@ export async function* downloadAll(
   async function open(listed: ListedObject): Promise<Entry | undefined> {
     const { key } = listed
     try {
+      // Damage rarely comes alone, and damage that is found before an object is passed on does not make the caller start again.
+      if (damaged.size > 0 && listed.sizeBytes > SMALL_BYTES_MAX) await readToEnd(client, listed)
+
       const object = await client.get(listed)
       if (object === 'encrypted') encrypted.add(key)
       return typeof object === 'string' ? { key, removedMs: clock.wallMs() } : object
@@ -61,6 +64,12 @@ export async function* downloadAll(
     yield* drainTo(isLarge ? 0 : IN_FLIGHT_MAX - 1)
   }
   yield* drainTo(0)
+}
+
+/** @throws {DamagedObject} */
+async function readToEnd(client: ObjectClient, listed: ListedObject): Promise<void> {
+  const object = await client.get(listed)
+  if (typeof object !== 'string') for await (const _ of object.content);
 }
 
 /** @param upload must read all of the object's content */

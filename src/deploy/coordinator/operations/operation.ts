@@ -54,6 +54,8 @@ export type StepAction =
       releasedAtMs?: number | undefined
       /** Set instead, once its databases have shown that the command changed nothing. */
       isDataUnchanged?: true
+      /** Set once its databases have shown that the command changed something. */
+      isDataChanged?: true
       /** Undoes the step, in a major upgrade. */
       back?: DeployRequest
       /** The nodes that will probably run it. Set if it waits for other steps and has a new bundle. */

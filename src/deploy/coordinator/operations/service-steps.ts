@@ -240,6 +240,7 @@ async function recordOutcome(
   const operation = context.operation()
   await releaseLog.markOutcome(operation, operation.id, service, outcome)
   if (outcome === 'unchanged') await context.save({ isDataUnchanged: true, releasedAtMs: undefined })
+  else await context.save({ isDataChanged: true })
 }
 
 function mayRelease({ state, artifacts }: ServiceStepNeeds, service: string, request: DeployRequest): boolean {

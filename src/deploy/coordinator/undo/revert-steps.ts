@@ -12,17 +12,35 @@ import { allOf, type PlannedStep, type Step, stepsOf, type StoredOperation } fro
 
 type Rollout = Step<'deploy' | 'start' | 'restart' | 'renew'>
 
+interface FinishedRollout {
+  step: Rollout
+  /** The generation that ran before. */
+  from: number
+  verdict: UndoVerdict
+}
+
 /** After these, the data that all the services share may be newer. Any other effect concerns only its own service. */
 const SHARED_KINDS: readonly ChangeEffect['kind'][] = ['runs-release', 'runs-job']
 
-/** Returns the planned effects that an operation has had so far. Undefined means that they are unknown. */
+/** Returns the effects that an operation has had so far. Undefined means that they are unknown. */
 export function effectsSoFar(operation: StoredOperation): ChangeEffect[] | undefined {
+  if (!operation.effects) return undefined
+
   const begun = begunRollouts(operation)
-  return operation.effects?.filter(({ kind, service }) => {
+  const planned = operation.effects.filter(({ kind, service }) => {
     const step = begun.find((each) => each.service === service)
     if (!step) return service === undefined
     return kind !== 'runs-release' || !('isDataUnchanged' in step)
   })
+
+  // A plan expects a repeated release command to change nothing, but with another variable it may.
+  const unexpected = begun
+    .filter((step) => 'isDataChanged' in step)
+    .filter((step) => !planned.some(({ kind, service }) => kind === 'runs-release' && service === step.service))
+    .map(({ service }): ChangeEffect => {
+      return { kind: 'runs-release', service, text: `ran the release command of ${service}, which changed data` }
+    })
+  return [...planned, ...unexpected]
 }
 
 /** Cancels the rollouts that were interrupted. They have not replaced the previous version, so they need no verdict. */
@@ -59,20 +77,34 @@ export function stepsAfterFailure(operation: StoredOperation): PlannedStep[] | u
   return isAsked ? revertSteps(operation, 'failure') : undefined
 }
 
-function finishedRollouts(
-  operation: StoredOperation,
-  actor: UndoActor,
-): { step: Rollout; from: number; verdict: UndoVerdict }[] {
+function finishedRollouts(operation: StoredOperation, actor: UndoActor): FinishedRollout[] {
   const effects = effectsSoFar(operation) ?? UNKNOWN_EFFECTS
-  return begunRollouts(operation).flatMap((step) => {
+  const finished = begunRollouts(operation).flatMap((step): FinishedRollout[] => {
     const from = 'from' in step ? step.from : undefined
     if (step.state !== 'succeeded' || from === undefined) return []
 
     const own = effects.filter(
       ({ kind, service = step.service }) => service === step.service || SHARED_KINDS.includes(kind),
     )
-    return { step, from, verdict: undoVerdict(own, actor) }
+    return [{ step, from, verdict: undoVerdict(own, actor) }]
   })
+
+  // A service that stays may call a method that only the new version of another has, so whatever had to change before it stays too.
+  const kept = finished.filter(({ verdict }) => verdict.answer !== 'go')
+  return finished.map((rollout) => {
+    const follower = kept.find(({ step }) => predecessorsOf(operation, step).has(rollout.step))
+    return follower && rollout.verdict.answer === 'go' ? { ...rollout, verdict: follower.verdict } : rollout
+  })
+}
+
+/** Returns the steps that a step has waited for, directly or through other steps. */
+function predecessorsOf({ steps }: StoredOperation, step: Step): Set<Step> {
+  const found = new Set([step])
+  for (const { needs = [], after = [] } of found)
+    for (const index of [...needs, ...after]) found.add(steps[index] as Step)
+
+  found.delete(step)
+  return found
 }
 
 function begunRollouts(operation: StoredOperation): Rollout[] {

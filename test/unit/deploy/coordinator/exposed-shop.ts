@@ -33,6 +33,8 @@ export class ExposedShop {
     [WEB, 0],
     [FILES, 0],
   ])
+  /** The release command creates a table for each of these, which the variable PLUGINS lists. */
+  #plugins = ''
   #isAutomatic = false
 
   private constructor(shop: CopiedShop) {
@@ -130,13 +132,16 @@ export class ExposedShop {
 
   #observe(): void {
     const { cluster, leader } = this.shop
-    const schema = (): string => String(this.#formats.get(WEB))
+    const schema = (): string => `${this.#formats.get(WEB)} ${this.#plugins}`
     leader.databases.activity.writes = async () => ({ epoch: '', schema: schema(), hasStatements: true, counters: [] })
 
     for (const { host } of cluster.workers.values()) {
       const runCommand = host.runCommand.bind(host)
       host.runCommand = (name, command, spec?: ServiceSpec) => {
-        if (name === WEB) this.#convert(spec!)
+        if (name === WEB) {
+          this.#convert(spec!)
+          this.#plugins = spec?.projectEnv?.['PLUGINS'] ?? ''
+        }
         return runCommand(name, command)
       }
 

@@ -23,6 +23,7 @@ const RISKY: Record<string, Change> = {
   'code that converts a volume': (exposed) => exposed.deploy({ fileFormat: exposed.file.fileFormat + 5 }),
   'an update that migrates': (exposed) => exposed.update(WEB),
   'an update that converts a volume': (exposed) => exposed.update(FILES),
+  'a variable with which the release command migrates': (exposed, value) => exposed.setVariable('PLUGINS', value),
   'another database': (exposed, value) =>
     exposed.setVariable('DATABASE_URL', `postgres://app:first@{uses:db}/${value}`),
   'a new volume': (exposed) => exposed.deploy({ hasUploads: true }),

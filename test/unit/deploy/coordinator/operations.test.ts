@@ -6,6 +6,7 @@ import { jsonValue, parseJsonValue } from '../../../../src/base/store/control-st
 import { delay } from '../../../../src/base/time.ts'
 import type { BackupSettings } from '../../../../src/backups/contract/service-backups.ts'
 import type { ProjectRequest } from '../../../../src/deploy/contract/project.ts'
+import { parseManifest } from '../../../../src/service/index.ts'
 import { Cluster } from './cluster.ts'
 
 /** The version of each service. `web` needs `db`, if the file has both. */
@@ -393,6 +394,36 @@ test('a cancelled deploy takes back the finished rollouts too, even across a cha
     /^Cancelled by ada. shop runs revision 1. Now shop-db 1.0.0/,
   )
   assert.deepEqual(running(cluster), { db: 1, web: 1 })
+})
+
+test('a cancelled deploy keeps the new version of a service that a kept one needs', async (t) => {
+  const cluster = await started(t)
+  const deployAll = (version: number) => {
+    const services = ['db', 'web', 'worker', 'mailer'].map((key) => {
+      const service = `shop-${key}`
+      const ofWeb = { dependsOn: [{ service: 'shop-db', healthy: true }] }
+      const manifest = parseManifest({ exec: { command: key }, ...(key === 'web' && { env: { FILES: '{data}' } }) })
+      const artifact = cluster.upload(service, `${version}.0.0`, { manifest })
+      return { service, request: { artifact, placement: { labels: { node: 'w1' } }, ...(key === 'web' && ofWeb) } }
+    })
+    return send(cluster, { project: 'shop', services, isComplete: true, rights: 'admin', force: true })
+  }
+  await ended(cluster, deployAll(1))
+
+  const slow = Promise.withResolvers<void>()
+  cluster.host('w1').gates.set('shop-mailer', slow.promise)
+  const { operation } = await deployAll(2)
+  await cluster.pass(25_000)
+  const before = running(cluster)
+
+  await leaderOf(cluster).operations.cancel(operation?.id ?? assert.fail(), ADA)
+  slow.resolve()
+  assert.deepEqual(before, { db: 2, web: 2, worker: 2 })
+  assert.match(
+    (await ended(cluster))?.message ?? '',
+    /stays in shop-db, shop-web, because it may convert the data of shop-web/,
+  )
+  assert.deepEqual(running(cluster), { db: 2, web: 2, worker: 1 })
 })
 
 test('a standby finishes a stored deploy although the leader is lost with its bundles', async (t) => {

@@ -104,7 +104,7 @@ export class Rehearsal {
     this.#runner.begin('data', 'Checking that the data is still there')
     const { lost, isSignedOut, proofs, unchecked } = await comparePages(this.#runner.readBack, pages)
     const evidence = { lost_pages: lost, unchecked_writes: unchecked, outside_volumes: outside }
-    if (lost.length + outside.length === 0) return { ...this.#success(proofs, exited), ...evidence }
+    if (lost.length + outside.length === 0) return { ...this.#judgeTest(proofs, exited), ...evidence }
 
     const places = 'a database, a bucket or a folder under "volumes"'
     const message =
@@ -114,21 +114,16 @@ export class Rehearsal {
     return { ...this.#runner.failure(message), ...evidence }
   }
 
-  #success([proof]: readonly string[], [exited]: readonly string[]): Outcome {
+  #judgeTest([proof]: readonly string[], [exited]: readonly string[]): Outcome {
     const { requestCount, hasWritten, failures } = this.#needs.traffic
     const { step } = this.#runner
     if (exited !== undefined)
-      return {
-        verdict: 'unproven',
-        step,
-        message: `${exited} has exited meanwhile. For the cause, run: p2p logs ${exited}`,
-      }
+      return this.#runner.failure(`${exited} has exited meanwhile. For the cause, run: p2p logs ${exited}`)
     if (!this.#options.test)
       return { verdict: 'unproven', step, message: 'It starts, but is unproven. Add "test" to p2p.yaml' }
 
     const passed = `The test passed with ${plural(requestCount, 'request')}`
-    if (failures.length > 0)
-      return { verdict: 'unproven', step, message: `${passed}, but it ignored a server error (${failures[0]})` }
+    if (failures.length > 0) return this.#runner.failure(`${passed}, but it ignored a server error (${failures[0]})`)
     if (!hasWritten)
       return { verdict: 'passed', step, message: `${passed}. It only read, so it proves nothing of data` }
     if (proof !== undefined)

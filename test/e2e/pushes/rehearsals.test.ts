@@ -62,7 +62,7 @@ test('a rehearsal is honest, and leaves nothing behind', { skip }, (t) =>
       }
     })
 
-    await t.test('it says what it has not proven', async () => {
+    await t.test('it says what it has not proven, and fails after a server error or a crash that the test has ignored', async () => {
       const untested = await rehearse(HEALTHY, undefined)
       assert.deepEqual([untested.verdict, untested.code], ['unproven', 0])
 
@@ -73,11 +73,13 @@ test('a rehearsal is honest, and leaves nothing behind', { skip }, (t) =>
       assert.equal(unread.verdict, 'unproven')
 
       const careless = await rehearse({ ...HEALTHY, fault: 'post' }, `${CLIENTS['curl with a form']}; true`)
-      assert.equal(careless.verdict, 'unproven')
+      assert.deepEqual([careless.verdict, careless.code], ['failed', 1])
       assert.match(careless.message, /ignored a server error/)
 
       const crashing = 'curl -s $SITE_URL/crash; until curl -fs $SITE_URL/; do sleep 0.5; done'
-      assert.match((await rehearse(HEALTHY, crashing)).message, /-web has exited meanwhile/)
+      const crashed = await rehearse(HEALTHY, crashing)
+      assert.deepEqual([crashed.verdict, crashed.code], ['failed', 1])
+      assert.match(crashed.message, /-web has exited meanwhile/)
 
       const idle = await rehearse(HEALTHY, 'true')
       assert.deepEqual([idle.verdict, idle.code, idle.requests], ['failed', 1, 0])

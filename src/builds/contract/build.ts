@@ -13,9 +13,7 @@ export const BUILD_MEMORY_MB = z.int().min(64).max(1_048_576)
 /** How much of a build's log its node keeps for the leader. */
 export const BUILD_OUTPUT = { linesMax: 1_000, charactersMax: 500 } as const
 
-export const READS_MAX = 1_500
-/** Starts a plan's note that a build is reused although variables have changed. */
-export const NO_NEW_BUILD = 'No new build for'
+const READS_MAX = 1_500
 
 /** Starts a plan's warning that a build lacks a variable. */
 export const BUILD_LACKS = 'The build does not get'
@@ -44,7 +42,7 @@ export const BUILD = z.strictObject({
   ),
   reads: describe(
     z.array(z.string().max(128)).max(READS_MAX).optional(),
-    'The variables that the source may read during the build: names, prefixes that end in `_`, or `*`. By default, all',
+    'If it is set, a generated Dockerfile gets all variables of the service. Send `["*"]`: any changed variable that a build gets causes a new build',
   ),
   expects: describe(
     z.array(z.string().max(128)).max(EXPECTS_MAX).optional(),

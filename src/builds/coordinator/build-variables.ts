@@ -4,7 +4,7 @@ import { isBuildTimeName, isPublicName, secretReference } from '../../base/text/
 import { ARGUMENT_CHARACTERS_MAX } from '../../bundles/contract/build.ts'
 import { escapePlaceholders } from '../../runtime/index.ts'
 import type { Manifest } from '../../service/index.ts'
-import { type Build, BUILD_LACKS, NO_NEW_BUILD } from '../contract/build.ts'
+import { type Build, BUILD_LACKS } from '../contract/build.ts'
 import type { DeployRequest } from '../../deploy/contract/deployment.ts'
 
 /** It never resolves, and explains itself in a driver's error. */
@@ -12,9 +12,6 @@ export const STAND_IN_HOST = 'no-database-during-build.invalid'
 const NAMES_SHOWN_MAX = 32
 /** A validator lists the missing variables after its message. */
 const CLOSING_LINES = 60
-/** Variables that frameworks, package managers and compilers read without the source naming them. */
-const READ_BY_TOOLS =
-  /[a-z]|^_|(?:^|_)(?:PUBLIC|BUILD|ASSETS?|PROXY|MIRROR|REGISTRY|SKIP|SOURCEMAP|BINARY|TELEMETRY|ENV)(?:_|$)|^(?:NEXT|NEXTAUTH|VITE|REACT_APP|VUE|NUXT|NITRO|GATSBY|NG|MIX|ASTRO|EXPO|STORYBOOK|HUGO|JEKYLL|ELEVENTY|TURBO|NX|BABEL|BROWSERSLIST|ESBUILD|TAILWIND|SASS|NODE|NPM|PNPM|YARN|BUN|COREPACK|HUSKY|PRISMA|PUPPETEER|PLAYWRIGHT|CYPRESS|SHARP|PIP|PIPENV|UV|POETRY|PDM|SETUPTOOLS|DJANGO|BUNDLE|GEM|RAILS|COMPOSER|SYMFONY|PHP|CGO|CARGO|CMAKE|JAVA|MAVEN|GRADLE|ORG_GRADLE|QUARKUS|GIT|SSL|XDG|LC|LD)(?:_|$)|^(?:PYTHON|RUBY|GO(?!OGLE)[A-Z\d]+$)|^(?:CI|TZ|LANG|CC|CXX|[A-Z]+FLAGS|(?:BASE_|PKG_CONFIG_)?PATH)$/
 
 /** Why a build lacks a variable, and the fix. */
 const LACKING = {
@@ -102,26 +99,6 @@ export function missingVariableWarnings(
   return [...Map.groupBy(missing, adviceFor)].flatMap(([advice, names]) =>
     advice === undefined ? [] : `${BUILD_LACKS} ${listOf(names)}${advice}`,
   )
-}
-
-/** Separates the variables that may change a build's output from the others. */
-export function splitVariables(
-  env: Readonly<Record<string, string>>,
-  { reads = ['*'], env: own = {} }: Pick<Build, 'reads' | 'env'>,
-): Record<'read' | 'unread', Record<string, string>> {
-  const isRead = (name: string): boolean =>
-    Object.hasOwn(own, name) ||
-    READ_BY_TOOLS.test(name) ||
-    reads.some((each) => each === '*' || each === name || (each.endsWith('_') && name.startsWith(each)))
-  const { read = [], unread = [] } = Object.groupBy(Object.entries(env), ([name]) => (isRead(name) ? 'read' : 'unread'))
-  return { read: Object.fromEntries(read), unread: Object.fromEntries(unread) }
-}
-
-/** States the guess on which a build is reused. */
-export function unreadNotes(before: Readonly<Record<string, string>>, now: Readonly<Record<string, string>>): string[] {
-  const changed = Object.keys({ ...before, ...now }).filter((name) => before[name] !== now[name])
-  if (changed.length === 0) return []
-  return [`${NO_NEW_BUILD} ${listOf(changed)}, which only the running app seems to read. Otherwise, use "build.env"`]
 }
 
 /** Returns advice if a build's error is about a variable that it did not get, or about a database's stand-in. */

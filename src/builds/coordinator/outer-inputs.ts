@@ -27,11 +27,6 @@ export function hasSameOuterInputs({ outer }: StoredBuild, hashes: OuterHashes):
   return Object.entries(outer.used).every(([part, id]) => hashes.parts[part] === id)
 }
 
-/** Whether a build has read an outer file. That may be a script, in which nobody has looked for variables. */
-export function hasReadOuterFiles({ outer }: StoredBuild): boolean {
-  return Object.keys(outer?.used ?? {}).some((part) => !isNamesPart(part))
-}
-
 /** Returns the first of the project's sources that differ from this one only in files that their build does not use. */
 export function originOf(needs: OuterInputsNeeds, project: string, source: string): string {
   const hashes = needs.artifacts.get(source)?.outer

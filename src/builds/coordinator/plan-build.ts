@@ -1,5 +1,4 @@
 import { hash } from 'node:crypto'
-import { isDeepStrictEqual } from 'node:util'
 import { ENGINE_LABEL, isOnline } from '../../base/cluster/member.ts'
 import { isZstdLayer } from '../../bundles/contract/build.ts'
 import type { OuterHashes } from '../../bundles/contract/outer-files.ts'
@@ -15,15 +14,9 @@ import type { ProjectStore, StoredBuild } from '../../deploy/coordinator/project
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
 import { withBuilds } from './build-results.ts'
-import {
-  type BuildVariables,
-  buildVariables,
-  missingVariableWarnings,
-  splitVariables,
-  unreadNotes,
-} from './build-variables.ts'
+import { type BuildVariables, buildVariables, missingVariableWarnings } from './build-variables.ts'
 import { ableBuilders, allReadZstd, builderProblem, unmetPinProblem } from './choose-builder.ts'
-import { hasReadOuterFiles, hasSameOuterInputs, originOf, recordedBuilds } from './outer-inputs.ts'
+import { hasSameOuterInputs, originOf, recordedBuilds } from './outer-inputs.ts'
 import { areCurrent, type PlannedProbe, planProbe } from './plan-probe.ts'
 import { settingsWarnings } from './settings-warnings.ts'
 import { keptAfter } from '../../deploy/plan/kept-paths.ts'
@@ -64,10 +57,6 @@ interface BuildSpec extends BuildVariables {
   platform: string | undefined
   /** The labels of the nodes that may build. */
   labels: Record<string, string>
-  /** The part of `env` that may change the output. */
-  read: Record<string, string>
-  /** The rest of `env`. The build gets these variables too, but changing them causes no new build. */
-  unread: Record<string, string>
   secrets: BuildStep['secrets']
   /** Set if the build asks the app for its settings. */
   probe: PlannedProbe | undefined
@@ -79,8 +68,6 @@ interface Caching {
   cache: string
   /** Identifies what the commands read, without the settings with which their output is packed. */
   inputs: string
-  /** The unread variables to build with, which are those of a build with the same inputs if there is one. */
-  unread: Readonly<Record<string, string>>
   /** The node that has the cache. */
   cachedOn: string | undefined
   /** The same node, if its last build had the same inputs. */
@@ -161,20 +148,20 @@ async function planBuild(
   if (spec.secrets.length > 0) refusals.push(...(await checkSecretAccess(needs, target)))
 
   if (reusable && !request.force) {
-    const { artifact, cache, inputs, nodeId, probed, unread = spec.unread } = reusable
+    const { artifact, cache, inputs, nodeId, probed } = reusable
     if (record.outer) Object.assign(record.outer, { used: reusable.outer?.used })
     if (spec.probe && probed) warnings.push(...settingsWarnings(spec.probe, probed.answers))
     return {
-      record: { ...record, artifact, cache, inputs, nodeId, unread, state: 'reused', ...(probed && { probed }) },
+      record: { ...record, artifact, cache, inputs, nodeId, state: 'reused', ...(probed && { probed }) },
       refusals,
       warnings,
-      notes: unreadNotes(unread, spec.unread),
+      notes: [],
     }
   }
 
   const otherBuilds = siblings.map((sibling) => sibling.record)
   const caching = planCaching(needs, request, spec, otherBuilds)
-  const { cache, inputs, unread, builtOn } = caching
+  const { cache, inputs, builtOn } = caching
   const step = createStep(request, spec, caching, target.assumed)
   const owner = rehearsedProject(needs, request)
   if (owner !== undefined) step.owner = owner
@@ -187,11 +174,11 @@ async function planBuild(
   if (problem !== undefined) refusals.push({ code: 'P2P_DEPLOY_REFUSED', message: problem, key: 'build' })
 
   return {
-    record: { ...record, cache, inputs, unread, state: 'waiting' },
+    record: { ...record, cache, inputs, state: 'waiting' },
     step,
     refusals,
     warnings,
-    notes: [...workNotes(build, builtOn), ...unreadNotes(unread, spec.unread)],
+    notes: workNotes(build, builtOn),
   }
 }
 
@@ -207,7 +194,6 @@ function resolveBuild({ artifacts }: PlanBuildNeeds, target: BuildTarget): Build
   const isDatabase = (name: string): boolean =>
     assumed.plans.some((plan) => plan.service === name && (deploymentOf(plan).database ?? deploymentOf(plan).bucket))
   const { env, withheld } = buildVariables(own, bundle?.manifest ?? {}, build, isDatabase)
-  const { read, unread } = splitVariables(env, build)
 
   const secrets = Object.entries(build.secrets ?? {}).map(([variable, name]) => ({
     variable,
@@ -216,7 +202,7 @@ function resolveBuild({ artifacts }: PlanBuildNeeds, target: BuildTarget): Build
   }))
 
   const probe = probeOf(target, bundle?.manifest)
-  return { service, source, outer: bundle?.outer, build, platform, labels, env, withheld, read, unread, secrets, probe }
+  return { service, source, outer: bundle?.outer, build, platform, labels, env, withheld, secrets, probe }
 }
 
 function probeOf({ own, build, assumed, hosts }: BuildTarget, manifest: Manifest = {}): PlannedProbe | undefined {
@@ -231,15 +217,21 @@ function probeOf({ own, build, assumed, hosts }: BuildTarget, manifest: Manifest
 }
 
 /** Hashes everything that decides a build's output. Revisions store the result, so its form must not change. */
-function buildKey(spec: BuildSpec, filesId: string, variables: object = relevantVariables(spec)): string {
+function buildKey(spec: BuildSpec, filesId: string, variables: object = spec.env): string {
   const { commands, folder, image } = spec.build
   const parts: unknown[] = [filesId, commands, folder, variables, spec.secrets, spec.labels]
   if (image) parts.push(image)
   return idOf(parts)
 }
 
-function relevantVariables({ build, read, env }: BuildSpec): object {
-  return build.reads ? [read, build.reads] : env
+/** Whether a stored build had the same files, settings and variables. */
+function hasSameKey({ key, settings, unread = {} }: StoredBuild, spec: BuildSpec, filesId: string): boolean {
+  if (key === buildKey(spec, filesId)) return true
+
+  // From 3.13 to 3.20, a key covered only some of the variables, and the others were stored beside it.
+  const keyed = Object.entries(spec.env).filter(([name]) => !Object.hasOwn(unread, name))
+  const hasSameOthers = Object.entries(unread).every(([name, value]) => spec.env[name] === value)
+  return hasSameOthers && key === buildKey(spec, filesId, [Object.fromEntries(keyed), settings?.reads])
 }
 
 /** Finds a build with the same key whose bundle every online node can read. */
@@ -251,16 +243,14 @@ function findReusableBundle(
 ): StoredBuild | undefined {
   const { outer } = spec
   const filesId = outer?.ownId ?? spec.source
-  // A client before 3.13 sends no `reads`, so the key of its build covers all variables.
-  const keys = [buildKey(spec, filesId), buildKey(spec, filesId, spec.env)]
 
   // A newer build with the same key may be that of an update that was refused or undone.
   const plan = state.plan(spec.service)
   const running = stored.filter(({ artifact }) => plan && artifact === deploymentOf(plan).artifact)
 
   return [...running, ...stored].find((other) => {
-    const { key, probed, artifact = '' } = other
-    if (!keys.includes(key) || mayHaveReadOtherValues(other, spec)) return false
+    const { probed, artifact = '' } = other
+    if (!hasSameKey(other, spec, filesId)) return false
 
     // A build reports which files it has used, and only builds that share a cache trust each other.
     if (outer && (other.cache !== cache || !hasSameOuterInputs(other, outer))) return false
@@ -272,10 +262,6 @@ function findReusableBundle(
     const usesZstd = artifacts.get(artifact)?.output?.layers.some(isZstdLayer)
     return !usesZstd || allReadZstd(reconciler.planNodes().filter(isOnline))
   })
-}
-
-function mayHaveReadOtherValues(earlier: StoredBuild, { unread }: BuildSpec): boolean {
-  return hasReadOuterFiles(earlier) && !isDeepStrictEqual({ ...earlier.unread }, { ...unread })
 }
 
 /** The source of an image has a platform and no commands. The source of a program has commands and no platform. */
@@ -323,15 +309,14 @@ function planCaching(
   // Services with the same inputs leave the cache as they have found it.
   const changes = ofCache.filter((other) => other.state !== 'waiting' || other.inputs !== inputs)
   const { cachedOn, last } = locateCache(changes.length > 0 ? changes : sharedBuilds(needs, request, cache), able)
-  if (request.force) return { cache, inputs, unread: spec.unread, cachedOn, builtOn: undefined }
+  if (request.force) return { cache, inputs, cachedOn, builtOn: undefined }
 
   const hasOutput = (other: StoredBuild): boolean => other.artifact !== undefined || siblings.includes(other)
 
-  // With the same variables as before, the node finds every command in its cache.
-  const isSame = (other: StoredBuild): boolean => other.inputs === inputs && !mayHaveReadOtherValues(other, spec)
-  const { unread = spec.unread, probed } = history.find((other) => isSame(other) && hasOutput(other)) ?? {}
+  const isSame = (other: StoredBuild): boolean => other.inputs === inputs
+  const { probed } = history.find((other) => isSame(other) && hasOutput(other)) ?? {}
   const isBuilt = last !== undefined && isSame(last) && last.artifact !== undefined && spec.build.image?.cache !== false
-  return { cache, inputs, unread, probed, cachedOn, builtOn: isBuilt ? cachedOn : undefined }
+  return { cache, inputs, probed, cachedOn, builtOn: isBuilt ? cachedOn : undefined }
 }
 
 /** Returns production's builds with the cache of a rehearsal. */
@@ -391,7 +376,7 @@ function recipeOf({ artifacts }: PlanBuildNeeds, { service, source, build }: Bui
 function createStep(request: ProjectRequest, spec: BuildSpec, caching: Caching, assumed: Assumed): BuildStep {
   const { service, source, build, labels, withheld, secrets } = spec
   const { image } = build
-  const env = { ...spec.read, ...caching.unread }
+  const env = { ...spec.env }
 
   // An app that already runs on another version than it asks for must stay deployable. An app with its own PATH
   // chooses its runtime.

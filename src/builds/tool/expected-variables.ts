@@ -1,11 +1,11 @@
-/* Finds the variables whose absence from a build deserves a warning. Unlike `readVariables`, it omits one in doubt. */
+/* Finds the variables whose absence from a build deserves a warning. It omits one in doubt. */
 import { join, posix } from 'node:path'
 import { isBuildTimeName, isPublicName } from '../../base/text/variables.ts'
 import { EXPECTS_MAX } from '../contract/build.ts'
 import { dependencyNames } from '../detect/dependencies.ts'
 import { inlinedVariables } from '../detect/inlined-variables.ts'
 import { matches, statsOf, text } from '../detect/project.ts'
-import { type OwnCommands, walkBuild } from './read-variables.ts'
+import { buildScripts, type OwnCommands } from './build-scripts.ts'
 import type { BuildSourceFiles } from './source-files.ts'
 
 const FILE_BYTES_MAX = 512 * 1_024
@@ -34,7 +34,7 @@ const TOOL_READS: readonly [file: RegExp, read: RegExp][] = [
 /** Lists the variables that a build's scripts and tools read, and those that it writes into the app's code. */
 export function expectedVariables(source: BuildSourceFiles, own: OwnCommands): string[] {
   const { root, paths } = source
-  const scripts = walkBuild(source, own).texts.join('\n').replace(COMMENT_LINE, '')
+  const scripts = buildScripts(source, own).join('\n').replace(COMMENT_LINE, '')
   const expected = new Set([...namesInPages(source), ...namesInTools(source, scripts)])
 
   for (const { name } of readsIn(scripts)) expected.add(name)

@@ -6,7 +6,6 @@ import { installedRuntimePins } from '../../builds/packing/runtime-versions.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
 import { packBundle } from '../../builds/packing/pack-bundle.ts'
 import { packSource } from '../../builds/tool/pack-source.ts'
-import { readVariables } from '../../builds/tool/read-variables.ts'
 import { findSource } from '../../builds/tool/source-files.ts'
 import type { ApiResult } from '../../api/types.ts'
 import { allDeployments } from '../../client/session/all-services.ts'
@@ -72,7 +71,6 @@ export async function packForBuild(
     if (!isCurrent || !packed.build || (packed.build.image && !isGenerated)) return result
 
     const source = await findSource(await realpath(folder))
-    const reads = readVariables(source, build)
     const acceptsExpects = !nodes.some(({ metadata }) => WITHOUT_EXPECTS.test(metadata.version))
     const expects = acceptsExpects ? expectedVariables(source, build) : []
 
@@ -86,7 +84,7 @@ export async function packForBuild(
       ...result,
       build: {
         ...packed.build,
-        reads,
+        reads: ['*'],
         ...(expects.length > 0 && { expects }),
         ...(entry && { entry }),
         ...(pins.length > 0 && { pins }),

@@ -29,7 +29,6 @@ const { TITLE, TOKEN, PASSWORD } = process.env
 console.log('\\x1b[31mtoken', TOKEN, 'password', PASSWORD, 'priority', require('os').getPriority())
 fs.mkdirSync('dist')
 fs.writeFileSync('dist/server.js', fs.readFileSync('server.js', 'utf8').replace('STAMP', TITLE + ' ' + Math.random()))`,
-  // A build script that names a package is assumed to read every variable.
   'apps/web/server.js':
     "require('http').createServer((_, response) => response.end('STAMP ' + require('money')(3))).listen(process.env.PORT)",
   'stale/package.json': '{"dependencies":{"added":"file:added"}}',
@@ -125,16 +124,17 @@ test('a node builds a project from its source', async (t) => {
   )
 
   await t.test(
-    'a variable that the build does not read, a secret or a setting runs no command again',
+    'a variable that the source does not name causes a build, but a secret or a setting runs no command again',
     WITHOUT_REPEAT,
     async () => {
       const changed = { ...WEB, env: { TITLE: 'third' } }
       await deploy({ web: changed })
-      const built = await shows(/^third/)
+      const before = await shows(/^third/)
       const web = { ...changed, env: { ...changed.env, BANNER: 'sale' }, hosts: [...WEB.hosts, 'www.shop.example'] }
       const output = await deploy({ web })
-      assert.match(output, /No new build for BANNER/)
-      assert.doesNotMatch(output, /Building/)
+      assert.match(output, /Building shop-web/)
+      assert.doesNotMatch(output, /Reusing the previous build/)
+      const built = await eventually(page, (text) => text.startsWith('third') && text !== before)
       const secrets = { ...WEB.secrets, ADDED: 'token' }
       assert.match(await deploy({ web: { ...web, secrets, limits: { memoryMb: 300 } } }), /Reusing the previous build/)
       assert.match(await run('exec', 'shop-web', '--', 'sh', '-c', 'echo $BANNER ${#ADDED}'), /^sale 19$/m)

@@ -159,7 +159,7 @@ scenario('notes-django', 'a native extension, static files, a worker, pip, uv, P
       await deploy()
       assert.match(await run('exec', 'notes-worker', '--', 'ls', '/data/mail'), /sent/)
       edit('p2p.yaml', 'MODEL: small', 'MODEL: small, BANNER: sale')
-      assert.doesNotMatch(await deploy(), /Building/)
+      assert.match(await deploy(), /Building notes-worker/)
       assert.match(
         await run('exec', 'notes-worker', '--', 'sh', '-c', 'echo $BANNER $(cat ~/.cache/*)'),
         /^sale small$/m,

@@ -3,7 +3,6 @@ import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { generateDockerfile } from '../../../src/builds/languages/generate-dockerfile.ts'
 import { buildCommands } from '../../../src/builds/tool/commands.ts'
-import { readVariables } from '../../../src/builds/tool/read-variables.ts'
 import { type BuildSourceFiles, findSource } from '../../../src/builds/tool/source-files.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { writeFolder } from '../bundles/archive/support.ts'
@@ -91,10 +90,6 @@ test('mocks, documents and packages that the server does not use are not built',
     'web/package.json': VITE,
   }
   assert.equal(await stepsOf(t, files), '')
-})
-
-test('templ does not make a build depend on every variable', async (t) => {
-  assert.deepEqual(readVariables(await sourceOf(t, TEMPL), {}), ['CGO_ENABLED'])
 })
 
 test('an image runs the same steps, and installs packages before it copies the source', async (t) => {

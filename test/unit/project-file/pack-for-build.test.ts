@@ -109,7 +109,7 @@ test('the source of a generated image does not depend on the variables, unless a
   }
   const { digest, sizeBytes, build, file } = await pack('3.13.0', ['MODEL'])
   assert.equal((await pack('3.13.0', ['BANNER', 'MODEL'])).digest, digest)
-  assert.deepEqual(build?.reads, ['MODEL'])
+  assert.deepEqual(build?.reads, ['*'])
   const work = temporaryDirectory(t)
   const request = { args: { MODEL: 'a', BANNER: 'b' }, label: 'a', tags: ['base'], isCurrent: true }
   await prepareContext(work, { content: createReadStream(file), digest, sizeBytes }, request)

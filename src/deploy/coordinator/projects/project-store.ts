@@ -74,7 +74,7 @@ export interface StoredBuild extends RevisionBuild {
   cache?: string | undefined
   /** What the app has said about its settings. */
   probed?: StoredAnswers
-  /** The variables that it got, but is not thought to read. */
+  /** The variables that it got, but that its key leaves out. Only builds from 3.13 to 3.20 have this. */
   unread?: Readonly<Record<string, string>> | undefined
   /** Set if its source has the rest of the repository. */
   outer?: {

@@ -15,7 +15,7 @@ export function repeatableBuild(
   return build && artifacts.get(source) ? { source, build } : undefined
 }
 
-/** Asks for a service's build again. The plan reuses its result unless it reads what has changed. */
+/** Asks for a service's build again. The plan reuses its result unless a variable or secret that it gets has changed. */
 export function rebuildRequest(
   needs: ProjectNeeds,
   project: string,

@@ -1,7 +1,7 @@
 import { DeployError } from '../../../base/errors.ts'
 import { cutText } from '../../../base/text/cut-text.ts'
 import { looksLikeSecret } from '../../../base/text/variables.ts'
-import { BUILD_LACKS, NO_NEW_BUILD } from '../../../builds/contract/build.ts'
+import { BUILD_LACKS } from '../../../builds/contract/build.ts'
 import { NO_HOST_STEPS } from '../../contract/host-steps.ts'
 import type { VariablesChange, VariablesResult } from '../../contract/project-variables.ts'
 import { type ProjectRequest, requireAccepted, type RequestedService } from '../../contract/project.ts'
@@ -131,9 +131,7 @@ function serviceWarnings(
   }
 
   for (const { service, notes = [], warnings: own } of plan.services) {
-    const aboutBuild = [...notes, ...own].filter(
-      (text) => text.startsWith(NO_NEW_BUILD) || text.startsWith(BUILD_LACKS),
-    )
+    const aboutBuild = [...notes, ...own].filter((text) => text.startsWith(BUILD_LACKS))
     warnings.push(...aboutBuild.map((text) => `${service}: ${text}`))
   }
 

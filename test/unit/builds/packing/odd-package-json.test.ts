@@ -4,7 +4,7 @@ import { test, type TestContext } from 'node:test'
 import { packBundle } from '../../../../src/builds/packing/pack-bundle.ts'
 import { readService } from '../../../../src/builds/packing/read-service.ts'
 import { packSource } from '../../../../src/builds/tool/pack-source.ts'
-import { readVariables } from '../../../../src/builds/tool/read-variables.ts'
+import { expectedVariables } from '../../../../src/builds/tool/expected-variables.ts'
 import { findSource } from '../../../../src/builds/tool/source-files.ts'
 import { NO_PERMISSIONS } from '../../../../src/bundles/permissions.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
@@ -39,7 +39,7 @@ test('an app is packed whatever the other fields of its package.json hold', asyn
     const program = await packBundle(folder, `${folder}.program`)
     const source = await packSource(folder, `${folder}.source`, { name: 'shop', project: PROJECT }, {})
     assert.deepEqual([program.manifest.kind, source.manifest.isSource], ['exec', true], JSON.stringify(value))
-    assert.ok(Array.isArray(readVariables(await findSource(folder), {})))
+    assert.ok(Array.isArray(expectedVariables(await findSource(folder), {})))
   }
 })
 

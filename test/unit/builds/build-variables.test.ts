@@ -1,14 +1,8 @@
 import assert from 'node:assert/strict'
-import { execSync } from 'node:child_process'
 import { realpathSync } from 'node:fs'
 import { test, type TestContext } from 'node:test'
-import {
-  buildVariables,
-  missingVariableWarnings,
-  splitVariables,
-} from '../../../src/builds/coordinator/build-variables.ts'
+import { buildVariables, missingVariableWarnings } from '../../../src/builds/coordinator/build-variables.ts'
 import { buildCommands } from '../../../src/builds/tool/commands.ts'
-import { readVariables } from '../../../src/builds/tool/read-variables.ts'
 import { findSource } from '../../../src/builds/tool/source-files.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { writeFolder } from '../bundles/archive/support.ts'
@@ -23,67 +17,7 @@ async function sourceOf(t: TestContext, files: Files) {
   return findSource(folder)
 }
 
-function readOf(reads: string[]): string {
-  return Object.keys(splitVariables({ SHOP_TITLE: '', BANNER: '', UNNAMED: '' }, { reads }).read).join()
-}
-
 const scripts = (all: Files): Files => ({ 'package.json': JSON.stringify({ scripts: all }) })
-
-test('a variable that really reaches the output counts as read', { skip: process.platform === 'win32' }, async (t) => {
-  const printing = (code: string, files: Files = {}): [string, Files] => [
-    'node build.js',
-    { 'build.js': `console.log(${code})`, ...files },
-  ]
-  const inner = { 'lib/title.js': 'console.log(process.env.SHOP_TITLE)' }
-  const builds: [command: string, Files][] = [
-    ['echo "$SHOP_TITLE"', {}],
-    ['node build.js', { 'build.js': 'require("tool")', 'node_modules/tool.js': inner['lib/title.js'] }],
-    ['env | grep -i shop', {}],
-    ['sh build.sh', { 'build.sh': 'cd lib\nnode title.js', ...inner }],
-    ['echo $(node lib/title.js)', inner],
-    ['cat lib/title.js | node', inner],
-    ['NODE_OPTIONS=--require=./lib/title.js node build.js', { 'build.js': '', ...inner }],
-    printing('require("./lib/title")', inner),
-    printing('require("./lib/" + "title")', inner),
-    printing('"" + require("child_process").execSync("node lib/title.js")', inner),
-    printing('process.env["shop_title".toUpperCase()]'),
-    printing('JSON.stringify(process.env)'),
-    printing('require("fs").readFileSync("page", "utf8").replace(/__(.*)__/, (_, name) => process.env[name])', {
-      page: '__SHOP_TITLE__',
-    }),
-  ]
-  for (const [command, files] of builds) {
-    const source = await sourceOf(t, files)
-    const env = { PATH: process.env['PATH'], SHOP_TITLE: 'sale' }
-    assert.match(execSync(command, { cwd: source.root, env, encoding: 'utf8' }), /sale/)
-    assert.match(readOf(readVariables(source, { command })), /SHOP_TITLE/, JSON.stringify([command, files]))
-  }
-})
-
-test("the app's own variables count only if the build may run the app", async (t) => {
-  const title = 'process.env.SHOP_TITLE'
-  const vite = scripts({ build: 'tsc -b && vite build' })
-  const next = scripts({ build: 'next build' })
-  const cases: [Files, string][] = [
-    [scripts({}), ''],
-    [{ 'go.mod': 'module shop', 'main.go': 'func main() { os.Getenv("BANNER") }' }, ''],
-    [{ 'requirements.txt': 'flask', '.env.example': 'BANNER=' }, ''],
-    [{ ...scripts({ postinstall: 'npm run a', a: 'node a.js' }), 'a.js': title }, 'SHOP_TITLE'],
-    [{ ...vite, 'vite.config.ts': `import react from '@vitejs/plugin-react'\n${title}` }, 'SHOP_TITLE'],
-    [{ ...vite, 'vite.config.ts': "export default { envPrefix: 'SHOP_' }" }, 'SHOP_TITLE'],
-    [{ ...vite, 'vite.config.ts': "import { sveltekit } from '@sveltejs/kit/vite'" }, 'BANNER'],
-    [{ ...next, 'app/page.tsx': title }, 'SHOP_TITLE,BANNER'],
-    [{ ...next, 'app/page.tsx': `export const dynamic = 'force-dynamic'\n${title}` }, 'BANNER'],
-  ]
-  for (const [files, expected] of cases)
-    assert.equal(readOf(readVariables(await sourceOf(t, files), {})), expected, JSON.stringify(files))
-})
-
-test("frameworks' variables and those of build.env always count, and all do for an earlier client", () => {
-  const env = { NEXT_PUBLIC_API: '', VITE_API: '', NODE_ENV: '', GOFLAGS: '', OWN: '', GOOGLE_ID: '' }
-  assert.deepEqual(splitVariables(env, { reads: [], env: { OWN: '' } }).unread, { GOOGLE_ID: '' })
-  assert.deepEqual(splitVariables(env, {}).unread, {})
-})
 
 test('a lock file that contradicts package.json gives way to one that does not', async (t) => {
   const installer = async (version: string | undefined, ofBun: string): Promise<string | undefined> => {

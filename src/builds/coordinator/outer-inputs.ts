@@ -1,5 +1,5 @@
 /* Decides whether an earlier build still holds, although the rest of its repository has changed. */
-import { type OuterHashes, isNamesPart } from '../../bundles/contract/outer-files.ts'
+import type { OuterHashes } from '../../bundles/contract/outer-files.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
 import type { ProjectStore, StoredBuild } from '../../deploy/coordinator/projects/project-store.ts'
 

@@ -29,10 +29,6 @@ export function namesPart(unit: string): string {
   return `${unit}/`
 }
 
-export function isNamesPart(part: string): boolean {
-  return part.endsWith('/')
-}
-
 /** Returns the path in the bundle of a file in a unit. Both arguments start at the top of the repository. */
 export function outerPath(unit: string, path: string): string {
   return OUTER_FOLDER + unit.replaceAll('%', '%25').replaceAll('/', '%2F') + path.slice(unit.length)

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { execSync } from 'node:child_process'
 import { realpathSync } from 'node:fs'
 import { test, type TestContext } from 'node:test'
 import { buildVariables, missingVariableWarnings } from '../../../src/builds/coordinator/build-variables.ts'

@@ -274,7 +274,7 @@ function planJobHandover(
   const starting = listed
     .filter((each) => isScheduled(each) && !hasSchedule(each.service))
     .map(({ service }) => service)
-  const leaving = starting.length > 0 && (request.prune || request.rollback) ? unlisted.filter(hasSchedule) : []
+  const leaving = starting.length > 0 && (request.rollback || !keepsFile(request)) ? unlisted.filter(hasSchedule) : []
 
   const stopped = request.prune ? [] : leaving
   const warnings = stopped.map(

@@ -63,14 +63,15 @@ export function withJobHandover(
 ): PlannedStep[] {
   if (leaving.length === 0) return rollouts
   const awaited = rollouts.flatMap(({ needs = [], after = [] }) => [...needs, ...after])
-  const isNewJob = (step: PlannedStep, index: number): boolean =>
-    step.action === 'deploy' && starting.includes(step.service) && !awaited.includes(index)
-  const others = rollouts.flatMap((step, index) => (isNewJob(step, index) ? [] : index))
-  return rollouts.map((step, index) =>
-    step.action === 'deploy' && isNewJob(step, index)
-      ? { ...step, needs: others, replaces: [...new Set([...step.replaces, ...leaving])] }
-      : step,
-  )
+  const isNewJob = (step: PlannedStep): boolean => step.action === 'deploy' && starting.includes(step.service)
+  const others = rollouts.flatMap((step, index) => (isNewJob(step) && !awaited.includes(index) ? [] : index))
+  return rollouts.map((step, index) => {
+    if (step.action !== 'deploy' || !isNewJob(step)) return step
+
+    // A job for which another step waits cannot go last, but the old jobs still stop before it starts.
+    const replaces = [...new Set([...step.replaces, ...leaving])]
+    return { ...step, replaces, ...(!others.includes(index) && { needs: others }) }
+  })
 }
 
 /** Services that fit a project's limits only once others have shrunk wait for those, unless those need them. */

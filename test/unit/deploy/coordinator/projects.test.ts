@@ -524,7 +524,7 @@ test('a node learns the hosts for its checks before they are routed', async (t) 
   assert.deepEqual([cluster.hosts.size, cluster.agent('w1').plan()?.sites], [4, sites])
 })
 
-test('a renamed job never runs beside the old one, even after the rollback of an operator who may not remove it', async (t) => {
+test('a renamed job never runs beside the old one, even without --prune, or after the rollback of an operator who may not remove it', async (t) => {
   const cluster = await started(t)
   const job = { version: 1, count: 1, cron: true }
   const scheduled = (): string[] =>
@@ -553,4 +553,9 @@ test('a renamed job never runs beside the old one, even after the rollback of an
   )
   assert.deepEqual(await run(rollback), ['shop-worker'])
   assert.deepEqual(await run(renamed), ['shop-nightly'])
+
+  const unpruned = requestOf(cluster, { worker: job }, { prune: false })
+  assert.match(String((await projectsOf(cluster).plan(unpruned)).warnings), /^shop-nightly will be stopped/)
+  assert.deepEqual(await run(unpruned), ['shop-worker'])
+  assert.deepEqual(await run(requestOf(cluster, { nightly: job }, { prune: false })), ['shop-nightly'])
 })

@@ -27,7 +27,7 @@ export const UNUSED_DIRECTORY = z.object({
   modified_ms: describe(z.number(), 'Time of the newest change that the node can see, in Unix milliseconds'),
   expires_ms: describe(
     z.number().optional(),
-    "When an instance's files or a former primary's redundant data will be deleted at the latest",
+    "When redundant data will be deleted at the latest: a former primary's, or an instance's files that are in volumes too",
   ),
   written: describe(
     z.array(z.string()).optional(),

@@ -3,12 +3,11 @@ import { DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
-import type { ServiceHost, WriteWatch } from '../../runtime/index.ts'
+import { expiryOf, pathsOf, type ServiceHost, type WriteWatch } from '../../runtime/index.ts'
 import { type UnusedDirectory, EMPTY_DATA_KEY } from '../../data/contract/unused-data.ts'
 import type { ServiceData, StoredDirectory } from '../../data/index.ts'
 import type { UnusedData } from '../model.ts'
 import type { DataUsers } from './data-users.ts'
-import { WRITTEN_DATA_TTL_MS } from '../../runtime/contract/written-data.ts'
 import { notDataDirectory } from '../contract/outside-data.ts'
 
 /** Directories that are not measured within this time are listed without a size. */
@@ -82,14 +81,14 @@ export class NodeUnusedData {
       if (this.#isInUse(unused, pinned.includes(unused.directoryName))) continue
       const { sizeBytes = null, modifiedMs = unused.modifiedMs } = await data.measureUnused(unused, signal)
       const facts = { kind: unused.kind, path: unused.path, size_bytes: sizeBytes, modified_ms: modifiedMs }
-      const set = unused.isWritten && this.#needs.writes?.store.get(unused.key)
-      const expiresMs = set?.endedMs ? set.endedMs + WRITTEN_DATA_TTL_MS : this.#needs.expiresMs(unused)
+      const set = unused.isWritten ? this.#needs.writes?.store.get(unused.key) : undefined
+      const expiresMs = set ? expiryOf(set) : this.#needs.expiresMs(unused)
       listed.push({
         id: `${nodeId}-${unused.key}`,
         service: unused.directoryName,
         node_id: nodeId,
         ...facts,
-        ...(unused.isWritten && { written: set?.items.map(({ path }) => path) ?? [] }),
+        ...(unused.isWritten && { written: set ? pathsOf(set) : [] }),
         ...(expiresMs !== undefined && { expires_ms: expiresMs }),
       })
     }

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { DAY_MS, MINUTE_MS } from '../../base/time.ts'
 
-/** How long the files of an instance that has ended are retained. */
+/** How long an ended instance's files are retained if volumes have them too. The only copy of a file never expires. */
 export const WRITTEN_DATA_TTL_MS = 7 * DAY_MS
 
 /** Name prefix of those files' directory, which is beside the service's data directory. The key is appended. */
@@ -47,9 +47,21 @@ export const WRITTEN_DATA = z.object({
 })
 export type WrittenData = z.infer<typeof WRITTEN_DATA>
 
+/** The written files that are not recognised as data. They are set aside too, but raise no problem, because most are generated at every start. */
+export const OTHER_FILES = z.object({
+  /** The first of them. */
+  paths: z.array(PATH),
+  sizeBytes: z.number(),
+  /** A hash of all their paths and contents. */
+  digest: z.string(),
+})
+export type OtherFiles = z.infer<typeof OTHER_FILES>
+
 export type DataFindings = Pick<WrittenData, 'items' | 'unlisted' | 'sizeBytes' | 'omissions' | 'lacksShipped'> & {
   /** The size of the shipped files that were copied too. */
   shippedBytes?: number | undefined
+  /** Set only for a copy. */
+  others?: OtherFiles | undefined
 }
 
 const FOLDER_NAME = z.string().regex(/^\w[\w.-]{0,62}$/)

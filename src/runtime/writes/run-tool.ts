@@ -28,7 +28,9 @@ export async function runToolInEngine(
   signal: AbortSignal,
 ): Promise<ExaminationResult[]> {
   const stores = new Set(requests.map(({ upper }) => layerStoreOf(upper)))
-  const targets = requests.flatMap(({ copy }) => [copy?.directory ?? [], copy?.shipped?.directory ?? []].flat())
+  const targets = requests.flatMap(({ copy }) =>
+    [copy, copy?.shipped, copy?.others].flatMap((each) => each?.directory ?? []),
+  )
   const entry = join(RELEASE_MOUNT, relative(releaseDirectory(), writesToolPath()))
 
   const settings = {

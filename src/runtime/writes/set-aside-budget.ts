@@ -1,18 +1,20 @@
 /* Decides how much a node sets aside, and what it gives up first. */
 import { MINUTE_MS } from '../../base/time.ts'
-import type { WrittenData } from '../contract/written-data.ts'
+import type { OtherFiles, WrittenData } from '../contract/written-data.ts'
 
 const BUDGET_BYTES_MAX = 20 * 1_024 ** 3
 /** Copies leave this much of the disk to the node and its services. */
 const RESERVED_BYTES = 256 * 1_024 ** 2
 /** A small database still survives on a disk that is nearly full. */
 const SCARCE = { bytesMax: 16 * 1_024 ** 2, share: 0.1 }
-const SETS_PER_SERVICE_MAX = 20
+/** A crash loop or a release command leaves any number of sets, so few of those are kept. */
+const SETS_PER_SERVICE_MAX = { minor: 20, all: 500 }
 /** Users are unlikely to have stored anything in a shorter run. */
 const SHORT_RUN_MS = MINUTE_MS
 
 export interface BudgetedSet extends WrittenData {
   shippedBytes?: number | undefined
+  others?: OtherFiles | undefined
 }
 
 export interface Shelf<Set extends BudgetedSet> {
@@ -58,7 +60,12 @@ export function surplusOf<Set extends BudgetedSet>(shelf: Shelf<Set>): Set[] {
   const surplus = byService.flatMap((sets) => {
     const [largest] = sets.toSorted((a, b) => b.sizeBytes - a.sizeBytes)
     const candidates = sets.slice(1, -1).filter((set) => set !== largest && isSpare(set))
-    return candidates.sort(leastValuableFirst).slice(0, Math.max(0, sets.length - SETS_PER_SERVICE_MAX))
+    candidates.sort(leastValuableFirst)
+
+    const minorCount = Math.max(0, sets.filter(isMinor).length - SETS_PER_SERVICE_MAX.minor)
+    const minor = candidates.filter(isMinor).slice(0, minorCount)
+    const otherCount = Math.max(0, sets.length - minor.length - SETS_PER_SERVICE_MAX.all)
+    return [...minor, ...candidates.filter((set) => !minor.includes(set)).slice(0, otherCount)]
   })
 
   const budget = budgetBytes(shelf)
@@ -78,12 +85,12 @@ export function runMsOf({ startedMs, endedMs = startedMs }: WrittenData): number
 }
 
 function totalBytes(sets: readonly BudgetedSet[]): number {
-  return sets.reduce((sum, { sizeBytes, shippedBytes = 0 }) => sum + sizeBytes + shippedBytes, 0)
+  return sets.reduce((sum, set) => sum + set.sizeBytes + (set.shippedBytes ?? 0) + (set.others?.sizeBytes ?? 0), 0)
 }
 
 /** Each service keeps the set that users have most likely filled, unless volumes have it too. */
 function protectedSets<Set extends BudgetedSet>({ sets, heldKeys }: Shelf<Set>): ReadonlySet<Set> {
-  const onlyCopies = sets.filter(({ isCopied }) => !isCopied)
+  const onlyCopies = sets.filter((set) => !set.isCopied && !hasOnlyOthers(set))
   const byService = [...Map.groupBy(onlyCopies, ({ service }) => service).values()]
   const best = byService.flatMap((own) => own.sort(leastValuableFirst).slice(-1))
   return new Set([...best, ...sets.filter(({ key }) => heldKeys.has(key))])
@@ -98,14 +105,24 @@ function cheapestOf<Set extends BudgetedSet>(sets: readonly Set[]): Set | undefi
   return heaviest?.sort(leastValuableFirst)[0]
 }
 
-function leastValuableFirst(a: WrittenData, b: WrittenData): number {
+/** Whether none of a set's files is recognised as data. */
+export function hasOnlyOthers({ items, others }: BudgetedSet): boolean {
+  return items.length === 0 && others !== undefined
+}
+
+function isMinor(set: BudgetedSet): boolean {
+  return Boolean(set.isCopied ?? set.isRelease) || runMsOf(set) < SHORT_RUN_MS
+}
+
+function leastValuableFirst(a: BudgetedSet, b: BudgetedSet): number {
   return rankOf(a) - rankOf(b) || runMsOf(a) - runMsOf(b)
 }
 
-function rankOf(set: WrittenData): number {
+function rankOf(set: BudgetedSet): number {
   if (set.isCopied) return 0
   if (set.isRelease) return 1
-  return runMsOf(set) < SHORT_RUN_MS ? 2 : 3
+  if (hasOnlyOthers(set)) return 2
+  return runMsOf(set) < SHORT_RUN_MS ? 3 : 4
 }
 
 function scarceBytes(freeBytes: number): number {

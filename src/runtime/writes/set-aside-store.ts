@@ -7,24 +7,38 @@ import { isServiceName } from '../../base/services/service-name.ts'
 import { removeFolder, runChild } from '../../platform/os/index.ts'
 import {
   type DataFindings,
+  OTHER_FILES,
   WRITTEN_DATA,
   WRITTEN_DATA_PREFIX,
   WRITTEN_DATA_TTL_MS,
   type WrittenData,
 } from '../contract/written-data.ts'
 import { servicesStateOf, watchedRunsOf } from '../processes/service-directories.ts'
-import { allowedBytes, heldBytesMax, runMsOf, type Shelf, surplusOf, usableBytes } from './set-aside-budget.ts'
+import {
+  allowedBytes,
+  type BudgetedSet,
+  hasOnlyOthers,
+  heldBytesMax,
+  runMsOf,
+  type Shelf,
+  surplusOf,
+  usableBytes,
+} from './set-aside-budget.ts'
 
 const DESCRIPTION_FILE = 'description.json'
-/** Within a set's directory: what the instance has written, and what its build has shipped in the same folders. */
-export const SET_FOLDERS = { files: 'files', shipped: 'shipped' } as const
+/** Within a set's directory: the instance's data, what its build has shipped in the same folders, and whatever else it has written. */
+export const SET_FOLDERS = { files: 'files', shipped: 'shipped', others: 'others' } as const
 /** Of the sets whose files are gone, so that a crash loop cannot leave any number of them. */
 const NOTICES_PER_SERVICE_MAX = 3
 const NOTICE_CHARACTERS_MAX = 900
 
 /** `base` is a program's folder among the files. */
-const STORED_SET = WRITTEN_DATA.extend({ base: z.string().optional(), shippedBytes: z.number().optional() })
-export type StoredSet = WrittenData & { base?: string | undefined; shippedBytes?: number | undefined }
+const STORED_SET = WRITTEN_DATA.extend({
+  base: z.string().optional(),
+  shippedBytes: z.number().optional(),
+  others: OTHER_FILES.optional(),
+})
+export type StoredSet = BudgetedSet & { base?: string | undefined }
 
 export type SetDirectories = Record<keyof typeof SET_FOLDERS, string>
 
@@ -84,17 +98,21 @@ export class SetAsideStore {
 
   /**
    * Stores a set, which appears only once it is on disk.
-   * @param fill copies the files into two empty directories
+   * @param fill copies the files into empty directories
    * @returns undefined if there was nothing to store
    */
   async add(run: StoredSet, fill: (into: SetDirectories) => Promise<DataFindings>): Promise<StoredSet | undefined> {
     const partial = join(watchedRunsOf(dirname(this.#root)), `${run.key}.partial`)
     await removeFolder(partial)
-    const into = { files: join(partial, SET_FOLDERS.files), shipped: join(partial, SET_FOLDERS.shipped) }
+    const into = {
+      files: join(partial, SET_FOLDERS.files),
+      shipped: join(partial, SET_FOLDERS.shipped),
+      others: join(partial, SET_FOLDERS.others),
+    }
     for (const directory of Object.values(into)) await mkdir(directory, { recursive: true, mode: 0o700 })
     try {
       const set = { ...run, ...(await fill(into)) }
-      if (set.items.length + set.omissions.length === 0) return undefined
+      if (!hasFiles(set) && set.omissions.length === 0) return undefined
 
       await writeFile(join(partial, DESCRIPTION_FILE), JSON.stringify(set))
       await mkdir(dirname(this.directoryOf(set)), { recursive: true, mode: 0o700 })
@@ -120,21 +138,24 @@ export class SetAsideStore {
     }
   }
 
-  /** Deletes the sets that have expired, or exceed their service's limit or the node's budget. @returns those sets */
+  /** Deletes the files that exist elsewhere too, and those beyond their service's limit or the node's budget. @returns their sets */
   prune(
     wallMs: number,
     heldKeys: ReadonlySet<string> = new Set(),
   ): Promise<Record<'expired' | 'surplus', StoredSet[]>> {
     return this.#pruning.run(async () => {
-      const isExpired = ({ key, endedMs = 0 }: StoredSet): boolean =>
-        wallMs >= endedMs + WRITTEN_DATA_TTL_MS && !heldKeys.has(key)
+      const isExpired = (set: StoredSet): boolean => wallMs >= (expiryOf(set) ?? Infinity) && !heldKeys.has(set.key)
       const expired = this.list().filter(isExpired)
-      for (const set of expired) await this.#delete(set)
+      for (const set of expired) await this.#deleteItems(set, [])
+      for (const set of this.#repeatedSets()) await this.#delete(set)
 
       const surplus = surplusOf(await this.#shelf(heldKeys))
-      for (const set of surplus) await (set.isCopied ? this.#delete(set) : this.#replaceWithNotice(set))
+      for (const set of surplus) {
+        if (hasOnlyOthers(set)) await this.#delete(set)
+        else await this.#deleteItems(set, set.isCopied ? [] : [lossText(set)])
+      }
 
-      const notices = this.list().filter(({ items }) => items.length === 0)
+      const notices = this.list().filter((set) => !hasFiles(set))
       for (const own of Map.groupBy(notices, ({ service }) => service).values()) {
         own.sort((a, b) => runMsOf(b) - runMsOf(a))
         for (const notice of own.slice(NOTICES_PER_SERVICE_MAX)) await this.#delete(notice)
@@ -145,31 +166,59 @@ export class SetAsideStore {
 
   async #shelf(heldKeys: ReadonlySet<string>): Promise<Shelf<StoredSet>> {
     const freeBytes = await this.#freeBytes()
-    return { sets: this.list().filter(({ items }) => items.length > 0), freeBytes, heldKeys }
+    return { sets: this.list().filter(hasFiles), freeBytes, heldKeys }
+  }
+
+  /** Returns the sets of which a newer set has every file, as when an app generates the same files at each start. */
+  #repeatedSets(): StoredSet[] {
+    const withOthers = this.list().filter(({ others }) => others)
+    const equal = Map.groupBy(withOthers, ({ service, others }) => `${service} ${others?.digest}`)
+    return [...equal.values()].flatMap((sets) => sets.slice(1).filter(hasOnlyOthers))
   }
 
   /** The description goes last, so that an interrupted deletion is repeated. */
   async #delete(set: StoredSet): Promise<void> {
-    await this.#deleteFiles(set)
+    await this.#deleteFolders(set, Object.values(SET_FOLDERS))
     await removeFolder(this.directoryOf(set))
     this.#sets.delete(set.key)
   }
 
-  /** The files may have been the only copy, so the service's problem names them until they would have expired. */
-  async #replaceWithNotice(set: StoredSet): Promise<void> {
-    const paths = set.items.map(({ path }) => path).join(', ')
-    const omissions = [`${paths.slice(0, NOTICE_CHARACTERS_MAX)} (deleted early, to make room for other such files)`]
-    const notice = { ...set, items: [], unlisted: 0, sizeBytes: 0, shippedBytes: 0, omissions }
+  /** Deletes a set's recognised data, and keeps its other files. @param omissions what the service's problem should say about that */
+  async #deleteItems(set: StoredSet, omissions: string[]): Promise<void> {
+    if (!set.others && omissions.length === 0) return this.#delete(set)
 
-    // The disk may be too full for the notice until the files are gone.
-    this.#sets.set(set.key, notice)
-    await this.#deleteFiles(set)
-    await writeJson(join(this.directoryOf(set), DESCRIPTION_FILE), notice)
+    const { isCopied: _isCopied, ...facts } = set
+    const rest = { ...facts, items: [], unlisted: 0, sizeBytes: 0, shippedBytes: 0, omissions }
+
+    // The disk may be too full for the description until the files are gone.
+    this.#sets.set(set.key, rest)
+    await this.#deleteFolders(set, [SET_FOLDERS.files, SET_FOLDERS.shipped])
+    await writeJson(join(this.directoryOf(set), DESCRIPTION_FILE), rest)
   }
 
-  async #deleteFiles(set: StoredSet): Promise<void> {
-    for (const folder of Object.values(SET_FOLDERS)) await removeFolder(join(this.directoryOf(set), folder))
+  async #deleteFolders(set: StoredSet, folders: readonly string[]): Promise<void> {
+    for (const folder of folders) await removeFolder(join(this.directoryOf(set), folder))
   }
+}
+
+/** Returns when volumes have had a set's data for long enough, or when its notice of a loss ends. The only copy of a file never expires. */
+export function expiryOf({ items, omissions, isCopied, endedMs = 0 }: StoredSet): number | undefined {
+  const expires = items.length > 0 ? isCopied : omissions.length > 0
+  return expires ? endedMs + WRITTEN_DATA_TTL_MS : undefined
+}
+
+/** Lists the paths of a set's data, and then its first other files. */
+export function pathsOf({ items, others }: StoredSet): string[] {
+  return [...items.map(({ path }) => path), ...(others?.paths ?? [])]
+}
+
+function hasFiles({ items, others }: StoredSet): boolean {
+  return items.length > 0 || others !== undefined
+}
+
+function lossText({ items }: StoredSet): string {
+  const paths = items.map(({ path }) => path).join(', ')
+  return `${paths.slice(0, NOTICE_CHARACTERS_MAX)} (deleted early, to make room for other such files)`
 }
 
 /** Reads `base` from the directory of a set. */

@@ -23,7 +23,15 @@ import { layersOfProcess } from './container-layers.ts'
 import { memoryDatabaseInOutput, memoryDatabaseInVariables } from './memory-database.ts'
 import { type Examination, NO_FINDINGS, RunSources, type WatchedRun } from './run-sources.ts'
 import { findingsOf, runTool } from './run-tool.ts'
-import { namesIn, readJson, SetAsideStore, type SetDirectories, type StoredSet, writeJson } from './set-aside-store.ts'
+import {
+  namesIn,
+  pathsOf,
+  readJson,
+  SetAsideStore,
+  type SetDirectories,
+  type StoredSet,
+  writeJson,
+} from './set-aside-store.ts'
 
 /** Leaves a busy node time to report new data within two minutes. */
 export const SCAN_INTERVAL_MS = 75_000
@@ -132,7 +140,8 @@ export class WriteWatch implements Component {
   list(): WrittenData[] {
     const runs = [...this.#running, ...this.#ending.keys()].map(({ data }) => data)
     const notable = runs.filter(({ items, memoryDatabase }) => items.length > 0 || memoryDatabase !== undefined)
-    return [...notable.filter(({ key }) => !this.store.get(key)), ...this.store.list()]
+    const sets = this.store.list().filter(({ items, omissions }) => items.length + omissions.length > 0)
+    return [...notable.filter(({ key }) => !this.store.get(key)), ...sets]
   }
 
   /** Begins to watch a run, or continues after an earlier node process. Never rejects. */
@@ -357,9 +366,15 @@ export class WriteWatch implements Component {
     const heldKeys = this.#heldKeys()
     const bytesMax = await this.store.availableBytes(heldKeys, data)
     const shippedBytesMax = heldKeys.has(data.key) ? bytesMax / 2 : SHIPPED_BYTES_MAX
-    const into = ({ files, shipped }: SetDirectories): Examination => ({
+    const into = ({ files, shipped, others }: SetDirectories): Examination => ({
       ...COPY_LIMITS,
-      copy: { ...COPY_LIMITS, directory: files, bytesMax, shipped: { directory: shipped, bytesMax: shippedBytesMax } },
+      copy: {
+        ...COPY_LIMITS,
+        directory: files,
+        bytesMax,
+        shipped: { directory: shipped, bytesMax: shippedBytesMax },
+        others: { directory: others },
+      },
     })
     const fromLayers = async (directories: SetDirectories): Promise<DataFindings> => {
       const found = await this.#sources.examineLayers([run], into(directories), this.#signal())
@@ -379,11 +394,13 @@ export class WriteWatch implements Component {
 
   #announce(set: StoredSet | undefined): void {
     if (!set) return
-    const { service, items, omissions } = set
+    const { service, items, omissions, others } = set
     const log = this.#logOf(set)
 
     const paths = items.map(({ path }) => path).join(', ')
-    if (paths !== '') log.warning(`Set aside for a week: ${paths}. See: p2p data ${service}`)
+    if (paths !== '') log.warning(`Set aside: ${paths}. See: p2p data ${service}`)
+    if (others)
+      log.info(`Set aside other files that it wrote: ${others.paths.join(', ')}. See: p2p data ${service}`, NODE_NOTE)
     if (omissions.length > 0) log.warning(`Could not set aside: ${omissions.join(', ')}`, NODE_NOTE)
   }
 
@@ -392,7 +409,7 @@ export class WriteWatch implements Component {
     try {
       const { expired, surplus } = await this.store.prune(clock.wallMs(), this.#heldKeys())
       for (const set of [...expired, ...surplus]) {
-        const paths = set.items.map(({ path }) => path).join(', ')
+        const paths = (set.items.length > 0 ? set.items.map(({ path }) => path) : pathsOf(set)).join(', ')
         if (surplus.includes(set) && !set.isCopied)
           this.#logOf(set).warning(
             `Deleted early, to make room for other files that were set aside: ${paths}`,

@@ -7,9 +7,7 @@ import {
   OWN_FOLDER_ADVICE,
 } from '../../deploy/contract/outside-data.ts'
 import { plural } from '../../base/text/plural.ts'
-import { WRITTEN_DATA_TTL_MS } from '../../runtime/contract/written-data.ts'
 import type { Finding } from '../contract/problem.ts'
-import { spanText } from './wording.ts'
 
 /** Instances that ended within this time of each other were stopped together. */
 const SAME_STOP_MS = 60_000
@@ -29,7 +27,7 @@ export function outsideDataProblems(service: string, all: readonly OutsideData[]
   const isSettled = running.length === 0 && kept !== undefined && setAside.every(isOlder)
   const severity = isSettled ? 'info' : 'warning'
   const problems: Finding[] =
-    running.length + setAside.length > 0 ? [{ ...filesProblem(service, running, setAside, nowMs), severity }] : []
+    running.length + setAside.length > 0 ? [{ ...filesProblem(service, running, setAside), severity }] : []
 
   const sign = sets.find(({ memoryDatabase }) => memoryDatabase !== undefined)?.memoryDatabase
   if (sign === undefined) return problems
@@ -44,7 +42,6 @@ function filesProblem(
   service: string,
   [running, ...moreRunning]: readonly OutsideData[],
   setAside: readonly OutsideData[],
-  nowMs: number,
 ): Omit<Finding, 'severity'> {
   const best = setAside.find(({ hasVolumes }) => !hasVolumes) ?? setAside[0]
   const details: string[] = []
@@ -60,7 +57,7 @@ function filesProblem(
     )
   }
   if (best) {
-    details.push(...setAsideDetails(best, setAside, nowMs))
+    details.push(...setAsideDetails(best, setAside))
     if (best.hasVolumes || best.items.some(isKeepable))
       remedies.push(`To bring the earlier files back: ${keepCommand(best)}`)
     remedies.push(`To list or delete what is set aside: p2p data ${service}`)
@@ -78,12 +75,11 @@ function filesProblem(
   }
 }
 
-function setAsideDetails(best: OutsideData, all: readonly OutsideData[], nowMs: number): string[] {
+function setAsideDetails(best: OutsideData, all: readonly OutsideData[]): string[] {
   const details: string[] = []
-  const leftMs = Math.max(0, (best.endedMs ?? nowMs) + WRITTEN_DATA_TTL_MS - nowMs)
   const writer = best.isRelease ? 'The release command' : 'An earlier instance'
   if (best.items.length > 0)
-    details.push(`${writer} left ${dataText(best)}, set aside for another ${spanText(leftMs)}.`)
+    details.push(`${writer} left ${dataText(best)}. The files are set aside, without a backup.`)
   if (all.length > 1) details.push(`In all, ${all.length} instances have left files.`)
 
   const { omissions } = all.find((each) => each.omissions.length > 0) ?? {}

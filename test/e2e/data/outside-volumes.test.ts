@@ -69,7 +69,8 @@ test('data outside volumes', { skip: NO_ENGINE, concurrency: true }, async (t) =
       const list = async (): Promise<UnusedDirectory[]> =>
         JSON.parse(await outputOf('data', service, '-o', 'json')).copies
       const found = (await eventually(list, (all) => all.some(hasText))).find(hasText)
-      assert.ok(found?.expires_ms)
+      assert.ok(found)
+      assert.equal(found.expires_ms, undefined)
       return found.id
     }
 

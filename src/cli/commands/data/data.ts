@@ -32,7 +32,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
     `
 Without a command, lists the data that is not in use: what a move, an import or a restore
 set aside, and what a service left behind on a node. It stays until you delete it.
-What an instance wrote outside its volumes stays for a week.
+So does what an instance wrote outside its volumes, as far as the node has room for it.
 
 The file is a plain tar archive; "-" means standard output or input. An export to a name that
 ends in .gz or .tgz is compressed, and an import accepts gzip. The service starts again even

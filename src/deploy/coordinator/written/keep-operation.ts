@@ -298,7 +298,7 @@ export class KeepOperations implements DataKeeping {
     const failure = firstFailure(operation.steps) ?? 'The data was not moved'
     const undoFailure = firstFailure(operation.steps.filter(({ isUndo }) => isUndo))
     const outcome = undoFailure ?? `${service} has its previous volumes, and not the files that were set aside`
-    return `${failure}. ${outcome}. To try again within a week: p2p data keep ${service} --from ${nodeId}-${key}`
+    return `${failure}. ${outcome}. To try again: p2p data keep ${service} --from ${nodeId}-${key}`
   }
 }
 

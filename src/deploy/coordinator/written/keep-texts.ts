@@ -43,7 +43,7 @@ export function leftAsideWarnings(rest: readonly OutsideData[], apart: Merge['ap
   const ordered = rest.toSorted((a, b) => Number(reasonOf(b) !== undefined) - Number(reasonOf(a) !== undefined))
   const warnings = ordered.slice(0, SETS_NAMED_MAX).map((data) => {
     const reason = reasonOf(data)
-    return `Not merged${reason === undefined ? '' : `, because ${reason}`}: ${dataText(data)}. These files are only set aside, for a week. See: p2p data ${data.service}`
+    return `Not merged${reason === undefined ? '' : `, because ${reason}`}: ${dataText(data)}. These files are only set aside. See: p2p data ${data.service}`
   })
 
   if (rest.length > SETS_NAMED_MAX) warnings.push(`The same goes for ${rest.length - SETS_NAMED_MAX} more instances`)

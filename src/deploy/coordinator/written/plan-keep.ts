@@ -54,7 +54,7 @@ export function requireMerged({ merged, apart }: Merge): void {
     endedMs === undefined ? `Make the files agree with p2p exec ${service} --node NODE, or choose` : 'Choose'
   throw keepRefusal(
     service,
-    `its files cannot be merged, because ${conflicting[0].reason}. Nothing has changed. ${byHand} one instance, which leaves the others set aside for a week: ${commands}`,
+    `its files cannot be merged, because ${conflicting[0].reason}. Nothing has changed. ${byHand} one instance, which leaves the others set aside: ${commands}`,
   )
 }
 

@@ -44,7 +44,7 @@ export function plannedLossWarnings(
     .filter(({ items }) => items.length > 0)
     .map(
       (data) =>
-        `no volume holds ${dataText(data)}. New instances start without these files, which are set aside for a week. To move them into a volume: ${keepCommand(data)}`,
+        `no volume holds ${dataText(data)}. New instances start without these files, which are set aside. To move them into a volume: ${keepCommand(data)}`,
     )
   if (running.some(({ memoryDatabase }) => memoryDatabase)) warnings.push('its in-memory database will be emptied')
   return warnings.slice(0, WARNINGS_MAX)
@@ -67,7 +67,7 @@ export function rolloutWarnings(reports: Reports, plan: ServicePlan): string[] {
 /** Says what becomes of the data of a service that is about to be stopped or removed. */
 export function removalNote(all: readonly OutsideData[]): string | undefined {
   const data = all.find(({ items, endedMs }) => !endedMs && items.length > 0)
-  return data && `Set aside for only a week: ${dataText(data)}. See: p2p data ${data.service}`
+  return data && `Set aside, without a backup: ${dataText(data)}. See: p2p data ${data.service}`
 }
 
 function setAsideTexts(data: OutsideData): string[] {
@@ -77,7 +77,7 @@ function setAsideTexts(data: OutsideData): string[] {
     ? `the release command of ${service} wrote ${dataText(data)} outside its volumes, where the app cannot see that`
     : `${service} had ${dataText(data)} outside its volumes`
   if (items.length > 0)
-    texts.push(`${cause}. The files are set aside for a week. To bring them back in a volume: ${keepCommand(data)}`)
+    texts.push(`${cause}. The files are set aside. To bring them back in a volume: ${keepCommand(data)}`)
   if (endedMs !== undefined && omissions.length > 0)
     texts.push(`${service} had files that could not be set aside: ${omissions.join(', ')}`)
   return texts

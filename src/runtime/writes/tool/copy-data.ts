@@ -32,6 +32,8 @@ export interface CopyRequest {
   isMerge?: boolean
   /** Keeps the unchanged files of the image or build apart, in this empty directory. None is copied if they exceed its limit. */
   shipped?: { directory: string; bytesMax: number }
+  /** An empty directory for the written files that belong to no item. */
+  others?: { directory: string }
 }
 
 /** Copies files as the instance saw them. Anyone may write to the copies, because a container's user is unknown. */

@@ -1,14 +1,16 @@
-import { existsSync } from 'node:fs'
+import { createHash } from 'node:crypto'
+import { existsSync, readSync } from 'node:fs'
 import { posix } from 'node:path'
-import type { DataFindings } from '../../contract/written-data.ts'
+import type { DataFindings, OtherFiles } from '../../contract/written-data.ts'
 import { type CopyRequest, DataCopy } from './copy-data.ts'
 import { type FoundItem, findData, type OnOmission } from './find-data.ts'
-import { bytePathOf, bytesOf, Layer, LayerStack } from './layers.ts'
+import { bytePathOf, bytesOf, Layer, type LayerEntry, LayerStack } from './layers.ts'
 import { listPages } from './list-files.ts'
 import { enclosingFolders, parentOf, pathInSandbox } from './recognise.ts'
 
 const ITEMS_LISTED_MAX = 16
 const OMISSIONS_LISTED_MAX = 8
+const HASH_BUFFER_BYTES = 2 ** 20
 const OMITTED_PATH_CHARACTERS_MAX = 300
 
 export interface Layers {
@@ -53,11 +55,15 @@ export function examine(request: ToolRequest): ToolFindings {
   const omitted = new Map<string, string>()
   const omit: OnOmission = (path, reason) => void omitted.set(path, reason)
   const unknownFolders = new Set(request.unknownFolders?.map(bytePathOf))
-  const items = request.items ?? findData({ overlay, entriesMax, unknownFolders, omit })
+  const { items, others } = request.items
+    ? { items: request.items, others: [] }
+    : findData({ overlay, entriesMax, unknownFolders, omit })
 
   // A folder is copied whole, however little of it the search has seen.
   if (request.copy) forgetWithin(omitted, new Set(items.map(({ folder }) => folder)))
-  const sizes = request.copy ? copyItems(overlay, request.copy, items, omit) : { sizeBytes: sizeOf(overlay, items) }
+  const sizes = request.copy
+    ? copyFiles(overlay, request.copy, { items, others }, { omit, shown })
+    : { sizeBytes: sizeOf(overlay, items) }
 
   const listed = items.slice(0, ITEMS_LISTED_MAX)
   return {
@@ -80,29 +86,64 @@ function forgetWithin(omitted: Map<string, string>, folders: ReadonlySet<string 
   }
 }
 
-/** Databases come first, so they get the space if it is short. */
-function copyItems(
+/** Databases come first, so they get the space if it is short. What a build can make again comes last. */
+function copyFiles(
   overlay: LayerStack,
   request: CopyRequest,
-  items: readonly FoundItem[],
-  omit: OnOmission,
-): Pick<DataFindings, 'sizeBytes' | 'shippedBytes' | 'lacksShipped'> {
+  { items, others }: { items: readonly FoundItem[]; others: readonly string[] },
+  { omit, shown }: { omit: OnOmission; shown: (path: string) => string },
+): Pick<DataFindings, 'sizeBytes' | 'shippedBytes' | 'lacksShipped' | 'others'> {
   const copy = new DataCopy(overlay, request, omit)
   for (const file of items.flatMap(({ files }) => files)) copy.addFile(file)
   for (const { folder } of items) if (folder !== undefined) copy.addFolder(folder)
 
   const { sizeBytes, shipped } = copy
-  if (!request.shipped || shipped.length === 0) return { sizeBytes }
+  const changed = others.filter((path) => !overlay.isUnchanged(path)).sort()
+  if (!request.others || changed.length === 0)
+    return { sizeBytes, ...copyShipped(overlay, request, shipped, copy.leftBytes) }
 
-  const bytesMax = Math.min(request.shipped.bytesMax, copy.leftBytes)
+  const { directory } = request.others
+  const rest = new DataCopy(overlay, { ...request, directory, bytesMax: copy.leftBytes }, omit)
+  for (const path of changed) rest.addFile(path)
+
+  const copied: OtherFiles = {
+    paths: changed.slice(0, ITEMS_LISTED_MAX).map(shown),
+    sizeBytes: rest.sizeBytes,
+    digest: digestOf(new Layer(directory), changed),
+  }
+  return { sizeBytes, others: copied, ...copyShipped(overlay, request, shipped, rest.leftBytes) }
+}
+
+function copyShipped(
+  overlay: LayerStack,
+  request: CopyRequest,
+  shipped: readonly LayerEntry[],
+  leftBytes: number,
+): Pick<DataFindings, 'shippedBytes' | 'lacksShipped'> {
+  if (!request.shipped || shipped.length === 0) return {}
+
+  const bytesMax = Math.min(request.shipped.bytesMax, leftBytes)
   const neededBytes = shipped.reduce((sum, { layer, path }) => sum + (layer.stat(path)?.size ?? 0), 0)
-  if (neededBytes > bytesMax) return { sizeBytes, lacksShipped: true }
+  if (neededBytes > bytesMax) return { lacksShipped: true }
 
   const failures: string[] = []
   const { directory } = request.shipped
-  const rest = new DataCopy(overlay, { ...request, directory, bytesMax: copy.leftBytes }, (path) => failures.push(path))
+  const rest = new DataCopy(overlay, { ...request, directory, bytesMax: leftBytes }, (path) => failures.push(path))
   for (const entry of shipped) rest.add(entry)
-  return { sizeBytes, shippedBytes: rest.sizeBytes, ...(failures.length > 0 && { lacksShipped: true }) }
+  return { shippedBytes: rest.sizeBytes, ...(failures.length > 0 && { lacksShipped: true }) }
+}
+
+function digestOf(layer: Layer, paths: readonly string[]): string {
+  const hash = createHash('sha256')
+  const buffer = Buffer.alloc(HASH_BUFFER_BYTES)
+  for (const path of paths) {
+    hash.update(JSON.stringify([path, layer.stat(path)?.size]))
+    layer.withFile(path, (descriptor) => {
+      for (let bytes = readSync(descriptor, buffer); bytes > 0; bytes = readSync(descriptor, buffer))
+        hash.update(buffer.subarray(0, bytes))
+    })
+  }
+  return hash.digest('hex')
 }
 
 function sizeOf({ upper }: LayerStack, items: readonly FoundItem[]): number {

@@ -9,6 +9,7 @@ import {
   dataFolderOf,
   enclosingFolders,
   isCode,
+  isDisposable,
   isIgnoredFolder,
   isNamedData,
   isNamedUploads,
@@ -42,8 +43,8 @@ export interface Search {
   omit: OnOmission
 }
 
-/** Finds the databases, and then the uploads, in an upper layer. */
-export function findData(search: Search): FoundItem[] {
+/** Finds the databases, and then the uploads, in an upper layer. `others` are the remaining files that are not disposable. */
+export function findData(search: Search): { items: FoundItem[]; others: string[] } {
   const heads = readHeads(search)
   const generated = new Set([...heads.keys()].flatMap((path) => assetsFolderOf(path) ?? []))
   const databases = new Map<string, FoundItem>()
@@ -65,7 +66,13 @@ export function findData(search: Search): FoundItem[] {
   }
 
   const uploadItems = [...uploads].map(([folder, files]) => uploadItem(search, folder, files))
-  return mergeNested([...databases.values(), ...uploadItems])
+  const items = mergeNested([...databases.values(), ...uploadItems])
+
+  const covered = new Set(items.flatMap(({ files, folder = [] }) => [files, folder].flat()))
+  const others = [...heads.keys()]
+    .filter((path) => heads.get(path) !== '' && !isDisposable(path))
+    .filter((path) => ![...enclosingFolders(path), path].some((each) => covered.has(each)))
+  return { items, others }
 }
 
 /** Reads the beginning of each written file, breadth first. */

@@ -37,6 +37,10 @@ const DATABASES: readonly DatabaseFormat[] = [
 /** The file of lowdb, NeDB, TinyDB and the like. Unlike other JSON, it has a name that suggests records. */
 const JSON_DATABASE: DatabaseFormat = { kind: 'JSON', layout: 'files', head: /^\s*[[{]/ }
 const JSON_DATABASE_NAME = /(^|[_.-])(db|database|data|store|users|accounts)\.(nd)?json$|\.(ne)?db$/i
+/** A plural, as in `orders.json`, suggests records too, unless tools use that name. */
+const RECORDS_NAME = /^[a-z]+s\.(nd)?json$/
+const TOOL_NAME =
+  /(setting|option|stat|asset|route|module|package|service|secret|credential|path|version|host|file|point|font|icon|flag|feature|locale|translation|plugin|type|dep|var|env|param|default|key|cert)s\./
 const DATA_FOLDER_NAME = /^[._]?(data|dbs?|databases?)$/i
 const RECORDS_FILE = /\.(jsonl?|ndjson|[ct]sv|md|txt|xml|ya?ml|gob|pickle|pkl)$/i
 
@@ -67,8 +71,23 @@ const CODE_FILE = /\.([cm]?[jt]sx?|py|rb|php|go|java|class|jar|sh|css|sql|prisma
 const PLACEHOLDER = /^(\.(git)?(keep|ignore)|\.p2p-.*|readme(\.\w+)?)$/i
 
 export function databaseFormatOf(path: string, head: string): DatabaseFormat | undefined {
-  if (JSON_DATABASE.head.test(head) && JSON_DATABASE_NAME.test(nameOf(path))) return JSON_DATABASE
+  if (JSON_DATABASE.head.test(head) && isNamedRecords(path)) return JSON_DATABASE
   return DATABASES.find((format) => format.head.test(head) && (format.name?.test(path) ?? true))
+}
+
+function isNamedRecords(path: string): boolean {
+  const name = nameOf(path)
+  if (JSON_DATABASE_NAME.test(name)) return true
+  if (!RECORDS_NAME.test(name) || TOOL_NAME.test(name) || isTemporary(path)) return false
+
+  const isOfTools = (folder: string): boolean => /^(\.|etc$)/.test(folder) || ASSETS_NAME.test(folder)
+  // The files of a data folder form one item.
+  return !enclosingFolders(path).some((folder) => isOfTools(nameOf(folder)) || isNamedData(folder))
+}
+
+/** Whether a file is a log, a lock, bytecode or a temporary file. */
+export function isDisposable(path: string): boolean {
+  return IGNORED_FILE.test(nameOf(path)) || path.endsWith('-shm') || isTemporary(path)
 }
 
 /** Lists the names under which a database may keep its journal and its other parts. */

@@ -80,7 +80,7 @@ test('a plan warns only if it ends the instance', () => {
   const warnings = (replaces: boolean): string[] =>
     plannedLossWarnings(reports, { service: 'web', nodes: [{ nodeId: 'a', from: 1, to: 2, replaces }] })
 
-  assert.match(warnings(true).join(), /\/app\/data\/db.*set aside for a week/)
+  assert.match(warnings(true).join(), /\/app\/data\/db.*set aside/)
   assert.deepEqual(warnings(false), [])
 })
 

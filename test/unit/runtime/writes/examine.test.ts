@@ -244,3 +244,9 @@ test("a program's temporary files have the paths that it sees, and no volume is 
   const { items } = examine({ upper, lowers: [lower], temporary, base: 'app', entriesMax: 1_000 })
   assert.deepEqual(items, [{ kind: 'SQLite', path: '/var/tmp/shop/notes.db' }])
 })
+
+test('a JSON file with the name of a list of records is data, unless tools use that name or folder', (t) => {
+  const paths = ['orders.json', 'settings.json', 'config.json', 'public/posts.json', '.next/images.json']
+  const { items } = layersWith(t, Object.fromEntries(paths.map((path) => [`app/${path}`, '[1]'])))
+  assert.deepEqual(items(), [{ kind: 'JSON', path: '/app/orders.json' }])
+})

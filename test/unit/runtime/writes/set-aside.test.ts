@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { DAY_MS } from '../../../../src/base/time.ts'
@@ -7,10 +7,13 @@ import { WRITTEN_DATA_PREFIX, type WrittenData } from '../../../../src/runtime/c
 import type { ServiceSpec } from '../../../../src/runtime/index.ts'
 import { memoryDatabaseInOutput, memoryDatabaseInVariables } from '../../../../src/runtime/writes/memory-database.ts'
 import { NO_FINDINGS } from '../../../../src/runtime/writes/run-sources.ts'
-import { SetAsideStore } from '../../../../src/runtime/writes/set-aside-store.ts'
+import { expiryOf, SetAsideStore } from '../../../../src/runtime/writes/set-aside-store.ts'
+import { examine } from '../../../../src/runtime/writes/tool/examine.ts'
+import { fc } from '../../../support/fast-check.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
+import { writeFolder } from '../../bundles/archive/support.ts'
 
-test('a crash loop does not evict the files of a long run, which expire after a week', async (t) => {
+test('a crash loop does not evict the files of a long run, which expire only once volumes have them', async (t) => {
   const state = temporaryDirectory(t)
   const leave = (number: number, startedMs: number, endedMs: number): string => {
     const key = String(number).padStart(8, '0')
@@ -34,12 +37,58 @@ test('a crash loop does not evict the files of a long run, which expire after a 
 
   const store = new SetAsideStore(state)
   await store.load()
-  assert.equal((await store.prune(2 * DAY_MS)).surplus.length, 5)
+  assert.equal((await store.prune(2 * DAY_MS)).surplus.length, 4)
 
-  await store.prune(8 * DAY_MS - 1)
+  await store.prune(1_000 * DAY_MS)
   assert.ok(existsSync(valuable))
+
+  const set = store.get('00000001') ?? assert.fail()
+  await store.markCopied(set)
+  assert.equal(expiryOf(set), 8 * DAY_MS)
   await store.prune(8 * DAY_MS)
   assert.ok(!existsSync(valuable))
+})
+
+test('after many instances, every version of every written file is still on the node, and repeated files only once', async (t) => {
+  const parent = temporaryDirectory(t)
+  const paths = ['orders.json', 'notes.txt', 'src/state', 'static/config.js', 'uploads/a']
+  const written = fc.dictionary(fc.constantFrom(...paths), fc.constantFrom('[1]', '[2]', '[3]'), { minKeys: 1 })
+
+  const property = fc.asyncProperty(fc.array(written, { minLength: 24, maxLength: 24 }), async (runs) => {
+    const root = mkdtempSync(join(parent, 'node-'))
+    const store = new SetAsideStore(root)
+    const generated = { 'nginx.conf': 'the same at every start' }
+
+    for (const [index, files] of [generated, generated, ...runs, generated].entries()) {
+      const upper = mkdtempSync(join(parent, 'upper-'))
+      await writeFolder(upper, { ...files, '.cache/a': 'a', 'tmp/a': 'a', 'app.log': 'a' })
+
+      const times = { startedMs: index * DAY_MS, endedMs: (index + 1) * DAY_MS }
+      const run = { ...NO_FINDINGS, ...times, service: 'web', key: String(index).padStart(8, '0'), generation: 1 }
+      await store.add(run, async ({ files: directory, others }) => {
+        const limits = { bytesMax: 1e9, entriesMax: 1_000, durationMsMax: Infinity }
+        return examine({
+          upper,
+          lowers: [],
+          entriesMax: 1_000,
+          copy: { ...limits, directory, others: { directory: others } },
+        })
+      })
+      await store.prune(times.endedMs)
+    }
+
+    const reopened = new SetAsideStore(root)
+    await reopened.load()
+    await reopened.prune(1_000 * DAY_MS)
+    const kept = readdirSync(root, { recursive: true, encoding: 'utf8' }).flatMap((path) => {
+      const [, name] = /\/(?:files|others)\/(.*)/.exec(path) ?? []
+      return name && statSync(join(root, path)).isFile() ? `${name}=${readFileSync(join(root, path), 'utf8')}` : []
+    })
+    const expected = [generated, ...runs].flatMap((files) => Object.entries(files).map((entry) => entry.join('=')))
+    assert.deepEqual(new Set(kept), new Set(expected))
+    assert.equal(kept.filter((file) => file.startsWith('nginx.conf')).length, 1)
+  })
+  await fc.assert(property, { numRuns: 2 })
 })
 
 test('an in-memory database is seen in variables and output, whose values are not quoted', () => {

@@ -3,12 +3,14 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { Agent, createServer, type IncomingMessage, request, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { duplexPair } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { groupCommit } from '../../../src/base/async/group-commit.ts'
 import { RpcError } from '../../../src/base/errors.ts'
 import { CopySyncs } from '../../../src/buckets/agent/durability/copy-syncs.ts'
+import { RequestReader } from '../../../src/buckets/agent/durability/request-reader.ts'
 import { WriteDetector } from '../../../src/buckets/agent/durability/write-detector.ts'
 import { WriteRelay } from '../../../src/buckets/agent/durability/write-relay.ts'
 import { systemClock, systemRandom } from '../../../src/platform/index.ts'
@@ -68,8 +70,11 @@ async function startRelay(t: TestContext, listener: RequestListener, sync: () =>
     relay.stop()
     server.close().closeAllConnections()
   })
-  const send = async (method: string, body?: Buffer): Promise<string> => {
-    const outgoing = request({ host: '127.0.0.1', port: relay.port, method, agent }).on('error', () => {})
+  const send = async (method: string, body?: Buffer, headers = {}, path = '/'): Promise<string> => {
+    const outgoing = request({ host: '127.0.0.1', port: relay.port, method, headers, path, agent }).on(
+      'error',
+      () => {},
+    )
     const [response] = (await once(outgoing.end(body), 'response')) as [IncomingMessage]
     return `${response.statusCode} ${await text(response)}`
   }
@@ -110,6 +115,67 @@ test('a client that is still uploading gets the refusal', async (t) => {
   const refuse: RequestListener = (_, response) => response.writeHead(403, { connection: 'close' }).end('over quota')
   const { send } = await startRelay(t, refuse, () => assert.fail('nothing was stored'))
   assert.equal(await send('PUT', Buffer.alloc(32 * 2 ** 20)), '403 over quota')
+})
+
+test('a conditional write is refused and never reaches the server, but a conditional read does', async (t) => {
+  const seen: unknown[] = []
+  const listener: RequestListener = (incoming, response) => {
+    seen.push(incoming.method)
+    incoming.resume().on('end', () => response.end('done'))
+  }
+  const { send } = await startRelay(t, listener, async () => {})
+
+  for (const headers of [{ 'If-None-Match': '*' }, { 'if-match': '"a"' }]) {
+    assert.equal(await send('GET', undefined, headers), '200 done')
+    for (const body of [undefined, Buffer.alloc(32 * 2 ** 20)])
+      assert.match(await send('PUT', body, headers), /^501 .*<Code>NotImplemented</)
+    for (const method of ['POST', 'DELETE']) assert.match(await send(method, undefined, headers), /^501 /)
+  }
+  assert.equal(await send('PUT', Buffer.from('PUT /a HTTP/1.1\r\nif-none-match: *\r\n\r\n')), '200 done')
+  assert.deepEqual(seen, ['GET', 'GET', 'PUT'])
+})
+
+test("the relay finds the same requests as Node.js's parser, wherever the connection's bytes are split", async () => {
+  const piece = fc.constantFrom('\r\n', '\r\n\r\n', '0\r\n\r\n', 'PUT /b HTTP/1.1\r\n', 'if-none-match: *\r\n', 'text')
+  const message = fc
+    .record({
+      method: fc.constantFrom('GET', 'PUT', 'POST'),
+      condition: fc.constantFrom('', 'If-None-Match: *\r\n', 'x-amz-copy-source-if-none-match: a\r\n'),
+      pieces: fc.array(piece, { maxLength: 4 }),
+      trailer: fc.constantFrom(undefined, '', 'x-checksum: a\r\n'),
+    })
+    .map(({ method, condition, pieces, trailer }) => {
+      const start = `${method} /a?${pieces.length} HTTP/1.1\r\nhost: a\r\n${condition}`
+      if (trailer === undefined) return `${start}Content-Length: ${pieces.join('').length}\r\n\r\n${pieces.join('')}`
+
+      const chunks = pieces.map((each) => `${each.length.toString(16)};a=b\r\n${each}\r\n`).join('')
+      return `${start}Transfer-Encoding: chunked\r\n\r\n${chunks}0\r\n${trailer}\r\n`
+    })
+
+  const property = fc.asyncProperty(
+    fc.array(message, { minLength: 1, maxLength: 5 }),
+    fc.integer({ min: 1, max: 200 }),
+    async (messages, size) => {
+      const bytes = Buffer.from(messages.join(''))
+      const expected: unknown[] = []
+      const { promise: parsed, resolve } = Promise.withResolvers<void>()
+      const [client, socket] = duplexPair()
+      createServer((incoming) => {
+        expected.push([incoming.method, incoming.url, 'if-none-match' in incoming.headers])
+        if (expected.length === messages.length) resolve()
+      }).emit('connection', socket)
+      client.write(bytes)
+      await parsed
+
+      const reader = new RequestReader()
+      const found: unknown[] = []
+      for (let at = 0; at < bytes.length; at += size)
+        for (const { method, target, headers } of reader.read(bytes.subarray(at, at + size)))
+          found.push([method, target, headers.has('if-none-match')])
+      assert.deepEqual(found, expected)
+    },
+  )
+  await fc.assert(property, { numRuns: 300 })
 })
 
 test('callers share a run only if it begins after their call', async () => {

@@ -4,7 +4,11 @@ import { Transform } from 'node:stream'
 import { callbackify } from 'node:util'
 import { connectLocally, ignoreWriteErrors } from '../../../platform/os/index.ts'
 import { reset } from '../../../runtime/index.ts'
+import { type RequestHead, RequestReader } from './request-reader.ts'
 import { WriteDetector } from './write-detector.ts'
+
+const CONDITION_ERROR = `<?xml version="1.0" encoding="UTF-8"?><Error><Code>NotImplemented</Code><Message>This bucket cannot write conditionally, so nothing was changed. Send the request without If-None-Match and If-Match, and keep locks in a database</Message></Error>`
+const CONDITION_REFUSAL = `HTTP/1.1 501 Not Implemented\r\ncontent-type: application/xml\r\ncontent-length: ${CONDITION_ERROR.length}\r\nconnection: close\r\n\r\n${CONDITION_ERROR}`
 
 export interface WriteRelayNeeds {
   /** Returns the S3 port of the server, if that is running. */
@@ -14,7 +18,10 @@ export interface WriteRelayNeeds {
   onFailure(error: unknown): void
 }
 
-/** Stands between S3 clients and Garage. It passes every byte on unchanged, but holds the confirmation of a write until that is on disk. */
+/**
+ * Stands between S3 clients and Garage. It passes every byte on unchanged, but holds the confirmation of a write until that is on disk.
+ * It also refuses a conditional write, because Garage would ignore the condition and overwrite the object.
+ */
 export class WriteRelay {
   readonly #needs: WriteRelayNeeds
   readonly #server: Server
@@ -58,10 +65,26 @@ export class WriteRelay {
     if (client.destroyed) return void server.destroy()
 
     const detector = new WriteDetector()
+    const reader = new RequestReader()
+    let isRefused = false
+    const requests = new Transform({
+      transform(chunk: Buffer, _encoding, done) {
+        if (isRefused) return done()
+        detector.noteRequest(chunk)
+
+        const refused = reader.read(chunk).find(isConditionalWrite)
+        if (!refused) return done(null, chunk)
+
+        // The server never gets the end of that head, and closes the connection.
+        isRefused = true
+        this.push(chunk.subarray(0, refused.offset))
+        this.push(null)
+        done()
+      },
+    })
     ignoreWriteErrors(server)
-    client.on('data', (chunk: Buffer) => detector.noteRequest(chunk))
     client.once('close', () => server.destroy())
-    client.pipe(server)
+    client.pipe(requests).pipe(server)
 
     const gate = this.#gate(detector)
     gate.once('error', (error) => {
@@ -70,9 +93,9 @@ export class WriteRelay {
     })
     server.pipe(gate, { end: false }).pipe(client)
     server.once('close', () => {
-      gate.end()
+      gate.end(isRefused ? CONDITION_REFUSAL : undefined)
       // A client may finish sending a refused upload before it reads the response.
-      client.unpipe(server).resume()
+      client.unpipe(requests).resume()
     })
   }
 
@@ -85,4 +108,8 @@ export class WriteRelay {
       },
     })
   }
+}
+
+function isConditionalWrite({ method, headers }: RequestHead): boolean {
+  return ['PUT', 'POST', 'DELETE'].includes(method) && (headers.has('if-none-match') || headers.has('if-match'))
 }

@@ -7,13 +7,13 @@ import type { SkippedObjects } from '../../buckets/agent/objects/transfer-object
 import type { ServiceSpec } from '../../runtime/index.ts'
 import type { TaskOf, TaskResult } from '../contract/backup-task.ts'
 import { LACKS_CHARACTERS_MAX, type ServiceBackup } from '../contract/service-backups.ts'
-import { backUpObjects } from './object-backups.ts'
+import { backUpObjects, type UploadTimesNeeds } from './object-backups.ts'
 import { ObjectIndexes, type ObjectIndexesNeeds } from './object-indexes.ts'
 import type { Repository } from './repository.ts'
 
 const RESTARTS_MAX = 4
 
-type BucketBackupsNeeds = ObjectClientNeeds & ObjectIndexesNeeds
+type BucketBackupsNeeds = ObjectClientNeeds & ObjectIndexesNeeds & UploadTimesNeeds
 
 /** Stores the full and interim backups of the buckets on this node. */
 export class BucketBackups {

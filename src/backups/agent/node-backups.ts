@@ -45,13 +45,18 @@ import { withLogDeadline, withQueryDeadline } from './log-deadlines.ts'
 import { WRITE_AHEAD_LOG } from '../../databases/engines/engines.ts'
 import type { TemporaryServer } from '../../databases/engines/temporary-server.ts'
 import { writeMarkOf } from '../../buckets/agent/objects/write-mark.ts'
+import type { UploadTimesNeeds } from './object-backups.ts'
 import { BucketBackups } from './bucket-backups.ts'
 
 const OPENING: TaskProgress = { phase: 'opening', bytes: 0 }
 /** A backup that stops the services lets a job finish first, because both are often scheduled for the same hour. */
 const JOB_WAIT = { pollMs: 1_000, msMax: 2 * HOUR_MS }
 
-export interface NodeBackupsNeeds extends Pick<IdleLogsNeeds, 'idleMarkOf'>, BackupRestorerNeeds, CopyFilesNeeds {
+export interface NodeBackupsNeeds
+  extends Pick<IdleLogsNeeds, 'idleMarkOf'>,
+    BackupRestorerNeeds,
+    CopyFilesNeeds,
+    UploadTimesNeeds {
   log: Logger
   destinations: Destinations
   /** Returns a service as this node's plan has it. @throws {DeployError} if the plan lacks it */

@@ -19,6 +19,11 @@ const FREE_SHARE_MAX = { restore: 0.9, test: 0.5 }
 /** About what an object takes besides its bytes. */
 const OVERHEAD_BYTES = 2_048
 
+export interface UploadTimesNeeds {
+  /** Returns when the latest multipart upload of an object was completed, if that is known. */
+  completedMsOf?: (service: string, key: string) => number | undefined
+}
+
 interface ObjectRestoreNeeds extends FillStoreNeeds {
   data: Pick<ServiceData, 'measure' | 'discardFile'>
 }
@@ -40,14 +45,14 @@ interface ObjectRestore extends ObjectSources {
 
 /** Writes the objects that the comparison finds changed. @throws {DamagedObject} see {@link downloadAll} */
 export async function backUpObjects(
-  needs: ObjectClientNeeds,
+  needs: ObjectClientNeeds & UploadTimesNeeds,
   { spec, comparison, skipped }: { spec: ServiceSpec; comparison: ObjectComparison; skipped: SkippedObjects },
   write: WriteChunk,
   signal: AbortSignal,
 ): Promise<void> {
   using client = new ObjectClient(needs, spec, signal)
   const changes = withDeletionTimes(needs, spec, comparison.changesIn(client.pages()), signal)
-  const entries = downloadAll(needs.clock, client, changes, skipped)
+  const entries = withCompletionTimes(needs, spec.name, downloadAll(needs.clock, client, changes, skipped))
   await writeInBlocks(writeObjects(comparison.parent === undefined ? withoutRemovals(entries) : entries), write)
 }
 
@@ -103,6 +108,18 @@ export async function testObjects(
   }
   const reason = mayStart ? 'it would take more than half of the free disk space' : 'verify is set to read'
   return `Read ${plural(count, 'object')} completely. No temporary server was started, because ${reason}`
+}
+
+/** Dates each multipart upload from its completion, and not from its start as Garage does. */
+async function* withCompletionTimes(
+  { completedMsOf }: UploadTimesNeeds,
+  service: string,
+  entries: AsyncIterable<BucketObject | RemovedObject>,
+): AsyncGenerator<BucketObject | RemovedObject> {
+  for await (const entry of entries) {
+    if ('removedMs' in entry || !entry.parts) yield entry
+    else yield { ...entry, modifiedMs: Math.max(entry.modifiedMs ?? 0, completedMsOf?.(service, entry.key) ?? 0) }
+  }
 }
 
 /** Earlier releases must be able to read a full backup. */

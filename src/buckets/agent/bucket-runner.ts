@@ -11,6 +11,7 @@ import { BucketServer, type BucketServerNeeds } from './bucket-server.ts'
 import { bucketSpec, LAYOUT_FILE, peerTarget } from './bucket-spec.ts'
 import { CopySyncs } from './durability/copy-syncs.ts'
 import { StoreDisk } from './durability/store-disk.ts'
+import { UploadTimes } from './durability/upload-times.ts'
 import { WriteRelay } from './durability/write-relay.ts'
 
 export interface BucketRunnerNeeds extends ReplicasNeeds {
@@ -20,6 +21,7 @@ export interface BucketRunnerNeeds extends ReplicasNeeds {
 
 /** Runs this node's copy of a bucket: prepares its data for each start, and decides who may connect to it. */
 export class BucketRunner implements ReplicaRoutes {
+  readonly uploadTimes: UploadTimes
   readonly #service: string
   readonly #needs: BucketRunnerNeeds
   readonly #disk: StoreDisk
@@ -36,9 +38,14 @@ export class BucketRunner implements ReplicaRoutes {
     this.#needs = needs
     this.#disk = new StoreDisk(needs.clock, needs.data.pathOf(service))
     this.#syncs = new CopySyncs(needs, service, this.#disk.syncIndex)
+    this.uploadTimes = new UploadTimes(needs.clock)
     this.#relay = new WriteRelay({
       serverPort: () => this.#hostState()?.instances.find(({ ports }) => ports)?.ports?.[BUCKET_PORT],
       sync: () => this.syncWrites(),
+      onCompleted: (key) => {
+        this.uploadTimes.noteCompleted(key)
+        this.#syncs.announceCompleted(this.#peers(), key)
+      },
       onFailure: (error) => needs.log.warning('Cannot confirm a write', { service, reason: messageOf(error) }),
     })
   }
@@ -112,14 +119,20 @@ export class BucketRunner implements ReplicaRoutes {
 
   /** Resolves when every write that this node's server has confirmed is on disk. */
   syncWrites(): Promise<void> {
+    return this.#syncs.sync(this.#peers())
+  }
+
+  #peers(): NodeId[] {
     const { copies = [] } = this.#runningLayout() ?? {}
-    return this.#syncs.sync(copies.flatMap(({ nodeId }) => (nodeId === this.#needs.nodeId ? [] : nodeId)))
+    return copies.flatMap(({ nodeId }) => (nodeId === this.#needs.nodeId ? [] : nodeId))
   }
 
   /** Syncs this copy for the node of another one. @throws {DeployError} P2P_DEPLOY_REFUSED */
-  async syncFor(nodeId: NodeId): Promise<void> {
+  async syncFor(nodeId: NodeId, completedKey?: string): Promise<void> {
     if (!copyOn(this.#layout(), nodeId))
       throw new DeployError('P2P_DEPLOY_REFUSED', `${nodeId} has no copy of ${this.#service}`)
+
+    if (completedKey !== undefined) this.uploadTimes.noteCompleted(completedKey)
     await this.#disk.syncIndex()
   }
 

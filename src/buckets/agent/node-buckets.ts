@@ -62,8 +62,13 @@ export class NodeBuckets implements AgentBuckets {
   }
 
   /** Syncs this node's copy for the node of another one. @throws {DeployError} P2P_DEPLOY_REFUSED */
-  async syncFor(service: string, nodeId: NodeId): Promise<void> {
-    await this.#requireRunner(service).syncFor(nodeId)
+  async syncFor(service: string, nodeId: NodeId, completedKey?: string): Promise<void> {
+    await this.#requireRunner(service).syncFor(nodeId, completedKey)
+  }
+
+  /** Returns when the latest multipart upload of an object was completed, if this node knows. */
+  completedMsOf(service: string, key: string): number | undefined {
+    return this.#runners.get(service)?.uploadTimes.completedMsOf(key)
   }
 
   #requireRunner(service: string): BucketRunner {

@@ -22,6 +22,7 @@ export function agentFeatures(node?: RealNode): AgentFeatures {
   let replicas: NodeReplicas | undefined
   let buckets: NodeBuckets | undefined
   const idleMarkOf = async (service: string): Promise<string | undefined> => replicas?.idleMarkOf(service)
+  const completedMsOf = (service: string, key: string): number | undefined => buckets?.completedMsOf(service, key)
 
   return {
     runnableManifest: withCurrentLibrary,
@@ -36,14 +37,15 @@ export function agentFeatures(node?: RealNode): AgentFeatures {
       return replicas
     },
     createTasks(needs) {
-      const backups = node && createBackupAgent({ ...needs, idleMarkOf, stateDirectory: node.stateDirectory })
+      const backups =
+        node && createBackupAgent({ ...needs, idleMarkOf, completedMsOf, stateDirectory: node.stateDirectory })
       const databases = new NodeDatabases({ ...needs, idleMarkOf, restorer: backups?.restorer })
       return {
         methods: {
           ...backups?.methods,
           ...node?.buildMethods,
           ...volumeImportMethods({ ...needs, syncWrites: async (service) => buckets?.syncWrites(service) }),
-          ...syncMethods(async (service, caller) => buckets?.syncFor(service, caller)),
+          ...syncMethods(async (service, caller, completedKey) => buckets?.syncFor(service, caller, completedKey)),
           ...databaseMethods(needs.membership, databases, new NodeActivity(needs)),
         },
         dumps: databases,

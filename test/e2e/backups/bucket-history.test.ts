@@ -239,3 +239,21 @@ test('a backup skips many objects that break after their first megabyte', OPTION
   await restore('damaged', backups)
   assert.deepEqual(await host.keys('damaged'), ['intact'])
 })
+
+test('a restore to a time during a multipart upload has the earlier version of its object', OPTIONS, async (t) => {
+  const { host, uploadTimes, backups, backUp, restore } = await startLoneBackups(t)
+  await host.send('live', 'PUT', 'film', { body: Buffer.from('earlier') })
+  await backUp('full')
+
+  const upload = await putInParts(host, 'live', 'film', [1_000], false)
+  const during = await moment()
+  await upload.complete()
+  uploadTimes.noteCompleted('film')
+  const after = await moment()
+  await backUp('interim')
+
+  await restore('during', backups, during)
+  assert.equal((await objectsOf(host, 'during')).get('film'), 'earlier')
+  await restore('after', backups, after)
+  assert.deepEqual(await contentsOf(host, 'after'), await contentsOf(host, 'live'))
+})

@@ -61,7 +61,13 @@ async function startRelay(t: TestContext, listener: RequestListener, sync: () =>
   await once(server, 'listening')
   const failures: unknown[] = []
   const serverPort = (): number => (server.address() as AddressInfo).port
-  const relay = new WriteRelay({ serverPort, sync, onFailure: (error) => failures.push(error) })
+  const completed: string[] = []
+  const relay = new WriteRelay({
+    serverPort,
+    sync,
+    onCompleted: (key) => completed.push(key),
+    onFailure: (error) => failures.push(error),
+  })
   await relay.start()
 
   const agent = new Agent({ keepAlive: true })
@@ -78,7 +84,7 @@ async function startRelay(t: TestContext, listener: RequestListener, sync: () =>
     const [response] = (await once(outgoing.end(body), 'response')) as [IncomingMessage]
     return `${response.statusCode} ${await text(response)}`
   }
-  return { send, failures }
+  return { send, failures, completed }
 }
 
 test('reads need no sync, and a write waits for its own even if the server has closed the connection', async (t) => {
@@ -133,6 +139,20 @@ test('a conditional write is refused and never reaches the server, but a conditi
   }
   assert.equal(await send('PUT', Buffer.from('PUT /a HTTP/1.1\r\nif-none-match: *\r\n\r\n')), '200 done')
   assert.deepEqual(seen, ['GET', 'GET', 'PUT'])
+})
+
+test('the relay reports the key of a multipart upload once the server has completed it', async (t) => {
+  const listener: RequestListener = ({ url }, response) =>
+    response.writeHead(url?.includes('refused') ? 400 : 200).end()
+  const { send, completed } = await startRelay(t, listener, async () => {})
+
+  await send('POST', undefined, {}, '/s3.app/a?uploads')
+  await send('PUT', undefined, {}, '/s3.app/a?partNumber=1&uploadId=1')
+  await send('POST', undefined, {}, '/s3.app/refused?uploadId=2')
+  await send('DELETE', undefined, {}, '/s3.app/refused-and-aborted?uploadId=2')
+  await send('POST', undefined, {}, '/s3.app/films/%C3%BC%20a+b?x-id=CompleteMultipartUpload&uploadId=1')
+  await send('PUT', undefined, {}, '/s3.app/b')
+  assert.deepEqual(completed, ['films/ü a+b'])
 })
 
 test("the relay finds the same requests as Node.js's parser, wherever the connection's bytes are split", async () => {

@@ -56,17 +56,22 @@ export class CopySyncs {
     return promise
   }
 
+  /** Tells the other copies that a multipart upload is complete, because any of them may make the next backup. A copy that misses this uses the upload's start. */
+  announceCompleted(peers: readonly NodeId[], key: string): void {
+    for (const nodeId of peers) void failureOf(this.#call(nodeId, { completed_key: key }))
+  }
+
   #syncPeer(nodeId: NodeId): Promise<void> {
     const sync = this.#peers.get(nodeId) ?? groupCommit(() => this.#call(nodeId))
     this.#peers.set(nodeId, sync)
     return sync()
   }
 
-  async #call(nodeId: NodeId): Promise<void> {
+  async #call(nodeId: NodeId, params: { completed_key?: string } = {}): Promise<void> {
     const { calls, identity } = this.#needs
     const context = contextOfNode(this.#needs, identity, AGENT, SYNC_MS_MAX, new AbortController().signal)
     try {
-      await calls.call(`${AGENT}/sync_bucket`, { service_name: this.#service }, context, nodeId)
+      await calls.call(`${AGENT}/sync_bucket`, { service_name: this.#service, ...params }, context, nodeId)
     } catch (error) {
       // A node before 3.20 cannot sync, and uploads must go on while a cluster is upgraded.
       if (codeOf(error) === 'P2P_RPC_METHOD_NOT_FOUND') return
@@ -77,7 +82,7 @@ export class CopySyncs {
 
 /** @param syncFor syncs this node's copy, unless the caller's node has none */
 export function syncMethods(
-  syncFor: (service: string, caller: NodeId) => Promise<void>,
+  syncFor: (service: string, caller: NodeId, completedKey: string | undefined) => Promise<void>,
 ): NonNullable<ServiceDefinition['methods']> {
   return {
     sync_bucket: method({
@@ -85,10 +90,10 @@ export function syncMethods(
       public: true,
       requiredRole: 'admin',
       timeoutMs: SYNC_MS_MAX,
-      params: z.strictObject({ service_name: z.string().max(255) }),
-      async handler({ service_name: service }, { caller }) {
+      params: z.strictObject({ service_name: z.string().max(255), completed_key: z.string().max(1_024).optional() }),
+      async handler({ service_name: service, completed_key: completedKey }, { caller }) {
         requireService(caller, `${AGENT}/sync_bucket`, AGENT)
-        await syncFor(service, caller.nodeId)
+        await syncFor(service, caller.nodeId, completedKey)
         return {}
       },
     }),

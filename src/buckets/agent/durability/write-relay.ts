@@ -1,5 +1,6 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
+import { unescape } from 'node:querystring'
 import { Transform } from 'node:stream'
 import { callbackify } from 'node:util'
 import { connectLocally, ignoreWriteErrors } from '../../../platform/os/index.ts'
@@ -7,6 +8,8 @@ import { reset } from '../../../runtime/index.ts'
 import { type RequestHead, RequestReader } from './request-reader.ts'
 import { WriteDetector } from './write-detector.ts'
 
+/** `/BUCKET/KEY?uploadId=…` */
+const UPLOAD_TARGET = /^\/[^/?]+\/([^?]+)\?(?:.*&)?uploadId=/
 const CONDITION_ERROR = `<?xml version="1.0" encoding="UTF-8"?><Error><Code>NotImplemented</Code><Message>This bucket cannot write conditionally, so nothing was changed. Send the request without If-None-Match and If-Match, and keep locks in a database</Message></Error>`
 const CONDITION_REFUSAL = `HTTP/1.1 501 Not Implemented\r\ncontent-type: application/xml\r\ncontent-length: ${CONDITION_ERROR.length}\r\nconnection: close\r\n\r\n${CONDITION_ERROR}`
 
@@ -15,6 +18,8 @@ export interface WriteRelayNeeds {
   serverPort(): number | undefined
   /** Resolves when everything that the server has stored so far is on disk. */
   sync: () => Promise<void>
+  /** Called with the key of an object when the server confirms the end of its multipart upload. */
+  onCompleted?(key: string): void
   onFailure(error: unknown): void
 }
 
@@ -67,12 +72,16 @@ export class WriteRelay {
     const detector = new WriteDetector()
     const reader = new RequestReader()
     let isRefused = false
+    let completedKey: string | undefined
     const requests = new Transform({
       transform(chunk: Buffer, _encoding, done) {
         if (isRefused) return done()
         detector.noteRequest(chunk)
 
-        const refused = reader.read(chunk).find(isConditionalWrite)
+        const heads = reader.read(chunk)
+        for (const head of heads) completedKey = completedKeyOf(head)
+
+        const refused = heads.find(isConditionalWrite)
         if (!refused) return done(null, chunk)
 
         // The server never gets the end of that head, and closes the connection.
@@ -86,7 +95,10 @@ export class WriteRelay {
     client.once('close', () => server.destroy())
     client.pipe(requests).pipe(server)
 
-    const gate = this.#gate(detector)
+    const gate = this.#gate(detector, () => {
+      if (completedKey !== undefined) this.#needs.onCompleted?.(completedKey)
+      completedKey = undefined
+    })
     gate.once('error', (error) => {
       this.#needs.onFailure(error)
       reset(client)
@@ -99,12 +111,14 @@ export class WriteRelay {
     })
   }
 
-  #gate(detector: WriteDetector): Transform {
+  #gate(detector: WriteDetector, onConfirmation: () => void): Transform {
     const syncThen = callbackify(this.#needs.sync)
     return new Transform({
       transform(chunk: Buffer, _encoding, done) {
-        if (detector.confirmsWrite(chunk)) syncThen((error) => done(error, chunk))
-        else done(null, chunk)
+        if (!detector.confirmsWrite(chunk)) return done(null, chunk)
+
+        onConfirmation()
+        syncThen((error) => done(error, chunk))
       },
     })
   }
@@ -112,4 +126,10 @@ export class WriteRelay {
 
 function isConditionalWrite({ method, headers }: RequestHead): boolean {
   return ['PUT', 'POST', 'DELETE'].includes(method) && (headers.has('if-none-match') || headers.has('if-match'))
+}
+
+/** Returns the key of the object whose multipart upload a request completes, if it does. */
+function completedKeyOf({ method, target }: RequestHead): string | undefined {
+  const escaped = method === 'POST' ? UPLOAD_TARGET.exec(target)?.[1] : undefined
+  return escaped && unescape(escaped)
 }

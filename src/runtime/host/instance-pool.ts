@@ -473,8 +473,8 @@ export class InstancePool implements InstanceOwner {
   }
 
   async #isStopFirst({ manifest, permissions: { write }, volumes = {} }: ServiceSpec): Promise<boolean> {
-    const hasFiles = (await this.#data?.check()) ?? false
     const hasHomeFiles = (await this.#home?.hasFiles()) ?? false
+    const hasFiles = (await this.#data?.check()) ?? false
     return (
       this.#spec.manifest.singleton === true ||
       stopFirstReason(manifest, { hasFiles, hasHomeFiles, write, volumes: Object.keys(volumes) }) !== undefined

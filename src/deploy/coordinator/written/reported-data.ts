@@ -1,6 +1,13 @@
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import type { WrittenData } from '../../../runtime/contract/written-data.ts'
-import { byValue, dataText, keepCommand, type OutsideData } from '../../contract/outside-data.ts'
+import {
+  byValue,
+  dataText,
+  isKeepable,
+  keepCommand,
+  type OutsideData,
+  OWN_FOLDER_ADVICE,
+} from '../../contract/outside-data.ts'
 import type { DeployPlan } from '../../contract/deployment.ts'
 import type { PlanReport } from '../../model.ts'
 import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
@@ -44,7 +51,7 @@ export function plannedLossWarnings(
     .filter(({ items }) => items.length > 0)
     .map(
       (data) =>
-        `no volume holds ${dataText(data)}. New instances start without these files, which are set aside. To move them into a volume: ${keepCommand(data)}`,
+        `no volume holds ${dataText(data)}. New instances start without these files, which are set aside. ${remedyFor(data, 'To move them into a volume')}`,
     )
   if (running.some(({ memoryDatabase }) => memoryDatabase)) warnings.push('its in-memory database will be emptied')
   return warnings.slice(0, WARNINGS_MAX)
@@ -77,8 +84,13 @@ function setAsideTexts(data: OutsideData): string[] {
     ? `the release command of ${service} wrote ${dataText(data)} outside its volumes, where the app cannot see that`
     : `${service} had ${dataText(data)} outside its volumes`
   if (items.length > 0)
-    texts.push(`${cause}. The files are set aside. To bring them back in a volume: ${keepCommand(data)}`)
+    texts.push(`${cause}. The files are set aside. ${remedyFor(data, 'To bring them back in a volume')}`)
   if (endedMs !== undefined && omissions.length > 0)
     texts.push(`${service} had files that could not be set aside: ${omissions.join(', ')}`)
   return texts
+}
+
+function remedyFor(data: OutsideData, purpose: string): string {
+  if (data.items.some(isKeepable)) return `${purpose}: ${keepCommand(data)}`
+  return `${OWN_FOLDER_ADVICE}. To find the files: p2p data ${data.service}`
 }

@@ -61,7 +61,8 @@ test('data outside volumes', { skip: NO_ENGINE, concurrency: true }, async (t) =
       return run('deploy', name, '--yes')
     }
 
-    const idOfSetAside = async (text: string): Promise<string> => {
+    /** @param isCopied whether the files are also in a volume, or in one that was undone. Only then may they expire */
+    const idOfSetAside = async (text: string, { isCopied = false } = {}): Promise<string> => {
       const hasText = ({ path }: UnusedDirectory): boolean => {
         const file = join(path, 'files', name === 'container' ? 'app' : '', 'notes')
         return existsSync(file) && readFileSync(file, 'latin1').endsWith(`${text}\n`)
@@ -70,7 +71,7 @@ test('data outside volumes', { skip: NO_ENGINE, concurrency: true }, async (t) =
         JSON.parse(await outputOf('data', service, '-o', 'json')).copies
       const found = (await eventually(list, (all) => all.some(hasText))).find(hasText)
       assert.ok(found)
-      assert.equal(found.expires_ms, undefined)
+      assert.equal(found.expires_ms !== undefined, isCopied)
       return found.id
     }
 
@@ -124,7 +125,7 @@ test('data outside volumes', { skip: NO_ENGINE, concurrency: true }, async (t) =
       assert.equal(code, 1, stderr)
       assert.match(stderr, /has its previous volumes/)
       assert.equal(await shell('ls uploads'), 'default\n')
-      await idOfSetAside('bad')
+      await idOfSetAside('bad', { isCopied: true })
     })
 
     await t.test(`the kept files of a ${name} survive a deploy, which still replaces the code`, async () => {

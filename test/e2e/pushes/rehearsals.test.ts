@@ -62,7 +62,7 @@ test('a rehearsal is honest, and leaves nothing behind', { skip }, (t) =>
       }
     })
 
-    await t.test('it says what it has not proven, and fails after a server error or a crash that the test has ignored', async () => {
+    await t.test('it says what it has not proven, and fails after an ignored server error or crash', async () => {
       const untested = await rehearse(HEALTHY, undefined)
       assert.deepEqual([untested.verdict, untested.code], ['unproven', 0])
 

@@ -116,7 +116,7 @@ await withCleanup(async (cleanup) => {
     const plain = (command: string) => timed(() => promisify(execFile)('sh', ['-c', command], { env }))
     mkdirSync(place)
     await plain('restic -q init')
-    await p2p('backups', 'set', 'files', '--to', place, ...NEVER, ...(values.live ? ['--live'] : []))
+    await p2p('backups', 'set', 'files', '--to', place, ...NEVER, values.live ? '--live' : '--no-live')
     const [plainBackup, backup] = await inTurn(
       round,
       () => plain(`restic -q backup ${data}`),
@@ -158,7 +158,7 @@ await withCleanup(async (cleanup) => {
   console.log(`peak growth of the node's memory: ${spread(growthMb, 0)} MB`)
   if (values['only-files']) return
 
-  await p2p('backups', 'set', 'files', '--to', 'node:coordinator-1', ...NEVER)
+  await p2p('backups', 'set', 'files', '--to', 'node:coordinator-1', ...NEVER, '--no-live')
   await p2p('backups', 'run', 'files')
   for (let index = 50; index < megabytes; index += 100) write(index)
   const before = loopbackBytes()
@@ -180,7 +180,7 @@ await withCleanup(async (cleanup) => {
   const pgbench = (...args: string[]) =>
     p2p('exec', 'db', '--', 'pgbench', '-h', '127.0.0.1', '-U', 'postgres', ...args)
   await pgbench('-i', '-s', String(Math.ceil(megabytes / PGBENCH_SCALE_MB)))
-  await p2p('backups', 'set', 'db', '--to', 'node:coordinator-1', ...NEVER)
+  await p2p('backups', 'set', 'db', '--to', 'node:coordinator-1', ...NEVER, '--no-continuous')
   const [summary, backup] = await Promise.all([
     pgbench('-n', '-c', '4', '-T', '30'),
     timed(() => p2p('backups', 'run', 'db')),
@@ -194,7 +194,7 @@ await withCleanup(async (cleanup) => {
     return timed(() => promisify(execFile)('sh', ['-ec', script], { env }))
   }
   mkdirSync(join(cwd, 'postgres'))
-  await p2p('backups', 'set', 'db', '--to', join(cwd, 'postgres'), ...NEVER)
+  await p2p('backups', 'set', 'db', '--to', join(cwd, 'postgres'), ...NEVER, '--no-continuous')
   await client('psql -c CHECKPOINT')
   await p2p('backups', 'run', 'db')
   const dump = join(cwd, 'postgres.sql')

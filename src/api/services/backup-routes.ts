@@ -86,7 +86,7 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
       body: SET_DEFAULT_BACKUPS,
     },
     handler: async (request) => {
-      request.actNote = `to ${request.body.settings.to}`
+      request.actNote = destinationNote(request.body.settings)
       return api().setDefault(request.body.settings, principalLabel(request.caller))
     },
   })
@@ -112,7 +112,7 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
     url: '/api/backups/:name',
     schema: { ...STARTS, operationId: 'setServiceBackups', summary: 'Schedule backups', body: SET_BACKUPS },
     handler: async (request, reply) => {
-      request.actNote = `to ${request.body.settings.to}`
+      request.actNote = destinationNote(request.body.settings)
       return reply.code(202).send(await api().set(request.params.name, request.body, principalLabel(request.caller)))
     },
   })
@@ -193,7 +193,7 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async (request, reply) => {
       const { names, set } = request.body
-      request.actNote = `${names.join(', ')} ${set ? `to ${set.settings.to}` : 'no longer scheduled'}`
+      request.actNote = `${names.join(', ')} ${set ? destinationNote(set.settings) : 'no longer scheduled'}`
       return reply.code(202).send(await api().changeAll(request.body, principalLabel(request.caller)))
     },
   })
@@ -297,4 +297,8 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async ({ params }) => api().key(params.name),
   })
+}
+
+function destinationNote({ to }: { to?: string | undefined }): string {
+  return `to ${to ?? 'the current or default destination'}`
 }

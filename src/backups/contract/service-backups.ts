@@ -11,7 +11,7 @@ const SECRET_NAME = z.string().min(1).max(128)
 const NODE = z.string().refine(isNodeId, 'is not a valid node ID')
 const TIME = z.iso.datetime()
 
-/** The settings as a file writes them. `backupSettingsProblem` checks how they fit together. */
+/** The complete settings of a schedule. `backupSettingsProblem` checks how they fit together. */
 export const BACKUP_SETTINGS = z.strictObject({
   to: describe(
     z
@@ -19,10 +19,13 @@ export const BACKUP_SETTINGS = z.strictObject({
       .max(1_024)
       .regex(DESTINATION, 'must be an absolute directory, node:NAME, or a restic URL such as s3:https://HOST/BUCKET')
       .refine((to) => !/\/\/[^/]*:[^/]*@/.test(to), 'must not contain a password. Put it in the credentials secret'),
-    'Where the repository is created: a directory, `node:NAME` or a restic URL',
+    "Where the repository is created: a directory, `node:NAME` or a restic URL. Default: the cluster's default destination",
   ),
-  cron: describe(z.string().min(1).max(256).optional(), 'Schedule. Default: `0 3 * * *`'),
-  'time-zone': describe(z.string().min(1).max(64).optional(), 'Time zone of the schedule. Default: UTC'),
+  cron: describe(z.string().min(1).max(256).optional(), "Schedule. Default: the cluster's, or else `0 3 * * *`"),
+  'time-zone': describe(
+    z.string().min(1).max(64).optional(),
+    "Time zone of the schedule. Default: the cluster's, or else UTC",
+  ),
   keep: describe(
     z
       .union(
@@ -33,7 +36,7 @@ export const BACKUP_SETTINGS = z.strictObject({
         KEEP_RULE,
       )
       .optional(),
-    'How many backups to keep, or for how many hours, days, weeks, months and years to keep one. Default: `7d,4w,6m`',
+    "How many backups to keep, or for how many hours, days, weeks, months and years to keep one. Default: the cluster's, or else `7d,4w,6m`",
   ),
   dump: describe(COMMAND.optional(), 'Shell command that prints the data'),
   load: describe(COMMAND.optional(), 'Shell command that reads what `dump` printed'),
@@ -44,18 +47,25 @@ export const BACKUP_SETTINGS = z.strictObject({
   logical: describe(z.boolean().optional(), 'Dumps PostgreSQL with pg_dumpall, instead of making a physical backup'),
   continuous: describe(
     z.boolean().optional(),
-    "Also stores PostgreSQL's write-ahead log, so that the database can be restored to any time",
+    "Also stores PostgreSQL's write-ahead log, so that the database can be restored to any time. Default: true, unless another key chooses the method",
   ),
-  live: describe(z.boolean().optional(), 'Copies the files without stopping the service'),
+  live: describe(
+    z.boolean().optional(),
+    'Copies the files without stopping the service. Default: true for files that are not a database',
+  ),
   verify: describe(
     z.enum(['start', 'read']).optional(),
-    'Whether the weekly test restore starts a temporary server, or only reads the backup. Default: `start`',
+    'Whether the weekly test restore starts a temporary server, or only reads the backup. Default: `start` for databases, buckets and `dump`, and otherwise `read`',
   ),
   credentials: describe(SECRET_NAME.optional(), "Secret with the destination's credentials, as NAME=VALUE lines"),
 })
 export type BackupSettings = z.infer<typeof BACKUP_SETTINGS>
 
-/** What new databases and volumes get. The method depends on the database. */
+/** The settings that a file or a command names. The others keep their defaults. */
+export const CHOSEN_BACKUPS = BACKUP_SETTINGS.partial()
+export type ChosenBackups = z.infer<typeof CHOSEN_BACKUPS>
+
+/** What data gets by default. The method depends on the database. */
 const DEFAULT_SETTINGS = BACKUP_SETTINGS.pick({
   to: true,
   credentials: true,
@@ -68,7 +78,7 @@ export type DefaultSettings = z.infer<typeof DEFAULT_SETTINGS>
 export const BACKUP_DEFAULTS = { cron: '0 3 * * *', 'time-zone': 'UTC', keep: '7d,4w,6m' } as const
 
 /** Returns why the settings contradict each other, if they do. */
-export function backupSettingsProblem(settings: BackupSettings): string | undefined {
+export function backupSettingsProblem(settings: ChosenBackups): string | undefined {
   const { to, dump, load, live, files, logical, continuous, credentials } = settings
   const other = (['dump', 'files', 'live', 'logical'] as const).find((key) => settings[key])
   if (continuous && other) return `continuous needs physical backups, so it cannot be used with ${other}`
@@ -77,7 +87,8 @@ export function backupSettingsProblem(settings: BackupSettings): string | undefi
   if (load !== undefined && dump === undefined) return 'load needs dump, the command whose output it reads'
   if (dump !== undefined && (live || files))
     return `${live ? 'live' : 'files'} copies files, so it cannot be used with dump`
-  if (credentials !== undefined && destinationOf(to).kind !== 'url') return `${to} needs no credentials`
+  if (credentials !== undefined && to !== undefined && destinationOf(to).kind !== 'url')
+    return `${to} needs no credentials`
   return undefined
 }
 
@@ -287,14 +298,20 @@ export const SERVICE_BACKUP_DETAILS = z.object({
 })
 
 export const SET_BACKUPS = z.strictObject({
-  settings: BACKUP_SETTINGS,
+  settings: describe(
+    CHOSEN_BACKUPS,
+    'The settings that change. The others keep their current values, or get their defaults',
+  ),
   key_secret: describe(SECRET_NAME.optional(), 'Secret with the password of a repository that already exists'),
   new_repository: describe(z.boolean().optional(), 'Starts again if the known repository is missing or empty'),
   dry_run: describe(z.boolean().optional(), 'Checks the node and the destination, and changes nothing'),
   is_from_file: z.boolean().optional(),
 })
 
-export const SET_DEFAULT_BACKUPS = z.strictObject({ settings: DEFAULT_SETTINGS })
+export const SET_DEFAULT_BACKUPS = z.strictObject({
+  settings: describe(DEFAULT_SETTINGS.partial(), 'The settings that change. The first request must have `to`'),
+})
+export type DefaultChange = z.infer<typeof SET_DEFAULT_BACKUPS>['settings']
 export const DEFAULT_BACKUPS = z.object({
   settings: describe(DEFAULT_SETTINGS.optional(), 'Absent if new databases and volumes get no backups'),
   unscheduled: describe(
@@ -375,5 +392,5 @@ export interface ServiceBackups {
   key(name: string): z.infer<typeof BACKUP_KEY>
   getDefault(): z.infer<typeof DEFAULT_BACKUPS>
   /** Checks the destination first. Without settings, it clears the default. No existing schedule changes. */
-  setDefault(settings: DefaultSettings | undefined, by: string): Promise<z.infer<typeof DEFAULT_BACKUPS>>
+  setDefault(settings: DefaultChange | undefined, by: string): Promise<z.infer<typeof DEFAULT_BACKUPS>>
 }

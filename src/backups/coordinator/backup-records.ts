@@ -8,6 +8,7 @@ import {
   BACKUP_DEFAULTS,
   type BackupKey,
   type BackupSettings,
+  type ChosenBackups,
   type ServiceBackup,
   type ServiceBackupStatus,
 } from '../contract/service-backups.ts'
@@ -24,6 +25,8 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   password: string
   /** The last settings, also after the schedule has ended. */
   settings?: BackupSettings
+  /** Those of the settings that a user has named. Read it with `chosenOf`. */
+  chosen?: ChosenBackups
   isScheduled?: boolean
   isFromFile?: boolean
   /** Set while the settings are those that the default gave it. A removal keeps this, so that the schedule resumes with the next deploy. */
@@ -83,7 +86,7 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   /** How a database is read, and why if that is not the best way. Absent for schedules from before 3.5, which keep their dumps. */
   method?: { kind: 'physical' | 'logical' | 'files'; reason?: string | undefined } | undefined
   log?: LogRecord | undefined
-  /** Set for buckets, and for volumes whose default schedule began with 3.18 or later. */
+  /** Set for buckets, and for files that are copied while their services run. Some schedules from before 4.0 lack it. */
   interim?: InterimRecord | undefined
   /** The last times at which a bucket got other data, oldest first. */
   replacedMs?: number[]
@@ -321,10 +324,12 @@ export function scheduleOf(record: BackupRecord): Schedule {
   // Existing data that gets the default has its first backup by request.
   const hasRun = attemptedMs > verifiedMs || (record.isDefault === true && !verification)
   const isTestPending = !verification?.is_good && hasRun && goodMs > verifiedMs
-  const isFirst = record.isRelocated || (record.isDefault && (record.isPending || backups.length === 0))
+  // Nobody runs the first backup of a schedule that a deploy has set.
+  const startsItself = record.isDefault || record.isFromFile
+  const isFirst = record.isRelocated || (startsItself && (record.isPending || backups.length === 0))
   const isFirstDue = isFirst && record.attemptedMs === undefined
   // A volume is usually empty at its first deploy, and should not wait for the night once it has files.
-  const emptyMs = record.isDefault && record.isEmpty && !failure ? attemptedMs + RETRY.afterMs : Infinity
+  const emptyMs = startsItself && record.isEmpty && !failure ? attemptedMs + RETRY.afterMs : Infinity
   const schedule = {
     backupMs: isFirstDue ? sinceMs : Math.min(after(attemptedMs), retryMs, emptyMs),
     isRetry: retryMs < after(attemptedMs),

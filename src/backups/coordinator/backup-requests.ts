@@ -6,16 +6,20 @@ import { isServiceName } from '../../base/services/service-name.ts'
 import {
   BACKUP_DEFAULTS,
   type BackupOperation,
-  type BackupSettings,
   backupSettingsProblem,
+  type ChosenBackups,
+  type DefaultChange,
   type DefaultSettings,
   type ServiceBackups,
 } from '../contract/service-backups.ts'
+import { overrideSettings } from '../contract/shared-backups.ts'
+import { backupCommand } from '../plan/backup-advice.ts'
+import { chosenOf } from '../plan/backup-settings.ts'
 import { separateDataText } from './backup-maker.ts'
 import type { Step, StepContext, StepResult } from '../../deploy/coordinator/operations/operation.ts'
 import { engineIn, hasSeparateData, holdsVolumes, noBackups, refusal } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
-import { mayBeForeign } from './backup-records.ts'
+import { type BackupRecord, mayBeForeign } from './backup-records.ts'
 import type { ConfigureRequest } from './configure-backups.ts'
 import { LOG_SUFFIX } from './log-periods.ts'
 import type { BackupParts } from './backup-parts.ts'
@@ -23,6 +27,7 @@ import type { TaskContext } from './backup-work.ts'
 
 const POINT_BYTES = 4
 
+type SetRequest = Parameters<ServiceBackups['set']>[1]
 type ScanRequest = Parameters<ServiceBackups['scan']>[1]
 type Started = Awaited<ReturnType<ServiceBackups['startAll']>>
 
@@ -30,19 +35,44 @@ type Started = Awaited<ReturnType<ServiceBackups['startAll']>>
 export function backupRequests(parts: BackupParts, open: (name: string) => void) {
   const { needs, facts, records, operations, continuous, defaults } = parts
 
-  async function set(name: string, request: ConfigureRequest, by: string): Promise<BackupOperation> {
-    const { settings } = request
-    requireValid(settings)
+  /** A command changes the settings that it names, and a file names all that differ from the default. */
+  async function set(name: string, request: SetRequest, by: string): Promise<BackupOperation> {
+    const record = records.all.get(name)
+    const current = record?.isScheduled ? record : undefined
+    const earlier = current && !request.is_from_file ? chosenOf(current) : {}
+    requireValid(request.settings)
+
     const directory = facts.directory(name)
-    if (directory.hasData && hasSeparateData(directory)) throw refusal(name, separateDataText(directory))
     const { project } = directory.deployment
     const ofProject = [...facts.directories().values()].filter((each) => project && each.deployment.project === project)
-    requireLog(settings, [directory, ...ofProject])
-    return operations.start(name, { type: 'set', change: request }, by)
+    requireLog(request.settings, [directory, ...ofProject])
+
+    return configure(directory, { ...request, chosen: overrideSettings(earlier, request.settings) }, current, by)
   }
 
   async function applyDefault(name: string, by: string): Promise<BackupOperation> {
-    return set(name, { settings: defaults.settingsOf(facts.directory(name)), isDefault: true }, by)
+    return configure(facts.directory(name), { chosen: {} }, undefined, by)
+  }
+
+  function configure(
+    directory: DataDirectory,
+    request: Omit<ConfigureRequest, 'settings'>,
+    current: BackupRecord | undefined,
+    by: string,
+  ): Promise<BackupOperation> {
+    const { name } = directory
+    const settings = defaults.complete(directory, request.chosen, current)
+    if (!settings) {
+      const fix = `Set one with p2p backups default --to DESTINATION, or run: ${backupCommand(directory, 'DESTINATION')}`
+      throw refusal(name, `The cluster has no default destination. ${fix}`)
+    }
+
+    requireValid(settings)
+    if (directory.hasData && hasSeparateData(directory)) throw refusal(name, separateDataText(directory))
+
+    const isDefault = Object.keys(request.chosen).length === 0
+    const change = { ...request, settings, isDefault, ...(isDefault && { is_from_file: false }) }
+    return operations.start(name, { type: 'set', change }, by)
   }
 
   async function unset(name: string, by: string): Promise<void> {
@@ -118,12 +148,16 @@ export function backupRequests(parts: BackupParts, open: (name: string) => void)
     }
   }
 
-  async function setDefault(
-    settings: DefaultSettings | undefined,
-    by: string,
-  ): ReturnType<ServiceBackups['setDefault']> {
+  async function setDefault(change: DefaultChange | undefined, by: string): ReturnType<ServiceBackups['setDefault']> {
     requireConfirmed(needs.recovery, 'Backups cannot be changed')
+    const settings = change && (overrideSettings(defaults.settings ?? {}, change) as DefaultSettings)
+    if (settings && settings.to === undefined)
+      throw new DeployError(
+        'P2P_DEPLOY_INVALID',
+        'The destination is missing. Add --to with node:NAME, a directory or a restic URL',
+      )
     if (settings) requireValid(settings)
+
     const notes = settings ? await defaults.check(settings) : []
     await defaults.save(settings)
     needs.log.info('The default for the backups of new databases changed', { to: settings?.to, by })
@@ -148,7 +182,7 @@ export function backupRequests(parts: BackupParts, open: (name: string) => void)
 
   /** Applies the settings of a project's file. */
   async function schedule(
-    { directory: name, settings }: Step<'schedule'>,
+    { directory: name, settings, chosen }: Step<'schedule'>,
     context: StepContext<'schedule'>,
   ): Promise<StepResult> {
     const { by, subject: project } = context.operation()
@@ -162,7 +196,7 @@ export function backupRequests(parts: BackupParts, open: (name: string) => void)
       await records.update(name, { isScheduled: true, pausedFor: undefined })
       return { state: 'succeeded', message: `${name} is backed up to ${facts.record(name)?.settings?.to} again` }
     }
-    const started = await set(name, { settings, is_from_file: true }, by)
+    const started = await set(name, { settings: chosen ?? settings, is_from_file: true }, by)
     const status = await context.waitFor(operations.ended(started))
     return { state: status.state === 'failed' ? 'failed' : 'succeeded', message: status.message, notes: status.notes }
   }
@@ -185,7 +219,7 @@ export function backupRequests(parts: BackupParts, open: (name: string) => void)
   }
 
   /** @throws {DeployError} if the settings are continuous, but none of the directories can have a log */
-  function requireLog({ continuous }: BackupSettings, directories: readonly DataDirectory[]): void {
+  function requireLog({ continuous }: ChosenBackups, directories: readonly DataDirectory[]): void {
     const fits = (directory: DataDirectory): boolean =>
       engineIn(directory, needs.artifacts)?.log !== undefined && isServiceName(directory.name + LOG_SUFFIX)
     if (!continuous || directories.some(fits)) return
@@ -223,7 +257,7 @@ async function startEach(
   return started
 }
 
-function requireValid(settings: BackupSettings): void {
+function requireValid(settings: ChosenBackups): void {
   const { cron = BACKUP_DEFAULTS.cron, 'time-zone': zone = BACKUP_DEFAULTS['time-zone'] } = settings
   const problem = backupSettingsProblem(settings) ?? scheduleProblem(cron, zone)
   if (problem !== undefined) throw new DeployError('P2P_DEPLOY_INVALID', `Invalid backup settings: ${problem}`)

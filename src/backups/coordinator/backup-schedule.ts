@@ -1,5 +1,6 @@
 import { messageOf } from '../../base/errors.ts'
 import type { Timer } from '../../base/time.ts'
+import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { SCHEDULE } from './backup-operations.ts'
 import { scheduleOf } from './backup-records.ts'
 import { BackupRelocations } from './backup-relocations.ts'
@@ -79,6 +80,12 @@ export function backupSchedule(parts: BackupParts) {
     void operations.settled(name).then(() => facts.isPending(name) || startDue())
   }
 
+  /** A file's settings reach every service, and most never store anything. Their first backup begins when they do. */
+  function awaitsFiles({ name, hasData }: DataDirectory): boolean {
+    const { isFromFile = false, location, settings } = facts.configured(name)
+    return isFromFile && !hasData && !location && settings.dump === undefined
+  }
+
   function isFullyBusy(): boolean {
     return [...records.all.keys()].filter((each) => operations.running(each) > 0).length >= BUSY_MAX
   }
@@ -98,7 +105,7 @@ export function backupSchedule(parts: BackupParts) {
     for (const { name, backupMs, verifyMs, isRetry } of due) {
       const directory = directories.get(name)
       if (isFullyBusy()) return
-      if (!directory || facts.isRestoring(name) || lost.isLost(directory)) continue
+      if (!directory || facts.isRestoring(name) || lost.isLost(directory) || awaitsFiles(directory)) continue
       const { project = directory.deployment.service } = directory.deployment
       const point = isRetry ? all.get(name)?.attemptedPoint : scheduledPointId(project, backupMs)
       const hasNode = directory.writer !== undefined || directory.plan.bucketLayout !== undefined

@@ -8,6 +8,7 @@ import {
   unloggedNotes,
 } from '../contract/service-backups.ts'
 import { backupCover, storeNode } from '../plan/backup-cover.ts'
+import { chosenOf } from '../plan/backup-settings.ts'
 import { directoriesIn, groupPlans } from '../../deploy/plan/move-group.ts'
 import type { StoredOperation } from '../../deploy/coordinator/operations/operation.ts'
 import {
@@ -146,7 +147,7 @@ export function backupStatus(parts: BackupParts) {
 
     status.failure = record.failure
     status.warning = record.warning
-    status.advice = adviceFor(name, format, record)
+    if (directory.hasData || format !== 'files') status.advice = adviceFor(name, format, record)
     status.log_problem = continuous.problem(name)
   }
 
@@ -208,10 +209,11 @@ export function backupStatus(parts: BackupParts) {
     const plans = groupPlans(service, state.plans()) ?? [state.plan(service) ?? []].flat()
     const directories = facts.directories()
     return [...new Set(plans.flatMap(directoriesIn))].flatMap((name) => {
-      const { location, isDefault, isScheduled } = facts.record(name) ?? {}
+      const record = facts.record(name)
+      const { location, isScheduled } = record ?? {}
       if (!isScheduled || !directories.get(name)?.nodes.includes(location?.node ?? '')) return []
       const cause = `${location?.node} also stores the backups of ${name}`
-      return isDefault
+      return record && chosenOf(record).to === undefined
         ? `${cause}, so they will continue on another node`
         : `${cause}, so losing it would lose both. For another destination, see: p2p data check ${name}`
     })

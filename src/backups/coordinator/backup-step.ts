@@ -79,7 +79,7 @@ export function backupStep(
     }
     try {
       const settings = await defaults.placed(deployed(), facts.reachableNode(deployed()), work)
-      return await maker.configure(deployed, { settings, isDefault: true }, work)
+      return await maker.configure(deployed, { settings, chosen: {}, isDefault: true }, work)
     } catch (error) {
       work.signal.throwIfAborted()
       const attemptedMs = clock.wallMs()

@@ -4,6 +4,7 @@ import { type Clock, MINUTE_MS } from '../../base/time.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
+import { chosenOf } from '../plan/backup-settings.ts'
 import { awaitsRestore, type BackupRecord, type NodeRepository, settingsOfFormer } from './backup-records.ts'
 import { soleHolders } from './data-directories.ts'
 
@@ -90,7 +91,8 @@ export class BackupStores {
     // A bucket with a layout has other copies, or is getting them.
     const hasCopies = directory.plan.bucketLayout !== undefined
     const mustLeave = isGivenUp || (!hasCopies && soleHolders(directory).includes(nodeId))
-    const nodes = record.isDefault && mustLeave ? this.candidates(hasCopies ? [] : directory.nodes, preferred) : []
+    const mayLeave = chosenOf(record).to === undefined
+    const nodes = mayLeave && mustLeave ? this.candidates(hasCopies ? [] : directory.nodes, preferred) : []
     if (nodes.length > 0) return { nodes, reason: `${nodeId} ${isGivenUp ? 'is offline' : 'has the data too'}` }
     return this.isReinstalled(record) ? { nodes: [nodeId], reason: `${nodeId} was reinstalled` } : undefined
   }

@@ -28,7 +28,7 @@ export function projectBackups(needs: RecoveryNeeds): ProjectFeature {
       return {
         revise: (preview) => withRecovery(needs, preview, lost),
         finish: (plans) => ({
-          ...planSchedules(request, plans, lost.length > 0 ? [] : state.plans(), (name) => backups.record(name)),
+          ...planSchedules(request, plans, lost.length > 0 ? [] : state.plans(), backups),
           first: recoverySteps(needs, request, lost, plans),
         }),
       }

@@ -1,6 +1,11 @@
 import { messageOf } from '../../base/errors.ts'
 import type { Clock } from '../../base/time.ts'
-import { earlierBackupsText, type ServiceBackups } from '../contract/service-backups.ts'
+import {
+  type BackupSettings,
+  type ChosenBackups,
+  earlierBackupsText,
+  type ServiceBackups,
+} from '../contract/service-backups.ts'
 import type { RepositoryAccess, TaskOf } from '../contract/backup-task.ts'
 import type { BackupWork } from './backup-work.ts'
 import type { BackupRecord } from './backup-records.ts'
@@ -13,8 +18,14 @@ import type { BackupMakerNeeds } from './backup-maker-needs.ts'
 import { type BackupMethod, chooseMethod, methodText } from './backup-method.ts'
 import { isAt, type OpenedRepository, openRepository, sameNodeNotes, withEarlierKeys } from './repositories.ts'
 
-/** New backup settings for a directory. `isDefault` is set if nobody chose them for this database. */
-export type ConfigureRequest = Parameters<ServiceBackups['set']>[1] & { isDefault?: boolean }
+/** New backup settings for a directory. */
+export interface ConfigureRequest extends Omit<Parameters<ServiceBackups['set']>[1], 'settings'> {
+  settings: BackupSettings
+  /** Those of the settings that a user has named. */
+  chosen: ChosenBackups
+  /** Set if nobody has named any. */
+  isDefault?: boolean
+}
 
 /** A change of settings that has been tried on a node, but not yet stored. */
 interface SettingsChange {
@@ -114,23 +125,23 @@ function actionIfMissing(
 /** @throws if the user asked for continuous backups of a database that has a log, but allows no physical backup */
 function requireContinuousSupport(
   directory: DataDirectory,
-  { settings, isDefault }: ConfigureRequest,
+  { chosen }: ConfigureRequest,
   { reason }: BackupMethod,
   artifacts: BackupMakerNeeds['artifacts'],
 ): void {
-  const isRequested = settings.continuous && !isDefault
-  if (isRequested && reason !== undefined && engineIn(directory, artifacts)?.log)
+  if (chosen.continuous && reason !== undefined && engineIn(directory, artifacts)?.log)
     throw new Error(`${directory.name} cannot be backed up continuously: ${reason}. Fix that, or omit --continuous`)
 }
 
 /** Returns the fields to store. Those that are undefined are cleared. */
 function recordUpdateFor(change: SettingsChange, clock: Clock): Partial<BackupRecord> {
   const { request, before, password, method, opened, hasMoved } = change
-  const { settings, is_from_file: isFromFile = false, isDefault = false } = request
+  const { settings, chosen, is_from_file: isFromFile = false, isDefault = false } = request
   const update: Partial<BackupRecord> = {
     ...opened,
     password,
     settings,
+    chosen,
     method,
     isScheduled: true,
     pausedFor: undefined,
@@ -141,7 +152,7 @@ function recordUpdateFor(change: SettingsChange, clock: Clock): Partial<BackupRe
     warning: undefined,
   }
 
-  if (isDefault && settings.live) update.interim = { ...before.interim }
+  if (settings.live) update.interim = { ...before.interim }
 
   const hasSameTimes =
     before.settings?.cron === settings.cron && before.settings?.['time-zone'] === settings['time-zone']
@@ -155,7 +166,7 @@ function recordUpdateFor(change: SettingsChange, clock: Clock): Partial<BackupRe
     update.sinceMs = clock.wallMs()
     update.failure = undefined
     update.verification = undefined
-    if (isDefault) update.attemptedMs = undefined
+    if (isDefault || isFromFile) update.attemptedMs = undefined
     Object.assign(update, withEarlierKeys(before))
   }
 
@@ -196,7 +207,7 @@ function methodNotes(
   artifacts: BackupMakerNeeds['artifacts'],
 ): string[] {
   const { name, hasData } = directory
-  const { continuous, live, files, dump } = request.settings
+  const { continuous, live, files, dump } = request.chosen
   const notes: string[] = []
 
   if (method.reason !== undefined) notes.push(`Warning: ${fallbackText(name, method)}`)
@@ -206,6 +217,6 @@ function methodNotes(
   if (directory.deployment.bucket && (files || dump !== undefined))
     notes.push(`${name} is a bucket, so --files and --dump do not apply to it`)
   if (live && engineIn(directory, artifacts))
-    notes.push('Warning: a live backup of the files of a database may not be usable. Omit --live')
+    notes.push('Warning: a live backup of the files of a database may not be usable. Remove "live", or use --no-live')
   return notes
 }

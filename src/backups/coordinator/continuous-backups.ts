@@ -540,7 +540,7 @@ export class ContinuousBackups {
   }
 
   #missingText(name: string): string {
-    return `The log is not stored, because its repository ${name}${LOG_SUFFIX} is missing. Put it back, or start again with p2p backups set, --continuous and --new-repository`
+    return `The log is not stored, because its repository ${name}${LOG_SUFFIX} is missing. Put it back, or start again with p2p backups set ${name} --new-repository`
   }
 
   #save(name: string, change: Parameters<BackupRecords['updateLog']>[1] = {}): Promise<void> {

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { BackupSettings } from '../contract/service-backups.ts'
+import type { BackupSettings, ChosenBackups } from '../contract/service-backups.ts'
 import type { BucketLayout } from '../../buckets/contract/layout.ts'
 import type { DataPlace } from '../../deploy/plan/service-plan.ts'
 
@@ -7,7 +7,8 @@ import type { DataPlace } from '../../deploy/plan/service-plan.ts'
 
 declare module '../../deploy/coordinator/operations/operation.ts' {
   interface FeatureActions {
-    schedule: { directory: string; settings: BackupSettings | 'none' | 'resumed' }
+    /** `chosen` has the keys of the file, from which `settings` follow. Leaders before 4.0 neither store nor read it. */
+    schedule: { directory: string; settings: BackupSettings | 'none' | 'resumed'; chosen?: ChosenBackups }
     /** Lasts while a client sends an archive, which replaces one of the directories. A dump that the running server loads has none. */
     import: { service: string; directories: readonly string[] }
     /** `copy` is the ID of the result. It stays absent if the node can stage the backup only while the services are held. */

@@ -3,10 +3,16 @@ import { messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline, type Membership } from '../../base/cluster/member.ts'
 import { abortAfter, type Clock, MINUTE_MS } from '../../base/time.ts'
-import { type BackupSettings, type DefaultSettings, destinationOf } from '../contract/service-backups.ts'
+import {
+  type BackupSettings,
+  type ChosenBackups,
+  type DefaultSettings,
+  destinationOf,
+} from '../contract/service-backups.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../../deploy/contract/deployment.ts'
 import { directoriesOf } from '../../deploy/contract/volumes.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
+import { isPreview } from '../../deploy/plan/plan-node.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
 import type { DatabaseEngine } from '../../databases/engines/engine.ts'
@@ -18,6 +24,7 @@ import { dataKindOf, engineIn, holdsVolumes, refusal } from './data-directories.
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { interimText, intervalText } from './interim-policy.ts'
 import { databaseFolderOf, liveBackupText } from './left-out.ts'
+import { chosenOf, completeSettings } from '../plan/backup-settings.ts'
 import { backupCommand, type DataKind } from '../plan/backup-advice.ts'
 
 const KEY = 'deploy/default-backups'
@@ -144,6 +151,7 @@ export class DefaultBackups {
       await records.update(name, {
         ...(records.all.get(name) ?? (await records.blank(name, clock.wallMs()))),
         settings,
+        chosen: {},
         method: { kind: 'physical' },
         isScheduled: true,
         isDefault: true,
@@ -156,20 +164,27 @@ export class DefaultBackups {
     }
   }
 
-  /** Returns the settings that existing data gets from the default. @throws {DeployError} P2P_DEPLOY_REFUSED if there is none */
-  settingsOf(directory: DataDirectory): BackupSettings {
-    const { name, deployment, nodes } = directory
-    const data = dataKindOf(directory, this.#needs.artifacts)
-    if (!this.#settings) {
-      const command = backupCommand({ ...data, name }, 'DESTINATION')
-      throw refusal(
-        name,
-        `The cluster has no default destination. Set one with p2p backups default --to DESTINATION, or run: ${command}`,
-      )
-    }
+  /**
+   * Completes the settings that a user has chosen for a directory.
+   * @param current its schedule, if that is to keep what it has got from an earlier default
+   * @returns undefined if neither they nor the cluster have a destination
+   */
+  complete(directory: DataDirectory, chosen: ChosenBackups, current?: BackupRecord): BackupSettings | undefined {
+    const settings = completeSettings(dataKindOf(directory, this.#needs.artifacts), chosen, this.#settings, current)
+    const keepsDestination = chosen.to !== undefined || (current && chosenOf(current).to === undefined)
+    if (!settings || keepsDestination) return settings
 
-    const settings = settingsFor(data, this.#settings)
-    return { ...settings, to: this.#destinationFor(settings.to, nodesToAvoid(deployment, nodes)) }
+    return { ...settings, to: this.#destinationFor(settings.to, nodesToAvoid(directory.deployment, directory.nodes)) }
+  }
+
+  /** Whether the default is meant for a directory. Most services never write to their own, which then needs no repository. */
+  covers(directory: DataDirectory): boolean {
+    const { artifacts } = this.#needs
+    const { name, deployment, hasData } = directory
+    if (isPreview(deployment)) return false
+
+    const isEphemeral = name === deployment.service && artifacts.get(deployment.artifact)?.manifest.data === 'ephemeral'
+    return !isEphemeral && (hasData || dataKindOf(directory, artifacts).kind !== 'files')
   }
 
   /** Returns the settings with which a new repository is created. One that exists stays where it is, because it may hold the only copy. */
@@ -256,7 +271,7 @@ export class DefaultBackups {
 
     // Data that was removed continues its repository.
     const earlier = record?.location ? record.settings : undefined
-    const settings = settingsFor(directory, earlier ?? this.#settings)
+    const settings = completeSettings(directory, {}, earlier ?? this.#settings) as BackupSettings
     return { name: directory.name, settings, note: this.#scheduleNote(directory, settings) }
   }
 
@@ -312,16 +327,4 @@ function keepsSchedule(record: BackupRecord, project: string | undefined, isNew:
 function withoutBackups({ name, database, isBucket }: PlannedDirectory, reason: string): Decision {
   if (isBucket) return { name, note: `${name} is a bucket without backups. ${reason}` }
   return { name, note: `${name} ${database ? 'is a database' : 'has volumes'} without backups. ${reason}` }
-}
-
-/** Combines the destination and schedule with the kind of backup that suits the directory. */
-function settingsFor({ kind, hasLog }: DataKind, base: BackupSettings): BackupSettings {
-  const { continuous: _continuous, live: _live, verify: _verify, ...schedule } = base
-  if (kind === 'bucket') return schedule
-
-  // An application's temporary server may not become healthy without a network, which would raise an alert that nobody
-  // asked for. Its backups are therefore verified only by reading them.
-  if (kind !== 'database') return { ...schedule, live: true, verify: 'read' }
-
-  return hasLog ? { ...schedule, continuous: true } : schedule
 }

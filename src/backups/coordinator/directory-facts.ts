@@ -5,6 +5,7 @@ import { delay } from '../../base/time.ts'
 import { directoriesOf } from '../../deploy/contract/volumes.ts'
 import { busyError } from '../../deploy/coordinator/operations/operation-text.ts'
 import type { DataSource } from '../../databases/plan/data-source.ts'
+import { chosenOf } from '../plan/backup-settings.ts'
 import { type BackedUpData, backupCover, type BackupStore } from '../plan/backup-cover.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
 import { beginGroupMove, groupPlans } from '../../deploy/plan/move-group.ts'
@@ -284,7 +285,8 @@ export class DirectoryFacts {
       if (!record?.isScheduled)
         return { ...data, isUnset: record?.settings !== undefined && !isOfDeletedProject(stored) }
       const isLate = data.hasData && lateSinceMs(record, clock.wallMs(), true) !== undefined
-      const { isDefault = false, isFromFile } = record
+      const isDefault = chosenOf(record).to === undefined
+      const isFromFile = record.isFromFile && !isDefault
       const isFailing = record.failure !== undefined || isLate
       return { ...data, schedule: { isDefault, isFromFile, isFailing, isContinuous: isContinuous(record) } }
     })

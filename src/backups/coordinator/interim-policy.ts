@@ -1,4 +1,4 @@
-/* Buckets, and small volumes with a default schedule, are also backed up between the scheduled times, whenever they have changed. */
+/* Buckets, and small volumes, are also backed up between the scheduled times, whenever they have changed. */
 import { hash } from 'node:crypto'
 import { formatBytes } from '../../base/binary/bytes.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
@@ -13,10 +13,10 @@ const ENTRIES_MAX = 20_000
 /** Each backup reads all files and then the repository, which a provider of object storage may charge for. */
 const BYTES_MAX = { ownDisk: 512 * 2 ** 20, remote: 16 * 2 ** 20 }
 
-export function wantsInterimBackups(record: BackupRecord, { deployment }: DataDirectory): boolean {
-  const { isScheduled, isDefault, interim, settings } = record
+export function wantsInterimBackups(record: BackupRecord, { deployment, hasData }: DataDirectory): boolean {
+  const { isScheduled, interim, settings } = record
   if (deployment.bucket) return isScheduled === true
-  return isScheduled === true && isDefault === true && interim !== undefined && settings?.live === true
+  return isScheduled === true && hasData && interim !== undefined && settings?.live === true
 }
 
 /** Says how often a volume is backed up. @param obstacle why that is only at its scheduled times */

@@ -35,15 +35,11 @@ export function unmountedDataWarnings({ job, env }: Deployment, service: PackedS
 }
 
 /** Says how a directory could be backed up in a better way. */
-export function adviceFor(
-  name: string,
-  format: BackupFormat,
-  { method, isFromFile, isDefault, settings, interim }: BackupRecord,
-): string | undefined {
+export function adviceFor(name: string, format: BackupFormat, record: BackupRecord): string | undefined {
+  const { method, isFromFile, settings, interim } = record
   if (format === 'objects') return interim?.obstacle && intervalText(name, interim.obstacle)
-  if (isDefault && settings?.live && interim)
-    return `${interimText(name, settings, interim.obstacle)}. ${liveBackupText(name)}`
-  if (isDefault && settings?.live) return liveBackupText(name)
+  if (settings?.live && interim) return `${interimText(name, settings, interim.obstacle)}. ${liveBackupText(name)}`
+  if (record.isDefault && settings?.live) return liveBackupText(name)
   if (method?.reason !== undefined) return fallbackText(name, method)
   if (method || physicalBackupsOf(format) || !engineOfFormat(format)?.physical) return undefined
   const how = isFromFile ? 'add "logical: false" to its backup keys' : 'run p2p backups set again'
@@ -52,7 +48,7 @@ export function adviceFor(
 
 /** Says what the default backup of a volume cannot promise. */
 export function liveBackupText(name: string): string {
-  return `${name} is copied while its services run, so files that change meanwhile may be inconsistent. That suits uploads and SQLite, but no other database. To stop the services for the backup, use p2p backups set without --live`
+  return `${name} is copied while its services run, so files that change meanwhile may be inconsistent. That suits uploads and SQLite, but no other database. To stop the services for the backup, run: p2p backups set ${name} --no-live`
 }
 
 export function fallbackText(name: string, { kind, reason }: NonNullable<BackupRecord['method']>): string {

@@ -1,4 +1,4 @@
-import { settingsOfDirectory } from '../contract/shared-backups.ts'
+import { overrideSettings, settingsOfDirectory } from '../contract/shared-backups.ts'
 import type { DeployPlan } from '../../deploy/contract/deployment.ts'
 import type { ProjectRequest } from '../../deploy/contract/project.ts'
 import { deploymentOf, type ServicePlan } from '../../deploy/plan/index.ts'
@@ -60,9 +60,14 @@ export function recoverySteps(
   plans: readonly ServicePlan[],
 ): PlannedStep[] {
   const usersOf = (directory: DataDirectory) => services.filter(({ service }) => directory.services.includes(service))
-  const settingsOf = (directory: DataDirectory) =>
-    (rights === 'admin' ? settingsOfDirectory(directory.name, usersOf(directory)) : undefined) ??
-    backups.record(directory.name)?.settings
+  const settingsOf = (directory: DataDirectory) => {
+    const chosen = rights === 'admin' ? settingsOfDirectory(directory.name, usersOf(directory)) : undefined
+    if (chosen?.to !== undefined) return backups.defaults.complete(directory, chosen)
+
+    const stored = backups.record(directory.name)?.settings
+    const known = stored ?? (chosen && backups.defaults.settings)
+    return known && { ...overrideSettings(known, chosen ?? {}), to: known.to }
+  }
   const unknown = [...dataDirectories(plans).values()].flatMap((directory): RecoveredDirectory | [] => {
     const { name, nodes } = directory
     // An earlier attempt may have left its services stopped.

@@ -3,14 +3,18 @@ import { settingsOfDirectory } from '../contract/shared-backups.ts'
 import type { ProjectRequest } from '../../deploy/contract/project.ts'
 import type { ServicePlan } from '../../deploy/plan/index.ts'
 import type { BackupRecord } from './backup-records.ts'
-import { dataDirectories } from '../../deploy/coordinator/data-directories.ts'
+import type { ClusterBackups } from './cluster-backups.ts'
+import { chosenOf } from '../plan/backup-settings.ts'
+import { type DataDirectory, dataDirectories } from '../../deploy/coordinator/data-directories.ts'
 import type { Step } from '../../deploy/coordinator/operations/operation.ts'
 import type { LastStep, ProjectPart } from '../../deploy/coordinator/projects/project-features.ts'
 
-interface ScheduleChange extends Pick<Step<'schedule'>, 'directory' | 'settings'> {
-  /** The services whose rollouts must end first, because they create the directory. */
-  waitsFor: readonly string[]
+interface ScheduleChange extends Pick<Step<'schedule'>, 'directory' | 'settings' | 'chosen'> {
+  /** Set if the file's keys are the same, and only the default adds something. */
+  isFromDefault?: true
 }
+
+type Backups = Pick<ClusterBackups, 'record' | 'defaults'>
 
 /**
  * Compares a file's backup settings with the cluster's. A schedule that was set by hand stays unless the file replaces it. Only an admin may
@@ -19,42 +23,86 @@ interface ScheduleChange extends Pick<Step<'schedule'>, 'directory' | 'settings'
  * @param before the services whose directories need not wait for a rollout
  */
 export function planSchedules(
-  { project, services, rights, push, isAgent }: ProjectRequest,
+  request: ProjectRequest,
   plans: readonly ServicePlan[],
   before: readonly ServicePlan[],
-  recordOf: (directory: string) => BackupRecord | undefined,
+  backups: Backups,
 ): ProjectPart {
-  const changes = [] as ScheduleChange[]
-  const denied = [] as string[]
+  const { project, rights, push, isAgent } = request
   const isAllowed = rights === 'admin' || push?.setsBackups
-  const existing = dataDirectories(before)
-  for (const { name: directory, services: users } of dataDirectories(plans).values()) {
-    const listed = services.filter(({ service }) => users.includes(service))
-    const record = recordOf(directory)
-    const isPaused = record?.pausedFor === project && !record.isScheduled
-    const current = record?.isScheduled || isPaused ? record : undefined
-    const wanted = settingsOfDirectory(directory, listed)
-    const isDescribed = listed.some(({ backup }) => backup !== undefined)
-    const isDeclined = current?.isDefault && listed.length > 0 && listed.every(({ backup }) => backup === false)
-    const differs = wanted
-      ? !isDeepStrictEqual(wanted, current?.settings)
-      : isDeclined || (isDescribed && current?.isFromFile)
-    // After a disaster, the rollouts wait for a restore, which needs the new destination.
-    const waitsFor = existing.has(directory) ? [] : users
-    if (differs && isAllowed) changes.push({ directory, waitsFor, settings: wanted ?? 'none' })
-    else if (isPaused) changes.push({ directory, waitsFor, settings: 'resumed' })
-    if (differs && !isAllowed) denied.push(directory)
+  const directories = dataDirectories(plans)
+  const changes: ScheduleChange[] = []
+  const denied: string[] = []
+  const withoutDestination: string[] = []
+
+  for (const directory of directories.values()) {
+    const { name } = directory
+    const change = changeOf(directory, request, backups)
+    if (change === 'no-destination') {
+      withoutDestination.push(name)
+      continue
+    }
+
+    const isDenied = change !== undefined && !change.isFromDefault && !isAllowed
+    if (isDenied) denied.push(name)
+    if (change && !isDenied) changes.push(change)
+    else if (isPaused(backups.record(name), project)) changes.push({ directory: name, settings: 'resumed' })
   }
-  const warning = `the backup settings of ${denied.join(', ')} are NOT applied, because only an admin may change them. ${push && !isAgent ? `Ask one to run: p2p repos approve ${project}` : 'Deploy this file once as an admin'}`
-  const backups = changes.map(({ directory: name, settings }) => ({
+
+  const shown = changes.map(({ directory: name, settings, isFromDefault }) => ({
     name,
-    settings: settings === 'none' ? undefined : settings === 'resumed' ? recordOf(name)?.settings : settings,
+    settings: settings === 'none' ? undefined : settings === 'resumed' ? backups.record(name)?.settings : settings,
+    ...(isFromDefault && { isFromDefault }),
   }))
+
+  // After a disaster, the rollouts wait for a restore, which needs the new destination.
+  const existing = dataDirectories(before)
   const last = changes.map(
-    ({ directory, settings, waitsFor }): LastStep => ({
-      step: { action: 'schedule', title: `Schedule the backups of ${directory}`, directory, settings },
-      waitsFor,
+    ({ isFromDefault: _isFromDefault, ...change }): LastStep => ({
+      step: { action: 'schedule', title: `Schedule the backups of ${change.directory}`, ...change },
+      waitsFor: existing.has(change.directory) ? [] : (directories.get(change.directory)?.services ?? []),
     }),
   )
-  return { last, plan: { backups }, warnings: denied.length > 0 ? [warning] : [] }
+
+  const warning = `the backup settings of ${denied.join(', ')} are NOT applied, because only an admin may change them. ${push && !isAgent ? `Ask one to run: p2p repos approve ${project}` : 'Deploy this file once as an admin'}`
+  const message = `The backups of ${withoutDestination.join(', ')} have no destination. Add "to" under "backup", or give the cluster one: p2p backups default --to DESTINATION`
+  return {
+    last,
+    plan: { backups: shown },
+    warnings: denied.length > 0 ? [warning] : [],
+    refusals: withoutDestination.length > 0 ? [{ code: 'P2P_DEPLOY_REFUSED', message }] : [],
+  }
+}
+
+/** Returns what a request changes in the schedule of one directory, if anything. */
+function changeOf(
+  directory: DataDirectory,
+  { project, services }: ProjectRequest,
+  backups: Backups,
+): ScheduleChange | 'no-destination' | undefined {
+  const { name } = directory
+  const record = backups.record(name)
+  const current = record?.isScheduled || isPaused(record, project) ? record : undefined
+  const listed = services.filter(({ service }) => directory.services.includes(service))
+  const ended: ScheduleChange = { directory: name, settings: 'none' }
+
+  const isDeclined = listed.length > 0 && listed.every(({ backup }) => backup === false)
+  if (isDeclined) return current?.isDefault || current?.isFromFile ? ended : undefined
+
+  const written = settingsOfDirectory(name, listed)
+  const hasLostKeys = !written && current?.isFromFile && listed.some(({ backup }) => backup !== undefined)
+  if (!written && !hasLostKeys) return undefined
+
+  const chosen = written ?? {}
+  const settings = backups.defaults.complete(directory, chosen, current)
+  if (!written && (!settings || !backups.defaults.covers(directory))) return ended
+  if (!settings) return 'no-destination'
+
+  const change = { directory: name, settings, chosen }
+  if (!current || !isDeepStrictEqual(chosen, chosenOf(current))) return change
+  return isDeepStrictEqual(settings, current.settings) ? undefined : { ...change, isFromDefault: true }
+}
+
+function isPaused(record: BackupRecord | undefined, project: string): boolean {
+  return record?.pausedFor === project && !record.isScheduled
 }

@@ -23,7 +23,7 @@ export interface BackedUpData extends DataKind {
   /** The nodes that have the data. */
   nodes: readonly NodeId[]
   hasData: boolean
-  /** Absent if no backups are scheduled. A default schedule changes its node automatically, to stay apart from the data. */
+  /** Absent if no backups are scheduled. The flags say who has chosen the destination. A default one changes its node automatically, to stay apart from the data. */
   schedule?:
     | { isDefault: boolean; isContinuous: boolean; isFromFile?: boolean | undefined; isFailing?: boolean }
     | undefined

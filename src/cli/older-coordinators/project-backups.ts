@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
-import { codeOf, ERROR_CODES } from '../../base/errors.ts'
-import type { BackupSettings } from '../../backups/contract/service-backups.ts'
+import { CliError, codeOf, ERROR_CODES } from '../../base/errors.ts'
+import type { BackupSettings, ChosenBackups } from '../../backups/contract/service-backups.ts'
 import { settingsOfDirectory } from '../../backups/contract/shared-backups.ts'
 import type { CliContext } from '../../client/context.ts'
 import type { ProjectFileService } from '../../project-file/project/project.ts'
@@ -23,17 +23,30 @@ export async function backupChanges(session: Session, members: readonly ProjectF
   const directories = await backupDirectories(session)
   const changes = members
     .filter(({ name, backup }) => backup && !directories.some(({ services }) => services.includes(name)))
-    .map(({ name, backup }): BackupChange => ({ name, settings: backup || undefined, isDeployed: false }))
+    .map(
+      ({ name, backup }): BackupChange => ({ name, settings: withDestination(backup || undefined), isDeployed: false }),
+    )
   for (const directory of directories) {
     const users = members.filter(({ name }) => directory.services.includes(name))
-    const settings = settingsOfDirectory(
+    const chosen = settingsOfDirectory(
       directory.name,
       users.map(({ name: service, backup }) => ({ service, backup })),
     )
+    const settings = withDestination(chosen)
     const isSame = settings ? isDeepStrictEqual(settings, directory.settings) : !directory.is_from_file
     if (users.length > 0 && !isSame) changes.push({ name: directory.name, settings, isDeployed: true })
   }
   return changes
+}
+
+/** These coordinators have no default destination. */
+function withDestination(chosen: ChosenBackups | undefined): BackupSettings | undefined {
+  if (!chosen) return undefined
+  if (chosen.to !== undefined) return { ...chosen, to: chosen.to }
+  throw new CliError(
+    'P2P_CLI_USAGE',
+    'The coordinator runs an earlier release, so "backup" needs "to". Add it, or run p2p upgrade',
+  )
 }
 
 /** Applies a file's backup settings after its deploy. A deploy token may not, and must still be able to deploy. @returns the exit code */

@@ -185,7 +185,7 @@ export async function treeProgram(): Promise<void> {
     } catch (error) {
       const { errcode = 0, message } = error as Error & { errcode?: number }
       if ((errcode & 0xff) === SQLITE_BUSY)
-        throw new Error('the SQLite database stayed locked for a minute. Back it up without --live', { cause: error })
+        throw new Error('the SQLite database stayed locked for a minute. Back it up with --no-live', { cause: error })
       if (statsOf(path)) send({ unsafe: { path, reason: message } })
       fs.rmSync(copy, { force: true })
       return false

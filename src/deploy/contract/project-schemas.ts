@@ -2,7 +2,7 @@ import { z } from 'zod'
 import { DATABASE_LOGINS } from '../../base/services/databases.ts'
 import { USER_ROLES } from '../../base/cluster/identity.ts'
 import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
-import { BACKUP_SETTINGS } from '../../backups/contract/service-backups.ts'
+import { BACKUP_SETTINGS, CHOSEN_BACKUPS } from '../../backups/contract/service-backups.ts'
 import { COMPARISON } from './comparison.ts'
 import { OPERATION, OPERATION_STATE, STEP_STATE } from './operation-schemas.ts'
 import {
@@ -88,10 +88,10 @@ const WANTED_SERVICE = z.strictObject({
   hosts: z.array(PROJECT_HOST).max(64).optional(),
   backup: describe(
     z
-      .union([BACKUP_SETTINGS, z.literal(false)])
+      .union([CHOSEN_BACKUPS, z.literal(false)])
       .nullable()
       .optional(),
-    'The backups of its data. Null ends a schedule that an earlier request set, and false also declines the default for new databases. Only an admin may set or end a schedule; anyone else gets a warning',
+    'The backup settings that differ from the default. Null returns a schedule that an earlier request set to the default, and false declines all backups. Only an admin may set or end a schedule; anyone else gets a warning',
   ),
   definition: describe(
     z.string().max(65_536).optional(),
@@ -168,7 +168,18 @@ export const PROJECT_PLAN = z
     warnings: z.array(z.string()),
     refusals: describe(DEPLOY_PLAN.shape.refusals, 'Reasons that concern the project as a whole'),
     backups: describe(
-      z.array(z.object({ name: z.string(), settings: BACKUP_SETTINGS.optional() })).optional(),
+      z
+        .array(
+          z.object({
+            name: z.string(),
+            settings: BACKUP_SETTINGS.optional(),
+            is_from_default: describe(
+              z.literal(true).optional(),
+              'Set if the change only adds what the default gives, which needs no admin',
+            ),
+          }),
+        )
+        .optional(),
       'The backup schedules that change, by data directory. Without `settings`, the schedule ends',
     ),
     is_skipped: describe(z.boolean().optional(), 'Only for a push before 3.16: it changes nothing of the project'),

@@ -1,6 +1,6 @@
 import { parse } from 'yaml'
 import { z } from 'zod'
-import type { BackupSettings } from '../../backups/contract/service-backups.ts'
+import type { ChosenBackups } from '../../backups/contract/service-backups.ts'
 import { USER_ROLES, type UserRole } from '../../base/cluster/identity.ts'
 import { PROJECT_BACKUP, resolveBackup, SERVICE_BACKUP_KEYS } from '../project/project-backups.ts'
 import { CHECK_KEY, SHARED_KEY } from '../project/service-keys.ts'
@@ -35,7 +35,7 @@ const KEYS = z.object({
 
 export interface ComposeExtensions {
   /** The maps are keyed by Compose service. */
-  backups: Map<string, BackupSettings | false>
+  backups: Map<string, ChosenBackups | false>
   hosts: Map<string, string[]>
   logins: Map<string, UserRole | 'none'>
   sticky: Map<string, boolean>

@@ -1,5 +1,5 @@
 import type { ApiProjectRequest } from '../../api/types.ts'
-import type { BackupSettings } from '../../backups/contract/service-backups.ts'
+import type { ChosenBackups } from '../../backups/contract/service-backups.ts'
 import type { ContainerOptions } from '../../builds/packing/pack-container.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
 import type { PackOptions } from '../../builds/packing/pack-bundle.ts'
@@ -35,7 +35,7 @@ export interface ProjectFileService {
   /** Its name in the cluster. */
   name: string
   /** False declines the default for new databases. */
-  backup?: BackupSettings | false | undefined
+  backup?: ChosenBackups | false | undefined
   /** What it needs from `--grant`. Undefined if the file holds the grants. */
   grants?: readonly string[]
   /** Whether it runs a finished image, so that preparing it builds nothing. */

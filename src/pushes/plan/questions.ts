@@ -71,11 +71,13 @@ export function failuresOf(plan: DeployPlan): DeployPlan['refusals'] {
 }
 
 export function backupQuestions({ backups = [] }: ProjectPlan): PushQuestion[] {
-  return backups.map(({ name, settings }) => ({
-    service: name,
-    message: settings ? `its backup settings become ${JSON.stringify(settings)}` : 'its backups end',
-    approver: 'admin',
-  }))
+  return backups
+    .filter(({ isFromDefault }) => !isFromDefault)
+    .map(({ name, settings }) => ({
+      service: name,
+      message: settings ? `its backup settings become ${JSON.stringify(settings)}` : 'its backups end',
+      approver: 'admin',
+    }))
 }
 
 export function withService(service: string, text: string): string {

@@ -36,7 +36,7 @@ export function backupProblems(status: ServiceBackupStatus, nowMs: number): Find
         ofStore.length > 0
           ? 'That node is offline or removed, or has lost the repository.'
           : 'The repository is missing.',
-      remedy: `Bring the destination back, or choose another: p2p backups set ${name} --to DESTINATION${settings.continuous ? ' --continuous' : ''}${settings.live ? ' --live' : ''}`,
+      remedy: `Bring the destination back, or choose another: p2p backups set ${name} --to DESTINATION`,
       causedBy: ofStore,
       isTransient: true,
     })

@@ -170,7 +170,20 @@ test('service backups', lacks('restic 0.14'), async (t) => {
   await t.test('follows the schedule, tests its first backup, and restic alone can read it', async () => {
     fs.mkdirSync(nas)
     assert.match(
-      await run('backups', 'set', 'notes', '--to', nas, '--keep', '1', '--cron', '* * * * * *'),
+      await run(
+        'backups',
+        'set',
+        'notes',
+        '--to',
+        nas,
+        '--keep',
+        '1',
+        '--cron',
+        '* * * * * *',
+        '--no-live',
+        '--verify',
+        'start',
+      ),
       /on the same disk/,
     )
     const [status] = await eventually(
@@ -178,7 +191,7 @@ test('service backups', lacks('restic 0.14'), async (t) => {
       ([notes]) => notes?.verification !== undefined,
     )
     assert.match(status?.verification?.detail ?? '', /became healthy/)
-    await run('backups', 'set', 'notes', '--to', nas, '--keep', '1')
+    await run('backups', 'set', 'notes', '--cron', '0 3 * * *')
     const { repository, password } = await json<{ repository: string; password: string }>('backups', 'key', 'notes')
     const env = { ...startWith(RESTIC.oldest).env, RESTIC_REPOSITORY: repository, RESTIC_PASSWORD: password }
     assert.equal(
@@ -304,7 +317,7 @@ test('service backups', lacks('restic 0.14'), async (t) => {
     await t.test(`dumps and loads ${name}`, lacks(...parts), async () => {
       await deploy(name, name, 'w1', '--deadline', '2m')
       await inside(name, fill)
-      assert.match(await run('backups', 'set', name, '--to', nas), /without downtime/)
+      assert.match(await run('backups', 'set', name, '--to', nas, '--no-continuous'), /without downtime/)
       await run('backups', 'run', name)
       await inside(name, spoil)
       await run('backups', 'restore', name, '--yes')
@@ -335,7 +348,7 @@ test('service backups', lacks('restic 0.14'), async (t) => {
           `-d shop -c 'create extension unaccent' -c "${searchable}" -c "create table names as select 'é' n" -c 'create index on names (plain(n))' -c 'alter system set work_mem = 7000'`,
         ),
       )
-      const methods = { pg_dumpall: ['--logical'], pg_basebackup: [] }
+      const methods = { pg_dumpall: ['--logical'], pg_basebackup: ['--no-logical', '--no-continuous'] }
       for (const [tool, flags] of Object.entries(methods)) {
         assert.match(await run('backups', 'set', 'postgres', '--to', 'node:w2', ...flags), new RegExp(tool))
         await run('backups', 'run', 'postgres')

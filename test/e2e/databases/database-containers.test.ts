@@ -131,7 +131,7 @@ test('PostgreSQL in containers', { skip: NO_ENGINE || (missing && `needs ${missi
     for (const pid of processes) if (await isRestic(pid)) process.kill(pid, 'SIGKILL')
     await failed
     assert.equal(await inside('shop', 'psql -qAtc "table witness" -c "drop table witness"'), '1\n')
-    await run('backups', 'set', 'shop', '--to', 'node:coordinator-1', '--cron', '0 0 29 2 *')
+    await run('backups', 'set', 'shop', '--to', 'node:coordinator-1', '--no-continuous', '--cron', '0 0 29 2 *')
     await run('backups', 'run', 'shop')
   })
 

@@ -41,7 +41,7 @@ services:
   web: { <<: *all, path: web, command: sleep 3600, volumes: [uploads], env: { UPLOADS: "{volume:uploads}" } }
   # Its name comes first, so it is restored before the database that it waits for.
   app: { <<: *all, path: web, command: sh app.sh, after: [db], env: { DATA: "{data}" } }
-backup: { to: "${to}", cron: "0 0 29 2 *" }
+backup: { to: "${to}", cron: "0 0 29 2 *", continuous: false }
 `,
     '../blog/p2p.yaml': `name: blog
 services:

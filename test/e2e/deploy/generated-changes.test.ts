@@ -139,7 +139,7 @@ class Shop {
 
     const destination = join(this.#cwd, 'nas')
     mkdirSync(destination)
-    await this.#run('backups', 'set', 'shop-db', '--to', destination, '--cron', NEVER)
+    await this.#run('backups', 'set', 'shop-db', '--to', destination, '--cron', NEVER, '--no-continuous')
   }
 
   /** Makes a change, and checks its exit code and everything that the page shows. */

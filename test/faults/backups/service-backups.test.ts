@@ -68,7 +68,7 @@ async function runRounds(cluster: DatabaseCluster, report: string[]): Promise<vo
   let { nodeId, rows } = await settle(cluster)
   const settings = ['--to', `node:${otherThan(nodeId)}`, '--keep', '2', '--cron', '0 0 29 2 *']
   const setMethod = (isLogical: boolean) =>
-    cluster.run('backups', 'set', 'db', ...settings, ...(isLogical ? ['--logical'] : []))
+    cluster.run('backups', 'set', 'db', ...settings, isLogical ? '--logical' : '--no-logical', '--no-continuous')
   await setMethod(randomInt(random, 2) === 0)
   await cluster.run('backups', 'run', 'db')
   const backups = await readBackups(cluster)

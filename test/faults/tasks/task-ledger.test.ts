@@ -48,7 +48,7 @@ scenario('task-ledger', 'every confirmed task and event runs', async (cleanup) =
     await ledger.deploy(true)
     const to = join(machines.cli.cwd, 'backups')
     mkdirSync(to)
-    await machines.run('backups', 'set', ledger.database, '--to', to, '--cron', NEVER)
+    await machines.run('backups', 'set', ledger.database, '--to', to, '--cron', NEVER, '--no-continuous')
 
     const orders = new SimulatedRandom(SEED + 1)
     await ledger.orderDuring(

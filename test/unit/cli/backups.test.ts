@@ -68,18 +68,16 @@ test('p2p backups default prints the command for each database that it does not 
   const { output, stderr } = await user.run('backups', 'default', '--to', '/my nas', '--keep', '3')
   assert.match(output, /Destination:? +\/my nas\n/)
   assert.match(stderr, /p2p backups set shop-db\n$/)
-  assert.match((await user.run('backups', 'default', '--keep', '3')).stderr, /destination is missing/)
   assert.match((await user.run('backups', 'default', '--clear', '--to', '/nas')).stderr, /takes no settings/)
 })
 
-test('p2p backups set warns when a new destination ends the continuous backup', async (t) => {
+test('p2p backups set sends only the settings that it names', async (t) => {
   const { user, node } = await shop(t)
-  const settings = { to: '/old', continuous: true }
-  const directories = [{ name: 'shop-db', services: ['shop-db'], has_data: true, operations: [], settings }]
-  node.answers['GET /api/backups'] = { body: { directories } }
   node.answers['PUT /api/backups/shop-db'] = operation('set', 'succeeded')
-  const set = async (...flags: string[]) =>
-    (await user.run('backups', 'set', 'shop-db', '--to', '/nas', ...flags)).stderr
-  assert.match(await set(), /shop-db no longer has continuous backups.*--continuous/)
-  assert.doesNotMatch(await set('--continuous'), /no longer/)
+  const sent = async (...flags: string[]): Promise<unknown> => {
+    assert.equal((await user.run('backups', 'set', 'shop-db', ...flags)).code, 0)
+    return node.requests.findLast(({ method }) => method === 'PUT')?.body
+  }
+  assert.deepEqual(await sent('--keep', '3'), { settings: { keep: 3 } })
+  assert.deepEqual(await sent('--no-continuous', '--no-live'), { settings: { continuous: false, live: false } })
 })

@@ -22,8 +22,8 @@ services:
 test('names the place of invalid backup settings', () => {
   const problemOf = (settings: string) =>
     composeExtensions('shop', `services: { db: { x-p2p-backup: ${settings} } }`).problems.join()
-  assert.match(problemOf('{ keep: 3 }'), /^services\.db\.x-p2p-backup: it needs "to"/)
-  assert.match(problemOf('{ to: /nas, dump: cat }'), /dump needs load/)
+  assert.equal(problemOf('{ keep: 3 }'), '')
+  assert.match(problemOf('{ to: /nas, dump: cat }'), /^services\.db\.x-p2p-backup: dump needs load/)
   assert.match(problemOf('{ to: /nas, kep: 3 }'), /^services\.db\.x-p2p-backup: .*kep/)
   assert.match(
     problemOf('{ to: "rest:https://me:secret@nas.example/" }'),

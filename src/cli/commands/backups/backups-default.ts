@@ -25,13 +25,7 @@ export const withSchedule = <Args extends unknown[], Opts extends Record<string,
     .option('--time-zone <name>', 'time zone of the schedule (default: UTC)')
     .option('--keep <policy>', 'a number of backups, or periods (default: 7d,4w,6m)')
 
-/** @throws {CliError} P2P_CLI_USAGE without `--to` */
 export function scheduleOf({ to, cron, timeZone, keep, credentials }: Omit<DefaultFlags, 'clear' | 'output'>) {
-  if (to === undefined)
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      'The destination is missing. Add --to with node:NAME, a directory or a restic URL',
-    )
   return { to, cron, 'time-zone': timeZone, keep: /^\d+$/.test(keep ?? '') ? Number(keep) : keep, credentials }
 }
 

@@ -2,7 +2,7 @@ import { type Command, Option } from '@commander-js/extra-typings'
 import { formatBytes } from '../../../base/binary/bytes.ts'
 import type { ApiResult } from '../../../api/types.ts'
 import { CliError, DeployError } from '../../../base/errors.ts'
-import type { BackupOperation, BackupSettings, ServiceBackupStatus } from '../../../backups/contract/service-backups.ts'
+import type { BackupOperation, ChosenBackups, ServiceBackupStatus } from '../../../backups/contract/service-backups.ts'
 import { listedBackups } from '../../../backups/contract/listed-backups.ts'
 import { periodsText } from '../../../backups/contract/backup-progress.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -56,7 +56,7 @@ coordinator's own state, see "p2p storage". The nodes need restic 0.14 or later.
 Examples:
   p2p backups default --to node:office
   p2p backups set postgres
-  p2p backups set postgres --to node:office --continuous
+  p2p backups set postgres --keep 30d
   p2p backups set shop --to s3:https://s3.example.com/backups --credentials backups/s3
   p2p backups run postgres
   p2p backups restore postgres --node worker-2
@@ -77,20 +77,22 @@ const runCommand = (command: Command) => startCommand(command, 'run', 'Make a ba
 const keyCommand = (command: Command) =>
   withOutput(named(command, 'key', 'Print the repository and its password, for restic'))
 const setCommand = (command: Command) =>
-  withSchedule(
-    named(command, 'set', 'Schedule backups, replacing all earlier settings; without --to, as the default does'),
-  )
+  withSchedule(named(command, 'set', 'Change the backup settings that you name; without any, return to the default'))
     .option('--dump <command>', 'shell command that prints the data')
     .option('--load <command>', 'shell command that reads what --dump printed')
-    .option('--continuous', "also store PostgreSQL's write-ahead log, for restores to any time")
+    .option('--continuous', "also store PostgreSQL's write-ahead log, for restores to any time (default)")
+    .option('--no-continuous', 'back PostgreSQL up only on the schedule')
     .option('--logical', 'dump PostgreSQL instead of making a physical backup')
+    .option('--no-logical', 'return to physical backups')
     .option('--files', 'stop a database and copy its files instead of using its own tools')
-    .option('--live', 'copy the files without stopping the service')
+    .option('--no-files', "return to the database's own tools")
+    .option('--live', 'copy the files without stopping the service (default, except for databases)')
+    .option('--no-live', 'stop the service while its files are copied')
     .addOption(
-      new Option('--verify <depth>', 'whether test restores start a temporary server (default: start)').choices([
-        'start',
-        'read',
-      ] as const),
+      new Option(
+        '--verify <depth>',
+        'whether test restores start a temporary server (default: start for databases)',
+      ).choices(['start', 'read'] as const),
     )
     .option('--key-secret <secret>', 'secret with the password of a repository that already exists')
     .option('--new-repository', 'start again if the repository at this destination is lost')
@@ -210,7 +212,7 @@ async function set(cli: CliContext, name: string, flags: FlagsOf<typeof setComma
   if (SETTING_FLAGS.every((flag) => flags[flag] === undefined)) return setDefault(cli, await connect(cli, flags), name)
 
   const { dump, load, files, live, verify, keySecret } = flags
-  const settings: BackupSettings = {
+  const settings: ChosenBackups = {
     ...scheduleOf(flags),
     dump,
     load,
@@ -245,20 +247,12 @@ async function set(cli: CliContext, name: string, flags: FlagsOf<typeof setComma
       cli.stderr.write(`The settings do not apply to ${plain(failed.join(', '))}. Run the command again\n`)
     return 1
   }
-  for (const { name: each, settings: before } of directories) {
-    for (const flag of ['continuous', 'live'] as const) {
-      if (before?.[flag] && !settings[flag])
-        cli.stderr.write(
-          `Warning: ${plain(each)} no longer has ${flag} backups. To keep them, run this again for it with --${flag}\n`,
-        )
-    }
-  }
   const [next] = await findDirectories(session, directories[0]?.name ?? name)
   const when =
     next?.next_run === undefined ? '' : `The next backup is ${relativeTime(Date.parse(next.next_run), cli.wallMs())}. `
   if (next?.project === name)
     cli.stderr.write('Run this again after you add a volume or a service, or set "backup" in the project\'s file\n')
-  if (flags.continuous)
+  if (next?.settings?.continuous)
     cli.stderr.write('The log is stored from the first physical backup on, which starts by itself\n')
   cli.stderr.write(`${when}To make one now: p2p backups run ${plain(name)}\n`)
   return 0

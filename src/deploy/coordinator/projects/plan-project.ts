@@ -91,6 +91,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
     refusals: [
       ...(confinement?.refusals ?? []),
       ...limited.refusals,
+      ...parts.flatMap((part) => part.refusals ?? []),
       ...scoped.refusals,
       ...projectRefusals(needs, request),
       ...pruneRefusals(request, unlisted, listed.plans),
@@ -304,7 +305,7 @@ function comparisonOf(
 
   for (const { name, settings } of plan.backups ?? []) {
     const row = { kind: 'backup', subject: `Backups of ${name}` } as const
-    if (settings) rows.push({ ...row, after: `to ${settings.to}` })
+    if (settings) rows.push({ ...row, after: `${settings.continuous ? 'continuously ' : ''}to ${settings.to}` })
     else rows.unshift({ ...row, current: 'scheduled', takesBack: `${name} is no longer backed up` })
   }
   return rows

@@ -40,6 +40,7 @@ export interface ProjectPart {
   /** Bundles that its steps read, which every coordinator must have. */
   inputs?: readonly string[]
   warnings?: readonly string[]
+  refusals?: DeployPlan['refusals']
   plan?: Partial<ProjectPlan>
   revision?: Partial<Revision>
 }

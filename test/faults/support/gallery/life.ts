@@ -146,7 +146,7 @@ async function live(
       await find(site)
     }
 
-    await run('backups', 'set', project, '--to', 'node:c1')
+    await run('backups', 'set', project, '--to', 'node:c1', '--no-continuous', '--no-live', '--verify', 'start')
     await step('backup', run('backups', 'run', project))
     await deploy('--environment', 'staging')
     await step('restore', run('backups', 'restore', project, '--into', `${project}-staging`, '--yes'))

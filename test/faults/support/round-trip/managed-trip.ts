@@ -67,7 +67,17 @@ async function travel(site: Site, kind: ManagedKind, form: Form, pick: Pick): Pr
     assert.rejects(project.call('sign_in', login), kind.refusal)
   /** @returns the numbers in the backup, and the flags that restore them */
   const backUp = async (): Promise<{ numbers: number[]; flags: string[] }> => {
-    await run('backups', 'set', shop.database, '--to', 'node:c1', '--cron', NEVER, ...backupFlags)
+    await run(
+      'backups',
+      'set',
+      shop.database,
+      '--to',
+      'node:c1',
+      '--cron',
+      NEVER,
+      ...backupFlags,
+      ...(backupFlags.includes('--continuous') ? [] : ['--no-continuous']),
+    )
     await run('backups', 'run', shop.database)
     if (!backupFlags.includes('--continuous')) return { numbers: shop.numbers, flags: ['--yes'] }
     await shop.write()

@@ -127,7 +127,7 @@ export function postgres(major: 15 | 18): Database {
       const asApp = (access: Access, text: string) =>
         sql(access, text, { PGUSER: 'app', PGPASSWORD: access.passwords.app })
       return {
-        flags: isLogical ? ['--logical'] : [],
+        flags: isLogical ? ['--logical'] : ['--no-continuous'],
         method: isLogical ? /pg_dumpall/ : /pg_basebackup/,
         hasPassword: true,
         isTransactional: true,

@@ -48,7 +48,7 @@ exec ${PYTHON} "\${INIT_SCRIPTS:-${INIT_SCRIPTS}}/app.py" "$@"`,
     const file = pick('db.sqlite3', 'state/my notes', "it's #1?.db")
     const pragmas = `PRAGMA page_size = ${pick(4096, 512, 65536)}; PRAGMA journal_mode = ${pick('wal', 'delete', 'wal')};`
     return {
-      flags: isLive ? ['--live'] : [],
+      flags: [isLive ? '--live' : '--no-live', '--verify', 'start'],
       method: /as files/,
       hasPassword: false,
       isTransactional: true,

@@ -105,7 +105,7 @@ export async function openShop(cleanup: Cleanup, { engine, isDatabaseRemote = fa
   await shop.run(['gateways', 'add', 'c1', '--http-port', `${httpPort}`, '--https-port', `${await freePort()}`])
   const flags = engine ? ['--label', 'node=w1', '--host', 'proxy=shop.example'] : []
   await shop.deploy({ key: project.edition.key }, ...flags)
-  await shop.run(['backups', 'set', 'shop', '--to', 'node:c1', '--cron', '0 0 29 2 *'])
+  await shop.run(['backups', 'set', 'shop', '--to', 'node:c1', '--cron', '0 0 29 2 *', '--no-continuous'])
   await shop.settled()
   await shop.visitors.ask('/list')
   const [latest = ''] = globSync(join(cwd, 'data/w1/services/**/latest'))

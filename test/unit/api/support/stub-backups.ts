@@ -21,6 +21,10 @@ export const stubBackups: ServiceBackups = {
   changeAll: async () => ({ operations: [] }),
   startAll: async () => ({ operations: [] }),
   getDefault: () => ({ unscheduled: [], notes: [] }),
-  setDefault: async (settings) => ({ settings, unscheduled: [], notes: [] }),
+  setDefault: async (settings) => ({
+    settings: settings && { ...settings, to: settings.to ?? '/backups' },
+    unscheduled: [],
+    notes: [],
+  }),
   key: (name) => ({ repository: `/backups/${name}`, password: 'x' }),
 }

@@ -3,7 +3,8 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import type { BackupTask, TaskEvent } from '../../../../src/backups/contract/backup-task.ts'
-import type { BackupSettings, ServiceBackup } from '../../../../src/backups/contract/service-backups.ts'
+import type { ChosenBackups, ServiceBackup } from '../../../../src/backups/contract/service-backups.ts'
+import { jsonValue, put } from '../../../../src/base/store/control-store.ts'
 import type { Manifest } from '../../../../src/service/index.ts'
 import { Cluster } from '../../deploy/coordinator/cluster.ts'
 
@@ -15,6 +16,7 @@ function storeFile(cluster: Cluster, service: string): void {
   cluster.host('w1').data.add(service)
   mkdirSync(cluster.dataOf('w1', service), { recursive: true })
   writeFileSync(join(cluster.dataOf('w1', service), 'rows'), 'one')
+  cluster.host('w1').notify()
 }
 
 /** A cluster with the workers w1 and w2. Only restic is simulated. */
@@ -73,11 +75,15 @@ async function start(t: TestContext) {
       await settle()
       return notes.join('\n')
     },
-    deployProject: async (isAdmin: boolean, files: Record<string, BackupSettings | false | null>): Promise<void> => {
+    deployProject: async (
+      isAdmin: boolean,
+      files: Record<string, ChosenBackups | false | null>,
+      command = 'redis-server',
+    ): Promise<void> => {
       const services = Object.entries(files).map(([service, backup]) => ({
         service,
         backup,
-        request: requestOf(service, 'redis-server'),
+        request: requestOf(service, command),
       }))
       await cluster.awaited(
         leader().projects.deploy(
@@ -127,6 +133,74 @@ test("a file's own settings and false win, unless only an admin could apply them
   assert.deepEqual(destinations(), ['/nas', undefined, '/nas'])
   await deployProject(true, { 'shop-a': false, 'shop-b': null, 'shop-c': { to: '/own' }, 'shop-d': { to: '/own' } })
   assert.deepEqual(destinations(), [undefined, undefined, '/own', '/own'])
+})
+
+test('a key in a file changes only its own setting', async (t) => {
+  const { cluster, backups, deployProject } = await start(t)
+  await assert.rejects(deployProject(true, { 'shop-db': { keep: 3 } }, 'postgres'), /shop-db have no destination/)
+
+  const usual = { to: 's3:https://s3.example/a', credentials: 's3', cron: '0 4 * * *' }
+  await cluster.coordinator?.secrets.set('s3', 'AWS_ACCESS_KEY_ID=a', 'ada')
+  await cluster.awaited(backups().setDefault(usual, 'ada'))
+  const settingsWith = async (backup: ChosenBackups | null) => {
+    await deployProject(true, { 'shop-db': backup }, 'postgres')
+    return backups().get('shop-db').settings
+  }
+  assert.deepEqual(await settingsWith({ keep: 3 }), { ...usual, keep: 3, continuous: true })
+  assert.deepEqual(await settingsWith({ to: '/own' }), { to: '/own', cron: usual.cron, continuous: true })
+  assert.deepEqual(await settingsWith({ logical: true }), { ...usual, logical: true })
+  assert.deepEqual(await settingsWith({ continuous: false }), { ...usual, continuous: false })
+  assert.deepEqual(await settingsWith(null), { ...usual, continuous: true })
+  assert.equal(backups().get('shop-db').is_default, true)
+})
+
+test("a file's schedule makes its first backup as soon as there are files, while the service runs", async (t) => {
+  const { cluster, backups, deployProject, settle } = await start(t)
+  await deployProject(true, { 'shop-web': { to: '/own', continuous: false } }, 'nginx')
+  assert.deepEqual(
+    backups()
+      .get('shop-web')
+      .operations.map(({ kind }) => kind),
+    ['set'],
+  )
+
+  storeFile(cluster, 'shop-web')
+  await settle()
+  const { settings, backups: made } = backups().get('shop-web')
+  assert.deepEqual([settings, made.length], [{ to: '/own', live: true, verify: 'read' }, 1])
+})
+
+test("a file's schedule from an earlier release becomes continuous at anyone's next deploy", async (t) => {
+  const { cluster, backups, deployProject } = await start(t)
+  await deployProject(true, { 'shop-db': { to: '/own' } }, 'postgres')
+  const key = 'deploy/service-backups/shop-db'
+  const { chosen: _chosen, ...record } = backups().record('shop-db') ?? assert.fail()
+  await put(cluster.vault.store, key, jsonValue({ ...record, settings: { to: '/own' } }))
+  await cluster.killCoordinator()
+  await cluster.startCoordinator()
+
+  await deployProject(false, { 'shop-db': { to: '/own' } }, 'postgres')
+  assert.deepEqual(backups().get('shop-db').settings, { to: '/own', continuous: true })
+})
+
+test('a command changes only the settings that it names', async (t) => {
+  const { cluster, backups, deploy, setDefault, settle } = await start(t)
+  await assert.rejects(backups().setDefault({ keep: 5 }, 'ada'), /destination is missing/)
+  await setDefault('/nas')
+  await cluster.awaited(backups().setDefault({ keep: 5 }, 'ada'))
+  await deploy('db', 'postgres')
+  assert.deepEqual((await setDefault('/later')).settings, { to: '/later', keep: 5 })
+
+  const after = async (settings: ChosenBackups) => {
+    await cluster.awaited(backups().set('db', { settings }, 'ada'))
+    await settle()
+    return backups().get('db').settings
+  }
+  assert.deepEqual(await after({ keep: 9 }), { to: '/nas', keep: 9, continuous: true })
+  assert.deepEqual(await after({ to: '/own' }), { to: '/own', keep: 9, continuous: true })
+  assert.deepEqual(await after({ logical: true }), { to: '/own', keep: 9, logical: true })
+  assert.deepEqual(await after({ keep: 2 }), { to: '/own', keep: 2, logical: true })
+  assert.deepEqual(await after({ continuous: true }), { to: '/own', keep: 2, continuous: true })
 })
 
 test('a schedule resumes after a removal, but not after it was unset', async (t) => {
@@ -209,7 +283,7 @@ test('an existing database is offered the default, and then gets continuous back
   await deploy('db', 'postgres')
   storeFile(cluster, 'db')
   await settle()
-  assert.match(safety('db')?.risks[0]?.fix ?? '', /: p2p backups set db --to node:\S+ --continuous$/)
+  assert.match(safety('db')?.risks[0]?.fix ?? '', /: p2p backups set db --to node:\S+$/)
   assert.deepEqual([safety('db')?.lacks, safety('db')?.offers], [['backups'], []])
   await assert.rejects(backups().applyDefault('db', 'ada'), /no default destination/)
 
@@ -258,8 +332,6 @@ for (const earlier of ['/own', '/nas']) {
       )
     storeFile(cluster, 'shop-db')
     await deployProject(true, { 'shop-db': { to: earlier, cron: '0 0 1 1 *' } })
-    await cluster.awaited(backups().run('shop-db', 'ada'))
-    await settle()
     const { id } = backups().get('shop-db').last_good ?? assert.fail()
     await deleteShop()
     assert.equal(backups().get('shop-db').last_good?.id, id)

@@ -80,17 +80,17 @@ test('a failed interim backup is repeated, and so is failed pruning', async (t) 
   assert.deepEqual([stored(), status().warning], [[15, 1], undefined])
 })
 
-test("a large volume says why it waits for its schedule, and a user's own schedule is left alone", async (t) => {
+test("a large volume says why it waits for its schedule, and a user's setting does not end the interim backups", async (t) => {
   const { shop, files, change, stored, status } = await start(t)
   files.bytes = 2 ** 30
   await change()
   assert.match(status().advice ?? '', /not every 5 minutes, because it holds more than 512/)
 
   files.bytes = 1
-  const settings = { to: '/nas', live: true, cron: '0 5 * * *' }
+  const settings = { to: '/nas', cron: '0 6 * * *' }
   await shop.cluster.awaited(shop.leader.serviceBackups.changeAll({ names: [NAME], set: { settings } }, 'ada'))
   await change()
-  assert.deepEqual(stored(), [1])
+  assert.deepEqual(stored(), [2, 1])
 })
 
 test('a fingerprint changes with every kind of write, but not with a backup', async (t) => {

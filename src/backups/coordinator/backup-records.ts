@@ -31,6 +31,8 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   isFromFile?: boolean
   /** Set while the settings are those that the default gave it. A removal keeps this, so that the schedule resumes with the next deploy. */
   isDefault?: boolean
+  /** Set if a project's file has ended the schedule. The default returns once the file allows it. */
+  isDeclined?: true | undefined
   /** Set until the repository of a default schedule has been opened, which waits until the database is healthy. */
   isPending?: boolean
   /** The project that has pruned the directory's last user. The schedule resumes if that project uses the directory again. */

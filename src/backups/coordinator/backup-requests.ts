@@ -75,10 +75,16 @@ export function backupRequests(parts: BackupParts, open: (name: string) => void)
     return operations.start(name, { type: 'set', change }, by)
   }
 
-  async function unset(name: string, by: string): Promise<void> {
+  async function unset(name: string, by: string, isDeclined?: true): Promise<void> {
     facts.configured(name)
     requireConfirmed(needs.recovery, 'Backups cannot be changed')
-    await records.update(name, { isScheduled: false, isFromFile: false, isDefault: false, pausedFor: undefined })
+    await records.update(name, {
+      isScheduled: false,
+      isFromFile: false,
+      isDefault: false,
+      isDeclined,
+      pausedFor: undefined,
+    })
     await continuous.end(facts.directories().get(name))
     needs.log.info('Service backups are no longer scheduled', { service: name, by })
   }
@@ -189,12 +195,24 @@ export function backupRequests(parts: BackupParts, open: (name: string) => void)
     if (facts.directories().get(name)?.deployment.project !== project)
       return { state: 'skipped', message: `Warning: ${name} has no backups yet, because it is not deployed` }
     if (settings === 'none') {
-      await unset(name, by)
+      await unset(name, by, true)
       return { state: 'succeeded', message: `${name} is no longer backed up` }
     }
     if (settings === 'resumed') {
       await records.update(name, { isScheduled: true, pausedFor: undefined })
       return { state: 'succeeded', message: `${name} is backed up to ${facts.record(name)?.settings?.to} again` }
+    }
+    // Nobody has asked for these backups, so a destination that is down must not fail the deploy.
+    if (
+      chosen &&
+      Object.keys(chosen).length === 0 &&
+      (facts.isPending(name) || defaults.offerFor(facts.directory(name)))
+    ) {
+      await defaults.adopt(facts.directory(name))
+      return {
+        state: 'succeeded',
+        message: `${name} will be backed up to ${facts.record(name)?.settings?.to}, by default`,
+      }
     }
     const started = await set(name, { settings: chosen ?? settings, is_from_file: true }, by)
     const status = await context.waitFor(operations.ended(started))

@@ -5,6 +5,7 @@ import { SCHEDULE } from './backup-operations.ts'
 import { scheduleOf } from './backup-records.ts'
 import { BackupRelocations } from './backup-relocations.ts'
 import { InterimBackups } from './interim-backups.ts'
+import { followOwnDirectories } from './own-directories.ts'
 import { scheduledPointId } from './restore-points.ts'
 import type { BackupParts } from './backup-parts.ts'
 
@@ -26,6 +27,7 @@ export function backupSchedule(parts: BackupParts) {
     startDue,
   })
   const interim = new InterimBackups(parts, isFullyBusy)
+  let following: Promise<void> | undefined
   let timers: Timer[] = []
   let unsubscribe: (() => void) | undefined
 
@@ -43,6 +45,7 @@ export function backupSchedule(parts: BackupParts) {
         startDue()
         if (needs.recovery.pendingSinceMs !== undefined) return
         interim.startDue()
+        following ??= follow().finally(() => (following = undefined))
         Promise.all([relocations.check(), lost.observe(() => facts.directories())]).catch((error: unknown) =>
           log.warning('Failed to check the destinations of backups', { reason: messageOf(error) }),
         )
@@ -54,7 +57,16 @@ export function backupSchedule(parts: BackupParts) {
   async function stop(): Promise<void> {
     unsubscribe?.()
     for (const timer of timers) timer.cancel()
-    await Promise.all([operations.stop(), continuous.stop(), interim.stop()])
+    await Promise.all([operations.stop(), continuous.stop(), interim.stop(), following])
+  }
+
+  /** Never rejects. */
+  async function follow(): Promise<void> {
+    try {
+      await followOwnDirectories(parts)
+    } catch (error) {
+      needs.log.warning('Failed to schedule the default backups', { reason: messageOf(error) })
+    }
   }
 
   /** Opens the repositories of the new databases that have become healthy. */

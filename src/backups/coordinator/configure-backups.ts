@@ -148,6 +148,7 @@ function recordUpdateFor(change: SettingsChange, clock: Clock): Partial<BackupRe
     isFromFile,
     isDefault,
     isPending: false,
+    isDeclined: undefined,
     load: settings.load ?? before.load,
     warning: undefined,
   }

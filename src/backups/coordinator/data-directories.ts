@@ -33,6 +33,15 @@ export function holdsVolumes(
   return project !== undefined && directories.includes(name)
 }
 
+/** Whether a directory is that of a service with `data: ephemeral`. The key says nothing about the project's volumes. */
+export function isEphemeral(
+  { name, deployment }: Pick<DataDirectory, 'name' | 'deployment'>,
+  artifacts: Pick<OrchestratorArtifacts, 'get'>,
+): boolean {
+  const hasVolume = Object.values(deployment.volumes ?? {}).some(({ directory }) => directory === name)
+  return name === deployment.service && !hasVolume && artifacts.get(deployment.artifact)?.manifest.data === 'ephemeral'
+}
+
 /** Says what a directory holds, and so which backups suit it. */
 export function dataKindOf(
   directory: Pick<DataDirectory, 'name' | 'services' | 'deployment'>,

@@ -20,7 +20,7 @@ import { newBackupWork, type BackupWork } from './backup-work.ts'
 import { type BackupRecord, type BackupRecords, isOfDeletedProject } from './backup-records.ts'
 import type { BackupStores } from './backup-stores.ts'
 import type { BackupTasks } from './backup-tasks.ts'
-import { dataKindOf, engineIn, holdsVolumes, refusal } from './data-directories.ts'
+import { dataKindOf, engineIn, hasSeparateData, holdsVolumes, isEphemeral, refusal } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { interimText, intervalText } from './interim-policy.ts'
 import { databaseFolderOf, liveBackupText } from './left-out.ts'
@@ -75,7 +75,7 @@ interface Decision {
   note: string
 }
 
-/** Stores the default destination, and decides which databases, buckets and volumes get it. */
+/** Stores the default destination, and decides which data gets it. */
 export class DefaultBackups {
   readonly #needs: DefaultBackupsNeeds
   #settings: DefaultSettings | undefined
@@ -144,24 +144,48 @@ export class DefaultBackups {
 
   /** Call it before the deployment is stored, so that neither a crash nor a failed rollout can leave a new database without a schedule. */
   async schedule(deploy: PlannedDeploy): Promise<void> {
+    for (const { name, settings } of this.#decide(deploy)) if (settings) await this.#begin(name, settings)
+  }
+
+  /** Returns the settings that the default gives existing data without a schedule, unless it cannot or must not get them. */
+  offerFor(directory: DataDirectory): BackupSettings | undefined {
+    const { records, artifacts } = this.#needs
+    const { name, deployment, isLost } = directory
+    const stored = records.all.get(name)
+    const record = isOfDeletedProject(stored) ? undefined : stored
+    if (!this.#settings || !mayGetDefault(record) || !this.covers(directory)) return undefined
+    if (isLost || hasSeparateData(directory) || databaseFolderOf(artifacts.get(deployment.artifact)) !== undefined)
+      return undefined
+
+    // Data that has had backups continues its repository.
+    if (record?.location && record.settings)
+      return completeSettings(dataKindOf(directory, artifacts), {}, record.settings)
+    return this.complete(directory, {})
+  }
+
+  /** Gives existing data the settings of {@link offerFor}, if there are any. Its repository is opened later. */
+  async adopt(directory: DataDirectory): Promise<void> {
+    const settings = this.offerFor(directory)
+    if (settings) await this.#begin(directory.name, settings)
+  }
+
+  async #begin(name: string, settings: BackupSettings): Promise<void> {
     const { clock, records } = this.#needs
-    for (const { name, settings } of this.#decide(deploy)) {
-      if (!settings) continue
-      await records.succeedDeleted(name)
-      await records.update(name, {
-        ...(records.all.get(name) ?? (await records.blank(name, clock.wallMs()))),
-        settings,
-        chosen: {},
-        method: { kind: 'physical' },
-        isScheduled: true,
-        isDefault: true,
-        isPending: true,
-        interim: settings.live ? { ...records.all.get(name)?.interim } : undefined,
-        sinceMs: clock.wallMs(),
-        attemptedMs: undefined,
-        failure: undefined,
-      })
-    }
+    await records.succeedDeleted(name)
+    await records.update(name, {
+      ...(records.all.get(name) ?? (await records.blank(name, clock.wallMs()))),
+      settings,
+      chosen: {},
+      method: { kind: 'physical' },
+      isScheduled: true,
+      isDefault: true,
+      isPending: true,
+      isDeclined: undefined,
+      interim: settings.live ? { ...records.all.get(name)?.interim } : undefined,
+      sinceMs: clock.wallMs(),
+      attemptedMs: undefined,
+      failure: undefined,
+    })
   }
 
   /**
@@ -180,11 +204,8 @@ export class DefaultBackups {
   /** Whether the default is meant for a directory. Most services never write to their own, which then needs no repository. */
   covers(directory: DataDirectory): boolean {
     const { artifacts } = this.#needs
-    const { name, deployment, hasData } = directory
-    if (isPreview(deployment)) return false
-
-    const isEphemeral = name === deployment.service && artifacts.get(deployment.artifact)?.manifest.data === 'ephemeral'
-    return !isEphemeral && (hasData || dataKindOf(directory, artifacts).kind !== 'files')
+    if (isPreview(directory.deployment) || isEphemeral(directory, artifacts)) return false
+    return directory.hasData || dataKindOf(directory, artifacts).kind !== 'files'
   }
 
   /** Returns the settings with which a new repository is created. One that exists stays where it is, because it may hold the only copy. */
@@ -230,6 +251,7 @@ export class DefaultBackups {
     return directoriesOf(deployment).flatMap((name) => {
       const database = engineIn({ name, services: [service], deployment }, artifacts)
       const isBucket = deployment.bucket !== undefined
+      if (isEphemeral({ name, deployment }, artifacts)) return []
       if (!database && !isBucket && !this.#coversVolumes(name, deploy)) return []
 
       const data = dataKindOf({ name, services: [service], deployment }, artifacts)
@@ -257,8 +279,12 @@ export class DefaultBackups {
     if (nodes.length > 1 && !isBucket)
       return withoutBackups(directory, 'It has separate data on several nodes: run it on one')
 
-    const hadCustomSettings = record?.settings !== undefined && !record.isDefault
-    if (!isNew || hadCustomSettings)
+    // Only a project's file knows whether existing data declines backups, so its plan decides.
+    const waitsForFile = !isNew && project !== undefined
+    if (waitsForFile && this.#settings && mayGetDefault(record)) return undefined
+
+    const hadCustomSettings = record?.settings !== undefined && !record.isDefault && !record.isDeclined
+    if (hadCustomSettings || (!isNew && !this.#settings))
       return withoutBackups(
         directory,
         `To set them up: ${backupCommand(directory, this.#settings ? undefined : 'DESTINATION')}`,
@@ -275,7 +301,7 @@ export class DefaultBackups {
     return { name: directory.name, settings, note: this.#scheduleNote(directory, settings) }
   }
 
-  /** Whether this deploy introduces the database or the volumes. The default applies only to new ones. */
+  /** Whether this deploy introduces the database or the volumes. */
   #isNew({ name, database, record }: PlannedDirectory, { request, deployment }: PlannedDeploy): boolean {
     const { state, artifacts } = this.#needs
     const deployments = state.plans().map((plan) => deploymentOf(plan))
@@ -322,6 +348,13 @@ function keepsSchedule(record: BackupRecord, project: string | undefined, isNew:
   if (resumes) return true
   if (isNew && record.isDefault) return false
   return record.isScheduled === true
+}
+
+/** A schedule that a user has ended by hand stays off. */
+function mayGetDefault(record: BackupRecord | undefined): boolean {
+  if (!record?.settings) return true
+  if (record.isScheduled || record.pausedFor !== undefined) return false
+  return record.isDefault === true || record.isDeclined === true
 }
 
 function withoutBackups({ name, database, isBucket }: PlannedDirectory, reason: string): Decision {

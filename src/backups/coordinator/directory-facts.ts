@@ -49,6 +49,8 @@ export interface ClusterBackupsNeeds
   store: ControlStore
   state: DesiredState
   reconciler: Reconciler
+  /** Whether it is certain that no file declines the backups of a service. */
+  allowsBackups(service: string): boolean
 }
 
 interface DirectoryFactsNeeds extends ClusterBackupsNeeds {
@@ -283,7 +285,7 @@ export class DirectoryFacts {
       }
 
       if (!record?.isScheduled)
-        return { ...data, isUnset: record?.settings !== undefined && !isOfDeletedProject(stored) }
+        return { ...data, isUnset: record?.settings !== undefined && !record.isDefault && !isOfDeletedProject(stored) }
       const isLate = data.hasData && lateSinceMs(record, clock.wallMs(), true) !== undefined
       const isDefault = chosenOf(record).to === undefined
       const isFromFile = record.isFromFile && !isDefault

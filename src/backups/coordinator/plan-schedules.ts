@@ -31,13 +31,14 @@ export function planSchedules(
   const { project, rights, push, isAgent } = request
   const isAllowed = rights === 'admin' || push?.setsBackups
   const directories = dataDirectories(plans)
+  const existing = dataDirectories(before)
   const changes: ScheduleChange[] = []
   const denied: string[] = []
   const withoutDestination: string[] = []
 
   for (const directory of directories.values()) {
     const { name } = directory
-    const change = changeOf(directory, request, backups)
+    const change = changeOf(directory, request, backups, existing)
     if (change === 'no-destination') {
       withoutDestination.push(name)
       continue
@@ -56,7 +57,6 @@ export function planSchedules(
   }))
 
   // After a disaster, the rollouts wait for a restore, which needs the new destination.
-  const existing = dataDirectories(before)
   const last = changes.map(
     ({ isFromDefault: _isFromDefault, ...change }): LastStep => ({
       step: { action: 'schedule', title: `Schedule the backups of ${change.directory}`, ...change },
@@ -79,6 +79,7 @@ function changeOf(
   directory: DataDirectory,
   { project, services }: ProjectRequest,
   backups: Backups,
+  existing: ReadonlyMap<string, DataDirectory>,
 ): ScheduleChange | 'no-destination' | undefined {
   const { name } = directory
   const record = backups.record(name)
@@ -90,8 +91,13 @@ function changeOf(
   if (isDeclined) return current?.isDefault || current?.isFromFile ? ended : undefined
 
   const written = settingsOfDirectory(name, listed)
-  const hasLostKeys = !written && current?.isFromFile && listed.some(({ backup }) => backup !== undefined)
-  if (!written && !hasLostKeys) return undefined
+  // A rollback, for example, says nothing about backups.
+  if (!written && listed.every(({ backup }) => backup === undefined)) return undefined
+  if (!written && !current?.isFromFile) {
+    // A rollout gives new data its schedule.
+    const offered = existing.has(name) ? backups.defaults.offerFor(directory) : undefined
+    return offered && { directory: name, settings: offered, chosen: {}, isFromDefault: true }
+  }
 
   const chosen = written ?? {}
   const settings = backups.defaults.complete(directory, chosen, current)

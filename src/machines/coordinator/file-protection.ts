@@ -50,6 +50,18 @@ export class FileProtection implements CopyGrowth {
     return plan !== undefined && this.#definitionOf(deploymentOf(plan)).backup === false
   }
 
+  /** False also if that is unknown: a project's definitions are stored when its deploy ends, and a Compose file has none. */
+  allowsBackups(service: string): boolean {
+    const plan = this.#needs.state.plan(service)
+    if (!plan) return false
+
+    const { project } = deploymentOf(plan)
+    if (project === undefined) return true
+
+    const { definitions = [] } = this.#needs.records.get(project)
+    return definitions.some((each) => each.service === service) && !this.declinesBackups(service)
+  }
+
   /** See `SafetyFacts.growthOf`. */
   growthOf(service: string, nodes: readonly PlanNode[]): { obstacle: string | undefined } | undefined {
     const plan = this.#needs.state.plan(service)

@@ -145,8 +145,13 @@ function backupRisks(data: BackedUpData, copies: Copies, facts: SafetyFacts): Da
   const { name, schedule, verification, stores } = data
   // Data with several copies outlives any one node, so each may store its backups.
   const holders: readonly NodeId[] = copies.wanted > 1 ? [] : data.nodes
-  if (!schedule)
-    return [{ cause: 'no-backup', text: `The data of ${name} is not backed up`, fix: backupFix(data, holders, facts) }]
+  if (!schedule) {
+    const isSeparate = holders.length > 1 && data.kind !== 'bucket'
+    const fix = isSeparate
+      ? `It has separate files on ${nodeList(holders)}, but backups need one place. Keep them in a volume or a bucket, or set "data: ephemeral" if they are disposable`
+      : backupFix(data, holders, facts)
+    return [{ cause: 'no-backup', text: `The data of ${name} is not backed up`, fix }]
+  }
 
   const risks: DataRisk[] = []
   const [store = { to: '' }] = stores
@@ -193,7 +198,7 @@ function outsideFix(data: BackedUpData, { defaultDestination: to }: SafetyFacts)
 /** A user's decision against backups stands, and separate data on several nodes cannot have any. */
 function wantsDefaultBackups(data: BackedUpData, facts: SafetyFacts): boolean {
   const { kind, schedule, isUnset, isLost, nodes, services } = data
-  if (schedule || isUnset || isLost || kind === 'files') return false
+  if (schedule || isUnset || isLost) return false
   return (kind === 'bucket' || nodes.length <= 1) && !services.every((service) => facts.declinesBackups(service))
 }
 

@@ -373,6 +373,7 @@ export function createDeployCoordinator(
     operations: operationStore,
     runner: (): OperationRunner => runner,
     secretValue,
+    allowsBackups: (service) => fileProtection.allowsBackups(service),
   })
   const router = (): HostRouter => {
     assert(hosts, 'the hosts must be provided before an operation changes them')

@@ -31,9 +31,7 @@ export function scheduleOf({ to, cron, timeZone, keep, credentials }: Omit<Defau
 
 const defaultCommand = (command: Command) =>
   withSchedule(
-    withOutput(
-      withConnection(command.command('default').description('Show or set how new databases and volumes are backed up')),
-    ),
+    withOutput(withConnection(command.command('default').description('Show or set how data is backed up by default'))),
   ).option('--clear', 'give new data no backups; existing schedules stay')
 
 type DefaultFlags = FlagsOf<typeof defaultCommand>

@@ -138,7 +138,8 @@ function requestOf(request: ProjectRequest, wanted: RequestedService): DeployReq
   // Nobody else's settings are applied, and the default is better than no backups.
   const decides = ({ backup }: RequestedService): boolean => backup === false || Boolean(backup && rights === 'admin')
   const volumesOf = (each: RequestedService): string[] => Object.values(each.request.volumes ?? {})
-  const decided = request.services.filter(decides).flatMap(volumesOf)
+  // One service's `backup: false` does not decline the backups of a volume that others use too.
+  const decided = request.services.filter((each) => decides(each) && each.backup).flatMap(volumesOf)
   return {
     ...wanted.request,
     service: wanted.service,

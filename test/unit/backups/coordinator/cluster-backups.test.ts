@@ -106,6 +106,7 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
       planNodes: () => [],
     },
     secretValue: () => 'old key',
+    allowsBackups: () => true,
     calls: {
       call: async (_method: string, { task }: { task?: BackupTask }) =>
         !task || (node.isFailing && task.action === 'backup') ? breakOff() : [perform(task)],

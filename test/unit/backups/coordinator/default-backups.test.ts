@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import type { BackupTask, TaskEvent } from '../../../../src/backups/contract/backup-task.ts'
 import type { ChosenBackups, ServiceBackup } from '../../../../src/backups/contract/service-backups.ts'
-import { jsonValue, put } from '../../../../src/base/store/control-store.ts'
+import { jsonValue, parseJsonValue, put } from '../../../../src/base/store/control-store.ts'
 import type { Manifest } from '../../../../src/service/index.ts'
 import { Cluster } from '../../deploy/coordinator/cluster.ts'
 
@@ -83,6 +83,7 @@ async function start(t: TestContext) {
       const services = Object.entries(files).map(([service, backup]) => ({
         service,
         backup,
+        definition: JSON.stringify({ backup }),
         request: requestOf(service, command),
       }))
       await cluster.awaited(
@@ -97,18 +98,18 @@ async function start(t: TestContext) {
   }
 }
 
-test('a new database is backed up as soon as it is healthy, and an earlier one is only listed', async (t) => {
+test('a new database is backed up as soon as it is healthy, and an earlier one from its next deploy on', async (t) => {
   const { backups, deploy, setDefault } = await start(t)
   assert.match(await deploy('old'), /^old is a database without backups\. .*p2p backups default/)
   assert.deepEqual((await setDefault('/nas')).unscheduled, [{ name: 'old', database: 'redis' }])
-  assert.match(await deploy('old', 'redis-server', '2.0.0'), /without backups\. .*p2p backups set old$/)
+  assert.equal(await deploy('old', 'redis-server', '2.0.0'), 'old will be backed up to /nas, by default')
   assert.equal(await deploy('cache'), 'cache will be backed up to /nas, by default')
   assert.equal(await deploy('db', 'postgres'), 'db will be backed up continuously to /nas, by default')
   assert.equal(await deploy('web', 'nginx'), '')
   assert.deepEqual(
     ['old', 'cache', 'db', 'web'].map((name) => [backups().get(name).settings, backups().get(name).backups.length]),
     [
-      [undefined, 0],
+      [{ to: '/nas' }, 1],
       [{ to: '/nas' }, 1],
       [{ to: '/nas', continuous: true }, 1],
       [undefined, 0],
@@ -130,9 +131,9 @@ test("a file's own settings and false win, unless only an admin could apply them
   await deployProject(false, { 'shop-a': null, 'shop-b': false, 'shop-c': { to: '/own' } })
   assert.deepEqual(destinations(), ['/nas', undefined, '/nas'])
   await deployProject(false, { 'shop-a': false, 'shop-b': null, 'shop-c': null })
-  assert.deepEqual(destinations(), ['/nas', undefined, '/nas'])
+  assert.deepEqual(destinations(), ['/nas', '/nas', '/nas'])
   await deployProject(true, { 'shop-a': false, 'shop-b': null, 'shop-c': { to: '/own' }, 'shop-d': { to: '/own' } })
-  assert.deepEqual(destinations(), [undefined, undefined, '/own', '/own'])
+  assert.deepEqual(destinations(), [undefined, '/nas', '/own', '/own'])
 })
 
 test('a key in a file changes only its own setting', async (t) => {
@@ -174,7 +175,8 @@ test("a file's schedule from an earlier release becomes continuous at anyone's n
   const { cluster, backups, deployProject } = await start(t)
   await deployProject(true, { 'shop-db': { to: '/own' } }, 'postgres')
   const key = 'deploy/service-backups/shop-db'
-  const { chosen: _chosen, ...record } = backups().record('shop-db') ?? assert.fail()
+  const { value } = (await cluster.vault.store.get(key)) ?? assert.fail()
+  const { chosen: _chosen, ...record } = parseJsonValue(value) as Record<string, unknown>
   await put(cluster.vault.store, key, jsonValue({ ...record, settings: { to: '/own' } }))
   await cluster.killCoordinator()
   await cluster.startCoordinator()
@@ -201,6 +203,54 @@ test('a command changes only the settings that it names', async (t) => {
   assert.deepEqual(await after({ logical: true }), { to: '/own', keep: 9, logical: true })
   assert.deepEqual(await after({ keep: 2 }), { to: '/own', keep: 2, logical: true })
   assert.deepEqual(await after({ continuous: true }), { to: '/own', keep: 2, continuous: true })
+})
+
+test('a data directory gets the default once it has files, unless that is declined', async (t) => {
+  const { cluster, backups, deploy, deployProject, safety, setDefault, settle } = await start(t)
+  await setDefault('/nas')
+  await deploy('alone', 'nginx')
+  await deployProject(true, { 'shop-notes': null, 'shop-cache': false, 'shop-web': null }, 'nginx')
+  const names = ['alone', 'shop-notes', 'shop-cache', 'shop-web']
+  const counts = () => names.map((name) => backups().get(name).backups.length)
+  assert.deepEqual(counts(), [0, 0, 0, 0])
+
+  for (const name of ['alone', 'shop-notes', 'shop-cache']) storeFile(cluster, name)
+  await settle()
+  assert.deepEqual(counts(), [1, 1, 0, 0])
+  assert.deepEqual(backups().get('shop-notes').settings, { to: '/nas', live: true, verify: 'read' })
+  assert.deepEqual([safety('shop-notes')?.risks, safety('shop-cache')?.risks[0]?.cause], [[], 'no-backup'])
+
+  await backups().unset('alone', 'ada')
+  await settle()
+  assert.equal(backups().get('alone').settings, undefined)
+})
+
+test('a data directory that becomes ephemeral loses its default schedule', async (t) => {
+  const { cluster, backups, deploy, setDefault, settle } = await start(t)
+  await setDefault('/nas')
+  storeFile(cluster, 'thumbnails')
+  await deploy('thumbnails', 'nginx')
+  assert.ok(backups().get('thumbnails').settings)
+
+  const artifact = cluster.upload('thumbnails', '2.0.0', { manifest: { ...program('nginx'), data: 'ephemeral' } })
+  await cluster.awaited(cluster.orchestrator.deploy({ service: 'thumbnails', artifact }, 'ci'))
+  await settle()
+  assert.equal(backups().get('thumbnails').settings, undefined)
+})
+
+test("a project's existing data gets the default at anyone's next deploy, even one that changes nothing else", async (t) => {
+  const { backups, deployProject, setDefault } = await start(t)
+  const destinations = () => ['shop-a', 'shop-b'].map((name) => backups().get(name).settings?.to)
+  await deployProject(true, { 'shop-a': null, 'shop-b': false })
+  await setDefault('/nas')
+  await deployProject(false, { 'shop-a': null, 'shop-b': false })
+  assert.deepEqual([destinations(), backups().get('shop-a').backups.length], [['/nas', undefined], 1])
+
+  await deployProject(true, { 'shop-a': false, 'shop-b': null })
+  assert.deepEqual(destinations(), [undefined, '/nas'])
+  await backups().unset('shop-b', 'ada')
+  await deployProject(true, { 'shop-a': null, 'shop-b': null })
+  assert.deepEqual(destinations(), ['/nas', undefined])
 })
 
 test('a schedule resumes after a removal, but not after it was unset', async (t) => {
@@ -322,7 +372,7 @@ test('only a backup outside the cluster counts against a total loss', async (t) 
 
 for (const earlier of ['/own', '/nas']) {
   test(`a new project inherits nothing from a deleted one that was backed up to ${earlier}`, async (t) => {
-    const { cluster, backups, deployProject, leader, safety, setDefault, settle } = await start(t)
+    const { cluster, backups, deployProject, leader, safety, setDefault } = await start(t)
     const deleteShop = () =>
       cluster.awaited(
         leader().deletions.delete(

@@ -151,7 +151,7 @@ async function start(t: TestContext, to: string | undefined) {
   }
 }
 
-test('the volumes of a new project get live backups, and an existing project is only told', async (t) => {
+test('the volumes of a new project get live backups, and an existing project from its next deploy on', async (t) => {
   const fresh = await start(t, '/nas')
   assert.match(JSON.stringify(await fresh.leader().projects.plan(fresh.request())), /may be inconsistent/)
   await fresh.deploy()
@@ -162,10 +162,16 @@ test('the volumes of a new project get live backups, and an existing project is 
   await deploy()
   const { unscheduled_volumes: listed } = await cluster.awaited(backups().setDefault({ to: '/nas' }, 'ada'))
   assert.deepEqual(listed, ['shop_volumes'])
-  assert.match(JSON.stringify(await leader().projects.plan(request('2.0.0'))), /p2p backups set shop_volumes"/)
-  await deploy('2.0.0')
   const [problem] = reminders('shop_volumes')
   assert.deepEqual([problem?.cause, problem?.service], ['no-service-backup', 'shop-web'])
+
+  const { services, ...rest } = request('2.0.0')
+  const described = { ...rest, services: services.map((each) => ({ ...each, backup: null })) }
+  const { backups: planned = [] } = await leader().projects.plan(described)
+  assert.deepEqual(
+    planned.find(({ name }) => name === 'shop_volumes'),
+    { name: 'shop_volumes', settings: { to: '/nas', live: true, verify: 'read' }, isFromDefault: true },
+  )
 })
 
 test('default backups leave a dead node, whose backups can be restored once it returns', async (t) => {

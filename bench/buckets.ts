@@ -14,7 +14,7 @@ const ROUNDS = Number(process.env['P2P_BENCH_ROUNDS'] ?? 9)
 await withCleanup(async (cleanup) => {
   const machines = await startMachines(cleanup, [INSTALLED_GARAGE], { hasEngines: false, hasSmallDisks: false })
   const uploads = new Uploads(machines)
-  await uploads.deploy({ copies: 'auto' })
+  await uploads.deploy({ copies: 3 })
 
   for (let round = 0; round < ROUNDS; round++) {
     await uploads.whole()

@@ -1,7 +1,7 @@
 name: shop
 tasks: db # Tasks and events are stored in this database, so they survive the loss of a machine.
 services:
-  db: { database: "postgres:17", copies: auto }
+  db: { database: "postgres:17" }
   web:
     path: web
     hosts: [shop.example]

@@ -63,7 +63,8 @@ export function registerProjectChangeRoutes(app: App, needs: RouteNeeds): void {
     schema: {
       ...COMMON,
       operationId: 'addProjectCopies',
-      summary: 'Add the copies that have become possible to the databases and buckets with `copies: auto`',
+      summary:
+        'Add the copies that have become possible to the databases and buckets whose file names no number of copies',
       response: responses({ 202: PROJECT }),
     },
     handler: async ({ params: { project }, caller, rights }, reply) => {

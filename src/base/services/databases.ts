@@ -77,18 +77,9 @@ export function cloneBytes(dataBytes: number): number {
   return Math.ceil(dataBytes * 1.1) + 64 * 2 ** 20
 }
 
-/**
- * Returns the keys that a new database gets in p2p.yaml. Only PostgreSQL fails over without losing a write.
- * @param database such as `postgres:17`
- */
-export function newDatabaseKeys(database: string): { database: string; copies?: 'auto' } {
-  return database.startsWith('postgres:') ? { database, copies: 'auto' } : { database }
-}
-
-/** Returns {@link newDatabaseKeys} as one line of YAML. */
+/** Returns the keys of a new database as one line of YAML. @param database such as `postgres:17` */
 export function newDatabaseText(database: string): string {
-  const { copies } = newDatabaseKeys(database)
-  return `{ database: ${JSON.stringify(database)}${copies ? `, copies: ${copies}` : ''} }`
+  return `{ database: ${JSON.stringify(database)} }`
 }
 
 /** Whether a server can keep its project's tasks. */
@@ -96,13 +87,23 @@ export function canHoldTasks(server: { kind: string } | undefined): boolean {
   return server?.kind === TASK_DATABASE_KIND
 }
 
-/** Says why the keys of a service let `copies: auto` add none, as a clause. */
+/** The keys that can tie a server to one node. */
+interface PlacingKeys {
+  volumes?: string | readonly string[] | undefined
+  ports?: object | undefined
+  container?: unknown
+}
+
+/** Says why the keys of a service allow only one copy, as a clause. */
 export function fileObstacleToCopies(
-  { volumes = [], ports = {} }: { volumes?: string | readonly string[] | undefined; ports?: object | undefined },
+  { volumes = [], ports = {}, container }: PlacingKeys,
   environment: string | undefined,
 ): string | undefined {
   if (environment !== undefined && !isProductionName(environment)) return 'its environment is not production'
   if (volumes.length > 0) return 'it has "volumes", which other services may share'
+  const { network, volumes: mounted } = (container || {}) as { network?: unknown; volumes?: object }
+  if (network !== undefined || Object.keys(mounted ?? {}).length > 1)
+    return 'its container has a "network" or several "volumes", which tie it to one node'
   // Its clients would lose it whenever the primary changes.
   if (Object.values(ports).some((port) => port !== 0)) return 'it has a fixed port'
   return undefined

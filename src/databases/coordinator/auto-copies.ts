@@ -1,10 +1,10 @@
-/* Decides what `copies: auto` means for one deploy. It adds copies only if they cannot get that deploy refused. See ADR 79. */
+/* Decides how many copies one deploy gives a database whose file names no number. It adds copies only if they cannot get that deploy refused. See ADRs 79 and 114. */
 import { ENGINE_LABEL, type NodeFeature } from '../../base/cluster/member.ts'
 import { DATABASE_COPIES, type DatabaseForm, databaseTitle, serverLabel } from '../../base/services/databases.ts'
 import { deploymentOf, outdatedText, type PlanNode, type ServicePlan } from '../../deploy/plan/index.ts'
 import { isEligible } from '../../deploy/plan/plan-node.ts'
 import type { AutoCopies, DatabaseFormRequest } from '../contract/database-schemas.ts'
-import { serverOf } from '../engines/engines.ts'
+import { canHaveCopies } from '../engines/possible-copies.ts'
 import { type CopyNeeds, standbyNodes } from '../plan/standby-nodes.ts'
 
 type Request = DatabaseFormRequest & { form: DatabaseForm; autoCopies: AutoCopies }
@@ -33,11 +33,6 @@ export function singleCopyReason(request: Request, cluster: Cluster): string | u
   if (request.autoCopies.obstacle !== undefined) return request.autoCopies.obstacle
   if (plan?.data && deployed?.version !== request.version) return 'its version is changing'
   return clusterObstacle({ ...request, feature: 'databaseCopies', installedLabel: serverLabel(request) }, cluster)
-}
-
-export function canHaveCopies({ kind, version }: Pick<Request, 'kind' | 'version'>): boolean {
-  const { replication } = serverOf(kind)
-  return replication !== undefined && Number.parseInt(version, 10) >= (replication.oldestMajor ?? 0)
 }
 
 /** Returns why the cluster cannot hold three copies of a database or a bucket, as a clause. */

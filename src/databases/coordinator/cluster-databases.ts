@@ -18,6 +18,7 @@ import { DATABASE_FACTS, type DatabaseFacts, type DatabaseFormRequest } from '..
 import type { Databases } from '../contract/database.ts'
 import type { Deployment } from '../../deploy/contract/deployment.ts'
 import { type OperationStatus, targetOf } from '../../deploy/contract/operation.ts'
+import { settingsObstacle } from '../engines/possible-copies.ts'
 import { databaseManifest } from '../engines/manifest.ts'
 import { databaseUrl, serverOf } from '../engines/engines.ts'
 import { withLibrary } from '../engines/library.ts'
@@ -90,6 +91,13 @@ export class ClusterDatabases implements Databases {
     const fitsLimits = limitChecks.wouldFit(project, autoCopies.services)
     const cluster = { plans: state.plans(), nodes: reconciler.planNodes(), fitsLimits }
     const reason = singleCopyReason({ ...request, ...chosen, autoCopies }, cluster)
+    const values = Object.fromEntries(options.settings.map(({ name, value }) => [name, value]))
+    const conflict = reason === undefined ? settingsObstacle(request, values) : undefined
+    if (conflict !== undefined) {
+      const message = `it has ${DATABASE_COPIES} copies, and ${conflict}. Remove that setting, or set "copies: 1"`
+      throw new DeployError('P2P_DEPLOY_REFUSED', message, { service: request.service })
+    }
+
     const copies = reason === undefined ? DATABASE_COPIES : undefined
     return { ...chosen, singleCopyReason: reason, manifest: databaseManifest({ ...settings, copies }, deployed) }
   }

@@ -111,7 +111,7 @@ function sharingProblem(next: Deployment, { plans }: Cluster): string | undefine
     (group.length === 1 && volumes.length <= 1 && volumes.every(({ directory }) => directory === own.service))
   )
     return undefined
-  return `${own.service} has copies, so it can have only the volume that it created for its data, and cannot share that or a network. Remove "copies", or the other volume`
+  return `${own.service} has copies, so it can have only the volume that it created for its data, and cannot share that or a network. Set "copies: 1", or remove the other volume`
 }
 
 function placementProblem(
@@ -147,7 +147,7 @@ function placementProblem(
     .map(
       (node) => `. ${absent.includes(node.nodeId) ? `${node.nodeId} is offline` : unsuitableText(node, next, primary)}`,
     )
-  return `${copies} copies need ${copies} nodes, but ${suitable.length > 0 ? `only ${suitable.join(' and ')}` : 'none'} can run it${reasons.slice(0, NODES_NAMED_MAX).join('')}. Add a suitable node, or remove "copies"`
+  return `${copies} copies need ${copies} nodes, but ${suitable.length > 0 ? `only ${suitable.join(' and ')}` : 'none'} can run it${reasons.slice(0, NODES_NAMED_MAX).join('')}. Add a suitable node, or set "copies: 1"`
 }
 
 function unsuitableText(node: PlanNode, deployment: Deployment, primary: PlanNode): string {

@@ -60,7 +60,7 @@ export type DataSafety = z.infer<typeof DATA_SAFETY>
 
 export const DATA_SAFETY_LIST = z.object({ data: z.array(DATA_SAFETY) })
 
-/** Gives databases and buckets with `copies: auto` the copies that have become possible. */
+/** Gives databases and buckets without `copies: 1` the copies that have become possible. */
 export interface CopyGrowth {
   /** Returns the change that adds them, and keeps everything else. @throws {DeployError} P2P_DEPLOY_REFUSED if there are none */
   requestFor(project: string, rights: ProjectRequest['rights']): Promise<ProjectRequest>

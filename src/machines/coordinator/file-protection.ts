@@ -3,7 +3,8 @@ import { DeployError } from '../../base/errors.ts'
 import { tryParseJson } from '../../base/json/parse-json.ts'
 import { GARAGE_LABEL } from '../../base/services/buckets.ts'
 import { DATABASE_COPIES, fileObstacleToCopies } from '../../base/services/databases.ts'
-import { canHaveCopies, clusterObstacle, singleCopyReason } from '../../databases/coordinator/auto-copies.ts'
+import { clusterObstacle, singleCopyReason } from '../../databases/coordinator/auto-copies.ts'
+import { canHaveCopies, settingsObstacle } from '../../databases/engines/possible-copies.ts'
 import type { Deployment } from '../../deploy/contract/deployment.ts'
 import type { ProjectRequest, RequestedService } from '../../deploy/contract/project.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
@@ -20,7 +21,11 @@ import type { CopyGrowth } from '../contract/data-safety.ts'
 
 /** The keys of a service's last deploy that decide on its protection. */
 const DEFINITION = z.object({
+  database: z.unknown().optional(),
+  bucket: z.unknown().optional(),
   copies: z.unknown().optional(),
+  settings: z.record(z.string(), z.union([z.string(), z.number(), z.boolean()])).optional(),
+  container: z.unknown().optional(),
   backup: z.unknown().optional(),
   volumes: z.union([z.string(), z.array(z.string())]).optional(),
   ports: z.record(z.string(), z.unknown()).optional(),
@@ -102,13 +107,16 @@ export class FileProtection implements CopyGrowth {
     const server = database ?? bucket
     if (!server || server.copies || (database && !canHaveCopies(database))) return false
 
-    const { copies, volumes, ports } = this.#definitionOf(deployment)
-    if (copies !== 'auto') return false
+    // A project that was deployed through the API may have no definitions.
+    const definition = this.#definitionOf(deployment)
+    const isDefined = (definition.database ?? definition.bucket ?? definition.copies) !== undefined
+    const { copies = 'auto', settings } = definition
+    if (!isDefined || copies !== 'auto' || (database && settingsObstacle(database, settings))) return false
 
     // Before 3.20, only the name of an environment's project was stored.
     const { environment, production, isPreview } = this.#needs.scopes.ruleScopeOf(project)
     const name = environment ?? (production && project.slice(production.length + 1))
-    return !isPreview && fileObstacleToCopies({ volumes, ports }, name) === undefined
+    return !isPreview && fileObstacleToCopies(definition, name) === undefined
   }
 
   #clusterObstacle(deployment: Deployment, nodes: readonly PlanNode[]): string | undefined {

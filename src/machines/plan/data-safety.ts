@@ -20,7 +20,7 @@ export interface SafetyFacts extends DataFacts, TaskRiskFacts {
   queues: readonly { project: string; database: string | undefined }[]
   /** Whether every online node has reported the tasks on its disk. */
   knowsTasks: boolean
-  /** Undefined unless the service has one copy and `copies: auto`. The obstacle is a clause, and absent if it can get more now. */
+  /** Undefined unless the service has one copy, and its file allows more. The obstacle is a clause, and absent if it can get more now. */
   growthOf(service: string): { obstacle: string | undefined } | undefined
   /** Whether a service's file says `backup: false`. */
   declinesBackups(service: string): boolean

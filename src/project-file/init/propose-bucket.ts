@@ -34,7 +34,7 @@ export function proposeBucket(proposal: Proposal, draft: Draft, app: AppFacts): 
   const values = bucketVariables(app)
   const obstacle = obstacleOf(proposal, draft, app, values)
   if (obstacle !== undefined) {
-    const offer = `The app depends on ${clients[0]}, but gets no bucket, because ${obstacle}. To keep uploads in the cluster, add the service "files: { bucket: private, copies: auto }", and give the app "s3: files"`
+    const offer = `The app depends on ${clients[0]}, but gets no bucket, because ${obstacle}. To keep uploads in the cluster, add the service "files: { bucket: private }", and give the app "s3: files"`
     proposal.summary.add(offer)
     proposal.checks.add(offer)
     return
@@ -61,7 +61,7 @@ export function proposeBucket(proposal: Proposal, draft: Draft, app: AppFacts): 
 export function bucketLines({ bucket, domain }: Proposal): string[] {
   if (!bucket) return []
 
-  const lines = [`  ${bucket.key}:`, '    bucket: private', '    copies: auto']
+  const lines = [`  ${bucket.key}:`, '    bucket: private']
   if (bucket.host === undefined) return lines
   return [
     ...lines,

@@ -7,7 +7,7 @@ import type { Session } from '../../client/session/connect.ts'
 import type { Manifest } from '../../service/index.ts'
 import { SpecError } from '../service/spec-keys.ts'
 import { quotaMbOf } from './bucket-keys.ts'
-import { outdatedCoordinator, requiredForm, type ServerRequest } from './database-service.ts'
+import { outdatedCoordinator, requiredForm, type ServerRequest, singleCopyText } from './database-service.ts'
 import type { ResolvedKeys, ServiceKeys } from './service-keys.ts'
 
 const ORIGIN_PLACEHOLDER = /\{p2p-origin:([\w-]+)\}/g
@@ -82,7 +82,7 @@ export async function askBucketForm(
     })
 
   if (chosen.reason !== undefined) note(chosen.reason)
-  if (chosen.single_copy_reason !== undefined) note(`it gets one copy, because ${chosen.single_copy_reason}`)
+  if (chosen.single_copy_reason !== undefined) note(singleCopyText(chosen.single_copy_reason))
   if (chosen.origin?.startsWith('http:'))
     note(`its address is ${chosen.origin}, because that host gets no trusted certificate`)
   return chosen

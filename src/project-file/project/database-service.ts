@@ -153,7 +153,7 @@ export async function manifestOf(
   const chosen = await ask(toSnakeCase({ options, autoCopies }))
     .catch(async (error: unknown) => {
       if (!autoCopies || !/Unrecognized key.*auto_copies/.test(messageOf(error))) throw error
-      note('the coordinator runs an earlier release, so "copies: auto" adds no copies. Run p2p upgrade')
+      note('the coordinator runs an earlier release, so it adds no copies by itself. Run p2p upgrade')
       const copies = await deployedCopies(session, service.service)
       return ask(toSnakeCase({ options: { ...options, copies } }))
     })
@@ -169,10 +169,15 @@ export async function manifestOf(
       throw codeOf(error) === 'P2P_HTTP_NOT_FOUND' ? outdatedCoordinator('"database"') : error
     })
   if (chosen.reason !== undefined) note(chosen.reason)
-  if (chosen.single_copy_reason !== undefined) note(`it gets one copy, because ${chosen.single_copy_reason}`)
+  if (chosen.single_copy_reason !== undefined) note(singleCopyText(chosen.single_copy_reason))
   if (!chosen.manifest)
     note('the coordinator runs an earlier release, so the database gets the scripts of this one, and may restart once')
   return chosen.manifest ?? databaseManifest({ ...options, kind, version, form: chosen.form })
+}
+
+/** Says what one copy does not protect. @param reason a clause */
+export function singleCopyText(reason: string): string {
+  return `it gets one copy, because ${reason}. It is down while its machine is. If that machine is lost, only what is in a backup survives`
 }
 
 /** Returns the form of a database or a bucket, if its keys leave no choice. */

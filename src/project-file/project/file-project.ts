@@ -76,6 +76,8 @@ interface FileContext {
   /** The keys of the services that have turned out not to be containers. */
   programs: Set<string>
   local: LocalRun | undefined
+  /** Set for a preview, a rehearsal and `p2p dev`. */
+  isDisposable: boolean
 }
 
 /** How `p2p dev` or a rehearsal departs from a deploy. */
@@ -125,6 +127,7 @@ export async function readFileProject(
     hostnames,
     programs: new Set<string>(),
     local,
+    isDisposable: Boolean(preview ?? local),
   }
   const problems = [...nameProblems(context), ...cycleProblems(file), ...taskProblems(file, resolved)]
   const members: ProjectFileService[] = []
@@ -230,10 +233,7 @@ function taskProblems(file: ResolvedFile, resolved: ReturnType<typeof resolveSer
   const servers = [...resolved].flatMap(([key, { database }]) => (canHoldTasks(database) ? key : []))
   if (file.tasks === undefined || servers.includes(file.tasks)) return []
 
-  const fix =
-    servers.length > 0
-      ? `use ${servers.join(' or ')}`
-      : 'add one, such as "db: { database: postgres:17, copies: auto }"'
+  const fix = servers.length > 0 ? `use ${servers.join(' or ')}` : 'add one, such as "db: { database: postgres:17 }"'
   const removal = file.removed.includes(file.tasks) ? ', or set "tasks: null" in the environment that removes it' : ''
   return [
     `${file.placeOf(['tasks'])}: tasks: ${file.tasks} is not a service with a PostgreSQL "database"; ${fix}${removal}`,

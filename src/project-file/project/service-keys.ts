@@ -165,7 +165,7 @@ const OWN_KEYS = {
    * requests stay within the cluster even if the bucket has a host.
    */
   s3: S3_KEY,
-  /** `3` keeps a [database](docs/reference/database-copies.md) or a bucket on three machines, so that it survives the loss of one. `auto` means 3 in production if the cluster can hold them, and otherwise 1. */
+  /** How many machines keep a [database](docs/reference/database-copies.md) or a bucket. The default, `auto`, means 3 in production if the cluster can hold them, and otherwise 1. With `1`, it is down while its machine is. With `3`, a deploy is refused if it cannot get them. */
   copies: COPIES_KEY,
   /** Settings of a database's server. */
   settings: SETTINGS_KEY,

@@ -1,7 +1,7 @@
 name: PROJECT
 undo: auto
 services:
-  db: { database: "postgres:17", copies: auto }
+  db: { database: "postgres:17" }
   web:
     image: adminer:6
     port: 8080

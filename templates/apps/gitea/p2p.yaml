@@ -1,7 +1,7 @@
 name: PROJECT
 undo: auto
 services:
-  db: { database: "postgres:17", copies: auto }
+  db: { database: "postgres:17" }
   web:
     image: docker.gitea.com/gitea:28
     port: 3000

@@ -1,7 +1,7 @@
 name: PROJECT
 undo: auto
 services:
-  db: { database: "postgres:17", copies: auto }
+  db: { database: "postgres:17" }
   web:
     image: redmine:7.0
     port: 3000

@@ -32,7 +32,7 @@ const skip = [
 const APP = {
   'p2p.yaml': `name: shop
 services:
-  db: { database: "postgres:15", healthy-for: 0s }
+  db: { database: "postgres:15", copies: 1, healthy-for: 0s }
   web:
     path: .
     build: true

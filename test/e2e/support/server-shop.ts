@@ -22,7 +22,7 @@ export const lacksServers = [
 const SHOP = {
   'p2p.yaml': `name: shop
 services:
-  db: { database: "postgres:15", healthy-for: 0s }
+  db: { database: "postgres:15", copies: 1, healthy-for: 0s }
   web: { path: ., command: node server.js, count: 2, hosts: [shop.example], healthy-for: 0s }
   app:
     path: .
@@ -77,7 +77,7 @@ export function shopOwner(laptop: Laptop) {
     recoveryKey: (): string => readFileSync(globSync(join(laptop.cwd, 'xdg/p2p/recovery-key-*')).join(), 'utf8').trim(),
     /** Deploys the shop, fills it and backs it up. @returns its contents */
     openShop: async (databaseCopies: 1 | 3 = 1): Promise<string> => {
-      const file = SHOP['p2p.yaml'].replace('"postgres:15"', `$&, copies: ${databaseCopies}`)
+      const file = SHOP['p2p.yaml'].replace('copies: 1', `copies: ${databaseCopies}`)
       await writeFolder(join(laptop.cwd, 'shop'), { ...SHOP, 'p2p.yaml': file })
       await run('deploy', 'shop')
       await run(...inApp(`touch "$UPLOADS/photo"; ${PSQL} 'CREATE TABLE orders AS SELECT 42'`))

@@ -34,7 +34,7 @@ function fileOf({ name, services }: GeneratedProject): string {
       ...(needsDatabase === 'depends-on' && { after: ['db'] }),
       env: { ...(hasVolume && { FILES: '{volume:uploads}' }), ...(needsDatabase === 'uses' && { DB: '{url:db}' }) },
     }
-    return [key, isDatabase ? { database: 'redis:7' } : app]
+    return [key, isDatabase ? { database: 'redis:7', copies: 1 } : app]
   })
   return stringify({
     name,

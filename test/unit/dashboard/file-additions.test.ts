@@ -53,7 +53,7 @@ test('an addition changes only what it names, and removes no character of the fi
     const edited = addHost(addDatabase(text, DATABASE), 'web', added, false)
     const expected = parse(text) as { services: { web: { env?: object; hosts?: string[] }; db?: object } }
     const { web } = expected.services
-    expected.services.db = { database: 'postgres:17', copies: 'auto' }
+    expected.services.db = { database: 'postgres:17' }
     web.env = { ...web.env, DATABASE_URL: '{url:db}' }
     web.hosts = [web.hosts ?? [], added].flat()
     assert.deepEqual(parse(edited), expected)

@@ -122,7 +122,7 @@ test('without bundles and copies, a database is still one, and no loss is called
   )
 })
 
-test('a database with "copies: auto" gets its copies without a deploy once a third machine has joined', async (t) => {
+test('a database gets its copies without a deploy once a third machine has joined', async (t) => {
   const shop = await CopiedShop.create(t, 2)
   const { cluster, leader } = shop
   const deploy = async (request: ProjectRequest): Promise<void> => {
@@ -131,7 +131,7 @@ test('a database with "copies: auto" gets its copies without a deploy once a thi
   }
   const withAuto = (request: ProjectRequest): ProjectRequest => ({
     ...request,
-    services: request.services.map((each) => ({ ...each, definition: JSON.stringify({ copies: 'auto' }) })),
+    services: request.services.map((each) => ({ ...each, definition: JSON.stringify({ database: 'postgres:17' }) })),
   })
   const database = () => leader.nodeCheck.dataSafety().find(({ name }) => name === 'shop-db') ?? assert.fail()
 

@@ -68,10 +68,7 @@ test("a preview never gets production's endpoint, and the file's own variables w
 test('p2p init connects an S3 client under its own variables, and adds a host only for links', async (t) => {
   const variables = ['S3_BUCKET', 'AWS_ACCESS_SECRET', 'AWS_ACCESS_KEY_ID']
   const { services, missingVariables } = await propose(t, nodeApp([SDK], variables))
-  assert.deepEqual(
-    [services['files'], services['web']?.s3, missingVariables],
-    [{ ...FILES, copies: 'auto' }, 'files', []],
-  )
+  assert.deepEqual([services['files'], services['web']?.s3, missingVariables], [FILES, 'files', []])
   assert.deepEqual(services['web']?.env, { S3_BUCKET: '{url:files.name}', AWS_ACCESS_SECRET: '{url:files.password}' })
 
   const withLinks = [

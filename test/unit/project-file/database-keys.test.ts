@@ -133,13 +133,12 @@ test('copies that would not protect the data are refused with their line', async
 })
 
 function withAutoCopies(more: object = {}, environment?: string) {
-  const { keys, database = assert.fail() } =
-    resolved({ db: { ...DB, copies: 'auto', ...more } }).get('db') ?? assert.fail()
+  const { keys, database = assert.fail() } = resolved({ db: { ...DB, ...more } }).get('db') ?? assert.fail()
   const context = { file: { services: { db: keys } }, flags: { environment }, names: new Map([['db', 'shop-db']]) }
   return { keys, database, autoCopies: autoCopiesOf(context, keys) }
 }
 
-test('"copies: auto" allows copies only in production, and without volumes or a fixed port', () => {
+test('a database gets copies without a key, but only in production, and without volumes or a fixed port', () => {
   const services = [{ service: 'shop-db', count: 3, memoryMb: 512, cpus: 0 }]
   for (const environment of [undefined, 'production'])
     assert.deepEqual(withAutoCopies({ memory: 512 }, environment).autoCopies, { services, obstacle: undefined })
@@ -147,9 +146,17 @@ test('"copies: auto" allows copies only in production, and without volumes or a 
   assert.match(withAutoCopies({}, 'staging').autoCopies?.obstacle ?? '', /not production/)
   assert.match(withAutoCopies({ volumes: ['data:/data'] }).autoCopies?.obstacle ?? '', /volumes/)
   assert.match(withAutoCopies({ ports: { sql: 5432 } }).autoCopies?.obstacle ?? '', /fixed port/)
+  assert.match(
+    withAutoCopies({ settings: { synchronous_commit: 'off' } }).autoCopies?.obstacle ?? '',
+    /synchronous_commit/,
+  )
+  assert.deepEqual(withAutoCopies({ copies: 'auto' }).autoCopies, withAutoCopies().autoCopies)
+  assert.match(withAutoCopies({ container: { network: { name: 'shop' } } }).autoCopies?.obstacle ?? '', /network/)
+  assert.equal(withAutoCopies({ copies: 1 }).autoCopies, undefined)
+  assert.equal(withAutoCopies({ database: 'mysql:8.4' }).autoCopies?.services[0]?.count, 1)
 })
 
-test('with a coordinator of an earlier release, "copies: auto" keeps the copies that are deployed', async () => {
+test('with a coordinator of an earlier release, a database keeps the copies that are deployed', async () => {
   const { autoCopies, ...file } = withAutoCopies()
   for (const copies of [undefined, 3]) {
     const call = async (route: string, request?: { body: { options: object } }) => {

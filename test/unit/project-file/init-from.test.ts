@@ -258,7 +258,7 @@ services:
     'fly.toml': '',
   })
   assert.deepEqual(services, {
-    db: { database: 'postgres:16', copies: 'auto' },
+    db: { database: 'postgres:16' },
     site: {
       ...APP,
       build: { command: 'python3 css.py', dockerfile: false },
@@ -579,7 +579,7 @@ test('recognises a database by the examples and defaults of its variables', asyn
       },
       { web: { env: { SPRING_PROFILES_ACTIVE: 'postgres,jpa' } } },
     ],
-    [nodeApp('process.env.DATABASE_URL', ['pg', 'sqlite3']), { db: { database: 'postgres:17', copies: 'auto' } }],
+    [nodeApp('process.env.DATABASE_URL', ['pg', 'sqlite3']), { db: { database: 'postgres:17' } }],
     [
       nodeApp('process.env.REDIS_CACHE_URL, process.env.REDIS_QUEUE_HOST', ['ioredis']),
       {},

@@ -11,7 +11,6 @@ import {
   type YAMLSeq,
 } from 'yaml'
 import type { ServiceEdit } from '../../../../src/pushes/contract/setup.ts'
-import { newDatabaseKeys } from '../../../../src/base/services/databases.ts'
 
 type Value = string | number | boolean | string[] | { [key: string]: Value }
 type Keys = Record<string, unknown>
@@ -44,7 +43,7 @@ export function addDatabase(text: string, { key, database, variable, clients }: 
     throw new Error(`The file already sets ${variable}. Choose another variable, or remove that line first.`)
   return clients.reduce(
     (edited, client) => add(edited, ['services', client, 'env', variable], `{url:${key}}`),
-    add(text, ['services', key], newDatabaseKeys(database)),
+    add(text, ['services', key], { database }),
   )
 }
 

@@ -39,7 +39,7 @@ export class Ledger {
   readonly database: string
   readonly isRedis: boolean
   /** The keys of the database in p2p.yaml. */
-  keys: object = {}
+  keys: object = { copies: 1 }
   otherServices: object = {}
   confirmed: Append[] = []
   readonly #machines: Machines

@@ -34,7 +34,7 @@ export class Uploads {
   host = 'files.example'
   readonly #machines: Machines
   readonly #otherServices: object
-  #keys: object = { bucket: 'private', hosts: ['files.example'], backup: false }
+  #keys: object = { bucket: 'private', copies: 1, hosts: ['files.example'], backup: false }
   #last = 0
 
   constructor(machines: Machines, otherServices: object = {}) {

@@ -61,6 +61,7 @@ function projectFile(options: ShopOptions, providerUrl: string): string {
   const env = { PROVIDER_URL: providerUrl }
   const db = {
     database: 'postgres:15',
+    copies: 1,
     container: false,
     backup: false,
     ...ROLLOUT,

@@ -79,7 +79,7 @@ export async function writeProject(cleanup: Cleanup, directory: string): Promise
   await writeFolder(join(directory, 'shop'), {
     'p2p.yaml': `name: shop
 services:
-  db: { database: "postgres:15", image: "${postgres}:15" }
+  db: { database: "postgres:15", copies: 1, image: "${postgres}:15" }
   web:
     path: web
     build: true

@@ -3,6 +3,7 @@ import { chmod, type FileHandle, lstat, open, readFile, realpath, rmdir, stat, s
 import { basename, dirname, join } from 'node:path'
 import { systemCode } from '../../base/system/system-errors.ts'
 import { type BytePath, bytePathOf, namesIn, pathIn, type WalkOptions } from './data-entries.ts'
+import { HOME_CACHES } from '../../base/services/home-files.ts'
 import { ARRIVING, INSIDE, isOfDisk, LOST_AND_FOUND, PACKED_VOLUMES } from './data-names.ts'
 
 /** Describes the disks that are mounted at or inside a data directory. */
@@ -87,12 +88,14 @@ export async function makeWritable(directory: Buffer, mode: number): Promise<boo
   return true
 }
 
-/** Returns what a walk must skip, because it belongs to a file system or to a move. */
+/** Returns what a walk must skip, because it belongs to a file system or to a move, or is a cache. */
 export async function skipsIn(root: string): Promise<NonNullable<WalkOptions['skips']>> {
   const { isAttached, mounts } = await disksOf(root)
   const found = new Set(mounts.map((mount) => `${mount}/${LOST_AND_FOUND}`))
-  return (path) =>
-    (isAttached && isOfDisk(path)) || found.has(path) || path === PACKED_VOLUMES ? 'system directory' : undefined
+  return (path) => {
+    if (HOME_CACHES.includes(path)) return 'cache'
+    return (isAttached && isOfDisk(path)) || found.has(path) || path === PACKED_VOLUMES ? 'system directory' : undefined
+  }
 }
 
 export async function freeBytesOf(directory: string): Promise<number> {

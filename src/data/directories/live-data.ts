@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { mkdir } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { messageOf } from '../../base/errors.ts'
+import { HOME_CACHES } from '../../base/services/home-files.ts'
 import type { EngineFiles } from '../../runtime/index.ts'
 import { aheadArchive, aheadItems, isCopiedAhead, type MoveItem } from './copy-ahead.ts'
 import { disksOf, openTemporaryFile, removeData, skipsIn, temporaryPathIn } from './data-disks.ts'
@@ -178,11 +179,12 @@ export class LiveData {
   }
 }
 
-/** Lists what belongs to the file system or to this node, rather than to the service. */
+/** Lists what belongs to the file system or to this node, rather than to the service, and the caches of its home. */
 async function skippedIn(root: string, skipsLeftOvers: boolean): Promise<BytePath[]> {
   const [skips, { mounts }, names] = await Promise.all([skipsIn(root), disksOf(root), namesIn(root)])
   return [
     ...names.filter((name) => skips(name) !== undefined || (skipsLeftOvers && isLeftOver(name))),
     ...mounts.map((mount) => `${mount}/${LOST_AND_FOUND}`),
+    ...HOME_CACHES,
   ]
 }

@@ -13,29 +13,36 @@ const CHECK_MS = 60_000
 /** A program that has just created a folder is about to fill it. */
 const SETTLE_MS = 500
 
-/** Notices when a program keeps more than caches in its home, which is neither moved nor backed up. */
+const WATCHERS_MAX = 16
+
+/** Notices when a program keeps more than caches in its home, and then has that home moved into the data directory. */
 export class HomeFolder {
   readonly #clock: Clock
   readonly #path: string
   readonly #onChange: (entry: string | undefined) => void
-  #watcher: FSWatcher | undefined
+  readonly #keep: () => Promise<boolean>
+  readonly #watchers: FSWatcher[] = []
   #timer: Timer | undefined
   #isFollowed = false
   #isClosed = false
   #isSettling = false
-  /** The first entry of the home that holds such a file. */
+  /** The first entry that holds such a file, if the home could not be moved. It is then neither moved with the service nor backed up. */
   keptEntry: string | undefined
 
-  constructor(clock: Clock, path: string, onChange: (entry: string | undefined) => void) {
+  /** @param keep moves the home into the data directory, and resolves to whether it is there */
+  constructor(clock: Clock, path: string, keep: () => Promise<boolean>, onChange: (entry: string | undefined) => void) {
     this.#clock = clock
     this.#path = path
+    this.#keep = keep
     this.#onChange = onChange
   }
 
   /** Starts or stops checking, depending on whether the service uses this home. Call it after every change, until the home exists. */
   follow({ manifest, env, generation }: ServiceSpec): void {
     this.#isFollowed = !this.#isClosed && generation !== undefined && keepsOwnHome(manifest, env)
-    if (this.#isFollowed) return void (this.#watcher ?? this.#settle())
+    // The cluster writes the data directory of such a server, and its home has nothing of value.
+    if (manifest.managedDatabase ?? manifest.managedBucket) this.#isFollowed = false
+    if (this.#isFollowed) return void (this.#watchers[0] ?? this.#settle())
     this.keptEntry = undefined
     this.#stop()
   }
@@ -55,8 +62,11 @@ export class HomeFolder {
   #stop(): void {
     this.#isSettling = false
     this.#timer?.cancel()
-    this.#watcher?.close()
-    this.#watcher = undefined
+    this.#unwatch()
+  }
+
+  #unwatch(): void {
+    for (const watcher of this.#watchers.splice(0)) watcher.close()
   }
 
   #settle(): void {
@@ -68,7 +78,9 @@ export class HomeFolder {
   /** Never rejects: the home may be unreadable or changing, and the next check tries again. */
   async #check(): Promise<void> {
     this.#isSettling = false
-    const found = await this.#find().catch(() => this.keptEntry)
+    const entry = await this.#find().catch(() => this.keptEntry)
+    const found = entry !== undefined && this.#isFollowed && (await this.#keep()) ? undefined : entry
+    if (entry !== found || !this.#isFollowed) this.#unwatch()
     if (!this.#isFollowed) return
     if (!this.#isSettling) this.#checkAfter(CHECK_MS)
     if (found === this.keptEntry) return
@@ -82,9 +94,11 @@ export class HomeFolder {
   }
 
   async #find(): Promise<string | undefined> {
-    this.#watcher ??= this.#watch()
+    this.#unwatch()
     let left = ENTRIES_MAX
     const firstIn = async (directory: string): Promise<string | undefined> => {
+      // A file may appear in a folder that is still empty.
+      if (this.#watchers.length < WATCHERS_MAX) this.#watch(directory)
       for await (const entry of await opendir(directory)) {
         if (--left < 0) return undefined
         if (DISPOSABLE.test(entry.name)) continue
@@ -97,13 +111,12 @@ export class HomeFolder {
     return firstIn(this.#path)
   }
 
-  #watch(): FSWatcher | undefined {
+  #watch(directory: string): void {
     const onEvent = (): void => void (this.keptEntry ?? this.#settle())
     try {
-      return watch(this.#path, { persistent: false }, onEvent).on('error', () => {})
+      this.#watchers.push(watch(directory, { persistent: false }, onEvent).on('error', () => {}))
     } catch {
       // The home does not exist yet, or the system's limit on file watchers has been reached.
-      return undefined
     }
   }
 }

@@ -20,6 +20,8 @@ import type { Caller, ServiceContract } from '../../service/definition/descripto
 import type { MethodDispatcher } from '../../service/calls/dispatch/method-dispatcher.ts'
 import type { MethodCallers } from '../../service/calls/dispatch/caller-tracker.ts'
 import type { BuildProcess, HostCommand, ServiceHost, ServiceSpec, ServiceState } from '../service-spec.ts'
+import { keepHome } from '../processes/program-home.ts'
+import { systemTools } from '../processes/system-tools.ts'
 import { dataDirectoryOf, homeDirectoryOf } from '../processes/service-directories.ts'
 import { outlivesNode, survivorsOf } from '../shim/run-record.ts'
 import { checkSpec } from './check-spec.ts'
@@ -497,11 +499,16 @@ export class NodeServiceHost implements ServiceHost {
           outside && new DataFolder(files, dataDirectoryOf(outside.stateDirectory, spec.name), onChange),
         homeFolder: (onChange) =>
           outside &&
-          new HomeFolder(clock, homeDirectoryOf(outside.stateDirectory, spec.name), (entry) => {
-            if (entry !== undefined)
-              this.#needs.log.child(`Service.${spec.name}`).warning(homeFilesText(spec.name, entry))
-            onChange()
-          }),
+          new HomeFolder(
+            clock,
+            homeDirectoryOf(outside.stateDirectory, spec.name),
+            async () => keepHome(outside.stateDirectory, spec.name, (await systemTools()).bwrap !== undefined),
+            (entry) => {
+              if (entry !== undefined)
+                this.#needs.log.child(`Service.${spec.name}`).warning(homeFilesText(spec.name, entry))
+              onChange()
+            },
+          ),
         claim: (claiming, desired) => this.#claim(claiming, desired),
         onChange: () => this.#changed(),
       },

@@ -1,13 +1,14 @@
-import { existsSync, globSync } from 'node:fs'
-import { lstat, mkdir, readdir, readFile, realpath, rename, rm, symlink, writeFile } from 'node:fs/promises'
+import { randomUUID } from 'node:crypto'
+import { existsSync, globSync, renameSync, type Stats, symlinkSync } from 'node:fs'
+import { lstat, mkdir, readdir, readFile, readlink, realpath, rename, rm, symlink, writeFile } from 'node:fs/promises'
 import { homedir } from 'node:os'
-import { delimiter, dirname, join, relative } from 'node:path'
+import { delimiter, dirname, join, relative, resolve } from 'node:path'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import { isWithin } from '../../base/system/is-within.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 import type { ProgramUser } from './program-user.ts'
-import { homeDirectoryOf, servicesStateOf, sharedHomeFileOf } from './service-directories.ts'
+import { homeDirectoryOf, keptHomeOf, servicesStateOf, sharedHomeFileOf } from './service-directories.ts'
 
 /** Where installers put a user's own tools and packages, by the variable that leads there from another home. */
 const TOOL_DIRECTORIES = {
@@ -17,6 +18,8 @@ const TOOL_DIRECTORIES = {
   RUSTUP_HOME: '.rustup',
   VOLTA_HOME: '.volta',
 }
+/** PostgreSQL, MySQL, MariaDB and MongoDB have one of these at the top of their directory. */
+const SERVER_FILES = ['PG_VERSION', 'ibdata1', 'aria_log_control', 'WiredTiger']
 const USER_GEMS = '{.gem,.local/share/gem}/ruby/*'
 
 /**
@@ -59,13 +62,52 @@ export async function keepsUserHome(
   return earlier.split('\n').includes(name)
 }
 
-/** Creates a service's home unless it exists. @returns its real path */
+/** Whether a service's home is in its data directory. */
+export async function hasKeptHome(stateDirectory: string, service: string): Promise<boolean> {
+  return (await factsOf(keptHomeOf(stateDirectory, service))) !== undefined
+}
+
+/** Creates a service's home outside its data directory, unless it exists. @returns its real path */
 export async function openHome(stateDirectory: string, service: string): Promise<string> {
   const path = homeDirectoryOf(stateDirectory, service)
-  // The link of {@link turnHomeIntoVolume} outlives a volume that has moved to another node.
-  if (!existsSync(path) && (await lstat(path).catch(() => undefined))?.isSymbolicLink()) await rm(path, { force: true })
+  await removeStaleLink(path, keptHomeOf(stateDirectory, service))
   await mkdir(path, { recursive: true, mode: 0o700 })
   return realpath(path)
+}
+
+/** The links of {@link keepHome} and {@link turnHomeIntoVolume} outlive data that has moved to another node. */
+async function removeStaleLink(path: string, kept: string): Promise<void> {
+  const target = await readlink(path).catch(() => undefined)
+  if (target === undefined) return
+  if (resolve(dirname(path), target) === kept || !existsSync(path)) await rm(path, { force: true })
+}
+
+/**
+ * Makes a home part of its service's data directory, so that it is moved and backed up with that. The program may be running.
+ * @returns false if that is impossible, for example because the data directory is on another disk
+ */
+export async function keepHome(stateDirectory: string, service: string, hasSandbox: boolean): Promise<boolean> {
+  const path = homeDirectoryOf(stateDirectory, service)
+  const kept = keptHomeOf(stateDirectory, service)
+  // What is left outside is then from an earlier stay on this node.
+  if (await hasKeptHome(stateDirectory, service)) return true
+
+  try {
+    // A link leads to a volume. A database server would take the folder for one of its own, and no dump would have it.
+    if (!(await lstat(path)).isDirectory() || (await holdsDatabaseServer(dirname(kept)))) return false
+
+    // A sandbox has mounted the folder itself. Any other program knows only the path, which must not be missing for long.
+    renameSync(path, kept)
+    if (!hasSandbox) symlinkSync(relative(dirname(path), kept), path, 'junction')
+    return true
+  } catch {
+    return false
+  }
+}
+
+async function holdsDatabaseServer(directory: string): Promise<boolean> {
+  const names = await readdir(directory)
+  return names.some((name) => SERVER_FILES.includes(name))
 }
 
 /**
@@ -74,9 +116,10 @@ export async function openHome(stateDirectory: string, service: string): Promise
  */
 export async function turnHomeIntoVolume(stateDirectory: string, service: string, volume: string): Promise<void> {
   const path = homeDirectoryOf(stateDirectory, service)
-  const found = await lstat(path).catch(() => undefined)
-  if (!found?.isDirectory()) return void (await mkdir(volume, { recursive: true, mode: 0o700 }))
   try {
+    await releaseKeptHome(stateDirectory, service)
+    if (!(await factsOf(path))?.isDirectory()) return void (await mkdir(volume, { recursive: true, mode: 0o700 }))
+
     await rename(path, volume)
     await symlink(relative(dirname(path), volume), path, 'junction')
   } catch (error) {
@@ -85,6 +128,25 @@ export async function turnHomeIntoVolume(stateDirectory: string, service: string
     const message = `Cannot move the home folder into its volume (${messageOf(error)}). Stop the service, and move ${path} to ${volume}`
     throw new RpcError('P2P_SERVICE_LOAD_FAILED', message)
   }
+}
+
+/** Undoes {@link keepHome}. */
+async function releaseKeptHome(stateDirectory: string, service: string): Promise<void> {
+  if (!(await hasKeptHome(stateDirectory, service))) return
+
+  const path = homeDirectoryOf(stateDirectory, service)
+  const kept = keptHomeOf(stateDirectory, service)
+  await removeStaleLink(path, kept)
+  if (await factsOf(path)) await rename(path, `${path}-earlier-${randomUUID()}`)
+
+  // Only outside the data directory can the program no longer swap it for a link.
+  const released = `${path}-released`
+  await rename(kept, released)
+  await ((await lstat(released)).isDirectory() ? rename(released, path) : rm(released))
+}
+
+function factsOf(path: string): Promise<Stats | undefined> {
+  return lstat(path).catch(() => undefined)
 }
 
 /** Returns the variables that give a program its own home, in which it still finds the tools that are installed in its user's home. */

@@ -13,10 +13,10 @@ import {
   runningOverlay,
   writtenDirectoryOf,
 } from './folder-overlay.ts'
-import { keepsUserHome, openHome, turnHomeIntoVolume } from './program-home.ts'
+import { hasKeptHome, keepsUserHome, openHome, turnHomeIntoVolume } from './program-home.ts'
 import { chownTree, type ProgramUser } from './program-user.ts'
 import { type Bind, type Overlay, TEMPORARY_DIRECTORIES } from './sandbox-view.ts'
-import { dataDirectoryOf, scratchDirectoryOf } from './service-directories.ts'
+import { dataDirectoryOf, keptHomeOf, scratchDirectoryOf } from './service-directories.ts'
 import { StablePaths } from './stable-paths.ts'
 import type { SystemTools } from './system-tools.ts'
 import { copyFolder, ensureVolumeFolder, programVolumes, seedVolume, volumePathOf } from './volume-folders.ts'
@@ -25,7 +25,7 @@ import { copyFolder, ensureVolumeFolder, programVolumes, seedVolume, volumePathO
 export interface ProgramLayout {
   /** The paths as the program sees them. `home` is absent if the program uses its Unix user's home directory. */
   shown: { data: string; volumes: Record<string, string>; home: string | undefined }
-  /** The real paths of its volumes and home. */
+  /** The real paths of its volumes, and of its home if that is outside the data directory. */
   kept: string[]
   /** The real paths of its scratch folders. */
   scratch: string[]
@@ -89,7 +89,8 @@ export async function openLayout(request: LayoutRequest): Promise<ProgramLayout>
     )
   const volumes = await programVolumes(stateDirectory, spec)
   const hasOwnHome = homeVolume === undefined && !(await keepsUserHome(stateDirectory, spec, { user, hasSandbox }))
-  const home = hasOwnHome ? await openHome(stateDirectory, spec.name) : homeVolume && volumes[homeVolume]
+  const isHomeKept = hasOwnHome && (await hasKeptHome(stateDirectory, spec.name))
+  const home = hasOwnHome && !isHomeKept ? await openHome(stateDirectory, spec.name) : homeVolume && volumes[homeVolume]
   // Without mounts, the program's folder is writable anyway.
   const isNested = (path: string): boolean => [...scratch, ...Object.keys(inside)].some((each) => isInside(path, each))
   const scratchPaths = canMount ? [...new Set(scratch)].filter((path) => !isNested(path)) : []
@@ -97,7 +98,7 @@ export async function openLayout(request: LayoutRequest): Promise<ProgramLayout>
   const shown = {
     data: stable.data(dataDirectoryOf(stateDirectory, spec.name)),
     volumes: stable.volumes(volumes),
-    home: home && stable.home(home),
+    home: isHomeKept ? stable.keptHome(keptHomeOf(stateDirectory, spec.name)) : home && stable.home(home),
   }
   const mounted = Object.entries(inside).map(([path, name]) => ({
     source: volumes[name] as string,

@@ -17,6 +17,8 @@ export const TEMPORARY_DIRECTORIES = ['/tmp', '/var/tmp'] as const
 export interface Bind {
   source: string
   target: string
+  /** Set if the target is a symbolic link to the source, which is then a path in the sandbox. */
+  isLink?: true
 }
 
 /** How a process gets its writable folder. */
@@ -171,7 +173,8 @@ export function sandboxView(
     ...as('devices', ['/dev']),
     ...as('processes', seesProcesses ? [] : ['/proc']),
   ])
-  for (const { source, target } of confinement.binds ?? []) mounts.push({ path: target, kind: 'write', source })
+  const { binds = [] } = confinement
+  for (const { source, target, isLink } of binds) if (!isLink) mounts.push({ path: target, kind: 'write', source })
   const named = [
     ...system.shown,
     ...system.links,
@@ -181,7 +184,9 @@ export function sandboxView(
     ...permissions.read,
     ...permissions.write,
   ]
-  return viewWithLinks(mounts, named)
+  const links = new Map(viewWithLinks(mounts, named).links)
+  for (const { source, target, isLink } of binds) if (isLink) links.set(target, source)
+  return { mounts, links }
 }
 
 /** @param named the paths by which programs know what the mounts show */

@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { KEPT_HOME } from '../../base/services/home-files.ts'
 
 /** Directory for the data of all services of a node. */
 export function servicesStateOf(stateDirectory: string): string {
@@ -13,9 +14,14 @@ export function dataDirectoryOf(stateDirectory: string, service: string): string
   return join(servicesStateOf(stateDirectory), service, 'data')
 }
 
-/** Home folder of a program. It is kept like the data directory, but stays on its node. */
+/** Home folder of a program, as long as it holds only caches. It survives deploys, but stays on its node. */
 export function homeDirectoryOf(stateDirectory: string, service: string): string {
   return join(servicesStateOf(stateDirectory), service, 'home')
+}
+
+/** Home folder of a program that keeps files there. The program can replace this path with a link, so never mount or follow it. */
+export function keptHomeOf(stateDirectory: string, service: string): string {
+  return join(dataDirectoryOf(stateDirectory, service), KEPT_HOME)
 }
 
 /** Directory for the packages that the node installs for a Python service. */

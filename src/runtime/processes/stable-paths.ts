@@ -1,3 +1,4 @@
+import { KEPT_HOME } from '../../base/services/home-files.ts'
 import { isWithin } from '../../base/system/is-within.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 import { followLinks } from './granted-path.ts'
@@ -30,6 +31,14 @@ export class StablePaths {
 
   home(real: string): string {
     return this.#show(real, 'home')
+  }
+
+  /** The program controls what is at that path, so the sandbox gets a link instead of a mount. */
+  keptHome(real: string): string {
+    if (!this.#isAvailable) return real
+    const target = `${ROOT}/home`
+    this.binds.push({ source: `${ROOT}/data/${KEPT_HOME}`, target, isLink: true })
+    return target
   }
 
   volumes(real: Readonly<Record<string, string>>): Record<string, string> {

@@ -115,3 +115,21 @@ test('a fingerprint changes with every kind of write, but not with a backup', as
   for await (const _ of live.archive(NAME, assert.fail)) continue
   assert.equal((await live.survey(NAME, 100)).fingerprint, [...seen].at(-1))
 })
+
+test('the caches of a home are neither measured nor archived', async (t) => {
+  const root = join(temporaryDirectory(t), 'data')
+  for (const path of ['.p2p-home/.cache', '.p2p-home/.flows']) mkdirSync(join(root, path), { recursive: true })
+  writeFileSync(join(root, '.p2p-home/.cache/model'), Buffer.alloc(2 ** 20, 1))
+  writeFileSync(join(root, '.p2p-home/.flows/db.json'), '[]')
+  const data = createServiceData({ files: systemFiles }, { directoryOf: () => root })
+
+  assert.equal((await data.measure(NAME)).sizeBytes, 2)
+  for (const archive of [
+    data.archive(NAME, (note) => assert.match(note, /^Not copied: cache/)),
+    data.live.archive(NAME, assert.fail),
+  ]) {
+    let text = ''
+    for await (const chunk of archive) text += Buffer.from(chunk).toString('latin1')
+    assert.deepEqual([text.includes('.flows/db.json'), text.includes('.cache')], [true, false])
+  }
+})

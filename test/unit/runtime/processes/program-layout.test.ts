@@ -6,7 +6,7 @@ import { type TestContext, test } from 'node:test'
 import { systemClock } from '../../../../src/platform/index.ts'
 import type { ServiceSpec } from '../../../../src/runtime/service-spec.ts'
 import { HomeFolder } from '../../../../src/runtime/host/home-folder.ts'
-import { recordSharedHomes } from '../../../../src/runtime/processes/program-home.ts'
+import { keepHome, recordSharedHomes } from '../../../../src/runtime/processes/program-home.ts'
 import { type LayoutRequest, openLayout } from '../../../../src/runtime/processes/program-layout.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { writeFolder } from '../../bundles/archive/support.ts'
@@ -101,11 +101,50 @@ test('a home that becomes a volume keeps its files, also for a rollback', { skip
   assert.deepEqual([readFileSync(join(volume, 'work'), 'utf8'), await homeOf({})], ['saved', volume])
 })
 
-test('files in a home are reported, but caches are not', async (t) => {
+test('a kept home is in the data directory, also at its earlier path, and can still become a volume', {
+  skip,
+}, async (t) => {
+  const { stateDirectory, open } = await node(t)
+  const data = join(stateDirectory, 'services/web/data')
+  const homeOf = async (manifest: object) =>
+    (await open(manifest, { tools: BARE }, 'exec' in manifest ? {} : { volumes: {} })).shown.home ?? ''
+  const first = await homeOf({})
+  mkdirSync(data)
+  writeFileSync(join(first, 'work'), 'saved')
+
+  assert.equal(await keepHome(stateDirectory, 'web', false), true)
+  assert.deepEqual([readFileSync(join(first, 'work'), 'utf8'), await homeOf({})], ['saved', join(data, '.p2p-home')])
+
+  const volume = await homeOf({ exec: { volumes: { '~': 'files' } } })
+  assert.deepEqual([readFileSync(join(volume, 'work'), 'utf8'), readdirSync(data)], ['saved', []])
+})
+
+test('a link in place of a kept home is never mounted', { skip }, async (t) => {
+  const { stateDirectory, folder, open } = await node(t)
+  const data = join(stateDirectory, 'services/web/data')
+  mkdirSync(data, { recursive: true })
+  symlinkSync(folder, join(data, '.p2p-home'))
+
+  const { binds, kept } = await open({}, {}, { volumes: {} })
+  assert.deepEqual(kept, [])
+  assert.deepEqual(binds.at(-1), { source: '/service/data/.p2p-home', target: '/service/home', isLink: true })
+
+  const volume = (await open({ exec: { volumes: { '~': 'files' } } }, { tools: BARE })).shown.home ?? ''
+  assert.deepEqual(readdirSync(volume), [])
+})
+
+test('a home stays out of the directory of a database server', { skip }, async (t) => {
+  const { stateDirectory, open } = await node(t)
+  await open({})
+  await writeFolder(join(stateDirectory, 'services/web/data'), { ibdata1: 'rows' })
+  assert.equal(await keepHome(stateDirectory, 'web', true), false)
+})
+
+test('files in a home that cannot be kept are reported, but caches are not', async (t) => {
   const path = temporaryDirectory(t)
   await writeFolder(path, { '.cache/a': 'a', '.npm/_logs/a': 'a', '.local/share/a.log': 'a', '~flows/all': 'a' })
   const found = Promise.withResolvers<string | undefined>()
-  const home = new HomeFolder(systemClock, path, found.resolve)
+  const home = new HomeFolder(systemClock, path, async () => false, found.resolve)
   t.after(() => home.close())
   const spec = { generation: 1, manifest: { exec: {} } } as ServiceSpec
   home.follow(spec)

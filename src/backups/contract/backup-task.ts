@@ -178,7 +178,14 @@ const TASK_RESULT = z.object({
   /** The time of each chain's last stored change. */
   log_ends: z.record(LOG_CHAIN, TIME).optional(),
   /** See `LiveData.survey`. */
-  survey: z.object({ entries: z.number(), bytes: z.number(), fingerprint: z.string().max(64) }).optional(),
+  survey: z
+    .object({
+      entries: z.number(),
+      bytes: z.number(),
+      fingerprint: z.string().max(64),
+      database: z.string().max(64).optional(),
+    })
+    .optional(),
   /** Changes whenever the node's copy of a bucket does. */
   write_mark: z.string().max(64).optional(),
   check_ms: z.number().optional(),

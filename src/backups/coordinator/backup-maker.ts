@@ -19,14 +19,14 @@ import {
 } from '../contract/backup-task.ts'
 import { engineOfFormat, physicalBackupsOf } from '../../databases/engines/engines.ts'
 import type { BackupWork } from './backup-work.ts'
-import { type BackupRecord, type LogRecord, withFailedAttempt } from './backup-records.ts'
+import { type BackupRecord, type ConfiguredRecord, type LogRecord, withFailedAttempt } from './backup-records.ts'
 import { formatOf } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { hasChains, isContinuous, logRepository } from './log-periods.ts'
 import { databaseFolderOf, databaseFolderText } from './left-out.ts'
 import { configureBackups, type ConfigureRequest } from './configure-backups.ts'
 import type { BackupMakerNeeds } from './backup-maker-needs.ts'
-import { surveyBucket, surveyFiles, wantsInterimBackups } from './interim-policy.ts'
+import { databaseToStop, interimObstacle, surveyBucket, surveyFiles, wantsInterimBackups } from './interim-policy.ts'
 import { INTERIM_KEPT, pruneChains, pruneInterimBackups } from './prune-interim-backups.ts'
 import { neededLinks, nextParent } from '../plan/object-chains.ts'
 import { canCopy } from './backup-method.ts'
@@ -41,8 +41,8 @@ import {
 } from './repositories.ts'
 
 const CHAIN_BYTES = 4
-
-export type ConfiguredRecord = BackupRecord & { settings: BackupSettings }
+/** A database may come after many uploads. Listing files costs little beside reading them. */
+const SURVEYED_ENTRIES_MAX = 2_000_000
 
 export interface BackupRun {
   isScheduled: boolean
@@ -248,8 +248,8 @@ export class BackupMaker {
     if (hasLog) await this.#needs.continuousBackups().prepare(directory, nodeId, operation)
 
     // A file that changes during the backup must cause another one, so the fingerprint is taken first.
-    const fingerprint = await this.#fingerprintOf(directory, operation)
-    const result = await this.#runBackupTask(attempt, hasLog, operation)
+    const { fingerprint, isLive } = await this.#inspect(attempt, operation)
+    const result = await this.#runBackupTask(attempt, { hasLog, isLive }, operation)
     const { backup, unreadable, warning, notes = [] } = result
     if (!backup) return this.#skipEmpty(name, operation)
 
@@ -281,19 +281,47 @@ export class BackupMaker {
     return storedText(name, backup)
   }
 
-  /** @returns undefined if the directory gets no interim backups, or its node cannot tell */
-  async #fingerprintOf(directory: DataDirectory, operation: BackupWork): Promise<string | undefined> {
-    const { tasks } = this.#needs
-    if (!wantsInterimBackups(this.#record(directory.name), directory)) return undefined
-    if (directory.deployment.bucket)
-      return surveyBucket(tasks, directory, this.#needs.servingNodes(directory), operation)
+  /**
+   * Looks at the data just before a backup.
+   * @returns its fingerprint if it gets interim backups, and whether its services may keep running
+   */
+  async #inspect(
+    { directory, settings, format }: BackupAttempt,
+    operation: BackupWork,
+  ): Promise<{ fingerprint?: string | undefined; isLive: boolean }> {
+    const { tasks, records } = this.#needs
+    const { name } = directory
+    const isLive = settings.live === true
+    const wantsInterim = wantsInterimBackups(this.#record(name), directory)
+    if (directory.deployment.bucket && wantsInterim)
+      return {
+        fingerprint: await surveyBucket(tasks, directory, this.#needs.servingNodes(directory), operation),
+        isLive,
+      }
+    if (format !== 'files' || !isLive) return { isLive }
 
-    const survey = await surveyFiles(tasks, directory, operation).catch(() => {})
-    return survey?.fingerprint
+    const survey = await surveyFiles(tasks, directory, operation, SURVEYED_ENTRIES_MAX).catch((error: unknown) => {
+      operation.signal.throwIfAborted()
+      operation.status.notes.push(`Warning: it is unknown whether ${name} holds a database. ${messageOf(error)}`)
+      return undefined
+    })
+    const fingerprint = wantsInterim ? survey?.fingerprint : undefined
+    const database = databaseToStop(survey, this.#record(name))
+    if (database === undefined) return { fingerprint, isLive }
+
+    operation.status.notes.push(
+      `${name} holds files of ${database}, so its services stop briefly for a consistent copy`,
+    )
+    if (wantsInterim) await records.updateInterim(name, { obstacle: interimObstacle(survey, this.#record(name)) })
+    return { fingerprint, isLive: false }
   }
 
-  /** @param hasLog whether the server must keep its write-ahead log from this backup on */
-  #runBackupTask(attempt: BackupAttempt, hasLog: boolean, operation: BackupWork): Promise<TaskResult> {
+  /** `hasLog` says whether the server must keep its write-ahead log from this backup on */
+  #runBackupTask(
+    attempt: BackupAttempt,
+    { hasLog, isLive }: { hasLog: boolean; isLive: boolean },
+    operation: BackupWork,
+  ): Promise<TaskResult> {
     const { clock, random, tasks } = this.#needs
     const { directory, settings, repository, format, point, nodeId } = attempt
     const { name } = directory
@@ -304,7 +332,7 @@ export class BackupMaker {
       service,
       format,
       dump: settings.dump,
-      is_live: settings.live === true,
+      is_live: isLive,
     }
     if (tasks.supports(nodeId, 'stagedRestore')) details.restore_point = point
     if (format === 'objects' && attempt.isInterim && tasks.supports(nodeId, 'bucketHistory')) {

@@ -94,6 +94,8 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   replacedMs?: number[]
 }
 
+export type ConfiguredRecord = BackupRecord & { settings: BackupSettings }
+
 /** The state of the backups between the scheduled ones. */
 interface InterimRecord {
   /** The backups of a volume that the next scheduled one replaces, newest first. */

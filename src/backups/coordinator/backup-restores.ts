@@ -1,7 +1,7 @@
 import { cutReason } from '../../base/text/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import { isoTime } from '../../base/time.ts'
-import type { ConfiguredRecord } from './backup-maker.ts'
+import type { ConfiguredRecord } from './backup-records.ts'
 import type { BackupMakerNeeds } from './backup-maker-needs.ts'
 import type { BackupRecord } from './backup-records.ts'
 import type { BackupSettings, ServiceBackup } from '../contract/service-backups.ts'

@@ -122,8 +122,9 @@ export class InterimBackups {
     const work = newBackupWork('backup', '', signal)
     const survey = await surveyFiles(tasks, facts.directory(name), work).catch(() => void signal.throwIfAborted())
 
-    const { settings, interim } = facts.configured(name)
-    const obstacle = interimObstacle(survey, settings)
+    const record = facts.configured(name)
+    const { interim } = record
+    const obstacle = interimObstacle(survey, record)
     if (obstacle !== interim?.obstacle) await records.updateInterim(name, { obstacle })
 
     const hasChanged = survey !== undefined && survey.entries > 0 && survey.fingerprint !== interim?.fingerprint

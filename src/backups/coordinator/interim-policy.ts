@@ -5,7 +5,8 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import type { TaskResult } from '../contract/backup-task.ts'
 import { type BackupSettings, destinationOf } from '../contract/service-backups.ts'
-import type { BackupRecord } from './backup-records.ts'
+import { chosenOf } from '../plan/backup-settings.ts'
+import type { BackupRecord, ConfiguredRecord } from './backup-records.ts'
 import type { BackupTasks } from './backup-tasks.ts'
 import type { BackupWork } from './backup-work.ts'
 
@@ -61,18 +62,26 @@ export async function surveyFiles(
   tasks: BackupTasks,
   { name, writer }: DataDirectory,
   work: BackupWork,
+  entriesMax = ENTRIES_MAX,
 ): Promise<TaskResult['survey']> {
   if (writer === undefined || !tasks.supports(writer, 'interimBackups')) return undefined
-  const { survey } = await tasks.run(writer, { action: 'survey', directory: name, entries_max: ENTRIES_MAX }, work)
+  const { survey } = await tasks.run(writer, { action: 'survey', directory: name, entries_max: entriesMax }, work)
   return survey
 }
 
+/** Returns the database whose files a live backup would copy inconsistently, unless the user has asked for one by name. */
+export function databaseToStop(survey: TaskResult['survey'], record: BackupRecord): string | undefined {
+  return chosenOf(record).live ? undefined : survey?.database
+}
+
 /** Says why frequent backups would not be cheap, if so. */
-export function interimObstacle(survey: TaskResult['survey'], settings: BackupSettings): string | undefined {
+export function interimObstacle(survey: TaskResult['survey'], record: ConfiguredRecord): string | undefined {
   if (!survey) return 'its node could not list its files, or runs an earlier release'
+  const database = databaseToStop(survey, record)
+  if (database !== undefined) return `it holds files of ${database}, for which its services stop during each backup`
   if (survey.entries > ENTRIES_MAX) return `it has more than ${ENTRIES_MAX} files`
 
-  const bytesMax = bytesMaxAt(settings)
+  const bytesMax = bytesMaxAt(record.settings)
   return survey.bytes > bytesMax ? `it holds more than ${formatBytes(bytesMax)}` : undefined
 }
 

@@ -48,7 +48,7 @@ export function adviceFor(name: string, format: BackupFormat, record: BackupReco
 
 /** Says what the default backup of a volume cannot promise. */
 export function liveBackupText(name: string): string {
-  return `${name} is copied while its services run, so files that change meanwhile may be inconsistent. That suits uploads and SQLite, but no other database. To stop the services for the backup, run: p2p backups set ${name} --no-live`
+  return `${name} is copied while its services run, so files that change meanwhile may be inconsistent. That suits uploads and SQLite. The services stop for the backup if it finds another database that it recognises. To stop them for every backup, run: p2p backups set ${name} --no-live`
 }
 
 export function fallbackText(name: string, { kind, reason }: NonNullable<BackupRecord['method']>): string {

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { mkdir } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { messageOf } from '../../base/errors.ts'
+import { databaseOfFile } from '../../base/services/database-files.ts'
 import { HOME_CACHES } from '../../base/services/home-files.ts'
 import type { EngineFiles } from '../../runtime/index.ts'
 import { aheadArchive, aheadItems, isCopiedAhead, type MoveItem } from './copy-ahead.ts'
@@ -86,17 +87,18 @@ export class LiveData {
       yield { entry: { ...entry, path: entry.path.slice(path.length + 1) }, content }
   }
 
-  /** Counts the files and links, up to one more than `entriesMax`. The fingerprint changes if one is written, renamed or deleted. */
+  /** Counts the files and links, up to one more than `entriesMax`. The fingerprint changes if one is written, renamed or deleted. `database` names one whose files must not be copied while it runs. */
   async survey(
     directoryName: string,
     entriesMax: number,
-  ): Promise<{ entries: number; bytes: number; fingerprint: string }> {
+  ): Promise<{ entries: number; bytes: number; fingerprint: string; database?: string }> {
     const root = this.#needs.directoryOf(directoryName)
     const engine = await this.#engineFor(directoryName)
     await using tree = await DataTree.open(root, { engine, skipped: await skippedIn(root, true) })
     const hash = createHash('sha256')
     let entries = 0
     let bytes = 0
+    let database: string | undefined
 
     for await (const entry of tree.list()) {
       // Merely reading a SQLite database, as a backup does, touches its index file and its directory.
@@ -105,9 +107,10 @@ export class LiveData {
       const state = entry.kind === 'file' ? [entry.sizeBytes, entry.modifiedMs] : 'target' in entry && entry.target
       hash.update(JSON.stringify([entry.path, state]))
       if (entry.kind === 'file') bytes += entry.sizeBytes
+      database ??= databaseOfFile(entry.path)
       if (++entries > entriesMax) break
     }
-    return { entries, bytes, fingerprint: hash.digest('hex') }
+    return { entries, bytes, fingerprint: hash.digest('hex'), ...(database !== undefined && { database }) }
   }
 
   /** Makes the first pass of a backup. @throws if that is impossible, for example for lack of space */

@@ -17,8 +17,8 @@ async function start(t: TestContext) {
   const shop = new Shop()
   const { cluster } = shop
   t.after(() => cluster.stop())
-  const files = { entries: 1, bytes: 1, fingerprint: '' }
-  const repository = { backups: [] as ServiceBackup[], made: 0, failing: '' }
+  const files = { entries: 1, bytes: 1, fingerprint: '', database: undefined as string | undefined }
+  const repository = { backups: [] as ServiceBackup[], made: 0, failing: '', wasLive: true }
   const perform = (task: BackupTask): TaskEvent => {
     if (task.action === repository.failing) return { failure: 'The disk is full' }
     if (task.action === 'survey') return { result: { survey: files } }
@@ -26,6 +26,7 @@ async function start(t: TestContext) {
 
     const { backups } = repository
     if (task.action !== 'backup') return { result: { backups, expired: backups.slice(2).map(({ id }) => id) } }
+    repository.wasLive = task.is_live
     backups.unshift({ id: String(++repository.made).padStart(8, '0'), time: task.time, format: 'files' })
     return { result: { backup: backups[0] } }
   }
@@ -91,6 +92,34 @@ test("a large volume says why it waits for its schedule, and a user's setting do
   await shop.cluster.awaited(shop.leader.serviceBackups.changeAll({ names: [NAME], set: { settings } }, 'ada'))
   await change()
   assert.deepEqual(stored(), [2, 1])
+})
+
+test('a volume with a database is copied while its services are stopped, unless the user asks for a live backup', async (t) => {
+  const { shop, files, repository, wait, change, stored, status } = await start(t)
+  const { serviceBackups } = shop.leader
+  files.database = 'H2'
+  await change()
+  assert.deepEqual(stored(), [1])
+  assert.match(status().advice ?? '', /files of H2, for which its services stop/)
+
+  await shop.cluster.awaited(serviceBackups.run(NAME, 'ada'))
+  await wait(1)
+  assert.deepEqual([stored(), repository.wasLive], [[2, 1], false])
+
+  await shop.cluster.awaited(serviceBackups.set(NAME, { settings: { live: true } }, 'ada'))
+  await change()
+  assert.deepEqual([stored()[0], repository.wasLive], [3, true])
+})
+
+test('a survey recognises a database by its files, but not SQLite or uploads', async (t) => {
+  const root = join(temporaryDirectory(t), 'data')
+  mkdirSync(join(root, 'store'), { recursive: true })
+  const { live } = createServiceData({ files: systemFiles }, { directoryOf: () => root })
+  for (const name of ['shop.db', 'MANIFEST.txt', 'photo.jpg']) writeFileSync(join(root, name), '')
+  assert.equal((await live.survey(NAME, 100)).database, undefined)
+
+  writeFileSync(join(root, 'store/MANIFEST-000002'), '')
+  assert.equal((await live.survey(NAME, 100)).database, 'LevelDB or RocksDB')
 })
 
 test('a fingerprint changes with every kind of write, but not with a backup', async (t) => {

@@ -314,9 +314,13 @@ export const SET_DEFAULT_BACKUPS = z.strictObject({
 export type DefaultChange = z.infer<typeof SET_DEFAULT_BACKUPS>['settings']
 export const DEFAULT_BACKUPS = z.object({
   settings: describe(DEFAULT_SETTINGS.optional(), 'Absent if new databases and volumes get no backups'),
+  is_automatic: describe(
+    z.literal(true).optional(),
+    'Set if the leader has chosen the destination, because the cluster has several machines',
+  ),
   unscheduled: describe(
     z.array(z.object({ name: z.string(), database: z.enum(DATABASES) })),
-    'The data directories of existing databases without backups, which the default does not change',
+    'The data directories of existing databases without backups, which get the default at their next deploy',
   ),
   unscheduled_volumes: describe(
     z.array(z.string()).optional(),

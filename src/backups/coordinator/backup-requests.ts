@@ -148,6 +148,7 @@ export function backupRequests(parts: BackupParts, open: (name: string) => void)
       .flatMap(({ name, deployment }) => (facts.record(name)?.isScheduled || deployment.callsOnly ? [] : name))
     return {
       settings: defaults.settings,
+      ...(defaults.isAutomatic && { is_automatic: true as const }),
       unscheduled,
       ...(volumes.length > 0 && { unscheduled_volumes: volumes }),
       notes: [],

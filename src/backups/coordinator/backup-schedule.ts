@@ -1,6 +1,7 @@
 import { messageOf } from '../../base/errors.ts'
 import type { Timer } from '../../base/time.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
+import { AutomaticDefault } from './automatic-default.ts'
 import { SCHEDULE } from './backup-operations.ts'
 import { scheduleOf } from './backup-records.ts'
 import { BackupRelocations } from './backup-relocations.ts'
@@ -27,6 +28,7 @@ export function backupSchedule(parts: BackupParts) {
     startDue,
   })
   const interim = new InterimBackups(parts, isFullyBusy)
+  const automaticDefault = new AutomaticDefault(parts)
   let following: Promise<void> | undefined
   let timers: Timer[] = []
   let unsubscribe: (() => void) | undefined
@@ -39,9 +41,13 @@ export function backupSchedule(parts: BackupParts) {
       .catch((error: unknown) =>
         log.warning('Failed to create the key of service backups', { reason: messageOf(error) }),
       )
-    unsubscribe = reconciler.onChange(() => openPending())
+    unsubscribe = reconciler.onChange(() => {
+      automaticDefault.check()
+      openPending()
+    })
     timers = [
       clock.every(CHECK_MS, () => {
+        automaticDefault.check()
         startDue()
         if (needs.recovery.pendingSinceMs !== undefined) return
         interim.startDue()
@@ -56,6 +62,7 @@ export function backupSchedule(parts: BackupParts) {
 
   async function stop(): Promise<void> {
     unsubscribe?.()
+    automaticDefault.stop()
     for (const timer of timers) timer.cancel()
     await Promise.all([operations.stop(), continuous.stop(), interim.stop(), following])
   }

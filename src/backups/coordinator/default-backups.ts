@@ -1,7 +1,8 @@
-import { type ControlStore, jsonValue, parseJsonValue, put } from '../../base/store/control-store.ts'
+import { type ControlStore, jsonValue, parseJsonValue } from '../../base/store/control-store.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline, type Membership } from '../../base/cluster/member.ts'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { abortAfter, type Clock, MINUTE_MS } from '../../base/time.ts'
 import {
   type BackupSettings,
@@ -28,9 +29,13 @@ import { chosenOf, completeSettings } from '../plan/backup-settings.ts'
 import { backupCommand, type DataKind } from '../plan/backup-advice.ts'
 
 const KEY = 'deploy/default-backups'
+/** Says that the leader has chosen the default, or that a user has cleared it. */
+const ORIGIN_KEY = 'deploy/default-backups-origin'
 /** The check looks for this repository, and does not create it. */
 const CHECKED_NAME = 'p2p-destination-check'
 const CHECK_MS_MAX = 3 * MINUTE_MS
+
+type Origin = 'automatic' | 'cleared' | 'user'
 
 interface DefaultBackupsNeeds {
   clock: Clock
@@ -79,6 +84,8 @@ interface Decision {
 export class DefaultBackups {
   readonly #needs: DefaultBackupsNeeds
   #settings: DefaultSettings | undefined
+  #origin: Origin | undefined
+  readonly #saves = new SerialQueue()
 
   constructor(needs: DefaultBackupsNeeds) {
     this.#needs = needs
@@ -87,18 +94,39 @@ export class DefaultBackups {
   async load(): Promise<void> {
     const entry = await this.#needs.store.get(KEY)
     this.#settings = entry && (parseJsonValue(entry.value) as DefaultSettings)
+
+    const origin = await this.#needs.store.get(ORIGIN_KEY)
+    this.#origin = origin && (parseJsonValue(origin.value) as Origin)
   }
 
   get settings(): DefaultSettings | undefined {
     return this.#settings
   }
 
-  async save(settings: DefaultSettings | undefined): Promise<void> {
-    const { store } = this.#needs
-    await (settings
-      ? put(store, KEY, jsonValue(settings))
-      : store.transact({ operations: [{ type: 'delete', key: KEY }] }))
-    this.#settings = settings
+  /** Whether nobody has set or cleared the default yet. */
+  get isUndecided(): boolean {
+    return this.#settings === undefined && this.#origin !== 'cleared'
+  }
+
+  get isAutomatic(): boolean {
+    return this.#origin === 'automatic'
+  }
+
+  /** @param isAutomatic set if the leader has chosen the settings, which then never replace a user's decision */
+  save(settings: DefaultSettings | undefined, isAutomatic = false): Promise<void> {
+    return this.#saves.run(async () => {
+      if (isAutomatic && !this.isUndecided) return
+
+      const origin = isAutomatic ? 'automatic' : settings ? 'user' : 'cleared'
+      await this.#needs.store.transact({
+        operations: [
+          settings ? { type: 'put', key: KEY, value: jsonValue(settings) } : { type: 'delete', key: KEY },
+          { type: 'put', key: ORIGIN_KEY, value: jsonValue(origin) },
+        ],
+      })
+      this.#settings = settings
+      this.#origin = origin
+    })
   }
 
   /**

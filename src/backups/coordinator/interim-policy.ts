@@ -20,9 +20,8 @@ export function wantsInterimBackups(record: BackupRecord, { deployment, hasData 
   return isScheduled === true && hasData && interim !== undefined && settings?.live === true
 }
 
-/** Says how often a volume is backed up. @param obstacle why that is only at its scheduled times */
-export function interimText(name: string, settings: BackupSettings, obstacle?: string): string {
-  if (obstacle !== undefined) return intervalText(name, obstacle)
+/** Says how often a volume is backed up. */
+export function interimText(name: string, settings: BackupSettings): string {
   return `${intervalText(name)}, as long as it holds at most ${formatBytes(bytesMaxAt(settings))}`
 }
 

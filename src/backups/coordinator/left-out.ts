@@ -38,7 +38,8 @@ export function unmountedDataWarnings({ job, env }: Deployment, service: PackedS
 export function adviceFor(name: string, format: BackupFormat, record: BackupRecord): string | undefined {
   const { method, isFromFile, settings, interim } = record
   if (format === 'objects') return interim?.obstacle && intervalText(name, interim.obstacle)
-  if (settings?.live && interim) return `${interimText(name, settings, interim.obstacle)}. ${liveBackupText(name)}`
+  if (settings?.live && interim?.obstacle !== undefined) return intervalText(name, interim.obstacle)
+  if (settings?.live && interim) return `${interimText(name, settings)}. ${liveBackupText(name)}`
   if (record.isDefault && settings?.live) return liveBackupText(name)
   if (method?.reason !== undefined) return fallbackText(name, method)
   if (method || physicalBackupsOf(format) || !engineOfFormat(format)?.physical) return undefined

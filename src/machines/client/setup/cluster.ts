@@ -18,7 +18,7 @@ export interface SetupClusterState {
   users: readonly string[]
   defaultDomain?: string | undefined
   /** Undefined if the release has no default backups. */
-  defaultBackups: Pick<ApiResult<'GET /api/default-backups'>, 'settings'> | undefined
+  defaultBackups: Pick<ApiResult<'GET /api/default-backups'>, 'settings' | 'is_automatic'> | undefined
   /** Undefined if the release cannot say whether data is safe. */
   data?: readonly DataSafety[] | undefined
 }

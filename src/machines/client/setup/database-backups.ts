@@ -10,7 +10,7 @@ const S3_SECRET = 'backups/setup-s3'
 
 /**
  * Returns the default for new databases that setup has to set, if any. It replaces a default only with `--backup-to`, and only if setup
- * would have chosen that default itself.
+ * would have chosen that default itself. A destination that the leader has chosen counts as none.
  * @param nodeId the node that stores the backups without `--backup-to`
  * @param view undefined if there is no cluster yet, or it is stopped
  */
@@ -21,7 +21,7 @@ export function defaultToSet(
 ): DefaultSettings | undefined {
   if (request.without.includes('restic') || (view && !view.defaultBackups)) return undefined
   const onNode = nodeId === undefined ? undefined : { to: `node:${nodeId}` }
-  const current = view?.defaultBackups?.settings
+  const current = view?.defaultBackups?.is_automatic ? undefined : view?.defaultBackups?.settings
   if (request.backupTo === undefined) return current ? undefined : onNode
   const wanted = settingsAt(request.backupTo)
   if (wanted.credentials !== undefined && !hasS3Credentials(request)) return undefined

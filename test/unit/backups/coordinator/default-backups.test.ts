@@ -253,6 +253,28 @@ test("a project's existing data gets the default at anyone's next deploy, even o
   assert.deepEqual(destinations(), ['/nas', undefined])
 })
 
+test('a cluster gets a default destination with its second machine, unless a user has cleared it', async (t) => {
+  const { cluster, backups, deploy, settle } = await start(t)
+  const moveToOwnMachine = (nodeId: string, address: string): Promise<void> => {
+    const { record } = cluster.members.get(nodeId) ?? assert.fail()
+    record.addresses = [address]
+    return cluster.pass(11 * 60_000)
+  }
+  await settle()
+  assert.equal(backups().getDefault().settings, undefined)
+
+  await moveToOwnMachine('w1', '192.0.2.7:8001')
+  const { settings, is_automatic: isAutomatic } = backups().getDefault()
+  assert.deepEqual([settings, isAutomatic], [{ to: 'node:c1' }, true])
+  assert.equal(await deploy('cache'), 'cache will be backed up to node:c1, by default')
+
+  await backups().setDefault(undefined, 'ada')
+  await cluster.killCoordinator()
+  await cluster.startCoordinator()
+  await moveToOwnMachine('w2', '192.0.2.8:8001')
+  assert.equal(backups().getDefault().settings, undefined)
+})
+
 test('a schedule resumes after a removal, but not after it was unset', async (t) => {
   const { cluster, backups, deploy, setDefault } = await start(t)
   await setDefault('/nas')

@@ -8,9 +8,14 @@ import { type Clock, DAY_MS, isoTime, MINUTE_MS, type Timer, untilAborted } from
 import { destinationOf } from '../contract/service-backups.ts'
 import type { LogCursor, LogDamage, RepositoryAccess, TaskOf, TaskResult } from '../contract/backup-task.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
-import type { ConfiguredRecord } from './backup-records.ts'
 import { newBackupWork, type BackupWork } from './backup-work.ts'
-import { awaitsRestore, type BackupRecord, type BackupRecords, type LogEnd } from './backup-records.ts'
+import {
+  awaitsRestore,
+  type BackupRecord,
+  type BackupRecords,
+  type LogEnd,
+  type ConfiguredRecord,
+} from './backup-records.ts'
 import type { BackupTasks } from './backup-tasks.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import {

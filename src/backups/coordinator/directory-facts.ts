@@ -9,7 +9,6 @@ import { chosenOf } from '../plan/backup-settings.ts'
 import { type BackedUpData, backupCover, type BackupStore } from '../plan/backup-cover.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
 import { beginGroupMove, groupPlans } from '../../deploy/plan/move-group.ts'
-import type { ConfiguredRecord } from './backup-records.ts'
 import type { BackupMakerNeeds } from './backup-maker-needs.ts'
 import { majorVersionOf } from '../../databases/engines/recognition.ts'
 import { type Step, stepsOf, type StoredOperation } from '../../deploy/coordinator/operations/operation.ts'
@@ -20,6 +19,7 @@ import {
   lateSinceMs,
   settingsOfFormer,
   withoutDisowned,
+  type ConfiguredRecord,
 } from './backup-records.ts'
 import type { BackupToRead } from './backup-restores.ts'
 import type { BackupStores } from './backup-stores.ts'

@@ -8,6 +8,9 @@ import type { ServiceSpec } from '../service-spec.ts'
 /** Files and folders that tools recreate when they are missing. */
 const DISPOSABLE =
   /cache|^(te?mp|logs?|telemetry|.*\.(log|pid|lock)|\..*(_history|hsts?|_tokens)|\.(npm|yarn|node-gyp|pnpm-store|bundle|m2|gradle|java|dotnet|pki|rnd|gunicorn|viminfo)|AppData|configstore)$/i
+/** Tools write these by themselves, to remember an update check or their default settings. They must not tie a service to its node. */
+const TOOL_STATE =
+  /^(\.(yarnrc|nuxtrc|pm2|bun|dbus|fontconfig|keras|ipython|mongodb|dbshell)|(nextjs|prisma|checkpoint)-nodejs|pnpm(-state\.json)?|matplotlib|libreoffice|psysh|nssdb|Crash Reports)$/
 const ENTRIES_MAX = 2_000
 const CHECK_MS = 60_000
 /** A program that has just created a folder is about to fill it. */
@@ -101,7 +104,7 @@ export class HomeFolder {
       if (this.#watchers.length < WATCHERS_MAX) this.#watch(directory)
       for await (const entry of await opendir(directory)) {
         if (--left < 0) return undefined
-        if (DISPOSABLE.test(entry.name)) continue
+        if (DISPOSABLE.test(entry.name) || TOOL_STATE.test(entry.name)) continue
         const path = join(directory, entry.name)
         if (entry.isDirectory() ? await firstIn(path) : entry.isFile() && (await lstat(path)).size > 0)
           return entry.name

@@ -142,7 +142,14 @@ test('a home stays out of the directory of a database server', { skip }, async (
 
 test('files in a home that cannot be kept are reported, but caches are not', async (t) => {
   const path = temporaryDirectory(t)
-  await writeFolder(path, { '.cache/a': 'a', '.npm/_logs/a': 'a', '.local/share/a.log': 'a', '~flows/all': 'a' })
+  await writeFolder(path, {
+    '.yarnrc': 'a',
+    '.config/nextjs-nodejs/config.json': 'a',
+    '.cache/a': 'a',
+    '.npm/_logs/a': 'a',
+    '.local/share/a.log': 'a',
+    '~flows/all': 'a',
+  })
   const found = Promise.withResolvers<string | undefined>()
   const home = new HomeFolder(systemClock, path, async () => false, found.resolve)
   t.after(() => home.close())

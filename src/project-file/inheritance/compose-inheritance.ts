@@ -1,7 +1,7 @@
 /* Lists what a preview or an environment gets from a Compose project, and applies the inheritance rule to that. */
 import { existsSync } from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
-import type { BackupSettings } from '../../backups/contract/service-backups.ts'
+import type { ChosenBackups } from '../../backups/contract/service-backups.ts'
 import { isWithin } from '../../base/system/is-within.ts'
 import type { CliContext } from '../../client/context.ts'
 import { PREVIEW_ENVIRONMENT } from '../../pushes/contract/previews.ts'
@@ -31,7 +31,7 @@ export interface ComposeCopy {
   /** By environment. */
   shared: ReadonlyMap<string, readonly string[]>
   /** By service. */
-  backups: ReadonlyMap<string, BackupSettings | false>
+  backups: ReadonlyMap<string, ChosenBackups | false>
 }
 
 /** One service of the copy. */
@@ -269,7 +269,7 @@ async function loadedVariables(source: Source): Promise<Setting[]> {
 function backupSettings(source: Source): Setting[] {
   const { environment, backups, origins, key } = source
   const backup = backups.get(key)
-  if (!backup) return []
+  if (!backup || backup.to === undefined) return []
 
   const { to } = backup
   const isHarmless =

@@ -25,7 +25,11 @@ const DEFAULT_VALUE = /\$\{\w+:?[-=]([^{}]*)\}/g
 /** Values that switch a feature on or off, as in `ALLOW_EMPTY_PASSWORD=yes`, and the paths of mounted secrets. */
 const NO_CREDENTIAL = /^(|true|false|yes|no|on|off|null|none|basic|\d{1,5}|\/run\/secrets\/.*)$/i
 const NAME_SUFFIX = /_(PROD|PRODUCTION|LIVE|OLD|NEW|V?\d+|B64|BASE64|JSON)$/
-const OTHER_SECRET_NAME = /(^|_)(PWD|PW|AUTHORIZATION|REQUIREPASS|MASTERAUTH|SECRETS|TOKENS)$/
+const OTHER_SECRET_NAME =
+  /(^|_)(PWD|PW|AUTHORIZATION|REQUIREPASS|MASTERAUTH|SECRETS|TOKENS|SALT|PEPPER|BASIC_AUTH|HTTP_AUTH|(DB|SMTP|MAIL|ADMIN|ROOT)PASS(WD)?)$/
+/** These name a place in a browser's storage, or a word of a language model. */
+const LABEL_NAME = /(^|_)((STORAGE|SESSION|COOKIE)_KEY|(PAD|EOS|BOS|UNK|SEP|MASK)_TOKEN)$/
+const LABEL_LENGTH_MAX = 15
 /** Most keys are credentials, as `STRIPE_KEY` is. These words name the other kinds. */
 const KEY_NAME = /^(?!.*(PUBLIC|PUBLISHABLE|SITE|CACHE|SORT|PARTITION|PRIMARY|ROUTING)_?KEY).+_KEYS?$/
 const KEY_VALUE = /^(?!\.{0,2}\/).{8}/
@@ -42,7 +46,7 @@ const CREDENTIALS = [
 
 /** Caches and queues count as databases, because a copy would read and change production's entries there too. */
 const SERVER_SCHEME =
-  /sql|postg|maria|mongo|cockroach|redshift|timescale|oracle|odbc|^(jdbc|r2dbc):|redis|valkey|memcache|pylibmc|amqp|nats|kafka|clickhouse|couch|cassandra|neo4j|^bolt|elasticsearch|opensearch|snowflake|db2|firebird|prisma|^(pg|ecto|trilogy)$/i
+  /sql|postg|maria|mongo|cockroach|redshift|timescale|oracle|odbc|^(jdbc|r2dbc):|redis|valkey|memcache|pylibmc|amqp|mqtt|stomp|pulsar|nats|kafka|clickhouse|couch|cassandra|neo4j|^bolt|elasticsearch|opensearch|snowflake|db2|firebird|prisma|^(pg|ecto|trilogy)$/i
 const FILE_SCHEME = /sqlite|spatialite|duckdb|^file$|:(file|mem|memory)$/i
 const URL_PARTS = /([a-z][\w+.:-]{0,40}):\/\/([^\s"'<>]*)/gi
 /** The first group of each pattern is a database's address: in Go's MySQL driver, in Oracle's JDBC driver, and in the options of a client. */
@@ -55,7 +59,7 @@ const ADDRESSES = [
 const HOST_SETTING = /(?<![\w-])(?:host|hostaddr|server|data source) ?= ?['"]?(?:tcp:)?([^\s;&'"]+)/gi
 const DATABASE_SETTING = /(?<![\w-])(?:dbname|database|initial catalog|user id|uid|user(?:name)?) ?=/i
 const STORE_WORD =
-  '(DB|DATABASES?|DATASOURCE|SQL|POSTGRES(QL)?|POSTGIS|PG|MYSQL|MSSQL|MARIADB|ORACLE|MONGO(DB)?|SUPABASE|TURSO|REDIS|VALKEY|MEMCACHED?|RABBITMQ|AMQP|KAFKA|NATS|BROKER|CLICKHOUSE|COUCHDB|CASSANDRA|NEO4J|INFLUX(DB)?|ELASTIC(SEARCH)?|OPENSEARCH)'
+  '(DB|DATABASES?|DATASOURCE|SQL|POSTGRES(QL)?|POSTGIS|PG|MYSQL|MSSQL|MARIADB|ORACLE|MONGO(DB)?|SUPABASE|TURSO|REDIS|VALKEY|MEMCACHED?|RABBITMQ|AMQP|KAFKA|NATS|BROKER|CLICKHOUSE|COUCHDB|CASSANDRA|NEO4J|INFLUX(DB)?|ELASTIC(SEARCH)?|OPENSEARCH|MEILI(SEARCH)?|TYPESENSE|QDRANT|WEAVIATE|SQS|QUEUE|MQTT|TEMPORAL)'
 const ADDRESS_WORD =
   '(HOSTS?|HOSTNAME|HOSTADDR|SERVERS?|ADDR|ADDRESS|URLS?|URI|DSN|ENDPOINT|BROKERS|SOCKET|CONNECTION_STRING)'
 const ADDRESS_NAME = new RegExp(
@@ -132,6 +136,8 @@ function isCredential(part: string): boolean {
 function credentialsIn(variable: string, text: string): ProductionAccess[] {
   const inner = CREDENTIALS.flatMap((pattern) => [...text.matchAll(pattern)].map(([, part = '']) => part))
   if (inner.length > 0) return inner.filter(isCredential).map((part) => ({ kind: 'credential', text: part, part }))
+
+  if (LABEL_NAME.test(variable) && text.length <= LABEL_LENGTH_MAX) return []
 
   const hasOtherName = OTHER_SECRET_NAME.test(variable) || (KEY_NAME.test(variable) && KEY_VALUE.test(text))
   const isSecret =

@@ -13,7 +13,7 @@ export interface PushesWithoutSandboxNeeds {
 export function pushesWithoutSandbox({ store, membership }: PushesWithoutSandboxNeeds): Migration {
   return {
     number: 3,
-    title: "Accept the pushes of productions if a node has no sandbox",
+    title: 'Accept the pushes of productions if a node has no sandbox',
     async apply() {
       if (!membership.members().some(({ record }) => record.lacksSandbox)) return
 

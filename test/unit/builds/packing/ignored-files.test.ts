@@ -52,9 +52,9 @@ test('a project leaves them out, unless they are built, needed or listed', async
   const { packed, leftOut, paths } = await pack({ project })
   assert.deepEqual([packed, leftOut], [Object.keys(BUILT), ['config/master.key', 'dump.sql', 'public/uploads']])
   assert.ok(paths.includes('schema.sql'))
-  await writeFolder(folder, { 'manifest.json': '{"files":[".","dump.sql"]}', 'dist/data.sql': '' })
+  await writeFolder(folder, { 'manifest.json': '{"files":[".","dump.sql"]}', 'dist/data.json': '' })
   assert.deepEqual((await pack({ project })).packed, [...Object.keys(BUILT), 'dump.sql'])
-  assert.deepEqual((await pack({ project }, join(folder, 'dist'))).paths, ['data.sql', 'index.html'])
+  assert.deepEqual((await pack({ project }, join(folder, 'dist'))).paths, ['data.json', 'index.html'])
 })
 
 test('warns if git cannot list them', async (t) => {

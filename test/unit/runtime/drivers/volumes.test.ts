@@ -24,6 +24,6 @@ test('a TypeScript service gets {volume:…} in the variables of its manifest an
     { id: 'shop#1', spec },
   ] as unknown as Parameters<typeof prepareLoad>
   const path = join(folder, 'services', 'shop_volumes', 'data', 'files')
-  assert.deepEqual((await prepareLoad(...inputs)).env, { UPLOADS: path, NOTE: `${path}/note` })
+  assert.deepEqual((await prepareLoad(...inputs)).env, { NODE_ENV: 'production', UPLOADS: path, NOTE: `${path}/note` })
   assert.ok(statSync(path).isDirectory())
 })

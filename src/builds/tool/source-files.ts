@@ -64,9 +64,7 @@ export async function sourceWithSiblings(
     if (names.includes('node_modules') || (!isCommitted && LOCAL_FOLDER.test(path))) return false
     const stats = lstatSync(join(root, path), { throwIfNoEntry: false })
     if (!stats?.isFile() && !stats?.isSymbolicLink()) return false
-    const isPrivate = SETTINGS.test(name)
-      ? LITERAL_TOKEN.test(text(root, path))
-      : names.some(isCredentialName) && !(isCommitted && /^\.env(\.|$)/.test(name))
+    const isPrivate = mayHoldCredentials(root, path) && !(isCommitted && /^\.env(\.|$)/.test(name))
     if (isPrivate) leftOut.push(path)
     return !isPrivate
   }
@@ -78,6 +76,13 @@ export async function sourceWithSiblings(
     leftOut,
     ...(outside.length > 0 && { outside }),
   }
+}
+
+/** @param path within `root` */
+export function mayHoldCredentials(root: string, path: string): boolean {
+  return SETTINGS.test(posix.basename(path))
+    ? LITERAL_TOKEN.test(text(root, path))
+    : path.split('/').some(isCredentialName)
 }
 
 /** Lists the files in the service's folder, relative to it. */

@@ -1,13 +1,15 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { mkdtemp, writeFile } from 'node:fs/promises'
+import { mkdtemp, readFile, realpath, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { messageOf } from '../../base/errors.ts'
 import { isDiskFull } from '../../base/system/system-errors.ts'
 import { checkBuildContext } from '../../builds/packing/build-context.ts'
+import { copyContext, copySources, privateContextFiles } from '../../builds/packing/copied-files.ts'
 import { DOCKERFILES } from '../../builds/detect/detect-service.ts'
 import { CutExportError, parseImageConfig, SavedArchive, type SavedImage } from '../../bundles/index.ts'
 import type { CliContext } from '../../client/context.ts'
+import { plain } from '../../client/terminal/style.ts'
 import { buildArguments, isRemoteContext } from './build-arguments.ts'
 import { type EngineCommand, toolFailed } from './engine-command.ts'
 import { imageError, withoutVariant } from '../../builds/registry/image-reference.ts'
@@ -160,7 +162,7 @@ async function build(
       `--file=${file}`,
       ...tags.map((tag) => `--tag=${tag}`),
       ...options,
-      context,
+      isRemoteContext(context) ? context : await withoutPrivateFiles(cli, context, file, request),
     ],
     { isShown: true, env },
   )
@@ -168,6 +170,24 @@ async function build(
     throw toolFailed(
       `The build of ${file} for ${platform} failed; nothing was deployed. Fix the error above and deploy again`,
     )
+}
+
+/** Returns the context, or a copy of it without the private files that the Dockerfile would put into the image. */
+async function withoutPrivateFiles(
+  cli: CliContext,
+  context: string,
+  dockerfile: string,
+  { service, directory }: ImageRequest,
+): Promise<string> {
+  const leftOut = await privateContextFiles(context, dockerfile, copySources(await readFile(dockerfile, 'utf8')))
+  if (leftOut.length === 0) return context
+
+  const note = `The build of ${service} does not get ${leftOut.slice(0, 8).join(', ')}, which may hold credentials. If it needs one of them, name that in a COPY line. Otherwise add them to .dockerignore`
+  cli.stderr.write(`${plain(note)}\n`)
+
+  const copy = join(await mkdtemp(join(directory, 'context-')), 'files')
+  await copyContext(await realpath(context), dockerfile, leftOut, copy)
+  return copy
 }
 
 async function dockerfileOf(context: string, { container, service, directory }: ImageRequest): Promise<string> {

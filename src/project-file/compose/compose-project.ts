@@ -3,12 +3,15 @@ import type { ApiDeployment, ApiDeploymentStatus, ApiDeployRequest } from '../..
 import { CliError } from '../../base/errors.ts'
 import { ENGINE_LABEL } from '../../base/cluster/member.ts'
 import { isProductionName } from '../../base/services/environments.ts'
+import { isServiceName } from '../../base/services/service-name.ts'
 import { missingGrants, NO_PERMISSIONS } from '../../bundles/index.ts'
 import { packContainer } from '../../builds/packing/pack-container.ts'
 import { PREVIEW_ENVIRONMENT, previewProjectOf } from '../../pushes/contract/previews.ts'
 import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
 import { composeInheritanceProblems } from '../inheritance/compose-inheritance.ts'
+import { type ComposeOrigins, composeOrigins } from '../inheritance/compose-origins.ts'
+import { type InheritedHosts, reportInheritedHosts } from '../inheritance/inherited-hosts.ts'
 import { deployBody } from '../service/deploy-flags.ts'
 import { imageError, isImageError } from '../../builds/registry/image-reference.ts'
 import { grantedOf } from '../service/service-settings.ts'
@@ -47,7 +50,12 @@ export async function readComposeProject(
     flags.preview === undefined
       ? undefined
       : { project: original, name: await previewNameFrom(cli, original, flags.preview, flags) }
-  const project = { ...found, name: preview ? previewProjectOf(original, preview.name) : original }
+  const name = preview ? previewProjectOf(original, preview.name) : (flags.name ?? nameIn(original, flags.environment))
+  const project = { ...found, name }
+  // A push names the project itself.
+  const suffix = `-${flags.environment}`
+  const environmentOf =
+    flags.environment !== undefined && name.endsWith(suffix) ? name.slice(0, -suffix.length) : undefined
   const folder = dirname(resolve(cli.workingDirectory, file))
   const {
     backups,
@@ -63,8 +71,10 @@ export async function readComposeProject(
   } = composeExtensions(project.name, project.yaml, preview !== undefined)
   project.problems.push(...problems)
   const environment = preview ? PREVIEW_ENVIRONMENT : flags.environment
-  if (environment !== undefined && !isProductionName(environment)) {
-    const copy = { environment, files: [file, ...others] as const, project, shared, backups }
+  const isCopy = environment !== undefined && !isProductionName(environment)
+  const origins = isCopy ? await composeOrigins(cli, [file, ...others], environment) : undefined
+  if (isCopy && origins) {
+    const copy = { environment, files: [file, ...others] as const, project, origins, shared, backups }
     project.problems.push(...(await composeInheritanceProblems(cli, copy)))
   }
   if (preview) unpublishPorts(cli, project)
@@ -87,14 +97,21 @@ export async function readComposeProject(
       cli.stderr.write(
         `warning: "x-p2p-rate-limit" and "x-p2p-deny" have no effect until ${plain(key)} has "x-p2p-hosts"\n`,
       )
+  const inherited = origins && !preview ? leaveOutProductionHosts(cli, { services, hosts, origins, flags }) : []
   const placeOf = (path: readonly string[]): string => placeInFiles(cli, [file, ...others], path)
   return {
     name: project.name,
+    environmentOf,
     preview,
     file,
     folder,
     isComplete: false,
+    ...(flags.environment !== undefined && {
+      environment: { name: flags.environment, ...(environmentOf !== undefined && { of: environmentOf }) },
+    }),
     async members(session, hasOldCoordinator = false) {
+      await reportInheritedHosts(cli, session, inherited)
+
       const [statuses, { nodes }] = await Promise.all([
         deployedServices(session, project.name),
         session.call('GET /cluster/nodes'),
@@ -145,6 +162,47 @@ export async function readComposeProject(
       }))
     },
   }
+}
+
+/** @throws {CliError} P2P_CLI_USAGE */
+function nameIn(project: string, environment: string | undefined): string {
+  if (environment === undefined) return project
+  if (isServiceName(environment)) return `${project}-${environment}`
+
+  throw new CliError('P2P_CLI_USAGE', `Invalid --environment "${plain(environment)}": expected a name such as staging`)
+}
+
+interface EnvironmentHosts {
+  services: readonly ProjectService[]
+  /** By Compose service. */
+  hosts: Map<string, string[]>
+  origins: ComposeOrigins
+  flags: ProjectFlags
+}
+
+/** Removes production's hosts from `hosts`, unless the environment's variables, its files or `--host` name them too. */
+function leaveOutProductionHosts(
+  cli: CliContext,
+  { services, hosts, origins, flags }: EnvironmentHosts,
+): InheritedHosts[] {
+  const provided = (flags.host ?? []).map((text) => text.replace(/^[\w.-]+=/, ''))
+  const isInherited = (host: string): boolean =>
+    origins.productionHosts.includes(host) && !provided.includes(host) && !origins.isOwn({ text: host, part: '' })
+
+  const inherited: InheritedHosts[] = []
+  for (const { key, name } of services) {
+    const { own = [], ofProduction } = Object.groupBy(hosts.get(key) ?? [], (host) =>
+      isInherited(host) ? 'ofProduction' : 'own',
+    )
+    if (ofProduction === undefined) continue
+
+    hosts.set(key, own)
+    const override = cli.pushVariables
+      ? `write \${SITE} in "x-p2p-hosts" of ${key}, and run "p2p secrets set ${cli.pushVariables.prefix}/SITE"`
+      : `add --host ${key}=NAME`
+    inherited.push({ environment: flags.environment ?? '', service: name, hosts: ofProduction, override })
+  }
+  return inherited
 }
 
 /** Refuses an `x-p2p-login` that would have no effect. A preview may lack the hosts that production has. */

@@ -6,14 +6,14 @@ import { parseEnv } from 'node:util'
 import { isCredentialName } from '../../base/secrets/credential-name.ts'
 import { isWithin } from '../../base/system/is-within.ts'
 import { ENV_FILE_BYTES_MAX } from '../../base/text/env-file.ts'
-import { instructionsOf } from '../../builds/dockerfile/syntax.ts'
 import { contextRules } from '../../builds/packing/build-context.ts'
+import { copiesPath, copySources, privateContextFiles } from '../../builds/packing/copied-files.ts'
 import { git, isInCheckout } from '../../builds/packing/git.ts'
 import type { CliContext } from '../../client/context.ts'
 import { isWithinRoot } from '../../client/within-root.ts'
 import { DataFile } from '../../config/index.ts'
 import { credentialIn } from '../../service/index.ts'
-import { type ProductionAccess, accessInSettings, accessInValue, type IsOwnHost } from './production-access.ts'
+import { type ProductionAccess, accessInSettings, accessInValue, type KnownHosts } from './production-access.ts'
 
 /** The files that frameworks load by themselves in production. */
 const LOADED_FILES = ['.env', '.env.local', '.env.production', '.env.production.local', '.env.prod', '.env.prod.local']
@@ -24,11 +24,13 @@ const SETTINGS_FILE =
 const EXAMPLE_FILE = /\.(example|sample|template|dist)$/i
 /** In these files, a line such as `password = read()` is not a setting, so only their URLs are searched. */
 const CODE_FILE = /\.([cm]?[jt]sx?|py|rb|php|go|java|sh|sql|lua|html?|css|md)$/i
+/** A link in a page leads a reader to production, and does nothing there. */
+const PAGE_FILE = /\.(html?|css|md)$/i
 const URL_IN_CODE = /[a-z][\w+.:-]{0,40}:\/\/[^\s"'`?]+/gi
 /** As in `token=$arg_token`. A dollar sign inside a password is no reference. */
 const VARIABLE_REFERENCE = /(?<![\w$])\$([A-Za-z_]\w*)/g
 const COMMENT = /^\s*(#|;|\/\/|--)/
-const SETTING_LINE = /^\s*(?:export\s+)?["']?([\w.-]+)["']?\s*(?:=|:\s)\s*["']?(.*?)["']?[,;]?$/
+export const SETTING_LINE = /^\s*(?:export\s+)?["']?([\w.-]+)["']?\s*(?:=|:\s)\s*["']?(.*?)["']?[,;]?$/
 
 /** @returns undefined unless the path is a small file that the caller may read. Whoever needs the file reports that it is missing */
 export async function textOf(
@@ -61,7 +63,7 @@ export async function isCredentialFile(cli: CliContext, path: string): Promise<b
 }
 
 /** Searches a mounted file, or the files of settings at the top of a mounted folder. */
-export async function accessInMount(cli: CliContext, path: string, isOwnHost: IsOwnHost): Promise<ProductionAccess[]> {
+export async function accessInMount(cli: CliContext, path: string, hosts: KnownHosts): Promise<ProductionAccess[]> {
   if (await isCredentialFile(cli, path)) return [{ kind: 'credential', text: path, part: path }]
 
   // Files with the names of credentials are left out of a mounted folder.
@@ -69,21 +71,23 @@ export async function accessInMount(cli: CliContext, path: string, isOwnHost: Is
   const inner = names?.filter((name) => SETTINGS_FILE.test(name) && !isCredentialName(name))
   const files = inner?.slice(0, MOUNTED_FILES_MAX).map((name) => join(path, name)) ?? [path]
   const texts = await Promise.all(files.map((file) => textOf(cli, file, SETTINGS_BYTES_MAX)))
-  return files.flatMap((file, index) => accessInText(file, texts[index] ?? '', isOwnHost))
+  return files.flatMap((file, index) => accessInText(file, texts[index] ?? '', hosts))
 }
 
 /** @param file its name, which decides the format */
-export function accessInText(file: string, text: string, isOwnHost: IsOwnHost): ProductionAccess[] {
+export function accessInText(file: string, text: string, hosts: KnownHosts): ProductionAccess[] {
   const settings = /\.(ya?ml|json)$/i.test(file) ? parseSettings(text) : undefined
-  if (settings !== undefined) return accessInSettings(settings, isOwnHost).flatMap(({ found }) => found)
+  if (settings !== undefined) return accessInSettings(settings, hosts).flatMap(({ found }) => found)
 
   const lines = text.split('\n').filter((line) => !COMMENT.test(line))
-  if (CODE_FILE.test(file))
-    return lines.flatMap((line) => line.match(URL_IN_CODE) ?? []).flatMap((url) => accessInValue('', url, isOwnHost))
+  if (CODE_FILE.test(file)) {
+    const known = PAGE_FILE.test(file) ? { ...hosts, ofProduction: [] } : hosts
+    return lines.flatMap((line) => line.match(URL_IN_CODE) ?? []).flatMap((url) => accessInValue('', url, known))
+  }
 
   return lines.flatMap((line) => {
     const [, name = '', value = line] = SETTING_LINE.exec(line.trimEnd()) ?? []
-    return accessInValue(name, value.replaceAll(VARIABLE_REFERENCE, '${$1}'), isOwnHost)
+    return accessInValue(name, value.replaceAll(VARIABLE_REFERENCE, '${$1}'), hosts)
   })
 }
 
@@ -126,13 +130,11 @@ export async function copiedEnvFiles(
   ]
   if (names.length === 0) return []
 
-  const sources = instructionsOf((await textOf(cli, dockerfile)) ?? '')
-    .filter(({ keyword, flags }) => ['COPY', 'ADD'].includes(keyword) && !flags.some(([name]) => name === 'from'))
-    .flatMap(({ text }) => text.match(/[^\s"',[\]]+/g)?.slice(0, -1) ?? [])
-    .map((source) => source.replace(/^\.?\//, ''))
-  const isCopied = (name: string): boolean =>
-    sources.some((source) => ['', '.', name].includes(source) || name.startsWith(/^(.*)\*$/.exec(source)?.[1] ?? '/'))
-
+  const sources = copySources((await textOf(cli, dockerfile)) ?? '')
   const { isIgnored } = await contextRules(context, dockerfile)
-  return names.filter((name) => isCopied(name) && !isIgnored(name))
+  const copied = names.filter((name) => copiesPath(sources, name) && !isIgnored(name))
+  if (copied.length === 0) return []
+
+  const leftOut = await privateContextFiles(context, dockerfile, sources)
+  return copied.filter((name) => !leftOut.includes(name))
 }

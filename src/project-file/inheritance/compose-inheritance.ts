@@ -9,13 +9,14 @@ import { withoutNulls } from '../compose/compose-build.ts'
 import { SHARED } from '../compose/compose-extensions.ts'
 import { type ComposeProject, type ComposeService, placeInFiles } from '../compose/compose-file.ts'
 import { accessInMount, accessInText, committedEnvFiles, copiedEnvFiles, variablesIn } from './carried-files.ts'
-import { type ComposeOrigins, composeOrigins } from './compose-origins.ts'
+import type { ComposeOrigins } from './compose-origins.ts'
+import { outsideDatabasesIn } from './framework-settings.ts'
 import { type Danger, dangerOf, inheritanceProblems, type Setting } from './inheritance-rule.ts'
 import {
   type ProductionAccess,
   accessInCommand,
   accessInValue,
-  type IsOwnHost,
+  type KnownHosts,
   isLoopback,
 } from './production-access.ts'
 
@@ -28,6 +29,7 @@ export interface ComposeCopy {
   /** The Compose files, as the user named them. */
   files: readonly [string, ...string[]]
   project: ComposeProject
+  origins: ComposeOrigins
   /** By environment. */
   shared: ReadonlyMap<string, readonly string[]>
   /** By service. */
@@ -38,8 +40,7 @@ export interface ComposeCopy {
 interface Source extends ComposeCopy {
   cli: CliContext
   folder: string
-  origins: ComposeOrigins
-  isOwnHost: IsOwnHost
+  hosts: KnownHosts
   /** The passwords that open nothing outside the project's own containers. */
   privatePasswords: ReadonlySet<string>
   key: string
@@ -48,20 +49,20 @@ interface Source extends ComposeCopy {
 
 /** @returns a line for each reason to refuse the copy */
 export async function composeInheritanceProblems(cli: CliContext, copy: ComposeCopy): Promise<string[]> {
-  const { environment, files, project, shared } = copy
-  const origins = await composeOrigins(cli, files, environment)
+  const { environment, files, project, origins, shared } = copy
   const folder = dirname(resolve(cli.workingDirectory, files[0]))
   const privatePasswords = privatePasswordsOf(project, origins)
 
   const settings: Setting[] = []
   for (const [key, service] of Object.entries(project.services)) {
-    const isOwnHost = ownHostsOf(project, service)
-    const source = { ...copy, cli, folder, origins, isOwnHost, privatePasswords, key, service }
+    const hosts = { isOwn: ownHostsOf(project, service), ofProduction: origins.productionHosts }
+    const source = { ...copy, cli, folder, hosts, privatePasswords, key, service }
     settings.push(
       ...variableSettings(source),
       ...commandSettings(source),
       ...(await fileSettings(source)),
       ...(await loadedVariables(source)),
+      ...(await frameworkSettings(source)),
       ...backupSettings(source),
     )
   }
@@ -76,7 +77,7 @@ export async function composeInheritanceProblems(cli: CliContext, copy: ComposeC
 }
 
 /** A container reaches the project's services by their names. Its loopback and its sockets are its own, unless it has the node's network. */
-function ownHostsOf({ services }: ComposeProject, { network_mode: mode }: ComposeService): IsOwnHost {
+function ownHostsOf({ services }: ComposeProject, { network_mode: mode }: ComposeService): KnownHosts['isOwn'] {
   const names = Object.entries(services).flatMap(([key, { container_name: name, hostname, networks, links }]) => [
     key,
     name,
@@ -93,13 +94,13 @@ function privatePasswordsOf({ services }: ComposeProject, origins: ComposeOrigin
     DATABASE_IMAGE.test(`${image}:`) &&
     mode !== 'host' &&
     ports.every(({ host_ip: address = '' }) => isLoopback(address))
-  const isOwnHost = (): boolean => true
+  const hosts = { isOwn: () => true, ofProduction: [] }
 
   const found = Object.values(services)
     .filter(isPrivate)
     .flatMap(({ environment, command }) => [
-      ...Object.entries(withoutNulls(environment)).flatMap(([name, value]) => accessInValue(name, value, isOwnHost)),
-      ...accessInCommand((command ?? []).join(' '), isOwnHost),
+      ...Object.entries(withoutNulls(environment)).flatMap(([name, value]) => accessInValue(name, value, hosts)),
+      ...accessInCommand((command ?? []).join(' '), hosts),
     ])
   return new Set(found.map(({ part }) => part).filter((password) => origins.isLiteral(password)))
 }
@@ -114,10 +115,10 @@ function inheritedDanger(
 
 /** @param variable the name that the fix suggests for the copy's own value */
 function settingOf(source: Source, path: readonly string[], variable: string): Omit<Setting, 'danger'> {
-  const { cli, files, key } = source
+  const { cli, environment, files, key } = source
   const give = cli.pushVariables
     ? `run "p2p secrets set ${cli.pushVariables.prefix}/${variable}"`
-    : `set ${variable} in the shell that deploys the preview`
+    : `set ${variable} in the shell that deploys ${environment === PREVIEW_ENVIRONMENT ? 'the preview' : environment}`
   const placeOf = (length: number): string => {
     const place = placeInFiles(cli, files, ['services', key, ...path.slice(0, length)])
     return place.startsWith('services.') && length > 0 ? placeOf(length - 1) : place
@@ -147,7 +148,7 @@ function fileSetting(
 }
 
 function variableSettings(source: Source): Setting[] {
-  const { cli, folder, origins, isOwnHost, key, service } = source
+  const { cli, folder, origins, hosts, key, service } = source
   const variables = withoutNulls(service.environment)
   // A push fills `.env` with the copy's own variables, so only the committed defaults are inherited from it.
   const isFilled = (absolute: string): boolean => cli.pushVariables !== undefined && absolute === join(folder, '.env')
@@ -172,9 +173,7 @@ function variableSettings(source: Source): Setting[] {
   })
 
   const dangerIn = (name: string, value: string): Danger | undefined =>
-    origins.isOwn({ text: value, part: '' })
-      ? undefined
-      : inheritedDanger(source, accessInValue(name, value, isOwnHost))
+    origins.isOwn({ text: value, part: '' }) ? undefined : inheritedDanger(source, accessInValue(name, value, hosts))
   const settingsOf = (path: readonly string[], values: Readonly<Record<string, string>>): Setting[] =>
     Object.entries(values).map(([name, value]) => {
       // The env file is refused or shared as a whole.
@@ -194,14 +193,14 @@ function commandSettings(source: Source): Setting[] {
   return Object.entries({ command, entrypoint, healthcheck: healthcheck?.test }).flatMap(([name, words]) => {
     if (!words) return []
 
-    const found = accessInCommand(words.join(' '), source.isOwnHost)
+    const found = accessInCommand(words.join(' '), source.hosts)
     return { ...settingOf(source, [name], 'NAME'), danger: inheritedDanger(source, found) }
   })
 }
 
 /** Lists the service's secrets, configs and mounted files. */
 async function fileSettings(source: Source): Promise<Setting[]> {
-  const { cli, folder, project, origins, isOwnHost, service } = source
+  const { cli, folder, project, origins, hosts, service } = source
   const settings: Setting[] = []
   const addFile = (key: string, absolute: string, found: readonly ProductionAccess[]): void => {
     const danger = origins.isOwnFile(absolute) ? undefined : inheritedDanger(source, found)
@@ -222,9 +221,9 @@ async function fileSettings(source: Source): Promise<Setting[]> {
 
   for (const { source: name } of service.configs) {
     const { file, content = '' } = project.configs[name] ?? {}
-    if (file !== undefined) addFile('configs', file, await accessInMount(cli, file, isOwnHost))
+    if (file !== undefined) addFile('configs', file, await accessInMount(cli, file, hosts))
     else {
-      const danger = inheritedDanger(source, accessInText(name, content, isOwnHost))
+      const danger = inheritedDanger(source, accessInText(name, content, hosts))
       settings.push({ ...settingOf(source, ['configs', name], 'NAME'), danger })
     }
   }
@@ -232,13 +231,13 @@ async function fileSettings(source: Source): Promise<Setting[]> {
   // A path outside the folder is on the node, and needs a grant.
   for (const { type, source: path } of service.volumes)
     if (type === 'bind' && path !== undefined && isWithin(path, folder))
-      addFile('volumes', path, await accessInMount(cli, path, isOwnHost))
+      addFile('volumes', path, await accessInMount(cli, path, hosts))
   return settings
 }
 
 /** Lists the variables in the env files that the service's Dockerfile copies into its image. */
 async function loadedVariables(source: Source): Promise<Setting[]> {
-  const { cli, folder, origins, isOwnHost, key, service } = source
+  const { cli, folder, origins, hosts, key, service } = source
   const { context, dockerfile = 'Dockerfile' } = service.build ?? {}
   if (context === undefined || !existsSync(context)) return []
 
@@ -256,13 +255,31 @@ async function loadedVariables(source: Source): Promise<Setting[]> {
       settings.push({
         names: [shown, `./${shown}`, name],
         subject: `the file ${shown} in the image of ${key}`,
-        danger: isReplaced ? undefined : inheritedDanger(source, accessInValue(name, value, isOwnHost)),
+        danger: isReplaced ? undefined : inheritedDanger(source, accessInValue(name, value, hosts)),
         place: () => relative(cli.workingDirectory, resolve(context, dockerfile)),
         override: `Add the line "${file}" to .dockerignore, and pass its variables with "environment"`,
       })
     }
   }
   return settings
+}
+
+async function frameworkSettings({ cli, folder, hosts, key, service }: Source): Promise<Setting[]> {
+  const context = service.build?.context
+  if (context === undefined) return []
+
+  const found = await outsideDatabasesIn(cli, context, withoutNulls(service.environment), hosts)
+  return found.map(({ file, name, isLoaded, override }) => {
+    const shown = relative(folder, join(context, file))
+    const danger = isLoaded ? 'database' : undefined
+    return {
+      names: [shown, `./${shown}`],
+      subject: `"${name}" in the image of ${key}`,
+      danger,
+      place: () => shown,
+      override,
+    }
+  })
 }
 
 /** A preview has no backups. */

@@ -24,6 +24,8 @@ export interface EnvFile {
 
 export interface ComposeOrigins {
   envFiles: EnvFile[]
+  /** What `x-p2p-hosts` says without the copy's own variables and files. */
+  productionHosts: string[]
   /** Whether a value, or the credential or address in it, was given to this copy. */
   isOwn(found: Pick<ProductionAccess, 'text' | 'part'>): boolean
   isOwnFile(absolute: string): boolean
@@ -74,8 +76,14 @@ export async function composeOrigins(
   const ofVariables = partsOf(Object.values(given))
   const own = partsOf(valuesOf(true)).union(cli.pushVariables ? ofVariables : ofVariables.difference(ofProduction))
 
+  const productionHosts = documents
+    .flatMap(({ path, value }) => (hasOwnName(path) ? [] : Object.values(recordOf(recordOf(value)['services']))))
+    .flatMap((service) => pathsIn(recordOf(service)['x-p2p-hosts']))
+    .map((host) => interpolated(host, dotEnv))
+
   return {
     envFiles,
+    productionHosts,
     isOwn: ({ text, part }) => own.has(text) || (part !== '' && own.has(part) && !ofProduction.has(text)),
     isOwnFile: (absolute) => hasOwnName(absolute) || own.values().some((value) => resolve(folder, value) === absolute),
     isLiteral: (value) => literal.has(value),
@@ -134,10 +142,7 @@ function scalarsIn(value: unknown): string[] {
 
 /** Returns the values, and the credentials and addresses in them. */
 function partsOf(values: readonly string[]): Set<string> {
-  const isOwnHost = (): boolean => false
-  const found = values.flatMap((value) => [
-    ...accessInValue('', value, isOwnHost),
-    ...accessInCommand(value, isOwnHost),
-  ])
+  const hosts = { isOwn: () => false, ofProduction: [] }
+  const found = values.flatMap((value) => [...accessInValue('', value, hosts), ...accessInCommand(value, hosts)])
   return new Set([...values, ...found.map(({ text }) => text)])
 }

@@ -2,6 +2,7 @@
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { recordOf } from '../../base/json/parse-json.ts'
 import { isCredentialName } from '../../base/secrets/credential-name.ts'
+import { isProductionName } from '../../base/services/environments.ts'
 import { isMethodsTarget, parseUse } from '../../base/services/uses.ts'
 import { dockerfileOf, usesSdk } from '../../builds/detect/detect-service.ts'
 import { procfileOf } from '../../builds/detect/procfile.ts'
@@ -10,6 +11,7 @@ import type { CliContext } from '../../client/context.ts'
 import { isWithinRoot } from '../../client/within-root.ts'
 import { isWebAppManifest, type Manifest } from '../../service/index.ts'
 import { buildSettings } from '../project/build-key.ts'
+import { hostPlaceholder } from '../project/host-placeholder.ts'
 import { nameInCluster, type ParsedFile } from '../project/project-file.ts'
 import type { ServiceKeys } from '../project/service-keys.ts'
 import {
@@ -30,9 +32,11 @@ import {
   accessInSettings,
   accessInValue,
   hasPlaceholder,
-  type IsOwnHost,
+  type KnownHosts,
   isLoopback,
+  isRoutedBy,
 } from './production-access.ts'
+import { outsideDatabasesIn } from './framework-settings.ts'
 
 type Path = readonly string[]
 
@@ -106,11 +110,12 @@ async function settingsOf(source: Source): Promise<Setting[]> {
   const manifest = await folderManifest(source)
   const references = clusterReferences(source, manifest)
   return [
-    ...valuesIn(keys).map((value) => valueSetting(source, value)),
+    ...valuesIn(source, keys).map((value) => withHostAdvice(source, valueSetting(source, value), value)),
     ...manifestSettings(source, manifest),
     ...procfileSettings(source),
     ...(await namedFiles(source, manifest)),
     ...(await loadedVariables(source, manifest)),
+    ...(await frameworkSettings(source, manifest)),
     ...(await imageSettings(source)),
     // The coordinator never gives these to a preview or a rehearsal, and the node of `p2p dev` does not have them.
     ...(kind === 'environment' ? references : references.map((each) => ({ ...each, danger: undefined }))),
@@ -149,17 +154,17 @@ function keySetting(source: Source, path: Path, danger: Danger | undefined, exam
 }
 
 /** @param keys a service's keys, or a manifest */
-function valuesIn(keys: object): Value[] {
-  const isOwnHost = ownHostsOf(keys)
+function valuesIn(source: Source, keys: object): Value[] {
+  const hosts = knownHostsOf(source, keys)
   const variables = VARIABLE_MAPS.flatMap((map) =>
     entriesAt(keys, map).map(([name, value]) => ({
       path: [...map.split('.'), name],
       isVariable: true,
-      found: accessInValue(name, String(value), ownHostsOf(keys, name)),
+      found: accessInValue(name, String(value), knownHostsOf(source, keys, name)),
     })),
   )
   const settings = SETTING_MAPS.flatMap((map) =>
-    accessInSettings(recordOf(at(keys, map.split('.'))), isOwnHost).map(({ path, found }) => ({
+    accessInSettings(recordOf(at(keys, map.split('.'))), hosts).map(({ path, found }) => ({
       path: [...map.split('.'), ...path],
       found,
     })),
@@ -167,14 +172,14 @@ function valuesIn(keys: object): Value[] {
   const texts = TEXT_MAPS.flatMap((map) =>
     entriesAt(keys, map).map(([name, text]) => ({
       path: [...map.split('.'), name],
-      found: accessInText(name, String(text), isOwnHost),
+      found: accessInText(name, String(text), hosts),
     })),
   )
   const buildSecrets = entriesAt(keys, 'container.build.secrets').map(([name]): Value => {
     const found: ProductionAccess[] = [{ kind: 'credential', text: name, part: name }]
     return { path: ['container', 'build', 'secrets', name], found }
   })
-  const commands = commandsIn(keys).map(({ path, line }) => ({ path, found: accessInCommand(line, isOwnHost) }))
+  const commands = commandsIn(keys).map(({ path, line }) => ({ path, found: accessInCommand(line, hosts) }))
   return [...variables, ...settings, ...texts, ...buildSecrets, ...commands]
 }
 
@@ -188,10 +193,33 @@ function commandsIn(keys: object): { path: Path; line: string }[] {
 }
 
 /** A service reaches the project's ports on loopback. So `DB_HOST: 127.0.0.1` is the project's own if `DB_PORT` is a placeholder. */
-function ownHostsOf(keys: object, variable = ''): IsOwnHost {
+function knownHostsOf({ file }: Source, keys: object, variable = ''): KnownHosts {
   const name = variable.replace(/HOST(NAME|ADDR)?$/, 'PORT')
   const ports = VARIABLE_MAPS.flatMap((map) => listOf(at(keys, [...map.split('.'), name])))
-  return (host) => name !== variable && isLoopback(host) && ports.some(hasPlaceholder)
+  return {
+    isOwn: (host) => name !== variable && isLoopback(host) && ports.some(hasPlaceholder),
+    ofProduction: productionHosts(file).map(({ host }) => host),
+  }
+}
+
+/** Lists the hosts of the file itself, and of each environment that is production, with the keys of their services. */
+function productionHosts({ variants: [base, ...others], environments }: ParsedFile): { key: string; host: string }[] {
+  const productions = others.filter(
+    ({ name }, index) => name === base?.name || isProductionName(environments[index] ?? ''),
+  )
+  const services = [base, ...productions].flatMap((each) => Object.entries(each?.services ?? {}))
+  return services.flatMap(([key, { hosts }]) => listOf(hosts).map((host) => ({ key, host })))
+}
+
+/** One placeholder gives every copy its own address, so it is a better fix for production's URL than a value in each environment. */
+function withHostAdvice({ file }: Source, setting: Setting, { path, found: [first] }: Value): Setting {
+  if (first?.kind !== 'site' || !['env', 'build', 'container'].includes(path[0] ?? '')) return setting
+
+  const key = productionHosts(file).find(({ host }) => !host.startsWith('*') && isRoutedBy(host, first.part))?.key
+  if (key === undefined) return setting
+
+  const advice = `Write ${hostPlaceholder(key)} in place of the hostname, so that each copy gets its own`
+  return { ...setting, override: `${advice}. Or ${setting.override.replace(/^W/, 'w')}` }
 }
 
 function valueSetting(source: Source, { path, isVariable, found }: Value): Setting {
@@ -245,7 +273,7 @@ function manifestSettings(source: Source, manifest: Partial<Manifest>): Setting[
     return at(keys, ['env', 'config', 'container'].includes(first) ? [first, second] : [first]) !== undefined
   }
 
-  const values = valuesIn(manifest).filter((value) => !isReplaced(value))
+  const values = valuesIn(source, manifest).filter((value) => !isReplaced(value))
   return values.map(({ path, isVariable, found }) => {
     const name = path.at(-1) ?? ''
     const setting = keySetting(source, isVariable && path[1] !== 'build' ? ['env', name] : path, undefined, 'VALUE')
@@ -268,7 +296,7 @@ function procfileSettings(source: Source): Setting[] {
     if (line === undefined || Object.hasOwn(keys, name)) return []
 
     const setting = inFolder(source, keySetting(source, [name], undefined, 'COMMAND'), 'Procfile')
-    return { ...setting, danger: dangerOf(accessInCommand(line, ownHostsOf(keys))) }
+    return { ...setting, danger: dangerOf(accessInCommand(line, knownHostsOf(source, keys))) }
   })
 }
 
@@ -284,7 +312,7 @@ function inFolder({ cli, folder }: Source, setting: Setting, file: string): Sett
 /** Lists the files that the service's keys name: env files, a configuration, mounts, packed credentials, and env files in commands. */
 async function namedFiles(source: Source, manifest: Partial<Manifest>): Promise<Setting[]> {
   const { cli, key, keys, folder, environment } = source
-  const isOwnHost = ownHostsOf(keys)
+  const hosts = knownHostsOf(source, keys)
   const settings: Setting[] = []
   const add = (path: Path, file: string, danger: Danger | undefined, example: string): void => {
     const isOfManifest = at(keys, path) === undefined
@@ -296,11 +324,11 @@ async function namedFiles(source: Source, manifest: Partial<Manifest>): Promise<
   for (const file of listOf(keys['env-file'])) add(['env-file'], file, 'envFile', `${environment}.env`)
 
   for (const file of listOf(keys.config))
-    add(['config'], file, dangerOf(accessInText('config.yaml', (await textOf(cli, file)) ?? '', isOwnHost)), 'FILE')
+    add(['config'], file, dangerOf(accessInText('config.yaml', (await textOf(cli, file)) ?? '', hosts)), 'FILE')
 
   const container = { ...recordOf(manifest.container), ...recordOf(keys.container) }
   for (const [target, mounted] of entriesAt(container, 'mounts')) {
-    const found = await accessInMount(cli, resolve(folder, String(mounted)), isOwnHost)
+    const found = await accessInMount(cli, resolve(folder, String(mounted)), hosts)
     add(['container', 'mounts', target], String(mounted), dangerOf(found), 'FILE')
   }
 
@@ -320,9 +348,7 @@ async function loadedVariables(source: Source, manifest: Partial<Manifest>): Pro
   const files = hasProductionFolder(source) ? await loadedFiles(source) : []
   if (files.length === 0) return []
 
-  const ofEnvFiles = await Promise.all(listOf(keys['env-file']).map((file) => variablesIn(cli, file)))
-  const given = new Set([manifest.env, keys.env, keys.secrets, ...ofEnvFiles].flatMap((map) => Object.keys(map ?? {})))
-
+  const given = await givenVariables(source, manifest)
   const settings: Setting[] = []
   for (const file of files) {
     const shown = relative(cli.workingDirectory, join(folder, file))
@@ -331,11 +357,38 @@ async function loadedVariables(source: Source, manifest: Partial<Manifest>): Pro
         ...inFolder(source, keySetting(source, ['env', name], undefined, 'VALUE'), file),
         names: [name, shown],
         subject: `${name} from the folder of ${key}`,
-        danger: given.has(name) ? undefined : dangerOf(accessInValue(name, value, ownHostsOf(keys, name))),
+        danger: Object.hasOwn(given, name)
+          ? undefined
+          : dangerOf(accessInValue(name, value, knownHostsOf(source, keys, name))),
       })
     }
   }
   return settings
+}
+
+/** Returns the variables that the service is started with. A secret has its name in place of its value. */
+async function givenVariables({ cli, keys }: Source, manifest: Partial<Manifest>): Promise<Record<string, unknown>> {
+  const ofEnvFiles = await Promise.all(listOf(keys['env-file']).map((file) => variablesIn(cli, file)))
+  const maps = [manifest.env, ...ofEnvFiles, keys.env, keys.secrets]
+  return Object.fromEntries(maps.flatMap((map) => Object.entries(map ?? {})))
+}
+
+/** A development server loads none of a framework's settings for production. */
+async function frameworkSettings(source: Source, manifest: Partial<Manifest>): Promise<Setting[]> {
+  const { cli, kind, key, keys, folder } = source
+  if (!hasProductionFolder(source)) return []
+
+  const found = await outsideDatabasesIn(
+    cli,
+    folder,
+    await givenVariables(source, manifest),
+    knownHostsOf(source, keys),
+  )
+  return found.map(({ file, name, isLoaded, override }) => {
+    const shown = relative(cli.workingDirectory, join(folder, file))
+    const danger = isLoaded && kind !== 'development' ? 'database' : undefined
+    return { names: [shown], subject: `"${name}" from the folder of ${key}`, danger, place: () => shown, override }
+  })
 }
 
 /** Lists the `.env` files in the service's folder that production gets, and that the copy would find too. */
@@ -382,7 +435,9 @@ async function imageSettings(source: Source): Promise<Setting[]> {
     settings.push({
       names: [shown],
       subject: `the file ${shown} in the image of ${key}`,
-      danger: dangerOf(variables.flatMap(([name, value]) => accessInValue(name, value, ownHostsOf(keys, name)))),
+      danger: dangerOf(
+        variables.flatMap(([name, value]) => accessInValue(name, value, knownHostsOf(source, keys, name))),
+      ),
       place: () => source.file.placeOf(['services', key, 'path']),
       override: `Add the line "${file}" to .dockerignore, and pass its variables with "env-file"`,
     })

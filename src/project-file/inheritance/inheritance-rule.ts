@@ -9,6 +9,7 @@ import type { ProductionAccess } from './production-access.ts'
 const DANGERS = {
   credential: 'holds a credential',
   database: 'names a database outside the project',
+  site: "holds a URL of one of production's hosts",
   envFile: "may hold production's credentials",
   secret: 'is a secret outside the environment',
   use: 'connects to a service outside the environment',

@@ -1,19 +1,23 @@
-/* Recognises the values with which a copy of a project could act as production: credentials, and addresses of outside databases. */
+/* Recognises the values with which a copy of a project could act as production: credentials, addresses of outside databases, and production's URLs. */
 import { redactCommand } from '../../base/secrets/redact-command.ts'
 import { REDACTED, redactSecrets } from '../../base/secrets/redact-secrets.ts'
 import { isPublicName, looksLikeSecret } from '../../base/text/variables.ts'
 
-/** A credential or a database's address within a value. Never print `text` or `part`. */
+/** A credential, a database's address or one of production's URLs within a value. Never print `text` or `part`. */
 export interface ProductionAccess {
-  kind: 'credential' | 'database'
+  kind: 'credential' | 'database' | 'site'
   /** The whole URL, connection string or value. */
   text: string
   /** The password or the host within `text`. */
   part: string
 }
 
-/** Whether a host belongs to the project. The host is empty for a local socket. */
-export type IsOwnHost = (host: string) => boolean
+export interface KnownHosts {
+  /** Whether a database's host belongs to the project. The host is empty for a local socket. */
+  isOwn(host: string): boolean
+  /** The hosts that route to production, as the file has them. They may have a wildcard or a path. */
+  ofProduction: readonly string[]
+}
 
 /** Stands for a placeholder or a reference to a variable. Each copy of a project fills those with its own values. */
 const REFERENCE = '\uFFFC'
@@ -70,6 +74,10 @@ const LISTENING_NAME = /(^|_)(LISTEN|BIND|ADVERTISED?|ALLOWED|ROOT)_/
 const DATABASE_FILE = /^(\.|:memory:|file:|data source ?=)|sqlite|\.db(\?|$)|^jdbc:(h2|hsqldb|derby):/i
 const LOOPBACK = /^(|localhost|127\.[\d.]+|\[?::1\]?)$/
 
+const WEB_URL = /\b(?:http|ws)s?:\/\/(?:[^\s/@,]*@)?([\p{L}\d._\uFFFC-]+)[^\s"'<>,]*/giu
+/** These settings list who may call the app, as `CORS_ORIGINS` does. The app calls none of those URLs. */
+const CALLERS_NAME = /(^|_)(CORS|CSRF|ALLOW|ALLOWED|TRUSTED|ORIGINS)(_|$)/
+
 const ASSIGNMENT = /(?<![^\s;&|("'])(?:-{0,2}([\w.-]+)=|--([\w.-]+) +(?!-))["']?([^\s;&|"']+)/g
 
 export function isLoopback(host: string): boolean {
@@ -81,16 +89,24 @@ export function hasPlaceholder(text: string): boolean {
 }
 
 /** @param name a variable, or the path of a setting such as `database.host`. It may be empty */
-export function accessInValue(name: string, value: string, isOwnHost: IsOwnHost): ProductionAccess[] {
+export function accessInValue(name: string, value: string, hosts: KnownHosts): ProductionAccess[] {
   const text = withReferences(value).trim()
   const variable = variableOf(name)
-  return [...databasesIn(variable, text, isOwnHost), ...credentialsIn(variable, text)]
+  return [...databasesIn(variable, text, hosts), ...credentialsIn(variable, text), ...sitesIn(variable, text, hosts)]
 }
 
-export function accessInCommand(command: string, isOwnHost: IsOwnHost): ProductionAccess[] {
+/** @param host as a file has it. It may have a wildcard or a path */
+export function isRoutedBy(host: string, hostname: string): boolean {
+  const [wanted, routed] = [hostname, host].map((each) => URL.parse(`https://${each}`)?.hostname.replace(/\.$/, ''))
+  if (wanted === undefined || isLoopback(wanted)) return false
+
+  return routed === wanted || routed === wanted.replace(/^[^.]+/, '*')
+}
+
+export function accessInCommand(command: string, hosts: KnownHosts): ProductionAccess[] {
   const line = withReferences(command).replace(SHELL_REFERENCE, REFERENCE)
   const assigned = [...line.matchAll(ASSIGNMENT)].flatMap(([, variable, option, value = '']) =>
-    accessInValue(variable ?? option ?? '', value, isOwnHost),
+    accessInValue(variable ?? option ?? '', value, hosts),
   )
 
   // The audit log knows the options with which common programs take a password.
@@ -100,22 +116,23 @@ export function accessInCommand(command: string, isOwnHost: IsOwnHost): Producti
   const passwords = hidden.map((part) => part.replaceAll(/^["']|["']$/g, '')).filter(isCredential)
 
   const credentials = passwords.map((part): ProductionAccess => ({ kind: 'credential', text: part, part }))
-  return [...accessInValue('', line, isOwnHost), ...assigned, ...credentials]
+  const unassigned = sitesIn('', line.replace(ASSIGNMENT, ''), hosts)
+  return [...accessInValue('', line, { ...hosts, ofProduction: [] }), ...unassigned, ...assigned, ...credentials]
 }
 
 /** Searches a map of settings, such as a service's `config`. @returns the access for each text in it, with the path of that text */
 export function accessInSettings(
   value: unknown,
-  isOwnHost: IsOwnHost,
+  hosts: KnownHosts,
   path: readonly string[] = [],
 ): { path: readonly string[]; found: ProductionAccess[] }[] {
   if (typeof value !== 'object' || value === null)
-    return [{ path, found: accessInValue(path.join('.'), String(value), isOwnHost) }]
+    return [{ path, found: accessInValue(path.join('.'), String(value), hosts) }]
 
   if (!Array.isArray(value))
-    return Object.entries(value).flatMap(([key, inner]) => accessInSettings(inner, isOwnHost, [...path, key]))
+    return Object.entries(value).flatMap(([key, inner]) => accessInSettings(inner, hosts, [...path, key]))
 
-  const found = value.flatMap((item) => accessInSettings(item, isOwnHost, path)).flatMap((each) => each.found)
+  const found = value.flatMap((item) => accessInSettings(item, hosts, path)).flatMap((each) => each.found)
   return [{ path, found }]
 }
 
@@ -145,7 +162,15 @@ function credentialsIn(variable: string, text: string): ProductionAccess[] {
   return isSecret && isCredential(text) ? [{ kind: 'credential', text, part: text }] : []
 }
 
-function databasesIn(variable: string, text: string, isOwnHost: IsOwnHost): ProductionAccess[] {
+function sitesIn(variable: string, text: string, { ofProduction }: KnownHosts): ProductionAccess[] {
+  if (CALLERS_NAME.test(variable)) return []
+
+  return [...text.matchAll(WEB_URL)]
+    .filter(([, hostname = '']) => ofProduction.some((host) => isRoutedBy(host, hostname)))
+    .map(([url, part = '']) => ({ kind: 'site', text: url, part }))
+}
+
+function databasesIn(variable: string, text: string, hosts: KnownHosts): ProductionAccess[] {
   const isAddressName = ADDRESS_NAME.test(variable) && !LISTENING_NAME.test(variable)
   const urls = [...text.matchAll(URL_PARTS)]
   const ofUrls = urls
@@ -162,12 +187,12 @@ function databasesIn(variable: string, text: string, isOwnHost: IsOwnHost): Prod
 
   const isBare = isAddressName && urls.length + others.length === 0 && isBareAddress(variable, text)
   return [...ofUrls, ...others, ...(isBare ? [{ text, address: text }] : [])].flatMap(({ text: whole, address }) => {
-    const hosts = address
+    const named = address
       .split(/,(?!\d+$)/)
       .map((each) => (each.startsWith('/') ? '' : each.replace(/[:,][^\]]*$/, '')))
     // A program reaches the project's own ports on loopback, and takes their numbers from placeholders.
     const hasOwnPort = (host: string): boolean => isLoopback(host) && hasReferencedPort(whole, address)
-    const outside = hosts.filter((host) => !host.includes(REFERENCE) && !hasOwnPort(host) && !isOwnHost(host))
+    const outside = named.filter((host) => !host.includes(REFERENCE) && !hasOwnPort(host) && !hosts.isOwn(host))
     return outside.map((part): ProductionAccess => ({ kind: 'database', text: whole, part }))
   })
 }

@@ -22,6 +22,7 @@ import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
 import { isWithinRoot, outsideRootText } from '../../client/within-root.ts'
 import { type FileCopy, fileInheritanceProblems } from '../inheritance/file-inheritance.ts'
+import { type InheritedHosts, reportInheritedHosts } from '../inheritance/inherited-hosts.ts'
 import { checkLocalBuild } from '../service/check-local-build.ts'
 import { checkOptions } from '../service/check-options.ts'
 import { deployBody, specOf } from '../service/deploy-flags.ts'
@@ -70,7 +71,7 @@ interface FileContext {
   /** Each service's name in the cluster, by its key. */
   names: ReadonlyMap<string, string>
   reserved: readonly ReservedFile[]
-  /** The keys of the services whose hosts a preview leaves out. */
+  /** The keys of the services whose hosts a preview or an environment leaves out. */
   unrouted: readonly string[]
   hostnames: ReturnType<typeof hostnamesOf>
   /** The keys of the services that have turned out not to be containers. */
@@ -106,9 +107,10 @@ export async function readFileProject(
     flags.preview === undefined
       ? undefined
       : { project: original, name: await previewNameFrom(cli, original, flags.preview, flags) }
+  const copy = local?.copy ?? copyOf(parsed, preview !== undefined)
   const { file: written, unrouted } = preview
     ? previewFile(cli, parsed, preview)
-    : { file: { ...parsed, name: flags.name ?? parsed.name }, unrouted: [] }
+    : { file: { ...parsed, name: flags.name ?? parsed.name }, unrouted: unroutedKeys(copy) }
   const resolved = resolveServices(written.services, unrouted)
   const services = Object.fromEntries([...resolved].map(([key, { keys }]) => [key, keys]))
   const file = { ...written, services }
@@ -151,7 +153,6 @@ export async function readFileProject(
       problems.push(problemAt(file, key, error instanceof SpecError ? error.key : undefined, error.message))
     }
   }
-  const copy = local?.copy ?? copyOf(parsed, preview !== undefined)
   if (copy) problems.push(...(await fileInheritanceProblems(context.cli, copy)))
   if (problems.length > 0) throw fileError(problems)
   warnOfIdleKeys(cli, entries)
@@ -173,7 +174,10 @@ export async function readFileProject(
       environment: { name: provided.environment, ...(original !== file.name && { of: original }) },
     }),
     tasks: file.tasks === undefined ? undefined : names.get(file.tasks),
-    members: async () => members,
+    async members(session) {
+      if (copy?.kind === 'environment') await reportInheritedHosts(cli, session, inheritedHosts(context, copy))
+      return members
+    },
   }
 }
 
@@ -185,6 +189,25 @@ function copyOf(file: ParsedFile, isPreview: boolean): FileCopy | undefined {
 
   const isProduction = isProductionName(environment) || name === variants[0]?.name
   return isProduction ? undefined : { kind: 'environment', environment, file }
+}
+
+/** Lists the services of an environment whose hosts are production's. They keep the key `hosts`, because it gives them their port. */
+function unroutedKeys(copy: FileCopy | undefined): string[] {
+  if (copy?.kind !== 'environment') return []
+
+  const { file } = copy
+  return Object.keys(file.services).filter(
+    (key) => listOf(file.services[key]?.hosts).length > 0 && file.inherits(['services', key, 'hosts']),
+  )
+}
+
+function inheritedHosts({ file, names, unrouted }: FileContext, { environment }: FileCopy): InheritedHosts[] {
+  return unrouted.map((key) => ({
+    environment,
+    service: names.get(key) as string,
+    hosts: listOf(file.services[key]?.hosts),
+    override: `set "hosts" under environments.${environment}.services.${key}`,
+  }))
 }
 
 function warnOfIdleKeys(cli: CliContext, entries: readonly [string, ResolvedKeys][]): void {
@@ -263,9 +286,9 @@ function cycleProblems(file: ResolvedFile): string[] {
 }
 
 /** A host or a name belongs to one project, so an environment that is deployed first would take it from production. */
-function inheritanceWarnings({ file, flags }: FileContext): string[] {
+function inheritanceWarnings({ file, flags, unrouted }: FileContext): string[] {
   return Object.entries(file.services).flatMap(([service, keys]) =>
-    (['hosts', 'name'] as const)
+    (unrouted.includes(service) ? (['name'] as const) : (['hosts', 'name'] as const))
       .filter((key) => listOf(keys[key]).length > 0 && file.inherits(['services', service, key]))
       .map((key) =>
         problemAt(

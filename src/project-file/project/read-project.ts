@@ -24,14 +24,13 @@ export async function readProject(
     throw new CliError('P2P_CLI_USAGE', '--preview always applies the environment "preview". Remove --environment')
   const file = flags.image === undefined ? projectFileOf(cli, target) : undefined
   if (file !== undefined) return (await import('./file-project.ts')).readFileProject(cli, file, flags)
-  // A push gives an environment of a Compose file its name and its own variables.
-  if (flags.environment !== undefined && !cli.pushVariables)
-    throw new CliError('P2P_CLI_USAGE', '--environment requires a p2p.yaml')
   const [first, ...others] = flags.image === undefined ? await findComposeFiles(cli, target, flags.merge) : []
   if (first !== undefined)
     return (await import('../compose/compose-project.ts')).readComposeProject(cli, [first, ...others], flags)
   if (flags.merge) throw new CliError('P2P_CLI_USAGE', '--merge requires a Compose file')
   if (flags.prune) throw new CliError('P2P_CLI_USAGE', '--prune requires a p2p.yaml or a Compose file')
+  if (flags.environment !== undefined)
+    throw new CliError('P2P_CLI_USAGE', '--environment requires a p2p.yaml or a Compose file')
   if (flags.preview !== undefined)
     throw new CliError('P2P_CLI_USAGE', '--preview requires a p2p.yaml or a Compose file')
   return undefined

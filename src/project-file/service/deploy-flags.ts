@@ -27,7 +27,10 @@ import { assignmentsOf } from './variable-flags.ts'
 export const withDeployment = optionSet((command) =>
   command
     .optionsGroup('Projects:')
-    .option('--environment <name>', 'apply this environment of p2p.yaml, as the project NAME-ENVIRONMENT')
+    .option(
+      '--environment <name>',
+      'deploy this environment of p2p.yaml or a Compose file, as the project NAME-ENVIRONMENT',
+    )
     .option('--preview <name>', 'deploy the preview of this name or branch, from the environment "preview"')
     .option('--merge <file>', 'merge this Compose file over the others (repeatable)', collect)
     .option('--prune', 'remove the services that are no longer in the file; their data is kept')

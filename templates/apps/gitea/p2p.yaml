@@ -12,7 +12,7 @@ services:
       # Gitea encrypts second factors and other credentials with this key. Do not add or change it if Gitea already has data.
       GITEA__security__SECRET_KEY: { generate: true }
     env:
-      GITEA__server__ROOT_URL: "https://{{host}}"
+      GITEA__server__ROOT_URL: "https://{host:web}"
       GITEA__server__DISABLE_SSH: true
       GITEA__service__DISABLE_REGISTRATION: true
       GITEA__database__DB_TYPE: postgres
@@ -25,4 +25,3 @@ environments:
     services:
       web:
         hosts: ["{{staging-host}}"]
-        env: { GITEA__server__ROOT_URL: "https://{{staging-host}}" }

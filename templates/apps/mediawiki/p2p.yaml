@@ -17,7 +17,7 @@ services:
       ADMIN_PASSWORD: { generate: true, length: 32 }
       SECRET_KEY: { generate: true }
     env:
-      SITE_URL: "https://{{host}}"
+      SITE_URL: "https://{host:web}"
       DB_SERVER: "{url:db.host}:{url:db.port}"
       DB_NAME: "{url:db.name}"
       DB_USER: "{url:db.user}"
@@ -27,4 +27,3 @@ environments:
     services:
       web:
         hosts: ["{{staging-host}}"]
-        env: { SITE_URL: "https://{{staging-host}}" }

@@ -9,7 +9,7 @@ services:
     secrets: { ADMIN_PASSWORD: { generate: true, length: 32 } }
     env:
       DATABASE_URL: "{url:db}?sslmode=disable"
-      BASE_URL: "https://{{host}}"
+      BASE_URL: "https://{host:web}"
       RUN_MIGRATIONS: 1
       CREATE_ADMIN: 1
       ADMIN_USERNAME: admin
@@ -18,4 +18,3 @@ environments:
     services:
       web:
         hosts: ["{{staging-host}}"]
-        env: { BASE_URL: "https://{{staging-host}}" }

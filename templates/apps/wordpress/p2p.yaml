@@ -11,7 +11,7 @@ services:
     container:
       mounts: { /usr/local/etc/php/conf.d/uploads.ini: uploads.ini }
     env:
-      SITE_URL: "https://{{host}}"
+      SITE_URL: "https://{host:web}"
       WORDPRESS_CONFIG_EXTRA: define('WP_HOME', getenv('SITE_URL')); define('WP_SITEURL', WP_HOME);
       WORDPRESS_DB_HOST: "{url:db.host}:{url:db.port}"
       WORDPRESS_DB_NAME: "{url:db.name}"
@@ -22,4 +22,3 @@ environments:
     services:
       web:
         hosts: ["{{staging-host}}"]
-        env: { SITE_URL: "https://{{staging-host}}" }

@@ -10,10 +10,12 @@ import { parse, stringify } from 'yaml'
 import { CURRENT_DOCKER } from '../../../scripts/parts.ts'
 import { CliError } from '../../../src/base/errors.ts'
 import type { CliContext } from '../../../src/client/context.ts'
+import type { Session } from '../../../src/client/session/connect.ts'
 import { readComposeFile } from '../../../src/project-file/compose/compose-file.ts'
 import { projectServices } from '../../../src/project-file/compose/compose-services.ts'
 import { findComposeFiles } from '../../../src/project-file/compose/find-compose-files.ts'
 import { readProject } from '../../../src/project-file/project/read-project.ts'
+import type { Project } from '../../../src/project-file/project/project.ts'
 import { fc } from '../../support/fast-check.ts'
 import {
   HARMLESS_VARIABLES,
@@ -27,7 +29,7 @@ import { writeFolder } from '../../unit/bundles/archive/support.ts'
 import { isLeftOut } from '../support/left-out.ts'
 
 type Mapping = Record<string, unknown>
-type Kind = 'preview' | 'pushed preview' | 'pushed staging' | 'pushed production'
+type Kind = 'preview' | 'staging' | 'pushed preview' | 'pushed staging' | 'pushed production'
 
 interface Folder {
   /** Keys at the top of the file. */
@@ -50,7 +52,11 @@ const LIVE = 'postgres://app:hunter22@db.example/live'
 const DOCKERFILE = { Dockerfile: 'FROM scratch\n' }
 
 /** Returns all that a copy of the project gets, or else the refusal. */
-async function derive(t: TestContext, kind: Kind, written: Folder): Promise<{ sent?: string; refusal?: string }> {
+async function derive(
+  t: TestContext,
+  kind: Kind,
+  written: Folder,
+): Promise<{ sent?: string; refusal?: string; read?: Project | undefined; printed?: string[] }> {
   const { top, files, variables = {}, merge } = written
   const tools = temporaryDirectory(t)
   writeFileSync(join(tools, 'docker'), `#!/bin/sh\n[ "$1" = compose ] && shift && exec ${COMPOSE} "$@"\n`)
@@ -66,17 +72,19 @@ async function derive(t: TestContext, kind: Kind, written: Folder): Promise<{ se
   const folder = mkdtempSync(join(tools, 'shop-'))
   await writeFolder(folder, { 'compose.yaml': stringify({ name: 'shop', ...top, services: { web, db } }), ...files })
 
-  const isPushed = kind !== 'preview'
+  const isPushed = kind.startsWith('pushed')
+  const printed: string[] = []
   const cli = {
     workingDirectory: folder,
     environment: { PATH: [tools, '/usr/bin'].join(delimiter), ...(!isPushed && variables) },
-    stderr: { write: () => true },
+    stderr: { write: (text: string) => printed.push(text) },
     ...(isPushed && { pushVariables: { prefix: 'shop-copy', values: variables } }),
   } as unknown as CliContext
   const flags = kind.endsWith('preview') ? { preview: 'idea' } : { environment: kind.replace('pushed ', '') }
 
+  let read: Project | undefined
   try {
-    await readProject(cli, undefined, { job: true, ...flags, ...(merge && { merge }) })
+    read = await readProject(cli, undefined, { job: true, ...flags, ...(merge && { merge }) })
   } catch (error) {
     if (!(error instanceof CliError)) throw error
     return { refusal: error.message }
@@ -84,7 +92,7 @@ async function derive(t: TestContext, kind: Kind, written: Folder): Promise<{ se
 
   const [file = '', ...others] = await findComposeFiles(cli, undefined, merge)
   const project = await readComposeFile(cli, file, ...others)
-  return { sent: JSON.stringify(projectServices(file, { project, folder, environment: {} }).services) }
+  return { read, printed, sent: JSON.stringify(projectServices(file, { project, folder, environment: {} }).services) }
 }
 
 function waysOf([name, value]: Variable): Way[] {
@@ -152,7 +160,7 @@ const WAY: fc.Arbitrary<Way> = fc.oneof(
 
 suite('copies of a Compose project', { skip: isLeftOut('current Docker') && 'no Compose' }, () => {
   test('a copy is refused until it overrides or shares what would let it act as production', async (t) => {
-    const kinds = fc.constantFrom<Kind>('preview', 'pushed preview', 'pushed staging')
+    const kinds = fc.constantFrom<Kind>('preview', 'staging', 'pushed preview', 'pushed staging')
     const property = fc.asyncProperty(WAY, kinds, async (way, kind) => {
       const { refusal = '' } = await derive(t, kind, way)
       assert.match(refusal, /would inherit/)
@@ -202,6 +210,30 @@ suite('copies of a Compose project', { skip: isLeftOut('current Docker') && 'no 
     assert.match((await derive(t, 'preview', folder)).refusal ?? '', /inherit the file \.env in "env_file" of web/)
   })
 
+  test("an environment is a project of its own, without production's hosts and URLs", async (t) => {
+    const web = { expose: [80], 'x-p2p-hosts': ['${SITE:-live.example}'] }
+    const sessionWith = (service: string): Session => {
+      const hosts = [{ host: 'live.example', service }]
+      return { call: async () => ({ hosts, nodes: [], artifacts: [], deployments: [] }) } as unknown as Session
+    }
+
+    for (const kind of ['staging', 'pushed staging'] as const) {
+      const { read = assert.fail('it was refused'), printed = [] } = await derive(t, kind, { web })
+      assert.deepEqual([read.name, read.environment], ['shop-staging', { name: 'staging', of: 'shop' }])
+      await assert.rejects(read.members(sessionWith('shop-staging-web')), /shop-staging-web serves live\.example/)
+      await read.members(sessionWith('shop-web'))
+      assert.match(printed.join(''), /Left out of staging: live\.example/)
+
+      const own = await derive(t, kind, { web, variables: { SITE: 'staging.example' } })
+      await (own.read ?? assert.fail('it was refused')).members(sessionWith('shop-web'))
+      assert.doesNotMatch(own.printed?.join('') ?? '', /Left out/)
+
+      const calling = { ...web, environment: { API: 'https://${SITE:-live.example}/api' } }
+      assert.match((await derive(t, kind, { web: calling })).refusal ?? '', /API of web, which holds a URL/)
+      assert.equal((await derive(t, kind, { web: calling, variables: { SITE: 'staging.example' } })).refusal, undefined)
+    }
+  })
+
   test('mounted files, files in the image, backups and shared names are checked', async (t) => {
     const refusalOf = async (kind: Kind, folder: Folder): Promise<string> =>
       (await derive(t, kind, folder)).refusal ?? ''
@@ -213,7 +245,7 @@ suite('copies of a Compose project', { skip: isLeftOut('current Docker') && 'no 
     assert.match(await refusalOf('preview', mounted), /the file app\.yaml in "volumes" of web, which names a database/)
     assert.equal(await refusalOf('preview', { ...mounted, files: { 'app.yaml': 'database: { host: db }' } }), '')
 
-    const built = { web: { build: '.' }, files: { Dockerfile: 'FROM scratch\nCOPY . .', '.env': `DB=${LIVE}` } }
+    const built = { web: { build: '.' }, files: { Dockerfile: 'FROM scratch\nCOPY .env .', '.env': `DB=${LIVE}` } }
     assert.match(await refusalOf('preview', built), /the file \.env in the image of web/)
     assert.equal(await refusalOf('preview', { ...built, files: { ...built.files, '.dockerignore': '.env' } }), '')
 

@@ -14,7 +14,8 @@ export const ENVIRONMENTS = { staging: 'staging', preview: 'preview', rehearsal:
 export type CopyKind = keyof typeof ENVIRONMENTS
 
 const SESSION = {
-  call: async (route: string) => (route === 'GET /cluster/nodes' ? { nodes: [] } : []),
+  call: async (route: string) =>
+    ({ 'GET /cluster/nodes': { nodes: [] }, 'GET /api/hosts': { hosts: [] } })[route] ?? [],
 } as unknown as Session
 
 /** @param rehearsed the environment that a rehearsal starts from, or that is deployed in place of staging */

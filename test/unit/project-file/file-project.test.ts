@@ -21,6 +21,7 @@ async function prepared(
   file: object,
   flags: { environment?: string; healthyFor?: string } = {},
   files: Record<string, string> = {},
+  routes: { host: string; service: string }[] = [],
 ) {
   const top = temporaryDirectory(t)
   const folder = join(top, 'shop')
@@ -35,7 +36,9 @@ async function prepared(
     workingDirectory: folder,
     stderr: { write: (text: string) => (stderr += text) },
   } as unknown as CliContext
-  const session = { call: async () => [] } as unknown as Session
+  const session = {
+    call: async (route: string) => (route === 'GET /api/hosts' ? { hosts: routes } : []),
+  } as unknown as Session
   let bundle: Awaited<ReturnType<Uploads['upload']>>
   const upload: Uploads['upload'] = async (_flags, pack) => {
     const imageOf = () => assert.fail('no service has an image')
@@ -87,19 +90,32 @@ test('a command with a port and a volume, but no hosts, stops first on nodes of 
   assert.equal(await orderOf({}), undefined)
 })
 
-test('an environment warns about the hosts and the name of production, and does not adopt its service', async (t) => {
+test("an environment leaves out production's hosts, warns about its name, and does not adopt its service", async (t) => {
   const services = { web: { ...APP, name: 'site', hosts: ['shop.example'] } }
   const environments = { staging: {}, own: { services: { web: { name: 'copy', hosts: ['own.example'] } } } }
   const staging = await prepared(t, { services, environments }, { environment: 'staging' })
-  assert.equal(staging.adopts, false)
+  assert.deepEqual([staging.adopts, staging.hosts], [false, []])
   assert.match(
     staging.stderr,
-    /^warning: p2p\.yaml:7:\d+: services\.web: staging inherits "hosts".*\n.*inherits "name"/,
+    /^warning: p2p\.yaml:6:\d+: services\.web: staging inherits "name".*\nwarning: Left out of staging: shop\.example\. /,
   )
   for (const flags of [{}, { environment: 'own' }]) {
-    const { adopts, stderr } = await prepared(t, { services, environments }, flags)
-    assert.deepEqual([adopts, stderr], [true, ''])
+    const { adopts, stderr, hosts } = await prepared(t, { services, environments }, flags)
+    assert.deepEqual([adopts, stderr, hosts?.length], [true, '', 1])
   }
+})
+
+test('an environment that already serves an inherited host is refused, and production keeps its hosts', async (t) => {
+  const file = { services: { web: { ...APP, hosts: ['Shop.example'] } }, environments: { staging: {}, prod: {} } }
+  const servedBy = (service: string, environment: string) =>
+    prepared(t, file, { environment }, {}, [{ host: 'shop.example', service }])
+
+  await assert.rejects(
+    servedBy('shop-staging-web', 'staging'),
+    /shop-staging-web serves shop\.example, .* under environments\.staging\.services\.web\. .* p2p hosts remove shop\.example$/,
+  )
+  assert.deepEqual((await servedBy('shop-web', 'staging')).hosts, [])
+  assert.equal((await servedBy('shop-prod-web', 'prod')).hosts?.length, 1)
 })
 
 test("an environment is refused if its data would go to production's backup destination", async (t) => {

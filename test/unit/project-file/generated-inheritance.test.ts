@@ -69,8 +69,18 @@ function waysOf([name, value]: Variable): Way[] {
   ]
 }
 
+const HOSTS = ['live.example', 'api.live.example/v1', '*.stores.example']
+const SITE_VARIABLE = fc
+  .tuple(
+    fc.constantFrom('API_URL', 'VITE_API_URL', 'BACKEND'),
+    fc.constantFrom('https', 'http', 'wss'),
+    fc.constantFrom('live.example', 'API.live.example', 'live.example:443', 'north.stores.example'),
+  )
+  .map(([name, scheme, host]): Variable => [name, `${scheme}://${host}/${MARKER}`])
+
 const WAY: fc.Arbitrary<Way> = fc.oneof(
   { weight: 6, arbitrary: PRODUCTION_VARIABLE.chain((variable) => fc.constantFrom(...waysOf(variable))) },
+  { weight: 2, arbitrary: SITE_VARIABLE.chain((variable) => fc.constantFrom(...waysOf(variable))) },
   PRODUCTION_COMMAND.map((release): Way => ({ web: { release }, override: ofWeb({ release: false }) })),
   OUTSIDE_URL.map((url): Way => ({ web: { command: `sleep 60 '${url}'` }, override: ofWeb({ command: 'sleep 9' }) })),
   fc.constantFrom<Way>(
@@ -104,7 +114,7 @@ async function derive(
   const env = { ...Object.fromEntries(variables), MAIN_DATABASE_URL: ownUrl, ...(way?.web?.['env'] as Mapping) }
   const secrets = { SESSION_SECRET: { generate: true }, MAIL_KEY: 'mail', ...(way?.web?.['secrets'] as Mapping) }
   const web = { path: '.', command: 'sleep 60', ...way?.web, env, secrets }
-  const services = { web, db: { database: 'postgres:17' } }
+  const services = { web, site: { image: 'site', port: 80, hosts: HOSTS }, db: { database: 'postgres:17' } }
   const environments = environment && { [ENVIRONMENTS[kind]]: environment }
 
   const folder = join(mkdtempSync(join(directory, 'run-')), 'shop')

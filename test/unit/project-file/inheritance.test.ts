@@ -10,7 +10,7 @@ import { writeFolder } from '../bundles/archive/support.ts'
 import { type CopyKind, membersOf } from './copies.ts'
 
 const LIVE = 'postgres://app:hunter22@db.example/live'
-const noHost = (): boolean => false
+const noHost = { isOwn: () => false, ofProduction: [] }
 
 interface Options {
   kind?: CopyKind
@@ -129,6 +129,26 @@ services: { db: { database: "mysql:8.4" }, web: { path: ., env: { DB_HOST: 127.0
   assert.equal(await refusalOf(t, text('{url:db.port}')), '')
 })
 
+test("a URL of one of production's hosts is refused, and other mentions of that host are not", async (t) => {
+  const withEnv = (env: string, kind: CopyKind = 'staging') =>
+    refusalOf(
+      t,
+      `services: { web: { path: ., command: sleep 9, env: { ${env} } }, api: { path: ., command: sleep 9, hosts: [localhost] } }
+environments: { staging: {}, prod: { services: { api: { hosts: [api.shop.example] } } } }`,
+      { kind },
+    )
+
+  for (const kind of ['staging', 'dev'] as const) {
+    assert.match(
+      await withEnv('API: "https://api.shop.example"', kind),
+      /API of web, .* Write \{host:api\} in place of/,
+    )
+    const harmless = `ALLOWED_HOSTS: api.shop.example, FROM: a@api.shop.example, COOKIE_DOMAIN: .api.shop.example, A: "https://{host:api}",
+      CORS_ORIGIN: "https://api.shop.example", B: "https://cdn.api.shop.example", C: "https://api.shop.example.org", D: "http://localhost:9"`
+    assert.equal(await withEnv(harmless.replace('\n', ''), kind), '')
+  }
+})
+
 test('a wrong "shared" is refused', async (t) => {
   const refusal = (environments: string) =>
     refusalOf(t, `services: { web: { path: ., env: { API_TOKEN: abcdef } } }\nenvironments: { ${environments} }`)
@@ -166,12 +186,54 @@ suite('files in the folder', () => {
   })
 
   test('a Dockerfile must not copy an env file into the image', async (t) => {
-    const withImage = (more: Record<string, string>) =>
-      refusalOf(t, project('{ path: . }'), { files: { ...files, ...more } })
+    const withImage = (more: Record<string, string>, isCommitted = true) =>
+      refusalOf(t, project('{ path: . }'), { files: { ...files, ...more }, isCommitted })
     const Dockerfile = 'FROM scratch\nCOPY . /app\n'
     assert.match(await withImage({ Dockerfile }), /the file \.env in the image of web.* to \.dockerignore/)
+    assert.equal(await withImage({ Dockerfile }, false), '')
+    assert.match(
+      await withImage({ Dockerfile: 'FROM scratch\nCOPY .env /app/\n' }, false),
+      /the file \.env in the image/,
+    )
     assert.equal(await withImage({ Dockerfile, '.dockerignore': '.env' }), '')
     assert.equal(await withImage({ Dockerfile: 'FROM scratch\nCOPY src .\n' }), '')
+  })
+
+  test("a framework's settings for production must not name an outside database, unless a variable replaces them", async (t) => {
+    const rails = (production: string): string =>
+      `<% size = 5 %>\ndefault: &default\n  pool: <%= ENV.fetch("THREADS") { 5 } %>\ntest:\n  host: ci.example\nproduction:\n  <<: *default\n  ${production}\n`
+    const spring = 'src/main/resources/application-prod'
+    const cases = [
+      ['config/production.json', '{ "db": { "host": "HOST" } }', 'NODE_ENV'],
+      ['config/database.yml', rails('host: HOST'), 'DATABASE_URL'],
+      ['config/database.yml', rails('cache: { host: HOST }'), 'CACHE_DATABASE_URL'],
+      ['config/database.yml', rails('url: postgres://HOST/shop'), 'RAILS_ENV'],
+      [`${spring}.properties`, 'spring.datasource.url=jdbc:postgresql://HOST/shop', 'SPRING_DATASOURCE_URL'],
+      [`${spring}.yml`, 'spring: { datasource: { url: "jdbc:mysql://HOST/shop" } }', 'SPRING_PROFILES_ACTIVE'],
+      [
+        'appsettings.Production.json',
+        '// Live\n{ "ConnectionStrings": { "Main": "Server=HOST;Database=shop" } }',
+        'ConnectionStrings__Main',
+      ],
+    ] as const
+    for (const [file, text, variable] of cases) {
+      const refusal = (host: string, own?: string, kind: CopyKind = 'staging') =>
+        refusalOf(t, project('{ path: ., command: sleep 9 }', own), {
+          kind,
+          files: { [file]: text.replace('HOST', host) },
+        })
+
+      assert.ok((await refusal('db.example')).startsWith(`${file}: staging would inherit`), text)
+      assert.equal(await refusal('db.example', `{ env: { ${variable}: own } }`), '')
+      assert.equal(await refusal('db.example', `{ shared: ${file} }`), '')
+      assert.equal(await refusal('db.example', '{}', 'dev'), '')
+      for (const host of ['localhost', '127.0.0.1', 'db']) assert.equal(await refusal(host), '')
+    }
+
+    const generated = rails(
+      'host: <%= ENV.fetch("DB_HOST") { "127.0.0.1" } %>\n  password: <%= ENV["SHOP_DATABASE_PASSWORD"] %>',
+    )
+    assert.equal(await refusalOf(t, project('{ path: . }'), { files: { 'config/database.yml': generated } }), '')
   })
 
   test("a Procfile's release command and the settings in a mounted folder are searched", async (t) => {

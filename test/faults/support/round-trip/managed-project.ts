@@ -45,7 +45,8 @@ export class ManagedProject {
       ...app,
     }
     const name = environment ? this.name.slice(0, -environment.length - 1) : this.name
-    const file = { name, services: { db, web }, ...(environment && { environments: { [environment]: {} } }) }
+    const own = { services: { web: { hosts: web.hosts } } }
+    const file = { name, services: { db, web }, ...(environment && { environments: { [environment]: own } }) }
     write(join(cli.cwd, this.name), { 'p2p.yaml': JSON.stringify(file), 'web/app.py': APP })
     const flags = ['--healthy-for', '1s', ...(environment ? ['--environment', environment] : [])]
     return p2pRunner({ ...cli, includesStderr: true })('deploy', join(cli.cwd, this.name), ...flags)

@@ -18,6 +18,9 @@ export function processContext(load: CliContext['load'] = (part) => part()): Cli
     process.stderr.write(`error: Cannot write the output: ${messageOf(explainSystemError(error, 'the output'))}\n`)
     process.exit(1)
   })
+  // Unhandled, this error would be reported on the same broken stream, and so raise itself again without end.
+  process.stderr.on('error', () => {})
+
   return {
     argv: process.argv.slice(2),
     environment: process.env,

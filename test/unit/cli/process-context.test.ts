@@ -68,6 +68,19 @@ test('prints a readable error when the output device is full', { skip: process.p
   assert.match(said, /^error: Cannot write the output: No space left on the disk that holds the output\..*\n$/)
 })
 
+test('a closed standard error raises no exception', { skip: process.platform === 'win32' }, async () => {
+  const program = `
+    const { processContext } = await import(${SOURCE})
+    const { stderr } = processContext()
+    const timer = setInterval(() => stderr.write('x', (error) => error && clearInterval(timer)), 1)`
+  const child = spawn(process.execPath, ['--conditions=source', '--input-type=module', '-e', program], {
+    stdio: ['ignore', 'ignore', 'pipe'],
+  })
+  child.stderr.destroy()
+
+  assert.deepEqual(await once(child, 'exit'), [0, null])
+})
+
 test("keeps the command's exit code if the reader has closed the pipe", {
   skip: process.platform === 'win32',
 }, async () => {

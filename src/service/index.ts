@@ -47,7 +47,7 @@ export {
 } from './definition/source-imports.ts'
 export { isBrowserScript, isPlainSite, SITE_PAGE, sourceOfPage } from './definition/plain-site.ts'
 export { credentialIn, type ReadableFile } from './definition/credential-content.ts'
-export { findPrivateData, isBuildFolder, privateDataText } from './definition/private-data.ts'
+export { findPrivateData, isBuildFolder, publishingLine } from './definition/private-data.ts'
 export { findServerCode, SITE_OR_PROGRAM, serverCodeText } from './definition/server-code.ts'
 export { KEEP_CALL } from './calls/create-proxy.ts'
 export { itemText } from './calls/rpc-endpoint.ts'

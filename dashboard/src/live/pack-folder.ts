@@ -3,7 +3,7 @@ import { nearServiceName } from '../../../src/base/services/service-name.ts'
 import { UNVERSIONED } from '../../../src/bundles/contract/artifact.ts'
 import { credentialIn, type ReadableFile } from '../../../src/service/definition/credential-content.ts'
 import { isPlainSite, SITE_PAGE, sourceOfPage } from '../../../src/service/definition/plain-site.ts'
-import { findPrivateData, isBuildFolder, privateDataText } from '../../../src/service/definition/private-data.ts'
+import { findPrivateData, isBuildFolder, publishingLine } from '../../../src/service/definition/private-data.ts'
 import { isPythonService, PYTHON_MAIN } from '../../../src/service/definition/python-service.ts'
 import { findServerCode, serverCodeText } from '../../../src/service/definition/server-code.ts'
 import { isWebAppManifest } from '../../../src/service/definition/web-app-manifest.ts'
@@ -117,7 +117,7 @@ async function checkPublic(files: readonly FolderFile[], page: string): Promise<
   }
 }
 
-/** @throws {Error} if a site would publish a dump or data file that is not part of it */
+/** @throws {Error} if a site would publish a dump, data or settings file that is not part of it */
 async function checkData(folder: string, files: readonly FolderFile[], manifest: Json): Promise<void> {
   const site = textOf((manifest['web'] as Json | undefined)?.['files'])
   if (site === undefined) return
@@ -126,12 +126,11 @@ async function checkData(folder: string, files: readonly FolderFile[], manifest:
   const prefix = parts.map((part) => `${part}/`).join('')
   const listed = Array.isArray(manifest['files']) ? manifest['files'].map(String) : []
   const isBuilt = isBuildFolder(parts.at(-1) ?? folder)
-  const paths = await findPrivateData(files.map(readableOf), { prefix, listed, isBuilt })
-  if (paths.length === 0) return
+  const { hidden } = await findPrivateData(files.map(readableOf), { prefix, listed, isBuilt })
+  if (hidden.length === 0) return
 
-  const { names, line } = privateDataText(paths, listed)
   throw new Error(
-    `No page refers to these files, and they may hold private data: ${names}. Remove them from the folder. To publish one, name it, as in ${line} in manifest.json.`,
+    `No page refers to these files, and they may hold private data: ${hidden.join(', ')}. Remove them from the folder. To publish one, name it, as in ${publishingLine(listed)} in manifest.json.`,
   )
 }
 

@@ -48,6 +48,8 @@ export interface PackOptions extends ReadOptions, SegmentedBundleOptions {
   packBuilt?: (program: BuiltProgram) => Promise<PackedBundle>
   /** Set if the folder is a site that a node has built: its path in the service's folder. */
   outputFolder?: string
+  /** The service's hosts, by which a site's links to itself are recognised. */
+  hosts?: readonly string[] | undefined
   signal?: AbortSignal
 }
 
@@ -256,7 +258,11 @@ async function selectContents(
   const reserved = applyReserved(folder, selection, manifest, options.reserved ?? [])
   notes.push(...protectServedFolder(folder, selection, manifest, reserved))
   notes.push(...(await protectPrivateFiles(selection, manifest, { hasOwnManifest, reserved })))
-  const origin = { isAfterBuild: options.packBuilt !== undefined, outputFolder: options.outputFolder }
+  const origin = {
+    isAfterBuild: options.packBuilt !== undefined,
+    outputFolder: options.outputFolder,
+    hosts: options.hosts,
+  }
   notes.push(...(await leaveOutPrivateData(folder, selection, manifest, origin)))
   notes.push(...checkWritableFolders(manifest, selection))
   return { selection, notes }

@@ -7,9 +7,7 @@ import {
   findServerCode,
   isBuildFolder,
   type Manifest,
-  privateDataText,
-  SITE_PAGE,
-  serverCodeText,
+  publishingLine,
 } from '../../service/index.ts'
 import { documentRootIn, hasRouter, phpRouter } from '../detect/php-site.ts'
 import { commandTexts } from '../detect/project.ts'
@@ -19,9 +17,6 @@ import { leaveOut } from './reserved-files.ts'
 import type { Selection } from './service-folder.ts'
 
 const WARNINGS_MAX = 8
-/** Matches source and settings files that a static site rarely publishes on purpose. */
-const RARELY_PUBLIC =
-  /^(?!(.*\/)?(\.|_downloads\/)).*\.(py|rb|go|rs|java|cs|sh)$|^(config|secrets|(docker-)?compose)[^/]*\.(ya?ml|toml|ini)$/i
 
 /** Every bundle has these files, if its folder does. */
 const DESCRIPTION = /^(manifest|package)\.json$/
@@ -31,6 +26,7 @@ interface SiteOrigin {
   isAfterBuild: boolean
   /** Set if the packed folder is a build's output: its path in the service's folder. */
   outputFolder: string | undefined
+  hosts: readonly string[] | undefined
 }
 
 interface PrivateFileOptions {
@@ -80,14 +76,14 @@ function sitePrefixOf({ web }: Manifest): string | undefined {
 }
 
 /**
- * Removes from a static site the dumps, databases, logs and data files that are not part of it.
- * @returns a warning that names them, without a final full stop
+ * Removes from a static site the dumps, data, server code and settings that are not part of it.
+ * @returns warnings that name them and the files that a guess has kept, without final full stops
  */
 export async function leaveOutPrivateData(
   folder: string,
   { files }: Selection,
   manifest: Manifest,
-  { isAfterBuild, outputFolder }: SiteOrigin,
+  { isAfterBuild, outputFolder, hosts }: SiteOrigin,
 ): Promise<string[]> {
   const prefix = sitePrefixOf(manifest)
   if (prefix === undefined) return []
@@ -96,19 +92,27 @@ export async function leaveOutPrivateData(
   const isOutput = outputFolder !== undefined || (isAfterBuild && prefix !== '')
   const isBuilt = isOutput || isBuildFolder(basename(prefix || folder))
   const own = [...files.values()].filter(({ path }) => !/(^|\/)node_modules\//.test(path))
-  const paths = await findPrivateData(own.map(readable), { prefix, listed, isBuilt })
-  if (paths.length === 0) return []
-
-  for (const path of paths) files.delete(path)
+  const { hidden, guessed } = await findPrivateData(own.map(readable), { prefix, listed, isBuilt, hosts })
+  for (const path of hidden) files.delete(path)
 
   // The user writes paths from the service's folder. Without "files", a site in a subfolder is packed alone.
   const asWritten = (path: string): string => (outputFolder ? posix.join(outputFolder, path) : path)
   const isPackedAlone = prefix !== '' && files.keys().every((path) => path.startsWith(prefix) || DESCRIPTION.test(path))
   const current = listed.length === 0 && isPackedAlone ? [prefix.slice(0, -1)] : listed
-  const { names, line } = privateDataText(paths.map(asWritten), current.map(asWritten))
-  return [
-    `Warning: left out of the site, because no page refers to these files and they may hold private data: ${names}. To publish a file or a subfolder, name it, as in ${line} in manifest.json`,
-  ]
+  const line = publishingLine(current.map(asWritten))
+
+  const warnings: string[] = []
+  if (hidden.length > 0) {
+    warnings.push(
+      `Warning: left out of the site, because these files may be private and no page clearly offers them: ${hidden.map(asWritten).join(', ')}. To publish a file or a subfolder, name it, as in ${line} in manifest.json`,
+    )
+  }
+  if (guessed.length > 0) {
+    warnings.push(
+      `Warning: anyone can download these files, because a page or script may compute their paths: ${guessed.map(asWritten).join(', ')}. To leave one out, set ${line.replace(/"PATH"]$/, '"!PATH"]')} in manifest.json`,
+    )
+  }
+  return warnings
 }
 
 /**
@@ -163,18 +167,5 @@ export async function protectPrivateFiles(
     const router = phpRouter([...credentials, ...code, ...reserved, ...(hasOwnManifest ? ['manifest.json'] : [])])
     files.set(router.path, router)
   }
-  if (site === undefined) return warnings
-  const served = own
-    .filter(({ path }) => path.startsWith(site))
-    .map((file) => ({ ...file, path: file.path.slice(site.length) }))
-  const code = await findServerCode(served, (await served.find(({ path }) => path === SITE_PAGE)?.text()) ?? '')
-  const unusual = served.filter(({ path }) => RARELY_PUBLIC.test(path)).map(({ path }) => path)
-  const more = unusual.length > WARNINGS_MAX ? ` and ${unusual.length - WARNINGS_MAX} more` : ''
-  const exposed =
-    code.length > 0 ? `server code: ${serverCodeText(code)}` : `${unusual.slice(0, WARNINGS_MAX).join(', ')}${more}`
-  if (exposed === '') return warnings
-  return [
-    ...warnings,
-    `Warning: anyone can download ${exposed}. To exclude a file: "files": ["!NAME"] in manifest.json`,
-  ]
+  return warnings
 }

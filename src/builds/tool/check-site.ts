@@ -28,6 +28,6 @@ export async function checkSite(folder: string, site: string): Promise<void> {
     found.length > 0 ? found : [...files.keys()].filter(isServer).map((path) => ({ path, language: 'Node.js' }))
   if (code.length === 0) return
   throw new Error(
-    `${site} has both index.html and server code: ${serverCodeText(code)}. To run the server, set "command". To let anyone download every file in it, set "web: { files: ${site} }"`,
+    `${site} has both index.html and server code: ${serverCodeText(code)}. To run the server, set "command". To publish it as a static site, set "web: { files: ${site} }"`,
   )
 }

@@ -561,6 +561,7 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
             ...shared,
             name,
             project: settings,
+            hosts: spec.hosts,
             reserved,
             secretsOf,
             releaseOf: async () => body.release,

@@ -82,6 +82,7 @@ export async function packAndUpload(
       baseOf: mayPatch ? (service: string) => findBase(session, service, signal) : undefined,
       onProgress: packProgress(cli),
       name: flags.name,
+      hosts: flags.host,
       reserved: [
         ...(flags.envFile ?? []).map((path) => ({ path: resolve(cli.workingDirectory, path), hasVariables: true })),
         ...(flags.config === undefined ? [] : [{ path: resolve(cli.workingDirectory, flags.config) }]),
@@ -199,25 +200,18 @@ export async function packThenUpload(
   }
 }
 
-const NAMES_SHOWN_MAX = 8
-
 /** Formats a bundle's warnings: settings with no effect, excluded files and packages with native code. */
 function notesOn({ leftOut = [], native = [], notes = [], manifest }: PackedBundle): string {
-  const names = leftOut.slice(0, NAMES_SHOWN_MAX).map(plain).join(', ')
-  const more = leftOut.length > NAMES_SHOWN_MAX ? ` and ${leftOut.length - NAMES_SHOWN_MAX} more` : ''
+  const names = leftOut.map(plain).join(', ')
   const mayLoad = manifest.kind === 'exec' || manifest.manifest.permissions?.childProcess === true
   // A virtual environment has links, and does not work elsewhere.
-  const example = leftOut.find((path) => !/(^|\/)\.?venv$/.test(path))
+  const mayInclude = leftOut.some((path) => !/(^|\/)\.?venv$/.test(path))
   // A Compose service has no manifest.json.
   const remedy =
-    manifest.kind === 'container'
-      ? 'give it a mount of its own'
-      : `set "files": ${plain(JSON.stringify(['.', example]))} in manifest.json`
+    manifest.kind === 'container' ? 'give it a mount of its own' : 'set "files": [".", "PATH"] in manifest.json'
   return [
     ...notes.map((note) => `${plain(note)}\n`),
-    ...(leftOut.length === 0
-      ? []
-      : [`Excluded: ${names}${more}${example === undefined ? '' : `. To include a file, ${remedy}`}\n`]),
+    ...(leftOut.length === 0 ? [] : [`Excluded: ${names}${mayInclude ? `. To include a file, ${remedy}` : ''}\n`]),
     ...(mayLoad ? [] : native).map(
       ({ name }) =>
         `${plain(name)} has native code. To load it, the service needs "permissions": { "childProcess": true }\n`,

@@ -1,9 +1,17 @@
 /*
- * Finds the dumps, databases, logs and data files that lie in a static site's folder without being part of the site.
+ * Finds the dumps, data, server code and settings that lie in a static site's folder without being part of the site.
  * This module must not depend on Node.js, because the dashboard also uses it in the browser to pack directories.
  */
 import type { ReadableFile } from './credential-content.ts'
-import { findReferences, isPageOrAsset, SiteReferences } from './site-references.ts'
+import { findServerCode } from './server-code.ts'
+import {
+  findLinks,
+  findOwnHosts,
+  findReferences,
+  isMarkdown,
+  isPageOrAsset,
+  SiteReferences,
+} from './site-references.ts'
 
 export interface SiteLayout {
   /** The site's folder in the bundle, with a final slash. It is empty if the whole bundle is the site. */
@@ -12,29 +20,63 @@ export interface SiteLayout {
   listed: readonly string[]
   /** Whether a build has written the site's folder. */
   isBuilt: boolean
+  /** The hosts that the deploy gives the site. */
+  hosts?: readonly string[] | undefined
 }
 
-/** A `dump` is a database, a dump or a log. Sites rarely publish those, whereas many read `data`. */
-type DataKind = 'dump' | 'data'
+export interface PrivateData {
+  /** The paths that the site must not publish. */
+  hidden: string[]
+  /** The paths that are published although no reference certainly leads to them. */
+  guessed: string[]
+}
 
+/**
+ * Decides what it takes to publish a file that `files` does not name.
+ * - `program`: nothing publishes it, because a page that refers to `contact.php` wants to run it.
+ * - `dump`: a link on an HTML page.
+ * - `source`: its name in a page, script or style sheet. Markdown does not count, because a README links to the project's files.
+ * - `data`: any reference, even a computed one, or being part of a build's output.
+ */
+type DataKind = 'program' | 'dump' | 'source' | 'data'
+
+/** The types that browsers show, play or run. Libraries often load these by paths that appear nowhere in the site. */
+const BROWSER_NAME = new RegExp(
+  `\\.(${[
+    'x?html?|md|markdown|pdf|epub|css|s[ac]ss|less|xslt?|webmanifest|rss|atom|ics|pub|asc|sig',
+    '[cm]?js|[jt]sx|ts|vue|wasm|swf|bcmap|ftl|pf_\\w+|pagefind',
+    'a?png|jpe?g|jfif|gif|webp|avif|jxl|heic|svgz?|ico|cur|bmp|tiff?|dzi|lottie|riv|woff2?|[ot]tf|ttc|eot|pfb|fnt',
+    'mp[34d]|m4[asv]|m3u8?|webm|og[agv]|opus|wav|flac|aac|midi?|mov|vtt|srt',
+    'gl(b|tf|sl)|wgsl|vert|frag|obj|mtl|fbx|stl|usdz|drc|ktx2?|basis|dds|hdr|exr|atlas|bin|pck|unityweb|pbf|mvt|pmtiles',
+  ].join('|')})$`,
+  'i',
+)
+const PROGRAM_NAME = /\.(php\d?|phtml|cgi|jsp|aspx?|cshtml)(\.(dist|sample|example|txt))?$/i
+const SOURCE_NAME =
+  /\.(pyc?|rb|go|rs|java|kt|cs|pl|exs?|sh|ps1|bat|tf|tfvars(\.json)?|hcl|ini|toml|conf|cfg|config|(js|mjs|cjs|css|ts)\.map)$|(^|\/)((env|secrets?|credentials)(\.[^/]*)?|(Docker|Make|Proc|Gem|Caddy)file[^/]*|(docker-)?compose[^/]*\.ya?ml|(_?config|settings|database|application)\.ya?ml)$/i
 const DUMP_NAME =
   /\.(sql|pgsql|dump|dmp|pgdump|bak|backup|old|orig|bson|rdb|aof|mdb|accdb|duckdb|(sqlite3?|db3?)(-wal|-shm|-journal)?|log([.-][\d.-]+)?)$|(^|\/)(error_log|access_log|nohup\.out)$|(backup|dump)[^/]*\.(zip|tar|tgz|7z|rar)$|~$/i
-const DATA_NAME = /\.(csv|tsv|xls[xmb]?|ods|json|jsonl|ndjson|parquet|dbf|mbox|vcf|ldif|har|zip|tar|tgz|7z|rar)$/i
 /** A site serves `prices.csv.gz` in place of `prices.csv`. */
 const COMPRESSED = /\.(gz|br|bz2|xz|zst)$/i
 /** Browsers and other programs ask for these by convention, or they only describe the site's own code. */
 const CONVENTIONAL_NAME =
-  /(^|\/)(([\w-]*[.-])?manifest|package(-lock)?|[jt]sconfig[\w.]*|composer|openapi|swagger|feed|index|version|sellers)\.json$/i
+  /(^|\/)(([\w-]*[.-])?manifest|package(-lock)?|[jt]sconfig[\w.]*|composer|openapi|swagger|feed|index|version|sellers)\.json$|(^|\/)((robots|(app-)?ads|humans|security|llms(-full)?|[\da-f]{32})\.txt|(sitemap[\w-]*|feed|rss|atom|index|browserconfig|opensearch|BingSiteAuth)\.xml|(openapi|swagger)\.ya?ml|admin\/config\.yml|CNAME|LICEN[CS]E(\.txt)?|apple-app-site-association)$/i
+/** Sphinx puts the files that its pages offer into these folders. */
+const DOWNLOADS = /(^|\/)_(downloads|sources)\//
 /** The server hides dotfiles, and `.well-known` exists in order to be public. */
 const DOT_PATH = /(^|\/)\./
 
 /** Names that say nothing about the content, so that the file's first line decides. */
-const NEUTRAL_NAME = /(^|\/)[^./]+$|\.(txt|dat|data|out)$/i
+const NEUTRAL_NAME = /(^|\/)[^./]+$|\.(txt|dat|data|out|bin|xml|env)$/i
 const DUMP_START = /^(SQLite format 3\0|PGDMP|(--\r?\n)?-- (PostgreSQL database|MySQL|MariaDB) (cluster )?dump)/
+/** A page, a feed, a sitemap, or the texture that a 3D engine keeps in an `.env` file. */
+const PUBLIC_START = /^\s*(<[?!][^>]*>\s*)*<(html|rss|feed|urlset|sitemapindex)\b|^[\u0086\ufffd]\u0016/i
+const START_LENGTH = 1_024
+/** The files in which a site usually gives its own address. */
+const HAS_OWN_HOST = /^(CNAME|index\.html|[^/]+\.xml)$/
 const READ_BYTES_MAX = 16 * 2 ** 20
 
 const BUILD_FOLDER = /^(_site|dist|build|out)$/
-const NAMES_SHOWN_MAX = 8
 
 /** Whether a folder's name says that a build has written it. */
 export function isBuildFolder(name: string): boolean {
@@ -42,59 +84,85 @@ export function isBuildFolder(name: string): boolean {
 }
 
 /**
- * Returns the paths of the data that a site must not publish. A file belongs to the site if `files` names it, or if a page, script or style
- * sheet refers to it. A build's data files belong to it too, but not dumps, because some builds copy every file of the source.
+ * Sorts out the files of a site that are not of a type that browsers use.
  * @param files the bundle's files
  */
-export async function findPrivateData(files: readonly ReadableFile[], layout: SiteLayout): Promise<string[]> {
-  const served = files.filter(({ path }) => path.startsWith(layout.prefix) && !DOT_PATH.test(inSite(path, layout)))
+export async function findPrivateData(files: readonly ReadableFile[], layout: SiteLayout): Promise<PrivateData> {
+  const served = files
+    .filter(({ path }) => path.startsWith(layout.prefix))
+    .map((file) => ({ ...file, path: file.path.slice(layout.prefix.length) }))
+    .filter(({ path }) => !DOT_PATH.test(path))
+  const serverCode = new Set((await findServerCode(served, '')).map(({ path }) => path))
 
   const unconfirmed = new Map<ReadableFile, DataKind>()
   for (const file of served) {
-    const kind = await kindOf(file)
+    const kind = await kindOf(file, serverCode.has(file.path))
     const isOutput = kind === 'data' && layout.isBuilt
-    if (kind !== undefined && !isOutput && !isListed(file.path, layout)) unconfirmed.set(file, kind)
+    if (kind !== undefined && !isOutput && !isListed(layout.prefix + file.path, layout)) unconfirmed.set(file, kind)
   }
-  if (unconfirmed.size === 0) return []
+  if (unconfirmed.size === 0) return { hidden: [], guessed: [] }
 
-  const references = new SiteReferences(served.map(({ path }) => inSite(path, layout).replace(COMPRESSED, '')))
+  const hosts = [...(layout.hosts ?? [])]
+  for (const file of served.filter(({ path }) => HAS_OWN_HOST.test(path)))
+    hosts.push(...new Set(findOwnHosts(file.path, await textOf(file))))
+
+  const existing = served.flatMap(({ path }) => [path, path.replace(COMPRESSED, '')])
+  const references = {
+    program: new SiteReferences([], []),
+    dump: new SiteReferences(existing, hosts),
+    source: new SiteReferences(existing, hosts),
+    data: new SiteReferences(existing, hosts),
+  }
+  const candidates = [...unconfirmed]
   let unread = served.filter((file) => !unconfirmed.has(file))
 
   // A data file that belongs to the site may list further ones.
-  while (unread.length > 0 && unconfirmed.size > 0) {
-    for (const file of unread.filter(({ path, sizeBytes }) => isPageOrAsset(path) && sizeBytes <= READ_BYTES_MAX))
-      references.add(inSite(file.path, layout), findReferences(file.path, await file.text()))
+  while (unread.length > 0) {
+    for (const file of unread.filter(({ path }) => isPageOrAsset(path))) {
+      const text = await textOf(file)
+      const found = findReferences(file.path, text)
 
-    unread = [...unconfirmed].flatMap(([file, kind]) =>
-      isUsed(inSite(file.path, layout), kind, references) ? file : [],
-    )
+      references.dump.add(file.path, findLinks(file.path, text))
+      references.data.add(file.path, found)
+      if (!isMarkdown(file.path)) references.source.add(file.path, found)
+    }
+
+    unread = [...unconfirmed].flatMap(([file, kind]) => (useOf(file.path, kind, references[kind]) ? file : []))
     for (const file of unread) unconfirmed.delete(file)
   }
-  return Array.from(unconfirmed.keys(), ({ path }) => path).sort()
+
+  const pathsWith = (use: Use): string[] =>
+    candidates
+      .filter(([{ path }, kind]) => useOf(path, kind, references[kind]) === use)
+      .map(([{ path }]) => layout.prefix + path)
+      .sort()
+  return { hidden: pathsWith(undefined), guessed: pathsWith('guessed') }
 }
 
-/** Names the files, and the value of `files` that publishes the first. @param listed the value that applies now */
-export function privateDataText(paths: readonly string[], listed: readonly string[]): { names: string; line: string } {
-  const more = paths.length > NAMES_SHOWN_MAX ? ` and ${paths.length - NAMES_SHOWN_MAX} more` : ''
+/** Returns the line that publishes a file. It names none, because each may be a secret. @param listed the value of `files` that applies now */
+export function publishingLine(listed: readonly string[]): string {
   const roots = listed.some((entry) => !entry.startsWith('!')) ? listed : ['.', ...listed]
-  const entries = [...roots, ...paths.slice(0, 1)].map((entry) => JSON.stringify(entry))
+  const entries = [...roots, 'PATH'].map((entry) => JSON.stringify(entry))
 
-  return { names: paths.slice(0, NAMES_SHOWN_MAX).join(', ') + more, line: `"files": [${entries.join(', ')}]` }
+  return `"files": [${entries.join(', ')}]`
 }
 
-function inSite(path: string, { prefix }: SiteLayout): string {
-  return path.slice(prefix.length)
+async function textOf(file: ReadableFile): Promise<string> {
+  return file.sizeBytes > READ_BYTES_MAX ? '' : file.text()
 }
 
-async function kindOf(file: ReadableFile): Promise<DataKind | undefined> {
+/** Returns undefined for a file that is always published. */
+async function kindOf(file: ReadableFile, isServerCode: boolean): Promise<DataKind | undefined> {
   const name = file.path.replace(COMPRESSED, '')
   if (DUMP_NAME.test(name)) return 'dump'
-  if (DATA_NAME.test(name)) return CONVENTIONAL_NAME.test(name) ? undefined : 'data'
-  if (!NEUTRAL_NAME.test(name)) return undefined
+  if (DOWNLOADS.test(name) || CONVENTIONAL_NAME.test(name)) return undefined
+  if (PROGRAM_NAME.test(name)) return 'program'
+  if (isServerCode) return 'source'
 
-  // Such a file's content is compressed, or too large to read.
-  if (name !== file.path || file.sizeBytes > READ_BYTES_MAX) return 'data'
-  return DUMP_START.test(await file.text()) ? 'dump' : undefined
+  const start = NEUTRAL_NAME.test(file.path) ? (await textOf(file)).slice(0, START_LENGTH) : ''
+  if (DUMP_START.test(start)) return 'dump'
+  if (BROWSER_NAME.test(name) || PUBLIC_START.test(start)) return undefined
+  return SOURCE_NAME.test(name) ? 'source' : 'data'
 }
 
 /** Naming the site's own folder says nothing about the files in it, but naming one of its subfolders does. */
@@ -105,9 +173,13 @@ function isListed(path: string, { prefix, listed }: SiteLayout): boolean {
   })
 }
 
-/** A dump needs its full name. For other data, a path that a script computes is enough. */
-function isUsed(path: string, kind: DataKind, references: SiteReferences): boolean {
+type Use = 'certain' | 'guessed' | undefined
+
+function useOf(path: string, kind: DataKind, references: SiteReferences): Use {
   const uncompressed = path.replace(COMPRESSED, '')
-  if (references.names(path) || references.names(uncompressed)) return true
-  return kind === 'data' && references.mayCompute(uncompressed)
+  if (references.leadsTo(path) || references.leadsTo(uncompressed)) return 'certain'
+  if (kind === 'dump') return undefined
+
+  if (references.mayName(path) || references.mayName(uncompressed)) return 'guessed'
+  return kind === 'data' && references.mayCompute(uncompressed) ? 'guessed' : undefined
 }

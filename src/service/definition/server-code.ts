@@ -127,4 +127,4 @@ export function serverCodeText(code: readonly ServerCode[]): string {
 
 /** Advice for a directory that contains both an index page and server code. */
 export const SITE_OR_PROGRAM =
-  'To run it, set "exec" in manifest.json. To serve static files only, deploy a folder with just the public files. Alternatively, add {"web":{"files":"."}} to manifest.json, but note that this lets anyone download every file'
+  'To run it, set "exec" in manifest.json. To serve static files only, deploy a folder with just the public files. Alternatively, add {"web":{"files":"."}} to manifest.json, which leaves out the server code that a deploy recognises'

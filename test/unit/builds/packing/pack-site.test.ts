@@ -91,9 +91,12 @@ test('a single-page app gets a hint about its routes, and its project is pointed
   await assert.rejects(pack(t, 'shop', project), /Its built pages are in dist\. Deploy that folder/)
 })
 
-test('warns about configuration files in a static site', async (t) => {
+test('leaves configuration files out of a static site', async (t) => {
   const files = { 'index.html': '', 'config.yml': '', 'docker-compose.yml': '', 'admin/config.yml': '' }
-  assert.match(String((await pack(t, 'shop', files)).notes), /anyone can download config\.yml, docker-compose\.yml\./)
+  assert.match(
+    String((await pack(t, 'shop', files)).notes),
+    /left out of the site.*: config\.yml, docker-compose\.yml\./,
+  )
 })
 
 test("runs a folder's only JAR unless the folder is a site", async (t) => {
@@ -153,9 +156,17 @@ test('a static site may have tools, examples and scripts that mention servers', 
   }
 })
 
-test('a manifest can publish server code, with a warning', async (t) => {
-  const { notes } = await pack(t, 'shop', { 'manifest.json': '{"web":{"files":"."}}', 'a.php': '<?php' })
-  assert.match(String(notes), /anyone can download server code: a\.php \(PHP\)/)
+test('a site that a manifest declares publishes server code only if "files" names it', async (t) => {
+  const code = { 'index.html': '<form action="a.php">', 'a.php': '<?php', 'b.php': '<?php', 'server.js': '' }
+  const { manifest } = await pack(t, 'shop', {
+    'manifest.json': '{"web":{"files":"."},"files":[".","b.php"]}',
+    ...code,
+  })
+
+  assert.deepEqual(
+    manifest.files.map(({ path }) => path),
+    ['b.php', 'index.html', 'manifest.json'],
+  )
 })
 
 const PRIVATE_KEY = `-----BEGIN PRIVATE KEY-----\n${'A'.repeat(64)}\n`

@@ -70,7 +70,7 @@ const DOT_PATH = /(^|\/)\./
 const NEUTRAL_NAME = /(^|\/)[^./]+$|\.(txt|dat|data|out|bin|xml|env)$/i
 const DUMP_START = /^(SQLite format 3\0|PGDMP|(--\r?\n)?-- (PostgreSQL database|MySQL|MariaDB) (cluster )?dump)/
 /** A page, a feed, a sitemap, or the texture that a 3D engine keeps in an `.env` file. */
-const PUBLIC_START = /^\s*(<[?!][^>]*>\s*)*<(html|rss|feed|urlset|sitemapindex)\b|^[\u0086\ufffd]\u0016/i
+const PUBLIC_START = /^\s*(<[?!][^>]*>\s*)*<(html|rss|feed|urlset|sitemapindex)\b|^[\u0086\ufffd]\p{Cc}/iu
 const START_LENGTH = 1_024
 /** The files in which a site usually gives its own address. */
 const HAS_OWN_HOST = /^(CNAME|index\.html|[^/]+\.xml)$/

@@ -157,7 +157,7 @@ test('detects what a built folder runs', async (t) => {
     [{}, { ...page, 'dist/mail.php': '<?php' }, /server code: mail\.php/],
     [{}, { ...page, 'dist/index.cjs': `require("http");${'a;'.repeat(9_000)}b.listen(1)` }, /server code: index\.cjs/],
     [{ dependencies: { hexo: '7' } }, { 'public/index.html': '' }, /has written public\/index.html/],
-    [{}, { ...page, 'dist/a.json': '', 'dist/b.sql': '' }, /private data: dist\/b\.sql\. .*\["\.", "dist\/b\.sql"\]/],
+    [{}, { ...page, 'dist/a.json': '', 'dist/b.sql': '' }, /offers them: dist\/b\.sql\. .*\["\.", "PATH"\]/],
     [{}, { 'docs/.vitepress/dist/index.html': '' }, /static site/],
     [{ scripts: { start: 'node dist/main' } }, { 'dist/src/main.js': '' }, /produced nothing to run/],
     [{ devDependencies: { '@sveltejs/adapter-auto': '6' } }, { '.svelte-kit/output/a': '' }, /with adapter-node/],

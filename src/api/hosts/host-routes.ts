@@ -27,7 +27,13 @@ import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { registerDomainRoutes } from './domain-routes.ts'
-import { DASHBOARD_NAME, movedRoute, requireKnownPort, inheritedRules } from '../../gateway/hosts/index.ts'
+import {
+  DASHBOARD_NAME,
+  movedRoute,
+  requireKnownPort,
+  inheritedRules,
+  requireKeptRules,
+} from '../../gateway/hosts/index.ts'
 import { hostScope } from '../../access/hosts/host-rights.ts'
 import {
   DEFAULT_DOMAIN,
@@ -162,7 +168,7 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       operationId: 'planHost',
       summary: 'Check that the caller could route a host to a service',
       description:
-        'Changes nothing. Fails with the same errors as `PUT /api/hosts`, but the service need not be deployed yet.',
+        'Changes nothing. Fails with the same errors as `PUT /api/hosts`, but the service need not be deployed yet. Like a deploy, it also refuses a host that would open a protected service.',
       tags,
       params: z.object({ host: HOST_TEXT.register(SCHEMA_DOCS, { description: 'With `/` as `%2F`' }) }),
       body: PLAN_HOST_BODY,
@@ -172,10 +178,9 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async ({ params: { host }, body, rights }, reply) => {
       const admin = gatewayAdmin()
-      await admin.setHost(
-        await permittedChange({ needs, admin, rights, scope: hostScope(needs, rights) }, { host, ...body }),
-        { dryRun: true },
-      )
+      const change = await permittedChange({ needs, admin, rights, scope: hostScope(needs, rights) }, { host, ...body })
+      await admin.setHost(change, { dryRun: true })
+      requireKeptRules(admin.hosts(), [{ ...body, host: formatHost(change) }])
       return reply.code(204).send(undefined)
     },
   })

@@ -3,6 +3,7 @@ import type { DeployPlan } from '../../deploy/contract/deployment.ts'
 import type { HostRoute } from '../../deploy/contract/host-steps.ts'
 import type { Host } from '../contract/gateway-admin.ts'
 import { formatHost } from '../host-name.ts'
+import { accessRulesText } from './lost-rules.ts'
 
 /* Plans the keys `rate-limit` and `deny`. A deploy never changes the rules that a user has set with `p2p hosts set`. */
 
@@ -31,6 +32,10 @@ export function overrideWarnings(current: Host | undefined, { host, fileRules }:
 
 /** Warns that the rules which a user has set are removed with their host. */
 export function removalWarnings(host: Host): string[] {
-  if (!clientRulesOf(host)) return []
-  return [`Removing ${formatHost(host)} also removes the rules that were set by hand (${clientRulesText(host)})`]
+  const removal = `Removing ${formatHost(host)} also removes`
+  const accessRules = accessRulesText(host)
+  return [
+    ...(accessRules ? [`${removal} its ${accessRules}`] : []),
+    ...(clientRulesOf(host) ? [`${removal} the rules that were set by hand (${clientRulesText(host)})`] : []),
+  ]
 }

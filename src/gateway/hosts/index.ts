@@ -8,4 +8,4 @@ export {
   refuseDatabase,
   requireKnownPort,
 } from './host-targets.ts'
-export { planHosts, planServiceHosts } from './project-hosts.ts'
+export { planHosts, planServiceHosts, requireKeptRules } from './project-hosts.ts'

@@ -11,6 +11,7 @@ import { HostTable } from '../host-table.ts'
 import type { HostPlanNeeds } from './host-plan-needs.ts'
 import { clientRulesOf } from '../../base/net/client-rules.ts'
 import { describeFileRules, fileRulesChange, overrideWarnings, removalWarnings } from './file-rules.ts'
+import { lostRules } from './lost-rules.ts'
 
 /** What a host adds to the plan of its service. */
 interface Remark extends Partial<Pick<DeployPlan, 'changes' | 'refusals' | 'warnings'>> {
@@ -71,16 +72,41 @@ export async function planHosts(
   const listed = await planListedHosts(planning)
   const unlisted = planUnlistedHosts(planning, listed.routes)
 
-  const services = addRemarks(plan.services, [...listed.remarks, ...unlisted.remarks])
   const warnings = [...plan.warnings, ...unlisted.warnings]
   const owned = [...listed.routes, ...unlisted.kept]
   const steps = { first: listed.first, last: [...listed.last, ...unlisted.moved], removed: unlisted.removed, owned }
+  const ofLostRules = lostRuleRemarks(planning, steps, listed.routes)
+  const services = addRemarks(plan.services, [...listed.remarks, ...unlisted.remarks, ...ofLostRules])
 
   const { current, next } = hostsAround(planning, steps)
   const effects = hostEffects(current, next)
   const rows = takenBackFirst([...(plan.comparison ?? []), ...compareHosts(current, next)])
   const comparison = request.undo === 'auto' ? withUndoRow(rows, effects) : rows
   return { plan: { ...plan, services, warnings, comparison }, steps: { ...steps, effects } }
+}
+
+/** Refuses the hosts that would open a protected service. A preview gets its own login, and a rollback restores the rules of its hosts. */
+function lostRuleRemarks(planning: Planning, steps: HostSteps, listed: readonly HostRoute[]): Remark[] {
+  const { request, existing, unlistedServices } = planning
+  if (request.preview || request.rollback) return []
+
+  const production = request.environment?.of ?? request.source?.environmentOf
+  const lost = lostRules({
+    hosts: existing,
+    routes: [...steps.first, ...steps.last],
+    removed: steps.removed,
+    formerServices: (service) => [
+      service,
+      ...unlistedServices.filter((each) => newNameOf(planning, each, listed) === service),
+    ],
+    originalOf: (service) => (production ? production + service.slice(request.project.length) : undefined),
+  })
+
+  return lost.map(({ service, message, isIntended }) =>
+    isIntended
+      ? { service, warnings: [message] }
+      : { service, refusals: [{ code: 'P2P_DEPLOY_REFUSED', message, key: 'hosts' }] },
+  )
 }
 
 /** Returns all the project's hosts before and after the steps, however they were added. */
@@ -102,7 +128,7 @@ function hostsAround(
 /**
  * Plans the hosts of a single service. They wait for its rollout, except that a first deploy gets those that nothing else serves, because it
  * also keeps its other settings for the next attempt.
- * @throws {P2PError} if the caller may not route one of them
+ * @throws {P2PError} if the caller may not route one of them, or one would open a protected service
  */
 export async function planServiceHosts(
   needs: HostPlanNeeds,
@@ -123,7 +149,14 @@ export async function planServiceHosts(
       served?.service === route.service && formatHost(served) === formatHost(change) && login === undefined
     ;(isUnchanged || (isFirstDeploy && !served) ? first : last).push({ ...route, login, host: formatHost(change) })
   }
+  requireKeptRules(needs.admin.hosts(), [...first, ...last])
   return { first, last }
+}
+
+/** Checks the hosts that a deploy of a single service names. @throws {P2PError} P2P_DEPLOY_REFUSED if one would open a protected service */
+export function requireKeptRules(hosts: readonly Host[], routes: readonly HostRoute[]): void {
+  const lost = lostRules({ hosts, routes, isFromFlags: true }).find(({ isIntended }) => !isIntended)
+  if (lost) throw new P2PError('P2P_DEPLOY_REFUSED', lost.message)
 }
 
 function beginPlanning(needs: HostPlanNeeds, request: ProjectRequest, unlistedServices: readonly string[]): Planning {
@@ -300,7 +333,7 @@ function askBeforeRemoval({ push, preview, services }: ProjectRequest, host: str
  * Finds the new name of a service that has left the file: the one service that takes over its listed hosts, or if it
  * has none, the only service that is added while only this one is removed.
  */
-function successorOf(planning: Planning, service: string, listed: readonly HostRoute[]): string | undefined {
+function newNameOf(planning: Planning, service: string, listed: readonly HostRoute[]): string | undefined {
   const { needs, request, existing, unlistedServices } = planning
   if (!unlistedServices.includes(service)) return undefined
 
@@ -311,8 +344,13 @@ function successorOf(planning: Planning, service: string, listed: readonly HostR
     const added = request.services.filter((each) => !deployed.includes(each.service) && !each.request.job)
     candidates = added.map((each) => each.service)
   }
-  const [successor] = candidates
-  if (successor === undefined || candidates.length > 1) return undefined
+  return candidates.length === 1 ? candidates[0] : undefined
+}
+
+/** Returns the service to which the hosts that were added by hand pass when their service is renamed. */
+function successorOf(planning: Planning, service: string, listed: readonly HostRoute[]): string | undefined {
+  const successor = newNameOf(planning, service, listed)
+  if (successor === undefined) return undefined
 
   // A user's --prune makes the hosts match the file, whatever the service is called.
   return chooseAction(planning, successor, false) === 'remove' ? undefined : successor

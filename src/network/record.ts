@@ -94,7 +94,14 @@ const nodeRecord = z.object({
   term: count.optional(),
   tokenKeys: z.string().max(8_192).optional(),
   programs: z
-    .array(z.object({ name: z.string().max(63), rights: z.string().max(32), hash: z.string().length(43) }))
+    .array(
+      z.object({
+        name: z.string().max(63),
+        rights: z.string().max(32),
+        hash: z.string().length(43),
+        isLimited: z.literal(true).optional(),
+      }),
+    )
     .max(LISTED_ACCOUNTS_MAX)
     .optional(),
   unlistedAccounts: z.string().max(64).optional(),

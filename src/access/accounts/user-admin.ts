@@ -93,10 +93,11 @@ export class UserAdmin {
     return user && grantOf(user)
   }
 
-  /** Returns what an account is limited to. Without `services`, it is not limited. @throws {RpcError} P2P_AUTH_USER_UNKNOWN */
+  /** Returns what an account is limited to. Without `services`, it is not limited. A removed account has nothing. */
   limitsOf(name: string): Pick<StoredUser, 'services' | 'projects'> {
     const temporary = this.#temporary.get(name)
-    return temporary ? { services: [], projects: [temporary.project] } : this.#needs.users.require(name)
+    if (temporary) return { services: [], projects: [temporary.project] }
+    return this.#needs.users.get(name) ?? { services: [] }
   }
 
   /**
@@ -106,7 +107,13 @@ export class UserAdmin {
   addTemporary(name: string, rights: ServiceAccountRights, project: string): { token: string; revoke: () => void } {
     assert(!isUserName(name) && !this.#temporary.has(name), `the name ${name} must be free`)
     const token = newServiceAccountToken(this.#needs.random)
-    this.#temporary.set(name, { name, rights, hash: hashOfCredential(token), project })
+    this.#temporary.set(name, {
+      name,
+      rights,
+      hash: hashOfCredential(token),
+      project,
+      ...(rights === 'deploy' && { isLimited: true }),
+    })
     return { token, revoke: () => void this.#temporary.delete(name) }
   }
 

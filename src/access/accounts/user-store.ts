@@ -60,7 +60,10 @@ export class UserStore {
   serviceAccounts(which?: 'listed' | 'unlisted'): ServiceAccountRecord[] {
     return this.all()
       .filter((user) => which === undefined || which === (user.is_unlisted ? 'unlisted' : 'listed'))
-      .flatMap(({ name, program }) => (program ? [{ name, ...program }] : []))
+      .flatMap(({ name, program, services }): ServiceAccountRecord | [] => {
+        if (!program) return []
+        return { name, ...program, ...(program.rights === 'deploy' && services && { isLimited: true }) }
+      })
   }
 
   /** Calls the listener when {@link serviceAccounts} changes. @returns a function that unsubscribes */

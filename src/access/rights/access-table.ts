@@ -11,7 +11,7 @@ export interface RouteRule {
   /** What a refusal says that the caller cannot do, if the route's summary does not name the user's job. */
   job?: string
   /**
-   * How a caller who has only some projects is kept to them. **A route without a scope is denied to members.**
+   * How a caller who has only some projects is kept to them. **A route without a scope is denied to members and limited deploy tokens.**
    * - `service`, `project`, `host`, `data`: the path's first parameter must name one of the caller's. `Rights.requireTarget` checks that.
    * - `handler`: the handler filters its response and checks its changes with `request.rights`.
    * - `shared`: it neither shows nor changes anything of a project.
@@ -387,6 +387,7 @@ export function isAllowed(key: RouteKey, principal: Principal): boolean {
     if (rights === 'agent') return rule.tokens?.includes('previews') ?? false
     if (rights === 'metrics' || rights === 'previews') return false
     if (rule.owners && rule.scope && (principal.owns ?? principal.creates)) return true
+    if (principal.isLimited && !rule.scope) return false
     if (projects && !rule.scope) return !seesOnlyProjects(principal) && rule.roles.includes('viewer')
   }
   const role = accessRoleOf(principal)

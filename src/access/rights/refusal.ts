@@ -21,8 +21,8 @@ function whoCan({ roles, owners, scope }: RouteRule, principal: Principal): stri
   if (!roles.includes('admin')) return 'a node'
   if (owners) return "the project's owner or an admin"
   if (!roles.includes('operator')) return 'an admin'
-  const isMember = principal.kind === 'person' && principal.projects !== undefined
-  const where = isMember && !scope ? ' of the whole cluster' : ''
+  const isLimited = principal.kind === 'person' && (principal.projects ?? principal.isLimited) !== undefined
+  const where = isLimited && !scope ? ' of the whole cluster' : ''
   return roles.includes('viewer') ? `a viewer, an operator or an admin${where}` : `an admin or an operator${where}`
 }
 

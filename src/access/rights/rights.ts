@@ -73,7 +73,13 @@ export class Rights {
     return this.#user?.projects !== undefined
   }
 
+  /** Whether the caller is a member or a limited deploy token, which views what a member of its projects views. */
+  get viewsAsMember(): boolean {
+    return this.isMember || this.#user?.isLimited === true
+  }
+
   get seesAll(): boolean {
+    if (this.#user?.isLimited) return false
     return !this.#user || !(seesOnlyProjects(this.#user) || this.#user.rights === 'previews')
   }
 
@@ -85,7 +91,8 @@ export class Rights {
   /** What the caller may view. */
   visible(): Scope {
     if (this.seesAll) return Scope.CLUSTER
-    const { projects, views = [] } = this.#user ?? {}
+    const { projects, views = [], isLimited } = this.#user ?? {}
+    if (isLimited) return this.#viewOfToken()
     return projects ? this.#ofMember([...projects, ...views]) : this.own()
   }
 
@@ -116,6 +123,7 @@ export class Rights {
 
   /** Returns the caller as a service or a host sees them: with the lowest role that they have on any of these services. */
   actingOn(services: readonly string[]): Principal | undefined {
+    if (this.#user?.isLimited) return services.every(this.visible().hasService) ? this.caller : undefined
     if (!this.#user?.projects) return this.caller
     const { kind, name, role } = this.#user
     if (services.every(this.own().hasService)) return { kind, name, role }
@@ -140,10 +148,10 @@ export class Rights {
     const rule: AccessRule = ACCESS[key]
     if (rule === 'open' || rule.scope === undefined || rule.scope === 'shared') return
     const scope = this.#scopeOf(key)
-    if (!scope.limits || (rule.scope === 'handler' && !this.isMember)) return
+    if (!scope.limits || (rule.scope === 'handler' && !this.viewsAsMember)) return
     if (!this.#needs.people) throw coordinatorOnly(this.#needs.membership, 'know the projects of users')
     if (rule.scope === 'handler' || this.has(scope, rule.scope, name)) return
-    if (!this.isMember || !key.startsWith('GET ') || this.has(this.visible(), rule.scope, name))
+    if (!this.viewsAsMember || !key.startsWith('GET ') || this.has(this.visible(), rule.scope, name))
       throw scope.denial(`cannot change ${name}${rule.owners ? '. Ask its owner or an admin' : ''}`)
     const code =
       key.startsWith('GET /services/') || key.includes('/dashboard/')
@@ -205,7 +213,7 @@ export class Rights {
    * @param request what the caller has sent, whose words need no hiding
    */
   withoutForeignNames<Value>(value: Value, request?: unknown): Value {
-    if (this.seesAll || !this.isMember) return value
+    if (this.seesAll || !this.viewsAsMember) return value
     const scope = this.visible()
     const { hasService, hasProject } = scope
     const own = new Set<string>()
@@ -266,6 +274,20 @@ export class Rights {
       previewsOf,
       rehearses,
     })
+  }
+
+  /** A token that has each of a project's services may deploy that project, so it views the project too. */
+  #viewOfToken(): Scope {
+    const own = this.own()
+    if (!own.limits) return own
+
+    const owners = [...(this.#needs.projects?.owners() ?? [])]
+    const partlyForeign = new Set(owners.flatMap(([service, project]) => (own.hasService(service) ? [] : project)))
+    const whole = owners.flatMap(([, project]) => (project === undefined || partlyForeign.has(project) ? [] : project))
+    const ofMember = this.#ofMember([...new Set([...own.limits.projects, ...whole])]).limits
+
+    const services = [...new Set([...own.limits.services, ...(ofMember?.services ?? [])])]
+    return new Scope({ ...own.limits, ...ofMember, text: own.limits.text, isMember: false, services })
   }
 
   /** @param only the name of one preview */

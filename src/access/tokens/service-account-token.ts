@@ -42,7 +42,7 @@ export function serviceAccountOf(
       'No service account in this cluster has this token. The account may have been removed or reset. List accounts with "p2p users list"',
     )
   }
-  const { name, rights } = program
+  const { name, rights, isLimited } = program
   switch (rights) {
     case 'viewer':
     case 'operator':
@@ -51,7 +51,7 @@ export function serviceAccountOf(
     case 'deploy':
     case 'previews':
     case 'agent':
-      return { kind: 'person', name, role: 'viewer', rights }
+      return { kind: 'person', name, role: 'viewer', rights, ...(isLimited && { isLimited }) }
     default:
       throw new RpcError(
         'P2P_RPC_ACCESS_DENIED',

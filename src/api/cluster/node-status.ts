@@ -21,7 +21,7 @@ export function nodeStatus(needs: RouteNeeds, rights: Rights): ApiNodeStatus {
   })
 
   // Problems quote the output of services.
-  const seesProblems = rights.seesAll || rights.isMember
+  const seesProblems = rights.seesAll || rights.viewsAsMember
   const problems = seesProblems ? sourcesFor(needs, rights).problems?.list() : undefined
   const allProblems = problems?.all ?? []
   const isDegraded = allProblems.some((problem) => needsAttention(problem) && problem.node_id === record.nodeId)

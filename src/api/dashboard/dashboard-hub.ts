@@ -35,8 +35,9 @@ export class DashboardHub {
   #audienceOf({ caller }: SocketOpener): DashboardAudience {
     const rights = new Rights(this.#needs, caller)
     const { projects = [], views = [], creates } = rights.grant ?? {}
-    // The projects of a user who creates more can change while the socket is open.
-    const key = rights.seesAll ? '*' : creates ? principalLabel(caller) : [...projects, ...views].sort().join()
+    // The projects of a user who creates more can change while the socket is open, and a token's grant lists none.
+    const hasOwnView = creates === true || !rights.isMember
+    const key = rights.seesAll ? '*' : hasOwnView ? principalLabel(caller) : [...projects, ...views].sort().join()
     const audience: DashboardAudience =
       this.#audiences.get(key) ??
       new DashboardAudience({ ...this.#needs, ...sourcesFor(this.#needs, rights) }, () => {

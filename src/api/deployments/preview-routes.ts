@@ -42,7 +42,9 @@ export function registerPreviewRoutes(app: App, needs: RouteNeeds): void {
           .list()
           .filter(({ runsAs }) => scope.hasProject(runsAs)),
         settings: settings.map((each) =>
-          each.seed === undefined || !rights.isMember || scope.hasProject(each.seed) ? each : { ...each, seed: HIDDEN },
+          each.seed === undefined || !rights.viewsAsMember || scope.hasProject(each.seed)
+            ? each
+            : { ...each, seed: HIDDEN },
         ),
       })
     },

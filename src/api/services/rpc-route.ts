@@ -95,7 +95,8 @@ async function respond(
   requireJson(request.headers['content-type'])
   const bytes = await request.body()
   const call = new CallByHttp(request, caller, traceId, clock.nowMs())
-  if (caller.kind === 'person' && caller.projects) call.callerOf = memberCalls(needs.rightsOf(caller))
+  if (caller.kind === 'person' && (caller.projects ?? caller.isLimited))
+    call.callerOf = memberCalls(needs.rightsOf(caller))
   const { status, body, lines } = await services.handleRpc(bytes, call)
   // A single coordinator omits the list, which would add to the cost of every call.
   const listed = caller.kind !== 'anonymous' && hasElections(needs.membership) && coordinatorHeaders(needs.membership)
@@ -116,7 +117,7 @@ async function respond(
   return body === undefined ? { status, headers: withList(HEADERS) } : { status, headers: withList(JSON_HEADERS), body }
 }
 
-/** Keeps a member to the methods of their own services. Built-in methods show or change the whole cluster. */
+/** Keeps a member or a limited token to the methods of their own services. Built-in methods show or change the whole cluster. */
 function memberCalls(rights: Rights): NonNullable<RpcRequest['callerOf']> {
   rights.requireTarget('POST /rpc', '')
   return (method, params) => {

@@ -151,8 +151,11 @@ export function seesOnlyProjects({ projects, views }: Grant): boolean {
 export type Principal =
   | { kind: 'anonymous' }
   | { kind: 'node'; nodeId: NodeId; role: NodeRole; service?: string }
-  /** `rights` is set for a service account whose permissions do not correspond to a user role. Services see such an account as a viewer. */
-  | ({ kind: 'person'; name: string; rights?: Exclude<ServiceAccountRights, UserRole> } & Grant)
+  /**
+   * `rights` is set for a service account whose permissions do not correspond to a user role. Services see such an account as a viewer.
+   * `isLimited` is set for a deploy token that has only some projects or services.
+   */
+  | ({ kind: 'person'; name: string; rights?: Exclude<ServiceAccountRights, UserRole>; isLimited?: true } & Grant)
 
 export const ANONYMOUS: Principal = { kind: 'anonymous' }
 

@@ -120,6 +120,8 @@ export interface ServiceAccountRecord {
   rights: string
   /** SHA-256 of the account's token, encoded as base64url. */
   hash: string
+  /** Set for a deploy token that is limited to projects or services. Only the leader knows to which. */
+  isLimited?: true | undefined
 }
 
 /** Maximum number of seeds in a node's gossip record. */

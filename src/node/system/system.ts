@@ -302,7 +302,16 @@ export function createSystemService(needs: SystemServiceNeeds, options: SystemSe
           public: true,
           callers: ['trust'],
           params: NOTHING,
-          result: z.object({ accounts: z.array(z.object({ name: z.string(), rights: z.string(), hash: z.string() })) }),
+          result: z.object({
+            accounts: z.array(
+              z.object({
+                name: z.string(),
+                rights: z.string(),
+                hash: z.string(),
+                isLimited: z.literal(true).optional(),
+              }),
+            ),
+          }),
           handler: () => ({ accounts: unlistedAccounts() }),
         }),
       }),

@@ -19,7 +19,14 @@ import { MemoryStore } from '../../support/memory-store.ts'
 import { openssl } from '../../unit/pki/openssl.ts'
 import { certifyWorker, openPeersOf, realNeeds } from '../support/certified-worker.ts'
 import { send, succeeded, upload } from '../support/deployments.ts'
-import { type Caller, CALLERS, EXPECTED, FOR_AGENTS, FOR_PREVIEWS } from '../support/expected-access.ts'
+import {
+  type Caller,
+  CALLERS,
+  EXPECTED,
+  FOR_AGENTS,
+  FOR_PREVIEWS,
+  NOT_FOR_LIMITED,
+} from '../support/expected-access.ts'
 import { callMethod } from '../support/node-api.ts'
 import { isLeftOut } from '../support/left-out.ts'
 import { freePort, makeHome, p2p, startNode } from '../support/node-process.ts'
@@ -158,8 +165,9 @@ async function walk(ask: Ask, caller: Caller, client: () => Promise<Client>): Pr
     // Without HTTP/2, nobody gets a channel. An open route may still reject the credential in its request.
     if (status === 505 || (status === 401 && allowed === CALLERS)) continue
     const isDenied = status === 401 || status === 403 || (!pattern && body.includes('P2P_RPC_ACCESS_DENIED'))
+    const isBeyondLimits = caller === 'limited' && (!pattern || NOT_FOR_LIMITED.includes(key))
     const isExpected =
-      allowed.includes(caller) ||
+      (allowed.includes(caller) && !isBeyondLimits) ||
       (caller === 'previews' && FOR_PREVIEWS.includes(key)) ||
       (caller === 'agent' && FOR_AGENTS.includes(key))
     if (isDenied === isExpected) wrong.push(`${effect}: ${key}: ${status} ${body.slice(0, 200)}`)

@@ -184,6 +184,45 @@ test('a member works in their projects, and neither sees nor changes another', a
     assert.match(await enter(MARKER), /^403/)
   })
 
+  await t.test("a project's deploy token sees no more than a member, and does a CI job's work", async () => {
+    const account = { name: 'ci', program: 'deploy', projects: ['shop'] }
+    const { token } = await send<{ token: string }>(admin, 'POST', '/api/users', account)
+    const [ci, ofWorker] = nodes.map((node) => ({ ...node, accessToken: token })) as [NodeApi, NodeApi]
+    await eventually(
+      () => answer(ofWorker, ['GET', '/auth/session']),
+      (received) => received.startsWith('200'),
+    )
+    const ciStreams = await listen(ci)
+
+    const reads = ROUTES.filter(({ key }) => key.startsWith('GET ')).flatMap(({ key }) => requestsFor(key, 'shop'))
+    for (const request of [...reads, rpc('log_collector/get_logs'), rpc('system/list_services')])
+      for (const node of [ci, ofWorker]) {
+        const received = await answer(node, request)
+        assert.equal(MARKED.exec(received)?.[0], undefined, request[1])
+        assert.doesNotMatch(received, /^500/, request[1])
+      }
+    assert.match(await answer(ci, ['GET', `/api/projects/${MARKER}`]), /^404/)
+
+    const variables = { P2P_URL: admin.url, P2P_TOKEN: token, P2P_FINGERPRINT: fingerprint }
+    await write('shop', { env: { NOTE: 'shop-note', FILES: '{volume:shop-files}', FROM: 'ci' } })
+    for (const line of ['deploy shop', 'plan shop', 'logs shop', 'why shop', 'status', 'rollback shop --yes']) {
+      const { code, stdout, stderr } = await p2p(line.split(' '), { cwd, env: variables })
+      assert.equal(code, 0, `${line}: ${stdout}${stderr}`)
+      assert.doesNotMatch(stdout + stderr, MARKED, line)
+    }
+    await write('shop')
+
+    await run('users', 'remove', 'ci', '--yes')
+    await eventually(
+      async () => ciStreams,
+      (all) => all.every(({ isClosed }) => isClosed),
+    )
+    for (const stream of ciStreams) {
+      assert.match(stream.text, /shop-web/)
+      assert.equal(MARKED.exec(stream.text)?.[0], undefined)
+    }
+  })
+
   await t.test("an agent's token shows no secret, value or data, and changes no production", async () => {
     const PRIVATE = 'okapi'
     const hidden = new RegExp(`.{0,120}(${MARKER}|${PRIVATE}|secret-of).{0,60}`, 'is')

@@ -78,7 +78,13 @@ export const FOR_PREVIEWS = [
   ...REHEARSING,
 ]
 
-/** Nor is an agent, which also reads its project and proposes a rollback. */
+/** Like a member, a limited deploy token gets no built-in method, and none of these routes, which show the whole cluster. */
+export const NOT_FOR_LIMITED = [
+  ...['/cluster/events', '/metrics', '/metrics/targets', '/openapi.json'].map((path) => `GET ${path}`),
+  ...['ca', 'ca/rotation', 'certificates', 'node-check'].map((path) => `GET /api/${path}`),
+]
+
+/** An agent is in no row either. It also reads its project and proposes a rollback. */
 export const FOR_AGENTS = [
   ...FOR_PREVIEWS,
   'GET /services',

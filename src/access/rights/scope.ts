@@ -78,12 +78,10 @@ export class Scope {
     const rehearsals = rehearses.map((project) => previewProjectOf(project, DEPLOY_REHEARSAL))
     const prefixes = [...projects, ...previewsOf.map(previewPrefixOf), ...rehearsals]
     if (this.hasService(service) || (!isDeployed && prefixes.some((prefix) => service.startsWith(`${prefix}-`)))) return
-    // The name is not in the request, so it would be hidden from a member if another project has it.
-    throw this.denial(
-      isMember
-        ? `cannot deploy the services of another project${this.limits?.creates ? CREATE_FIRST : ''}`
-        : `cannot change ${service}`,
-    )
+    // The name is not in the request, so it would be hidden from a member or a token if another project has it.
+    if (isMember)
+      throw this.denial(`cannot deploy the services of another project${this.limits?.creates ? CREATE_FIRST : ''}`)
+    throw this.denial(isDeployed ? 'cannot deploy other services' : `cannot change ${service}`)
   }
 
   /**

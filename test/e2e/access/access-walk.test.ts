@@ -241,7 +241,7 @@ test('every route and built-in method of a real node admits exactly the expected
       const ci = { ...admin, accessToken: limited.token as string }
       const program = (name: string) =>
         upload(ci, join(directory, name), { 'manifest.json': { name, exec: { command: 'true' } } })
-      await assert.rejects(program('probe'), /403.*cannot change probe/)
+      await assert.rejects(program('probe'), /403.*limited to x, so it cannot deploy other services/)
       const granted = { net: false, child_process: false, read: ['/etc'], write: [] }
       await assert.rejects(
         send(ci, 'PUT', '/api/deployments/x', { artifact: await program('x'), granted }),

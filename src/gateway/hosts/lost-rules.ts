@@ -169,6 +169,6 @@ function fixFor(gap: Gap, change: HostsChange, service: string): string {
     ...(lacksPassword ? ['--password'] : []),
     ...(lacksAllowList ? (guard.allow ?? []).map((range) => `--allow ${range}`) : []),
   ]
-  const command = `p2p hosts set ${formatHost(place)} --service ${target} ${flags.join(' ')}`
+  const command = [`p2p hosts set ${formatHost(place)} --service ${target}`, ...flags].join(' ')
   return `To protect it, first run "${command}"${change.isFromFlags ? '' : `, and list ${formatHost(place)} among the hosts`}`
 }

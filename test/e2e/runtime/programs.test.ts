@@ -62,6 +62,7 @@ const TRIALS: Trial[] = [
   {
     heading: 'MongoDB',
     command: 'mongod',
+    secrets: { password: 'pa55 word' },
     ask: async (_node, _name, port) => {
       const socket = connect(port, '127.0.0.1')
       socket.write(Buffer.from(HELLO_OF_MONGODB, 'hex'))
@@ -75,12 +76,14 @@ const TRIALS: Trial[] = [
   {
     heading: 'Mosquitto',
     command: 'mosquitto',
-    // MQTT 3.1.1 CONNECT and DISCONNECT. The response is CONNACK.
+    secrets: { password: 'pa55 word' },
+    // MQTT 3.1.1 CONNECT and DISCONNECT, with and without the password. Each response is a CONNACK, whose code 5 means "not authorized".
     ask: async (_node, _name, port) => {
-      const answer = await say(port, '\x10\x0d\x00\x04MQTT\x04\x02\x00\x3c\x00\x01a\xe0\x00')
-      return Buffer.from(answer).toString('hex')
+      const known = await say(port, '\x10\x1d\x00\x04MQTT\x04\xc2\x00\x3c\x00\x01a\x00\x03app\x00\x09pa55 word\xe0\x00')
+      const anonymous = await say(port, '\x10\x0d\x00\x04MQTT\x04\x02\x00\x3c\x00\x01a')
+      return Buffer.from(known + anonymous).toString('hex')
     },
-    answer: /^20020000$/,
+    answer: /^2002000020020005$/,
   },
 ]
 

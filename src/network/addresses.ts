@@ -22,7 +22,8 @@ VPN_RANGES.addSubnet('fd7a:115c:a1e0::', 48, 'ipv6')
 
 const VPN_NAME = /^(?:utun|tun|tap|wg|tailscale|zt|ppp|ipsec)\d*|wireguard|tailscale|openvpn|zerotier|\bvpn\b/i
 /** Bridge interfaces of container and VM managers. They have the same addresses on every machine. */
-const VIRTUAL_NAME = /^(?:docker\d|br-[0-9a-f]{12}$|veth|virbr|cni\d|flannel|cali|podman\d|lxcbr|lxdbr|vEthernet)/
+const VIRTUAL_NAME =
+  /^(?:docker\d|br-[0-9a-f]{12}$|br-p2p|veth|virbr|cni\d|flannel|cali|podman\d|lxcbr|lxdbr|vEthernet)/
 
 /** Classifies an interface as a physical network, a VPN, or unusable by other machines. */
 export function interfaceKind(fact: InterfaceFact): InterfaceKind {

@@ -1,19 +1,59 @@
 /*
  * The nftables table that closes programs' ports to other machines. Root installs it once. A node has no privilege to change it, so the table
- * itself takes requests: a datagram to one of two loopback addresses closes or reopens the port that it was sent to.
+ * itself takes requests: a datagram to one of a few loopback addresses closes or reopens the port that it was sent to.
  * See docs/adr/0110-closed-ports.md.
  */
 
 /** Below the ephemeral ports of Linux and macOS, so that an outgoing connection cannot take a port before its program listens on it. */
 export const CHOSEN_PORTS = { min: 12_000, max: 17_999 } as const
 
-/** The table drops every datagram to `close`, and Linux reports that to the sender as EPERM. That shows a node that the table is there. */
-export const PORT_REQUESTS = { close: '127.80.50.1', reopen: '127.80.50.2' } as const
+/**
+ * The table drops every datagram to `close`, and Linux reports that to the sender as EPERM. That shows a node that the table is there.
+ * The first two addresses are for chosen ports. The others are for the ports that a program opens without listing them.
+ */
+export const PORT_REQUESTS = {
+  close: '127.80.50.1',
+  reopen: '127.80.50.2',
+  closeTcp: '127.80.50.3',
+  reopenTcp: '127.80.50.4',
+  closeUdp: '127.80.50.5',
+  reopenUdp: '127.80.50.6',
+} as const
+
+/** A request for an unlisted port counts only if it comes from this port. Root and a system service's node can bind it, but no user or program. */
+export const PRIVILEGED_SOURCE_PORT = 1
+
+/** The ports below this one belong to the machine's own servers, such as SSH. */
+export const CLOSABLE_PORT_MIN = 1_024
+
+/** Starts the interface name of each network that a node creates in Docker. Firewall rules for Docker's own `br-` names match it too. */
+export const BRIDGE_PREFIX = 'br-p2p'
 
 /** The table's family and name, as `nft` takes them. */
 export const PORT_TABLE = 'inet p2p'
 
 const RANGE = `${CHOSEN_PORTS.min}-${CHOSEN_PORTS.max}`
+
+/** An unlisted port reopens by itself unless the node repeats its request, so a node that is killed leaves no such port closed. */
+const UNLISTED_SET = '{ type inet_service; size 65535; flags dynamic, timeout; timeout 1m; }'
+
+function unlistedRequests(set: string, close: string, reopen: string): string[] {
+  const from = `udp sport ${PRIVILEGED_SOURCE_PORT}`
+  return [
+    `add rule ${PORT_TABLE} requests ip daddr ${close} ${from} udp dport >= ${CLOSABLE_PORT_MIN} update @${set} { udp dport } drop`,
+    `add rule ${PORT_TABLE} requests ip daddr ${reopen} ${from} delete @${set} { udp dport } drop`,
+  ]
+}
+
+/** A UDP client's socket looks like a server's. The table therefore remembers to whom an unlisted port has sent, and lets their replies in. */
+function unlistedUdpRules(family: 'ip' | 'ip6', addressType: string): string[] {
+  const peers = `${family}_peers`
+  return [
+    `add set ${PORT_TABLE} ${peers} { type ${addressType} . inet_service . inet_service; size 65535; flags dynamic, timeout; timeout 3m; }`,
+    `add rule ${PORT_TABLE} requests udp sport @unlisted_udp update @${peers} { ${family} daddr . udp dport . udp sport }`,
+    `add rule ${PORT_TABLE} input iif != lo udp dport @unlisted_udp ${family} saddr . udp sport . udp dport != @${peers} drop`,
+  ]
+}
 
 /**
  * Commands for `nft`, which applies them in one transaction. Repeating them keeps the ports that are closed already.
@@ -30,6 +70,20 @@ export const PORT_TABLE_COMMANDS: readonly string[] = [
   `add rule ${PORT_TABLE} requests ip daddr ${PORT_REQUESTS.close} udp dport ${RANGE} add @closed { udp dport } drop`,
   `add rule ${PORT_TABLE} requests ip daddr ${PORT_REQUESTS.close} udp dport != ${RANGE} drop`,
   `add rule ${PORT_TABLE} requests ip daddr ${PORT_REQUESTS.reopen} udp dport ${RANGE} delete @closed { udp dport } drop`,
+
+  `add set ${PORT_TABLE} unlisted_tcp ${UNLISTED_SET}`,
+  `add set ${PORT_TABLE} unlisted_udp ${UNLISTED_SET}`,
+  `add rule ${PORT_TABLE} input iif != lo tcp flags & (syn | ack) == syn tcp dport @unlisted_tcp reject with tcp reset`,
+  ...unlistedRequests('unlisted_tcp', PORT_REQUESTS.closeTcp, PORT_REQUESTS.reopenTcp),
+  ...unlistedRequests('unlisted_udp', PORT_REQUESTS.closeUdp, PORT_REQUESTS.reopenUdp),
+  ...unlistedUdpRules('ip', 'ipv4_addr'),
+  ...unlistedUdpRules('ip6', 'ipv6_addr'),
+
+  // Docker before 28 forwards a neighbour's packets for 127.0.0.1, or for a container's own address. This chain runs before addresses are
+  // translated, so it drops neither a reply to a container nor a packet for a published port. WSL delivers Windows' loopback on loopback0.
+  `add chain ${PORT_TABLE} arrivals { type filter hook prerouting priority -300; }`,
+  `add rule ${PORT_TABLE} arrivals iif != lo ip daddr 127.0.0.0/8 iifname != loopback0 drop`,
+  `add rule ${PORT_TABLE} arrivals iif != lo iifname != ${BRIDGE_PREFIX}* fib daddr type unicast fib daddr oifname ${BRIDGE_PREFIX}* drop`,
 ]
 
 export function isInChosenRange(port: number): boolean {

@@ -1,5 +1,6 @@
 import { hash } from 'node:crypto'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
+import { BRIDGE_PREFIX } from '../../base/net/port-table.ts'
 import type { NetworkSegment } from '../../service/definition/container-options.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 import type { AddressFile } from './address-file.ts'
@@ -17,6 +18,8 @@ const CREATE_ATTEMPTS_MAX = 3
 /** Marks a network whose subnet Docker chose. Docker lets no container choose its address there. */
 const AUTOMATIC_LABEL = 'p2p.automatic-subnet'
 const MTU_OPTION = 'com.docker.network.driver.mtu'
+const BRIDGE_NAME_OPTION = 'com.docker.network.bridge.name'
+const INTERFACE_NAME_LENGTH_MAX = 15
 
 /** An engine network, as seen from a container. */
 export interface EngineNetwork {
@@ -246,7 +249,7 @@ export class EngineNetworks {
         Driver: 'bridge',
         Internal: internal,
         Labels: { ...this.#labels, ...(Subnet === undefined && { [AUTOMATIC_LABEL]: 'true' }) },
-        Options: { [MTU_OPTION]: mtu },
+        Options: { [MTU_OPTION]: mtu, [BRIDGE_NAME_OPTION]: bridgeNameOf(name) },
         // Otherwise Docker chooses. It may accept a pool that lies within a wider route.
         ...(Subnet !== undefined && { IPAM: { Config: [{ Subnet }] } }),
       }
@@ -270,6 +273,11 @@ function segmentName(network: string, key: string, { internal, subnet }: Network
   if (key === 'default' && !internal && subnet === undefined) return `p2p-${network}`
   const digest = hash('sha256', JSON.stringify([network, key, internal === true, subnet]))
   return `p2p.${network}.${key}-${digest.slice(0, 8)}`
+}
+
+/** By this name, the node's firewall table tells its own containers from the machine's others. */
+function bridgeNameOf(network: string): string {
+  return `${BRIDGE_PREFIX}${hash('sha256', network)}`.slice(0, INTERFACE_NAME_LENGTH_MAX)
 }
 
 /** A locally administered address, derived as Docker derived it before version 28. */

@@ -14,7 +14,7 @@ import type { KeptRun } from '../shim/run-record.ts'
 import { ProgramEnvironment } from './program-environment.ts'
 import { type Driver, exitOf, type RunEvents, type RunSpec, type InstanceRun } from './instance-run.ts'
 import type { RunExit } from '../supervision/run-exit.ts'
-import { type RunUsage, type SpawnedProcess, spawnProcess } from '../processes/spawn-process.ts'
+import { type RunUsage, type SpawnedProcess, spawnProcess, type SpawnNeeds } from '../processes/spawn-process.ts'
 import { isWatched, programSource, type RunWatch } from '../writes/write-watch.ts'
 
 /** Runs an arbitrary program. A program has no methods, and is ready once its health check passes. */
@@ -170,6 +170,7 @@ class ExecRun implements InstanceRun {
     const stop = { signal: spec.manifest.stopSignal ?? 'SIGTERM', timeoutMs: stopTimeoutMs }
     const child = await (kept ? KeptProgram.spawn(needs, request, kept, stop) : spawnProcess(needs, request))
     this.#process = child
+    this.#watchPorts(needs)
     if (this.#isStopRequested) child.kill()
     // A program that could not be started must not count as ready, even briefly.
     if (child instanceof KeptProgram || child.pid !== undefined) this.#reportReady()
@@ -198,7 +199,18 @@ class ExecRun implements InstanceRun {
       this.end()
     }
     // This scans all of the machine's processes, which requests to a running program must not wait for.
-    return child.follow(await processes.needs())
+    const needs = await processes.needs()
+    this.#watchPorts(needs)
+    return child.follow(needs)
+  }
+
+  #watchPorts({ reaper }: SpawnNeeds): void {
+    const { id: instance, spec } = this.#runSpec
+    const { pid, log } = this
+    if (pid === undefined) return
+
+    const ports = Object.values(this.ports)
+    this.#needs.portGuard?.watch({ instance, spec, pid, mark: reaper.markOf(instance), ports, log })
   }
 
   async #watchWrites({ written }: ProgramEnvironment): Promise<void> {

@@ -105,9 +105,17 @@ export class ProcessDriver implements Driver {
     const channel = new ChildChannel({ label: `service ${id}`, pipe: socketPipe(socket), ...handlers })
     link.channel = channel
     closeWithSocket(socket, channel, `the process exited. For details, run: p2p why ${spec.name}`)
+
+    const { portGuard } = this.#needs
+    if (child.pid !== undefined && !runSpec.isOnlyDescribed) {
+      const ports = Object.values(spec.manifest.ports ?? {})
+      portGuard?.watch({ instance: id, spec, pid: child.pid, mark: needs.reaper.markOf(id), ports, log: serviceLog })
+    }
+
     const ended = child.exited.then(
       async (exit): Promise<RunExit> => {
         const { tail } = serviceLog
+        await portGuard?.release(id)
         if (spec.permissions.childProcess) await this.#needs.processes.killEscaped(id)
         return {
           cause: causeOf(exit),

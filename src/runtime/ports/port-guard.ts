@@ -12,8 +12,9 @@ import { isListening } from '../processes/listening-ports.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 import { exposedPorts } from './exposed-ports.ts'
 import { findNft, installPortRule, type PortRequest, requestPorts } from './port-rule.ts'
+import { UnlistedPorts, type WatchedProgram } from './unlisted-ports.ts'
 
-/** How soon the ports are closed again after someone has emptied the table. */
+/** How soon the ports are closed again after someone has emptied the table, and how soon an unlisted port is closed. */
 const REPEAT_MS = 2_000
 /** The delay before `nft` is run again after it has failed, as it always does in a container without NET_ADMIN. */
 const INSTALL_RETRY_MS = 60_000
@@ -45,7 +46,7 @@ interface HeldPort {
   kind: 'private' | 'fixed' | 'published'
 }
 
-/** Keeps other machines from the ports that the node has chosen for its programs, and finds the ports that are open nonetheless. */
+/** Keeps other machines from the ports that programs' files do not publish, and finds the ports that are open nonetheless. */
 export class PortGuard implements Component {
   readonly name = 'port guard'
   readonly #needs: PortGuardNeeds
@@ -53,6 +54,8 @@ export class PortGuard implements Component {
   readonly #held = new Set<HeldPort>()
   /** A request to reopen a port must not overtake a later one that closes it. */
   readonly #requests = new SerialQueue()
+  readonly #unlisted = new UnlistedPorts()
+  #isRepeating = false
   #hasRule = false
   #installAtMs = Number.NEGATIVE_INFINITY
   #timer: Timer | undefined
@@ -63,10 +66,7 @@ export class PortGuard implements Component {
   }
 
   async start(): Promise<void> {
-    const repeat = (): void => {
-      if (this.#held.size > 0) void this.#apply(this.#held)
-    }
-    this.#timer = this.#needs.clock.every(REPEAT_MS, repeat, { coalesce: true })
+    this.#timer = this.#needs.clock.every(REPEAT_MS, () => void this.#repeat(), { coalesce: true })
   }
 
   /** The ports stay closed, because programs may outlive the node process. */
@@ -94,8 +94,18 @@ export class PortGuard implements Component {
     await this.#apply(held)
   }
 
+  /** From now on, closes every further port on which the processes of an instance listen. */
+  watch(program: WatchedProgram): void {
+    const { permissions, networkEntry } = program.spec
+    if (this.#options.onOpenPort === 'trust' || process.platform !== 'linux' || !permissions.net || networkEntry) return
+
+    this.#unlisted.watch(program)
+  }
+
   /** Reopens the ports of an instance that has exited, so that another server of the machine can use them. Never rejects. */
   async release(instance: string): Promise<void> {
+    await this.#unlisted.release(instance)
+
     const released = [...this.#held].filter((each) => each.instance === instance)
     for (const each of released) this.#held.delete(each)
 
@@ -111,7 +121,7 @@ export class PortGuard implements Component {
 
     const isGuarded = (held: HeldPort): boolean => isAmong(held, this.#needs.siteOf(held.service)?.guardedPorts ?? [])
     const open = await this.#openAmong([...this.#held].filter((each) => each.kind === 'private' || isGuarded(each)))
-    return open.map((each) => openPortOf(each, isGuarded(each)))
+    return [...open.map((each) => openPortOf(each, isGuarded(each))), ...this.#unlisted.openPorts()]
   }
 
   /**
@@ -160,6 +170,18 @@ export class PortGuard implements Component {
 
       const refusal = await this.refusalOf(name, guardedPorts, instance)
       if (refusal !== undefined) throw new RpcError('P2P_SERVICE_START_FAILED', refusal, { service: name })
+    }
+  }
+
+  async #repeat(): Promise<void> {
+    if (this.#isRepeating) return
+
+    this.#isRepeating = true
+    try {
+      if (this.#held.size > 0 || this.#unlisted.hasPorts) await this.#apply(this.#held)
+      await this.#unlisted.check()
+    } finally {
+      this.#isRepeating = false
     }
   }
 

@@ -1,7 +1,7 @@
 /* Talks to the nftables table of base/net/port-table.ts. Only `installPortRule` needs a privilege. */
 import { createSocket } from 'node:dgram'
 import { delimiter } from 'node:path'
-import { PORT_REQUESTS, PORT_TABLE_COMMANDS } from '../../base/net/port-table.ts'
+import { PORT_REQUESTS, PORT_TABLE_COMMANDS, PRIVILEGED_SOURCE_PORT } from '../../base/net/port-table.ts'
 import { tryChild } from '../../platform/os/index.ts'
 import { findCommand } from '../processes/system-tools.ts'
 
@@ -13,13 +13,16 @@ export type PortRequest = readonly [kind: keyof typeof PORT_REQUESTS, port: numb
 
 /**
  * Asks the table to close or reopen ports. Never rejects.
+ * @param sourcePort by default, any free port
  * @returns whether the table is installed, and has taken every request
  */
-export async function requestPorts(requests: readonly PortRequest[]): Promise<boolean> {
+export async function requestPorts(requests: readonly PortRequest[], sourcePort = 0): Promise<boolean> {
   if (process.platform !== 'linux') return false
 
-  const socket = createSocket('udp4')
+  const socket = createSocket({ type: 'udp4', reuseAddr: sourcePort !== 0 })
   const failure = new Promise<undefined>((resolve) => socket.on('error', () => resolve(undefined)))
+  socket.bind(sourcePort, '127.0.0.1')
+
   const isDropped = ([kind, port]: PortRequest): Promise<boolean | undefined> => {
     const sent = new Promise<boolean>((resolve) =>
       socket.send('', port, PORT_REQUESTS[kind], (error: NodeJS.ErrnoException | null) =>
@@ -38,6 +41,11 @@ export async function requestPorts(requests: readonly PortRequest[]): Promise<bo
   } finally {
     socket.close()
   }
+}
+
+/** Like {@link requestPorts}, for the ports that programs open without listing them. It needs the right to bind a port below 1024. */
+export function requestUnlistedPorts(requests: readonly PortRequest[]): Promise<boolean> {
+  return requestPorts(requests, PRIVILEGED_SOURCE_PORT)
 }
 
 /** Whether this machine's firewall has the table. */

@@ -143,7 +143,10 @@ export async function* membersOf(group: number): AsyncGenerator<number> {
 }
 
 /** Finds processes by the value of an environment variable. Skips processes whose environment this user cannot read. */
-export async function processesWith(variable: string, isNeeded: (value: string) => boolean): Promise<number[]> {
+export async function processesWith(
+  variable: string,
+  isNeeded: (value: string, pid: number) => boolean,
+): Promise<number[]> {
   const prefix = `${variable}=`
   const found: number[] = []
   const pids = allProcesses()
@@ -152,7 +155,7 @@ export async function processesWith(variable: string, isNeeded: (value: string) 
     for await (const pid of pids) {
       const environment = await environmentOf(pid, buffer).catch(() => undefined)
       const value = environment?.split('\0').find((entry) => entry.startsWith(prefix))
-      if (value !== undefined && isNeeded(value.slice(prefix.length))) found.push(pid)
+      if (value !== undefined && isNeeded(value.slice(prefix.length), pid)) found.push(pid)
     }
   }
   await Promise.all(Array.from({ length: CONCURRENT_READS }, scan))

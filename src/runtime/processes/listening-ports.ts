@@ -1,5 +1,5 @@
 import { closeSync, existsSync, openSync, readSync } from 'node:fs'
-import { readdir, readlink } from 'node:fs/promises'
+import { readdir, readFile, readlink } from 'node:fs/promises'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { familyOf, statOf } from './linux-processes.ts'
 
@@ -32,6 +32,22 @@ export async function isListening(port: number, protocol: Protocol = 'tcp'): Pro
 export async function portsBeyondLoopback(): Promise<Set<number>> {
   const sockets = [...(await waitingSockets('tcp')), ...(await waitingSockets('udp'))]
   return new Set(sockets.filter(({ address }) => !LOOPBACK.test(address)).map(({ port }) => port))
+}
+
+export interface ServerSocket extends Pick<KernelSocket, 'port' | 'inode'> {
+  protocol: Protocol
+}
+
+/** Returns the sockets that wait for clients at an address other than loopback. A UDP socket at an ephemeral port counts as a client's. */
+export async function serverSockets(): Promise<ServerSocket[]> {
+  const range = await readFile('/proc/sys/net/ipv4/ip_local_port_range', 'utf8').catch(() => '')
+  const [min = 32_768, max = 60_999] = range.match(/\d+/g)?.map(Number) ?? []
+
+  const socketsFor = async (protocol: Protocol): Promise<ServerSocket[]> =>
+    (await waitingSockets(protocol))
+      .filter(({ address, port }) => !LOOPBACK.test(address) && (protocol === 'tcp' || port < min || port > max))
+      .map(({ port, inode }) => ({ protocol, port, inode }))
+  return [...(await socketsFor('tcp')), ...(await socketsFor('udp'))]
 }
 
 /** Returns the ports on which a process and its descendants listen, in ascending order. Empty if they cannot be determined. */
@@ -134,7 +150,7 @@ function parseSocket(line: string): KernelSocket {
 }
 
 /** Inodes of the sockets that a process has open. */
-async function socketsOf(pid: number): Promise<string[]> {
+export async function socketsOf(pid: number): Promise<string[]> {
   const directory = `/proc/${pid}/fd`
   const files = await readdir(directory).catch(() => [])
   const targets = await Promise.all(

@@ -45,7 +45,7 @@ export function openPortProblems({ nodeId, openPorts = [], staleParts = [] }: Po
     severity: 'info',
     title: `Other machines can reach the ports of programs on ${nodeId}`,
     detail: `No firewall rule is known to close the ports of ${listed}.`,
-    remedy: remedyOf(false),
+    remedy: `${remedyOf(false)} If a service's file does not list the port, the service's log says why the port is open.`,
     node_id: nodeId,
   }
   return [...findings, notice]

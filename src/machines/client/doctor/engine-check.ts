@@ -1,13 +1,14 @@
 import { spawnSync } from 'node:child_process'
 import { statSync } from 'node:fs'
 import { messageOf } from '../../../base/errors.ts'
-import { socketAccessFix } from '../../../runtime/index.ts'
+import { CLOSE_PORTS_COMMAND } from '../../../base/services/open-ports.ts'
+import { hasPortRule, socketAccessFix } from '../../../runtime/index.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { EngineCommand } from '../../../project-file/images/engine-command.ts'
 import { type DoctorFinding, ok, problem, warning } from './finding.ts'
 
 const CHECK = 'Containers'
-/** The first release of Docker that drops packets from other machines to ports on 127.0.0.1. */
+/** The first release of Docker that drops packets from other machines to ports on 127.0.0.1. The node's firewall table does that too. */
 export const DOCKER_PROTECTS_LOOPBACK = 28
 const COMPOSE_MS_MAX = 20_000
 
@@ -16,10 +17,10 @@ export async function checkEngine(socketPath: string | undefined, stateDirectory
   if (socketPath === undefined) return []
   const { probeEngine } = await import('../../../node/index.ts')
   return probeEngine(socketPath).then(
-    ({ name, platform, directory }) => [
+    async ({ name, platform, directory }) => [
       ok(CHECK, `${name} (${platform}) at ${socketPath}`),
       ...checkAccess(socketPath, stateDirectory),
-      ...checkRelease(name, directory),
+      ...checkRelease(name, directory, await hasPortRule()),
     ],
     (error: unknown) => [
       problem(CHECK, messageOf(error), `check the engine with: docker --host unix://${socketPath} version`),
@@ -40,18 +41,17 @@ function checkAccess(socketPath: string, stateDirectory: string): DoctorFinding[
   return [warning(CHECK, `cannot tell whether the node's user may use ${socketPath}`, 'run p2p doctor as that user')]
 }
 
-function checkRelease(name: string, directory: string): DoctorFinding[] {
+function checkRelease(name: string, directory: string, hasRule: boolean): DoctorFinding[] {
   const findings: DoctorFinding[] = []
   if (directory.startsWith('/var/snap/')) {
     const detail =
       'the Docker snap cannot start containers with no-new-privileges, which is the default outside Compose files'
     findings.push(problem(CHECK, detail, "replace the snap with your distribution's or Docker's own packages"))
   }
-  if (Number(/^Docker (\d+)/.exec(name)?.[1]) < DOCKER_PROTECTS_LOOPBACK) {
+  if (!hasRule && Number(/^Docker (\d+)/.exec(name)?.[1]) < DOCKER_PROTECTS_LOOPBACK) {
     const detail = `with ${name}, machines in the same local network can reach ports that are published on 127.0.0.1`
-    findings.push(
-      warning(CHECK, detail, `upgrade to Docker ${DOCKER_PROTECTS_LOOPBACK} or later, unless you trust that network`),
-    )
+    const remedy = `upgrade to Docker ${DOCKER_PROTECTS_LOOPBACK} or later, or install nftables and run: ${CLOSE_PORTS_COMMAND}`
+    findings.push(warning(CHECK, detail, remedy))
   }
   return findings
 }

@@ -237,7 +237,9 @@ export function summaryText(
     ),
     ...those(
       ({ machine }) =>
-        !request.without.includes('docker') && (machine.dockerVersion ?? Infinity) < DOCKER_PROTECTS_LOOPBACK,
+        request.without.includes('nftables') &&
+        !request.without.includes('docker') &&
+        (machine.dockerVersion ?? Infinity) < DOCKER_PROTECTS_LOOPBACK,
       (list) =>
         `Upgrade Docker on ${list} to ${DOCKER_PROTECTS_LOOPBACK} or later, unless you trust the local network: it can reach the ports of containers.`,
     ),

@@ -230,10 +230,12 @@ test("sets the default for databases, but leaves an admin's", () => {
 test('says what is left on a single machine', () => {
   const single = plan([empty('a', { docker: 'Docker version 26.1.5+dfsg1, build 411e817' })])
   assert.equal(defaultToSet(REQUEST, single.backupNode, undefined), undefined)
-  assert.match(
-    summaryText(single, REQUEST, { view: viewOf('a'), url: '', secretFiles: [], backupWarnings: [] }),
-    /Upgrade Docker on a to 28.*backups stay on its own disk.*Databases get no backups/s,
-  )
+
+  const facts = { view: viewOf('a'), url: '', secretFiles: [], backupWarnings: [] }
+  const summary = summaryText(single, REQUEST, facts)
+  assert.match(summary, /backups stay on its own disk.*Databases get no backups/s)
+  assert.doesNotMatch(summary, /Upgrade Docker/)
+  assert.match(summaryText(single, { ...REQUEST, without: ['nftables'] }, facts), /Upgrade Docker on a to 28/)
 })
 
 test('warns about Ubuntu 26.04, and not about the recommended systems', () => {

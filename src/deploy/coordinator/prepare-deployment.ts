@@ -13,7 +13,7 @@ import { brokenUses, useWarnings } from './use-checks.ts'
 import { abandonedVolumes, checkGroup, droppedVolumeWarnings } from './volume-checks.ts'
 import { checkClusterSecrets } from './cluster-secrets.ts'
 import type { Compatibility, Findings, PreparationInput, RequestedChange } from './preparation.ts'
-import { nodeEnvNotes } from './production-defaults.ts'
+import { nodeEnvNotes, unlistedPortNotes } from './production-defaults.ts'
 import { requestedDeployment } from './requested-deployment.ts'
 import { collectRefusals } from './deployment-refusals.ts'
 import { withKeptMounts } from '../plan/kept-paths.ts'
@@ -197,6 +197,7 @@ function collectWarnings(
     ...unusedOptions(request, deployment, artifact?.manifest),
     ...variableWarnings(request, before?.deployment, next),
     ...nodeEnvNotes(before?.deployment, deployment, next.manifest),
+    ...unlistedPortNotes(before?.deployment, deployment, next.manifest),
     ...findings.release.warnings,
     ...compatibilityWarnings(request, findings.compatibility),
     ...useWarnings(deployment, request, input),

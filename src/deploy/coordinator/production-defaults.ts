@@ -33,6 +33,18 @@ export function withNodeEnv(deployment: Deployment, base: Deployment | undefined
   return hasNodeEnv ? { ...deployment, nodeEnv: 'production' } : deployment
 }
 
+/** The deploy that sets `nodeEnv` also makes the node close the ports that the service's file does not list. */
+export function unlistedPortNotes(
+  base: Deployment | undefined,
+  { service, nodeEnv }: Deployment,
+  manifest: Manifest,
+): string[] {
+  if (!base || base.nodeEnv || !nodeEnv || !manifest.permissions?.net) return []
+  return [
+    `From now on, ports that ${service} opens without listing them are closed to other machines. To publish one, add its number to "ports"`,
+  ]
+}
+
 /** Tells the user when a deploy sets `NODE_ENV` for a Node.js service that has run without it. */
 export function nodeEnvNotes(base: Deployment | undefined, deployment: Deployment, manifest: Manifest): string[] {
   if (!base || base.nodeEnv || !deployment.nodeEnv) return []

@@ -15,7 +15,7 @@ import {
 import { fc } from '../../support/fast-check.ts'
 import { SEED } from '../../support/seed.ts'
 import { isLeftOut } from '../support/left-out.ts'
-import { makeNetwork, type TestMachine } from '../support/namespaces.ts'
+import { type MachinePlan, makeNetwork, type TestMachine } from '../support/namespaces.ts'
 import { type Cleanup, eventually, makeHome, p2p, p2pRunner, startNode } from '../support/node-process.ts'
 
 const skip = isLeftOut('network namespaces') && 'no network namespaces here'
@@ -425,7 +425,7 @@ test('an ordinary user closes no unlisted port, and nobody closes a low one', { 
 })
 
 test("a neighbour reaches neither a container's address nor its port on 127.0.0.1", { skip }, async (t) => {
-  const plans = [{ eth0: '10.77.1.2/24' }, { eth0: '10.77.1.3/24' }, {}, {}]
+  const plans: MachinePlan[] = [{ eth0: '10.77.1.2/24' }, { eth0: '10.77.1.3/24' }, {}, {}]
   const machines = makeNetwork(t, plans, { hasRouter: false })
   const [server, neighbour, ours, theirs] = machines as [TestMachine, TestMachine, TestMachine, TestMachine]
   const shell = (machine: TestMachine, script: string): Promise<string> => runOn(machine, 'sh', '-ec', script)

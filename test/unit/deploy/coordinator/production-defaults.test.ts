@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
 import {
   nodeEnvNotes,
+  unlistedPortNotes,
   withNodeEnv,
   withProductionDefaults,
 } from '../../../../src/deploy/coordinator/production-defaults.ts'
@@ -46,6 +47,10 @@ test('NODE_ENV arrives with the first deploy that replaces the processes, which 
   assert.deepEqual(nodeEnvNotes(replaced, replaced, {}), [])
   assert.deepEqual(nodeEnvNotes(older, replaced, { env: { NODE_ENV: 'staging' } }), [])
   assert.deepEqual(nodeEnvNotes(older, replaced, { exec: { command: './server', args: [], env: {} } }), [])
+
+  const withNet = { permissions: { net: true, childProcess: false, read: [], write: [] } }
+  assert.match(unlistedPortNotes(older, replaced, withNet).join(), /closed to other machines/)
+  assert.deepEqual(unlistedPortNotes(replaced, replaced, withNet), [])
 })
 
 test('an upgraded node neither restarts a program for NODE_ENV nor gives it to a deployment that has none', () => {

@@ -9,11 +9,13 @@ import { eventually } from '../support/node-process.ts'
 
 const skip = (isLeftOut('systemd-nspawn') || isLeftOut('network namespaces')) && 'no machine can be booted here'
 const CONFIGURATION = '/srv/team/config/coordinator.yaml'
+/** `sleep` inherits a socket that listens on a port which the manifest does not list. */
+const PROGRAM = '$^F = 9; $s = IO::Socket::INET->new(LocalPort => 9100, Listen => 1) or die; exec "sleep", 4321'
 const FILES = {
   [CONFIGURATION]: 'coordinator_mode: true\n',
   '/srv/app/manifest.json': JSON.stringify({
     version: '1.0.0',
-    exec: { command: 'sleep', args: ['4321'] },
+    exec: { command: 'perl', args: ['-MIO::Socket::INET', '-e', PROGRAM] },
     ports: { http: 0 },
     health: { kind: 'none' },
     permissions: { net: true },
@@ -31,7 +33,8 @@ test("systemd keeps an unprivileged node's ports closed through a flush and a re
     assert.equal(code, 0, stderr)
   }
   const rules = (): Promise<string> => machine.must(['/usr/sbin/nft', 'list', 'ruleset'])
-  const portIsClosed = (): Promise<string> => eventually(rules, (text) => /elements = \{ \d+ \}/.test(text))
+  const portIsClosed = (): Promise<string> =>
+    eventually(rules, (text) => /elements = \{ \d+ \}/.test(text) && text.includes('elements = { 9100 '))
   const program = (): Promise<string> => machine.must(['pgrep', '-xf', '[^ ]*sleep 4321'])
 
   await p2p('service', 'install', '--config', CONFIGURATION, '--yes')

@@ -1,6 +1,5 @@
 import { readlinkSync } from 'node:fs'
 import { z } from 'zod'
-import { isLoopback } from '../../base/net/is-loopback.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import type { PortGuard, PortGuardOptions } from '../../runtime/index.ts'
 import { method } from '../../service/index.ts'
@@ -9,18 +8,12 @@ import { method } from '../../service/index.ts'
 const SHARED_NETWORK_VARIABLE = 'P2P_TEST_SHARED_NETWORK'
 
 /** @param isDevelopment whether `p2p dev` runs the node */
-export function portGuardOptions(
-  { nodeId, bindAddress, trustsFirewall }: NodeConfig,
-  isDevelopment: boolean,
-): PortGuardOptions {
-  if (trustsFirewall || isInSharedTestNetwork()) return { nodeId, installsRule: 'never', onOpenPort: 'trust' }
-  if (isDevelopment) return { nodeId, installsRule: 'never', onOpenPort: 'report' }
+export function portGuardOptions({ nodeId, trustsFirewall }: NodeConfig, isDevelopment: boolean): PortGuardOptions {
+  if (trustsFirewall || isInSharedTestNetwork()) return { nodeId, installsRule: false, onOpenPort: 'trust' }
+  if (isDevelopment) return { nodeId, installsRule: false, onOpenPort: 'report' }
 
   const isRoot = process.platform === 'linux' && process.getuid?.() === 0
-  if (!isRoot) return { nodeId, installsRule: 'never', onOpenPort: 'refuse' }
-
-  // A node on loopback is usually a trial with `p2p local`, which should leave the firewall of a user's computer alone.
-  return { nodeId, installsRule: isLoopback(bindAddress) ? 'instead-of-refusal' : 'always', onOpenPort: 'refuse' }
+  return { nodeId, installsRule: isRoot, onOpenPort: 'refuse' }
 }
 
 function isInSharedTestNetwork(): boolean {

@@ -29,8 +29,8 @@ export interface PortGuardNeeds {
 
 export interface PortGuardOptions {
   nodeId: string
-  /** When the node runs `nft` itself if the table is missing. It needs root for that. */
-  installsRule: 'always' | 'instead-of-refusal' | 'never'
+  /** Whether the node runs `nft` itself if the table is missing. It needs root for that. */
+  installsRule: boolean
   /** What happens to a port that stays open: a host with access rules is refused, it is only reported, or another firewall is trusted. */
   onOpenPort: 'refuse' | 'report' | 'trust'
 }
@@ -130,7 +130,7 @@ export class PortGuard implements Component {
    * @param instance by default, every instance counts
    */
   async refusalOf(service: string, names: readonly string[], instance?: string): Promise<string | undefined> {
-    const { onOpenPort, installsRule, nodeId } = this.#options
+    const { onOpenPort, nodeId } = this.#options
     if (onOpenPort !== 'refuse') return undefined
 
     const routed = [...this.#held].filter(
@@ -138,9 +138,6 @@ export class PortGuard implements Component {
     )
     // The rule may have been installed or removed a moment ago.
     await this.#apply(routed)
-
-    const isClosable = (await this.#openAmong(routed)).some(({ kind }) => kind === 'private')
-    if (isClosable && installsRule === 'instead-of-refusal' && (await this.#install())) await this.#apply(this.#held)
 
     const [open] = await this.#openAmong(routed)
     return open && openPortRefusal(openPortOf(open, true), nodeId, process.platform === 'linux')
@@ -221,7 +218,7 @@ export class PortGuard implements Component {
     if (this.#hasRule) return true
 
     if (hadRule) this.#needs.log.warning("The firewall rule that closes programs' ports is gone")
-    if (this.#options.installsRule === 'always' && (await this.#install())) this.#hasRule = await requestPorts(requests)
+    if (this.#options.installsRule && (await this.#install())) this.#hasRule = await requestPorts(requests)
     return this.#hasRule
   }
 

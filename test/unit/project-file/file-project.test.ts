@@ -27,7 +27,7 @@ async function prepared(
   const folder = join(top, 'shop')
   mkdirSync(folder)
   writeFileSync(join(folder, 'p2p.yaml'), stringify({ name: 'shop', ...file }))
-  writeFileSync(join(folder, 'notes.txt'), '')
+  writeFileSync(join(folder, 'notes.md'), '')
   await writeFolder(folder, files)
   let paths: string[] = []
   let notes: readonly string[] = []
@@ -194,7 +194,7 @@ test('no site serves what the file names for another purpose, in any environment
     files,
   )
   assert.equal(site.request.env, undefined)
-  assert.deepEqual(site.paths, ['docs/a.txt', 'notes.txt'])
+  assert.deepEqual(site.paths, ['docs/a.txt', 'notes.md'])
   const php = await prepared(t, project({}), {}, { ...files, 'index.php': '' })
   assert.deepEqual(
     php.paths.filter((path) => path.startsWith('env/')),
@@ -203,7 +203,7 @@ test('no site serves what the file names for another purpose, in any environment
   assert.match(php.notes, /Not served, .*: api, tasks\/clean\./)
   const start = { 'start.sh': '. env/live\nexec php \\\n  -S $HOST:$PORT' }
   const script = await prepared(t, project({ command: 'sh start.sh' }), {}, { ...files, ...start })
-  assert.deepEqual(script.paths, ['docs/a.txt', 'env/live', 'notes.txt', 'start.sh'])
+  assert.deepEqual(script.paths, ['docs/a.txt', 'env/live', 'notes.md', 'start.sh'])
   assert.match(script.notes, /Warning: PHP's web server runs without the router/)
 })
 

@@ -52,6 +52,7 @@ export const NODE_FEATURES = {
   buckets: 'the key "bucket"',
   buildKit: 'building a Dockerfile with secrets',
   builds: 'builds',
+  closedPorts: 'the key "publish"',
   containerOptions: 'the container options that Compose files use',
   containers: 'containers',
   databaseCopies: 'the key "copies"',

@@ -2,7 +2,7 @@
 export interface OpenPort {
   service: string
   port: number
-  /** Whether the service's file names this number. Otherwise the node has chosen it, and the machine lacks the rule that closes it. */
+  /** Whether the service's file publishes this number. Otherwise the port should be closed, but the node cannot close it. */
   isFixed: boolean
   /** Whether a host with a login, a password or an allow list routes to the port. */
   isGuarded: boolean
@@ -27,7 +27,7 @@ export function openPortRemedy({ isFixed }: Pick<OpenPort, 'isFixed'>, nodeId: s
   const ofApp = 'Make the app listen on the address in the variable HOST, which is 127.0.0.1'
 
   if (isFixed)
-    return `A fixed number in "ports" publishes the port. ${ofApp}, or remove that number and listen on PORT. ${ofFirewall}`
+    return `A fixed number in "ports" publishes the port. To keep a program's port closed, add "publish: false". ${ofFirewall}`
   if (!canHaveRule) return `${ofApp}. ${ofFirewall}`
   return `${ofApp}. Or close the ports of all programs: on ${nodeId}, install nftables and run "${CLOSE_PORTS_COMMAND}". ${ofFirewall}`
 }

@@ -19,6 +19,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     // The leader checks this for each build.
     buildKit: false,
     builds: isBuilt,
+    closedPorts: manifest.publish === false,
     containerOptions: usesContainerOptions(manifest),
     containers: manifest.kind === 'container',
     databaseCopies: manifest.managedDatabase?.copies !== undefined,

@@ -4,6 +4,7 @@ import type { ImageLayout } from '../../builds/detect/image-layout.ts'
 import { procfileOf, withPython3 } from '../../builds/detect/procfile.ts'
 import { has } from '../../builds/detect/project.ts'
 import { settingsModule } from '../../builds/detect/python-apps.ts'
+import { CLOSABLE_PORT_MIN } from '../../base/net/port-table.ts'
 import { unusedImageOf } from './fit-cluster.ts'
 import { addVariables, type Draft, isContainer, type Proposal, untilSet } from './proposal.ts'
 
@@ -111,17 +112,18 @@ function ownPort(image: ImageLayout | undefined, guessed: number | undefined): n
   return ports[0] ?? guessed
 }
 
-/** Outside a container, an app's fixed port is a port of its machine. */
+/** Outside a container, an app's fixed port is a port of its machine. A guess must not open that port to other machines. */
 function proposeFixedPort(proposal: Proposal, draft: Draft, port: number | undefined): void {
   const { key, keys } = draft
   if (keys.ports) return
-  if (port === undefined) {
-    const text = `no code was found that reads PORT. Pass $PORT to ${key} in "command", or name its own port, as in "ports: { http: 8080 }"`
+  if (port === undefined || port < CLOSABLE_PORT_MIN) {
+    const text = `no code was found that reads PORT. Pass $PORT to ${key} in "command", or name its own port, as in "ports: { http: 8080 }" with "publish: false"`
     return proposal.warn(text, untilSet(draft, 'ports'))
   }
 
   keys.ports = { http: port }
+  keys.publish = false
   proposal.warnings.add(
-    `${key} takes port ${port} of its machine, because no code was found that reads PORT. Block that port in your firewall, or make the app listen on HOST and PORT and remove "ports"`,
+    `${key} takes port ${port} of its machine, because no code was found that reads PORT. Each update therefore stops it first. To avoid that, make the app listen on PORT, and remove "ports" and "publish"`,
   )
 }

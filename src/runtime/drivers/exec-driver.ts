@@ -183,7 +183,7 @@ class ExecRun implements InstanceRun {
     const child = new KeptProgram(kept)
     this.#process = child
     this.ports = kept.record.ports
-    void this.#needs.portGuard?.hold(this.#runSpec.id, this.#runSpec.spec, this.ports)
+    void this.#needs.portGuard?.hold(this.#runSpec.id, this.#runSpec.spec, this.ports, true)
     const { stateDirectory } = this.#options
     try {
       this.#setting = await ProgramEnvironment.prepare(files, stateDirectory, this.#runSpec, this.ports, {

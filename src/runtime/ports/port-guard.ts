@@ -8,10 +8,10 @@ import { type OpenPort, openPortRefusal, WEB_PORT } from '../../base/services/op
 import type { Site } from '../../base/services/pages.ts'
 import { type Clock, delay, type Timer } from '../../base/time.ts'
 import type { Manifest } from '../../service/definition/manifest.ts'
-import { isListening } from '../processes/listening-ports.ts'
+import { isListening, serverSockets } from '../processes/listening-ports.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 import { exposedPorts } from './exposed-ports.ts'
-import { findNft, installPortRule, type PortRequest, requestPorts } from './port-rule.ts'
+import { findNft, installPortRule, type PortRequest, requestPorts, requestUnlistedPorts } from './port-rule.ts'
 import { UnlistedPorts, type WatchedProgram } from './unlisted-ports.ts'
 
 /** How soon the ports are closed again after someone has emptied the table, and how soon an unlisted port is closed. */
@@ -42,8 +42,13 @@ interface HeldPort {
   name: string
   port: number
   isWeb: boolean
-  /** `fixed` is a program's own number. `published` is a container's port for which the file names an outside address. */
-  kind: 'private' | 'fixed' | 'published'
+  /**
+   * - `private`: the node has chosen the number.
+   * - `fixed`: a program's own number, which publishes the port.
+   * - `unpublished`: a program's own number, with `publish: false`.
+   * - `published`: a container's port for which the file names an outside address.
+   */
+  kind: 'private' | 'fixed' | 'unpublished' | 'published'
 }
 
 /** Keeps other machines from the ports that programs' files do not publish, and finds the ports that are open nonetheless. */
@@ -57,6 +62,8 @@ export class PortGuard implements Component {
   readonly #unlisted = new UnlistedPorts()
   #isRepeating = false
   #hasRule = false
+  /** Closing a number that the node has not chosen also needs a privilege. */
+  #hasClosedUnpublished = false
   #installAtMs = Number.NEGATIVE_INFINITY
   #timer: Timer | undefined
 
@@ -76,7 +83,12 @@ export class PortGuard implements Component {
   }
 
   /** Closes an instance's private ports. Call it before the instance starts, and when it is adopted. Never rejects. */
-  async hold(instance: string, spec: ServiceSpec, ports: Readonly<Record<string, number>>): Promise<void> {
+  async hold(
+    instance: string,
+    spec: ServiceSpec,
+    ports: Readonly<Record<string, number>>,
+    isAdopted = false,
+  ): Promise<void> {
     const { name: service, manifest } = spec
     const held = Object.entries(ports).map(
       ([name, port]): HeldPort => ({
@@ -89,6 +101,8 @@ export class PortGuard implements Component {
       }),
     )
     if (held.length === 0) return
+
+    if (manifest.publish === false && !isAdopted && process.platform === 'linux') await spareOtherServers(held)
 
     for (const each of held) this.#held.add(each)
     await this.#apply(held)
@@ -112,6 +126,12 @@ export class PortGuard implements Component {
     const taken = new Set([...this.#held].map(({ port }) => port))
     const free = released.filter(({ port, kind }) => kind === 'private' && isInChosenRange(port) && !taken.has(port))
     if (free.length > 0) await this.#requests.run(() => requestPorts(free.map(({ port }) => ['reopen', port])))
+
+    const reopening = unpublishedRequests(
+      released.filter(({ port }) => !taken.has(port)),
+      ['reopenTcp', 'reopenUdp'],
+    )
+    if (reopening.length > 0) await this.#requests.run(() => requestUnlistedPorts(reopening))
   }
 
   /** Lists the open ports that nobody has published, and the fixed ports that bypass a host's access rules. */
@@ -120,7 +140,7 @@ export class PortGuard implements Component {
     if (this.#options.onOpenPort === 'trust' || process.platform !== 'linux') return []
 
     const isGuarded = (held: HeldPort): boolean => isAmong(held, this.#needs.siteOf(held.service)?.guardedPorts ?? [])
-    const open = await this.#openAmong([...this.#held].filter((each) => each.kind === 'private' || isGuarded(each)))
+    const open = await this.#openAmong([...this.#held].filter((each) => isMeantClosed(each) || isGuarded(each)))
     return [...open.map((each) => openPortOf(each, isGuarded(each))), ...this.#unlisted.openPorts()]
   }
 
@@ -160,7 +180,8 @@ export class PortGuard implements Component {
       .filter((port) => isAmong({ name: port, isWeb: port === webPortName(manifest) }, guardedPorts))
       .map((port) => kindOf(manifest, port))
     if (kinds.length === 0) return undefined
-    if (!kinds.includes('fixed') && (await this.#requests.run(() => this.#send([])))) return undefined
+    const hasOwnNumber = kinds.includes('fixed') || kinds.includes('unpublished')
+    if (!hasOwnNumber && (await this.#requests.run(() => this.#send([])))) return undefined
 
     return async (instance) => {
       await this.#untilListening(instance, guardedPorts, signal)
@@ -198,16 +219,26 @@ export class PortGuard implements Component {
   }
 
   async #openAmong(held: readonly HeldPort[]): Promise<HeldPort[]> {
-    const unprotected = held.filter(({ kind }) => kind === 'fixed' || (kind === 'private' && !this.#hasRule))
+    const mayBeOpen = {
+      private: !this.#hasRule,
+      fixed: true,
+      unpublished: !this.#hasClosedUnpublished,
+      published: false,
+    }
+    const unprotected = held.filter(({ kind }) => mayBeOpen[kind])
     const exposed = await exposedPorts(unprotected.map(({ port }) => port))
     return unprotected.filter(({ port }) => exposed.has(port))
   }
 
   /** A published port is reopened, because a node that was killed may have left the same number closed. */
   async #apply(held: Iterable<HeldPort>): Promise<void> {
-    await this.#requests.run(() => {
-      const current = [...held].filter((each) => this.#held.has(each) && isInChosenRange(each.port))
-      return this.#send(current.map(({ kind, port }) => [kind === 'private' ? 'close' : 'reopen', port]))
+    await this.#requests.run(async () => {
+      const current = [...held].filter((each) => this.#held.has(each))
+      const inRange = current.filter(({ port }) => isInChosenRange(port))
+      await this.#send(inRange.map(({ kind, port }) => [kind === 'private' ? 'close' : 'reopen', port]))
+
+      const closing = unpublishedRequests(current, ['closeTcp', 'closeUdp'])
+      if (closing.length > 0) this.#hasClosedUnpublished = await requestUnlistedPorts(closing)
     })
   }
 
@@ -241,11 +272,30 @@ export class PortGuard implements Component {
 }
 
 function kindOf(manifest: Manifest, name: string): HeldPort['kind'] {
-  const { container, ports = {} } = manifest
-  if (!container || sharesNetwork(manifest)) return ports[name] === 0 ? 'private' : 'fixed'
+  const { container, ports = {}, publish = true } = manifest
+  if (!container || sharesNetwork(manifest)) {
+    if (ports[name] === 0) return 'private'
+    return publish ? 'fixed' : 'unpublished'
+  }
 
   const addresses = container.portAddresses?.[name] ?? [container.publishOn ?? '127.0.0.1']
   return addresses.every(isLoopback) ? 'private' : 'published'
+}
+
+/** A file may name the port of another server of the machine, such as SSH. Closing that port would lock the server's clients out. */
+async function spareOtherServers(held: readonly HeldPort[]): Promise<void> {
+  const taken = new Set((await serverSockets()).map(({ port }) => port))
+  for (const each of held) if (each.kind === 'unpublished' && taken.has(each.port)) each.kind = 'fixed'
+}
+
+function isMeantClosed({ kind }: HeldPort): boolean {
+  return kind === 'private' || kind === 'unpublished'
+}
+
+/** The table closes an unpublished port in the same way as an unlisted one. */
+function unpublishedRequests(held: readonly HeldPort[], requests: readonly PortRequest[0][]): PortRequest[] {
+  const unpublished = held.filter(({ kind }) => kind === 'unpublished')
+  return unpublished.flatMap(({ port }) => requests.map((request): PortRequest => [request, port]))
 }
 
 /** Such a container listens on the machine's own addresses, as a program does. */

@@ -1,3 +1,4 @@
+import { CLOSABLE_PORT_MIN } from '../../base/net/port-table.ts'
 import { type ContainerFields, checkContainer, type ReportIssue } from './check-container.ts'
 import { nestingProblem, scratchOf } from './program-folders.ts'
 
@@ -5,6 +6,7 @@ import { nestingProblem, scratchOf } from './program-folders.ts'
 interface CombinedFields extends ContainerFields {
   exec?: { files?: object | undefined; volumes?: Record<string, string> | undefined } | undefined
   ports?: Readonly<Record<string, number>> | undefined
+  publish?: boolean | undefined
   instances?: number | undefined
   health?: { kind: string; port?: string | undefined } | undefined
   web?: { port?: string | undefined; files?: string | undefined; fallback?: string | undefined } | undefined
@@ -29,6 +31,7 @@ export function checkCombinations(manifest: CombinedFields, report: ReportIssue)
   checkReload(manifest, report)
   checkSingleton(manifest, report)
   checkPorts(manifest, report)
+  checkPublish(manifest, report)
   checkInlineInstances(manifest, report)
   checkHealthPort(manifest, report)
   checkWebFiles(manifest, report)
@@ -138,6 +141,19 @@ function checkPorts(
       `ports.${automatic}`,
       'must be the port that the service listens on; 0 is allowed only for kind "exec" or "container"',
     )
+}
+
+function checkPublish({ publish, ports = {}, exec }: CombinedFields, report: ReportIssue): void {
+  if (publish === undefined) return
+  if (!exec)
+    return report('publish', 'is only for programs. Remove it. For a container, set container.publishOn instead')
+
+  const fixed = Object.values(ports).filter((port) => port !== 0)
+  if (fixed.length === 0) report('publish', 'has no effect, because "ports" has no fixed number. Remove it')
+
+  const low = fixed.find((port) => port < CLOSABLE_PORT_MIN)
+  if (!publish && low !== undefined)
+    report('publish', `cannot close port ${low}: choose a port from ${CLOSABLE_PORT_MIN} up`)
 }
 
 function checkInlineInstances({ kind, instances = 1 }: CombinedFields, report: ReportIssue): void {

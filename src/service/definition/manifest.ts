@@ -236,6 +236,8 @@ const MANIFEST = z
      * each start, and another if the program exits because that one was taken meanwhile. `p2p services NAME` shows it.
      */
     ports: z.record(WORD, z.int().min(0).max(65_535)).optional(),
+    /** `false` keeps a program's fixed ports [closed to other machines](docs/reference/networking.md#ports-of-programs). Default: `true`. */
+    publish: z.boolean().optional(),
     /** [How HTTP requests are served](docs/reference/manifest.md#web). Default: by the `fetch` or `serve` handler, or at the only port. */
     web: z
       .strictObject({

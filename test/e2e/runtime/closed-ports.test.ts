@@ -221,6 +221,16 @@ test('other machines reach only the ports that a file publishes', { skip }, asyn
     await scanIsClean()
   })
 
+  await t.test('with "publish: false", a fixed port is closed, and a login goes live in front of it', async () => {
+    const keys = { hosts: ['unpublished.example'], login: 'operator', publish: false }
+    const result = await deploy('unpublished', [
+      { name: 'tool', language: 'node', address: '::', ports: { http: 8081, admin: 15_100 }, keys },
+    ])
+    assert.equal(result.code, 0, output(result))
+    assert.deepEqual(await scan(), published)
+    assert.doesNotMatch(JSON.stringify(await status()), /open-port/)
+  })
+
   await t.test('a node that runs as root puts the rule back after a flush', async () => {
     await runOn(server, 'nft', 'flush', 'ruleset')
     await scanIsClean()

@@ -193,6 +193,7 @@ test('a program gets the port and the volume of the Dockerfile that it cannot us
   }
   const { services, text } = await propose(t, files, { hasEngine: false })
   assert.deepEqual([services['web']?.ports, services['web']?.volumes], [{ http: 8081 }, ['pages:pages']])
+  assert.equal(services['web']?.publish, false)
   assert.match(text, /takes port 8081 of its machine/)
   assert.doesNotMatch(text, /6060/)
 })

@@ -53,6 +53,8 @@ export interface Framework {
   singleReason?: string
   /** Why nothing can start it without a `command`, and the fix. */
   startProblem?: string | undefined
+  /** Set if only other services should reach it. */
+  isInternal?: boolean
   /** What only some apps need, as sentences without final full stops. */
   checks?: string[]
   /** What the user has to do before a deploy, as sentences without final full stops. */

@@ -26,16 +26,10 @@ const JDBC_CLASSES: Partial<Record<DatabaseKind, { driver: string; dialect: stri
   mysql: { driver: 'com.mysql.cj.jdbc.Driver', dialect: 'org.hibernate.dialect.MySQLDialect' },
   mariadb: { driver: 'org.mariadb.jdbc.Driver', dialect: 'org.hibernate.dialect.MariaDBDialect' },
 }
-const SPRING_WARNINGS: readonly [dependency: RegExp, warning: string][] = [
-  [
-    /^spring-boot-starter-data-r2dbc$/,
-    'R2DBC needs SPRING_R2DBC_URL, and its user and password. Set them from "{url:db.host}" and the other parts',
-  ],
-  [
-    /^spring-(cloud-config-server|cloud-starter-netflix-eureka-server|boot-admin-starter-server)$/,
-    'a server of Spring Cloud Config, Eureka or Spring Boot Admin must not be public. Remove its "hosts", and let the other services reach it through "uses"',
-  ],
-]
+const R2DBC_WARNING =
+  'R2DBC needs SPRING_R2DBC_URL, and its user and password. Set them from "{url:db.host}" and the other parts'
+/** These servers hand out other services' settings and addresses without a login. */
+const INTERNAL_SERVER = /^spring-(cloud-config-server|cloud-starter-netflix-eureka-server|boot-admin-starter-server)$/
 
 /** @returns false for an app of another framework */
 export function javaFramework({ folder }: { folder: string }): Framework | false {
@@ -84,7 +78,8 @@ function spring(app: JavaApp): Framework {
     build: text(folder, 'pom.xml').includes('<id>prod</id>') ? `${javaBuild(folder)} -Pprod` : undefined,
     migratesAtStart: uses(MIGRATION_TOOL) || schema.createsTables || scriptMode === 'always',
     checks: [...checks, ...schema.checks],
-    warnings: SPRING_WARNINGS.flatMap(([dependency, warning]) => (uses(dependency) ? warning : [])),
+    warnings: uses(/^spring-boot-starter-data-r2dbc$/) ? [R2DBC_WARNING] : [],
+    isInternal: uses(INTERNAL_SERVER),
   }
 }
 

@@ -35,7 +35,7 @@ export const PRIVATE_PATHS = [
   String.raw`/(p2p-bundle\.json|composer\.(json|lock)|auth\.json|package(-lock)?\.json|Procfile|Dockerfile|error_log)$`,
   String.raw`/vendor/composer/|/(p2p|config|parameters|settings|secrets|database|(docker-)?compose)[^/]*\.(ya?ml|toml)$`,
   String.raw`/(backup|dump)[^/]*\.(zip|tar|tgz|gz|bz2|xz|7z)$`,
-  String.raw`\.(inc|twig|phtml|php[\ds]|php\.(?!php$)\w+|ini|log|sql(\.gz)?|sqlite3?|db|bak|old|orig|swp)$|~$`,
+  String.raw`\.(inc|twig|phtml|php[\ds]|php\.(?!php$)\w+|ini|log|sql(\.gz)?|dump|pgdump|bson|rdb|mdb|sqlite3?|db|bak|backup|old|orig|swp)$|~$`,
 ]
 
 const ROUTER_PATH = '.p2p/router.php'

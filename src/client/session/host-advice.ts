@@ -27,7 +27,7 @@ export async function hostAdvice(cli: CliContext, session: Session, hosts: reado
     )
     if (await havePorts(session, hosts)) {
       lines.push(
-        "The app receives the user's name in X-P2P-User. Anyone who can reach the app's port can forge that header, so make the app listen on 127.0.0.1",
+        "The app receives the user's name in X-P2P-User. Whoever reaches the app's port without the gateway can forge that header: programs on its machine, and other machines if the port is published",
       )
     }
   }

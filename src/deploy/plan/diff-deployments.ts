@@ -1,9 +1,11 @@
+import { mayHoldCredential } from '../../base/secrets/find-credentials.ts'
+import { redactCommand } from '../../base/secrets/redact-command.ts'
 import { SERVER_LABEL_PREFIX } from '../../base/services/databases.ts'
 import { plural } from '../../base/text/plural.ts'
 import { DEPLOYMENT_DEFAULTS } from '../deployment-defaults.ts'
 import type { Deployment, DeployPlan, JobRule } from '../contract/deployment.ts'
 import { ownValue } from '../../base/json/own-value.ts'
-import { looksLikeSecret, secretReference } from '../../base/text/variables.ts'
+import { secretReference } from '../../base/text/variables.ts'
 import { quotaText } from '../../base/services/buckets.ts'
 import { secretBehind } from './secret-variables.ts'
 
@@ -53,11 +55,15 @@ export function diffDeployments(before: Deployment | undefined, after: Deploymen
     }))
 }
 
-/** Abbreviates a value. Hides a variable that is or looks like a secret in either deployment, because plans end up in build logs. */
+/** Abbreviates a value. Hides a secret of either deployment, and whatever may be a credential, because plans end up in build logs. */
 function displayText(path: string, value: string | undefined, compared: readonly Deployment[]): string | undefined {
+  if (value === undefined) return undefined
   // A deploy token may see a plan, but not the values of project variables.
-  if (value !== undefined && path.startsWith('variables.')) return '(set for the project)'
-  if (value === undefined || !path.startsWith('env.')) return shorten(value)
+  if (path.startsWith('variables.')) return '(set for the project)'
+  if (path === 'release') return shorten(redactCommand([value]))
+  if (path.startsWith('config.'))
+    return mayHoldCredential(path.slice('config.'.length), value) ? '(hidden)' : shorten(value)
+  if (!path.startsWith('env.')) return shorten(value)
 
   const name = path.slice('env.'.length)
   if (value === secretReference(name)) return '(secret)'
@@ -65,7 +71,7 @@ function displayText(path: string, value: string | undefined, compared: readonly
   const hasSecret = (deployment: Deployment): boolean =>
     secretBehind(deployment, name) !== undefined || ownValue(deployment.env ?? {}, name)?.includes('{secret:') === true
   const isSecret = !/\{(secret|uses):/.test(value) && compared.some(hasSecret)
-  return isSecret || looksLikeSecret(name, value) ? '(hidden)' : shorten(value)
+  return isSecret || mayHoldCredential(name, value) ? '(hidden)' : shorten(value)
 }
 
 function serverFields({ database, bucket }: Deployment): Record<string, unknown> {

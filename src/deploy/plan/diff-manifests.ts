@@ -1,4 +1,4 @@
-import { looksLikeSecret } from '../../base/text/variables.ts'
+import { mayHoldCredential } from '../../base/secrets/find-credentials.ts'
 import type { Manifest } from '../../service/index.ts'
 import { type Change, shorten } from './diff-deployments.ts'
 
@@ -67,7 +67,7 @@ function masked(path: string, text: string | undefined): string | undefined {
   if (text === undefined) return undefined
   const isNamedByUser = /^(defaultConfig|(exec|container)\.(env|labels|build))\./.test(path)
   if (/^(exec|container)\.files\./.test(path)) return HIDDEN
-  if (isNamedByUser && looksLikeSecret(path.slice(path.lastIndexOf('.') + 1), text)) return HIDDEN
+  if (isNamedByUser && mayHoldCredential(path.slice(path.lastIndexOf('.') + 1), text)) return HIDDEN
   // The rest of a command is hidden too, because a quoted value may consist of several words.
   return text
     .replace(/(:\/\/[^\s:@/]*:)(?!\{secret:)[^\s@]+@/g, `$1${HIDDEN}@`)

@@ -1,7 +1,14 @@
 /* Recognises the values with which a copy of a project could act as production: credentials, addresses of outside databases, and production's URLs. */
+import {
+  credentialsIn,
+  isCredential,
+  NO_CREDENTIAL,
+  REFERENCE,
+  variableOf,
+  withReferences,
+} from '../../base/secrets/find-credentials.ts'
 import { redactCommand } from '../../base/secrets/redact-command.ts'
-import { REDACTED, redactSecrets } from '../../base/secrets/redact-secrets.ts'
-import { isPublicName, looksLikeSecret } from '../../base/text/variables.ts'
+import { REDACTED } from '../../base/secrets/redact-secrets.ts'
 
 /** A credential, a database's address or one of production's URLs within a value. Never print `text` or `part`. */
 export interface ProductionAccess {
@@ -18,35 +25,6 @@ export interface KnownHosts {
   /** The hosts that route to production, as the file has them. They may have a wildcard or a path. */
   ofProduction: readonly string[]
 }
-
-/** Stands for a placeholder or a reference to a variable. Each copy of a project fills those with its own values. */
-const REFERENCE = '\uFFFC'
-const PLACEHOLDER =
-  /\$\{[^{}]*\}|\{\{[^{}]*\}\}|<%.{0,200}?%>|\{(?:url|uses|secret|file|config|volume|port|data|folder|host|instance|git|preview)(?::[^{}\s]*)?\}/g
-const SHELL_REFERENCE = /\$(?:[A-Za-z_]\w*|\([^()]*\))/g
-const DEFAULT_VALUE = /\$\{\w+:?[-=]([^{}]*)\}/g
-
-/** Values that switch a feature on or off, as in `ALLOW_EMPTY_PASSWORD=yes`, and the paths of mounted secrets. */
-const NO_CREDENTIAL = /^(|true|false|yes|no|on|off|null|none|basic|\d{1,5}|\/run\/secrets\/.*)$/i
-const NAME_SUFFIX = /_(PROD|PRODUCTION|LIVE|OLD|NEW|V?\d+|B64|BASE64|JSON)$/
-const OTHER_SECRET_NAME =
-  /(^|_)(PWD|PW|AUTHORIZATION|REQUIREPASS|MASTERAUTH|SECRETS|TOKENS|SALT|PEPPER|BASIC_AUTH|HTTP_AUTH|(DB|SMTP|MAIL|ADMIN|ROOT)PASS(WD)?)$/
-/** These name a place in a browser's storage, or a word of a language model. */
-const LABEL_NAME = /(^|_)((STORAGE|SESSION|COOKIE)_KEY|(PAD|EOS|BOS|UNK|SEP|MASK)_TOKEN)$/
-const LABEL_LENGTH_MAX = 15
-/** Most keys are credentials, as `STRIPE_KEY` is. These words name the other kinds. */
-const KEY_NAME = /^(?!.*(PUBLIC|PUBLISHABLE|SITE|CACHE|SORT|PARTITION|PRIMARY|ROUTING)_?KEY).+_KEYS?$/
-const KEY_VALUE = /^(?!\.{0,2}\/).{8}/
-/** The first group of each pattern is a credential, wherever it appears. */
-const CREDENTIALS = [
-  /:\/\/[^\s/:@]{0,256}:([^\s/@]{1,256})@/g,
-  /:\/\/([\w-]{20,256})@(?!\S*sentry)/g,
-  /(?<![^\s"'=])\w{1,64}:([^\s/@]{1,256})@(?:tcp|unix)\(/g,
-  /(?:password|passwd|\bpwd|secret|token|(?:api|access|account)[-_]?key|\bsig)=["']?([^\s;&"']+)/gi,
-  /\bBearer ([\w.~+/=-]{8,})/g,
-  /\b((?:[sr]k_live_|whsec_)[\w-]+)/g,
-  /\b(?:hooks\.slack\.com\/services|discord(?:app)?\.com\/api\/webhooks)\/(\S+)/g,
-]
 
 /** Caches and queues count as databases, because a copy would read and change production's entries there too. */
 const SERVER_SCHEME =
@@ -78,6 +56,7 @@ const WEB_URL = /\b(?:http|ws)s?:\/\/(?:[^\s/@,]*@)?([\p{L}\d._\uFFFC-]+)[^\s"'<
 /** These settings list who may call the app, as `CORS_ORIGINS` does. The app calls none of those URLs. */
 const CALLERS_NAME = /(^|_)(CORS|CSRF|ALLOW|ALLOWED|TRUSTED|ORIGINS)(_|$)/
 
+const SHELL_REFERENCE = /\$(?:[A-Za-z_]\w*|\([^()]*\))/g
 const ASSIGNMENT = /(?<![^\s;&|("'])(?:-{0,2}([\w.-]+)=|--([\w.-]+) +(?!-))["']?([^\s;&|"']+)/g
 
 export function isLoopback(host: string): boolean {
@@ -92,7 +71,8 @@ export function hasPlaceholder(text: string): boolean {
 export function accessInValue(name: string, value: string, hosts: KnownHosts): ProductionAccess[] {
   const text = withReferences(value).trim()
   const variable = variableOf(name)
-  return [...databasesIn(variable, text, hosts), ...credentialsIn(variable, text), ...sitesIn(variable, text, hosts)]
+  const credentials = credentialsIn(variable, text).map(credentialAccess)
+  return [...databasesIn(variable, text, hosts), ...credentials, ...sitesIn(variable, text, hosts)]
 }
 
 /** @param host as a file has it. It may have a wildcard or a path */
@@ -115,7 +95,7 @@ export function accessInCommand(command: string, hosts: KnownHosts): ProductionA
     new RegExp(`^${visible.map((each) => RegExp.escape(each)).join('(.+?)')}$`, 's').exec(line) ?? []
   const passwords = hidden.map((part) => part.replaceAll(/^["']|["']$/g, '')).filter(isCredential)
 
-  const credentials = passwords.map((part): ProductionAccess => ({ kind: 'credential', text: part, part }))
+  const credentials = passwords.map(credentialAccess)
   const unassigned = sitesIn('', line.replace(ASSIGNMENT, ''), hosts)
   return [...accessInValue('', line, { ...hosts, ofProduction: [] }), ...unassigned, ...assigned, ...credentials]
 }
@@ -136,30 +116,8 @@ export function accessInSettings(
   return [{ path, found }]
 }
 
-function withReferences(text: string): string {
-  return text.replace(DEFAULT_VALUE, '$1').replace(PLACEHOLDER, REFERENCE)
-}
-
-/** Turns `database.apiKey` into `DATABASE_API_KEY`. */
-function variableOf(name: string): string {
-  const words = name.replaceAll(/(?<=[a-z])(?=[A-Z])|[\W_]+/g, '_')
-  return words.toUpperCase().replace(NAME_SUFFIX, '')
-}
-
-function isCredential(part: string): boolean {
-  return !part.includes(REFERENCE) && !NO_CREDENTIAL.test(part)
-}
-
-function credentialsIn(variable: string, text: string): ProductionAccess[] {
-  const inner = CREDENTIALS.flatMap((pattern) => [...text.matchAll(pattern)].map(([, part = '']) => part))
-  if (inner.length > 0) return inner.filter(isCredential).map((part) => ({ kind: 'credential', text: part, part }))
-
-  if (LABEL_NAME.test(variable) && text.length <= LABEL_LENGTH_MAX) return []
-
-  const hasOtherName = OTHER_SECRET_NAME.test(variable) || (KEY_NAME.test(variable) && KEY_VALUE.test(text))
-  const isSecret =
-    looksLikeSecret(variable, text) || redactSecrets(text) !== text || (hasOtherName && !isPublicName(variable))
-  return isSecret && isCredential(text) ? [{ kind: 'credential', text, part: text }] : []
+function credentialAccess(part: string): ProductionAccess {
+  return { kind: 'credential', text: part, part }
 }
 
 function sitesIn(variable: string, text: string, { ofProduction }: KnownHosts): ProductionAccess[] {

@@ -412,6 +412,12 @@ function nameGaps(proposal: Proposal, main: Draft, app: AppFacts): void {
   const { checks, warnings } = proposal
   const { framework, dependencies, signs } = app
   for (const warning of framework?.warnings ?? []) warnings.add(warning)
+  if (framework?.isInternal) {
+    main.isInternal = true
+    checks.add(
+      `${main.key} gets no host, because it hands out settings without a login. Let other services reach it through "uses"`,
+    )
+  }
   if (framework?.startProblem !== undefined && main.keys.command === undefined && !isContainer(main))
     proposal.warn(framework.startProblem, { ...untilSet(main, 'command'), isFatal: true })
   for (const check of framework?.checks ?? []) checks.add(check)

@@ -146,10 +146,6 @@ function startAsDeclared(app: DeclaredApp): void {
 
     useCommand(app, files, withOwnPort(found.line), `as ${origin} declares`)
     addImageVariables(app, found)
-    if (found.scripts.includes('0.0.0.0'))
-      proposal.warnings.add(
-        `the script that starts ${draft.key} seems to listen on all addresses. Other machines can then reach every port that it opens, except the one in $PORT. Make it listen on $HOST`,
-      )
     return
   }
 

@@ -143,7 +143,11 @@ function listenersOf(proposal: Proposal, draft: Draft, fly: FlyFile): Listener[]
 /** The first listener gives the service its HTTP port and health check. The user has to add the others. */
 function applyListeners(proposal: Proposal, draft: Draft, listeners: readonly Listener[]): void {
   const [first, ...others] = listeners
-  if (!first) return
+  if (!first) {
+    draft.isInternal = true
+    if (draft.hosts) proposal.checks.add(`${draft.key} gets no host, because fly.toml does not publish it`)
+    return
+  }
 
   // An empty list marks a service that serves HTTP requests.
   draft.hosts = []

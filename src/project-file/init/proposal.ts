@@ -28,6 +28,8 @@ export interface Draft {
   /** The paths that it serves on the hosts of frontends. It then has no host of its own, unless `keepsHost` is set. */
   mounts?: { site: Draft; path: string }[]
   keepsHost?: boolean
+  /** Set if only other services should reach it. Its `hosts` are then written as a comment. */
+  isInternal?: boolean
   /** Set if it is a frontend, and the project also has a server. A static one only delivers files to browsers. */
   frontend?: 'static' | 'rendered' | undefined
   /** Set if it is built from this file of its folder. */

@@ -132,7 +132,7 @@ export async function proposeProject(folder: string, options: ProposalOptions = 
     missingSecrets: [...new Set([...secrets.filter((each) => typeof each === 'string'), ...proposal.buildSecrets])],
     missingVariables: questions.flatMap(({ variable, isListed }) => (isListed ? [] : variable)),
     setup: setupOf(proposal, questions, text),
-    needsHosts: options.domain === undefined && drafts.some(({ hosts }) => hosts),
+    needsHosts: options.domain === undefined && drafts.some(({ hosts, isInternal }) => hosts && !isInternal),
     files,
     composeFile,
   }
@@ -215,7 +215,7 @@ function summaryOf(proposal: Proposal, draft: Draft): string {
   const parts = [
     title ?? keys.image ?? keys.command,
     keys.cron === undefined ? `${count} ${count === 1 ? 'instance' : 'instances'}` : 'on a schedule',
-    hosts && proposal.domain !== undefined && `at ${proposal.routesOf(draft).join(' and ')}`,
+    hosts && !draft.isInternal && proposal.domain !== undefined && `at ${proposal.routesOf(draft).join(' and ')}`,
   ]
   return `${key}: ${parts.filter(Boolean).join(', ')}`
 }
@@ -227,7 +227,7 @@ function commentOf(sentence: string): string {
 
 function linesOf(proposal: Proposal, draft: Draft): string[] {
   const { key, keys, hosts, comment, countComment, rootDockerfile: dockerfile } = draft
-  const isRouted = proposal.domain !== undefined
+  const isRouted = proposal.domain !== undefined && !draft.isInternal
   const routes = proposal.routesOf(draft)
   const all = {
     ...Object.fromEntries(FIRST_KEYS.map((name) => [name, undefined])),

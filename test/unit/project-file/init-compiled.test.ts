@@ -73,6 +73,21 @@ test('each server of a Go workspace or a Maven project gets a service, and no li
   assert.equal(services['admin']?.env?.['SPRING_DATASOURCE_URL'], undefined)
 })
 
+test('an app that is internal gets no host in the default domain', async (t) => {
+  const apps: Files[] = [
+    { 'pom.xml': pom('spring-boot-starter-web', 'spring-cloud-config-server') },
+    { Dockerfile: 'FROM a\nEXPOSE 4000', 'fly.toml': 'app = "shop"' },
+  ]
+  for (const files of apps) {
+    const folder = temporaryDirectory(t)
+    await writeFolder(folder, files)
+    const { text } = await proposeProject(folder, { name: 'shop', domain: 'apps.example' })
+
+    assert.equal(parseProjectFile(text, 'p2p.yaml').services['web']?.hosts, undefined)
+    assert.match(text, /web gets no host/)
+  }
+})
+
 test('a database inside a Java app is kept in a volume', async (t) => {
   const urls: [written: string, proposed: string | undefined][] = [
     ['jdbc:h2:file:./data/shop', undefined],

@@ -749,7 +749,8 @@ test('moves Phoenix to the default domain without its old addresses, and lists w
     'config/runtime.exs': 'System.get_env("DATABASE_URL")\nSystem.get_env("BUCKET") ||\n raise "missing"',
     'rel/overlays/bin/migrate': '',
     Dockerfile: 'FROM a\nWORKDIR /app\nEXPOSE 4000',
-    'fly.toml': 'env = { PHX_HOST = "a.fly.dev", API = "https://b.fly.dev/v1", API_KEY = "a", OWNER = "changeme" }',
+    'fly.toml':
+      'env = { PHX_HOST = "a.fly.dev", API = "https://b.fly.dev/v1", API_KEY = "a", OWNER = "changeme" }\n[http_service]\ninternal_port = 4000',
   })
   const { text, steps, missingSecrets, missingVariables } = await proposeProject(folder, {
     name: 'shop',

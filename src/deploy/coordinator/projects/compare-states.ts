@@ -1,6 +1,6 @@
 import { ownValue } from '../../../base/json/own-value.ts'
 import { plural } from '../../../base/text/plural.ts'
-import { looksLikeSecret } from '../../../base/text/variables.ts'
+import { mayHoldCredential } from '../../../base/secrets/find-credentials.ts'
 import { compareHosts, takenBackFirst } from '../../contract/compare-hosts.ts'
 import type { ComparisonRow } from '../../contract/comparison.ts'
 import { type Deployment, versionText } from '../../contract/deployment.ts'
@@ -70,7 +70,7 @@ function compareVariables(current: ProjectState, next: ProjectState, context: Co
   const secrets = [...current.variables, ...next.variables].flatMap(({ name, secret }) => (secret ? name : []))
   const textOf = ({ name, value }: StoredVariable): string | undefined => {
     if (value === undefined) return '(secret)'
-    return secrets.includes(name) || looksLikeSecret(name, value) ? '(hidden)' : shorten(value)
+    return secrets.includes(name) || mayHoldCredential(name, value) ? '(hidden)' : shorten(value)
   }
 
   const rows: ComparisonRow[] = []
@@ -104,7 +104,7 @@ export function changedVariables(current: readonly StoredVariable[], next: reado
 function defaultOf({ deployments }: ProjectState, name: string, context: ComparisonContext): string | undefined {
   for (const { artifact, database } of deployments) {
     const value = ownValue(context.artifacts.get(artifact)?.manifest.exec?.env ?? {}, name)
-    if (value !== undefined && !database && !looksLikeSecret(name, value)) return `${shorten(value)} (default)`
+    if (value !== undefined && !database && !mayHoldCredential(name, value)) return `${shorten(value)} (default)`
   }
   return undefined
 }

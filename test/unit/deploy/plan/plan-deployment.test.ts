@@ -143,6 +143,23 @@ test('describes each field and truncates long values', () => {
   assert.deepEqual(diffDeployments(after, after), [])
 })
 
+test('a plan shows no credential, in a variable, a setting or the release command', () => {
+  const after = deployment({
+    env: {
+      STRIPE_KEY: 'marker-1',
+      DB_PWD: 'marker-2',
+      ALERTS: 'https://hooks.slack.com/services/marker-3',
+      LEVEL: 'info',
+    },
+    config: { database: { password: 'marker-4' }, mail: { apiKey: 'marker-5' }, pageSize: 20 },
+    release: { command: 'migrate postgres://app:marker-6@db.example/shop --token marker-7' },
+  })
+  const shown = JSON.stringify(diffDeployments(deployment(), after))
+
+  assert.doesNotMatch(shown, /marker/)
+  for (const harmless of ['"info"', '"20"', 'migrate postgres://']) assert.ok(shown.includes(harmless), harmless)
+})
+
 test('rejects an older version and suggests a rollback, unless forced', () => {
   const refused = plan({ version: '1.1.9' })
   assert.deepEqual(refused.refusals, [

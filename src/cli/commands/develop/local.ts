@@ -19,7 +19,7 @@ const localCommand = (command: Command) =>
     .option('--no-expose', 'keep even a gateway on ports 80 and 443 on loopback')
     .addHelpText(
       'after',
-      '\nThe nodes listen only on 127.0.0.1, on the first free ports from 8001.\nA gateway, such as that of --example, listens only on 127.0.0.1 and ::1,\nunless you pass --expose or add it on ports 80 and 443.\nCtrl-C stops all nodes. They keep their identities for the next start.\n',
+      '\nThe nodes listen only on 127.0.0.1, on the first free ports from 8001.\nA gateway, such as that of --example, listens only on 127.0.0.1 and ::1,\nunless you pass --expose or add it on ports 80 and 443.\nAs root, the nodes install the nftables table "inet p2p", which closes the ports of programs.\nCtrl-C stops all nodes. They keep their identities for the next start.\n',
     )
 
 /** `p2p local`: runs a test cluster on this machine. Also used by `npm start`. */

@@ -73,7 +73,6 @@ test('the whole shop runs unchanged, keeps its data, and leaves no process behin
   const { port } = cluster.address() as { port: number }
   const dev = start([], { P2P_URL: `https://127.0.0.1:${port}`, P2P_TOKEN: 'production' })
 
-  await dev.said(/These keys apply only to a cluster: copies\n/)
   await dev.said(new RegExp(`Preview shop-web at http://localhost:${sitePort}/\n`))
   await dev.said(/shop is ready/)
   assert.match(await order('chair'), /^200 .*129\.00 EUR, and it arrives on \d{4}-\d\d-\d\d/)

@@ -210,7 +210,7 @@ test("a preview never stands in production's way", async (t) => {
   await run('login', '--credential-file', cluster.operatorFile, cluster.url)
   const ports = ['--http-port', String(await freePort()), '--https-port', String(await freePort())]
   await run('gateways', 'add', 'coordinator-1', ...ports)
-  await run('previews', 'allow', 'shop', '--hosts', '*.shop.example', '--memory', '128')
+  await run('previews', 'allow', 'shop', '--hosts', '*.shop.example', '--memory', '128', '--without-sandbox')
   const web = {
     path: 'app',
     command: 'node main.js',

@@ -14,7 +14,7 @@ const PAGE = readFileSync(resolve(import.meta.dirname, '../../../docs/guides/pro
 /** Returns the documented files of a program: its manifest and any accompanying files. */
 function filesOf(heading: string): Record<string, string> {
   const [, section = ''] = PAGE.split(`\n## ${heading}\n`)
-  const blocks = [...(section.split('\n## ')[0] ?? '').matchAll(/(?:`([\w.]+)`.*:\n)?```\w*\n([\s\S]*?)```/g)]
+  const blocks = [...(section.split('\n## ')[0] ?? '').matchAll(/(?:`([\w.-]+)`.*:\n)?```\w*\n([\s\S]*?)```/g)]
   return Object.fromEntries(blocks.map(([, name = 'manifest.json', code = '']) => [name, code]))
 }
 

@@ -3,6 +3,7 @@
  * each end user. The code sends its marker everywhere, and asks everyone for theirs. `closed-ports.test.ts` does the same for ports.
  */
 import assert from 'node:assert/strict'
+import { chmodSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { stringify } from 'yaml'
@@ -10,9 +11,12 @@ import { fc } from '../../support/fast-check.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
 import { startCluster } from '../support/cluster.ts'
 import { send } from '../support/deployments.ts'
+import { isLeftOut } from '../support/left-out.ts'
 import { signIn } from '../support/node-api.ts'
 import { eventually, makeHome, p2p, p2pRunner } from '../support/node-process.ts'
 import { pythonService } from '../support/python-service.ts'
+
+const skip = isLeftOut('nginx, mosquitto, gunicorn, postgres') && 'needs PostgreSQL'
 
 const NODES = ['coordinator-1', 'worker-1']
 const USERS = ['user-ada', 'user-bo', 'user-cy']
@@ -58,6 +62,8 @@ async def salaries(self, marker: str):
   self.logger.warning("Asked by %s", marker)
   return os.environ["PAYMENT_KEY"]`
 
+const MIGRATION = `psql "$DATABASE_URL" -c 'CREATE TABLE IF NOT EXISTS seen (marker text)' -c "INSERT INTO seen VALUES ('$PAYMENT_KEY')"`
+
 const PROJECT = fc.record({
   environments: fc.subarray(['staging', 'qa'], { minLength: 1, maxLength: 1 }),
   nodes: fc.tuple(fc.constantFrom(...NODES), fc.constantFrom(...NODES)),
@@ -66,9 +72,10 @@ const PROJECT = fc.record({
 
 const markerOf = (project: string): string => `marker.${project}.0123456789`
 
-test("no project, environment or end user gets another's marker", async (t) => {
+test("no project, environment or end user gets another's marker", { skip }, async (t) => {
   const home = makeHome(t)
   const cwd = home.directory
+  chmodSync(cwd, 0o755)
   const cluster = await startCluster(t, home, { workers: { 'worker-1': {} }, config: { rate_limit_enabled: false } })
   const admin = { url: cluster.url, ...(await signIn(cluster.url, cluster.operatorFile)) }
   const run = p2pRunner({ cwd, includesStderr: true })
@@ -97,11 +104,17 @@ test("no project, environment or end user gets another's marker", async (t) => {
       writeFolder(join(cwd, name), {
         'api/main.ts': API,
         'payroll/main.py': pythonService(PAYROLL, 'import os'),
+        'migrate/migrate.sh': MIGRATION,
         'production.env': `PAYMENT_KEY=${key.PAYMENT_KEY}\n`,
         'p2p.yaml': stringify({
           name,
-          env: { PLACE: 'production', ...(keyIsIn === 'project' && key) },
-          services: { api: { ...placed('api', 0), grant: ['subject'] }, payroll: placed('payroll', 1) },
+          env: { PLACE: 'production', DATABASE_URL: '{url:db}', ...(keyIsIn === 'project' && key) },
+          services: {
+            api: { ...placed('api', 0), grant: ['subject'] },
+            payroll: placed('payroll', 1),
+            db: { database: 'postgres:15', 'healthy-for': '0s' },
+            migrate: { path: 'migrate', command: 'sh migrate.sh', once: true, ...own },
+          },
           environments: Object.fromEntries(environments.map((each) => [each, overrides(each)])),
         }),
       })
@@ -118,7 +131,7 @@ test("no project, environment or end user gets another's marker", async (t) => {
 
     await write((environment) => {
       const service = { 'env-file': null, env: { PAYMENT_KEY: markerOf(`${name}-${environment}`), PLACE: environment } }
-      return { env: service.env, services: { api: service, payroll: service } }
+      return { env: service.env, services: { api: service, payroll: service, migrate: service } }
     })
     for (const environment of environments) {
       await run('deploy', name, '--environment', environment)
@@ -146,6 +159,14 @@ test("no project, environment or end user gets another's marker", async (t) => {
       (text) => ['Sold', 'Heard', 'Asked by'].every((word) => text.includes(word)),
     )
     const variables = await run('env', 'list', project)
-    assert.deepEqual(new Set(`${seen} ${logged} ${variables}`.match(/marker\.[\w-]+\.\d+/g)), new Set([own]), project)
+    const rows = await eventually(
+      async () => (await p2p(['db', 'shell', `${project}-db`, '--', '-Atc', 'SELECT * FROM seen'], { cwd })).stdout,
+      (text) => text.includes(own),
+    )
+    assert.deepEqual(
+      new Set(`${seen} ${logged} ${variables} ${rows}`.match(/marker\.[\w-]+\.\d+/g)),
+      new Set([own]),
+      project,
+    )
   }
 })

@@ -3,6 +3,7 @@ import type { DeployPlan } from '../../deploy/contract/deployment.ts'
 import type { ProjectRequest } from '../../deploy/contract/project.ts'
 import { deploymentOf, type ServicePlan } from '../../deploy/plan/index.ts'
 import { directoriesIn, groupPlans } from '../../deploy/plan/move-group.ts'
+import { isPreview } from '../../deploy/plan/plan-node.ts'
 import type { ClusterBackups } from './cluster-backups.ts'
 import { type DataDirectory, dataDirectories } from '../../deploy/coordinator/data-directories.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
@@ -77,6 +78,8 @@ export function recoverySteps(
     })
     const settings = settingsOf(directory) ?? backups.defaults.settings
     const isDeclined = emptyVolumes || usersOf(directory).every(({ backup }) => backup === false)
+    // A preview has no backups, so it must not depend on their destination.
+    if (isPreview(directory.deployment)) return []
     if (!backups.lost.isUnseen(name) || !isNew || !settings || isDeclined || nodes.length !== 1) return []
     return { name, settings, newOn: nodes[0] }
   })

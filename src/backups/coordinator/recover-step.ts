@@ -28,7 +28,7 @@ export function recoverStep(needs: DataStepNeeds): StepRunner<'recover'> {
       const { id, by } = context.operation()
       const notes: string[] = []
       await context.until(() => reconciler.hasHeardFromNodes())
-      const wanted = await stillWanted(needs, directories, notes, context)
+      const wanted = await stillWanted(needs, directories, context)
       if (wanted.length === 0) return { state: 'succeeded', notes }
       await deployStopped(needs, context)
       const users = wanted.flatMap(({ name }) => directoryOf(needs, name).services)
@@ -61,11 +61,13 @@ function directoryOf({ backups }: DataStepNeeds, name: string): DataDirectory {
   return backups.restoreFacts().directory(name)
 }
 
-/** Leaves out data whose node has returned, and new data without earlier backups. */
+/**
+ * Leaves out data whose node has returned, and new data without earlier backups. With `--empty-volumes`, the step is given no new data.
+ * @throws {DeployError} if it is unknown whether new data has earlier backups
+ */
 async function stillWanted(
   { state, backups, holds }: DataStepNeeds,
   directories: readonly RecoveredDirectory[],
-  notes: string[],
   context: Context,
 ): Promise<RecoveredDirectory[]> {
   await holds.release(({ operation }) => operation === context.operation().id)
@@ -82,7 +84,10 @@ async function stillWanted(
       if (await context.waitFor(backups.existAt(name, settings, newOn, context.signal))) wanted.push(each)
     } catch (error) {
       context.signal.throwIfAborted()
-      notes.push(`Warning: it is unknown whether ${settings.to} has backups of an earlier ${name}. ${messageOf(error)}`)
+      const cause = `It is unknown whether ${settings.to} has backups of an earlier ${name}. ${messageOf(error)}`
+      const fix =
+        'Make that destination readable, and deploy again. To start without that data, deploy with --empty-volumes'
+      throw refusal(name, `${cause}. ${fix}`)
     }
   }
   return wanted

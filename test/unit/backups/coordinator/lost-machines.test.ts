@@ -30,7 +30,7 @@ async function start(t: TestContext, to: string | undefined) {
     existsSync(cluster.dataOf(nodeId, name)) ? readdirSync(cluster.dataOf(nodeId, name)).join() : ''
   /** The data on its node whenever a service started. */
   const starts = new Set<string>()
-  const seen = { logTo: '', count: 0, unreadable: '' }
+  const seen = { logTo: '', count: 0, unreadable: '', isUnreachable: false }
   cluster.scansDisks = true
   cluster.onHost = (nodeId, host) => {
     const deploy = host.deploy.bind(host)
@@ -42,6 +42,7 @@ async function start(t: TestContext, to: string | undefined) {
   }
   const perform = async (nodeId: string, task: BackupTask): Promise<TaskEvent> => {
     if (!('repository' in task)) return { result: {} }
+    if (seen.isUnreachable) return { failure: 'The destination does not answer' }
     const key = `${task.repository.to} ${task.repository.name}`
     if (task.action === 'open' && !repositories.has(key)) {
       if (task.if_missing === 'ignore') return { result: {} }
@@ -318,6 +319,23 @@ for (const node of ['w1', 'w3'])
       for (const service of ['shop-db', 'shop-web'])
         assert.deepEqual(cluster.running(service), { [node]: `1 × ${version}` })
     })
+
+for (const isGivenUp of [false, true])
+  test(`an unknown project whose destination cannot be read starts only ${isGivenUp ? 'with consent' : 'once it can'}`, async (t) => {
+    const { backUp, backUpCoordinator, deploy, reinstall, seen, starts } = await start(t, '/nas')
+    const restore = backUpCoordinator()
+    await deploy()
+    await backUp('monday')
+    await restore(() => reinstall('w1'))
+
+    seen.isUnreachable = true
+    assert.match(await deploy(), /^failed: It is unknown whether \/nas has backups.*does not answer.*--empty-volumes/)
+    assert.deepEqual([...starts], [])
+
+    seen.isUnreachable = isGivenUp
+    assert.match(await deploy('1.0.0', isGivenUp), /^succeeded/)
+    assert.deepEqual([...starts], [isGivenUp ? ' ' : 'monday monday'])
+  })
 
 test('lost data without a backup starts empty only with consent', async (t) => {
   const { cluster, backups, backUp, backUpCoordinator, deploy, leader, request, reinstall, starts } = await start(

@@ -205,7 +205,7 @@ export interface ManagedServer {
   /** Returns the variables that tell the image and the backups how to sign in. */
   variables(form: DatabaseForm, name: string): Record<string, string>
   /** @param memoryMb 0 if the service reserves none */
-  defaults(memoryMb: number): Record<string, SettingValue>
+  defaults(memoryMb: number, chosen: Readonly<Record<string, SettingValue>>): Record<string, SettingValue>
   arguments(name: string, value: SettingValue): string[]
   /** Set if the image's entry point starts the server with the arguments. Otherwise the library's `start` does. */
   usesEntryPoint?: true

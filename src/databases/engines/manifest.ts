@@ -35,11 +35,9 @@ export function databaseManifest(options: DatabaseOptions, deployed?: Manifest):
   const { kind, version, form, name, portName, memoryMb, copies } = options
   const server = serverOf(kind)
   const { port } = server.url
+  const chosen = Object.fromEntries(options.settings.map((each) => [each.name, each.value]))
   // MySQL accepts both spellings, and the later argument wins.
-  const settings = Object.entries({
-    ...server.defaults(memoryMb),
-    ...Object.fromEntries(options.settings.map((each) => [each.name, each.value])),
-  })
+  const settings = Object.entries({ ...server.defaults(memoryMb, chosen), ...chosen })
   const args = settings.flatMap(([key, value]) => server.arguments(key, value)).map(escapePlaceholders)
   const start = [...calling('start "$@"'), ...args]
   const env = {

@@ -74,6 +74,11 @@ test('memory sets the defaults, which the settings override', async () => {
     await args({ database: 'redis:8', settings: { appendonly: false, save: '' } }),
     / appendonly no save ""$/,
   )
+  assert.match(await args({ database: 'redis:8' }), / appendonly yes appendfsync always$/)
+  assert.match(
+    await args({ database: 'valkey:8', settings: { appendfsync: 'everysec' } }),
+    / yes appendfsync everysec$/,
+  )
 })
 
 test("the official image's variables adopt existing data, whose password is not generated", async () => {

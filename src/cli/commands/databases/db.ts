@@ -116,6 +116,9 @@ async function shell(
   )
 }
 
+const WRITES_DURING_IMPORT =
+  'Whatever apps write during the import goes to the previous data, and is missing afterwards. To avoid that, stop them first with p2p stop'
+
 /** `p2p db import NAME FILE` */
 async function importDump(
   cli: CliContext,
@@ -133,9 +136,11 @@ async function importDump(
   const params = { service }
   let replace = flags.yes === true
   if (!replace && cli.input.isTTY && !(await session.call('GET /api/databases/{service}', { params })).is_empty) {
-    await confirm(cli, `The dump replaces the data of ${plain(service)}. The previous data is kept. Continue?`, '--yes')
+    const change = `The dump replaces the data of ${plain(service)}. The previous data is kept`
+    await confirm(cli, `${change}. ${WRITES_DURING_IMPORT}. Continue?`, '--yes')
     replace = true
-  }
+  } else if (replace) cli.stderr.write(`${WRITES_DURING_IMPORT}\n`)
+
   const input = file === '-' ? cli.input : await openDump(cli, file)
   const reader: CliContext = Object.create(cli, { input: { value: input } })
   const exitCode = await followCommand(reader, session, service, { input: true }, (options) =>

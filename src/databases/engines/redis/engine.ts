@@ -18,8 +18,13 @@ const SERVER: Omit<ManagedServer, 'kind' | 'image' | 'program' | 'format'> = {
     REDIS_PASSWORD_FILE: '{file:password}',
     P2P_DATABASE_DIRECTORY: form === 'program' ? '{data}' : '/data',
   }),
-  // The rest is for the copy that the server makes while it saves. At the limit, writes fail; nothing is evicted unless a setting says so.
-  defaults: (memoryMb) => ({ appendonly: true, ...(memoryMb > 0 && { maxmemory: `${Math.ceil(memoryMb * 0.6)}mb` }) }),
+  defaults: (memoryMb, chosen) => ({
+    appendonly: true,
+    // The server's own default confirms a write up to a second before it is on disk.
+    ...(!/^(false|no)$/i.test(String(chosen['appendonly'])) && { appendfsync: 'always' }),
+    // The rest is for the copy that the server makes while it saves. At the limit, writes fail; nothing is evicted unless a setting says so.
+    ...(memoryMb > 0 && { maxmemory: `${Math.ceil(memoryMb * 0.6)}mb` }),
+  }),
   arguments: (name, value) => [
     `${name} ${typeof value === 'boolean' ? (value ? 'yes' : 'no') : value === '' ? '""' : value}`,
   ],

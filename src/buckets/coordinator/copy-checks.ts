@@ -56,7 +56,7 @@ function growthObstacle(change: DeploymentChange): string | undefined {
 
   const first = placed.flatMap(({ nodeId, to }) => (to > 0 ? nodeId : []))
   if (first.length === 0 || standbyNodes(deployment, first, change).length >= BUCKET_COPIES - 1) return undefined
-  return `${deployment.service} needs ${BUCKET_COPIES} online nodes with the same architecture that can run it. Add nodes, or remove "copies"`
+  return `${deployment.service} needs ${BUCKET_COPIES} online nodes with the same architecture that can run it. Add nodes, or set "copies: 1"`
 }
 
 function copyNotes(change: DeploymentChange): string[] {

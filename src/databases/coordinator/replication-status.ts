@@ -265,7 +265,7 @@ function brokenCopyProblem(database: ObservedDatabase, broken: Copy, text: strin
   const blocksWrites = replication.isSynchronous && workingStandbys.length === 0
   const kind = blocksWrites ? 'no-standby' : 'unprotected'
   let remedy = brokenCopyRemedy(plan, broken)
-  if (blocksWrites) remedy += '. To write without a standby, remove "copies" and deploy'
+  if (blocksWrites) remedy += '. To write without a standby, set "copies: 1" and deploy'
 
   if (lacksDiskSpace(broken)) return { kind, cause: 'disk', text, remedy }
   return { kind, text, remedy }

@@ -19,6 +19,7 @@ import {
 } from '../contract/backup-task.ts'
 import { engineOfFormat, physicalBackupsOf } from '../../databases/engines/engines.ts'
 import type { BackupWork } from './backup-work.ts'
+import { chosenOf } from '../plan/backup-settings.ts'
 import { type BackupRecord, type ConfiguredRecord, type LogRecord, withFailedAttempt } from './backup-records.ts'
 import { formatOf } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
@@ -286,7 +287,7 @@ export class BackupMaker {
    * @returns its fingerprint if it gets interim backups, and whether its services may keep running
    */
   async #inspect(
-    { directory, settings, format }: BackupAttempt,
+    { directory, settings, format, isInterim }: BackupAttempt,
     operation: BackupWork,
   ): Promise<{ fingerprint?: string | undefined; isLive: boolean }> {
     const { tasks, records } = this.#needs
@@ -300,11 +301,21 @@ export class BackupMaker {
       }
     if (format !== 'files' || !isLive) return { isLive }
 
-    const survey = await surveyFiles(tasks, directory, operation, SURVEYED_ENTRIES_MAX).catch((error: unknown) => {
+    let survey: TaskResult['survey']
+    try {
+      survey = await surveyFiles(tasks, directory, operation, SURVEYED_ENTRIES_MAX)
+    } catch (error) {
       operation.signal.throwIfAborted()
-      operation.status.notes.push(`Warning: it is unknown whether ${name} holds a database. ${messageOf(error)}`)
-      return undefined
-    })
+      if (chosenOf(this.#record(name)).live) return { isLive }
+      // An interim backup never stops a service.
+      if (isInterim) throw error
+
+      operation.status.notes.push(
+        `It is unknown whether ${name} holds a database, so its services stop for a consistent copy. ${messageOf(error)}`,
+      )
+      return { isLive: false }
+    }
+
     const fingerprint = wantsInterim ? survey?.fingerprint : undefined
     const database = databaseToStop(survey, this.#record(name))
     if (database === undefined) return { fingerprint, isLive }

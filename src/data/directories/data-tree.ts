@@ -60,8 +60,9 @@ export class DataTree implements AsyncDisposable {
     return tree
   }
 
-  async *list(): AsyncGenerator<TreeEntry> {
-    for await (const { entry } of this.#request({ action: 'list', skipped: this.#skipped })) yield entry
+  /** @param headBytes how much of each file to read as its `head` */
+  async *list(headBytes = 0): AsyncGenerator<TreeEntry> {
+    for await (const { entry } of this.#request({ action: 'list', skipped: this.#skipped, headBytes })) yield entry
   }
 
   /** Reads everything while it is in use. */

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { mkdir } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { messageOf } from '../../base/errors.ts'
-import { databaseOfFile } from '../../base/services/database-files.ts'
+import { databaseToStopFor, HEAD_BYTES } from '../../base/services/database-files.ts'
 import { HOME_CACHES } from '../../base/services/home-files.ts'
 import type { EngineFiles } from '../../runtime/index.ts'
 import { aheadArchive, aheadItems, isCopiedAhead, type MoveItem } from './copy-ahead.ts'
@@ -100,14 +100,14 @@ export class LiveData {
     let bytes = 0
     let database: string | undefined
 
-    for await (const entry of tree.list()) {
+    for await (const entry of tree.list(HEAD_BYTES)) {
       // Merely reading a SQLite database, as a backup does, touches its index file and its directory.
       if (entry.kind === 'directory' || entry.path.endsWith('-shm')) continue
 
       const state = entry.kind === 'file' ? [entry.sizeBytes, entry.modifiedMs] : 'target' in entry && entry.target
       hash.update(JSON.stringify([entry.path, state]))
       if (entry.kind === 'file') bytes += entry.sizeBytes
-      database ??= databaseOfFile(entry.path)
+      database ??= databaseToStopFor(entry.path, entry.head ?? '')
       if (++entries > entriesMax) break
     }
     return { entries, bytes, fingerprint: hash.digest('hex'), ...(database !== undefined && { database }) }

@@ -8,11 +8,13 @@ export type TreeEntry = DataEntry & {
   stamp?: string | undefined
   /** Set for a file with several names. */
   isLinked?: boolean
+  /** A file's first bytes, decoded as Latin-1, if the request has asked for them. */
+  head?: string | undefined
 }
 
 export type TreeRequest =
   /** Lists the directory itself, as the empty path, and everything below it. */
-  | { action: 'list'; skipped: readonly BytePath[] }
+  | { action: 'list'; skipped: readonly BytePath[]; headBytes: number }
   /** Like `list`, but a file's content follows its entry. SQLite databases are copied consistently. */
   | { action: 'copy'; skipped: readonly BytePath[] }
   /** Like `copy`, but only for what is really in one folder. Databases are ordinary files. */
@@ -136,6 +138,19 @@ export async function treeProgram(): Promise<void> {
     withFile(path, (descriptor, stats) => sendContent(descriptor, fileEntry(path, stats)))
   }
 
+  /** A file that cannot be read has no head. The copy that follows reports it. */
+  function headOf(path: BytePath, headBytes: number): string | undefined {
+    if (headBytes === 0) return undefined
+
+    const head = Buffer.alloc(headBytes)
+    try {
+      return withFile(path, (descriptor) => head.toString('latin1', 0, fs.readSync(descriptor, head, 0, headBytes, 0)))
+    } catch (error) {
+      if ((error as { code: string }).code === 'EACCES') return undefined
+      throw error
+    }
+  }
+
   /** @returns the journal mode if the file is a SQLite database */
   function sqliteMode(path: BytePath): 'wal' | 'rollback' | undefined {
     const header = Buffer.alloc(20)
@@ -224,15 +239,15 @@ export async function treeProgram(): Promise<void> {
       })
   }
 
-  function list(skipped: ReadonlySet<BytePath>): void {
+  function list(skipped: ReadonlySet<BytePath>, headBytes: number): void {
     const firstNames = new Map<string, BytePath>()
     for (const [path, stats] of walk('', skipped)) {
       const inode = `${stats.dev} ${stats.ino}`
       const target = firstNames.get(inode)
       if (target === undefined && stats.nlink > 1n) firstNames.set(inode, path)
-      send({
-        entry: target === undefined ? fileEntry(path, stats) : { ...fileEntry(path, stats), kind: 'hardlink', target },
-      })
+
+      const entry = { ...fileEntry(path, stats), head: headOf(path, headBytes) }
+      send({ entry: target === undefined ? entry : { ...entry, kind: 'hardlink', target } })
     }
   }
 
@@ -290,7 +305,7 @@ export async function treeProgram(): Promise<void> {
     finish()
     for await (const line of process.getBuiltinModule('node:readline').createInterface({ input: process.stdin })) {
       const request = JSON.parse(line) as TreeRequest
-      if (request.action === 'list') list(new Set(request.skipped))
+      if (request.action === 'list') list(new Set(request.skipped), request.headBytes)
       else if (request.action === 'copy') await copyAll(new Set(request.skipped))
       else if (request.action === 'read') request.paths.forEach(sendFile)
       else if (request.action === 'folder') sendFolder(request.path)

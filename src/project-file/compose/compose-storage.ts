@@ -1,8 +1,9 @@
 import { isUtf8 } from 'node:buffer'
 import { hash } from 'node:crypto'
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { closeSync, constants, existsSync, openSync, readdirSync, readFileSync, readSync, statSync } from 'node:fs'
 import { isAbsolute, join, posix, relative, sep } from 'node:path'
 import { messageOf } from '../../base/errors.ts'
+import { databaseFormatOf, HEAD_BYTES } from '../../base/services/database-files.ts'
 import { isWithin } from '../../base/system/is-within.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
 import { exclusionOf } from '../../bundles/index.ts'
@@ -14,6 +15,7 @@ import { splitMounts } from './compose-options.ts'
 
 /** Files that mark the directory of a database. A copy in a bundle would lack its owners and its empty directories. */
 const DATABASE_FILES = new Set(['PG_VERSION', 'ibdata1', 'WiredTiger'])
+const DATABASE_NAME = /\.(db3?|sqlite3?|bolt(db)?|duckdb)$/i
 /** A name with an extension, other than that of a directory such as `conf.d`. */
 const FILE_NAME = /\.(?!d$)\w+$/
 /** Paths that always contain a directory for in-memory secrets, so no node mounts them. */
@@ -126,12 +128,7 @@ export class ComposeStorage {
       if (isEmpty) return this.#refuse('volumes', sentence)
       note(sentence)
     }
-    if (isFile && !isReadOnly) {
-      this.writableMounts.push(target)
-      note(
-        `Changes that ${this.#service} makes to ./${path} are lost when it restarts. To keep them, mount a folder. To forbid them, add ":ro"`,
-      )
-    }
+    if (isFile && !isReadOnly) this.#addWritableFile(source, path, target)
     if (isEmpty) {
       note(`./${path} ${facts ? 'has no files' : 'does not exist'}, so an empty directory is mounted in its place`)
       this.tmpfs[target] = 'ro'
@@ -144,6 +141,22 @@ export class ComposeStorage {
     if (!facts) note(`./${path} does not exist, so ${target} in ${this.#service} is a volume on the node`)
     const isSeed = facts !== undefined && this.#isSeed(source, path)
     this.#keep(mount, path, `./${path}`, isSeed ? path : undefined)
+  }
+
+  /** Most such files are settings that merely lack ":ro". A database cannot be kept alone, because its journal lies beside it. */
+  #addWritableFile(source: string, path: string, target: string): void {
+    if (isDatabase(source)) {
+      const name = posix.basename(target)
+      return this.#refuse(
+        'volumes',
+        `./${path} is a database, but a mounted file is reset at every restart. Move it to ./${this.#service}-data/${name}, mount "./${this.#service}-data:/${this.#service}-data" instead, and make the app open /${this.#service}-data/${name}. If the app only reads it, write "./${path}:${target}:ro"`,
+      )
+    }
+
+    this.writableMounts.push(target)
+    this.#context.note(
+      `./${path} is reset whenever ${this.#service} restarts, and a changed copy is set aside. To go on using the changes, mount a folder. To forbid them, add ":ro"`,
+    )
   }
 
   #addVolume(mount: ComposeMount): void {
@@ -241,6 +254,21 @@ export class ComposeStorage {
 
   #refuse(key: string, problem: string): void {
     this.#context.refuse(`services.${this.#service}.${key}`, problem)
+  }
+}
+
+/** Whether a file is a database, or was created empty for one. An unreadable one is reported when it is packed. */
+function isDatabase(path: string): boolean {
+  const buffer = Buffer.alloc(HEAD_BYTES)
+  let descriptor: number | undefined
+  try {
+    descriptor = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
+    const head = buffer.toString('latin1', 0, readSync(descriptor, buffer))
+    return head === '' ? DATABASE_NAME.test(path) : databaseFormatOf(path, head) !== undefined
+  } catch {
+    return false
+  } finally {
+    if (descriptor !== undefined) closeSync(descriptor)
   }
 }
 

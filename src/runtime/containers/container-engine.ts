@@ -272,7 +272,7 @@ export class ContainerEngine implements Component {
     // The engine refuses to delete the volumes of the containers that are kept.
     await Promise.allSettled((Volumes ?? []).map(({ Name }) => this.client.call('DELETE', `/volumes/${Name}`)))
     await ExecFiles.sweep(this.#filesKey, filesOf(survivors))
-    await this.mountCopies.sweep(kept)
+    await this.mountCopies.sweep((name) => kept.has(name) || existsSync(watchedRunFileOf(this.stateDirectory, name)))
     if (this.#stopFile === undefined) return
     await writeFile(this.#stopFile, stopScript(await this.guarded(INSTALLATION_LABEL, this.installation)), {
       mode: 0o600,

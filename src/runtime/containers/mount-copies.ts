@@ -1,5 +1,9 @@
+import { createHash } from 'node:crypto'
+import { createReadStream } from 'node:fs'
 import { chmod, constants, copyFile, mkdir, readdir, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { ServiceSpec } from '../service-spec.ts'
+import type { MountedFile } from '../writes/tool/examine.ts'
 
 interface CopyOptions {
   /** The paths in the container that get a copy. */
@@ -51,14 +55,37 @@ export class MountCopies {
     return result
   }
 
+  /** Lists the copies that {@link create} makes for a container, so that changes to them can be set aside. Never rejects. */
+  async list(
+    container: string,
+    { manifest, folder }: Pick<ServiceSpec, 'manifest' | 'folder'>,
+  ): Promise<MountedFile[]> {
+    const { mounts = {}, writableMounts = [] } = manifest.container ?? {}
+    const files: MountedFile[] = []
+    for (const [index, [target, source]] of Object.entries(mounts).entries()) {
+      if (!writableMounts.includes(target)) continue
+
+      // Without a digest, the copy counts as changed.
+      const digest = await digestOf(join(folder, source)).catch(() => '')
+      files.push({ target, copy: join(this.#root, container, String(index)), digest })
+    }
+    return files
+  }
+
   /** Never fails: the next {@link sweep} removes what is left. */
   async remove(container: string): Promise<void> {
     await rm(join(this.#root, container), { recursive: true, force: true }).catch(() => {})
   }
 
-  /** Removes the copies that an earlier node process left behind, except those of the containers in `kept`. */
-  async sweep(kept: ReadonlySet<string>): Promise<void> {
+  /** Removes the copies that an earlier node process left behind, except those that are still needed. */
+  async sweep(isNeeded: (container: string) => boolean): Promise<void> {
     const containers = await readdir(this.#root).catch(() => [])
-    for (const container of containers.filter((name) => !kept.has(name))) await this.remove(container)
+    for (const container of containers.filter((name) => !isNeeded(name))) await this.remove(container)
   }
+}
+
+async function digestOf(path: string): Promise<string> {
+  const hash = createHash('sha256')
+  for await (const chunk of createReadStream(path)) hash.update(chunk as Buffer)
+  return hash.digest('hex')
 }

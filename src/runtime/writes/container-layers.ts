@@ -4,7 +4,7 @@ import { type ContainerPath, readContainerFile } from '../containers/container-f
 import type { DataFindings } from '../contract/written-data.ts'
 import { findingsOf, layerStoreOf, runTool } from './run-tool.ts'
 import type { Layers, ToolRequest } from './tool/examine.ts'
-import { enclosingFolders, isIgnoredFolder, isTemporary, parentOf } from './tool/recognise.ts'
+import { enclosingFolders, isAmongData, isIgnoredFolder, isSearchedLast, parentOf } from './tool/recognise.ts'
 
 /** Each file costs a request to the engine. */
 const FETCHED_FILES_MAX = { running: 200, stopped: 5_000 }
@@ -32,7 +32,7 @@ export async function layersOfProcess(pid: number): Promise<Layers | undefined> 
 export async function examineChanges(
   access: ContainerAccess,
   upper: string,
-  { entriesMax, copy }: Pick<ToolRequest, 'entriesMax' | 'copy'>,
+  { entriesMax, copy, mounted }: Pick<ToolRequest, 'entriesMax' | 'copy' | 'mounted'>,
 ): Promise<DataFindings> {
   const { paths, modified, isComplete } = await listChanges(access, FETCHED_FILES_MAX[copy ? 'stopped' : 'running'])
   const tooLarge: string[] = []
@@ -56,6 +56,7 @@ export async function examineChanges(
       upper,
       lowers: [],
       entriesMax,
+      mounted,
       unknownFolders: modified,
       copy: copy && { ...copy, mayLink: true },
     }
@@ -79,17 +80,17 @@ async function listChanges(
   const response = await client.open('GET', `/containers/${container}/changes`, { signal })
   const kinds = new Map<string, number>()
   let isComplete = true
-  let temporaryCount = 0
+  let minorCount = 0
 
   for await (const { Path, Kind } of parseChanges(response.setEncoding('utf8'))) {
     const path = posix.resolve('/', Path).slice(1)
-    if (Kind === CHANGE_KINDS.deleted || isIgnored(path)) continue
+    if (Kind === CHANGE_KINDS.deleted || enclosingFolders(path).some(isIgnoredFolder)) continue
 
-    // Temporary files have a limit of their own, so that they cannot hide the others.
-    if (isTemporary(path)) {
-      if (temporaryCount >= countMax) continue
-      temporaryCount++
-    } else isComplete = kinds.size - temporaryCount < countMax
+    // Temporary files, caches and logs have a limit of their own, so that they cannot hide the others.
+    if (isMinor(path)) {
+      if (minorCount >= countMax) continue
+      minorCount++
+    } else isComplete = kinds.size - minorCount < countMax
     if (!isComplete) break
     kinds.set(path, Kind)
   }
@@ -97,12 +98,13 @@ async function listChanges(
   const all = [...kinds.keys()]
   const parents = new Set(all.map(parentOf))
   const modified = all.filter((path) => kinds.get(path) === CHANGE_KINDS.modified)
-  return { paths: all.filter((path) => !parents.has(path)), modified, isComplete }
+  const files = all.filter((path) => !parents.has(path))
+  return { paths: files.sort((a, b) => Number(isMinor(a)) - Number(isMinor(b))), modified, isComplete }
 }
 
-/** Derby keeps its transaction log in a folder named `log`. */
-function isIgnored(path: string): boolean {
-  return enclosingFolders(path).some(isIgnoredFolder) && !/\/log\/log\w*\.(dat|ctrl)$/.test(path)
+/** Whether a path is among temporary files, caches or logs, which matter only if they are databases. */
+function isMinor(path: string): boolean {
+  return isSearchedLast(path) && !isAmongData(path)
 }
 
 async function* parseChanges(chunks: AsyncIterable<string>): AsyncGenerator<{ Path: string; Kind: number }> {

@@ -11,7 +11,7 @@ import { servicesStateOf, watchedRunsOf } from '../processes/service-directories
 import { examineChanges } from './container-layers.ts'
 import { findingsOf, runTool, runToolInEngine } from './run-tool.ts'
 import type { StoredSet } from './set-aside-store.ts'
-import type { Layers, ToolFindings, ToolRequest } from './tool/examine.ts'
+import type { Layers, MountedFile, ToolFindings, ToolRequest } from './tool/examine.ts'
 import { TEMPORARY_ROOT } from './tool/recognise.ts'
 
 /** A run whose files have yet to be set aside. It is stored, so that the next node process can finish that. */
@@ -22,6 +22,7 @@ export interface WatchedRun {
   container?: string | undefined
   /** Absent without an overlay, or if a container exited before the node saw it. */
   layers?: Layers | undefined
+  mounted?: readonly MountedFile[] | undefined
 }
 
 export const NO_FINDINGS: DataFindings = { items: [], unlisted: 0, sizeBytes: 0, omissions: [] }
@@ -71,7 +72,8 @@ export class RunSources {
     }
 
     const temporary = join(watchedRunsOf(this.#stateDirectory), `${data.key}.${examination.copy ? 'files' : 'heads'}`)
-    return examineChanges({ client: this.#engine.client, container, signal }, temporary, examination)
+    const request = { ...examination, mounted: existingCopiesOf(run) }
+    return examineChanges({ client: this.#engine.client, container, signal }, temporary, request)
   }
 
   /** Takes an ended program's files out of the directory that its next start clears. */
@@ -104,7 +106,8 @@ export class RunSources {
 
   #requestFor(run: WatchedRun, { entriesMax, copy, lists }: Examination): ToolRequest {
     const request = { ...(run.layers as Layers), base: run.data.base, entriesMax, copy, lists }
-    if (run.container !== undefined || !copy) return request
+    if (run.container !== undefined) return { ...request, mounted: existingCopiesOf(run) }
+    if (!copy) return request
     return { ...request, upper: this.#parkedPathOf(run), temporary: undefined, copy: { ...copy, mayLink: true } }
   }
 
@@ -116,4 +119,9 @@ export class RunSources {
     if (this.#needs.engine) return this.#needs.engine
     throw new Error('This node has no container engine. Set container_engine in its configuration')
   }
+}
+
+/** A container may have ended before its files were copied. */
+function existingCopiesOf({ mounted = [] }: WatchedRun): MountedFile[] {
+  return mounted.filter(({ copy }) => existsSync(copy))
 }

@@ -27,7 +27,8 @@ export async function runToolInEngine(
   requests: readonly ToolRequest[],
   signal: AbortSignal,
 ): Promise<ExaminationResult[]> {
-  const stores = new Set(requests.map(({ upper }) => layerStoreOf(upper)))
+  const copies = requests.flatMap(({ mounted = [] }) => mounted.map(({ copy }) => dirname(dirname(copy))))
+  const stores = new Set([...requests.map(({ upper }) => layerStoreOf(upper)), ...copies])
   const targets = requests.flatMap(({ copy }) =>
     [copy, copy?.shipped, copy?.others].flatMap((each) => each?.directory ?? []),
   )

@@ -159,6 +159,7 @@ export class WriteWatch implements Component {
     const adopted = siblings.find((each) => each.instance === id && each.container === container)
     const run: WatchedRun = adopted ?? { data, instance: id, container, layers }
     if (isRelease) run.data.isRelease = true
+    if (container !== undefined) run.mounted ??= await this.#needs.engine?.mountCopies.list(container, spec)
     this.#running.add(run)
     if (output) this.#watchForMemoryDatabase(run, spec, output)
     await this.#save(run)
@@ -461,10 +462,12 @@ export class WriteWatch implements Component {
   }
 }
 
-/** Whether a service was built from source, and has not declared its files disposable. */
+/** Whether a service's files are reset at each start, and it has not declared them disposable. */
 export function isWatched({ manifest, generation, root, isIsolated }: ServiceSpec): boolean {
-  const isBuilt = manifest.container ? manifest.container.image === undefined : root !== undefined
-  return isBuilt && generation !== undefined && !isIsolated && manifest.data !== 'ephemeral'
+  const isReset = manifest.container !== undefined || root !== undefined
+  // The cluster itself tells these servers where to write.
+  const isManaged = manifest.managedDatabase !== undefined || manifest.managedBucket !== undefined
+  return isReset && !isManaged && generation !== undefined && !isIsolated && manifest.data !== 'ephemeral'
 }
 
 /** Returns where a program writes. It has no layers if its folder is read-only. */

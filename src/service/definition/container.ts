@@ -66,7 +66,7 @@ export const CONTAINER = z.strictObject({
    * `{ "/etc/nginx/nginx.conf": "nginx.conf" }`. An absolute source is a path on the node, and needs `permissions.read` or `write`.
    */
   mounts: z.record(PATH_INSIDE, PATH).optional(),
-  /** Paths of `mounts` at which each container gets its own writable copy of a file from the service's folder. Changes are lost when it restarts. */
+  /** Paths of `mounts` at which each container gets its own writable copy of a file from the service's folder. A restart resets the file, and sets a changed copy aside. */
   writableMounts: z.array(PATH_INSIDE).optional(),
   /** The container's [network](docs/reference/manifest.md#container-networks). Default: a network for this service alone, or none without `net`. */
   network: NETWORK.optional(),

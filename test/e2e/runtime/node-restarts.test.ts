@@ -95,7 +95,8 @@ async function restartInEveryWay(t: TestContext, cleanup: Cleanup): Promise<void
     })
   const processes = async (service: string): Promise<string> =>
     (await processesWith(MARK_VARIABLE, (mark) => mark.startsWith(state) && mark.includes(`#${service}`))).join()
-  const containers = (): string => engine?.docker('ps', '--all', '--quiet') ?? ''
+  // A stopped container stays until a node has set its files aside, which the node does in another container.
+  const containers = (): string => engine?.docker('ps', '--quiet', '--filter=name=box') ?? ''
   const everything = async () => [await processes('shop-store'), await processes('shop-web'), containers()]
   const linesOf = async (service: string): Promise<string[]> =>
     (await run('logs', service, '--grep', 'line', '--limit', '100000')).match(/\bline \d+.*/g) ?? []

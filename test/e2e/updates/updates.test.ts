@@ -190,7 +190,13 @@ test('projects get newer builds of their images', { skip: NO_ENGINE || isLeftOut
     return env
   }
 
-  const containers = (): string[] => engine.docker('ps', '--quiet').split('\n')
+  const containers = (): string[] =>
+    engine
+      .docker('ps', '--format={{.ID}} {{.Names}}')
+      .split('\n')
+      // The node examines the files of a container in another one.
+      .filter((line) => !line.includes(' p2p-writes-'))
+      .map((line) => line.replace(/ .*/, ''))
   // A replaced container may still be exiting, so only new ones count.
   const startedSince = (before: string[]): string[] => containers().filter((id) => !before.includes(id))
   const shopIs = (state: string) => ({ 'shop-web': state, 'shop-worker': state })

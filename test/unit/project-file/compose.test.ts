@@ -89,7 +89,7 @@ test('turns volumes, files and secrets into volumes, mounts and grants', (t) => 
   )
   assert.deepEqual(notes, [
     './data does not exist, so /b in web is a volume on the node',
-    'Changes that web makes to ./app.conf are lost when it restarts. To keep them, mount a folder. To forbid them, add ":ro"',
+    './app.conf is reset whenever web restarts, and a changed copy is set aside. To go on using the changes, mount a folder. To forbid them, add ":ro"',
   ])
 })
 
@@ -125,6 +125,19 @@ test('mounts read-only folders that have no files, and refuses a missing file', 
     () => translated(folder, { web: { volumes } }),
     /nginx\.conf does not exist.*\n.*data does not exist.*\n.*also mount \.\/media\/public wherever \.\/media is/,
   )
+})
+
+test('refuses a writable mount of a database file, or of an empty file that is named like one', (t) => {
+  const folder = folderWith(t, { notes: 'SQLite format 3\0', 'app.db': '', 'zone.db': '$TTL 60' })
+  const mount = (path: string, isReadOnly = false) =>
+    translated(folder, {
+      web: { volumes: [{ type: 'bind', source: join(folder, path), target: `/app/${path}`, read_only: isReadOnly }] },
+    }).services[0]?.manifest.container
+
+  assert.throws(() => mount('notes'), /notes is a database.*mount "\.\/web-data:\/web-data".*notes:ro"/)
+  assert.throws(() => mount('app.db'), /app\.db is a database/)
+  assert.deepEqual(mount('notes', true)?.mounts, { '/app/notes': 'notes' })
+  assert.deepEqual(mount('zone.db')?.writableMounts, ['/app/zone.db'])
 })
 
 test('warns about a mount that a node is likely to refuse', (t) => {

@@ -1,6 +1,7 @@
-import { createHash } from 'node:crypto'
+import { createHash, type Hash } from 'node:crypto'
 import { existsSync, readSync } from 'node:fs'
 import { posix } from 'node:path'
+import { systemCode } from '../../../base/system/system-errors.ts'
 import type { DataFindings, OtherFiles } from '../../contract/written-data.ts'
 import { type CopyRequest, DataCopy } from './copy-data.ts'
 import { type FoundItem, findData, type OnOmission } from './find-data.ts'
@@ -10,7 +11,7 @@ import { enclosingFolders, parentOf, pathInSandbox } from './recognise.ts'
 
 const ITEMS_LISTED_MAX = 16
 const OMISSIONS_LISTED_MAX = 8
-const HASH_BUFFER_BYTES = 2 ** 20
+const HASH_BUFFER = Buffer.alloc(2 ** 20)
 const OMITTED_PATH_CHARACTERS_MAX = 300
 
 export interface Layers {
@@ -21,7 +22,19 @@ export interface Layers {
   temporary?: string | undefined
 }
 
+/** A container's private copy of a file that is mounted into it. */
+export interface MountedFile {
+  /** The path in the container. */
+  target: string
+  /** The path of the copy on the node. */
+  copy: string
+  /** The SHA-256 hash of the deployed file, in hexadecimal. */
+  digest: string
+}
+
 export interface ToolRequest extends Layers {
+  /** Those that the container has changed count as part of the upper layer. */
+  mounted?: readonly MountedFile[] | undefined
   /** A program's folder within the layers. The paths in the result are relative to it, or else absolute. */
   base?: string | undefined
   entriesMax: number
@@ -45,7 +58,6 @@ export function examine(request: ToolRequest): ToolFindings {
   // A program's build may be gone if an earlier attempt has failed.
   const lowers = request.lowers.filter((path) => existsSync(path)).map((path) => new Layer(path))
   const temporary = request.temporary !== undefined && existsSync(request.temporary) ? request.temporary : undefined
-  const overlay = new LayerStack(new Layer(request.upper, temporary), lowers)
   const shown = (path: string): string => {
     const text = bytesOf(path).toString()
     if (base === undefined) return `/${text}`
@@ -54,6 +66,8 @@ export function examine(request: ToolRequest): ToolFindings {
 
   const omitted = new Map<string, string>()
   const omit: OnOmission = (path, reason) => void omitted.set(path, reason)
+  const upper = new Layer(request.upper, temporary, changedFiles(request.mounted ?? [], omit))
+  const overlay = new LayerStack(upper, lowers)
   const unknownFolders = new Set(request.unknownFolders?.map(bytePathOf))
   const { items, others } = request.items
     ? { items: request.items, others: [] }
@@ -78,6 +92,22 @@ export function examine(request: ToolRequest): ToolFindings {
     ...(request.lists && { pages: listPages(overlay, items, shown) }),
     omissions: describeOmissions(omitted, shown),
   }
+}
+
+/** Returns the copies that differ from the deployed files, by their paths in the layer. */
+function changedFiles(mounted: readonly MountedFile[], omit: OnOmission): Map<string, string> {
+  const changed = new Map<string, string>()
+  for (const { target, copy, digest } of mounted) {
+    const path = bytePathOf(posix.resolve('/', target).slice(1))
+    const hash = createHash('sha256')
+    try {
+      const exists = hashFile(hash, new Layer(posix.dirname(copy)), posix.basename(copy))
+      if (exists && hash.digest('hex') !== digest) changed.set(path, bytePathOf(copy))
+    } catch (error) {
+      omit(path, `unreadable: ${systemCode(error)}`)
+    }
+  }
+  return changed
 }
 
 function forgetWithin(omitted: Map<string, string>, folders: ReadonlySet<string | undefined>): void {
@@ -135,15 +165,21 @@ function copyShipped(
 
 function digestOf(layer: Layer, paths: readonly string[]): string {
   const hash = createHash('sha256')
-  const buffer = Buffer.alloc(HASH_BUFFER_BYTES)
   for (const path of paths) {
     hash.update(JSON.stringify([path, layer.stat(path)?.size]))
-    layer.withFile(path, (descriptor) => {
-      for (let bytes = readSync(descriptor, buffer); bytes > 0; bytes = readSync(descriptor, buffer))
-        hash.update(buffer.subarray(0, bytes))
-    })
+    hashFile(hash, layer, path)
   }
   return hash.digest('hex')
+}
+
+/** @returns whether the file exists */
+function hashFile(hash: Hash, layer: Layer, path: string): boolean {
+  const read = (descriptor: number): true => {
+    for (let bytes = readSync(descriptor, HASH_BUFFER); bytes > 0; bytes = readSync(descriptor, HASH_BUFFER))
+      hash.update(HASH_BUFFER.subarray(0, bytes))
+    return true
+  }
+  return layer.withFile(path, read) ?? false
 }
 
 function sizeOf({ upper }: LayerStack, items: readonly FoundItem[]): number {

@@ -1,20 +1,22 @@
+import type { DatabaseFormat } from '../../../base/services/database-files.ts'
 import { systemCode } from '../../../base/system/system-errors.ts'
 import type { WrittenItem } from '../../contract/written-data.ts'
 import { type LayerEntry, type LayerStack, walk } from './layers.ts'
 import {
   assetsFolderOf,
   companionsOf,
-  type DatabaseFormat,
-  databaseFormatOf,
   dataFolderOf,
   enclosingFolders,
+  formatOf,
+  isAmongData,
+  isCached,
   isCode,
   isDisposable,
   isIgnoredFolder,
   isNamedData,
   isNamedUploads,
   isPlaceholder,
-  isTemporary,
+  isSearchedLast,
   isTemporaryFolder,
   parentOf,
   pathInSandbox,
@@ -49,9 +51,12 @@ export function findData(search: Search): { items: FoundItem[]; others: string[]
   const generated = new Set([...heads.keys()].flatMap((path) => assetsFolderOf(path) ?? []))
   const databases = new Map<string, FoundItem>()
   const uploads = new Map<string, string[]>()
+  const mounted = search.overlay.upper.mountedPaths
 
   for (const [path, head] of heads) {
-    const format = databaseFormatOf(path, head)
+    if (mounted.includes(path)) continue
+
+    const format = formatOf(path, head)
     if (format) {
       const place = format.name ? path.replace(format.name, '') : path
       if (!databases.has(place) && isModified(search.overlay, path, format))
@@ -59,56 +64,76 @@ export function findData(search: Search): { items: FoundItem[]; others: string[]
       continue
     }
 
-    const folder = uploadFolderOf(path, head, generated) ?? dataFolderOf(path, generated)
+    const folder = uploadFolderOf(path, head, generated) ?? dataFolderOf(path, head, generated)
     if (folder === undefined || search.overlay.isUnchanged(path)) continue
     if (uploads.has(folder)) uploads.get(folder)?.push(path)
     else uploads.set(folder, [path])
   }
 
+  const isCache = ({ files }: FoundItem): boolean => files.every(isCached)
+  const caches = [...databases.values()].filter(isCache)
+  const databaseItems = [...databases.values()].filter((item) => !isCache(item))
   const uploadItems = [...uploads].map(([folder, files]) => uploadItem(search, folder, files))
-  const items = mergeNested([...databases.values(), ...uploadItems])
+  const items = [...mountedDatabases(search), ...mergeNested([...databaseItems, ...uploadItems])]
 
   const covered = new Set(items.flatMap(({ files, folder = [] }) => [files, folder].flat()))
-  const others = [...heads.keys()]
-    .filter((path) => heads.get(path) !== '' && !isDisposable(path))
-    .filter((path) => ![...enclosingFolders(path), path].some((each) => covered.has(each)))
+  const valuable = [...heads].filter(([path, head]) => !isDisposable(path, head)).map(([path]) => path)
+  const rest = new Set([...mounted, ...valuable, ...caches.flatMap(({ files }) => files)])
+  const others = [...rest].filter((path) => ![...enclosingFolders(path), path].some((each) => covered.has(each)))
   return { items, others }
+}
+
+/** No volume or link can take the place of these, because the mount would hide it. */
+function mountedDatabases({ overlay }: Search): FoundItem[] {
+  return overlay.upper.mountedPaths.flatMap((path) => {
+    const { kind } = formatOf(path, overlay.upper.head(path)) ?? {}
+    return kind === undefined ? [] : { kind, path, files: filesOfDatabase(overlay, path, kind) }
+  })
+}
+
+function filesOfDatabase({ upper }: LayerStack, path: string, kind: string): string[] {
+  return [path, ...companionsOf(path, kind).filter((file) => upper.stat(file)?.isFile())]
 }
 
 /** Reads the beginning of each written file, breadth first. */
 function readHeads({ overlay: { upper }, entriesMax, omit }: Search): Map<string, string> {
   const heads = new Map<string, string>()
   const folders = ['']
-  const temporary = [TEMPORARY_ROOT]
+  const lastFolders = [TEMPORARY_ROOT]
   let left = entriesMax
 
   const tryToRead = (path: string, read: () => void): void => {
     try {
       read()
     } catch (error) {
-      omit(path, `unreadable: ${systemCode(error)}`)
+      if (mayHoldData(path)) omit(path, `unreadable: ${systemCode(error)}`)
     }
   }
 
   const readFolder = (folder: string): void => {
     const countMax = Math.floor(left * FOLDER_SHARE)
     const entries = upper.list(folder, countMax + 1)
-    if (entries.length > countMax && !isTemporary(folder)) omit(folder, 'too many files')
+    if (entries.length > countMax && mayHoldData(folder)) omit(folder, 'too many files')
 
     for (const { path, type } of entries.slice(0, countMax)) {
       left--
       if (type === 'file') tryToRead(path, () => heads.set(path, upper.head(path)))
       if (type !== 'folder' || isIgnoredFolder(path)) continue
 
-      const queue = isTemporary(path) ? temporary : folders
+      const queue = isSearchedLast(`${path}/`) ? lastFolders : folders
       queue.push(path)
     }
   }
 
-  // Temporary files come last, so that they cannot use up the search.
-  for (const queue of [folders, temporary])
+  // Temporary files, caches and logs come last, so that they cannot use up the search.
+  for (const queue of [folders, lastFolders])
     for (const folder of queue) tryToRead(folder, () => upper.within(folder, () => readFolder(folder)))
   return heads
+}
+
+/** Whether a user has to know that a file or folder was not searched. */
+function mayHoldData(path: string): boolean {
+  return isAmongData(path) || !isSearchedLast(`${path}/`)
 }
 
 /** A shipped database may have all its changes in its journal. */
@@ -128,7 +153,7 @@ function databaseItem(
     return { kind, path, files, folder: shipsOnly(search, path, isNotCode) ? path : undefined }
   }
 
-  const files = [path, ...companionsOf(path, kind).filter((file) => search.overlay.upper.stat(file)?.isFile())]
+  const files = filesOfDatabase(search.overlay, path, kind)
   // A volume would freeze any other shipped file, such as a fixture.
   const isOwn = (entry: LayerEntry): boolean => files.includes(entry.path) || isPlaceholder(entry.path)
   const folder = shipsOnly(search, parentOf(path), isOwn) ? parentOf(path) : undefined

@@ -14,8 +14,9 @@ import {
   realpathSync,
   type Stats,
 } from 'node:fs'
+import { HEAD_BYTES } from '../../../base/services/database-files.ts'
 import { systemCode } from '../../../base/system/system-errors.ts'
-import { HEAD_BYTES, nameOf, parentOf, pathInSandbox, TEMPORARY_ROOT } from './recognise.ts'
+import { nameOf, parentOf, pathInSandbox, TEMPORARY_ROOT } from './recognise.ts'
 
 const MISSING_CODES: readonly unknown[] = ['ENOENT', 'ENOTDIR', 'ELOOP']
 /** Opening a FIFO would otherwise wait for a writer. */
@@ -39,12 +40,21 @@ export function bytePathOf(text: string): string {
 export class Layer {
   readonly #root: string
   readonly #temporary: string | undefined
+  readonly #mounted: ReadonlyMap<string, string>
   #open: { folder: string; pinned: string } | undefined
 
-  /** @param temporary a directory that appears as {@link TEMPORARY_ROOT} */
-  constructor(directory: string, temporary?: string) {
+  /**
+   * @param temporary a directory that appears as {@link TEMPORARY_ROOT}
+   * @param mounted by their paths in the layer, files that are stored elsewhere. {@link list} does not add them
+   */
+  constructor(directory: string, temporary?: string, mounted: ReadonlyMap<string, string> = new Map()) {
+    this.#mounted = mounted
     this.#root = realpathSync.native(directory, 'latin1')
     this.#temporary = temporary && realpathSync.native(temporary, 'latin1')
+  }
+
+  get mountedPaths(): string[] {
+    return [...this.#mounted.keys()]
   }
 
   list(folder: string, countMax: number): LayerEntry[] {
@@ -87,6 +97,9 @@ export class Layer {
 
   /** Passes on a name for the entry that stays in its folder, even if a link replaces that folder. */
   at<T>(path: string, use: (pinned: Buffer) => T): T | undefined {
+    const mounted = this.#mounted.get(path)
+    if (mounted !== undefined) return use(bytesOf(mounted))
+
     return this.#inFolder(parentOf(path), (pinned) => use(bytesOf(`${pinned}/${nameOf(path)}`)))
   }
 

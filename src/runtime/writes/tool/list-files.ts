@@ -3,7 +3,7 @@ import { readlinkSync, readSync } from 'node:fs'
 import { LINK_DIGEST, LISTED_FILES_MAX, type ListedFile } from '../../contract/listed-files.ts'
 import type { FoundItem } from './find-data.ts'
 import { type Layer, type LayerEntry, type LayerStack, walk } from './layers.ts'
-import { companionsOf, databaseFormatOf, enclosingFolders } from './recognise.ts'
+import { companionsOf, formatOf, enclosingFolders } from './recognise.ts'
 
 const PAGE_FILES = 500
 const DIGEST_CHARACTERS = 24
@@ -41,7 +41,7 @@ function tieDatabases(upper: Layer, digests: Map<string, string>): void {
   const tied = new Map<string, string>()
   for (const [path, digest] of digests) {
     const isFile = digest !== 'folder' && !digest.startsWith(LINK_DIGEST)
-    const format = isFile ? databaseFormatOf(path, upper.head(path)) : undefined
+    const format = isFile ? formatOf(path, upper.head(path)) : undefined
     if (!format) continue
 
     const place = format.name ? path.replace(format.name, '') : path

@@ -1,38 +1,8 @@
 /* Decides what a written file is. Paths are relative to the root of the layer. */
-
-/** How much of a file is read. */
-export const HEAD_BYTES = 64
+import { type DatabaseFormat, databaseFormatOf } from '../../../base/services/database-files.ts'
 
 /** The folder of a program's upper layer that stands for the root of its sandbox, with /tmp and /var/tmp. */
 export const TEMPORARY_ROOT = '.p2p-temporary'
-
-export interface DatabaseFormat {
-  kind: string
-  /**
-   * `linkable`: one file, which is changed in place and finds its journal through a symbolic link. `files`: a file that
-   * is replaced, or has others beside it. `folder`: a whole folder.
-   */
-  layout: 'linkable' | 'files' | 'folder'
-  /** Matches the first bytes, decoded as Latin-1. */
-  head: RegExp
-  /** Only for formats whose first bytes are not distinctive. The match is the file's path within a `folder`. */
-  name?: RegExp
-}
-
-const DATABASES: readonly DatabaseFormat[] = [
-  { kind: 'SQLite', layout: 'linkable', head: /^SQLite format 3[^ -~\s]/ },
-  { kind: 'H2', layout: 'linkable', head: /^(H:\d,block|H2encrypt|-- H2 0\.5\/B)/ },
-  { kind: 'bbolt', layout: 'linkable', head: /^.{16}\xed\xda\f\xed/s },
-  { kind: 'LMDB', layout: 'files', head: /^.{16}(.{8})?\xde\xc0\xef\xbe/s },
-  { kind: 'DuckDB', layout: 'files', head: /^.{8}DUCK..[^ -~\s]{6}/s },
-  { kind: 'Redis', layout: 'files', head: /^(REDIS\d{4}|VALKEY\d{3}|\*2\r\n\$6\r\nSELECT\r\n)/ },
-  { kind: 'HSQLDB', layout: 'files', head: /^#HSQL Database Engine/ },
-  { kind: 'LevelDB or RocksDB', layout: 'folder', head: /^MANIFEST-\d+\n$/, name: /(^|\/)CURRENT$/ },
-  { kind: 'Badger', layout: 'folder', head: /^Bdgr/, name: /(^|\/)MANIFEST$/ },
-  { kind: 'Derby', layout: 'folder', head: /^./s, name: /(^|\/)seg0\/c[\da-f]+\.dat$/ },
-  { kind: 'PostgreSQL', layout: 'folder', head: /^./s, name: /(^|\/)global\/pg_control$/ },
-  { kind: 'MongoDB', layout: 'folder', head: /^WiredTiger/, name: /(^|\/)WiredTiger\.turtle$/ },
-]
 
 /** The file of lowdb, NeDB, TinyDB and the like. Unlike other JSON, it has a name that suggests records. */
 const JSON_DATABASE: DatabaseFormat = { kind: 'JSON', layout: 'files', head: /^\s*[[{]/ }
@@ -55,24 +25,32 @@ const MEDIA_NAME = /^(media([_-]?(files|root))?|storage)$/i
 const ASSETS_NAME = /^(static.*|.*[_-]static|public|assets|dist|build|out|wwwroot)$/i
 const ASSET_FILE = /\.(css|m?js)$/
 
-const IGNORED_NAMES = new Set(
-  `log logs sessions flask_session __pycache__ node_modules site-packages dist-packages .git .npm
+/** Folders that hold nothing but what a tool or a package manager can make again. */
+const TOOL_FOLDER_NAMES = new Set(
+  `flask_session __pycache__ node_modules site-packages dist-packages .git .npm
   .yarn .pnpm-store .m2 .gradle .pki .mozilla chromium google-chrome .p2p ${TEMPORARY_ROOT}`.split(/\s+/),
 )
+const LOGS_NAME = /^logs?$/
 const TEMPORARY_NAMES: readonly string[] = ['tmp', 'temp', '.temp']
 /** A headless browser keeps its profile, with a dozen databases, among the temporary files. */
 const BROWSER_PROFILE = /^(puppeteer_dev|playwright)[_-]|^\.?(org\.chromium|com\.google\.Chrome)\.|^rust_mozprofile/
 const CACHE_NAME = /^(.*[_.-])?caches?$/i
-const IGNORED_PATH =
-  /^(dev|proc|sys|run|var\/(run|lib\/(apt|dpkg|rpm|nginx|php))|usr\/share\/(doc|fonts|icons))$|(^|\/)(storage\/framework|\.next\/(server|static))$/
+const SYSTEM_PATH =
+  /^(dev|proc|sys|run|etc\/pki|lib\/apk|var\/(run|cache|lib\/(apt|dnf|dpkg|rpm|yum|nginx|php))|usr\/(lib\/sysimage|share\/(doc|fonts|icons)))$/
+const FRAMEWORK_PATH = /(^|\/)(storage\/framework|\.next\/(server|static))$/
+/** Laravel keeps its logs and caches beside its uploads. */
+const LARAVEL_PATH = /(^|\/)storage\/(framework|logs)(\/|$)/
 const IGNORED_FILE = /^\.(git)?(keep|ignore)$|^\.htaccess$|\.(log(\.\d+)?|pid|lock|tmp|py[co])$/
+/** In a snapshot without keys, the mark of the end follows the last of the server's own fields. */
+const EMPTY_REDIS_HEAD = /^(REDIS|VALKEY).*aof-(base|preamble)\xc0.\xff/s
 
 const CODE_FILE = /\.([cm]?[jt]sx?|py|rb|php|go|java|class|jar|sh|css|sql|prisma|toml|ya?ml)$|^package\.json$/
 const PLACEHOLDER = /^(\.(git)?(keep|ignore)|\.p2p-.*|readme(\.\w+)?)$/i
 
-export function databaseFormatOf(path: string, head: string): DatabaseFormat | undefined {
-  if (JSON_DATABASE.head.test(head) && isNamedRecords(path)) return JSON_DATABASE
-  return DATABASES.find((format) => format.head.test(head) && (format.name?.test(path) ?? true))
+/** Returns the format of a file that holds a database, or an app's records as JSON. */
+export function formatOf(path: string, head: string): DatabaseFormat | undefined {
+  if (JSON_DATABASE.head.test(head) && isNamedRecords(path) && !isIncidental(path)) return JSON_DATABASE
+  return EMPTY_REDIS_HEAD.test(head) ? undefined : databaseFormatOf(path, head)
 }
 
 function isNamedRecords(path: string): boolean {
@@ -85,9 +63,11 @@ function isNamedRecords(path: string): boolean {
   return !enclosingFolders(path).some((folder) => isOfTools(nameOf(folder)) || isNamedData(folder))
 }
 
-/** Whether a file is a log, a lock, bytecode or a temporary file. */
-export function isDisposable(path: string): boolean {
-  return IGNORED_FILE.test(nameOf(path)) || path.endsWith('-shm') || isTemporary(path)
+/** Whether a file that is no database may be deleted with its instance, as a log, a lock, bytecode or a temporary file may. */
+export function isDisposable(path: string, head: string): boolean {
+  if (EMPTY_REDIS_HEAD.test(head)) return true
+  if (isAmongData(path)) return false
+  return head === '' || IGNORED_FILE.test(nameOf(path)) || path.endsWith('-shm') || isSearchedLast(path)
 }
 
 /** Lists the names under which a database may keep its journal and its other parts. */
@@ -98,10 +78,47 @@ export function companionsOf(path: string, kind: string): string[] {
   return ['script', 'log', 'data', 'backup', 'lobs'].map((extension) => `${stem}.${extension}`)
 }
 
-/** Whether a folder holds caches, logs or packages. */
+/** Whether a folder is left out of the search, because it belongs to the system, a tool or a package manager. */
 export function isIgnoredFolder(path: string): boolean {
+  return isToolFolder(path) && !isAmongData(path)
+}
+
+function isToolFolder(path: string): boolean {
   const name = nameOf(path)
-  return IGNORED_NAMES.has(name) || CACHE_NAME.test(name) || BROWSER_PROFILE.test(name) || IGNORED_PATH.test(path)
+  const isHiddenCache = CACHE_NAME.test(name) && /(^|\/)\./.test(pathInSandbox(path) ?? path)
+  if (isHiddenCache || TOOL_FOLDER_NAMES.has(name) || BROWSER_PROFILE.test(name)) return true
+  return SYSTEM_PATH.test(path) || FRAMEWORK_PATH.test(path)
+}
+
+/** Whether a path is below a folder for uploads or data. Users choose the names there, so no name makes a file disposable. */
+export function isAmongData(path: string): boolean {
+  if (LARAVEL_PATH.test(path)) return false
+
+  for (const folder of enclosingFolders(path)) {
+    if (isNamedUploads(folder) || isNamedData(folder) || MEDIA_NAME.test(nameOf(folder))) return true
+    if (CACHE_NAME.test(nameOf(folder))) return false
+  }
+  return false
+}
+
+/** Whether a path is in a folder for caches or packages. A database there is set aside, but raises no problem. */
+export function isCached(path: string): boolean {
+  const isCache = (folder: string): boolean =>
+    folder !== TEMPORARY_ROOT && (CACHE_NAME.test(nameOf(folder)) || isToolFolder(folder))
+  return enclosingFolders(path).some(isCache)
+}
+
+/** Whether a path is in a folder for temporary files, caches or logs. Such folders may be crowded, and rarely hold data. */
+export function isSearchedLast(path: string): boolean {
+  return isTemporary(path) || isCached(path) || enclosingFolders(path).some((folder) => LOGS_NAME.test(nameOf(folder)))
+}
+
+/** Whether a file is in a folder for caches, logs or sessions, where an app's own records and uploads are not expected. */
+export function isIncidental(path: string): boolean {
+  if (isCached(path)) return true
+
+  const names = enclosingFolders(path).map(nameOf)
+  return names.some((name) => LOGS_NAME.test(name) || name === 'sessions') && !isAmongData(path)
 }
 
 /** Whether a path is a folder for temporary files, or is in one. */
@@ -135,11 +152,11 @@ export function assetsFolderOf(path: string): string | undefined {
  * @param generated the results of {@link assetsFolderOf}
  */
 export function uploadFolderOf(path: string, head: string, generated: ReadonlySet<string>): string | undefined {
-  if (IGNORED_FILE.test(nameOf(path))) return undefined
+  if (IGNORED_FILE.test(nameOf(path)) || isIncidental(path)) return undefined
 
   const folders = enclosingFolders(path)
-  // A picture or document there is usually on its way to a user, or to a bucket.
-  if (isTemporary(path)) return folders.find(isNamedUploads)
+  // A temporary picture or document is usually on its way to a user, or to a bucket. An empty file may be a mount point.
+  if (isTemporary(path) || head === '') return folders.find(isNamedUploads)
 
   const named = folders.find((folder) => isNamedUploads(folder) || MEDIA_NAME.test(nameOf(folder)))
   const assets = folders.find((folder) => generated.has(folder))
@@ -152,8 +169,8 @@ export function uploadFolderOf(path: string, head: string, generated: ReadonlySe
 }
 
 /** If an app seems to keep its records in this plain file, returns its data folder. */
-export function dataFolderOf(path: string, generated: ReadonlySet<string>): string | undefined {
-  if (!RECORDS_FILE.test(path)) return undefined
+export function dataFolderOf(path: string, head: string, generated: ReadonlySet<string>): string | undefined {
+  if (head === '' || !RECORDS_FILE.test(path) || isIncidental(path)) return undefined
 
   const folders = enclosingFolders(path)
   if (folders.some((folder) => generated.has(folder))) return undefined

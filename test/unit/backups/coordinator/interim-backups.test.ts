@@ -111,12 +111,30 @@ test('a volume with a database is copied while its services are stopped, unless 
   assert.deepEqual([stored()[0], repository.wasLive], [3, true])
 })
 
+test('files that could not be searched for a database are not copied while their services run', async (t) => {
+  const { shop, repository, wait, stored } = await start(t)
+  repository.failing = 'survey'
+  await wait(12)
+  assert.deepEqual(stored(), [1])
+
+  await shop.cluster.awaited(shop.leader.serviceBackups.run(NAME, 'ada'))
+  await wait(1)
+  assert.deepEqual([stored(), repository.wasLive], [[2, 1], false])
+})
+
 test('a survey recognises a database by its files, but not SQLite or uploads', async (t) => {
   const root = join(temporaryDirectory(t), 'data')
   mkdirSync(join(root, 'store'), { recursive: true })
   const { live } = createServiceData({ files: systemFiles }, { directoryOf: () => root })
   for (const name of ['shop.db', 'MANIFEST.txt', 'photo.jpg']) writeFileSync(join(root, name), '')
   assert.equal((await live.survey(NAME, 100)).database, undefined)
+
+  writeFileSync(join(root, 'dump.rdb'), 'REDIS0011')
+  writeFileSync(join(root, 'shop.db'), 'SQLite format 3\0')
+  assert.equal((await live.survey(NAME, 100)).database, undefined)
+
+  writeFileSync(join(root, 'zone.db'), `${'\0'.repeat(16)}\xed\xda\x0c\xed`, 'latin1')
+  assert.equal((await live.survey(NAME, 100)).database, 'bbolt')
 
   writeFileSync(join(root, 'store/MANIFEST-000002'), '')
   assert.equal((await live.survey(NAME, 100)).database, 'LevelDB or RocksDB')

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
+import { hash } from 'node:crypto'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
@@ -43,9 +44,22 @@ function layersWith(t: TestContext, written: Tree, shipped: Tree = {}) {
   writeTree(lower, { 'app/main.py': '', ...shipped })
 
   const request = { upper, lowers: [lower], entriesMax: 1_000 }
+  const others = { directory: mkdtempSync(join(root, 'others')) }
   const limits = { directory, bytesMax: 1e9, entriesMax: 1_000, durationMsMax: Infinity }
   const copy = (more: Partial<CopyRequest> = {}) => examine({ ...request, copy: { ...limits, ...more } })
-  return { root, upper, lower, directory, copy, items: () => examine(request).items }
+  const allCopies = (): Tree => ({ ...readTree(directory), ...readTree(others.directory) })
+  return {
+    root,
+    upper,
+    lower,
+    directory,
+    others,
+    copy,
+    allCopies,
+    request,
+    limits,
+    items: () => examine(request).items,
+  }
 }
 
 /** The connection stays open, so the row is only in the journal if that is a WAL, as after a crash. */
@@ -113,6 +127,8 @@ test('a database is known by its content', (t) => {
     Redis: { x: 'REDIS0011' },
     HSQLDB: { 'x.properties': '#HSQL Database Engine 2.7', 'x.script': 'a', 'x.log': 'b' },
     'LevelDB or RocksDB': { 'x/CURRENT': 'MANIFEST-000002\n', 'x/000003.log': 'a' },
+    Lucene: { 'x/segments_2': '?\xd7l\x17', 'x/_0.cfs': 'a' },
+    'MySQL or MariaDB': { 'x/ibdata1': 'a', 'x/shop/orders.ibd': 'b' },
     Badger: { 'x/MANIFEST': 'Bdgr', 'x/1.vlog': 'a' },
     Derby: { 'x/seg0/c10.dat': 'a', 'x/log/log1.dat': 'b' },
   }
@@ -249,4 +265,76 @@ test('a JSON file with the name of a list of records is data, unless tools use t
   const paths = ['orders.json', 'settings.json', 'config.json', 'public/posts.json', '.next/images.json']
   const { items } = layersWith(t, Object.fromEntries(paths.map((path) => [`app/${path}`, '[1]'])))
   assert.deepEqual(items(), [{ kind: 'JSON', path: '/app/orders.json' }])
+})
+
+test('no name makes a file below a data folder disposable, or a database in a folder of the app', (t) => {
+  const appFolder = fc.constantFrom('logs', 'log', 'sessions', 'cache', 'tmp', 'a')
+  const anyFolder = fc.oneof(appFolder, fc.constantFrom('node_modules', '.cache', '.git'))
+  const name = fc.constantFrom('42.json', 'orders.log', 'a.lock', 'a.tmp', 'a.pid', 'a.sqlite', 'a')
+  const dataFolder = fc.constantFrom('data', 'db', 'uploads', 'media', 'storage/app')
+  const amongData = fc.tuple(dataFolder, fc.array(anyFolder, { maxLength: 2 }), fc.constantFrom('', '{}', 'text'))
+  const database = fc.tuple(appFolder, fc.array(appFolder, { maxLength: 2 }), fc.constant(SQLITE))
+
+  const property = fc.property(fc.oneof(amongData, database), name, ([outer, inner, content], file) => {
+    const tree = { [join('app', outer, ...inner, `x${file}`)]: content }
+    const { copy, others, allCopies } = layersWith(t, tree, { 'app/data/models.py': '' })
+    copy({ others })
+    assert.deepEqual(allCopies(), tree)
+  })
+  fc.assert(property, { numRuns: 80 })
+})
+
+test('a database among logs is data, but one in a cache is only set aside', (t) => {
+  const databases = { 'app/logs/audit.sqlite': SQLITE, 'app/cache/pages': SQLITE, 'app/cache/pages-wal': 'a' }
+  const { copy, others, allCopies } = layersWith(t, { ...databases, 'app/cache/page.html': 'a', 'app/orders.log': 'a' })
+
+  assert.deepEqual(
+    copy({ others }).items.map(({ path }) => path),
+    ['/app/logs/audit.sqlite'],
+  )
+  assert.deepEqual(allCopies(), databases)
+})
+
+test("the usual files of a server's image are not data", (t) => {
+  const { items } = layersWith(t, {
+    'etc/nginx/conf.d/default.conf': 'server {}',
+    'var/cache/nginx/proxy_temp/1/a': PNG,
+    'var/log/nginx/access.json': '{}',
+    'run/postgresql/.s.PGSQL.5432.lock': '1',
+    'var/lib/dnf/history.sqlite': SQLITE,
+    'opt/keycloak/data/cache/a.txt': 'a',
+    // An engine leaves an empty file where it has mounted one.
+    'data/settings.yaml': '',
+    'media/key.pem': '',
+  })
+  assert.deepEqual(items(), [])
+})
+
+test('a snapshot of Redis is data only if it has a key', (t) => {
+  const { upper, items } = layersWith(t, {})
+  const save = (...commands: string[]): void => {
+    const script = `redis-server --port 0 --unixsocket s >/dev/null & until redis-cli -s s ping >/dev/null 2>&1; do sleep 0.05; done; redis-cli -s s; wait`
+    execFileSync('sh', ['-c', script], { cwd: upper, input: [...commands, 'shutdown save\n'].join('\n') })
+  }
+
+  save()
+  assert.deepEqual([readdirSync(upper), items()], [['dump.rdb'], []])
+
+  save('set a 1')
+  assert.equal(items()[0]?.kind, 'Redis')
+})
+
+test('a mounted file is set aside if it has changed, and no volume is offered for it', (t) => {
+  const { root, request, limits, others, allCopies } = layersWith(t, { 'srv/store': '', 'srv/store-wal': 'journal' })
+  writeTree(root, { 'copies/0': 'deployed', 'copies/1': 'changed', 'copies/2': SQLITE })
+  const mounted = ['/etc/nginx.conf', '/tmp/app.log', '/srv/store'].map((target, index) => ({
+    target,
+    copy: join(root, `copies/${index}`),
+    digest: hash('sha256', 'deployed'),
+  }))
+
+  assert.deepEqual(examine({ ...request, mounted, copy: { ...limits, others } }).items, [
+    { kind: 'SQLite', path: '/srv/store' },
+  ])
+  assert.deepEqual(allCopies(), { 'tmp/app.log': 'changed', 'srv/store': SQLITE, 'srv/store-wal': 'journal' })
 })

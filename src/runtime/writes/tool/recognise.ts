@@ -114,7 +114,7 @@ export function isSearchedLast(path: string): boolean {
 }
 
 /** Whether a file is in a folder for caches, logs or sessions, where an app's own records and uploads are not expected. */
-export function isIncidental(path: string): boolean {
+function isIncidental(path: string): boolean {
   if (isCached(path)) return true
 
   const names = enclosingFolders(path).map(nameOf)
@@ -122,7 +122,7 @@ export function isIncidental(path: string): boolean {
 }
 
 /** Whether a path is a folder for temporary files, or is in one. */
-export function isTemporary(path: string): boolean {
+function isTemporary(path: string): boolean {
   return path.split('/').some((name) => TEMPORARY_NAMES.includes(name) || name === TEMPORARY_ROOT)
 }
 

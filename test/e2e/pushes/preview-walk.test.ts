@@ -20,7 +20,7 @@ import { eventually, freePort, makeHome, p2p, p2pRunner } from '../support/node-
 /** These affect only the preview itself, how much of a node it uses, or what the client packs or runs. */
 const CONFINED_KEYS =
   `services path command dev image port pull platform count every label spread-by per-node memory cpus env-file config strategy check sticky rate-limit deny
-  batch watch healthy-for deadline release release-timeout once time-zone retries version description exec container files ports web health
+  batch watch healthy-for deadline release release-timeout once time-zone retries version description exec container files ports publish web health
   restart limits scratch data update singleton reload startTimeoutMs stopTimeoutMs stopSignal user volumes start-empty database settings
   bucket quota keep readOnly serve strip-prefix undo tasks test rehearse`.split(/\s+/)
 

@@ -24,6 +24,8 @@ interface FileBackup {
   notes: string[]
   signal: AbortSignal
   untilNoJobRuns: () => Promise<void>
+  /** Called if the files are copied while the services run, because a brief stop is impossible. */
+  onLackOfRoom: () => void
 }
 
 /** Writes a data directory as a tar archive. Unless the backup is live, the services stop, if possible only for what changes during a first pass. */
@@ -34,7 +36,8 @@ export async function copyFiles(needs: CopyFilesNeeds, task: TaskOf<'backup'>, b
   const onNote = (note: string): void => {
     if (notes.length < NOTES_MAX) notes.push(cutReason(note))
   }
-  if (task.is_live) return needs.exclusively(task, () => writeInBlocks(data.live.archive(directory, onNote), write))
+  const copyLive = (): Promise<void> => writeInBlocks(data.live.archive(directory, onNote), write)
+  if (task.is_live) return needs.exclusively(task, copyLive)
 
   const whileStopped = async (work: () => Promise<void>): Promise<void> => {
     const failure = await needs.whileStopped(directory, work)
@@ -42,7 +45,7 @@ export async function copyFiles(needs: CopyFilesNeeds, task: TaskOf<'backup'>, b
   }
   const useOnePass = (error: unknown): undefined => {
     signal.throwIfAborted()
-    log.info('The service stays stopped until all of its files are read', { directory, reason: messageOf(error) })
+    log.info('The backup cannot use a temporary copy of the files', { directory, reason: messageOf(error) })
   }
   const copyStopped = (to: WriteChunk): Promise<void> =>
     whileStopped(() => writeInBlocks(data.archive(directory, onNote, { buffer: Buffer.allocUnsafe(BLOCK_BYTES) }), to))
@@ -62,6 +65,9 @@ export async function copyFiles(needs: CopyFilesNeeds, task: TaskOf<'backup'>, b
     const completed = snapshot && (await whileStopped(() => snapshot.complete()).then(() => snapshot, useOnePass))
     if (completed) return writeInBlocks(completed.archive(onNote), write)
     await snapshot?.[Symbol.asyncDispose]()
-    await inOnePass()
+    if (!task.stops_only_briefly) return inOnePass()
+
+    backup.onLackOfRoom()
+    await copyLive()
   })
 }

@@ -287,6 +287,8 @@ export class NodeBackups {
     const notes = dump?.notes ?? []
     const progress = enter(run, 'storing')
     let endedMs = 0
+    const room: Pick<TaskResult, 'lacked_room'> = {}
+    const onLackOfRoom = (): void => void (room.lacked_room = true)
     const stored = await open.repository.store({ ...task, ...dump, name: directory }, async (store, gone) => {
       const write: WriteChunk = (chunk) => {
         progress.bytes += chunk.length
@@ -295,14 +297,14 @@ export class NodeBackups {
       const untilNoJobRuns = () => this.#untilNoJobRuns(directory, run).finally(() => (run.progress = progress))
       await (dump
         ? dump.produce(write, gone)
-        : copyFiles(this.#needs, task, { write, notes, signal: gone, untilNoJobRuns }))
+        : copyFiles(this.#needs, task, { write, notes, signal: gone, untilNoJobRuns, onLackOfRoom }))
       endedMs = this.#needs.clock.wallMs()
       if (progress.bytes === 0)
         throw new Error('The dump command printed nothing. It must write the data to standard output')
     })
     const backup = stored.server ? { ...stored, ended: isoTime(endedMs) } : stored
     const checked = await this.#checkStored(open, backup, progress.bytes, run)
-    return { ...checked, notes, ...(dump?.hasSetLimit && { has_set_limit: true }) }
+    return { ...checked, ...room, notes, ...(dump?.hasSetLimit && { has_set_limit: true }) }
   }
 
   async #backUpBucket(task: TaskOf<'backup'>, open: OpenRepository, run: Run): Promise<TaskResult> {

@@ -93,6 +93,8 @@ export const BACKUP_TASK = z.discriminatedUnion('action', [
     format: BACKUP_FORMAT,
     dump: z.string().optional(),
     is_live: z.boolean(),
+    /** Makes a live backup instead, if the services would have to stay stopped until the destination has all files. */
+    stops_only_briefly: z.literal(true).optional(),
     restore_point: BACKUP_ID.optional(),
     /** Stores only the objects that have changed since `parent`, if the node can tell which. */
     interim: z.strictObject({ parent: BACKUP_ID.optional() }).optional(),
@@ -188,6 +190,8 @@ const TASK_RESULT = z.object({
     .optional(),
   /** Changes whenever the node's copy of a bucket does. */
   write_mark: z.string().max(64).optional(),
+  /** Set if `stops_only_briefly` has led to a live backup. */
+  lacked_room: z.literal(true).optional(),
   check_ms: z.number().optional(),
   warning: TEXT.optional(),
   notes: z.array(TEXT).max(32).optional(),

@@ -1,6 +1,6 @@
-import { isOnline, type NodeRecord } from '../../base/cluster/member.ts'
+import { isOnline } from '../../base/cluster/member.ts'
 import { messageOf } from '../../base/errors.ts'
-import { isLoopback } from '../../base/net/is-loopback.ts'
+import { onOtherMachines } from '../../base/cluster/other-machines.ts'
 import { MINUTE_MS } from '../../base/time.ts'
 import type { BackupParts } from './backup-parts.ts'
 
@@ -29,7 +29,7 @@ export class AutomaticDefault {
     if (this.#tried?.nodes === nodes && nowMs - this.#tried.atMs < RETRY_MS) return
 
     this.#tried = { nodes, atMs: nowMs }
-    if (new Set(online.map(machineOf)).size > 1)
+    if (onOtherMachines(needs.membership.members(), needs.identity.nodeId).length > 0)
       this.#choosing = this.#choose().finally(() => (this.#choosing = undefined))
   }
 
@@ -52,13 +52,4 @@ export class AutomaticDefault {
       needs.log.info('The cluster has no default destination for backups', { reason: messageOf(error) })
     }
   }
-}
-
-/** Nodes with the same addresses share a machine, so neither protects the other's data. */
-function machineOf({ addresses }: NodeRecord): string {
-  const hosts = addresses.map((address) => address.replace(/:\d+$/, ''))
-  return hosts
-    .filter((host) => !isLoopback(host.replace(/^\[|\]$/g, '')))
-    .sort()
-    .join()
 }

@@ -24,10 +24,10 @@ import { type BackupRecord, type ConfiguredRecord, type LogRecord, withFailedAtt
 import { formatOf } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { hasChains, isContinuous, logRepository } from './log-periods.ts'
-import { databaseFolderOf, databaseFolderText } from './left-out.ts'
+import { databaseFolderOf, databaseFolderText, unstoppedText } from './left-out.ts'
 import { configureBackups, type ConfigureRequest } from './configure-backups.ts'
 import type { BackupMakerNeeds } from './backup-maker-needs.ts'
-import { databaseToStop, interimObstacle, surveyBucket, surveyFiles, wantsInterimBackups } from './interim-policy.ts'
+import { databaseAtRisk, interimObstacle, surveyBucket, surveyFiles, wantsInterimBackups } from './interim-policy.ts'
 import { INTERIM_KEPT, pruneChains, pruneInterimBackups } from './prune-interim-backups.ts'
 import { neededLinks, nextParent } from '../plan/object-chains.ts'
 import { canCopy } from './backup-method.ts'
@@ -62,6 +62,16 @@ interface BackupAttempt extends BackupRun {
   nodeId: NodeId
   /** The node that may delete from the repository. */
   pruner: NodeId
+}
+
+/** What a look at the data just before a backup has found. */
+interface Inspection {
+  /** Set if the directory gets interim backups. */
+  fingerprint?: string | undefined
+  /** Whether its services keep running. */
+  isLive: boolean
+  /** A database among its files, which a live backup may copy inconsistently. */
+  database?: string | undefined
 }
 
 /** The leader's steps in creating repositories, making backups and pruning them. */
@@ -249,8 +259,9 @@ export class BackupMaker {
     if (hasLog) await this.#needs.continuousBackups().prepare(directory, nodeId, operation)
 
     // A file that changes during the backup must cause another one, so the fingerprint is taken first.
-    const { fingerprint, isLive } = await this.#inspect(attempt, operation)
-    const result = await this.#runBackupTask(attempt, { hasLog, isLive }, operation)
+    const inspection = await this.#inspect(attempt, operation)
+    const { fingerprint } = inspection
+    const result = await this.#runBackupTask(attempt, { ...inspection, hasLog }, operation)
     const { backup, unreadable, warning, notes = [] } = result
     if (!backup) return this.#skipEmpty(name, operation)
 
@@ -265,6 +276,7 @@ export class BackupMaker {
     }
 
     await this.#recordBackup(attempt, before, backup, warning)
+    await this.#recordConsistency(name, inspection, result, operation)
     if (fingerprint !== undefined) await records.updateInterim(name, { fingerprint, fingerprintOf: backup.id })
     if (hasLog) {
       await this.#recordChain(name, result)
@@ -282,14 +294,10 @@ export class BackupMaker {
     return storedText(name, backup)
   }
 
-  /**
-   * Looks at the data just before a backup.
-   * @returns its fingerprint if it gets interim backups, and whether its services may keep running
-   */
   async #inspect(
     { directory, settings, format, isInterim }: BackupAttempt,
     operation: BackupWork,
-  ): Promise<{ fingerprint?: string | undefined; isLive: boolean }> {
+  ): Promise<Inspection> {
     const { tasks, records } = this.#needs
     const { name } = directory
     const isLive = settings.live === true
@@ -307,6 +315,10 @@ export class BackupMaker {
     } catch (error) {
       operation.signal.throwIfAborted()
       if (chosenOf(this.#record(name)).live) return { isLive }
+      if (!directory.deployment.stopsForBackups) {
+        operation.status.notes.push(`Warning: it is unknown whether ${name} holds a database. ${messageOf(error)}`)
+        return { isLive }
+      }
       // An interim backup never stops a service.
       if (isInterim) throw error
 
@@ -317,20 +329,34 @@ export class BackupMaker {
     }
 
     const fingerprint = wantsInterim ? survey?.fingerprint : undefined
-    const database = databaseToStop(survey, this.#record(name))
-    if (database === undefined) return { fingerprint, isLive }
+    const database = databaseAtRisk(survey, this.#record(name))
+    if (database === undefined || !directory.deployment.stopsForBackups) return { fingerprint, isLive, database }
 
-    operation.status.notes.push(
-      `${name} holds files of ${database}, so its services stop briefly for a consistent copy`,
-    )
-    if (wantsInterim) await records.updateInterim(name, { obstacle: interimObstacle(survey, this.#record(name)) })
-    return { fingerprint, isLive: false }
+    if (wantsInterim)
+      await records.updateInterim(name, { obstacle: interimObstacle(survey, this.#record(name), directory) })
+    return { fingerprint, isLive: false, database }
+  }
+
+  /** Records whether a backup has copied a running database, and tells the user how the database was copied. */
+  async #recordConsistency(
+    name: string,
+    { database, isLive }: Inspection,
+    { lacked_room: lackedRoom }: TaskResult,
+    { status }: BackupWork,
+  ): Promise<void> {
+    const cause = isLive ? 'not-allowed' : lackedRoom ? 'no-room' : undefined
+    const unstopped: BackupRecord['unstopped'] = database !== undefined && cause ? { database, cause } : undefined
+    if (unstopped ?? this.#record(name).unstopped) await this.#needs.records.update(name, { unstopped })
+
+    if (unstopped) status.notes.push(`Warning: ${Object.values(unstoppedText(name, unstopped)).join('. ')}`)
+    else if (database !== undefined)
+      status.notes.push(`${name} holds files of ${database}, so its services stopped briefly for a consistent copy`)
   }
 
   /** `hasLog` says whether the server must keep its write-ahead log from this backup on */
   #runBackupTask(
     attempt: BackupAttempt,
-    { hasLog, isLive }: { hasLog: boolean; isLive: boolean },
+    { hasLog, isLive, database }: Inspection & { hasLog: boolean },
     operation: BackupWork,
   ): Promise<TaskResult> {
     const { clock, random, tasks } = this.#needs
@@ -345,6 +371,7 @@ export class BackupMaker {
       dump: settings.dump,
       is_live: isLive,
     }
+    if (database !== undefined && !isLive) details.stops_only_briefly = true
     if (tasks.supports(nodeId, 'stagedRestore')) details.restore_point = point
     if (format === 'objects' && attempt.isInterim && tasks.supports(nodeId, 'bucketHistory')) {
       const { backups, inherited = [] } = this.#record(name)

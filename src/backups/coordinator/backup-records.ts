@@ -90,6 +90,8 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   log?: LogRecord | undefined
   /** Set for buckets, and for files that are copied while their services run. Some schedules from before 4.0 lack it. */
   interim?: InterimRecord | undefined
+  /** Set if the last backup has copied the files of a database while that was running, and why its services did not stop. */
+  unstopped?: { database: string; cause: 'not-allowed' | 'no-room' } | undefined
   /** The last times at which a bucket got other data, oldest first. */
   replacedMs?: number[]
 }

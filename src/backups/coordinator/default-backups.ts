@@ -2,6 +2,7 @@ import { type ControlStore, jsonValue, parseJsonValue } from '../../base/store/c
 import { messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline, type Membership } from '../../base/cluster/member.ts'
+import { onOtherMachines } from '../../base/cluster/other-machines.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { abortAfter, type Clock, MINUTE_MS } from '../../base/time.ts'
 import {
@@ -108,6 +109,12 @@ export class DefaultBackups {
     return this.#settings === undefined && this.#origin !== 'cleared'
   }
 
+  /** Whether data could be backed up by default, perhaps once restic is installed. */
+  get isPossible(): boolean {
+    const { membership, leader } = this.#needs
+    return this.#settings !== undefined || (this.isUndecided && onOtherMachines(membership.members(), leader).length > 0)
+  }
+
   get isAutomatic(): boolean {
     return this.#origin === 'automatic'
   }
@@ -167,7 +174,18 @@ export class DefaultBackups {
 
   /** Says how a deploy leaves the backups of its databases and volumes. */
   notes(deploy: PlannedDeploy): string[] {
-    return this.#decide(deploy).map(({ note }) => note)
+    return [...this.#decide(deploy).map(({ note }) => note), ...this.#stopNotes(deploy.deployment)]
+  }
+
+  /** Announces the stops that a deploy allows, where a backup has already found a database. */
+  #stopNotes(deployment: Deployment): string[] {
+    if (!deployment.stopsForBackups) return []
+
+    return directoriesOf(deployment).flatMap((name) => {
+      const { isScheduled, unstopped } = this.#needs.records.all.get(name) ?? {}
+      if (!isScheduled || unstopped?.cause !== 'not-allowed') return []
+      return `${name} holds files of ${unstopped.database}, so from now on ${deployment.service} stops briefly for each backup. To keep it running, at the risk of inconsistent backups, run: p2p backups set ${name} --live`
+    })
   }
 
   /** Call it before the deployment is stored, so that neither a crash nor a failed rollout can leave a new database without a schedule. */

@@ -29,6 +29,7 @@ import { dataKindOf, engineIn, holdsData, refusal } from './data-directories.ts'
 import { type DataDirectory, dataDirectories } from '../../deploy/coordinator/data-directories.ts'
 import type { ContinuousBackups } from './continuous-backups.ts'
 import { isContinuous } from './log-periods.ts'
+import { unstoppedText } from './left-out.ts'
 import { latestOf } from './plan-restore.ts'
 import { periodOf, type Recoverable } from './recoverable.ts'
 import type { ControlStore } from '../../base/store/control-store.ts'
@@ -290,7 +291,10 @@ export class DirectoryFacts {
       const isDefault = chosenOf(record).to === undefined
       const isFromFile = record.isFromFile && !isDefault
       const isFailing = record.failure !== undefined || isLate
-      return { ...data, schedule: { isDefault, isFromFile, isFailing, isContinuous: isContinuous(record) } }
+      const schedule = { isDefault, isFromFile, isFailing, isContinuous: isContinuous(record) }
+      const isSettled = !record.settings?.live || chosenOf(record).live
+      const unstopped = isSettled ? undefined : record.unstopped
+      return { ...data, schedule, inconsistency: unstopped && unstoppedText(name, unstopped) }
     })
   }
 

@@ -120,11 +120,12 @@ export class InterimBackups {
     const { facts, records, tasks, operations } = this.#parts
     const { signal } = this.#stopping
     const work = newBackupWork('backup', '', signal)
-    const survey = await surveyFiles(tasks, facts.directory(name), work).catch(() => void signal.throwIfAborted())
+    const directory = facts.directory(name)
+    const survey = await surveyFiles(tasks, directory, work).catch(() => void signal.throwIfAborted())
 
     const record = facts.configured(name)
     const { interim } = record
-    const obstacle = interimObstacle(survey, record)
+    const obstacle = interimObstacle(survey, record, directory)
     if (obstacle !== interim?.obstacle) await records.updateInterim(name, { obstacle })
 
     const hasChanged = survey !== undefined && survey.entries > 0 && survey.fingerprint !== interim?.fingerprint

@@ -69,14 +69,18 @@ export async function surveyFiles(
 }
 
 /** Returns the database whose files a live backup would copy inconsistently, unless the user has asked for one by name. */
-export function databaseToStop(survey: TaskResult['survey'], record: BackupRecord): string | undefined {
+export function databaseAtRisk(survey: TaskResult['survey'], record: BackupRecord): string | undefined {
   return chosenOf(record).live ? undefined : survey?.database
 }
 
 /** Says why frequent backups would not be cheap, if so. */
-export function interimObstacle(survey: TaskResult['survey'], record: ConfiguredRecord): string | undefined {
+export function interimObstacle(
+  survey: TaskResult['survey'],
+  record: ConfiguredRecord,
+  { deployment }: DataDirectory,
+): string | undefined {
   if (!survey) return 'its node could not list its files, or runs an earlier release'
-  const database = databaseToStop(survey, record)
+  const database = deployment.stopsForBackups && databaseAtRisk(survey, record)
   if (database !== undefined) return `it holds files of ${database}, for which its services stop during each backup`
   if (survey.entries > ENTRIES_MAX) return `it has more than ${ENTRIES_MAX} files`
 

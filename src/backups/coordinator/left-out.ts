@@ -52,6 +52,20 @@ export function liveBackupText(name: string): string {
   return `${name} is copied while its services run, so files that change meanwhile may be inconsistent. That suits uploads and SQLite. The services stop for the backup if it finds another database that it recognises. To stop them for every backup, run: p2p backups set ${name} --no-live`
 }
 
+/** Says that the last backup has copied a running database, and how to get a consistent one. */
+export function unstoppedText(
+  name: string,
+  { database, cause }: NonNullable<BackupRecord['unstopped']>,
+): { text: string; fix: string } {
+  const text = `The last backup of ${name} may be inconsistent, because it copied files of ${database} while they were in use`
+  const command = `p2p backups set ${name} --no-live`
+  const fix =
+    cause === 'no-room'
+      ? `A brief stop needs a temporary copy, and so free disk space of twice the size of ${name}. Free up space on its node, or let its services stop for as long as a backup takes: ${command}`
+      : `Its services stop briefly for each backup once you deploy a new version of them. To allow that now, run: ${command}`
+  return { text, fix }
+}
+
 export function fallbackText(name: string, { kind, reason }: NonNullable<BackupRecord['method']>): string {
   return kind === 'files'
     ? `${name} is stopped for each backup, because its database could not be dumped. ${reason}. Fix that, and run p2p backups set again`

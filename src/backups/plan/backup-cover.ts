@@ -27,6 +27,8 @@ export interface BackedUpData extends DataKind {
   schedule?:
     | { isDefault: boolean; isContinuous: boolean; isFromFile?: boolean | undefined; isFailing?: boolean }
     | undefined
+  /** Set if the last backup has copied the files of a running database. */
+  inconsistency?: { text: string; fix: string } | undefined
   /** Set if a user has ended its schedule. */
   isUnset?: boolean
   /** Set if its node no longer has it. */

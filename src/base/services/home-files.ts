@@ -17,7 +17,11 @@ export const HOME_CACHES: readonly string[] = [
   'go/pkg/mod',
 ].map((path) => `${KEPT_HOME}/${path}`)
 
-/** Says that a program's home could not become part of its data directory, and how to protect it. @param entry the name of a file in it */
+/** Says that a program's home is not part of its data directory, and how to protect it. @param entry the name of a file in it */
 export function homeFilesText(service: string, entry: string, nodeId = 'this node'): string {
-  return `${service} keeps files such as ~/${entry} in its home folder on ${nodeId}, which is neither moved nor backed up. To change that, add "volumes: [${service.slice(0, 58)}-home:~]" to the service in p2p.yaml. If they are disposable, set "data: ephemeral"`
+  return `${service} keeps files such as ~/${entry} in its home folder on ${nodeId}, which is neither moved nor backed up. ${homeFilesFix(service)}`
+}
+
+export function homeFilesFix(service: string): string {
+  return `To change that, deploy a new version of it. If that does not help, add "volumes: [${service.slice(0, 58)}-home:~]" to the service in p2p.yaml. If they are disposable, set "data: ephemeral"`
 }

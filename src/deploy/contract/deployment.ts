@@ -56,6 +56,8 @@ export interface Deployment extends Omit<Internal<typeof schemas.DEPLOYMENT>, 'e
   hasProductionDefaults?: true
   /** The value of `NODE_ENV` for its processes, unless the service sets one. An earlier node ignores this. */
   nodeEnv?: 'production'
+  /** Lets a backup stop the service briefly, if it finds a database among the service's files. */
+  stopsForBackups?: true
   /** Only for a preview: the most instances that it may have, and the memory limit of each. */
   previewLimits?: { instances: number; memoryMb: number }
   /** The limits that its project had when its processes started. No single instance may exceed them. */

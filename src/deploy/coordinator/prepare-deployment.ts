@@ -13,7 +13,7 @@ import { brokenUses, useWarnings } from './use-checks.ts'
 import { abandonedVolumes, checkGroup, droppedVolumeWarnings } from './volume-checks.ts'
 import { checkClusterSecrets } from './cluster-secrets.ts'
 import type { Compatibility, Findings, PreparationInput, RequestedChange } from './preparation.ts'
-import { nodeEnvNotes, unlistedPortNotes } from './production-defaults.ts'
+import { homeNotes, nodeEnvNotes, unlistedPortNotes } from './production-defaults.ts'
 import { requestedDeployment } from './requested-deployment.ts'
 import { collectRefusals } from './deployment-refusals.ts'
 import { withKeptMounts } from '../plan/kept-paths.ts'
@@ -187,7 +187,7 @@ function collectWarnings(
     ...findings.clusterSecrets.warnings,
     ...findings.group.warnings,
     ...findings.sharedData.warnings,
-    ...ownHomeWarnings,
+    ...homeNotes(before?.deployment, deployment, ownHomeWarnings),
     ...plannedLossWarnings(input.reports ?? new Map(), findings.planned),
     ...droppedVolumeWarnings(before, deployment, plans),
     ...findings.featureRemarks.flatMap((remarks) => remarks.warnings ?? []),

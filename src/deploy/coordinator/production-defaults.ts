@@ -33,6 +33,28 @@ export function withNodeEnv(deployment: Deployment, base: Deployment | undefined
   return hasNodeEnv ? { ...deployment, nodeEnv: 'production' } : deployment
 }
 
+/** A backup may stop a service only once a deploy has replaced its processes, because the plan of that deploy announces the stops. */
+export function withBackupStops(deployment: Deployment, base: Deployment | undefined): Deployment {
+  const keepsProcesses = deployment.processGeneration === base?.processGeneration
+  const mayStop = keepsProcesses ? base.stopsForBackups : !deployment.database && !deployment.bucket
+  return mayStop ? { ...deployment, stopsForBackups: true } : deployment
+}
+
+/**
+ * The deploy that sets `nodeEnv` also makes the node keep a home with the service's data.
+ * @param homeWarnings say that the home has files, and is not part of the data now
+ */
+export function homeNotes(
+  base: Deployment | undefined,
+  { service, nodeEnv }: Deployment,
+  homeWarnings: readonly string[],
+): readonly string[] {
+  if (homeWarnings.length === 0 || !base || base.nodeEnv || !nodeEnv) return homeWarnings
+  return [
+    `${service} keeps files in its home folder. From now on, they move with it and are backed up, and it waits for its node instead of starting elsewhere without them. If they are disposable, set "data: ephemeral"`,
+  ]
+}
+
 /** The deploy that sets `nodeEnv` also makes the node close the ports that the service's file does not list. */
 export function unlistedPortNotes(
   base: Deployment | undefined,

@@ -6,7 +6,7 @@ import { deploymentOf, jobProgress, type ServicePlan } from '../plan/index.ts'
 import { isFromSecret } from './check-variables.ts'
 import { startDefaults, withEngineLabel } from './container-checks.ts'
 import { applyChanges, isSameProcess, keptFrom, nextDeployment, withProcessGeneration } from './next-deployment.ts'
-import { withNodeEnv, withProductionDefaults } from './production-defaults.ts'
+import { withBackupStops, withNodeEnv, withProductionDefaults } from './production-defaults.ts'
 import { releaseSettings } from './release-command.ts'
 import { requiredFeatures } from './required-features.ts'
 import { usesDataDirectory } from './shared-data.ts'
@@ -23,7 +23,8 @@ export function requestedDeployment(input: PreparationInput, plan: ServicePlan |
   const request = plan ? input.request : withFormerKeptPaths(input.request, input.directories)
   const base = plan && deploymentOf(plan)
   const own = deploymentFor({ ...input, request }, base)
-  return withNodeEnv(withProjectVariables(input, plan, own), base, input.artifact?.manifest)
+  const withVariables = withNodeEnv(withProjectVariables(input, plan, own), base, input.artifact?.manifest)
+  return withBackupStops(withVariables, base)
 }
 
 /** Combines the request, its bundle and the current deployment, `base`, into the next deployment. */

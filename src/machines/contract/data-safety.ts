@@ -18,6 +18,7 @@ const DATA_RISK = z.object({
     'no-backup',
     'first-backup',
     'backup-failing',
+    'backup-inconsistent',
     'backup-beside-data',
     'backup-in-cluster',
     'test-failed',
@@ -25,6 +26,10 @@ const DATA_RISK = z.object({
     'tasks-on-disk',
   ]),
   text: z.string(),
+  needs_action: describe(
+    z.literal(true).optional(),
+    'Set if the data could have a working backup, and nobody has declined one. The status then shows a warning',
+  ),
   fix: describe(z.string(), 'What to do. If it names a command, that comes last'),
 })
 export type DataRisk = z.infer<typeof DATA_RISK>

@@ -36,7 +36,7 @@ export interface ClusterCheckNeeds {
   state: Pick<DesiredState, 'plan' | 'plans' | 'leases'>
   reconciler: Pick<Reconciler, 'planNodes' | 'holdersOf' | 'hasHeardFromNodes' | 'reports' | 'spares'>
   artifacts: Pick<OrchestratorArtifacts, 'get'>
-  backups: () => Pick<ClusterBackups, 'backedUpData'> & { defaults: Pick<DefaultBackups, 'settings'> }
+  backups: () => Pick<ClusterBackups, 'backedUpData'> & { defaults: Pick<DefaultBackups, 'settings' | 'isPossible'> }
   router: () => Pick<HostRouter, 'list' | 'gateways' | 'zones'> | undefined
   neededForControl: () => readonly NodeId[]
   bucketStatusOf: (service: string) => BucketStatus
@@ -134,6 +134,10 @@ export class ClusterCheck implements NodeCheck {
       return database !== undefined || scopes.hasCallers(project, { needsBundle: true }) ? { project, database } : []
     })
 
+    const withHomes = [...reports.values()].flatMap(({ assignments }) =>
+      assignments.filter(({ homeEntry }) => homeEntry !== undefined),
+    )
+
     return {
       nodes,
       deployments,
@@ -147,6 +151,8 @@ export class ClusterCheck implements NodeCheck {
         .backedUpData()
         .filter(({ services: [user = ''] }) => !isPreview(deployments.get(user) ?? {})),
       defaultDestination: backups.defaults.settings?.to,
+      canBackUp: backups.defaults.isPossible,
+      unkeptHomes: new Set(withHomes.map(({ service }) => service)),
       tasks: (tasks?.held() ?? []).filter(({ project = '' }) => !previews.has(project)),
       knowsTasks: tasks?.knowsHoldings() ?? true,
       growthOf: (service) => settings.growthOf(service, nodes),

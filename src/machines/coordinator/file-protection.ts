@@ -52,7 +52,11 @@ export class FileProtection implements CopyGrowth {
 
   declinesBackups(service: string): boolean {
     const plan = this.#needs.state.plan(service)
-    return plan !== undefined && this.#definitionOf(deploymentOf(plan)).backup === false
+    if (!plan) return false
+
+    const deployment = deploymentOf(plan)
+    const { withoutBackups = [] } = deployment.project === undefined ? {} : this.#needs.records.get(deployment.project)
+    return withoutBackups.includes(service) || this.#definitionOf(deployment).backup === false
   }
 
   /** False also if that is unknown: a project's definitions are stored when its deploy ends, and a Compose file has none. */

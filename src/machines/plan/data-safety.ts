@@ -6,7 +6,9 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'
 import { nodeList } from '../../base/cluster/peer-paths.ts'
 import { DATABASE_COPIES } from '../../base/services/databases.ts'
+import { homeFilesFix } from '../../base/services/home-files.ts'
 import { plural } from '../../base/text/plural.ts'
+import { usesNodeFolders } from '../../deploy/plan/data-problem.ts'
 import type { DataLoss, DataRisk, DataSafety } from '../contract/data-safety.ts'
 import { backupFix, costOfLosing, costOfTotalLoss, type DataFacts, NO_LOSS } from './data-loss.ts'
 import { taskFix, type TaskRiskFacts } from './task-risks.ts'
@@ -24,6 +26,10 @@ export interface SafetyFacts extends DataFacts, TaskRiskFacts {
   growthOf(service: string): { obstacle: string | undefined } | undefined
   /** Whether a service's file says `backup: false`. */
   declinesBackups(service: string): boolean
+  /** Whether the cluster has a default destination, or several machines and nobody has cleared the default. */
+  canBackUp: boolean
+  /** The services with files in a home that is not part of their data directory. */
+  unkeptHomes: ReadonlySet<string>
 }
 
 type Copies = DataSafety['copies'] & { problem?: { text: string; remedy: string } | undefined }
@@ -40,7 +46,7 @@ export function dataSafety(facts: SafetyFacts): DataSafety[] {
   )
 
   // Most services never write to their own data directory.
-  const used = directories.filter(({ kind, hasData }) => kind !== 'files' || hasData)
+  const used = directories.filter(({ name, kind, hasData }) => kind !== 'files' || hasData || facts.unkeptHomes.has(name))
   const stored = used.map((data) => safetyOfDirectory(data, facts))
 
   const projects = new Set([...facts.queues, ...(facts.tasks ?? [])].map(({ project }) => project))
@@ -65,7 +71,8 @@ function safetyOfDirectory(data: BackedUpData, facts: SafetyFacts): DataSafety {
   const { problem, ...copies } = copiesOf(data, facts)
   const growth = facts.growthOf(name)
   const mayGrow = growth !== undefined && growth.obstacle === undefined
-  const risks = [...copyRisks(name, { ...copies, problem }), ...backupRisks(data, copies, facts)]
+  const risks = [...copyRisks(name, { ...copies, problem }), ...homeRisks(data, facts)]
+  if (hasData || kind !== 'files') risks.push(...backupRisks(data, copies, facts))
   if (mayGrow)
     risks.push({
       cause: 'copies-possible',
@@ -82,7 +89,7 @@ function safetyOfDirectory(data: BackedUpData, facts: SafetyFacts): DataSafety {
     kind: kind === 'files' ? 'volume' : kind,
     project: facts.deployments.get(services[0] ?? '')?.project,
     services: [...services],
-    has_data: hasData,
+    has_data: hasData || facts.unkeptHomes.has(name),
     state: risks.length > 0 ? 'at-risk' : isUnknown ? 'unknown' : 'safe',
     copies,
     machine_loss: facts.isInformed ? worstLoss(data, copies, facts) : UNKNOWN_LOSS,
@@ -141,16 +148,34 @@ function copyRisks(name: string, { complete, wanted, problem }: Copies): DataRis
   return [{ cause: 'missing-copies', text, fix: problem?.remedy ?? `See: p2p why ${name}` }]
 }
 
+function homeRisks(data: BackedUpData, facts: SafetyFacts): DataRisk[] {
+  const { name } = data
+  if (!facts.unkeptHomes.has(name)) return []
+
+  const text = `The files in the home folder of ${name} are neither moved nor backed up`
+  return [{ cause: 'no-backup', text, fix: homeFilesFix(name), ...actionFor(data, facts) }]
+}
+
+/** Missing backups are no fault if they are impossible or declined, or if a running deploy may still schedule them. */
+function actionFor({ name, kind, services, isUnset }: BackedUpData, facts: SafetyFacts): Pick<DataRisk, 'needs_action'> {
+  const isDeclined = isUnset || services.every((service) => facts.declinesBackups(service))
+  const isDeploying = services.some((service) => facts.planOf(service)?.rollout.state === 'running')
+  // A container that mounts a folder of its node counts as having data, but that folder belongs to the user.
+  const deployment = facts.deployments.get(name)
+  const hasOnlyFolders = kind === 'files' && deployment !== undefined && usesNodeFolders(deployment)
+  return facts.canBackUp && !isDeclined && !isDeploying && !hasOnlyFolders ? { needs_action: true } : {}
+}
+
 function backupRisks(data: BackedUpData, copies: Copies, facts: SafetyFacts): DataRisk[] {
   const { name, schedule, verification, stores } = data
   // Data with several copies outlives any one node, so each may store its backups.
   const holders: readonly NodeId[] = copies.wanted > 1 ? [] : data.nodes
   if (!schedule) {
-    const isSeparate = holders.length > 1 && data.kind !== 'bucket'
-    const fix = isSeparate
-      ? `It has separate files on ${nodeList(holders)}, but backups need one place. Keep them in a volume or a bucket, or set "data: ephemeral" if they are disposable`
-      : backupFix(data, holders, facts)
-    return [{ cause: 'no-backup', text: `The data of ${name} is not backed up`, fix }]
+    const fix =
+      holders.length > 1 && data.kind === 'database'
+        ? `It has separate data on ${nodeList(holders)}, but the backups of a database need one place. Run it on one node`
+        : backupFix(data, holders, facts)
+    return [{ cause: 'no-backup', text: `The data of ${name} is not backed up`, fix, ...actionFor(data, facts) }]
   }
 
   const risks: DataRisk[] = []
@@ -170,6 +195,7 @@ function backupRisks(data: BackedUpData, copies: Copies, facts: SafetyFacts): Da
       fix: `Make one now: p2p backups run ${name}`,
     })
 
+  if (data.inconsistency) risks.push({ cause: 'backup-inconsistent', needs_action: true, ...data.inconsistency })
   if (verification?.is_good === false)
     risks.push({
       cause: 'test-failed',
@@ -195,11 +221,11 @@ function outsideFix(data: BackedUpData, { defaultDestination: to }: SafetyFacts)
   return 'Choose a destination outside the cluster, and then check again: p2p backups default --to DESTINATION'
 }
 
-/** A user's decision against backups stands, and separate data on several nodes cannot have any. */
+/** A user's decision against backups stands, and a database with separate data on several nodes cannot have any. */
 function wantsDefaultBackups(data: BackedUpData, facts: SafetyFacts): boolean {
   const { kind, schedule, isUnset, isLost, nodes, services } = data
   if (schedule || isUnset || isLost) return false
-  return (kind === 'bucket' || nodes.length <= 1) && !services.every((service) => facts.declinesBackups(service))
+  return (kind !== 'database' || nodes.length <= 1) && !services.every((service) => facts.declinesBackups(service))
 }
 
 /** Tasks in a database are as safe as that is. Those on a disk have one copy, and no backup. */

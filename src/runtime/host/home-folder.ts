@@ -1,16 +1,11 @@
 import { type FSWatcher, watch } from 'node:fs'
 import { lstat, opendir } from 'node:fs/promises'
-import { join } from 'node:path'
+import { join, relative, sep } from 'node:path'
+import { isToolFile, isToolFolder } from '../../base/services/tool-files.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { keepsOwnHome } from '../../service/definition/program-folders.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 
-/** Files and folders that tools recreate when they are missing. */
-const DISPOSABLE =
-  /cache|^(te?mp|logs?|telemetry|.*\.(log|pid|lock)|\..*(_history|hsts?|_tokens)|\.(npm|yarn|node-gyp|pnpm-store|bundle|m2|gradle|java|dotnet|pki|rnd|gunicorn|viminfo)|AppData|configstore)$/i
-/** Tools write these by themselves, to remember an update check or their default settings. They must not tie a service to its node. */
-const TOOL_STATE =
-  /^(\.(yarnrc|nuxtrc|pm2|bun|dbus|fontconfig|keras|ipython|mongodb|dbshell)|(nextjs|prisma|checkpoint)-nodejs|pnpm(-state\.json)?|matplotlib|libreoffice|psysh|nssdb|Crash Reports)$/
 const ENTRIES_MAX = 2_000
 const CHECK_MS = 60_000
 /** A program that has just created a folder is about to fill it. */
@@ -18,22 +13,25 @@ const SETTLE_MS = 500
 
 const WATCHERS_MAX = 16
 
+/** Resolves to whether the home is in the data directory. @param mayMove whether to move it there, if it is not */
+type KeepHome = (mayMove: boolean) => Promise<boolean>
+
 /** Notices when a program keeps more than caches in its home, and then has that home moved into the data directory. */
 export class HomeFolder {
   readonly #clock: Clock
   readonly #path: string
   readonly #onChange: (entry: string | undefined) => void
-  readonly #keep: () => Promise<boolean>
+  readonly #keep: KeepHome
   readonly #watchers: FSWatcher[] = []
   #timer: Timer | undefined
   #isFollowed = false
+  #mayMove = false
   #isClosed = false
   #isSettling = false
   /** The first entry that holds such a file, if the home could not be moved. It is then neither moved with the service nor backed up. */
   keptEntry: string | undefined
 
-  /** @param keep moves the home into the data directory, and resolves to whether it is there */
-  constructor(clock: Clock, path: string, keep: () => Promise<boolean>, onChange: (entry: string | undefined) => void) {
+  constructor(clock: Clock, path: string, keep: KeepHome, onChange: (entry: string | undefined) => void) {
     this.#clock = clock
     this.#path = path
     this.#keep = keep
@@ -41,10 +39,15 @@ export class HomeFolder {
   }
 
   /** Starts or stops checking, depending on whether the service uses this home. Call it after every change, until the home exists. */
-  follow({ manifest, env, generation }: ServiceSpec): void {
+  follow({ manifest, env, generation, nodeEnv }: ServiceSpec): void {
+    // A kept home ends the service's failover, so it waits for the deploy that sets `nodeEnv`, whose plan says so.
+    const isNewlyAllowed = !this.#mayMove && nodeEnv !== undefined
+    this.#mayMove = nodeEnv !== undefined
+
     this.#isFollowed = !this.#isClosed && generation !== undefined && keepsOwnHome(manifest, env)
     // The cluster writes the data directory of such a server, and its home has nothing of value.
     if (manifest.managedDatabase ?? manifest.managedBucket) this.#isFollowed = false
+    if (this.#isFollowed && isNewlyAllowed) return this.#settle()
     if (this.#isFollowed) return void (this.#watchers[0] ?? this.#settle())
     this.keptEntry = undefined
     this.#stop()
@@ -82,7 +85,7 @@ export class HomeFolder {
   async #check(): Promise<void> {
     this.#isSettling = false
     const entry = await this.#find().catch(() => this.keptEntry)
-    const found = entry !== undefined && this.#isFollowed && (await this.#keep()) ? undefined : entry
+    const found = entry !== undefined && this.#isFollowed && (await this.#keep(this.#mayMove)) ? undefined : entry
     if (entry !== found || !this.#isFollowed) this.#unwatch()
     if (!this.#isFollowed) return
     if (!this.#isSettling) this.#checkAfter(CHECK_MS)
@@ -104,8 +107,9 @@ export class HomeFolder {
       if (this.#watchers.length < WATCHERS_MAX) this.#watch(directory)
       for await (const entry of await opendir(directory)) {
         if (--left < 0) return undefined
-        if (DISPOSABLE.test(entry.name) || TOOL_STATE.test(entry.name)) continue
         const path = join(directory, entry.name)
+        const inHome = relative(this.#path, path).replaceAll(sep, '/')
+        if (entry.isDirectory() ? isToolFolder(inHome) : isToolFile(inHome)) continue
         if (entry.isDirectory() ? await firstIn(path) : entry.isFile() && (await lstat(path)).size > 0)
           return entry.name
       }

@@ -20,7 +20,7 @@ import type { Caller, ServiceContract } from '../../service/definition/descripto
 import type { MethodDispatcher } from '../../service/calls/dispatch/method-dispatcher.ts'
 import type { MethodCallers } from '../../service/calls/dispatch/caller-tracker.ts'
 import type { BuildProcess, HostCommand, ServiceHost, ServiceSpec, ServiceState } from '../service-spec.ts'
-import { keepHome } from '../processes/program-home.ts'
+import { hasKeptHome, keepHome } from '../processes/program-home.ts'
 import { systemTools } from '../processes/system-tools.ts'
 import { dataDirectoryOf, homeDirectoryOf } from '../processes/service-directories.ts'
 import { outlivesNode, survivorsOf } from '../shim/run-record.ts'
@@ -502,7 +502,10 @@ export class NodeServiceHost implements ServiceHost {
           new HomeFolder(
             clock,
             homeDirectoryOf(outside.stateDirectory, spec.name),
-            async () => keepHome(outside.stateDirectory, spec.name, (await systemTools()).bwrap !== undefined),
+            async (mayMove) =>
+              mayMove
+                ? keepHome(outside.stateDirectory, spec.name, (await systemTools()).bwrap !== undefined)
+                : hasKeptHome(outside.stateDirectory, spec.name),
             (entry) => {
               if (entry !== undefined)
                 this.#needs.log.child(`Service.${spec.name}`).warning(homeFilesText(spec.name, entry))

@@ -9,6 +9,11 @@ const REMINDERS: Partial<Record<DataRisk['cause'], { cause: Finding['cause']; su
     suffix: 'same-machine',
     detail: 'Losing that machine loses both.',
   },
+  'backup-inconsistent': {
+    cause: 'service-backup',
+    suffix: 'inconsistent',
+    detail: 'The database may not open after a restore.',
+  },
   'copies-possible': { cause: 'copies-possible', suffix: 'copies', detail: 'It is down while its machine is.' },
 }
 
@@ -17,11 +22,13 @@ export function dataSafetyProblems({ name, services, has_data: hasData, risks }:
   const service = services.includes(name) ? name : services[0]
   if (service === undefined || !hasData) return []
 
-  return risks.flatMap(({ cause: risk, text: title, fix: remedy }) => {
+  return risks.flatMap(({ cause: risk, text: title, fix: remedy, needs_action: needsAction }) => {
     const reminder = REMINDERS[risk]
     if (!reminder) return []
 
     const { cause, suffix, detail } = reminder
-    return { id: `service-backup/${name}/${suffix}`, cause, severity: 'info', service, title, detail, remedy }
+    // The leader takes a few seconds to schedule the backups of a service that has written its first file.
+    const urgency = needsAction ? ({ severity: 'warning', isTransient: true } as const) : ({ severity: 'info' } as const)
+    return { id: `service-backup/${name}/${suffix}`, cause, ...urgency, service, title, detail, remedy }
   })
 }

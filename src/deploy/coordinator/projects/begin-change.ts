@@ -186,12 +186,20 @@ async function storeFile(
   await needs.records.update(project, (record) => ({
     ...planned.recordOf(record),
     definitions,
+    withoutBackups: servicesWithoutBackups(record.withoutBackups, services),
     knownServices: ownersOf(needs, request),
     secrets: [...new Set([...record.secrets, ...values.map(({ name }) => name)])],
     hosts: projectHosts(request, hosts),
     ...(!isIdle && { file, source }),
   }))
   await adopt(needs, project, [...services.map(({ service }) => service), ...ownedServices(needs, project)], values, by)
+}
+
+/** A change that says nothing about a service's backups, such as a rollback, keeps the earlier choice. */
+function servicesWithoutBackups(before: readonly string[] = [], services: ProjectRequest['services']): string[] {
+  const decided = services.filter(({ backup }) => backup !== undefined)
+  const kept = before.filter((name) => decided.every(({ service }) => service !== name))
+  return [...kept, ...decided.flatMap(({ service, backup }) => (backup === false ? service : []))]
 }
 
 /** Makes the services that exist the project's, and stores the secrets. Neither restarts anything: a deployment pins the versions of its secrets. */

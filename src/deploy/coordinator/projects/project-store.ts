@@ -49,6 +49,8 @@ export interface ProjectRecord extends Pick<ProjectStatus, 'name' | 'hosts' | 'f
   /** The same for the hosts that strip their prefix. */
   strippingHosts?: readonly string[]
   definitions?: ServiceDefinitions
+  /** The services whose file declines backups. A Compose file has no definitions that could say so. */
+  withoutBackups?: readonly string[]
   variables?: readonly StoredVariable[]
   /** The variables that its previews share. */
   previewVariables?: readonly StoredVariable[]

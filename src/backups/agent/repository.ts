@@ -8,6 +8,7 @@ import type { LogRepository } from '../../databases/engines/engine.ts'
 import {
   BACKUP_ID,
   COPIED_SERVER,
+  SERVICE_BACKUP,
   type BackupFormat,
   type BackupSettings,
   type ServiceBackup,
@@ -183,11 +184,11 @@ export class Repository implements LogRepository {
     const periods = (text: string): string[] =>
       text.split(',').map((part) => `--keep-${KEEP_FLAGS[part.slice(-1)]}=${part.slice(0, -1)}`)
     const policy = typeof keep === 'number' ? [`--keep-last=${keep}`] : ['--keep-within=1d', ...periods(keep)]
-    const args = ['forget', '--dry-run', '--no-lock', '--json', '--quiet', '--group-by=', TAG, ...policy]
-    const [group] = POLICY_RESULT.parse(JSON.parse((await this.#run(args)).trim() || '[]')) ?? []
-    const removed = snapshotsOf(group?.remove ?? [])
+    const args = ['forget', '--dry-run', '--no-lock', '--json', '--quiet', '--group-by=host', TAG, ...policy]
+    const groups = POLICY_RESULT.parse(JSON.parse((await this.#run(args)).trim() || '[]')) ?? []
+    const removed = snapshotsOf(groups.flatMap((group) => group.remove ?? []))
     return {
-      backups: backupsOf([...snapshotsOf(group?.keep ?? []), ...removed]),
+      backups: backupsOf([...snapshotsOf(groups.flatMap((group) => group.keep ?? [])), ...removed]),
       expired: backupsOf(removed).map(({ id }) => id),
     }
   }
@@ -213,17 +214,19 @@ export class Repository implements LogRepository {
   async store(
     backup: { name: string } & Pick<
       ServiceBackup,
-      'time' | 'format' | 'restore_point' | 'server' | 'tables' | 'is_interim' | 'parent' | 'has_times'
+      'time' | 'format' | 'restore_point' | 'node_id' | 'server' | 'tables' | 'is_interim' | 'parent' | 'has_times'
     >,
     produce: Produce,
   ): Promise<ServiceBackup> {
     const { name, format, restore_point: point, server, tables } = backup
     const time = isoTime(Date.parse(`${backup.time.slice(0, 19)}Z`))
-    const { parent, has_times: hasTimes } = backup
-    const tags = { 'restore-point': point, tables, ...server, parent, times: hasTimes && 1 }
+    const { parent, has_times: hasTimes, node_id: nodeId } = backup
+    const tags = { 'restore-point': point, node: nodeId, tables, ...server, parent, times: hasTimes && 1 }
     const file = fileOf(backup)
-    const stored = await this.storeFile({ host: name, file, time, tags }, produce)
-    const details = { ...(server && { server }), ...(tables !== undefined && { tables }) }
+    // The retention policy applies to each host by itself.
+    const host = nodeId === undefined ? name : `${name}@${nodeId}`
+    const stored = await this.storeFile({ host, file, time, tags }, produce)
+    const details = { ...(nodeId !== undefined && { node_id: nodeId }), ...(server && { server }), ...(tables !== undefined && { tables }) }
     return { ...stored, time, format, ...details, ...chainFields(file, parent, hasTimes === true) }
   }
 
@@ -354,6 +357,7 @@ function backupsOf(snapshots: readonly Snapshot[]): ServiceBackup[] {
     const named = (Object.keys(FILE_NAMES) as BackupFormat[]).find((each) => FILE_NAMES[each] === file)
     const format = file === INTERIM.file ? 'objects' : (named ?? 'dump')
     const point = BACKUP_ID.safeParse(tags['restore-point']).data
+    const nodeId = SERVICE_BACKUP.shape.node_id.safeParse(tags['node']).data
     const numbers = { major_version: Number(tags['major_version']), lsn: Number(tags['lsn']) }
     const server = COPIED_SERVER.safeParse({ ...tags, ...numbers }).data
     const tables = z.int().safeParse(Number(tags['tables'])).data
@@ -362,6 +366,7 @@ function backupsOf(snapshots: readonly Snapshot[]): ServiceBackup[] {
       time,
       format,
       ...(point && { restore_point: point }),
+      ...(nodeId !== undefined && { node_id: nodeId }),
       ...(server && { server }),
       ...(tables !== undefined && { tables }),
       ...chainFields(file, BACKUP_ID.safeParse(tags['parent']).data, tags['times'] !== undefined),

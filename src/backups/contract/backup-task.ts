@@ -96,6 +96,7 @@ export const BACKUP_TASK = z.discriminatedUnion('action', [
     /** Makes a live backup instead, if the services would have to stay stopped until the destination has all files. */
     stops_only_briefly: z.literal(true).optional(),
     restore_point: BACKUP_ID.optional(),
+    node_id: SERVICE_BACKUP.shape.node_id,
     /** Stores only the objects that have changed since `parent`, if the node can tell which. */
     interim: z.strictObject({ parent: BACKUP_ID.optional() }).optional(),
     /** Keeps the log after a physical backup. It continues `chain` if the server still has its slot, and otherwise begins `next`. */

@@ -165,6 +165,7 @@ export const SERVICE_BACKUP = z
     time: describe(TIME, 'When the backup began'),
     format: BACKUP_FORMAT,
     restore_point: describe(BACKUP_ID.optional(), 'Shared by the backups of a project that were started together'),
+    node_id: describe(NODE.optional(), 'Set if the service has separate files on several nodes: whose files it holds'),
     ended: describe(TIME.optional(), 'When a physical backup, or that of a bucket, was complete'),
     is_interim: describe(z.literal(true).optional(), "Set for a bucket's backups between the scheduled ones"),
     parent: describe(

@@ -21,7 +21,7 @@ import { engineOfFormat, physicalBackupsOf } from '../../databases/engines/engin
 import type { BackupWork } from './backup-work.ts'
 import { chosenOf } from '../plan/backup-settings.ts'
 import { type BackupRecord, type ConfiguredRecord, type LogRecord, withFailedAttempt } from './backup-records.ts'
-import { formatOf } from './data-directories.ts'
+import { formatOf, hasSeparateData, isSplitDatabase, nodesWithDirectory } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { hasChains, isContinuous, logRepository } from './log-periods.ts'
 import { databaseFolderOf, databaseFolderText, unstoppedText } from './left-out.ts'
@@ -42,6 +42,7 @@ import {
 } from './repositories.ts'
 
 const CHAIN_BYTES = 4
+const POINT_BYTES = 4
 /** A database may come after many uploads. Listing files costs little beside reading them. */
 const SURVEYED_ENTRIES_MAX = 2_000_000
 
@@ -50,6 +51,8 @@ export interface BackupRun {
   /** The restore point that the backup belongs to. */
   point?: string | undefined
   isInterim?: true
+  /** Set if other nodes have separate files, which this run leaves out. */
+  isPart?: boolean
 }
 
 /** What stays the same throughout one attempt at a backup, even if the directory's record changes. */
@@ -166,7 +169,7 @@ export class BackupMaker {
     const attempt = (failedAttempts: number) =>
       isScheduled ? { attemptedMs: clock.wallMs(), attemptedPoint: point, failedAttempts } : {}
     try {
-      const message = await this.#backUp(directory, run, operation)
+      const message = await this.#backUpAll(directory, run, operation)
       await records.update(name, { begunMs: undefined, ...attempt(0) })
       return message
     } catch (error) {
@@ -181,16 +184,40 @@ export class BackupMaker {
     }
   }
 
+  /** Makes one backup for each node that has separate files. Together, they form a restore point. */
+  async #backUpAll(directory: DataDirectory, run: BackupRun, operation: BackupWork): Promise<string> {
+    const { artifacts, random, tasks } = this.#needs
+    const { nodes, writer = '', plan } = directory
+    if (!hasSeparateData(directory) || !plan.data?.length) {
+      const isPart = nodesWithDirectory(directory).length > 1 && tasks.supports(writer, 'separateBackups')
+      return this.#backUp(directory, { ...run, isPart }, operation)
+    }
+    if (isSplitDatabase(directory, artifacts)) throw new Error(separateDataText(directory))
+
+    const partRun = { ...run, isPart: true, point: run.point ?? toHex(random.bytes(POINT_BYTES)) }
+    const messages: string[] = []
+    const failures: string[] = []
+    for (const nodeId of nodes) {
+      try {
+        if (!tasks.supports(nodeId, 'separateBackups')) throw new Error('It is offline, or needs p2p upgrade')
+        messages.push(`On ${nodeId}: ${await this.#backUp({ ...directory, writer: nodeId }, partRun, operation)}`)
+      } catch (error) {
+        operation.signal.throwIfAborted()
+        failures.push(`The files on ${nodeId} were not backed up. ${messageOf(error)}`)
+      }
+    }
+
+    if (failures.length > 0) throw new Error(failures.join('. '))
+    return messages.join('. ')
+  }
+
   /** Checks that there is something to back up, prepares the repository, and makes the backup. */
   async #backUp(directory: DataDirectory, run: BackupRun, operation: BackupWork): Promise<string> {
     const { records, tasks, leader } = this.#needs
     const { name, writer, plan, deployment } = directory
     const nodeId = deployment.bucket ? await this.#needs.bucketReader(directory, operation.signal) : writer
     const { settings, password } = this.#record(name)
-    if (nodeId === undefined) {
-      if (plan.data?.length) throw new Error(separateDataText(directory))
-      return this.#skipEmpty(name, operation)
-    }
+    if (nodeId === undefined) return this.#skipEmpty(name, operation)
 
     const repository = tasks.access(name, settings, password)
     const format = this.#chooseFormat(directory, nodeId)
@@ -371,6 +398,7 @@ export class BackupMaker {
       dump: settings.dump,
       is_live: isLive,
     }
+    if (attempt.isPart) details.node_id = nodeId
     if (database !== undefined && !isLive) details.stops_only_briefly = true
     if (tasks.supports(nodeId, 'stagedRestore')) details.restore_point = point
     if (format === 'objects' && attempt.isInterim && tasks.supports(nodeId, 'bucketHistory')) {
@@ -515,7 +543,7 @@ export class BackupMaker {
 }
 
 export function separateDataText({ name, nodes }: DataDirectory): string {
-  return `${name} has a separate data directory on each of ${nodes.join(', ')}, but backups need one. Run it on one node`
+  return `${name} has a separate data directory on each of ${nodes.join(', ')}, but the backups of a database need one. Run it on one node`
 }
 
 function storedText(name: string, backup: ServiceBackup): string {

@@ -17,7 +17,7 @@ import { backupCommand } from '../plan/backup-advice.ts'
 import { chosenOf } from '../plan/backup-settings.ts'
 import { separateDataText } from './backup-maker.ts'
 import type { Step, StepContext, StepResult } from '../../deploy/coordinator/operations/operation.ts'
-import { engineIn, hasSeparateData, holdsVolumes, noBackups, refusal } from './data-directories.ts'
+import { engineIn, holdsVolumes, isSplitDatabase, noBackups, refusal } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { type BackupRecord, mayBeForeign } from './backup-records.ts'
 import type { ConfigureRequest } from './configure-backups.ts'
@@ -68,7 +68,7 @@ export function backupRequests(parts: BackupParts, open: (name: string) => void)
     }
 
     requireValid(settings)
-    if (directory.hasData && hasSeparateData(directory)) throw refusal(name, separateDataText(directory))
+    if (directory.hasData && isSplitDatabase(directory, needs.artifacts)) throw refusal(name, separateDataText(directory))
 
     const isDefault = Object.keys(request.chosen).length === 0
     const change = { ...request, settings, isDefault, ...(isDefault && { is_from_file: false }) }

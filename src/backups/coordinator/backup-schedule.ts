@@ -3,8 +3,9 @@ import type { Timer } from '../../base/time.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { AutomaticDefault } from './automatic-default.ts'
 import { SCHEDULE } from './backup-operations.ts'
-import { scheduleOf } from './backup-records.ts'
+import { awaitsRestore, scheduleOf } from './backup-records.ts'
 import { BackupRelocations } from './backup-relocations.ts'
+import { hasSeparateData } from './data-directories.ts'
 import { InterimBackups } from './interim-backups.ts'
 import { followOwnDirectories } from './own-directories.ts'
 import { scheduledPointId } from './restore-points.ts'
@@ -50,6 +51,7 @@ export function backupSchedule(parts: BackupParts) {
         automaticDefault.check()
         startDue()
         if (needs.recovery.pendingSinceMs !== undefined) return
+        startForNewNodes()
         interim.startDue()
         following ??= follow().finally(() => (following = undefined))
         Promise.all([relocations.check(), lost.observe(() => facts.directories())]).catch((error: unknown) =>
@@ -105,6 +107,19 @@ export function backupSchedule(parts: BackupParts) {
     return isFromFile && !hasData && !location && settings.dump === undefined
   }
 
+  /** The separate files on a further node should not wait for the night. The schedule repeats a backup that has failed. */
+  function startForNewNodes(): void {
+    for (const directory of facts.directories().values()) {
+      const { name, nodes, hasData, plan } = directory
+      const record = hasData && hasSeparateData(directory) ? records.all.get(name) : undefined
+      if (!record?.isScheduled || record.isPending || record.failure || !record.backups[0] || awaitsRestore(record)) continue
+      if (nodes.every((nodeId) => record.backups.some((backup) => backup.node_id === nodeId))) continue
+
+      const isBusy = plan.hold ?? plan.move ?? (operations.running(name) > 0 || facts.isRestoring(name) || isFullyBusy())
+      if (!isBusy && !facts.isUnavailable(directory)) operations.startUnattended(name, { type: 'backup' }, 'a new node')
+    }
+  }
+
   function isFullyBusy(): boolean {
     return [...records.all.keys()].filter((each) => operations.running(each) > 0).length >= BUSY_MAX
   }
@@ -127,7 +142,7 @@ export function backupSchedule(parts: BackupParts) {
       if (!directory || facts.isRestoring(name) || lost.isLost(directory) || awaitsFiles(directory)) continue
       const { project = directory.deployment.service } = directory.deployment
       const point = isRetry ? all.get(name)?.attemptedPoint : scheduledPointId(project, backupMs)
-      const hasNode = directory.writer !== undefined || directory.plan.bucketLayout !== undefined
+      const hasNode = directory.nodes.length > 0 || directory.plan.bucketLayout !== undefined
       const mayVerify = verifyMs <= nowMs && hasNode && !facts.isUnavailable(directory)
       const isReadable = !stores.isUnavailable(facts.configured(name))
       if (mayVerify && isReadable && facts.recoverable(name, directory).latest)

@@ -33,9 +33,10 @@ export function createRestores(backups: ClusterBackups, replacements: DataReplac
     if (limit) for (const part of parts) requireOwn(part, facts, limit)
     for (const part of parts) backups.requireRestorable(part)
     const replaced = parts.map(
-      ({ name: source, backup: { id, time, format }, target, nodeId, replay }): Replacement => ({
+      ({ name: source, backup: { id, time, format }, target, nodeId, from, replay }): Replacement => ({
         directory: target.name,
         nodeId,
+        from,
         backup: {
           name: source,
           id,

@@ -149,3 +149,14 @@ export function soleHolders({ nodes, plan }: DataDirectory): DataDirectory['node
 export function hasSeparateData({ nodes, plan }: DataDirectory): boolean {
   return nodes.length > 1 && !plan.bucketLayout
 }
+
+/** A database's log, roles and restores assume one server, so only other data can be backed up node by node. */
+export function isSplitDatabase(directory: DataDirectory, artifacts: Pick<OrchestratorArtifacts, 'get'>): boolean {
+  return hasSeparateData(directory) && engineIn(directory, artifacts) !== undefined
+}
+
+/** Lists the nodes that have a directory of this name in use, even if it is still empty. Volumes are on one node only. */
+export function nodesWithDirectory({ nodes, plan, deployment }: DataDirectory): DataDirectory['nodes'] {
+  if (deployment.volumes ?? deployment.database ?? deployment.bucket) return nodes
+  return [...new Set([...nodes, ...plan.nodes.map(({ nodeId }) => nodeId)])]
+}

@@ -223,5 +223,7 @@ export class DataReplacements {
 /** Returns the node whose data an undo would use. */
 function previousNode(plan: ServicePlan, to: NodeId): NodeId | undefined {
   if (plan.bucketLayout) return usesDataOn(plan, to) ? to : plan.bucketLayout.kept
+  const isSeparate = plan.nodes.length > 1 || (plan.data?.length ?? 0) > 1
+  if (isSeparate && usesDataOn(plan, to)) return to
   return plan.data?.[0]?.nodeId ?? plan.nodes[0]?.nodeId
 }

@@ -22,7 +22,7 @@ import { newBackupWork, type BackupWork } from './backup-work.ts'
 import { type BackupRecord, type BackupRecords, isOfDeletedProject } from './backup-records.ts'
 import type { BackupStores } from './backup-stores.ts'
 import type { BackupTasks } from './backup-tasks.ts'
-import { dataKindOf, engineIn, hasSeparateData, holdsVolumes, isEphemeral, refusal } from './data-directories.ts'
+import { dataKindOf, engineIn, holdsVolumes, isEphemeral, isSplitDatabase, refusal } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { interimText, intervalText } from './interim-policy.ts'
 import { databaseFolderOf, liveBackupText } from './left-out.ts'
@@ -200,7 +200,7 @@ export class DefaultBackups {
     const stored = records.all.get(name)
     const record = isOfDeletedProject(stored) ? undefined : stored
     if (!this.#settings || !mayGetDefault(record) || !this.covers(directory)) return undefined
-    if (isLost || hasSeparateData(directory) || databaseFolderOf(artifacts.get(deployment.artifact)) !== undefined)
+    if (isLost || isSplitDatabase(directory, artifacts) || databaseFolderOf(artifacts.get(deployment.artifact)) !== undefined)
       return undefined
 
     // Data that has had backups continues its repository.
@@ -322,7 +322,7 @@ export class DefaultBackups {
 
     if (database && databaseFolderOf(this.#needs.artifacts.get(artifact)) !== undefined)
       return withoutBackups(directory, 'Its files are in a folder of the node: move them into a volume')
-    if (nodes.length > 1 && !isBucket)
+    if (nodes.length > 1 && database)
       return withoutBackups(directory, 'It has separate data on several nodes: run it on one')
 
     // Only a project's file knows whether existing data declines backups, so its plan decides.

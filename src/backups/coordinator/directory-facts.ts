@@ -25,7 +25,7 @@ import type { BackupToRead } from './backup-restores.ts'
 import type { BackupStores } from './backup-stores.ts'
 import type { LostData } from './lost-data.ts'
 import type { BackupTasks, BackupTasksNeeds } from './backup-tasks.ts'
-import { dataKindOf, engineIn, holdsData, refusal } from './data-directories.ts'
+import { dataKindOf, engineIn, hasSeparateData, holdsData, refusal } from './data-directories.ts'
 import { type DataDirectory, dataDirectories } from '../../deploy/coordinator/data-directories.ts'
 import type { ContinuousBackups } from './continuous-backups.ts'
 import { isContinuous } from './log-periods.ts'
@@ -151,7 +151,8 @@ export class DirectoryFacts {
   restoreNode(directory: DataDirectory): string {
     const { name, plan } = directory
     const { service } = plan
-    const from = this.#onlineCopies(directory)[0] ?? directory.nodes[0] ?? ''
+    const lost = plan.data?.find(({ nodeId, isLost }) => isLost ?? !this.isOnline(nodeId))?.nodeId
+    const from = this.#onlineCopies(directory)[0] ?? (hasSeparateData(directory) ? lost : undefined) ?? directory.nodes[0] ?? ''
     if (this.isOnline(from)) return from
 
     const alone = plan.bucketLayout && withSingleCopy(plan, from)

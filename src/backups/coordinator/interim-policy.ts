@@ -9,6 +9,7 @@ import { chosenOf } from '../plan/backup-settings.ts'
 import type { BackupRecord, ConfiguredRecord } from './backup-records.ts'
 import type { BackupTasks } from './backup-tasks.ts'
 import type { BackupWork } from './backup-work.ts'
+import { hasSeparateData } from './data-directories.ts'
 
 const ENTRIES_MAX = 20_000
 /** Each backup reads all files and then the repository, which a provider of object storage may charge for. */
@@ -77,10 +78,11 @@ export function databaseAtRisk(survey: TaskResult['survey'], record: BackupRecor
 export function interimObstacle(
   survey: TaskResult['survey'],
   record: ConfiguredRecord,
-  { deployment }: DataDirectory,
+  directory: DataDirectory,
 ): string | undefined {
+  if (hasSeparateData(directory)) return 'it has separate files on several nodes'
   if (!survey) return 'its node could not list its files, or runs an earlier release'
-  const database = deployment.stopsForBackups && databaseAtRisk(survey, record)
+  const database = directory.deployment.stopsForBackups && databaseAtRisk(survey, record)
   if (database !== undefined) return `it holds files of ${database}, for which its services stop during each backup`
   if (survey.entries > ENTRIES_MAX) return `it has more than ${ENTRIES_MAX} files`
 

@@ -35,11 +35,13 @@ export function planRepair({ plans, directories, reports }: RepairFacts, request
         if (!own[0] || own.some((plan) => hasItsData(plan, nodeId, reports))) return []
         const lacking = own.find((each) => isKnownToLack(each, nodeId, reports))
         const plan = lacking ?? own[0]
-        const { state, to = '', latest } = directory.cover ?? {}
+        const { state, to = '', latest, node_id: store = nodeId } = directory.cover ?? {}
+        // Another node with separate files may store the backups.
+        const hasSurvived = state === 'elsewhere' || (state === 'same-machine' && !request.nodes.includes(store))
         const isFolder = to.startsWith('/')
         // A disk of the lost machine may have been attached to the new one.
         const isMounted = isFolder && request.mounted?.includes(directory.name) === true
-        const backup = latest !== undefined && (state === 'elsewhere' || isMounted) ? { to, latest } : undefined
+        const backup = latest !== undefined && (hasSurvived || isMounted) ? { to, latest } : undefined
         const source = bestSource(plan, {
           reports,
           isGivenUp: (id) => request.nodes.includes(id),

@@ -1,16 +1,17 @@
 import { DeployError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
+import { nodeList } from '../../base/cluster/peer-paths.ts'
 import { spanText } from '../../base/text/relative-time.ts'
 import { periodsText } from '../contract/backup-progress.ts'
 import type { RestorePlan, RestoreRequest } from '../contract/restores.ts'
 import { type BackupFormat, type ServiceBackup, unloggedNotes } from '../contract/service-backups.ts'
 import { engineOfFormat } from '../../databases/engines/engines.ts'
 import { chainOf } from '../plan/object-chains.ts'
-import { separateDataText } from './backup-maker.ts'
 import { hasSeparateData, noBackups, refusal } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { isAfter } from './log-periods.ts'
 import { type BucketTimeline, lackNotes, planRewind } from './plan-rewind.ts'
+import { planSeparateRestore } from './plan-separate-restore.ts'
 import { baseFor, periodOf, type Recoverable } from './recoverable.ts'
 import { type BackupsByName, chooseBackups } from './restore-points.ts'
 
@@ -49,6 +50,8 @@ export interface RestorePart {
   backup: ServiceBackup
   target: DataDirectory
   nodeId: NodeId
+  /** The node to leave, if the services have separate files on several. */
+  from?: NodeId | undefined
   /** Set if the log is replayed after the backup, or a bucket returns to a time. */
   replay?: { until: string; changed?: string | undefined } | undefined
 }
@@ -108,25 +111,30 @@ export function planRestore(
     warnings.push(text)
   }
   const parts: RestorePart[] = []
-  const add = (source: string, preferred: ServiceBackup, target: DataDirectory, nodeId: NodeId): void => {
+  const confirmedBackup = (source: string, preferred: ServiceBackup): ServiceBackup => {
     const confirmed = request.backups?.[source] ?? preferred.id
     const backup = facts.backups.get(source)?.find((each) => each.id === confirmed)
     if (!backup) throw unknownBackup(source, confirmed)
+    return backup
+  }
+  const add = (source: string, backup: ServiceBackup, target: DataDirectory, nodeId: NodeId, from?: NodeId): void => {
     requireSameAccounts(facts, source, backup, target)
     const choice = facts.recoverable(source, target, isFlushed)
     if (choice.unusable.has(backup.id)) throw unusableBackup(source, choice, backup.id)
     const period = periodOf(choice, backup)
     const rewind = rewinds.get(source)
     const until = id === undefined && (period || rewind) ? (at ?? period?.to) : chosen.get(source)?.until
-    const part = { name: source, backup, target, nodeId, replay: until === undefined ? until : { until } }
+    const part = { name: source, backup, target, nodeId, replay: until === undefined ? until : { until }, ...(from !== undefined && { from }) }
     const age = ageText(facts, [part])
     const log = until === undefined ? '' : ` and its log up to ${until}`
-    const what = rewind ? `its objects as of ${until}` : `backup ${backup.id}${log}`
+    const owner = backup.node_id === undefined || backup.node_id === nodeId ? '' : ` from ${backup.node_id}`
+    const what = rewind ? `its objects as of ${until}` : `backup ${backup.id}${owner}${log}`
+    const place = backup.node_id !== undefined || hasSeparateData(target) ? ` on ${nodeId}` : ''
     parts.push(part)
     consequences.push(
       source === target.name
-        ? `${source} goes back to ${what}, and loses the changes of the last ${age}`
-        : `All data of ${target.name} is replaced with ${rewind ? 'the objects' : what} of ${source}, which ${rewind ? 'are' : 'is'} ${age} old`,
+        ? `${source}${place} goes back to ${what}, and loses the changes of the last ${age}`
+        : `All data of ${target.name}${place} is replaced with ${rewind ? 'the objects' : what} of ${source}, which ${rewind ? 'are' : 'is'} ${age} old`,
       ...facts.differences(target, backup.format, source !== target.name),
     )
     if (facts.isOfDeletedProject(source, backup.id))
@@ -135,15 +143,23 @@ export function planRestore(
     const chain = chainOf(facts.backups.get(source) ?? [], backup) ?? []
     for (const text of rewind?.warnings ?? lackNotes(source, chain)) warn(text)
   }
-  for (const [source, { backup, isGuess }] of [...chosen].sort(([a], [b]) => a.localeCompare(b))) {
+  for (const [source, { backup: preferred, isGuess }] of [...chosen].sort(([a], [b]) => a.localeCompare(b))) {
     const target = targetOf(source)
-    if (hasSeparateData(target)) throw refusal(target.name, separateDataText(target))
+    const backup = confirmedBackup(source, preferred)
     if (isGuess)
       warn(
         at === undefined
           ? `Warning: ${source} was not backed up together with ${id}, so it gets its nearest backup`
           : `Warning: ${source} has no continuous backup, so it gets its backup of ${backup.time}`,
       )
+    if (backup.node_id !== undefined || hasSeparateData(target)) {
+      const backups = available.get(source) ?? []
+      const { restores, untouched } = planSeparateRestore({ ...facts, request, backups, chosen: backup, target })
+      for (const each of restores) add(source, each.backup, target, each.nodeId, each.from)
+      if (untouched.length > 0) warn(`The files of ${target.name} on ${nodeList(untouched)} stay as they are`)
+      continue
+    }
+
     const nodeId = nodeFor(facts, target, node)
     add(source, backup, target, nodeId)
     if (target.deployment.bucket?.copies)
@@ -165,7 +181,7 @@ export function planRestore(
       const newest = facts.backups.has(other.name) && latestOf(other.name, facts.recoverable(other.name, other))
       mentioned.add(other.name)
       warn(`${other.name} must be on the same node${newest ? '' : ', and has no backup, so it starts empty'}`)
-      if (newest) add(other.name, newest, other, nodeId)
+      if (newest) add(other.name, confirmedBackup(other.name, newest), other, nodeId)
     }
   }
   const skipped = names.filter(
@@ -178,7 +194,7 @@ export function planRestore(
     unavailable.flatMap(({ target }) => target.nodes.filter((each) => !facts.isOnline(each))),
   ))
     warn(switchOffText(nodeId))
-  const replaced = parts.map(({ target }) => target.name).join(', ')
+  const replaced = [...new Set(parts.map(({ target }) => target.name))].join(', ')
   const age = ageText(facts, parts)
   const summary = parts.every((part) => part.name === part.target.name)
     ? `The changes of the last ${age} are lost in ${replaced}`

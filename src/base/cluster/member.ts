@@ -81,6 +81,7 @@ export const NODE_FEATURES = {
   release: 'release commands',
   scopes: 'confining a project, keys as names of services, and the key "tasks"',
   secretVariables: 'rolling back to a version from before a variable became a secret',
+  separateBackups: 'backups of a service with separate files on several nodes',
   servedVolumes: 'serving files from a volume',
   sharedCaches: 'a build cache that several projects use',
   singleton: 'singletons',

@@ -38,11 +38,13 @@ export function costOfLosing(nodeId: NodeId, data: BackedUpData, facts: DataFact
     const isUnconfirmed = copies.some((copy) => copy.nodeId === nodeId && copy.state === 'serving' && copy.problem)
     return isUnconfirmed ? { extent: 'recent', text: 'the last commits' } : NO_LOSS
   }
-  if (nodes.length > 1 && !bucketLayout) return { extent: 'part', text: "this node's part" }
 
+  // Separate files are backed up node by node, and any other node may store this one's.
+  const isSeparate = nodes.length > 1 && !bucketLayout
   const others = facts.nodes.filter((node) => node.nodeId !== nodeId)
-  const { state, latest } = backupCover(data, others)
-  return state === 'elsewhere' && latest !== undefined ? lossSince(latest, facts) : WHOLE_LOSS
+  const { state, latest } = backupCover(isSeparate ? { ...data, nodes: [nodeId] } : data, others)
+  if (state === 'elsewhere' && latest !== undefined) return lossSince(latest, facts)
+  return isSeparate ? { extent: 'part', text: "this node's part" } : WHOLE_LOSS
 }
 
 export function costOfTotalLoss(data: BackedUpData, facts: DataFacts): DataLoss {

@@ -72,7 +72,7 @@ export async function benchNodeCheck(options: { nodes: number; projects: number;
       reports: () => new Map(),
     },
     artifacts: { get: () => ({}) as ArtifactFacts },
-    backups: () => ({ backedUpData: () => data, defaults: { settings: undefined } }),
+    backups: () => ({ backedUpData: () => data, defaults: { settings: undefined, isPossible: false } }),
     router: () => ({ list: () => [], gateways: () => ['n0', 'n1'] }),
     neededForControl: () => [],
     bucketStatusOf: () => ({ copies: [] }),

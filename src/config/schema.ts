@@ -404,7 +404,7 @@ export const CONFIG_SCHEMA = z.strictObject({
   backup: key(BACKUP_SCHEMA, {
     expects:
       'a map of `every` (a duration from 1m to 14d), `to` (a directory, node:NAME or s3://BUCKET/FOLDER?endpoint=https://…&region=…&addressing=virtual, or a list of at most 8), `keep` (a whole number from 2 to 10000; default 120), and for S3 at most one of `credentials_file` (a path) and `credentials_secret` (the name of a secret)',
-    fallback: 'none: nothing is backed up',
+    fallback: 'a node on another machine gets a backup every 6 hours, if there is only one coordinator',
     description:
       "Schedule, destinations and retention for backups of the coordinator's vault. Each backup is verified with a test restore. S3 credentials come from a file in the format of ~/.aws/credentials, from a secret in that format, or from the AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY environment variables. See coordinator-backups.md.",
   }),

@@ -226,7 +226,11 @@ export class Repository implements LogRepository {
     // The retention policy applies to each host by itself.
     const host = nodeId === undefined ? name : `${name}@${nodeId}`
     const stored = await this.storeFile({ host, file, time, tags }, produce)
-    const details = { ...(nodeId !== undefined && { node_id: nodeId }), ...(server && { server }), ...(tables !== undefined && { tables }) }
+    const details = {
+      ...(nodeId !== undefined && { node_id: nodeId }),
+      ...(server && { server }),
+      ...(tables !== undefined && { tables }),
+    }
     return { ...stored, time, format, ...details, ...chainFields(file, parent, hasTimes === true) }
   }
 

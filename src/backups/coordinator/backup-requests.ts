@@ -68,7 +68,8 @@ export function backupRequests(parts: BackupParts, open: (name: string) => void)
     }
 
     requireValid(settings)
-    if (directory.hasData && isSplitDatabase(directory, needs.artifacts)) throw refusal(name, separateDataText(directory))
+    if (directory.hasData && isSplitDatabase(directory, needs.artifacts))
+      throw refusal(name, separateDataText(directory))
 
     const isDefault = Object.keys(request.chosen).length === 0
     const change = { ...request, settings, isDefault, ...(isDefault && { is_from_file: false }) }

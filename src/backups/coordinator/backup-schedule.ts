@@ -112,10 +112,12 @@ export function backupSchedule(parts: BackupParts) {
     for (const directory of facts.directories().values()) {
       const { name, nodes, hasData, plan } = directory
       const record = hasData && hasSeparateData(directory) ? records.all.get(name) : undefined
-      if (!record?.isScheduled || record.isPending || record.failure || !record.backups[0] || awaitsRestore(record)) continue
+      if (!record?.isScheduled || record.isPending || record.failure || !record.backups[0] || awaitsRestore(record))
+        continue
       if (nodes.every((nodeId) => record.backups.some((backup) => backup.node_id === nodeId))) continue
 
-      const isBusy = plan.hold ?? plan.move ?? (operations.running(name) > 0 || facts.isRestoring(name) || isFullyBusy())
+      const isBusy =
+        plan.hold ?? plan.move ?? (operations.running(name) > 0 || facts.isRestoring(name) || isFullyBusy())
       if (!isBusy && !facts.isUnavailable(directory)) operations.startUnattended(name, { type: 'backup' }, 'a new node')
     }
   }

@@ -202,7 +202,10 @@ async function swap(needs: DataStepNeeds, step: Step<'swap'>, context: StepConte
   const { backups, copies } = needs
   const { directory, nodeId, backup } = step
   let copy =
-    step.copy ?? stepsOf(context.operation(), 'stage', 'convert').findLast((each) => each.directory === directory && each.nodeId === nodeId)?.copy
+    step.copy ??
+    stepsOf(context.operation(), 'stage', 'convert').findLast(
+      (each) => each.directory === directory && each.nodeId === nodeId,
+    )?.copy
   const notes: string[] = []
   if (copy === undefined && backup) {
     const staged = await backups.stage({ directory, nodeId, backup }, true, context)

@@ -112,7 +112,9 @@ export class DefaultBackups {
   /** Whether data could be backed up by default, perhaps once restic is installed. */
   get isPossible(): boolean {
     const { membership, leader } = this.#needs
-    return this.#settings !== undefined || (this.isUndecided && onOtherMachines(membership.members(), leader).length > 0)
+    return (
+      this.#settings !== undefined || (this.isUndecided && onOtherMachines(membership.members(), leader).length > 0)
+    )
   }
 
   get isAutomatic(): boolean {
@@ -174,7 +176,23 @@ export class DefaultBackups {
 
   /** Says how a deploy leaves the backups of its databases and volumes. */
   notes(deploy: PlannedDeploy): string[] {
-    return [...this.#decide(deploy).map(({ note }) => note), ...this.#stopNotes(deploy.deployment)]
+    const { deployment } = deploy
+    return [
+      ...this.#decide(deploy).map(({ note }) => note),
+      ...this.#stopNotes(deployment),
+      ...this.#failureNotes(deployment),
+    ]
+  }
+
+  /** A schedule protects nothing new while its backups fail, for example because the destination is full. */
+  #failureNotes(deployment: Deployment): string[] {
+    return directoriesOf(deployment).flatMap((name) => {
+      const { isScheduled, failure, backups = [] } = this.#needs.records.all.get(name) ?? {}
+      if (!isScheduled || !failure) return []
+
+      const effect = backups[0] ? `its changes since ${backups[0].time} may have no backup` : 'it has no backup'
+      return `The last backup of ${name} failed, so ${effect}. ${failure.reason}`
+    })
   }
 
   /** Announces the stops that a deploy allows, where a backup has already found a database. */
@@ -200,7 +218,11 @@ export class DefaultBackups {
     const stored = records.all.get(name)
     const record = isOfDeletedProject(stored) ? undefined : stored
     if (!this.#settings || !mayGetDefault(record) || !this.covers(directory)) return undefined
-    if (isLost || isSplitDatabase(directory, artifacts) || databaseFolderOf(artifacts.get(deployment.artifact)) !== undefined)
+    if (
+      isLost ||
+      isSplitDatabase(directory, artifacts) ||
+      databaseFolderOf(artifacts.get(deployment.artifact)) !== undefined
+    )
       return undefined
 
     // Data that has had backups continues its repository.

@@ -152,7 +152,8 @@ export class DirectoryFacts {
     const { name, plan } = directory
     const { service } = plan
     const lost = plan.data?.find(({ nodeId, isLost }) => isLost ?? !this.isOnline(nodeId))?.nodeId
-    const from = this.#onlineCopies(directory)[0] ?? (hasSeparateData(directory) ? lost : undefined) ?? directory.nodes[0] ?? ''
+    const from =
+      this.#onlineCopies(directory)[0] ?? (hasSeparateData(directory) ? lost : undefined) ?? directory.nodes[0] ?? ''
     if (this.isOnline(from)) return from
 
     const alone = plan.bucketLayout && withSingleCopy(plan, from)

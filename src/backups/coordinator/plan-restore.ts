@@ -124,7 +124,14 @@ export function planRestore(
     const period = periodOf(choice, backup)
     const rewind = rewinds.get(source)
     const until = id === undefined && (period || rewind) ? (at ?? period?.to) : chosen.get(source)?.until
-    const part = { name: source, backup, target, nodeId, replay: until === undefined ? until : { until }, ...(from !== undefined && { from }) }
+    const part = {
+      name: source,
+      backup,
+      target,
+      nodeId,
+      replay: until === undefined ? until : { until },
+      ...(from !== undefined && { from }),
+    }
     const age = ageText(facts, [part])
     const log = until === undefined ? '' : ` and its log up to ${until}`
     const owner = backup.node_id === undefined || backup.node_id === nodeId ? '' : ` from ${backup.node_id}`

@@ -9,6 +9,8 @@ import { bucketManifest } from './bucket-manifest.ts'
 
 interface BucketFormNeeds extends ServerFormNeeds {
   limitChecks: Pick<LimitChecks, 'wouldFit'>
+  /** Returns the size of a service's last full backup. */
+  dataBytesOf: (service: string) => number | undefined
 }
 
 /** Chooses a bucket's form and copies by the same rules as a database's. */
@@ -32,7 +34,12 @@ export function chooseBucketForm(
   if (copies) return withCopies(BUCKET_COPIES)
 
   const fitsLimits = limitChecks.wouldFit(project, autoCopies.services)
-  const cluster = { plans: state.plans(), nodes: reconciler.planNodes(), fitsLimits }
+  const cluster = {
+    plans: state.plans(),
+    nodes: reconciler.planNodes(),
+    fitsLimits,
+    dataBytes: needs.dataBytesOf(service),
+  }
   const wanted = { ...request, form, autoCopies, feature: 'buckets', installedLabel: GARAGE_LABEL } as const
   const singleCopyReason = autoCopies.obstacle ?? clusterObstacle(wanted, cluster)
   return singleCopyReason === undefined ? withCopies(BUCKET_COPIES) : { ...withCopies(), singleCopyReason }

@@ -1,11 +1,13 @@
 /* Decides how many copies one deploy gives a database whose file names no number. It adds copies only if they cannot get that deploy refused. See ADRs 79 and 114. */
+import { formatBytes } from '../../base/binary/bytes.ts'
+import { nodeList } from '../../base/cluster/peer-paths.ts'
 import { ENGINE_LABEL, type NodeFeature } from '../../base/cluster/member.ts'
 import { DATABASE_COPIES, type DatabaseForm, databaseTitle, serverLabel } from '../../base/services/databases.ts'
 import { deploymentOf, outdatedText, type PlanNode, type ServicePlan } from '../../deploy/plan/index.ts'
 import { isEligible } from '../../deploy/plan/plan-node.ts'
 import type { AutoCopies, DatabaseFormRequest } from '../contract/database-schemas.ts'
 import { canHaveCopies } from '../engines/possible-copies.ts'
-import { type CopyNeeds, standbyNodes } from '../plan/standby-nodes.ts'
+import { type CopyNeeds, diskForCopy, hasDiskFor, standbyNodes } from '../plan/standby-nodes.ts'
 
 type Request = DatabaseFormRequest & { form: DatabaseForm; autoCopies: AutoCopies }
 
@@ -21,6 +23,8 @@ interface Cluster {
   nodes: readonly PlanNode[]
   /** Whether the project stays within its limits with the copies. */
   fitsLimits: boolean
+  /** The size of the service's last full backup, if it has one. */
+  dataBytes?: number | undefined
 }
 
 /** Returns why the database gets one copy, as a clause, or undefined if it gets three. */
@@ -38,7 +42,7 @@ export function singleCopyReason(request: Request, cluster: Cluster): string | u
 /** Returns why the cluster cannot hold three copies of a database or a bucket, as a clause. */
 export function clusterObstacle(
   request: CopiesRequest,
-  { plans, nodes: all, fitsLimits }: Cluster,
+  { plans, nodes: all, fitsLimits, dataBytes }: Cluster,
 ): string | undefined {
   if (!fitsLimits) return `${DATABASE_COPIES} would exceed the limits of its project`
 
@@ -52,6 +56,10 @@ export function clusterObstacle(
   if (nodes.length < DATABASE_COPIES) return `fewer than ${DATABASE_COPIES} online nodes can run it`
 
   const home = plans.find(({ service }) => service === request.service)?.data?.[0]?.nodeId
+  const full = nodes.filter((node) => node.nodeId !== home && !hasDiskFor(node, dataBytes)).map(({ nodeId }) => nodeId)
+  if (nodes.length - full.length < DATABASE_COPIES)
+    return `a copy needs ${formatBytes(diskForCopy(dataBytes))} of free disk space, and there is less on ${nodeList(full)}`
+
   // The planner has yet to place a new service, and may choose a node of any architecture.
   const primaries = nodes.filter(({ nodeId }) => home === undefined || nodeId === home)
   if (primaries.length === 0) return `${home}, which has its data, is unavailable`

@@ -47,6 +47,8 @@ export interface ClusterDatabasesNeeds extends RotationNeeds {
   orchestrator: StoredOrchestrator
   operations: OperationRunner
   limitChecks: Pick<LimitChecks, 'wouldFit'>
+  /** Returns the size of a service's last full backup. */
+  dataBytesOf: (service: string) => number | undefined
   /** Stores the rest of a database's log, if it has a continuous backup. */
   flushLog: (service: string, signal: AbortSignal) => Promise<void>
 }
@@ -89,7 +91,8 @@ export class ClusterDatabases implements Databases {
     if (!autoCopies) return { ...chosen, manifest: databaseManifest(settings, deployed) }
 
     const fitsLimits = limitChecks.wouldFit(project, autoCopies.services)
-    const cluster = { plans: state.plans(), nodes: reconciler.planNodes(), fitsLimits }
+    const dataBytes = this.#needs.dataBytesOf(request.service)
+    const cluster = { plans: state.plans(), nodes: reconciler.planNodes(), fitsLimits, dataBytes }
     const reason = singleCopyReason({ ...request, ...chosen, autoCopies }, cluster)
     const values = Object.fromEntries(options.settings.map(({ name, value }) => [name, value]))
     const conflict = reason === undefined ? settingsObstacle(request, values) : undefined

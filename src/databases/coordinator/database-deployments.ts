@@ -1,5 +1,8 @@
 import type { DeploymentFeature, ObservedService, StatusPart } from '../../deploy/coordinator/deployment-features.ts'
 import type { PlacementStatus } from '../../deploy/coordinator/reconciler.ts'
+import type { Deployment } from '../../deploy/contract/deployment.ts'
+import { isPreview } from '../../deploy/plan/plan-node.ts'
+import type { PackedService } from '../engines/engine.ts'
 import { dataSource } from '../plan/data-source.ts'
 import { copiesRemarks } from './copies-checks.ts'
 import { collationWarnings, databaseRefusals, dataProblem as problemOfData, missingServer } from './database-checks.ts'
@@ -15,6 +18,7 @@ export const databaseDeployments: DeploymentFeature = {
     const copies = copiesRemarks(deployment, placed, change)
     return {
       ...copies,
+      notes: [...(copies.notes ?? []), ...singleCopyNotes(deployment, artifact)],
       invalid: [...databaseRefusals(deployment, artifact), ...missingServer(deployment, plan, nodes, !isDataRefused)],
       warnings: [...copies.warnings, ...collationWarnings(deployment, change, artifactBefore, artifact)],
     }
@@ -28,6 +32,15 @@ export const databaseDeployments: DeploymentFeature = {
       outages: problem?.kind.startsWith('no-') ? [`${problem.text}. ${problem.remedy}`] : [],
     }
   },
+}
+
+/** The cluster can give copies only to a database that it manages. One that runs from an image of the user's, as in a Compose file, has one. */
+function singleCopyNotes(deployment: Deployment, artifact: PackedService | undefined): string[] {
+  const { service, project, database, job } = deployment
+  if (project === undefined || database || job || isPreview(deployment) || !artifact || !isDatabase(artifact)) return []
+  return [
+    `${service} is a database with one copy, so it is down while its machine is. If that machine is lost, only what is in a backup survives. To get copies, declare it with "database" in p2p.yaml`,
+  ]
 }
 
 /** As long as an online standby has the data, the service does not depend on the primary's node. */

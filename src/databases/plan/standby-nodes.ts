@@ -5,6 +5,11 @@ import { NodeCapacity } from '../../deploy/plan/node-capacity.ts'
 import { isEligible, isPreview, lacksEngine, type PlanNode } from '../../deploy/plan/plan-node.ts'
 import { deploymentOf, runningStandbys, type ServicePlan } from '../../deploy/plan/service-plan.ts'
 
+/** An empty database with its log takes about half of this. */
+const EMPTY_COPY_BYTES = 256 * 2 ** 20
+/** A copy also needs room for its log, and for what is written while it is filled. */
+const COPY_GROWTH = 1.5
+
 export type CopyNeeds = Pick<Deployment, 'service' | 'placement' | 'reserve' | 'requires' | 'ports'>
 
 /**
@@ -29,8 +34,21 @@ export function standbyNodes(
   return [...capacities.values()]
     .filter(({ node }) => node.status === 'alive' && !taken.includes(node.nodeId) && node.platform === platform)
     .filter((each) => isEligible(each.node, deployment) && !lacksEngine(each.node, deployment) && each.fits(deployment))
-    .sort((a, b) => neighbours(a) - neighbours(b) || a.load - b.load)
+    .sort(
+      (a, b) =>
+        Number(hasDiskFor(b.node)) - Number(hasDiskFor(a.node)) || neighbours(a) - neighbours(b) || a.load - b.load,
+    )
     .map(({ node }) => node.nodeId)
+}
+
+/** Returns the free disk space that a new copy of some data needs. */
+export function diskForCopy(dataBytes = 0): number {
+  return EMPTY_COPY_BYTES + COPY_GROWTH * dataBytes
+}
+
+/** A node that has not reported its disk gets the benefit of the doubt. */
+export function hasDiskFor({ freeDiskBytes = Infinity }: PlanNode, dataBytes?: number): boolean {
+  return freeDiskBytes >= diskForCopy(dataBytes)
 }
 
 export function onlyCoordinator(nodes: readonly PlanNode[]): NodeId | undefined {

@@ -18,6 +18,7 @@ export interface ClusterViewNeeds {
   state: DesiredState
   /** See `PlanNode.backupsOf`. */
   backupNodes(): ReadonlyMap<NodeId, readonly string[]>
+  freeDiskOf?: ((nodeId: NodeId) => number | undefined) | undefined
 }
 
 /** Describes the members and their services for the planner. */
@@ -53,6 +54,7 @@ export class ClusterView {
       const labels = record.servers?.length ? { ...record.labels, ...serverLabels(record.servers) } : record.labels
       const awayForMs = this.#awayForMs(nodeId, status)
       const backupsOf = backups.get(nodeId)
+      const freeDiskBytes = this.#needs.freeDiskOf?.(nodeId)
       const planFailure = this.#planFailureOf(nodeId)
       const engineOutage = this.#engineOutageOf(nodeId, isOnline({ status }) ? record.engineOutage : undefined)
       const node = { nodeId, role, labels, capacity, features, status, awayForMs, isDraining: drained.has(nodeId) }
@@ -60,6 +62,7 @@ export class ClusterView {
         ...node,
         ...listeningAt(addresses),
         ...(backupsOf && { backupsOf }),
+        ...(freeDiskBytes !== undefined && { freeDiskBytes }),
         ...(paths && { paths }),
         ...(platform !== undefined && { platform }),
         ...(runtimes && { runtimes }),

@@ -57,6 +57,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     // This depends on the project.
     scopes: false,
     secretVariables: Object.keys(deployment.env ?? {}).some((name) => secretBehind(deployment, name) !== undefined),
+    separateBackups: false,
     servedVolumes: manifest.serve !== undefined,
     sharedCaches: false,
     singleton: deployment.isSingleton === true,

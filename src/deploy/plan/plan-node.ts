@@ -13,6 +13,8 @@ export interface PlanNode {
   /** The node's own labels; the planner adds `role` and `node`. */
   labels: Readonly<Record<string, string>>
   capacity: { cpus: number; memoryBytes: number }
+  /** As it was last measured. Absent if that is unknown. */
+  freeDiskBytes?: number
   /** The features that the node's release supports. */
   features?: readonly string[] | undefined
   /** Such as `linux-x64`. */

@@ -38,6 +38,8 @@ export interface FileProtectionNeeds {
   artifacts: Pick<OrchestratorArtifacts, 'get'>
   limitChecks: Pick<LimitChecks, 'wouldFit'>
   scopes: Pick<ProjectScopes, 'ruleScopeOf'>
+  /** Returns the size of a service's last full backup. */
+  dataBytesOf: (service: string) => number | undefined
   /** Stores a copy of a bundle with another manifest. @returns its digest */
   repack: (bundle: string, change: (manifest: Manifest) => Manifest) => Promise<string>
 }
@@ -131,7 +133,8 @@ export class FileProtection implements CopyGrowth {
       return { ...each.reserve, service: each.service, count: hasCopies ? DATABASE_COPIES : each.count }
     })
 
-    const cluster = { plans: state.plans(), nodes, fitsLimits: limitChecks.wouldFit(project, services) }
+    const fitsLimits = limitChecks.wouldFit(project, services)
+    const cluster = { plans: state.plans(), nodes, fitsLimits, dataBytes: this.#needs.dataBytesOf(service) }
     const request = { service, labels: placement.labels, autoCopies: { services } }
     if (database) return singleCopyReason({ ...request, ...database }, cluster)
 

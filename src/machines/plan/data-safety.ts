@@ -46,7 +46,9 @@ export function dataSafety(facts: SafetyFacts): DataSafety[] {
   )
 
   // Most services never write to their own data directory.
-  const used = directories.filter(({ name, kind, hasData }) => kind !== 'files' || hasData || facts.unkeptHomes.has(name))
+  const used = directories.filter(
+    ({ name, kind, hasData }) => kind !== 'files' || hasData || facts.unkeptHomes.has(name),
+  )
   const stored = used.map((data) => safetyOfDirectory(data, facts))
 
   const projects = new Set([...facts.queues, ...(facts.tasks ?? [])].map(({ project }) => project))
@@ -157,7 +159,10 @@ function homeRisks(data: BackedUpData, facts: SafetyFacts): DataRisk[] {
 }
 
 /** Missing backups are no fault if they are impossible or declined, or if a running deploy may still schedule them. */
-function actionFor({ name, kind, services, isUnset }: BackedUpData, facts: SafetyFacts): Pick<DataRisk, 'needs_action'> {
+function actionFor(
+  { name, kind, services, isUnset }: BackedUpData,
+  facts: SafetyFacts,
+): Pick<DataRisk, 'needs_action'> {
   const isDeclined = isUnset || services.every((service) => facts.declinesBackups(service))
   const isDeploying = services.some((service) => facts.planOf(service)?.rollout.state === 'running')
   // A container that mounts a folder of its node counts as having data, but that folder belongs to the user.

@@ -1,11 +1,14 @@
 import { readFile } from 'node:fs/promises'
+import { toHex } from '../../base/binary/bytes.ts'
 import { messageOf, StorageError } from '../../base/errors.ts'
 import type { BackupTarget } from '../../config/index.ts'
 import type { VaultResponse } from '../../backups/contract/hosted-vaults.ts'
-import { systemClock } from '../../platform/index.ts'
-import { storeBackup, type UnlockKey } from '../../storage/index.ts'
+import { systemClock, systemFiles, systemRandom } from '../../platform/index.ts'
+import { rekeyVault, storeBackup, type UnlockKey, verifyVault } from '../../storage/index.ts'
 import { drillBackup } from './drill.ts'
 import { type AskNode, openPlace, type PlaceNeeds } from './open-place.ts'
+
+const SECRET_BYTES = 32
 
 /** Input of the backup process. Sent over IPC because it contains secrets. */
 export interface BackupJob {
@@ -20,6 +23,8 @@ export interface BackupJob {
   /** For each destination, the name of a backup that this one supersedes. */
   replaces?: Record<string, string | undefined>
   places: readonly BackupTarget[]
+  /** Set if the key file must not open this backup, because the node that stores it may have joined with a copy of that file. */
+  excludesKeyFile?: boolean
 }
 
 /** Result for one backup destination. */
@@ -42,10 +47,11 @@ export type NodeAnswer = { id: number } & ({ response: VaultResponse } | { failu
 
 /** Writes the copy to all destinations in parallel, so that a hung destination does not block the others. */
 export async function runBackupJob(
-  job: BackupJob,
+  requested: BackupJob,
   onResult: (result: DestinationResult) => void,
   needs?: Omit<PlaceNeeds, 'onWarning'>,
 ): Promise<void> {
+  const job = requested.excludesKeyFile ? await withoutKeyFile(requested) : requested
   const bytes = await readFile(job.file)
   await Promise.all(
     job.places.map(async (target) => {
@@ -67,6 +73,16 @@ export async function runBackupJob(
       onResult({ ...result, ...(warnings.size > 0 && { warnings: [...warnings] }) })
     }),
   )
+}
+
+/** Gives the local copy a random secret in place of the key file's. Only this job's test restore ever knows that secret. */
+async function withoutKeyFile(job: BackupJob): Promise<BackupJob> {
+  const { slots } = await verifyVault(systemFiles, job.file, job.unlock)
+  if (!slots.includes('plot')) return job
+
+  const unlock: UnlockKey = { kind: 'plot', secret: toHex(systemRandom.bytes(SECRET_BYTES)) }
+  await rekeyVault({ files: systemFiles, random: systemRandom }, job.file, job.unlock, unlock)
+  return { ...job, unlock }
 }
 
 async function drill(found: Uint8Array, { unlock, rootKeyEntry, fingerprint }: BackupJob): Promise<void> {

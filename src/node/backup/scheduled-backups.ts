@@ -25,6 +25,8 @@ export interface ScheduledBackupsNeeds {
   secretValue: (name: string) => string | undefined
   /** Returns a hash of the state that must not wait for the next scheduled backup. */
   essentials: () => string
+  /** Set if no destination is configured. It returns the node that gets the backups, given the one that has got them so far. */
+  chooseNode?: ((current: string | undefined) => string | undefined) | undefined
 }
 
 export interface ScheduledBackupsOptions extends Omit<BackupJob, 'file'> {
@@ -63,6 +65,7 @@ export interface ScheduledBackups extends Component {
 }
 
 const STATE = 'backup/state'
+const NODE_PREFIX = 'node:'
 const FIRST_AFTER_MS = 30_000
 /** Maximum delay before retrying a failed backup. */
 const RETRY_MS_MAX = 3_600_000
@@ -91,6 +94,7 @@ class VaultBackups implements ScheduledBackups {
   readonly #log: Logger
   readonly #stopped = new AbortController()
   readonly #listeners: ((status: BackupStatus[]) => void)[] = []
+  #places: BackupJob['places']
   #states: Record<string, DestinationState> = {}
   #startedMs: number
   #timer: Timer | undefined
@@ -106,6 +110,7 @@ class VaultBackups implements ScheduledBackups {
   constructor(needs: ScheduledBackupsNeeds, options: ScheduledBackupsOptions) {
     this.#needs = needs
     this.#options = options
+    this.#places = options.places
     this.#log = needs.log.child('Backup')
     // Alerts may be evaluated before `start` is called.
     this.#startedMs = needs.clock.wallMs()
@@ -118,10 +123,13 @@ class VaultBackups implements ScheduledBackups {
     const isRestored = recovery.pendingSinceMs !== undefined
     if (isRestored) await put(state.store, STATE, jsonValue({}))
     const states = (await getJson<Record<string, DestinationState>>(state.store, STATE)) ?? {}
+    const storedOn = Object.keys(states).findLast((to) => to.startsWith(NODE_PREFIX))
+    this.#chooseNode(storedOn?.slice(NODE_PREFIX.length))
     this.#states = Object.fromEntries(this.#names().map((to) => [to, states[to] ?? {}]))
     this.#startedMs = clock.wallMs()
     // A wrong clock delays the backup by at most one interval.
     const ageMs = Math.max(
+      this.#places.length === 0 ? Infinity : 0,
       ...Object.values(this.#states).map(
         ({ lastGoodMs = 0, interim }) => this.#startedMs - (interim?.scheduledMs ?? lastGoodMs),
       ),
@@ -172,7 +180,22 @@ class VaultBackups implements ScheduledBackups {
   }
 
   #names(): string[] {
-    return this.#options.places.map(({ name }) => name)
+    return this.#places.map(({ name }) => name)
+  }
+
+  /** A node that is newly chosen has no backup yet, and so gets one at the next check. */
+  #chooseNode(current: string | undefined): void {
+    const { chooseNode, clock } = this.#needs
+    if (!chooseNode) return
+
+    const nodeId = chooseNode(current)
+    this.#places = nodeId === undefined ? [] : [{ kind: 'node', name: NODE_PREFIX + nodeId, nodeId }]
+    if (nodeId === current) return
+
+    this.#states = {}
+    this.#attempted.clear()
+    this.#awaited = []
+    this.#startedMs = clock.wallMs()
   }
 
   #wait(): void {
@@ -188,7 +211,9 @@ class VaultBackups implements ScheduledBackups {
 
   #startDue(): Promise<void> | undefined {
     const { clock, recovery, isOnline } = this.#needs
-    const { places } = this.#options
+    this.#chooseNode(this.#places.find((place) => place.kind === 'node')?.nodeId)
+    const places = this.#places
+    if (places.length === 0) return undefined
     // Do not back up until the recovery is confirmed. A restored vault may be incomplete, and its backups could displace older backups that
     // are complete.
     if (recovery.pendingSinceMs !== undefined) return undefined

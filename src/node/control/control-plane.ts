@@ -249,18 +249,19 @@ export async function buildControlPlane(
   }
 }
 
-/** Imports the backup code only if backups are configured. */
+/** Several coordinators each have the state, so they get backups only if those are configured. */
 async function createBackups(
   { node: { unlock, identity, rootKeyEntry, gossip, services }, authority: { ca, recovery }, term }: ControlPlaneNeeds,
   { config: { backup, stateDirectory }, log }: NodeOptions,
   { secretValue, essentials }: Pick<ScheduledBackupsNeeds, 'secretValue' | 'essentials'>,
 ): Promise<ScheduledBackups | undefined> {
-  if (!backup) return undefined
-  const [{ createScheduledBackups }, { backupRunner }, { nodeAsker }] = await Promise.all([
-    import('../backup/scheduled-backups.ts'),
-    import('../backup/backup-process.ts'),
-    import('../backup/node-destination.ts'),
-  ])
+  if (!backup && term.group) return undefined
+  const [{ createScheduledBackups }, { backupRunner }, { DEFAULT_SCHEDULE, nodeAsker, nodeChooser }] =
+    await Promise.all([
+      import('../backup/scheduled-backups.ts'),
+      import('../backup/backup-process.ts'),
+      import('../backup/node-destination.ts'),
+    ])
   const fingerprint = ca.trust.ca_fingerprint
   const hasOtherCoordinators = term.group !== undefined
   const asker = nodeAsker({ clock, random, identity, membership: gossip, calls: services, hasOtherCoordinators })
@@ -275,8 +276,9 @@ async function createBackups(
       essentials,
       run: backupRunner(clock, asker),
       isOnline: (nodeId) => isOnline(gossip.get(nodeId)),
+      chooseNode: backup ? undefined : nodeChooser(gossip, identity.nodeId),
     },
-    { ...backup, unlock, rootKeyEntry, cluster: identity.cluster, fingerprint, stateDirectory },
+    { ...(backup ?? DEFAULT_SCHEDULE), unlock, rootKeyEntry, cluster: identity.cluster, fingerprint, stateDirectory },
   )
 }
 

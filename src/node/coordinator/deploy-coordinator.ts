@@ -142,6 +142,8 @@ export interface DeployCoordinatorNeeds extends Pick<ClusterUpgradesNeeds, 'prep
   /** Absent if the nodes have no tasks. */
   tasks?: TaskCounts & { held(): HeldTasks[]; knowsHoldings(): boolean }
   repack?: FileProtectionNeeds['repack']
+  /** Returns the free space on the disk of a node's state directory, if the node has reported it. */
+  freeDiskOf?: (nodeId: NodeId) => number | undefined
   /** Whether a service account has this name, although gossip does not list it. */
   isUnlistedAccount?: (name: string) => boolean
 }
@@ -262,6 +264,7 @@ export function createDeployCoordinator(
       state,
       recovery,
       backupNodes: (): Map<NodeId, string[]> => serviceBackups.byNode(),
+      freeDiskOf: needs.freeDiskOf,
       backupTimes: (nodes): ReturnType<typeof backupTimes> => backupTimes(() => serviceBackups.backedUpData(), nodes),
       replication: withBuckets(REPLICATION_PLANNER),
       advice: {
@@ -312,7 +315,18 @@ export function createDeployCoordinator(
   const limitStore = new LimitStore(store)
   const limitChecks = new LimitChecks({ state, records, reconciler, store: limitStore, originalOf, members })
   const { repack = () => Promise.reject(new Error('This coordinator cannot change bundles')) } = needs
-  const fileProtection = new FileProtection({ state, records, reconciler, artifacts, limitChecks, scopes, repack })
+  const dataBytesOf = (service: string): number | undefined =>
+    serviceBackups.record(service)?.backups.find(({ parent }) => parent === undefined)?.size_bytes
+  const fileProtection = new FileProtection({
+    state,
+    records,
+    reconciler,
+    artifacts,
+    limitChecks,
+    scopes,
+    repack,
+    dataBytesOf,
+  })
   const nodeCheck: ClusterCheck = new ClusterCheck({
     ...moverNeeds,
     artifacts,
@@ -423,6 +437,7 @@ export function createDeployCoordinator(
   })
   const databases = new ClusterDatabases({
     ...databaseNeeds,
+    dataBytesOf,
     limitChecks,
     operations: runner,
     flushLog: serviceBackups.flushLog,
@@ -535,7 +550,7 @@ export function createDeployCoordinator(
     bucketRepairs: new CopyChanges({ state, reconciler }),
     secretValue,
     deployedBuckets: () => deployedBuckets(state.plans()),
-    bucketFormOf: (request, project) => chooseBucketForm({ ...databaseNeeds, limitChecks }, request, project),
+    bucketFormOf: (request, project) => chooseBucketForm({ ...databaseNeeds, limitChecks, dataBytesOf }, request, project),
     clusterUseOf: secretStore.clusterUseOf,
     zoneSecrets: {
       value: (name) => secretStore.zoneCredential(name),

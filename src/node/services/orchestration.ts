@@ -125,6 +125,7 @@ export function createOrchestration(
       members: () => people.admin.projectsByMember(),
       deployers: projectDeployers(people.users, Object.values(config.oidc?.roles ?? {})),
       tasks,
+      freeDiskOf: (nodeId) => metrics.freeDiskOf(nodeId),
       repack: (bundle, change) =>
         repackBundle(
           // No repository can have this name.

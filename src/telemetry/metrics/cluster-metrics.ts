@@ -55,6 +55,8 @@ export interface ClusterMetrics extends DashboardSource {
   dockerUpdateOf(nodeId: NodeId): MetricsReport['docker_update']
   /** Returns the tasks in a node's last report. */
   taskHoldingsOf(nodeId: NodeId): MetricsReport['task_holdings']
+  /** Returns the free disk space in a node's last report, in bytes. */
+  freeDiskOf(nodeId: NodeId): number | undefined
   /** Records a node's report. @returns false if the report was discarded because the maximum number of nodes has been reached */
   report(nodeId: NodeId, report: MetricsReport): boolean
   /** Deletes the history of one node, or of all nodes and services, including persisted history. @returns the number of nodes cleared */
@@ -118,6 +120,12 @@ class ReportedMetrics implements ClusterMetrics {
 
   taskHoldingsOf(nodeId: NodeId): MetricsReport['task_holdings'] {
     return this.#nodes.get(nodeId)?.report.task_holdings
+  }
+
+  freeDiskOf(nodeId: NodeId): number | undefined {
+    const disk = this.#nodes.get(nodeId)?.report.metrics.disk
+    // A node that cannot measure its disk reports zeros.
+    return disk?.total ? disk.free : undefined
   }
 
   report(nodeId: NodeId, report: MetricsReport): boolean {

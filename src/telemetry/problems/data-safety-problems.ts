@@ -28,7 +28,9 @@ export function dataSafetyProblems({ name, services, has_data: hasData, risks }:
 
     const { cause, suffix, detail } = reminder
     // The leader takes a few seconds to schedule the backups of a service that has written its first file.
-    const urgency = needsAction ? ({ severity: 'warning', isTransient: true } as const) : ({ severity: 'info' } as const)
+    const urgency = needsAction
+      ? ({ severity: 'warning', isTransient: true } as const)
+      : ({ severity: 'info' } as const)
     return { id: `service-backup/${name}/${suffix}`, cause, ...urgency, service, title, detail, remedy }
   })
 }

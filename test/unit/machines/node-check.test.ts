@@ -76,6 +76,8 @@ test('tasks are as safe as their database, and those on a disk are unknown until
     planOf: () => undefined,
     growthOf: () => undefined,
     declinesBackups: () => false,
+    canBackUp: false,
+    unkeptHomes: new Set(),
   }
   const queues = (more: Partial<SafetyFacts>) =>
     dataSafety({ ...facts, ...more })

@@ -160,8 +160,8 @@ async function list(cli: CliContext, name: string | undefined, flags: FlagsOf<ty
     flags.output,
     rows.sort((a, b) => b.time.localeCompare(a.time)),
     [
-      { title: 'ID', value: (row) => (isGroup ? (row.restore_point ?? row.id) : row.id) },
-      { title: 'NAME', value: (row) => row.name },
+      { title: 'ID', value: (row) => (isGroup && row.node_id === undefined ? (row.restore_point ?? row.id) : row.id) },
+      { title: 'NAME', value: (row) => (row.node_id === undefined ? row.name : `${row.name} on ${row.node_id}`) },
       { title: 'TIME', value: (row) => `${row.time.slice(0, 19)}Z` },
       { title: 'AGE', value: (row) => ago(row.time) },
       { title: 'FORMAT', value: (row) => (row.parent === undefined ? row.format : 'changes') },

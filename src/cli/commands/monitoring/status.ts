@@ -184,7 +184,10 @@ function noticeLines({ notices = [] }: ApiNodeStatus): [string, string][] {
 function dataLines(status: ApiNodeStatus): [string, string][] {
   const { data_reminders: reminders, data_without_backup: without, data_beside_backup: beside } = status
   // A leader before 3.20 sends only names.
-  const lines = reminders?.map(({ title, remedy }) => `${title}. ${remedy}`) ?? [
+  // Those that need attention are already among the problems.
+  const lines = reminders
+    ?.filter(({ severity }) => severity === 'info')
+    .map(({ title, remedy }) => `${title}. ${remedy}`) ?? [
     ...(without ? [`no backups of ${firstNames(without)}. See: p2p backups default`] : []),
     ...(beside ? [`on the same machine as its backups: ${firstNames(beside)}. See: p2p backups`] : []),
   ]

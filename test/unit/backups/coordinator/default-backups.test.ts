@@ -6,6 +6,7 @@ import type { BackupTask, TaskEvent } from '../../../../src/backups/contract/bac
 import type { ChosenBackups, ServiceBackup } from '../../../../src/backups/contract/service-backups.ts'
 import { jsonValue, parseJsonValue, put } from '../../../../src/base/store/control-store.ts'
 import type { Manifest } from '../../../../src/service/index.ts'
+import { dataSafetyProblems } from '../../../../src/telemetry/problems/data-safety-problems.ts'
 import { Cluster } from '../../deploy/coordinator/cluster.ts'
 
 const program = (command: string) => ({ kind: 'exec', exec: { command } }) as Manifest
@@ -456,4 +457,43 @@ test('a new project inherits nothing from a destination that a deleted one had l
       [true, true],
     ],
   )
+})
+
+test('missing backups need action once they are possible, unless someone has declined them', async (t) => {
+  const { cluster, backups, deploy, deployProject, safety, withoutRestic, setDefault, settle } = await start(t)
+  const needsAction = () => ['shop-a', 'shop-b', 'alone'].map((name) => safety(name)?.risks[0]?.needs_action)
+  for (const name of ['shop-a', 'shop-b', 'alone']) storeFile(cluster, name)
+  await deployProject(true, { 'shop-a': null, 'shop-b': false })
+  await deploy('alone')
+  assert.deepEqual(needsAction(), [undefined, undefined, undefined])
+
+  withoutRestic.add('c1')
+  const { record } = cluster.members.get('w1') ?? assert.fail()
+  record.addresses = ['192.0.2.7:8001']
+  await settle()
+  assert.deepEqual([backups().getDefault().settings, needsAction()], [undefined, [true, undefined, true]])
+  const [problem] = dataSafetyProblems(safety('shop-a') ?? assert.fail())
+  assert.equal(problem?.severity, 'warning')
+  assert.match(problem?.remedy ?? '', /p2p backups set shop-a/)
+
+  await setDefault('/nas')
+  await deployProject(true, { 'shop-a': null, 'shop-b': false })
+  await deploy('alone', 'redis-server', '2.0.0')
+  await backups().unset('alone', 'ada')
+  assert.deepEqual(needsAction(), [undefined, undefined, undefined])
+})
+
+test('the plan says that a project has a database with one copy, and that its backups fail', async (t) => {
+  const { cluster, leader, deployProject, withoutRestic, setDefault } = await start(t)
+  await setDefault('/nas')
+  withoutRestic.add('w1')
+  await deployProject(true, { 'shop-cache': null })
+
+  const artifact = cluster.upload('shop-cache', '2.0.0', { manifest: program('redis-server') })
+  const services = [{ service: 'shop-cache', backup: null, request: { artifact } }]
+  const plan = JSON.stringify(
+    await cluster.awaited(leader().projects.plan({ project: 'shop', services, rights: 'admin' })),
+  )
+  assert.match(plan, /shop-cache is a database with one copy/)
+  assert.match(plan, /The last backup of shop-cache failed, so it has no backup\. .*restic is not installed/)
 })

@@ -5,6 +5,7 @@ import { DatabaseSync } from 'node:sqlite'
 import { type TestContext, test } from 'node:test'
 import type { BackupTask, TaskEvent } from '../../../../src/backups/contract/backup-task.ts'
 import type { ServiceBackup } from '../../../../src/backups/contract/service-backups.ts'
+import { put } from '../../../../src/base/store/control-store.ts'
 import { createServiceData } from '../../../../src/data/index.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
@@ -18,7 +19,7 @@ async function start(t: TestContext) {
   const { cluster } = shop
   t.after(() => cluster.stop())
   const files = { entries: 1, bytes: 1, fingerprint: '', database: undefined as string | undefined }
-  const repository = { backups: [] as ServiceBackup[], made: 0, failing: '', wasLive: true }
+  const repository = { backups: [] as ServiceBackup[], made: 0, failing: '', wasLive: true, lacksRoom: false }
   const perform = (task: BackupTask): TaskEvent => {
     if (task.action === repository.failing) return { failure: 'The disk is full' }
     if (task.action === 'survey') return { result: { survey: files } }
@@ -28,7 +29,8 @@ async function start(t: TestContext) {
     if (task.action !== 'backup') return { result: { backups, expired: backups.slice(2).map(({ id }) => id) } }
     repository.wasLive = task.is_live
     backups.unshift({ id: String(++repository.made).padStart(8, '0'), time: task.time, format: 'files' })
-    return { result: { backup: backups[0] } }
+    const lackedRoom = repository.lacksRoom && task.stops_only_briefly
+    return { result: { backup: backups[0], ...(lackedRoom && { lacked_room: true }) } }
   }
   cluster.backupTask = async function* (_nodeId, task) {
     yield perform(task as BackupTask)
@@ -120,6 +122,40 @@ test('files that could not be searched for a database are not copied while their
   await shop.cluster.awaited(shop.leader.serviceBackups.run(NAME, 'ada'))
   await wait(1)
   assert.deepEqual([stored(), repository.wasLive], [[2, 1], false])
+})
+
+test('a backup stops no service until a deploy has announced that, and a live copy of a database is a risk', async (t) => {
+  const { shop, files, repository, wait, change } = await start(t)
+  const { cluster } = shop
+  const risk = () => shop.leader.nodeCheck.dataSafety().find(({ name }) => name === NAME)?.risks[0]
+  const backUp = async (): Promise<void> => {
+    await cluster.awaited(shop.leader.serviceBackups.run(NAME, 'ada'))
+    await wait(1)
+  }
+
+  // Release 3.20 has stored its deployments without the setting.
+  for (const { key, value } of await cluster.vault.store.range('deploy/')) {
+    const stored = Buffer.from(value).toString()
+    const earlier = stored.replaceAll(',"stopsForBackups":true', '')
+    if (earlier !== stored) await put(cluster.vault.store, key, Buffer.from(earlier))
+  }
+  await cluster.killCoordinator()
+  await cluster.startCoordinator()
+  files.database = 'H2'
+  await change()
+  await backUp()
+  assert.deepEqual([repository.wasLive, risk()?.cause, risk()?.needs_action], [true, 'backup-inconsistent', true])
+
+  const file = { web: { volumes: ['uploads'], isSingleton: true } }
+  const plan = await cluster.awaited(shop.leader.projects.plan(shop.request(file)))
+  assert.match(JSON.stringify(plan), /holds files of H2, so from now on shop-web stops briefly/)
+  await shop.deploy(file)
+  await backUp()
+  assert.deepEqual([repository.wasLive, risk()], [false, undefined])
+
+  repository.lacksRoom = true
+  await backUp()
+  assert.match(risk()?.fix ?? '', /needs a temporary copy/)
 })
 
 test('a survey recognises a database by its files, but not SQLite or uploads', async (t) => {

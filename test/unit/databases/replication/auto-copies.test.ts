@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { serverLabels } from '../../../../src/base/services/databases.ts'
 import { singleCopyReason } from '../../../../src/databases/coordinator/auto-copies.ts'
 import { copiesRemarks } from '../../../../src/databases/coordinator/copies-checks.ts'
+import { standbyNodes } from '../../../../src/databases/plan/standby-nodes.ts'
 import { place } from '../../../../src/deploy/plan/place.ts'
 import { fc } from '../../../support/fast-check.ts'
 import { deployment, node } from '../../deploy/plan/fixture.ts'
@@ -78,4 +79,22 @@ test('"auto" chooses three copies on healthy clusters, and never where they woul
     return nodeId !== '' && copiesRemarks(database, placed, { plans: [], nodes }).refusals.length === 0
   })
   fc.assert(property, { numRuns: 500 })
+})
+
+test('"auto" gives one copy if too few disks have room for the data, and prefers the disks that have', () => {
+  const labels = serverLabels(['postgres:15'])
+  const nodesWith = (...gigabytes: number[]) =>
+    gigabytes.map((free, index) =>
+      node(`n${index}`, { labels, features: ['databaseCopies'], freeDiskBytes: free * 2 ** 30 }),
+    )
+  const reason = (dataBytes: number | undefined, ...gigabytes: number[]) =>
+    singleCopyReason(REQUEST, { plans: [], nodes: nodesWith(...gigabytes), fitsLimits: true, dataBytes })
+
+  assert.equal(reason(undefined, 10, 10, 1), undefined)
+  assert.match(reason(undefined, 10, 10, 0.1) ?? '', /free disk space, and there is less on n2/)
+  assert.match(reason(2 ** 30, 10, 10, 1) ?? '', /free disk space, and there is less on n2/)
+  assert.equal(reason(2 ** 30, 10, 10, 1, 10), undefined)
+
+  const cluster = { plans: [], nodes: nodesWith(10, 0.1, 10, 10) }
+  assert.deepEqual(standbyNodes(deployment({ service: DB }), ['n0'], cluster), ['n2', 'n3', 'n1'])
 })

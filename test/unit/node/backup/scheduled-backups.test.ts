@@ -24,6 +24,7 @@ async function backups(t: TestContext) {
     recovery,
     jobs,
     online: new Set<string>(),
+    chooseNode: undefined as ((current: string | undefined) => string | undefined) | undefined,
     secrets: {} as Record<string, string>,
     options: {
       places: [NAS, USB] as BackupTarget[],
@@ -42,6 +43,7 @@ async function backups(t: TestContext) {
           },
           recovery,
           isOnline: (nodeId) => scene.online.has(nodeId),
+          chooseNode: scene.chooseNode,
           essentials: () => JSON.stringify(scene.secrets),
           secretValue: (name) => scene.secrets[name],
           run: async (job) => {
@@ -197,4 +199,24 @@ test('a change is backed up within a minute, also across a restart, and displace
   await scene.clock.run(2 * HOUR_MS)
   assert.deepEqual(numbers(), [2, 3, 8])
   await second.stop()
+})
+
+test('without a destination, a node gets the backups once there is one, and another when that is gone', async (t) => {
+  const scene = await backups(t)
+  let candidate: string | undefined
+  scene.options.places = []
+  scene.chooseNode = (current) => candidate ?? current
+  scene.answer = async () => [{ to: `node:${candidate}` }]
+  const destinations = () => scene.jobs.map(({ places }) => places[0]?.name)
+  const scheduled = await scene.start()
+  await scene.clock.run(20 * HOUR_MS)
+  assert.deepEqual([destinations(), scheduled.findings()], [[], []])
+
+  for (const nodeId of ['w1', 'w2']) {
+    candidate = nodeId
+    scene.online.add(nodeId)
+    await scene.clock.run(60_000)
+  }
+  assert.deepEqual([destinations(), scheduled.findings()], [['node:w1', 'node:w2'], []])
+  await scheduled.stop()
 })

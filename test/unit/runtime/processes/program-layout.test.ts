@@ -144,6 +144,12 @@ test('files in a home that cannot be kept are reported, but caches are not', asy
   const path = temporaryDirectory(t)
   await writeFolder(path, {
     '.yarnrc': 'a',
+    '.npmrc': 'a',
+    '.node_repl_history': 'a',
+    '.gunicorn/gunicorn.ctl': 'a',
+    '.config/configstore/update-notifier-npm.json': 'a',
+    '.config/go/telemetry/local/weekends': 'a',
+    '.some-tool/update-check.json': 'a',
     '.config/nextjs-nodejs/config.json': 'a',
     '.cache/a': 'a',
     '.npm/_logs/a': 'a',
@@ -157,5 +163,26 @@ test('files in a home that cannot be kept are reported, but caches are not', asy
   home.follow(spec)
   assert.equal(await found.promise, '~flows')
   home.follow({ ...spec, env: { HOME: '/elsewhere' } })
+  assert.equal(home.keptEntry, undefined)
+})
+
+test('a home becomes data only with a deploy that has announced that', async (t) => {
+  const path = join(temporaryDirectory(t), 'home')
+  await writeFolder(path, { 'telemetry.json': 'a' })
+  const home = new HomeFolder(
+    systemClock,
+    path,
+    async (mayMove) => mayMove,
+    () => {},
+  )
+  t.after(() => home.close())
+
+  const spec = { generation: 1, manifest: { exec: {} } } as ServiceSpec
+  home.follow(spec)
+  await home.hasFiles()
+  assert.equal(home.keptEntry, 'telemetry.json')
+
+  home.follow({ ...spec, generation: 2, nodeEnv: 'production' })
+  await home.hasFiles()
   assert.equal(home.keptEntry, undefined)
 })

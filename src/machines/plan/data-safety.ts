@@ -163,12 +163,14 @@ function actionFor(
   { name, kind, services, isUnset }: BackedUpData,
   facts: SafetyFacts,
 ): Pick<DataRisk, 'needs_action'> {
+  if (!facts.canBackUp) return {}
+
   const isDeclined = isUnset || services.every((service) => facts.declinesBackups(service))
   const isDeploying = services.some((service) => facts.planOf(service)?.rollout.state === 'running')
   // A container that mounts a folder of its node counts as having data, but that folder belongs to the user.
   const deployment = facts.deployments.get(name)
   const hasOnlyFolders = kind === 'files' && deployment !== undefined && usesNodeFolders(deployment)
-  return facts.canBackUp && !isDeclined && !isDeploying && !hasOnlyFolders ? { needs_action: true } : {}
+  return isDeclined || isDeploying || hasOnlyFolders ? {} : { needs_action: true }
 }
 
 function backupRisks(data: BackedUpData, copies: Copies, facts: SafetyFacts): DataRisk[] {

@@ -113,6 +113,7 @@ test('without bundles and copies, a database is still one, and no loss is called
     planOf: (name: string) => (name === 'db' ? { replication: { isProtected: true } } : undefined),
     growthOf: () => undefined,
     declinesBackups: () => false,
+    unkeptHomes: new Set(),
   } as unknown as SafetyFacts
 
   assert.deepEqual(

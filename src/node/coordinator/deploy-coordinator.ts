@@ -550,7 +550,8 @@ export function createDeployCoordinator(
     bucketRepairs: new CopyChanges({ state, reconciler }),
     secretValue,
     deployedBuckets: () => deployedBuckets(state.plans()),
-    bucketFormOf: (request, project) => chooseBucketForm({ ...databaseNeeds, limitChecks, dataBytesOf }, request, project),
+    bucketFormOf: (request, project) =>
+      chooseBucketForm({ ...databaseNeeds, limitChecks, dataBytesOf }, request, project),
     clusterUseOf: secretStore.clusterUseOf,
     zoneSecrets: {
       value: (name) => secretStore.zoneCredential(name),

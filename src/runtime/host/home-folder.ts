@@ -106,10 +106,11 @@ export class HomeFolder {
       // A file may appear in a folder that is still empty.
       if (this.#watchers.length < WATCHERS_MAX) this.#watch(directory)
       for await (const entry of await opendir(directory)) {
-        if (--left < 0) return undefined
         const path = join(directory, entry.name)
         const inHome = relative(this.#path, path).replaceAll(sep, '/')
         if (entry.isDirectory() ? isToolFolder(inHome) : isToolFile(inHome)) continue
+        // So many empty files and folders are the app's too, and may hide one with content.
+        if (--left < 0) return entry.name
         if (entry.isDirectory() ? await firstIn(path) : entry.isFile() && (await lstat(path)).size > 0)
           return entry.name
       }

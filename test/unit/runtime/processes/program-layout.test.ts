@@ -186,3 +186,19 @@ test('a home becomes data only with a deploy that has announced that', async (t)
   await home.hasFiles()
   assert.equal(home.keptEntry, undefined)
 })
+
+test('thousands of empty files count as data in a home', async (t) => {
+  const path = join(temporaryDirectory(t), 'home')
+  await writeFolder(path, Object.fromEntries(Array.from({ length: 2_100 }, (_, index) => [`seen/${index}`, ''])))
+  const home = new HomeFolder(
+    systemClock,
+    path,
+    async () => false,
+    () => {},
+  )
+  t.after(() => home.close())
+
+  home.follow({ generation: 1, manifest: { exec: {} } } as ServiceSpec)
+  await home.hasFiles()
+  assert.equal(home.keptEntry, 'seen')
+})

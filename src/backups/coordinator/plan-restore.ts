@@ -136,7 +136,7 @@ export function planRestore(
     const log = until === undefined ? '' : ` and its log up to ${until}`
     const owner = backup.node_id === undefined || backup.node_id === nodeId ? '' : ` from ${backup.node_id}`
     const what = rewind ? `its objects as of ${until}` : `backup ${backup.id}${owner}${log}`
-    const place = backup.node_id !== undefined || hasSeparateData(target) ? ` on ${nodeId}` : ''
+    const place = isNodeByNode(backup, target) ? ` on ${nodeId}` : ''
     parts.push(part)
     consequences.push(
       source === target.name
@@ -159,7 +159,7 @@ export function planRestore(
           ? `Warning: ${source} was not backed up together with ${id}, so it gets its nearest backup`
           : `Warning: ${source} has no continuous backup, so it gets its backup of ${backup.time}`,
       )
-    if (backup.node_id !== undefined || hasSeparateData(target)) {
+    if (isNodeByNode(backup, target)) {
       const backups = available.get(source) ?? []
       const { restores, untouched } = planSeparateRestore({ ...facts, request, backups, chosen: backup, target })
       for (const each of restores) add(source, each.backup, target, each.nodeId, each.from)
@@ -207,6 +207,11 @@ export function planRestore(
     ? `The changes of the last ${age} are lost in ${replaced}`
     : `All data in ${replaced} is replaced with data of ${name} that is ${age} old`
   return { parts, consequences, summary, warnings }
+}
+
+/** Whether the service has separate files on several nodes, or had them at the time of the backup. */
+function isNodeByNode(backup: ServiceBackup, target: DataDirectory): boolean {
+  return backup.node_id !== undefined || hasSeparateData(target)
 }
 
 /** A database's log or backup may be later than a bucket's backup. */

@@ -44,6 +44,10 @@ export const WRITTEN_DATA = z.object({
   isCopied: z.boolean().optional(),
   /** Set if the files that the build has shipped in the same folders were too large to be set aside too. */
   lacksShipped: z.literal(true).optional(),
+  /** Set if there are omissions: the directory or stopped container that still has every file, until a user deletes the set. */
+  original: PATH.optional(),
+  /** Set for a service's newest set while the node has no space for more of them. It says why. */
+  shortage: z.string().max(512).optional(),
 })
 export type WrittenData = z.infer<typeof WRITTEN_DATA>
 
@@ -54,14 +58,24 @@ export const OTHER_FILES = z.object({
   sizeBytes: z.number(),
   /** A hash of all their paths and contents. */
   digest: z.string(),
+  /** A hash of only their paths. */
+  pathsDigest: z.string().optional(),
+  /** When the last of them was written. */
+  modifiedMs: z.number().optional(),
 })
 export type OtherFiles = z.infer<typeof OTHER_FILES>
 
 export type DataFindings = Pick<WrittenData, 'items' | 'unlisted' | 'sizeBytes' | 'omissions' | 'lacksShipped'> & {
   /** The size of the shipped files that were copied too. */
   shippedBytes?: number | undefined
-  /** Set only for a copy. */
+  /** A hash of the paths and contents of the items. Like `others`, it is set only for a copy. */
+  digest?: string | undefined
   others?: OtherFiles | undefined
+}
+
+/** Says what a user can do when a node has no space for more of a service's files. */
+export function freeSpaceAdvice(service: string): string {
+  return `List the files with "p2p data ${service}", and free their space with "p2p data delete ${service} ID". If the app needs none of them, deploy it with "data: ephemeral"`
 }
 
 const FOLDER_NAME = z.string().regex(/^\w[\w.-]{0,62}$/)

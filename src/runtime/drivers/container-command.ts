@@ -128,6 +128,8 @@ export async function runInNewContainer(
     isTerminal,
   } = commandOf(request)
   const { isRelease = false, signal } = request
+  if (isRelease) await needs.writes?.requireSpace(runSpec.spec, 'change')
+
   const hasInput = request.takeInput !== undefined
   const container = new Container(needs, runSpec, await needs.engine.reserve(`${runSpec.spec.name}-command`))
   const writes =

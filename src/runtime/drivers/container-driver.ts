@@ -292,6 +292,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     const { engine, shim } = this.#needs
     const { spec, id, kept } = this.#runSpec
     const { signal } = this.#stopping
+    await this.#needs.writes?.requireSpace(spec, 'start')
     this.ports = await chosenPorts(spec.manifest.ports)
     await this.#needs.portGuard?.hold(id, spec, this.ports)
     // Fails without a reserved name if the engine is down, so that the run does not wait to remove a container that never existed.

@@ -22,6 +22,8 @@ export async function execCommand(
 ): Promise<ExecResult> {
   const { files, processes } = driverNeeds
   const { command, args, env, isRelease, ports, signal, takeInput, takeSignals } = request
+  if (isRelease) await driverNeeds.writes?.requireSpace(order.spec, 'change')
+
   const needs = await processes.needs()
   const setting = await ProgramEnvironment.prepare(files, stateDirectory, order, ports, { command: id })
   let writes: RunWatch | undefined

@@ -156,6 +156,7 @@ class ExecRun implements InstanceRun {
   async #spawn(log: ServiceLog): Promise<ProcessExit | undefined> {
     const { files, processes } = this.#needs
     const { spec, mask, kept, stopTimeoutMs } = this.#runSpec
+    await this.#needs.writes?.requireSpace(spec, 'start')
     this.ports = await chosenPorts(spec.manifest.ports)
     await this.#needs.portGuard?.hold(this.#runSpec.id, spec, this.ports)
     const needs = await processes.needs()

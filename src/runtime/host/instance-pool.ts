@@ -16,6 +16,7 @@ import { descriptionOf, type PoolSnapshot, recordOf, stateOf } from './pool-repo
 import type { KeptRun } from '../shim/run-record.ts'
 import { hasSameContent, isSameDeployment, takesSettings } from './spec-changes.ts'
 import type { PortGuard } from '../ports/port-guard.ts'
+import type { WriteWatch } from '../writes/write-watch.ts'
 import { type PageGate, PoolPages, type PoolPagesNeeds } from './pages/pool-pages.ts'
 
 export interface PoolNeeds extends PoolCallsNeeds, PoolPagesNeeds {
@@ -26,6 +27,7 @@ export interface PoolNeeds extends PoolCallsNeeds, PoolPagesNeeds {
   /** Returns undefined if services have no data directory. */
   dataFolder(onChange: () => void): DataFolder | undefined
   portGuard?: Pick<PortGuard, 'gate'> | undefined
+  writes?: Pick<WriteWatch, 'requireSpace'> | undefined
   homeFolder?(onChange: () => void): HomeFolder | undefined
   /**
    * Claims the name that a service folder's code declares.
@@ -223,6 +225,7 @@ export class InstancePool implements InstanceOwner {
       return this.start()
     }
     return this.#operations.run(async () => {
+      await this.#requireSpace(spec)
       for (const old of this.#instances) {
         const fresh = this.#needs.createInstance(spec, this, old.slot)
         await this.#startReplacements([old], [fresh], await this.#isStopFirst(spec), {})
@@ -414,6 +417,8 @@ export class InstancePool implements InstanceOwner {
   }
 
   async #replace(spec: ServiceSpec, options: DeployOptions): Promise<void> {
+    await this.#requireSpace(spec)
+
     const old = this.#instances
     const fresh = this.#create(spec, spec.instances)
     const isStopFirst = (await this.#isStopFirst(spec)) && old.length > 0
@@ -432,6 +437,12 @@ export class InstancePool implements InstanceOwner {
     for (const instance of fresh) this.#others.delete(instance)
     this.changed()
     await this.#retireInBackground(old)
+  }
+
+  /** Running instances are only replaced if their successors have space for their files. One that gets a new volume may need none. */
+  async #requireSpace(spec: ServiceSpec): Promise<void> {
+    const addsVolume = Object.keys(spec.volumes ?? {}).some((name) => !Object.hasOwn(this.#spec.volumes ?? {}, name))
+    if (this.#calls.ready.length > 0 && !addsVolume) await this.#needs.writes?.requireSpace(spec, 'change')
   }
 
   /** Returns what a new version must pass before it gets visitors: the check of its ports, and then that of its pages. */

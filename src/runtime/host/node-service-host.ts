@@ -492,6 +492,7 @@ export class NodeServiceHost implements ServiceHost {
         dispatch,
         stops: this.#stops,
         portGuard: this.#needs.portGuard,
+        writes: this.#needs.writes,
         siteOf: (name) => this.#needs.siteOf?.(name),
         serving: (name) => this.#serving(name),
         createInstance: (...instance) => this.#factory.create(...instance),

@@ -23,6 +23,8 @@ export interface WatchedRun {
   /** Absent without an overlay, or if a container exited before the node saw it. */
   layers?: Layers | undefined
   mounted?: readonly MountedFile[] | undefined
+  /** Set if its set lacks some files. The run's own files are then removed only once a user has deleted that set. */
+  isRetained?: true
 }
 
 export const NO_FINDINGS: DataFindings = { items: [], unlisted: 0, sizeBytes: 0, omissions: [] }
@@ -98,6 +100,11 @@ export class RunSources {
     await this.#engine.ready()
     const request = this.#engine.client.call<object>('GET', `/containers/${run.container}/json`)
     return (await request.catch(ignoreStatuses(404))) !== undefined
+  }
+
+  /** Tells users where the files of an ended run are. */
+  placeOf(run: WatchedRun): string {
+    return run.container === undefined ? this.#parkedPathOf(run) : `the stopped container ${run.container}`
   }
 
   remove(run: WatchedRun): Promise<void> {

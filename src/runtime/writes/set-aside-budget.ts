@@ -1,19 +1,26 @@
-/* Decides how much a node sets aside, and what it gives up first. */
+/* Decides which sets of files a node can do without, and when it has no space for more. It never gives up the only copy of a file. */
+import { formatBytes } from '../../base/binary/bytes.ts'
 import { MINUTE_MS } from '../../base/time.ts'
 import type { OtherFiles, WrittenData } from '../contract/written-data.ts'
 
-const BUDGET_BYTES_MAX = 20 * 1_024 ** 3
+const COPY_BYTES_MAX = 20 * 1_024 ** 3
 /** Copies leave this much of the disk to the node and its services. */
 const RESERVED_BYTES = 256 * 1_024 ** 2
 /** A small database still survives on a disk that is nearly full. */
 const SCARCE = { bytesMax: 16 * 1_024 ** 2, share: 0.1 }
-/** A crash loop or a release command leaves any number of sets, so few of those are kept. */
-const SETS_PER_SERVICE_MAX = { minor: 20, all: 500 }
-/** Users are unlikely to have stored anything in a shorter run. */
-const SHORT_RUN_MS = MINUTE_MS
+/** The node holds the descriptions of all sets in memory. */
+const SETS_PER_SERVICE_MAX = 2_000
+/** An instance that writes the same files this soon after each of its starts generates them. */
+const START_MS = 15_000
+/** How many versions of generated files stay, in case that conclusion is wrong. */
+const GENERATED_VERSIONS_MAX = { usual: 100, overBudget: 3 }
+/** This many consecutive runs that are this short are a crash loop. */
+const CRASH_LOOP = { runs: 3, runMsMax: MINUTE_MS }
 
 export interface BudgetedSet extends WrittenData {
   shippedBytes?: number | undefined
+  /** A hash of the paths and contents of its recognised data. Absent in sets of earlier releases. */
+  digest?: string | undefined
   others?: OtherFiles | undefined
 }
 
@@ -25,104 +32,96 @@ export interface Shelf<Set extends BudgetedSet> {
   heldKeys: ReadonlySet<string>
 }
 
+/** Why a service must not leave more files on this node. */
+export interface Shortage {
+  /** A clause. */
+  reason: string
+  /** Set if even the restart of an instance that has crashed must wait for space. */
+  blocksRestarts: boolean
+}
+
 /** Returns how much of the free space a copy may take. */
 export function usableBytes(freeBytes: number): number {
   return Math.max(freeBytes - RESERVED_BYTES, scarceBytes(freeBytes))
 }
 
-/** All the sets of a node share half of the space that would be usable without them. */
-function budgetBytes({ sets, freeBytes }: Omit<Shelf<BudgetedSet>, 'heldKeys'>): number {
-  const bytes = freeBytes + totalBytes(sets)
-  return Math.min(BUDGET_BYTES_MAX, Math.max((bytes - RESERVED_BYTES) / 2, scarceBytes(bytes)))
-}
-
 /** Returns how much a run may set aside for `p2p data keep`, which needs the other half for the volumes. */
 export function heldBytesMax(freeBytes: number): number {
-  return Math.min(BUDGET_BYTES_MAX, usableBytes(freeBytes) / 2)
+  return Math.min(COPY_BYTES_MAX, usableBytes(freeBytes) / 2)
 }
 
-/** Returns how much a new set may take. Less valuable ones are given up for it afterwards. */
-export function allowedBytes(shelf: Shelf<BudgetedSet>, run: BudgetedSet): number {
+/** Returns how much the copy of a run's files may take. If they do not fit, their original stays too, so the copy gets only half of the space. */
+export function allowedBytes({ freeBytes, heldKeys }: Shelf<BudgetedSet>, run: BudgetedSet): number {
   // The leader has checked that all the held runs of this node fit.
-  if (shelf.heldKeys.has(run.key)) return Math.min(BUDGET_BYTES_MAX, usableBytes(shelf.freeBytes))
-
-  const staying = protectedSets({ ...shelf, sets: [run, ...shelf.sets] })
-  const leftBytes = budgetBytes(shelf) - totalBytes([...staying].filter((set) => set !== run))
-  // One service's large set must not cost another its small database.
-  return Math.min(usableBytes(shelf.freeBytes), Math.max(leftBytes, scarceBytes(shelf.freeBytes)))
+  if (heldKeys.has(run.key)) return Math.min(COPY_BYTES_MAX, usableBytes(freeBytes))
+  return Math.max(heldBytesMax(freeBytes), scarceBytes(freeBytes))
 }
 
-/** Chooses the sets to give up, so that each service has few enough and the node stays within its budget. */
+/** Returns the sets of which a newer set has every file, and the old versions of files that an app generates at each start. */
+export function repeatedSets<Set extends BudgetedSet>(shelf: Shelf<Set>): Set[] {
+  const complete = shelf.sets.filter(({ omissions }) => omissions.length === 0)
+  const comparable = complete.filter(({ items, digest }) => items.length === 0 || digest !== undefined)
+  const equal = olderThan(1, comparable, ({ digest, others }) => `${digest} ${others?.digest}`)
+
+  const generated = complete.filter((set) => isGenerated(set) && !equal.has(set))
+  const versionsMax = GENERATED_VERSIONS_MAX[isOverBudget(shelf) ? 'overBudget' : 'usual']
+  const outdated = olderThan(versionsMax, generated, ({ others }) => `${others?.pathsDigest}`)
+
+  return [...equal, ...outdated].filter(({ key }) => !shelf.heldKeys.has(key))
+}
+
+/** Returns the sets whose data goes before its week is over, because volumes have it too and the node needs the space. */
 export function surplusOf<Set extends BudgetedSet>(shelf: Shelf<Set>): Set[] {
-  const staying = protectedSets(shelf)
-  const isSpare = (set: Set): boolean => !staying.has(set)
-  const byService = [...Map.groupBy(shelf.sets, ({ service }) => service).values()]
-  const surplus = byService.flatMap((sets) => {
-    const [largest] = sets.toSorted((a, b) => b.sizeBytes - a.sizeBytes)
-    const candidates = sets.slice(1, -1).filter((set) => set !== largest && isSpare(set))
-    candidates.sort(leastValuableFirst)
+  if (!isOverBudget(shelf)) return []
+  return shelf.sets.filter(({ isCopied, original, key }) => isCopied && !original && !shelf.heldKeys.has(key))
+}
 
-    const minorCount = Math.max(0, sets.filter(isMinor).length - SETS_PER_SERVICE_MAX.minor)
-    const minor = candidates.filter(isMinor).slice(0, minorCount)
-    const otherCount = Math.max(0, sets.length - minor.length - SETS_PER_SERVICE_MAX.all)
-    return [...minor, ...candidates.filter((set) => !minor.includes(set)).slice(0, otherCount)]
-  })
+/** Says why a service must not leave more files, if that is so. A service with only a little is never blamed for the files of others. */
+export function shortageOf(shelf: Shelf<BudgetedSet>, service: string): Shortage | undefined {
+  const { sets, freeBytes } = shelf
+  const own = sets.filter((set) => set.service === service)
+  const isDiskFull = freeBytes < RESERVED_BYTES
+  const latest = own.filter(({ isRelease }) => !isRelease).slice(0, CRASH_LOOP.runs)
+  const isLooping = latest.filter((set) => runMsOf(set) < CRASH_LOOP.runMsMax).length === CRASH_LOOP.runs
 
-  const budget = budgetBytes(shelf)
-  let left = shelf.sets.filter((set) => !surplus.includes(set))
-  while (totalBytes(left) > budget) {
-    const next = cheapestOf(left.filter(isSpare))
-    if (!next) break
+  if (own.length >= SETS_PER_SERVICE_MAX)
+    return { reason: `${own.length} instances have left files outside their volumes`, blocksRestarts: isLooping }
 
-    surplus.push(next)
-    left = left.filter((set) => set !== next)
-  }
-  return surplus
+  const isLarge = totalBytes(own) > SCARCE.bytesMax && isOverBudget(shelf)
+  const hasOriginal = own.some(({ original }) => original !== undefined)
+  if (!isLarge && !(hasOriginal && isDiskFull)) return undefined
+
+  const size = `${hasOriginal ? 'more than ' : ''}${formatBytes(totalBytes(own))}`
+  const reason = `earlier instances have left ${size} outside their volumes, and only ${formatBytes(freeBytes)} is free`
+  return { reason, blocksRestarts: isLooping || isDiskFull }
 }
 
 export function runMsOf({ startedMs, endedMs = startedMs }: WrittenData): number {
   return endedMs - startedMs
 }
 
+/** All the sets of a node share half of the space that would be usable without them. */
+function isOverBudget({ sets, freeBytes }: Shelf<BudgetedSet>): boolean {
+  return totalBytes(sets) > usableBytes(freeBytes)
+}
+
+/** Whether none of a set's files is recognised as data, and none has changed since its instance started. */
+function isGenerated({ items, others, startedMs }: BudgetedSet): boolean {
+  return items.length === 0 && (others?.modifiedMs ?? Infinity) < startedMs + START_MS
+}
+
+/** Groups each service's sets, and returns all but the newest few of each group. A release command's sets are groups of their own. */
+function olderThan<Set extends BudgetedSet>(
+  count: number,
+  sets: readonly Set[],
+  keyOf: (set: Set) => string,
+): ReadonlySet<Set> {
+  const groups = Map.groupBy(sets, (set) => `${set.service} ${set.isRelease} ${keyOf(set)}`)
+  return new Set([...groups.values()].flatMap((group) => group.slice(count)))
+}
+
 function totalBytes(sets: readonly BudgetedSet[]): number {
   return sets.reduce((sum, set) => sum + set.sizeBytes + (set.shippedBytes ?? 0) + (set.others?.sizeBytes ?? 0), 0)
-}
-
-/** Each service keeps the set that users have most likely filled, unless volumes have it too. */
-function protectedSets<Set extends BudgetedSet>({ sets, heldKeys }: Shelf<Set>): ReadonlySet<Set> {
-  const onlyCopies = sets.filter((set) => !set.isCopied && !hasOnlyOthers(set))
-  const byService = [...Map.groupBy(onlyCopies, ({ service }) => service).values()]
-  const best = byService.flatMap((own) => own.sort(leastValuableFirst).slice(-1))
-  return new Set([...best, ...sets.filter(({ key }) => heldKeys.has(key))])
-}
-
-/** Among equally valuable sets, the service that takes most gives one up. */
-function cheapestOf<Set extends BudgetedSet>(sets: readonly Set[]): Set | undefined {
-  const lowest = Math.min(...sets.map(rankOf))
-  const candidates = sets.filter((set) => rankOf(set) === lowest)
-  const byService = [...Map.groupBy(candidates, ({ service }) => service).values()]
-  const [heaviest] = byService.sort((a, b) => totalBytes(b) - totalBytes(a))
-  return heaviest?.sort(leastValuableFirst)[0]
-}
-
-/** Whether none of a set's files is recognised as data. */
-export function hasOnlyOthers({ items, others }: BudgetedSet): boolean {
-  return items.length === 0 && others !== undefined
-}
-
-function isMinor(set: BudgetedSet): boolean {
-  return Boolean(set.isCopied ?? set.isRelease) || runMsOf(set) < SHORT_RUN_MS
-}
-
-function leastValuableFirst(a: BudgetedSet, b: BudgetedSet): number {
-  return rankOf(a) - rankOf(b) || runMsOf(a) - runMsOf(b)
-}
-
-function rankOf(set: BudgetedSet): number {
-  if (set.isCopied) return 0
-  if (set.isRelease) return 1
-  if (hasOnlyOthers(set)) return 2
-  return runMsOf(set) < SHORT_RUN_MS ? 3 : 4
 }
 
 function scarceBytes(freeBytes: number): number {

@@ -17,10 +17,12 @@ import { servicesStateOf, watchedRunsOf } from '../processes/service-directories
 import {
   allowedBytes,
   type BudgetedSet,
-  hasOnlyOthers,
   heldBytesMax,
+  repeatedSets,
   runMsOf,
   type Shelf,
+  type Shortage,
+  shortageOf,
   surplusOf,
   usableBytes,
 } from './set-aside-budget.ts'
@@ -30,15 +32,17 @@ const DESCRIPTION_FILE = 'description.json'
 export const SET_FOLDERS = { files: 'files', shipped: 'shipped', others: 'others' } as const
 /** Of the sets whose files are gone, so that a crash loop cannot leave any number of them. */
 const NOTICES_PER_SERVICE_MAX = 3
-const NOTICE_CHARACTERS_MAX = 900
 
 /** `base` is a program's folder among the files. */
 const STORED_SET = WRITTEN_DATA.extend({
   base: z.string().optional(),
   shippedBytes: z.number().optional(),
+  digest: z.string().optional(),
   others: OTHER_FILES.optional(),
 })
 export type StoredSet = BudgetedSet & { base?: string | undefined }
+
+type Findings = DataFindings & Pick<WrittenData, 'original'>
 
 export type SetDirectories = Record<keyof typeof SET_FOLDERS, string>
 
@@ -87,6 +91,19 @@ export class SetAsideStore {
     return allowedBytes(await this.#shelf(heldKeys), run)
   }
 
+  /** Returns the services that must not leave more files, each with the reason. */
+  async shortages(): Promise<Map<string, Shortage>> {
+    const found = new Map<string, Shortage>()
+    if (this.#sets.size === 0) return found
+
+    const shelf = await this.#shelf(new Set())
+    for (const service of new Set(shelf.sets.map((set) => set.service))) {
+      const shortage = shortageOf(shelf, service)
+      if (shortage) found.set(service, shortage)
+    }
+    return found
+  }
+
   async heldBytesMax(): Promise<number> {
     return heldBytesMax(await this.#freeBytes())
   }
@@ -101,7 +118,7 @@ export class SetAsideStore {
    * @param fill copies the files into empty directories
    * @returns undefined if there was nothing to store
    */
-  async add(run: StoredSet, fill: (into: SetDirectories) => Promise<DataFindings>): Promise<StoredSet | undefined> {
+  async add(run: StoredSet, fill: (into: SetDirectories) => Promise<Findings>): Promise<StoredSet | undefined> {
     const partial = join(watchedRunsOf(dirname(this.#root)), `${run.key}.partial`)
     await removeFolder(partial)
     const into = {
@@ -138,42 +155,31 @@ export class SetAsideStore {
     }
   }
 
-  /** Deletes the files that exist elsewhere too, and those beyond their service's limit or the node's budget. @returns their sets */
-  prune(
-    wallMs: number,
-    heldKeys: ReadonlySet<string> = new Set(),
-  ): Promise<Record<'expired' | 'surplus', StoredSet[]>> {
+  /** Deletes the files that exist elsewhere too, and old versions of generated files. @returns their sets */
+  prune(wallMs: number, heldKeys: ReadonlySet<string> = new Set()): Promise<StoredSet[]> {
     return this.#pruning.run(async () => {
       const isExpired = (set: StoredSet): boolean => wallMs >= (expiryOf(set) ?? Infinity) && !heldKeys.has(set.key)
       const expired = this.list().filter(isExpired)
-      for (const set of expired) await this.#deleteItems(set, [])
-      for (const set of this.#repeatedSets()) await this.#delete(set)
+      for (const set of expired) await this.#deleteItems(set)
+
+      const repeated = repeatedSets(await this.#shelf(heldKeys))
+      for (const set of repeated) await this.#delete(set)
 
       const surplus = surplusOf(await this.#shelf(heldKeys))
-      for (const set of surplus) {
-        if (hasOnlyOthers(set)) await this.#delete(set)
-        else await this.#deleteItems(set, set.isCopied ? [] : [lossText(set)])
-      }
+      for (const set of surplus) await this.#deleteItems(set)
 
       const notices = this.list().filter((set) => !hasFiles(set))
       for (const own of Map.groupBy(notices, ({ service }) => service).values()) {
         own.sort((a, b) => runMsOf(b) - runMsOf(a))
         for (const notice of own.slice(NOTICES_PER_SERVICE_MAX)) await this.#delete(notice)
       }
-      return { expired, surplus }
+      return [...expired, ...repeated, ...surplus]
     })
   }
 
   async #shelf(heldKeys: ReadonlySet<string>): Promise<Shelf<StoredSet>> {
     const freeBytes = await this.#freeBytes()
     return { sets: this.list().filter(hasFiles), freeBytes, heldKeys }
-  }
-
-  /** Returns the sets of which a newer set has every file, as when an app generates the same files at each start. */
-  #repeatedSets(): StoredSet[] {
-    const withOthers = this.list().filter(({ others }) => others)
-    const equal = Map.groupBy(withOthers, ({ service, others }) => `${service} ${others?.digest}`)
-    return [...equal.values()].flatMap((sets) => sets.slice(1).filter(hasOnlyOthers))
   }
 
   /** The description goes last, so that an interrupted deletion is repeated. */
@@ -183,12 +189,12 @@ export class SetAsideStore {
     this.#sets.delete(set.key)
   }
 
-  /** Deletes a set's recognised data, and keeps its other files. @param omissions what the service's problem should say about that */
-  async #deleteItems(set: StoredSet, omissions: string[]): Promise<void> {
-    if (!set.others && omissions.length === 0) return this.#delete(set)
+  /** Deletes a set's recognised data, and keeps its other files. */
+  async #deleteItems(set: StoredSet): Promise<void> {
+    if (!set.others) return this.#delete(set)
 
-    const { isCopied: _isCopied, ...facts } = set
-    const rest = { ...facts, items: [], unlisted: 0, sizeBytes: 0, shippedBytes: 0, omissions }
+    const { isCopied: _isCopied, digest: _digest, ...facts } = set
+    const rest = { ...facts, items: [], unlisted: 0, sizeBytes: 0, shippedBytes: 0, omissions: [] }
 
     // The disk may be too full for the description until the files are gone.
     this.#sets.set(set.key, rest)
@@ -202,7 +208,9 @@ export class SetAsideStore {
 }
 
 /** Returns when volumes have had a set's data for long enough, or when its notice of a loss ends. The only copy of a file never expires. */
-export function expiryOf({ items, omissions, isCopied, endedMs = 0 }: StoredSet): number | undefined {
+export function expiryOf({ items, omissions, isCopied, original, endedMs = 0 }: StoredSet): number | undefined {
+  if (original !== undefined) return undefined
+
   const expires = items.length > 0 ? isCopied : omissions.length > 0
   return expires ? endedMs + WRITTEN_DATA_TTL_MS : undefined
 }
@@ -212,13 +220,8 @@ export function pathsOf({ items, others }: StoredSet): string[] {
   return [...items.map(({ path }) => path), ...(others?.paths ?? [])]
 }
 
-function hasFiles({ items, others }: StoredSet): boolean {
-  return items.length > 0 || others !== undefined
-}
-
-function lossText({ items }: StoredSet): string {
-  const paths = items.map(({ path }) => path).join(', ')
-  return `${paths.slice(0, NOTICE_CHARACTERS_MAX)} (deleted early, to make room for other such files)`
+function hasFiles({ items, others, original }: StoredSet): boolean {
+  return items.length > 0 || others !== undefined || original !== undefined
 }
 
 /** Reads `base` from the directory of a set. */

@@ -6,13 +6,13 @@ import { NODE_NOTE } from '../../base/services/node-note.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { toHex } from '../../base/binary/bytes.ts'
 import type { Component } from '../../base/component.ts'
-import { messageOf } from '../../base/errors.ts'
+import { messageOf, RpcError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import { type Clock, MINUTE_MS, type Timer, untilAborted } from '../../base/time.ts'
 import type { ContainerEngine } from '../containers/container-engine.ts'
 import { LISTED_FILES_MAX } from '../contract/listed-files.ts'
-import type { DataFindings, WrittenData } from '../contract/written-data.ts'
+import { type DataFindings, freeSpaceAdvice, type WrittenData } from '../contract/written-data.ts'
 import type { ServiceLog } from '../processes/output/service-log.ts'
 import type { ProgramLayout } from '../processes/program-layout.ts'
 import { watchedRunFileOf, watchedRunsOf } from '../processes/service-directories.ts'
@@ -23,15 +23,8 @@ import { layersOfProcess } from './container-layers.ts'
 import { memoryDatabaseInOutput, memoryDatabaseInVariables } from './memory-database.ts'
 import { type Examination, NO_FINDINGS, RunSources, type WatchedRun } from './run-sources.ts'
 import { findingsOf, runTool } from './run-tool.ts'
-import {
-  namesIn,
-  pathsOf,
-  readJson,
-  SetAsideStore,
-  type SetDirectories,
-  type StoredSet,
-  writeJson,
-} from './set-aside-store.ts'
+import type { Shortage } from './set-aside-budget.ts'
+import { namesIn, readJson, SetAsideStore, type SetDirectories, type StoredSet, writeJson } from './set-aside-store.ts'
 
 /** Leaves a busy node time to report new data within two minutes. */
 export const SCAN_INTERVAL_MS = 75_000
@@ -42,7 +35,7 @@ const TOOL_MS_MAX = 15 * MINUTE_MS
 const SLOW_SCAN_PAUSE_FACTOR = 50
 /** A container this young may have layers that are not known yet. */
 const STARTING_MS = 20_000
-/** After this many failures to set files aside, they are given up, because they may be what fills the disk. */
+/** After this many failures to set files aside, the node stops trying, and leaves them where they are. */
 const ATTEMPTS_MAX = 10
 /** How long a stopping node continues to set files aside. Its next process does the rest. */
 const STOP_MS_MAX = 5_000
@@ -99,6 +92,7 @@ export class WriteWatch implements Component {
   readonly #stopping = new AbortController()
   /** By key, until when the files of a run are needed. */
   readonly #holds = new Map<string, number>()
+  #shortages: ReadonlyMap<string, Shortage> = new Map()
   #timer: Timer | undefined
   #isChecking = false
   #slowScanDueMs = 0
@@ -113,6 +107,7 @@ export class WriteWatch implements Component {
   /** Must precede the services, because a program's start clears what its previous run has written. */
   async start(): Promise<void> {
     await this.store.load()
+    await this.#updateShortages()
 
     const directory = watchedRunsOf(this.stateDirectory)
     for (const name of (await namesIn(directory)).filter((each) => each.endsWith('.json'))) {
@@ -140,8 +135,35 @@ export class WriteWatch implements Component {
   list(): WrittenData[] {
     const runs = [...this.#running, ...this.#ending.keys()].map(({ data }) => data)
     const notable = runs.filter(({ items, memoryDatabase }) => items.length > 0 || memoryDatabase !== undefined)
-    const sets = this.store.list().filter(({ items, omissions }) => items.length + omissions.length > 0)
+    const unreported = new Map(this.#shortages)
+    const sets = this.store.list().flatMap((set): WrittenData[] => {
+      const shortage = unreported.get(set.service)?.reason
+      if (unreported.delete(set.service)) return [{ ...set, shortage }]
+      return set.items.length + set.omissions.length > 0 ? [set] : []
+    })
     return [...notable.filter(({ key }) => !this.store.get(key)), ...sets]
+  }
+
+  /**
+   * Refuses a step that would leave more files while the node has no space for them. Deleting older ones could lose their only copy.
+   * @param step a `change` has not stopped anything yet. A `start` may be all that brings the service back, so it is refused last
+   * @throws {RpcError} P2P_SERVICE_START_FAILED
+   */
+  async requireSpace(spec: ServiceSpec, step: 'change' | 'start'): Promise<void> {
+    const { name: service } = spec
+    if (!isWatched(spec) || !this.#shortages.has(service)) return
+
+    await this.#updateShortages()
+    const shortage = this.#shortages.get(service)
+    const isJob = spec.manifest.restart?.policy === 'never'
+    if (!shortage || (step === 'start' && !isJob && !shortage.blocksRestarts)) return
+
+    // `p2p data keep` is moving the files into volumes, which ends the cause.
+    const heldKeys = this.#heldKeys()
+    if (this.store.list().some((set) => set.service === service && heldKeys.has(set.key))) return
+
+    const message = `no new instance of ${service} starts on this node, because ${shortage.reason}. ${freeSpaceAdvice(service)}`
+    throw new RpcError('P2P_SERVICE_START_FAILED', message, { service })
   }
 
   /** Begins to watch a run, or continues after an earlier node process. Never rejects. */
@@ -250,13 +272,16 @@ export class WriteWatch implements Component {
 
   /** Makes one attempt to set aside the files of the runs that have ended, or waits for it. Never rejects. */
   async settle(service?: string): Promise<void> {
-    const due = [...this.#ending].filter(([{ data }]) => service === undefined || data.service === service)
+    const due = [...this.#ending]
+      .filter(([{ data }]) => service === undefined || data.service === service)
+      .filter(([{ data, isRetained }]) => !isRetained || !this.store.get(data.key))
     await Promise.all(due.map(([run, ending]) => this.#attempt(run, ending)))
   }
 
   /** Call it after a user has deleted data of the service. */
   forgetDeleted(service: string): void {
     this.store.forgetDeleted(service)
+    void this.settle(service).then(() => this.#updateShortages())
     this.#listeners.emit()
   }
 
@@ -343,13 +368,13 @@ export class WriteWatch implements Component {
     const data = { ...run.data, endedMs: ending.endedMs }
 
     // An earlier node process may have got that far.
-    const isStored = this.store.get(data.key) !== undefined
-    const loss = isStored ? undefined : await this.#setAside(run, data, ending)
+    const isDone = run.isRetained ?? this.store.get(data.key) !== undefined
+    if (!isDone) await this.#setAside(run, data, ending)
+
+    if (this.store.get(data.key)?.original !== undefined) return this.#retain(run)
+
     await this.#sources.remove(run)
     await ending.cleanUp?.()
-
-    if (loss !== undefined)
-      await this.store.add(data, async () => ({ ...NO_FINDINGS, omissions: [loss.slice(0, 1_000)] }))
     await this.#records.get(run)?.settled
     this.#records.delete(run)
     await rm(this.#recordOf(run), { force: true })
@@ -359,10 +384,24 @@ export class WriteWatch implements Component {
     await this.#prune()
   }
 
-  /** @returns what is lost, if nothing could be set aside */
-  async #setAside(run: WatchedRun, data: StoredSet, ending: Ending): Promise<string | undefined> {
+  /** Leaves a run's files where they are. Its record keeps the engine from removing its container. */
+  async #retain(run: WatchedRun): Promise<void> {
+    if (run.isRetained) return
+
+    await this.#records.get(run)?.settled
+    await writeJson(this.#recordOf(run), { ...run, isRetained: true })
+    run.isRetained = true
+
+    this.#announce(this.store.get(run.data.key))
+    await this.#prune()
+  }
+
+  async #setAside(run: WatchedRun, data: StoredSet, ending: Ending): Promise<void> {
     const known = data.items.map(({ path }) => path).join(', ')
-    if (!(await this.#sources.exists(run))) return known === '' ? undefined : `${known} (already removed)`
+    const addNotice = async (omission: string, original?: string): Promise<void> => {
+      await this.store.add(data, async () => ({ ...NO_FINDINGS, omissions: [omission.slice(0, 1_000)], original }))
+    }
+    if (!(await this.#sources.exists(run))) return known === '' ? undefined : addNotice(`${known} (already removed)`)
 
     const heldKeys = this.#heldKeys()
     const bytesMax = await this.store.availableBytes(heldKeys, data)
@@ -384,18 +423,24 @@ export class WriteWatch implements Component {
     const alone = (directories: SetDirectories): Promise<DataFindings> =>
       this.#sources.examineAlone(run, into(directories), this.#signal())
 
+    const original = this.#sources.placeOf(run)
+    const add = (copy: typeof alone): Promise<unknown> =>
+      this.store.add(data, async (directories) => {
+        const findings = await copy(directories)
+        return findings.omissions.length > 0 ? { ...findings, original } : findings
+      })
+
     try {
-      await this.store.add(data, fromLayers).catch(() => this.store.add(data, alone))
-      return undefined
+      await add(fromLayers).catch(() => add(alone))
     } catch (error) {
       if (this.#stopping.signal.aborted || ++ending.failures < ATTEMPTS_MAX) throw error
-      return `${known || 'whatever it wrote'} (${messageOf(error)})`
+      await addNotice(`${known || 'whatever it wrote'} (${messageOf(error)})`, original)
     }
   }
 
   #announce(set: StoredSet | undefined): void {
     if (!set) return
-    const { service, items, omissions, others } = set
+    const { service, items, omissions, others, original } = set
     const log = this.#logOf(set)
 
     const paths = items.map(({ path }) => path).join(', ')
@@ -403,25 +448,26 @@ export class WriteWatch implements Component {
     if (others)
       log.info(`Set aside other files that it wrote: ${others.paths.join(', ')}. See: p2p data ${service}`, NODE_NOTE)
     if (omissions.length > 0) log.warning(`Could not set aside: ${omissions.join(', ')}`, NODE_NOTE)
+    if (original !== undefined) log.warning(`All of its files stay in ${original}. See: p2p data ${service}`, NODE_NOTE)
   }
 
   async #prune(): Promise<void> {
     const { clock, log } = this.#needs
     try {
-      const { expired, surplus } = await this.store.prune(clock.wallMs(), this.#heldKeys())
-      for (const set of [...expired, ...surplus]) {
-        const paths = (set.items.length > 0 ? set.items.map(({ path }) => path) : pathsOf(set)).join(', ')
-        if (surplus.includes(set) && !set.isCopied)
-          this.#logOf(set).warning(
-            `Deleted early, to make room for other files that were set aside: ${paths}`,
-            NODE_NOTE,
-          )
-        else this.#logOf(set).info('Deleted files that were set aside', { key: set.key })
+      for (const set of await this.store.prune(clock.wallMs(), this.#heldKeys())) {
+        this.#logOf(set).debug('Deleted files that were set aside and are no longer needed', { key: set.key })
         this.#listeners.emit()
       }
     } catch (error) {
       log.warning('Failed to delete files that were set aside', { reason: messageOf(error) })
     }
+    await this.#updateShortages()
+  }
+
+  async #updateShortages(): Promise<void> {
+    const before = this.#shortages
+    this.#shortages = await this.store.shortages().catch(() => before)
+    if (!isDeepStrictEqual(before, this.#shortages)) this.#listeners.emit()
   }
 
   #heldKeys(): Set<string> {

@@ -7,6 +7,7 @@ import {
   OWN_FOLDER_ADVICE,
 } from '../../deploy/contract/outside-data.ts'
 import { plural } from '../../base/text/plural.ts'
+import { freeSpaceAdvice } from '../../runtime/contract/written-data.ts'
 import type { Finding } from '../contract/problem.ts'
 
 /** Instances that ended within this time of each other were stopped together. */
@@ -16,9 +17,9 @@ const SAME_STOP_MS = 60_000
 export function outsideDataProblems(service: string, all: readonly OutsideData[], nowMs: number): Finding[] {
   const sets = all.toSorted(byValue)
   const running = sets.filter(({ endedMs, items }) => endedMs === undefined && items.length > 0)
-  const setAside = sets.filter(
-    ({ endedMs, isCopied, hasVolumes }) => endedMs !== undefined && !(isCopied && hasVolumes),
-  )
+  const setAside = sets
+    .filter(({ items, omissions }) => items.length + omissions.length > 0)
+    .filter(({ endedMs, isCopied, hasVolumes }) => endedMs !== undefined && !(isCopied && hasVolumes))
 
   // Once a user has kept some files, older ones are no reason for an alert. Those of an instance that ran until then are.
   const kept = sets.find(({ isCopied }) => isCopied)
@@ -28,6 +29,7 @@ export function outsideDataProblems(service: string, all: readonly OutsideData[]
   const severity = isSettled ? 'info' : 'warning'
   const problems: Finding[] =
     running.length + setAside.length > 0 ? [{ ...filesProblem(service, running, setAside), severity }] : []
+  problems.push(...shortageProblems(service, sets))
 
   const sign = sets.find(({ memoryDatabase }) => memoryDatabase !== undefined)?.memoryDatabase
   if (sign === undefined) return problems
@@ -36,6 +38,16 @@ export function outsideDataProblems(service: string, all: readonly OutsideData[]
   const detail = `${sign}. Every restart and deploy empties it.`
   const about = { id: `data/${service}/memory`, service, title: `${service} ${brief}`, brief, detail }
   return [...problems, { ...about, cause: 'data-in-memory', severity: 'warning' }]
+}
+
+function shortageProblems(service: string, sets: readonly OutsideData[]): Finding[] {
+  const reasons = sets.flatMap(({ nodeId, shortage }) => (shortage === undefined ? [] : `On ${nodeId}, ${shortage}.`))
+  if (reasons.length === 0) return []
+
+  const brief = 'has no space for more files outside its volumes'
+  const detail = `${reasons.join(' ')} The node never deletes their only copy, so it refuses deploys and restarts of ${service}.`
+  const about = { id: `data/${service}/space`, service, title: `${service} ${brief}`, brief, detail }
+  return [{ ...about, cause: 'data-outside-volume', severity: 'warning', remedy: freeSpaceAdvice(service) }]
 }
 
 function filesProblem(
@@ -82,7 +94,8 @@ function setAsideDetails(best: OutsideData, all: readonly OutsideData[]): string
     details.push(`${writer} left ${dataText(best)}. The files are set aside, without a backup.`)
   if (all.length > 1) details.push(`In all, ${all.length} instances have left files.`)
 
-  const { omissions } = all.find((each) => each.omissions.length > 0) ?? {}
+  const { omissions, original, nodeId } = all.find((each) => each.omissions.length > 0) ?? {}
   if (omissions) details.push(`Could not be set aside: ${omissions.join(', ')}.`)
+  if (original !== undefined) details.push(`Those files stay in ${original} on ${nodeId}.`)
   return details
 }

@@ -78,15 +78,16 @@ export function removalNote(all: readonly OutsideData[]): string | undefined {
 }
 
 function setAsideTexts(data: OutsideData): string[] {
-  const { service, items, omissions, endedMs } = data
+  const { service, items, omissions, endedMs, original, nodeId } = data
   const texts: string[] = []
   const cause = data.isRelease
     ? `the release command of ${service} wrote ${dataText(data)} outside its volumes, where the app cannot see that`
     : `${service} had ${dataText(data)} outside its volumes`
   if (items.length > 0)
     texts.push(`${cause}. The files are set aside. ${remedyFor(data, 'To bring them back in a volume')}`)
+  const place = original === undefined ? '' : `. They stay in ${original} on ${nodeId}`
   if (endedMs !== undefined && omissions.length > 0)
-    texts.push(`${service} had files that could not be set aside: ${omissions.join(', ')}`)
+    texts.push(`${service} had files that could not be set aside: ${omissions.join(', ')}${place}`)
   return texts
 }
 

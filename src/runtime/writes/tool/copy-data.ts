@@ -74,6 +74,11 @@ export class DataCopy {
     }
   }
 
+  /** The paths of everything that it has tried to copy. */
+  get paths(): string[] {
+    return [...this.#handled].sort()
+  }
+
   /** How much of the limit is left. */
   get leftBytes(): number {
     return this.#request.bytesMax - this.#usedBytes

@@ -1,5 +1,5 @@
-import { createHash, type Hash } from 'node:crypto'
-import { existsSync, readSync } from 'node:fs'
+import { createHash, type Hash, hash as hashOf } from 'node:crypto'
+import { existsSync, readlinkSync, readSync } from 'node:fs'
 import { posix } from 'node:path'
 import { systemCode } from '../../../base/system/system-errors.ts'
 import type { DataFindings, OtherFiles } from '../../contract/written-data.ts'
@@ -122,15 +122,17 @@ function copyFiles(
   request: CopyRequest,
   { items, others }: { items: readonly FoundItem[]; others: readonly string[] },
   { omit, shown }: { omit: OnOmission; shown: (path: string) => string },
-): Pick<DataFindings, 'sizeBytes' | 'shippedBytes' | 'lacksShipped' | 'others'> {
+): Pick<DataFindings, 'sizeBytes' | 'shippedBytes' | 'lacksShipped' | 'digest' | 'others'> {
   const copy = new DataCopy(overlay, request, omit)
   for (const file of items.flatMap(({ files }) => files)) copy.addFile(file)
   for (const { folder } of items) if (folder !== undefined) copy.addFolder(folder)
 
   const { sizeBytes, shipped } = copy
+  if (!request.others) return { sizeBytes, ...copyShipped(overlay, request, shipped, copy.leftBytes) }
+
+  const ofItems = { sizeBytes, ...(items.length > 0 && { digest: digestOf(new Layer(request.directory), copy.paths) }) }
   const changed = others.filter((path) => !overlay.isUnchanged(path)).sort()
-  if (!request.others || changed.length === 0)
-    return { sizeBytes, ...copyShipped(overlay, request, shipped, copy.leftBytes) }
+  if (changed.length === 0) return { ...ofItems, ...copyShipped(overlay, request, shipped, copy.leftBytes) }
 
   const { directory } = request.others
   const rest = new DataCopy(overlay, { ...request, directory, bytesMax: copy.leftBytes }, omit)
@@ -140,8 +142,10 @@ function copyFiles(
     paths: changed.slice(0, ITEMS_LISTED_MAX).map(shown),
     sizeBytes: rest.sizeBytes,
     digest: digestOf(new Layer(directory), changed),
+    pathsDigest: hashOf('sha256', JSON.stringify(changed)),
+    modifiedMs: changed.reduce((latest, path) => Math.max(latest, overlay.upper.stat(path)?.mtimeMs ?? 0), 0),
   }
-  return { sizeBytes, others: copied, ...copyShipped(overlay, request, shipped, rest.leftBytes) }
+  return { ...ofItems, others: copied, ...copyShipped(overlay, request, shipped, rest.leftBytes) }
 }
 
 function copyShipped(
@@ -166,8 +170,10 @@ function copyShipped(
 function digestOf(layer: Layer, paths: readonly string[]): string {
   const hash = createHash('sha256')
   for (const path of paths) {
-    hash.update(JSON.stringify([path, layer.stat(path)?.size]))
-    hashFile(hash, layer, path)
+    const stats = layer.stat(path)
+    const target = stats?.isSymbolicLink() ? layer.at(path, (pinned) => readlinkSync(pinned)) : undefined
+    hash.update(JSON.stringify([path, target ?? (stats?.isFile() ? stats.size : undefined)]))
+    if (stats?.isFile()) hashFile(hash, layer, path)
   }
   return hash.digest('hex')
 }

@@ -26,9 +26,9 @@ function storedBytes(root: string): number {
   return files.reduce((sum, { parentPath, name }) => sum + statSync(join(parentPath, name)).size, 0)
 }
 
-test('the files that are set aside never fill the disk, and none vanish without a word', async (t) => {
+test('the only copy of a file is never deleted, and a service that takes the space is refused more', async (t) => {
   const parent = temporaryDirectory(t)
-  const seen = { refused: 0, deletedEarly: 0 }
+  const seen = { refused: 0, retained: 0 }
 
   const check = async (
     diskMib: number,
@@ -39,19 +39,29 @@ test('the files that are set aside never fill the disk, and none vanish without 
     const freeBytes = async (): Promise<number> => diskBytes - storedBytes(root)
     let store = new SetAsideStore(root, freeBytes)
     const hasFiles = (set: StoredSet): boolean => existsSync(join(store.filesOf(set), 'upload'))
-    const runMsOf = ({ startedMs, endedMs = 0 }: StoredSet): number => endedMs - startedMs
+    const onlyCopies: string[] = []
 
     for (const [index, { service, sizeMib, runMs, isKept }] of runs.entries()) {
+      if ((await store.shortages()).has(service)) {
+        const own = store.list().filter((each) => each.service === service)
+        assert.ok(
+          own.some(({ original }) => original) || own.reduce((sum, each) => sum + each.sizeBytes, 0) > SMALL_BYTES,
+          'a service is not blamed for the files of others',
+        )
+        seen.refused++
+        continue
+      }
+
       const endedMs = 3 * HOUR_MS + index
       const key = String(index).padStart(8, '0')
       const run = { ...NO_FINDINGS, service, key, generation: 1, startedMs: endedMs - runMs, endedMs }
       const sizeBytes = sizeMib * MIB
       const fits = sizeBytes <= (await store.availableBytes(NO_HOLDS, run))
-      if (!fits) seen.refused++
+      if (!fits) seen.retained++
       if (sizeMib === 1 && diskMib > 1_000) assert.ok(fits, 'a small database always has room')
 
       const set = await store.add(run, async ({ files }) => {
-        if (!fits) return { ...NO_FINDINGS, omissions: ['uploads (not enough space)'] }
+        if (!fits) return { ...NO_FINDINGS, omissions: ['uploads (not enough space)'], original: '/parked' }
         writeFileSync(join(files, 'upload'), '')
         truncateSync(join(files, 'upload'), sizeBytes)
         return { ...NO_FINDINGS, sizeBytes, items: [{ kind: 'uploads', path: 'uploads' }] }
@@ -61,31 +71,18 @@ test('the files that are set aside never fill the disk, and none vanish without 
         'a copy leaves the reserve',
       )
       if (set && fits && isKept) await store.markCopied(set)
+      else onlyCopies.push(key)
 
-      const onlyCopies = store.list().filter((each) => hasFiles(each) && !each.isCopied)
-      const { surplus } = await store.prune(endedMs)
+      await store.prune(endedMs)
       store = new SetAsideStore(root, freeBytes)
       await store.load()
 
-      const budgetBytes = Math.max((diskBytes - RESERVED_BYTES) / 2, SMALL_BYTES)
-      assert.ok(storedBytes(root) <= budgetBytes + 3 * SMALL_BYTES, 'all sets share one budget')
-
-      for (const gone of onlyCopies.filter((each) => !hasFiles(each))) {
-        seen.deletedEarly++
-        const own = store.list().filter((each) => each.service === gone.service)
-        assert.ok(
-          surplus.some((each) => each.key === gone.key),
-          'the deletion is logged',
-        )
-        assert.ok(
-          own.some(({ omissions }) => omissions.length > 0),
-          'the problem names a loss',
-        )
-        assert.ok(
-          own.some((each) => hasFiles(each) && runMsOf(each) >= runMsOf(gone)),
-          'a run that was as long stays',
-        )
-        assert.ok(!store.list().some((each) => each.isCopied && hasFiles(each)), 'what volumes have goes first')
+      for (const only of onlyCopies) assert.ok(store.get(only), 'an only copy stays')
+      if (storedBytes(root) > Math.max((diskBytes - RESERVED_BYTES) / 2, SMALL_BYTES)) {
+        assert.ok(!store.list().some((each) => each.isCopied), 'what volumes have makes room')
+        const shortages = await store.shortages()
+        for (const large of store.list().filter((each) => each.sizeBytes > SMALL_BYTES))
+          assert.ok(shortages.has(large.service), 'a service with a large set may leave no more')
       }
       assert.deepEqual(
         store.list().filter((each) => each.items.length > 0 !== hasFiles(each)),
@@ -107,5 +104,5 @@ test('the files that are set aside never fill the disk, and none vanish without 
   })
 
   t.diagnostic(JSON.stringify(seen))
-  assert.ok(seen.refused > 0 && seen.deletedEarly > 0)
+  assert.ok(seen.refused > 0 && seen.retained > 0)
 })

@@ -13,7 +13,7 @@ import { fc } from '../../../support/fast-check.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { writeFolder } from '../../bundles/archive/support.ts'
 
-test('a crash loop does not evict the files of a long run, which expire only once volumes have them', async (t) => {
+test('a crash loop evicts no files, which expire only once volumes have them', async (t) => {
   const state = temporaryDirectory(t)
   const leave = (number: number, startedMs: number, endedMs: number): string => {
     const key = String(number).padStart(8, '0')
@@ -37,7 +37,7 @@ test('a crash loop does not evict the files of a long run, which expire only onc
 
   const store = new SetAsideStore(state)
   await store.load()
-  assert.equal((await store.prune(2 * DAY_MS)).surplus.length, 4)
+  assert.deepEqual(await store.prune(2 * DAY_MS), [])
 
   await store.prune(1_000 * DAY_MS)
   assert.ok(existsSync(valuable))
@@ -89,6 +89,33 @@ test('after many instances, every version of every written file is still on the 
     assert.equal(kept.filter((file) => file.startsWith('nginx.conf')).length, 1)
   })
   await fc.assert(property, { numRuns: 2 })
+})
+
+test('equal sets are stored once, and only files that every start generates lose their oldest versions', async (t) => {
+  const parent = temporaryDirectory(t)
+  const store = new SetAsideStore(parent)
+  let count = 0
+  const leave = async (service: string, files: Record<string, string>, writtenAfterMs: number): Promise<void> => {
+    const upper = mkdtempSync(join(parent, 'upper-'))
+    await writeFolder(upper, files)
+
+    const times = { startedMs: Date.now() - writtenAfterMs, endedMs: ++count }
+    const run = { ...NO_FINDINGS, ...times, service, key: String(count).padStart(8, '0'), generation: 1 }
+    await store.add(run, async ({ files: directory, others }) => {
+      const copy = { bytesMax: 1e9, entriesMax: 1_000, durationMsMax: Infinity, directory }
+      return examine({ upper, lowers: [], entriesMax: 1_000, copy: { ...copy, others: { directory: others } } })
+    })
+  }
+
+  for (let start = 0; start < 102; start++) {
+    await leave('generator', { 'app.conf': `started ${start}` }, 0)
+    await leave('notes', { 'notes.txt': `note ${start}` }, DAY_MS)
+  }
+  for (const orders of ['[1]', '[1]', '[2]', '[1]']) await leave('shop', { 'orders.json': orders }, 0)
+  await store.prune(0)
+
+  const counts = ['generator', 'notes', 'shop'].map((name) => store.list().filter((set) => set.service === name).length)
+  assert.deepEqual(counts, [100, 102, 2])
 })
 
 test('an in-memory database is seen in variables and output, whose values are not quoted', () => {

@@ -60,6 +60,8 @@ export interface NodePlan {
   otherScopes?: readonly OtherScope[]
   /** Services of this node that an operation or a rollout keeps stopped. Requests wait for them. */
   held?: readonly string[]
+  /** Those of them that a rollout keeps stopped. Its deadlines limit the wait. */
+  updating?: readonly string[]
   isDraining: boolean
   /** Leases that this node holds or witnesses. Present, even if empty, while the coordinator needs reports on this node's leases. */
   leases?: readonly Lease[]

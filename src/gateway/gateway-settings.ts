@@ -1,5 +1,5 @@
 import { isOnline, type Membership } from '../base/cluster/member.ts'
-import { pausedOn } from '../base/services/planned-stop.ts'
+import { pausedOn, updatingOn } from '../base/services/planned-stop.ts'
 import { formatHostPort, type Transport } from '../transport/index.ts'
 import type { GatewayPlan } from './contract/gateway-admin.ts'
 import type { GatewaySettings, ServiceNode } from './contract/gateway-settings.ts'
@@ -35,11 +35,13 @@ export function settingsOfGateway(
     }
   }
   const paused = new Set(members.flatMap(pausedOn))
+  const updating = new Set(members.flatMap(updatingOn))
   return {
     cluster,
     traceRatio,
     plan,
     paused: Object.keys(plan.permits).filter((target) => paused.has(parseTarget(target).service)),
+    updating: Object.keys(plan.permits).filter((target) => updating.has(parseTarget(target).service)),
     isCutOff: hasLostAll || !alive.some(({ record }) => record.role === 'coordinator'),
     ownNodeAddress: formatHostPort(host === '::' || host === '0.0.0.0' ? '127.0.0.1' : host, port),
     addresses: membership

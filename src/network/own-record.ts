@@ -17,6 +17,7 @@ export type RecordPatch = Partial<
     | 'role'
     | 'term'
     | 'paused'
+    | 'updating'
     | 'acknowledgedPauses'
     | 'isRestarting'
     | 'engineOutage'

@@ -69,6 +69,7 @@ const nodeRecord = z.object({
     )
     .max(SERVICES_MAX),
   paused: z.array(z.string().max(128)).max(PAUSED_MAX).optional(),
+  updating: z.array(z.string().max(128)).max(PAUSED_MAX).optional(),
   acknowledgedPauses: z.array(z.string().max(128)).max(PAUSED_MAX).optional(),
   isRestarting: z.literal(true).optional(),
   engineOutage: z.object({ reason: z.string(), haveContainersExited: z.literal(true).optional() }).optional(),

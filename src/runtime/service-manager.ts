@@ -140,6 +140,8 @@ export interface ServiceManager extends ServiceDirectory, Caller, RpcEndpoint, S
   records(): ServiceRecord[]
   /** Returns `NodeRecord.paused`. */
   paused(): string[] | undefined
+  /** Returns `NodeRecord.updating`. */
+  updating(): string[] | undefined
   /** Returns `NodeRecord.acknowledgedPauses`. */
   acknowledgedPauses(): string[]
   /**
@@ -357,6 +359,11 @@ class NodeServiceManager implements ServiceManager, Component {
 
   paused(): string[] | undefined {
     const names = this.#host.paused()
+    return names.length > 0 ? names : undefined
+  }
+
+  updating(): string[] | undefined {
+    const names = this.#host.updating()
     return names.length > 0 ? names : undefined
   }
 

@@ -255,12 +255,13 @@ export interface ServiceHost {
    * Announces that a service is about to start on this node. Calls to the service then wait, for a limited time, instead of failing.
    * @returns a function to call once the service has started or failed
    */
-  expect(name: string): () => void
+  expect(name: string, limitMs?: number): () => void
   /**
    * Announces that a service is stopping for a while. HTTP requests for it and for its clients then wait longer, as do `uses` connections.
+   * @param cause during an `update`, they wait until the pause ends, because the service's own deadlines limit that
    * @returns a function that ends the pause
    */
-  pause(name: string): () => void
+  pause(name: string, cause?: 'update'): () => void
   /** Resolves when the requests that were in flight at the start of a pause have had time to finish. */
   drained(name: string): Promise<void>
   /** Leaves a service out of the node's gossip record, because its instance serves nobody, as with a database's standby. */

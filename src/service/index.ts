@@ -35,7 +35,7 @@ export {
 } from './definition/manifest.ts'
 export { CONTAINER_OPTIONS, type NetworkSegment, privilegesOf } from './definition/container-options.ts'
 export { type ContainerImage, type ImageProgram, type ContainerProgram, hostnameOf } from './definition/container.ts'
-export { stopFirstReason, writtenVolumes } from './definition/update-order.ts'
+export { oneWriterReason, stopFirstReason, writtenVolumes } from './definition/update-order.ts'
 export {
   importedFile,
   importsOf,

@@ -163,6 +163,8 @@ export interface NodeRecord {
   services: ServiceRecord[]
   /** Services that the node has stopped for a while, as for a backup. Requests wait longer for them. */
   paused?: string[] | undefined
+  /** Those of the paused services that are being updated. Absent before 4.0. */
+  updating?: string[] | undefined
   /** Services that other nodes have paused, and whose clients on this node have finished their requests. Absent before 3.14. */
   acknowledgedPauses?: string[] | undefined
   /** Set by a node that leaves only to restart its process. Its programs and containers keep running. */

@@ -391,7 +391,8 @@ class VaultDeployAgent implements DeployAgent {
     if (!this.#isRunning) return
     if (this.#needs.messaging) applyScopes(this.#needs.messaging, this.#needs.host, this.#plan.value)
     const desired = new Map(this.#plan.value?.assignments.map((assignment) => [assignment.service, assignment]))
-    const { held = [] } = this.#plan.value ?? {}
+    const { held = [], updating = [] } = this.#plan.value ?? {}
+    this.#pauses.add(updating, 'update')
     this.#pauses.add(held)
     this.#needs.host.sitesChanged()
     // The host may have adopted a service that the plan no longer names.

@@ -1,12 +1,13 @@
+import { DAY_MS } from '../../base/time.ts'
 import type { ServiceHost } from '../../runtime/index.ts'
 
 export interface ServicePausesNeeds {
-  host: Pick<ServiceHost, 'pause'>
+  host: Pick<ServiceHost, 'pause' | 'expect'>
   /** Resolves when the node has finished trying to start the service, if it is trying. */
   settled(service: string): Promise<void> | undefined
 }
 
-/** Makes requests wait for the services that a hold or a move has stopped on this node. */
+/** Makes requests wait for the services that a hold, a move or a rollout has stopped on this node. */
 export class ServicePauses {
   readonly #needs: ServicePausesNeeds
   readonly #ends = new Map<string, () => void>()
@@ -16,9 +17,17 @@ export class ServicePauses {
   }
 
   /** Call this before the services stop. */
-  add(services: readonly string[]): void {
-    for (const service of services)
-      if (!this.#ends.has(service)) this.#ends.set(service, this.#needs.host.pause(service))
+  add(services: readonly string[], cause?: 'update'): void {
+    const { host } = this.#needs
+    for (const service of services.filter((each) => !this.#ends.has(each))) {
+      const resume = host.pause(service, cause)
+      // The rollout's deadlines end an update, and each call has its own.
+      const releaseCalls = cause && host.expect(service, DAY_MS)
+      this.#ends.set(service, () => {
+        releaseCalls?.()
+        resume()
+      })
+    }
   }
 
   /** Ends the pauses of all other services, each once it has started again. */

@@ -85,6 +85,7 @@ export class NodePlans {
       const leases = leasesOf(state.leases(), nodeId)
       const upcoming = bundles.get(nodeId)
       const held = state.index().held.get(nodeId)
+      const updating = held?.filter((service) => state.index().updating.has(service)) ?? []
       // A node that was downgraded would run a singleton without a lease.
       const canLease = this.#reportOf(nodeId)?.leases !== undefined
       const assignments = canLease ? planned : planned.filter(({ deployment }) => !deployment.isSingleton)
@@ -98,6 +99,7 @@ export class NodePlans {
         ...(sites.length > 0 && { sites }),
         ...scopesOf?.(nodeId, assignments),
         ...(held && { held }),
+        ...(updating.length > 0 && { updating }),
         isDraining,
         ...(leases && { leases }),
       }

@@ -6,6 +6,7 @@ import type { DataAge, ReleaseEvent, ReplacementEvent } from '../plan/data-histo
 import { needsRelease, type ServicePlan } from '../plan/index.ts'
 import type { DescribedDeployment } from './check-variables.ts'
 import { isSameProcess } from './next-deployment.ts'
+import { releaseStopReason } from './shared-data.ts'
 
 /** Returns the release settings after a request. A command that was set explicitly is kept, and overrides the one in the manifest. */
 export function releaseSettings(
@@ -128,9 +129,12 @@ export function releaseRemarks(
   const overrides = manifest.release === undefined ? '' : ', overrides manifest.json'
   const source = isRetained ? ` (kept from an earlier deploy${overrides}; to remove it, use --no-release)` : ''
   const dataNodes = plan?.data?.map(({ nodeId }) => nodeId) ?? []
+  const stopReason = releaseStopReason({ deployment, manifest }, plan)
+  const stopNote = `${deployment.service} stops before its release command runs, because ${stopReason}. Requests wait meanwhile`
   return {
     notes: [
       `The release command runs ${isStopped ? 'when the service is started' : 'first'}: ${release.command}${source}`,
+      ...(stopReason === undefined ? [] : [stopNote]),
     ],
     warnings:
       dataNodes.length > 1

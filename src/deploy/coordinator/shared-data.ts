@@ -1,6 +1,6 @@
 import type { NodeFeature } from '../../base/cluster/member.ts'
 import { isWithin } from '../../base/system/is-within.ts'
-import { stopFirstReason, writtenVolumes } from '../../service/index.ts'
+import { oneWriterReason, stopFirstReason, writtenVolumes } from '../../service/index.ts'
 import type { DeployPlan } from '../contract/deployment.ts'
 import { settingTextOf } from '../contract/setting-text.ts'
 import { effectivePermissions, NO_PERMISSIONS } from '../../bundles/index.ts'
@@ -63,9 +63,7 @@ function orderNotes({ before, next, placed, plans, nodes }: Change): string[] {
     return [hasGap ? `${order}. A continuous backup gets a short gap` : order]
   }
   const write = writablePaths(next)
-  // A service with volumes has a place for its data even while its own data directory is empty.
-  const places = plans.find((plan) => plan.service === service)?.data ?? []
-  const hasFiles = places.some(({ hasOwnData }) => hasOwnData ?? !before?.deployment.volumes)
+  const hasFiles = hasOwnFiles(plans.find((plan) => plan.service === service))
   const volumes = Object.keys(next.deployment.volumes ?? {})
   const reason = stopFirstReason(next.manifest, { hasFiles, write, volumes })
   if (reason !== undefined)
@@ -74,6 +72,19 @@ function orderNotes({ before, next, placed, plans, nodes }: Change): string[] {
   const shared = [...writtenVolumes(next.manifest, volumes).map((name) => `the volume ${name}`), ...write]
   if (shared.length === 0) return []
   return [`Update order: start-first, so both versions can write to ${shared.join(', ')} during the update`]
+}
+
+/** Explains why the running version stops before the release command, which gets the same volumes, data directory and home. */
+export function releaseStopReason(next: DescribedDeployment, plan: ServicePlan | undefined): string | undefined {
+  if (!plan || plan.nodes.length === 0) return undefined
+
+  const volumes = Object.keys(next.deployment.volumes ?? {})
+  return oneWriterReason(next.manifest, { hasFiles: hasOwnFiles(plan), write: writablePaths(next), volumes })
+}
+
+/** A service with volumes has a place for its data even while its own data directory is empty. */
+function hasOwnFiles(plan: ServicePlan | undefined): boolean {
+  return plan?.data?.some(({ hasOwnData }) => hasOwnData ?? !deploymentOf(plan).volumes) ?? false
 }
 
 /** Warns when instances on one node begin to share a data directory or a granted path. */

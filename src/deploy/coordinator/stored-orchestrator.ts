@@ -7,6 +7,7 @@ import { targetOf } from '../contract/operation.ts'
 import type { Orchestrator } from '../contract/orchestrator.ts'
 import { releaseEventOf } from '../plan/data-history.ts'
 import { changeTo, deploymentOf, dueNow, isContainer, isJobRunning, type ServicePlan } from '../plan/index.ts'
+import { withKeptMounts } from '../plan/kept-paths.ts'
 import { groupPlans } from '../plan/move-group.ts'
 import type { RollbackRequest } from '../contract/rollback.ts'
 import { rememberedLayout } from '../plan/volume-directories.ts'
@@ -21,6 +22,7 @@ import { databaseNamedBy } from './undo/service-values.ts'
 import { type PreparedRollback, prepareRollback, secretVersionsOf } from './rollback.ts'
 import type { ServiceMover } from './service-mover.ts'
 import { rolloutStatus } from './service-status.ts'
+import { releaseStopReason } from './shared-data.ts'
 import { singletonRefusal } from './singleton-refusal.ts'
 import { checkGroup } from './volume-checks.ts'
 import { type DeployRights, limitsOf } from '../contract/rights.ts'
@@ -363,10 +365,17 @@ export class StoredOrchestrator
     if (deployment.bucket && !state.plan(service))
       changed.bucketLayout = rememberedLayout(deployment, state.directories())
     if (regroup?.dataNode !== undefined) changed.data ??= [{ nodeId: regroup.dataNode, instances: 1 }]
+    if (changed.rollout.release && this.#sharesFilesWithRelease(deployment)) changed.rollout.stopsForRelease = true
     if (options.skipsPageCheck) changed.rollout.skipsPageCheck = true
     const plan = runsJob && changed.job ? { ...changed, job: dueNow(changed.job, clock.wallMs()) } : changed
     this.#sizeLimit.checkChange(plan, `Service ${service} was not changed`)
     return plan
+  }
+
+  #sharesFilesWithRelease(deployment: Deployment): boolean {
+    const { artifacts, state } = this.#needs
+    const manifest = withKeptMounts(artifacts.get(deployment.artifact)?.manifest ?? {}, deployment)
+    return releaseStopReason({ deployment, manifest }, state.plan(deployment.service)) !== undefined
   }
 
   async #save(plan: ServicePlan): Promise<RolloutStatus> {

@@ -53,8 +53,15 @@ export function isStoppedFirst({ stopFirst, state, isReturning, to }: Rollout, g
   return stopFirst !== undefined && !stopFirst.isResumed && state === 'running' && !isReturning && generation !== to
 }
 
+/** Whether requests wait for a generation: while a rollout keeps it stopped, and while it starts again after a failed release. */
+export function isAwaited(rollout: Rollout, generation: number): boolean {
+  const { stopFirst, stopsForRelease, state, isReturning } = rollout
+  const returns = stopsForRelease === true && stopFirst !== undefined && state === 'running' && isReturning
+  return returns || isStoppedFirst(rollout, generation)
+}
+
 export function stopFirstWarnings(service: string, { stopFirst, state }: Rollout): string[] {
-  if (!stopFirst) return []
+  if (stopFirst?.database === undefined) return []
 
   const outcome = state === 'rolled-back' ? ' The previous version was then started again.' : ''
   return [

@@ -1,7 +1,7 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import type { Assignment } from '../model.ts'
-import { isStoppedFirst } from './free-connections.ts'
+import { isAwaited } from './free-connections.ts'
 import { type Groups, groupsOf } from './groups.ts'
 import { isReleasing } from './release.ts'
 import { assignmentOf, deploymentOf, type PlannedNode, runningStandbys, type ServicePlan } from './service-plan.ts'
@@ -14,6 +14,8 @@ export interface PlanIndex {
   readonly holders: ReadonlySet<NodeId>
   /** The held services that will run again, by the nodes that have their data, and those that a rollout has stopped first. */
   readonly held: ReadonlyMap<NodeId, readonly string[]>
+  /** Those of the held services that a rollout keeps stopped. */
+  readonly updating: ReadonlySet<string>
   /** Services of which any generation in use is a singleton. */
   readonly singletons: readonly string[]
   /** Deployments in use that connect to other services. */
@@ -30,6 +32,7 @@ export function indexPlans(plans: readonly ServicePlan[]): PlanIndex {
   const assignments = new Map<NodeId, Assignment[]>()
   const holders = new Set<NodeId>()
   const held = new Map<NodeId, string[]>()
+  const updating = new Set<string>()
   const singletons: string[] = []
   const withUses: Deployment[] = []
   for (const plan of plans) {
@@ -47,7 +50,8 @@ export function indexPlans(plans: readonly ServicePlan[]): PlanIndex {
     if (isReleasing(rollout.release) && rollout.release.nodeId !== undefined) assign(rollout.release.nodeId)
     for (const { nodeId } of data) holders.add(nodeId)
     const isHeld = plan.hold && !jobs.has(plan.service) && !deploymentOf(plan).isStopped
-    const paused = isHeld ? data : plan.nodes.filter(({ generation }) => isStoppedFirst(rollout, generation))
+    const paused = isHeld ? data : plan.nodes.filter(({ generation }) => isAwaited(rollout, generation))
+    if (!isHeld && paused.length > 0) updating.add(plan.service)
     for (const { nodeId } of paused) held.set(nodeId, [...(held.get(nodeId) ?? []), plan.service])
     if (deployments.some(({ isSingleton }) => isSingleton)) singletons.push(plan.service)
     for (const deployment of deployments) if (deployment.uses) withUses.push(deployment)
@@ -56,6 +60,7 @@ export function indexPlans(plans: readonly ServicePlan[]): PlanIndex {
     assignments,
     holders,
     held,
+    updating,
     singletons,
     withUses,
     databases: desired.filter(({ database }) => database),

@@ -72,9 +72,12 @@ export interface Rollout {
   heldMs?: number
   /** The release command, which must succeed before any node gets the new generation. */
   release?: ReleaseRun
-  /** Set for the second attempt, for which the previous version stops to free its connections. */
+  /** Set if the release command can write to the same files as the previous version, which therefore stops before it runs. */
+  stopsForRelease?: true
+  /** Set once the previous version has been told to stop, for the release command or to free its connections for a second attempt. */
   stopFirst?: {
-    database: string
+    /** The database that has too few connections, if that is the reason. */
+    database?: string | undefined
     /** How long its instances have been stopping; absent once they have exited. */
     waitMs?: number
     /** Set if they run again, because the release command takes long. */

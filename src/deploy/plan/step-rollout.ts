@@ -115,7 +115,9 @@ class Step {
 
   #advance(): void {
     const rollout = this.#rollout
-    if (this.#isHeld() || this.#awaitsStop() || this.#awaitsRelease()) return
+    if (this.#isHeld()) return
+    if (this.#mustStopForRelease()) this.#stopPrevious(undefined)
+    if (this.#awaitsStop() || this.#awaitsRelease()) return
     const failure = this.#watch()
     if (failure !== undefined) {
       // If no process was restarted, the failure cannot be blamed on the new version.
@@ -164,6 +166,15 @@ class Step {
     return true
   }
 
+  /** The previous version keeps serving for as long as no node could run the command. */
+  #mustStopForRelease(): boolean {
+    const { stopsForRelease, stopFirst, release, from, nodes } = this.#rollout
+    if (!stopsForRelease || stopFirst || from === undefined || !isReleasing(release)) return false
+
+    const isRunning = nodes.some(({ generation }) => generation !== undefined)
+    return isRunning && (release.nodeId !== undefined || 'nodeId' in this.#input.releaseNode())
+  }
+
   /** Advances the release command. @returns whether it has not succeeded */
   #awaitsRelease(): boolean {
     const rollout = this.#rollout
@@ -185,7 +196,8 @@ class Step {
       if (this.#awaitsDatabases) rollout.release = before
     } else {
       rollout.reason = releaseText(release)
-      if (rollout.stopFirst && release.pendingMs >= RESUME_AFTER_MS) rollout.stopFirst.isResumed = true
+      if (rollout.stopFirst?.database !== undefined && release.pendingMs >= RESUME_AFTER_MS)
+        rollout.stopFirst.isResumed = true
       this.#coverLost()
     }
     return true
@@ -211,7 +223,7 @@ class Step {
     else this.#stopPrevious(database)
   }
 
-  #stopPrevious(database: string): void {
+  #stopPrevious(database: string | undefined): void {
     const rollout = this.#rollout
     const { to, from, fromProcess, release, nodes } = rollout
     const reported = nodes.map(({ nodeId }) => this.#input.report(nodeId)?.pages)
@@ -241,8 +253,9 @@ class Step {
 
     stopFirst.waitMs += this.#input.elapsedMs
     rollout.reason = stoppingText(stopFirst.database)
-    if (stopFirst.waitMs >= STOP_MS_MAX)
-      rollBack(rollout, `the previous instances did not exit within ${seconds(STOP_MS_MAX)}`, false, this.#input.wallMs)
+    const limitMs = stopFirst.database === undefined ? FETCH_MS_MAX : STOP_MS_MAX
+    if (stopFirst.waitMs >= limitMs)
+      rollBack(rollout, `the previous instances did not exit within ${seconds(limitMs)}`, false, this.#input.wallMs)
     return true
   }
 
@@ -530,7 +543,8 @@ class Step {
     if (state !== 'running' || this.#awaitsDatabases) return undefined
     const dueMs = heldMs === undefined ? [] : [this.#heldMsMax() - heldMs]
     if (heldMs === undefined && isReleasing(release)) dueMs.push(releaseDueMs(release))
-    if (isReleasing(release) && stopFirst && !stopFirst.isResumed) dueMs.push(RESUME_AFTER_MS - release.pendingMs)
+    if (isReleasing(release) && stopFirst?.database !== undefined && !stopFirst.isResumed)
+      dueMs.push(RESUME_AFTER_MS - release.pendingMs)
     if (this.#rollout.from === undefined && nodes.some((node) => node.state === 'waiting'))
       dueMs.push(...nodes.filter(holdsFetchSlot).map(({ fetchingMs }) => FETCH_SLOT_MS - fetchingMs))
     for (const node of nodes) {
@@ -559,8 +573,10 @@ function seconds(ms: number): string {
   return `${Math.round(ms / 100) / 10} s`
 }
 
-function stoppingText(database: string): string {
-  return `stopping the running instances first, because ${database} has too few connections left`
+function stoppingText(database: string | undefined): string {
+  const cause =
+    database === undefined ? 'the release command can write to their files' : `${database} has too few connections left`
+  return `stopping the running instances first, because ${cause}`
 }
 
 function reasonSuffix(reason: string | undefined): string {

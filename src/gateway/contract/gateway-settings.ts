@@ -14,6 +14,8 @@ export interface GatewaySettings {
   services: Readonly<Record<string, readonly ServiceNode[]>>
   /** The keys of `services` that some node has paused. */
   paused?: readonly string[]
+  /** Those of them that are being updated. */
+  updating?: readonly string[]
   /** `host:port` addresses at which other nodes can reach this gateway's HTTPS port. */
   addresses?: readonly string[]
   /** `host:port` of the gateway's own node, which forwards connections to nodes that the gateway cannot dial. */

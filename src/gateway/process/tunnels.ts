@@ -116,6 +116,7 @@ export class Tunnels {
       tunnel.isForFiles === isServedPath(tunnel.servedPaths, path) &&
       (affinity?.accepts(tunnel) ?? true)
     let isPaused = false
+    let pauseLimitMs = PAUSE_WAIT_MS_MAX
     let leave: (() => void) | undefined
     let turn: Turn | undefined
     const withTurn = (tunnel: Tunnel): Tunnel => {
@@ -129,18 +130,21 @@ export class Tunnels {
         const tunnel = isNew ? undefined : await this.#reuse(service, failed, isNonIdempotent, fits)
         if (tunnel) return withTurn(tunnel)
         const nodes = this.#ranked(service, failed, affinity)
+        let isBlocked = false
         for (const node of nodes) {
           try {
             return withTurn(await this.open(service, node, { affinity, path, hasAlternative: node !== nodes.at(-1) }))
           } catch (error) {
             reason = messageOf(error)
-            isPaused ||= error instanceof P2PError && error.details['isPaused'] === true
+            isBlocked ||= error instanceof P2PError && error.details['isPaused'] === true
             signal.throwIfAborted()
           }
         }
-        isPaused ||= this.#settings?.paused?.includes(service) ?? false
+        isPaused ||= isBlocked || (this.#settings?.paused?.includes(service) ?? false)
         const waitedMs = this.#clock.nowMs() - beganMs
-        const leftMs = (isPaused ? PAUSE_WAIT_MS_MAX : INSTANCE_WAIT_MS_MAX) - waitedMs
+        // The service's node limits both of these pauses, so the request's own limit counts from their end.
+        if (isBlocked || this.#settings?.updating?.includes(service)) pauseLimitMs = waitedMs + PAUSE_WAIT_MS_MAX
+        const leftMs = (isPaused ? pauseLimitMs : INSTANCE_WAIT_MS_MAX) - waitedMs
         if (leftMs <= 0) {
           const message = `No instance of ${service} is accepting requests: ${reason}`
           throw new RpcError('P2P_GATEWAY_NO_INSTANCE', message, { service })

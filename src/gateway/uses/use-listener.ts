@@ -34,6 +34,8 @@ export interface UseListenerNeeds {
    */
   connect(method: 'POST' | 'HEAD', join?: UseClient['join']): Promise<Destination | 'joined'>
   isPaused(): boolean
+  /** Whether the target is paused for an update, which its own deadlines limit. */
+  isUpdating?(): boolean
   /** Set for a database's route to its primary, which is often closed on purpose. */
   isUpstream?: true
   /** Called when {@link UseListener.problem} has changed. */
@@ -95,10 +97,14 @@ export class UseListener {
   /** Carries a client that {@link accepts} has approved to the target. Never rejects. */
   async forward(client: UseClient): Promise<void> {
     const { clock } = this.#needs
-    let limit = clock.after(WAIT_MS_MAX, () => {
-      if (this.#needs.isPaused()) limit = clock.after(PAUSE_WAIT_MS_MAX - WAIT_MS_MAX, () => client.refuse())
+    const beganMs = clock.nowMs()
+    const checkLimit = (): void => {
+      const isEarly = clock.nowMs() - beganMs < PAUSE_WAIT_MS_MAX
+      const mayWait = this.#needs.isUpdating?.() === true || (isEarly && this.#needs.isPaused())
+      if (mayWait) limit = clock.after(WAIT_MS_MAX, checkLimit)
       else client.refuse()
-    })
+    }
+    let limit: Timer = clock.after(WAIT_MS_MAX, checkLimit)
     while (!client.isClosed) {
       const connection = await this.#needs.connect('POST', client.join).catch(() => this.#checkLater())
       if (connection) {

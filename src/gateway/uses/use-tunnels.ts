@@ -7,7 +7,7 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import { Listeners } from '../../base/async/listeners.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { isOnline } from '../../base/cluster/member.ts'
-import { pausedOn } from '../../base/services/planned-stop.ts'
+import { pausedOn, updatingOn } from '../../base/services/planned-stop.ts'
 import { canAcceptTls, type UsedDatabase } from '../../base/services/used-database.ts'
 import {
   isMethodsTarget,
@@ -237,7 +237,9 @@ class UseTunnels implements UseListeners, Component {
       return connectToTarget({ ...this.#needs, local: joining }, target, method)
     }
     const isPaused = () => this.#needs.membership.members().flatMap(pausedOn).includes(parseUse(target).service)
-    return new UseListener({ ...this.#needs, connect, isPaused, onChange: () => this.#changes.emit() }, service, target)
+    const isUpdating = () => this.#needs.membership.members().flatMap(updatingOn).includes(parseUse(target).service)
+    const onChange = (): void => this.#changes.emit()
+    return new UseListener({ ...this.#needs, connect, isPaused, isUpdating, onChange }, service, target)
   }
 
   /** Each call finds its own instance, so a connection ends in this process. */

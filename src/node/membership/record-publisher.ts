@@ -11,7 +11,7 @@ import { publicAddresses, seedsToReport } from './public-addresses.ts'
 
 export interface RecordPublisherNeeds {
   gossip: Gossip
-  services: Pick<ServiceManager, 'records' | 'onChange' | 'paused' | 'acknowledgedPauses'>
+  services: Pick<ServiceManager, 'records' | 'onChange' | 'paused' | 'updating' | 'acknowledgedPauses'>
   engine?: Pick<ContainerEngine, 'health'> | undefined
   credentials: Pick<RenewableCredentials, 'addressesChanged' | 'certificate' | 'onChange'>
   /** The port that this node listens on. */
@@ -38,6 +38,7 @@ export function createRecordPublisher(needs: RecordPublisherNeeds): Component {
     gossip.update({
       services: services.records(),
       paused: services.paused(),
+      updating: services.updating(),
       acknowledgedPauses: services.acknowledgedPauses(),
     })
   const unsubscribe: (() => void)[] = []

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../base/time.ts'
 import type { Reply } from '../../rpc/index.ts'
 
-/** Maximum time that calls wait for the next instance. */
+/** Maximum time that calls wait for the next instance after a crash, or after an update has ended without one. */
 const GAP_MS_MAX = 15_000
 
 interface WaitingCall {
@@ -19,6 +19,7 @@ export class CallGap {
   #state: 'closed' | 'opening' | 'open' | 'restart' = 'closed'
   #waiting: WaitingCall[] = []
   #limit: Timer | undefined
+  #openings = 0
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -29,13 +30,30 @@ export class CallGap {
     return this.#state !== 'closed'
   }
 
+  /** Called when the last instance has crashed. @param onTooLong called if no replacement is ready in time */
+  openForRestart(onTooLong: () => void): void {
+    this.#open('restart')
+    this.#startLimit(onTooLong)
+  }
+
   /**
-   * @param cause an update, whose old instances are still running, or a restart after a crash
-   * @param onTooLong called if no replacement is ready in time
+   * Called while the old instances are still running. The service's own stop and start deadlines limit the wait.
+   * @returns a function to call once the update has ended, and the old instances have started again if it failed
    */
-  open(cause: 'update' | 'restart', onTooLong: () => void): void {
-    this.#state = cause === 'update' ? 'opening' : 'restart'
+  openForUpdate(onTooLong: () => void): () => void {
+    const opening = this.#open('opening')
+    return () => {
+      if (this.isOpen && this.#openings === opening) this.#startLimit(onTooLong)
+    }
+  }
+
+  #open(state: 'opening' | 'restart'): number {
+    this.#state = state
     this.#limit?.cancel()
+    return ++this.#openings
+  }
+
+  #startLimit(onTooLong: () => void): void {
     this.#limit = this.#clock.after(GAP_MS_MAX, () => {
       this.close()
       onTooLong()

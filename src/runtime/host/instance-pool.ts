@@ -21,7 +21,10 @@ import { type PageGate, PoolPages, type PoolPagesNeeds } from './pages/pool-page
 
 export interface PoolNeeds extends PoolCallsNeeds, PoolPagesNeeds {
   /** See `PlannedStops`. */
-  stops: { begin(service: string): () => void; drained(service: string): Promise<unknown> | undefined }
+  stops: {
+    begin(service: string, cause?: 'update'): () => void
+    drained(service: string): Promise<unknown> | undefined
+  }
   /** @throws {RpcError} P2P_SERVICE_LOAD_FAILED if this node cannot run that kind */
   createInstance(spec: ServiceSpec, owner: InstanceOwner, slot: number, survivor?: KeptRun): InstanceSupervisor
   /** Returns undefined if services have no data directory. */
@@ -42,7 +45,10 @@ export interface DeployOptions extends ReadyOptions {
   isForced?: boolean
 }
 
-type StartOptions = ReadyOptions & { gate?: PageGate | undefined }
+type StartOptions = ReadyOptions & { gate?: PageGate | undefined; lastCheck?: (() => Promise<void>) | undefined }
+
+/** Ends a start-first update, which is then repeated in the other order. */
+class FirstFileStored extends Error {}
 
 /** The instances of one service. All run the same version, except during an update. */
 export class InstancePool implements InstanceOwner {
@@ -277,11 +283,11 @@ export class InstancePool implements InstanceOwner {
   }
 
   /** Makes requests wait if `work` stops every ready instance. If it fails, they also wait for those instances to start again. */
-  async #whilePaused<T>(stopping: readonly InstanceSupervisor[], work: () => Promise<T>): Promise<T> {
+  async #whilePaused<T>(stopping: readonly InstanceSupervisor[], work: () => Promise<T>, cause?: 'update'): Promise<T> {
     const { stops } = this.#needs
     const { ready } = this.#calls
     if (ready.length === 0 || ready.some((instance) => !stopping.includes(instance))) return work()
-    const resume = stops.begin(this.#name)
+    const resume = stops.begin(this.#name, cause)
     try {
       await stops.drained(this.#name)
       return await work()
@@ -431,12 +437,24 @@ export class InstancePool implements InstanceOwner {
       await allReady(this.#needs.clock, this, fresh, options)
       return
     }
-    await this.#startReplacements(old, fresh, isStopFirst, { ...options, gate })
+    try {
+      const lastCheck = isStopFirst || old.length === 0 ? undefined : () => this.#requireNoFiles(spec)
+      await this.#startReplacements(old, fresh, isStopFirst, { ...options, gate, lastCheck })
+    } catch (error) {
+      if (error instanceof FirstFileStored) return this.#replace(spec, options)
+      throw error
+    }
+
     this.#spec = spec
     this.#instances = fresh
     for (const instance of fresh) this.#others.delete(instance)
     this.changed()
     await this.#retireInBackground(old)
+  }
+
+  /** A service without files starts first. If it stores one meanwhile, the new instances may not have read that file, and must take no request. */
+  async #requireNoFiles(spec: ServiceSpec): Promise<void> {
+    if (await this.#isStopFirst(spec)) throw new FirstFileStored()
   }
 
   /** Running instances are only replaced if their successors have space for their files. One that gets a new volume may need none. */
@@ -469,18 +487,22 @@ export class InstancePool implements InstanceOwner {
     options: StartOptions,
   ): Promise<void> {
     if (!isStopFirst) return this.#startInstances(fresh, options)
-    await this.#whilePaused(old, async () => {
+
+    const stopThenStart = async (): Promise<void> => {
       // An inline service's methods belong to its instance, so calls cannot wait for the next instance.
-      if (!this.#calls.facts?.direct) this.#calls.gap.open('update', () => this.changed())
-      await this.#retire(old)
-      this.#calls.gap.oldHaveExited()
+      const endUpdate = this.#calls.facts?.direct ? undefined : this.#calls.gap.openForUpdate(() => this.changed())
       try {
+        await this.#retire(old)
+        this.#calls.gap.oldHaveExited()
         await this.#startInstances(fresh, options)
       } catch (error) {
         for (const instance of old) instance.start()
         throw error
+      } finally {
+        void Promise.all(old.map((instance) => instance.settled())).then(endUpdate)
       }
-    })
+    }
+    await this.#whilePaused(old, stopThenStart, 'update')
   }
 
   async #isStopFirst({ manifest, permissions: { write }, volumes = {} }: ServiceSpec): Promise<boolean> {
@@ -496,7 +518,10 @@ export class InstancePool implements InstanceOwner {
    * Starts instances alongside the running ones.
    * @throws {RpcError} P2P_SERVICE_START_FAILED after stopping the new instances
    */
-  async #startInstances(fresh: readonly InstanceSupervisor[], { gate, ...options }: StartOptions): Promise<void> {
+  async #startInstances(
+    fresh: readonly InstanceSupervisor[],
+    { gate, lastCheck, ...options }: StartOptions,
+  ): Promise<void> {
     for (const instance of fresh) {
       instance.isWithheld = gate !== undefined
       this.#others.add(instance)
@@ -505,6 +530,7 @@ export class InstancePool implements InstanceOwner {
     try {
       await allReady(this.#needs.clock, this, fresh, options)
       if (fresh[0]) await gate?.(fresh[0])
+      await lastCheck?.()
       for (const instance of fresh) instance.isWithheld = false
     } catch (error) {
       await this.#retireInBackground(fresh)

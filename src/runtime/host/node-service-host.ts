@@ -280,12 +280,12 @@ export class NodeServiceHost implements ServiceHost {
     await pool.deploy(spec, { ...options, isForced: true })
   }
 
-  expect(name: string): () => void {
-    return this.#needs.expected.expect(name)
+  expect(name: string, limitMs?: number): () => void {
+    return this.#needs.expected.expect(name, limitMs)
   }
 
-  pause(name: string): () => void {
-    return this.#stops.begin(name)
+  pause(name: string, cause?: 'update'): () => void {
+    return this.#stops.begin(name, cause)
   }
 
   async drained(name: string): Promise<void> {
@@ -330,6 +330,10 @@ export class NodeServiceHost implements ServiceHost {
 
   paused(): string[] {
     return this.#stops.names()
+  }
+
+  updating(): string[] {
+    return this.#stops.names('update')
   }
 
   acknowledgedPauses(): string[] {

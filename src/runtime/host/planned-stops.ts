@@ -1,6 +1,6 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline, type Member, type Membership } from '../../base/cluster/member.ts'
-import { PAUSE_WAIT_MS_MAX, PAUSED_MAX, pausedOn } from '../../base/services/planned-stop.ts'
+import { PAUSE_WAIT_MS_MAX, PAUSED_MAX, pausedOn, updatingOn } from '../../base/services/planned-stop.ts'
 import { type Clock, delay, type Timer } from '../../base/time.ts'
 import type { WebClients } from '../drivers/driver-needs.ts'
 import type { InstancePool } from './instance-pool.ts'
@@ -16,6 +16,12 @@ const NOTICE_MS = 1_000
 const ACKNOWLEDGEMENT_POLL_MS = 50
 
 export type PausablePool = Pick<InstancePool, 'name' | 'spec' | 'readyIds'>
+
+interface Pause {
+  service: string
+  cause: 'update' | undefined
+  drained: Promise<unknown> | undefined
+}
 
 export interface PlannedStopsNeeds {
   clock: Clock
@@ -36,12 +42,12 @@ export interface PlannedStopsNeeds {
  */
 export class PlannedStops {
   readonly #needs: PlannedStopsNeeds
-  readonly #own = new Set<{ service: string; drained: Promise<unknown> | undefined }>()
+  readonly #own = new Set<Pause>()
   /** Services that were paused when the previous node process crashed, until they are back. */
   readonly #inherited = new Set<string>()
   /** The other nodes that have paused a service. */
   readonly #pausing = new Map<NodeId, Member>()
-  /** Paused services with no instance left. Once the timer has fired, their clients take requests again. */
+  /** Paused services with no instance left. Once the timer has fired, their clients take requests again, unless they are being updated. */
   readonly #down = new Map<string, { limit: Timer; isOverdue: boolean }>()
   /** Services that take no requests, each with a promise that resolves when its last request has finished. */
   readonly #blocked = new Map<string, { idle: Promise<void>; isIdle: boolean }>()
@@ -67,9 +73,10 @@ export class PlannedStops {
     for (const { limit } of this.#down.values()) limit.cancel()
   }
 
-  /** Lists the services that this node has paused. */
-  names(): string[] {
-    return [...new Set([...this.#own].map(({ service }) => service))].sort().slice(0, PAUSED_MAX)
+  /** Lists the services that this node has paused, for any cause unless one is given. */
+  names(cause?: 'update'): string[] {
+    const pauses = [...this.#own].filter((pause) => cause === undefined || pause.cause === cause)
+    return [...new Set(pauses.map(({ service }) => service))].sort().slice(0, PAUSED_MAX)
   }
 
   /** Lists the services that other nodes have paused, and whose clients on this node have finished their requests. */
@@ -83,8 +90,8 @@ export class PlannedStops {
   }
 
   /** @returns a function that ends the pause */
-  begin(service: string): () => void {
-    const pause: { service: string; drained: Promise<unknown> | undefined } = { service, drained: undefined }
+  begin(service: string, cause?: 'update'): () => void {
+    const pause: Pause = { service, cause, drained: undefined }
     this.#own.add(pause)
     this.update()
     pause.drained = this.#drainClients(service)
@@ -127,7 +134,8 @@ export class PlannedStops {
       })
       this.#down.set(service, { limit, isOverdue: false })
     }
-    const awaited = down.filter((service) => !this.#down.get(service)?.isOverdue)
+    const updating = [...this.names('update'), ...[...this.#pausing.values()].flatMap(updatingOn)]
+    const awaited = down.filter((service) => updating.includes(service) || !this.#down.get(service)?.isOverdue)
     const clients = this.#clientsOf(awaited)
     for (const name of this.#blocked.keys()) {
       if (clients.some((pool) => pool.name === name)) continue

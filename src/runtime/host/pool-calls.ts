@@ -80,7 +80,7 @@ export class PoolCalls {
     if (this.#ready.length > 0) this.gap.instanceReady()
     else if (this.#pool.isStopped || !this.#pool.instances.some(({ isSoonBack }) => isSoonBack))
       this.gap.restartFailed()
-    else if (tookCalls && !this.gap.isOpen && !this.#facts?.direct) this.gap.open('restart', () => this.#pool.changed())
+    else if (tookCalls && !this.gap.isOpen && !this.#facts?.direct) this.gap.openForRestart(() => this.#pool.changed())
   }
 
   #forward(method: string, params: unknown, call: MethodCall, reply: Reply): void {

@@ -17,13 +17,25 @@ export interface ServiceStorage {
  * cannot safely share their files.
  * @returns a clause, or undefined if the new instances start first
  */
-export function stopFirstReason(
+export function stopFirstReason(manifest: Manifest, storage: ServiceStorage): string | undefined {
+  const { singleton, update, ports = {} } = manifest
+  if (singleton) return 'it is a singleton'
+  if (update) return update.order === 'stop-first' ? 'its update order says so' : undefined
+
+  const hasFixedPort = Object.values(ports).some((port) => port !== 0)
+  return oneWriterReason(manifest, storage) ?? (hasFixedPort ? 'it has a fixed port' : undefined)
+}
+
+/**
+ * Explains why only one version of a service may run at a time on account of its files. A release command counts as a version.
+ * @returns a clause, or undefined if it keeps no files or allows two versions to share them
+ */
+export function oneWriterReason(
   manifest: Manifest,
   { hasFiles, hasHomeFiles, write, volumes = [] }: ServiceStorage,
 ): string | undefined {
-  const { singleton, update, ports = {}, data, exec, env } = manifest
-  if (singleton) return 'it is a singleton'
-  if (update) return update.order === 'stop-first' ? 'its update order says so' : undefined
+  const { update, data, exec, env } = manifest
+  if (update?.order === 'start-first') return undefined
   if (write.length > 0) return `it can write to ${write.join(', ')}`
 
   if (data !== 'ephemeral') {
@@ -34,9 +46,7 @@ export function stopFirstReason(
   }
 
   const [written] = writtenVolumes(manifest, volumes)
-  if (written !== undefined) return `it can write to the volume ${written}`
-
-  return Object.values(ports).some((port) => port !== 0) ? 'it has a fixed port' : undefined
+  return written === undefined ? undefined : `it can write to the volume ${written}`
 }
 
 /** Returns those of a service's volumes that it can write to. Only a container can mount a volume read-only. */

@@ -23,8 +23,16 @@ const server = require('http').createServer((request, response) => {
 setTimeout(() => server.listen(process.env.PORT), 300)
 `
 
+/** Reads the orders, takes its time, and writes them back. It fails before it writes if the version is marked as broken. */
+const MIGRATION = `
+const fs = require('fs')
+const file = process.env.DATA + '/orders.json'
+const orders = fs.existsSync(file) ? fs.readFileSync(file) : '[]'
+setTimeout(() => (fs.readFileSync('server.js', 'utf8').endsWith('broken') ? process.exit(1) : fs.writeFileSync(file, orders)), 1_000)
+`
+
 const PLACES = {
-  volume: { volumes: ['orders'], env: { DATA: '{volume:orders}' } },
+  volume: { volumes: ['orders'], env: { DATA: '{volume:orders}' }, release: 'node migrate.js' },
   data: { env: { DATA: '{data}' } },
   home: {},
 }
@@ -49,7 +57,7 @@ test('no change of a web app without an update order loses an order or fails a r
         .on('error', reject)
         .end()
     })
-  const deploy = (version: number): Promise<string> => {
+  const deploy = (version: number | 'broken'): Promise<string> => {
     writeFileSync(join(cwd, 'shop/server.js'), `${SERVER}// Version ${version}`)
     return run('deploy', 'shop')
   }
@@ -62,6 +70,7 @@ test('no change of a web app without an update order loses an order or fails a r
   mkdirSync(join(cwd, 'shop'))
   writeFileSync(join(cwd, 'shop/p2p.yaml'), JSON.stringify({ name: 'shop', services: Object.fromEntries(services) }))
   writeFileSync(join(cwd, 'shop/package.json'), '{ "scripts": { "start": "node server.js" } }')
+  writeFileSync(join(cwd, 'shop/migrate.js'), MIGRATION)
   await deploy(1)
   for (const place of places)
     await eventually(
@@ -84,10 +93,13 @@ test('no change of a web app without an update order loses an order or fails a r
   })
 
   try {
-    assert.match(await deploy(2), /stop-first, because it can write to the volume orders/)
+    const output = await deploy(2)
+    assert.match(output, /stop-first, because it can write to the volume orders/)
+    assert.match(output, /shop-volume stops before its release command runs/)
     await run('rollback', 'shop', '--force')
     await run('env', 'set', 'shop', 'GREETING=hello')
     for (const place of places) await run('restart', `shop-${place}`)
+    await assert.rejects(deploy('broken'), /release command/)
   } finally {
     closed.abort()
   }

@@ -12,14 +12,16 @@ function gateway(paused: string[]) {
   const clock = new SimulatedClock()
   const callBack = () => Promise.reject(new Error('no nodes'))
   const tunnels = new Tunnels({ clock, random: new SimulatedRandom(1), log: silentLogger, callBack })
-  tunnels.applySettings({ plan: { identity: {} }, services: {}, paused } as unknown as GatewaySettings)
+  const update = (updating: string[]): void =>
+    tunnels.applySettings({ plan: { identity: {} }, services: {}, paused, updating } as unknown as GatewaySettings)
+  update([])
   const refused: string[] = []
   const ask = (service: string, bodyBytes = 0, signal = new AbortController().signal): void =>
     void tunnels.take(service, signal, { bodyBytes }).catch((error: unknown) => {
       const { status, headers } = failureOf(error)
       if (!signal.aborted) refused.push(`${service} ${status} ${String(headers?.['retry-after'])}`)
     })
-  return { clock, refused, ask }
+  return { clock, refused, ask, update }
 }
 
 test('a request waits longer for a paused service, and is then told when to retry', async () => {
@@ -30,6 +32,18 @@ test('a request waits longer for a paused service, and is then told when to retr
   assert.deepEqual(refused, ['blog 503 5'])
   await clock.run(2_000)
   assert.deepEqual(refused, ['blog 503 5', 'shop 503 5'])
+})
+
+test('requests wait for as long as their service is being updated', async () => {
+  const { clock, refused, ask, update } = gateway(['shop'])
+  update(['shop'])
+  for (let i = 0; i < 40; i++) ask('shop')
+  await clock.run(5 * PAUSE_WAIT_MS_MAX)
+  assert.deepEqual(refused, [])
+
+  update([])
+  await clock.run(PAUSE_WAIT_MS_MAX + 1_000)
+  assert.equal(refused.length, 40)
 })
 
 test('waiting requests are limited by count and by memory, and those that leave make room', async () => {

@@ -6,7 +6,7 @@ import { reset, spliceTcp } from '../../processes/splice-tcp.ts'
 import type { ParamsOf, ShimEvent } from '../protocol.ts'
 import { RelayedSocket } from './relayed-socket.ts'
 
-/** A connection waits this long for a node to join or refuse it. */
+/** A connection waits this long for a node to claim its listener. A node that has done so decides when to refuse it. */
 const WAIT_MS_MAX = 90_000
 const CONNECTIONS_MAX = 4_096
 
@@ -111,7 +111,8 @@ export class HeldListeners {
   #hold(accepted: Omit<Waiting, 'limit'>): void {
     const connection = ++this.#count
     const socket = accepted.secured ?? accepted.client.socket
-    const waiting = { ...accepted, limit: setTimeout(reset, WAIT_MS_MAX, socket) }
+    const checkLimit = (): void => void (this.#claimed.has(accepted.key) ? waiting.limit.refresh() : reset(socket))
+    const waiting: Waiting = { ...accepted, limit: setTimeout(checkLimit, WAIT_MS_MAX) }
     this.#waiting.set(connection, waiting)
     socket.once('close', () => this.#take(connection) && this.#send({ type: 'closed', connection }))
     if (this.#claimed.has(waiting.key)) this.#announce(connection, waiting)

@@ -3,6 +3,7 @@ import { PassThrough } from 'node:stream'
 import { test, type TestContext } from 'node:test'
 import type { DeployRequest } from '../../../../src/deploy/contract/deployment.ts'
 import type { ServiceSpec } from '../../../../src/runtime/index.ts'
+import { parseManifest } from '../../../../src/service/index.ts'
 import { Cluster } from './cluster.ts'
 
 const service = 'shop'
@@ -198,4 +199,29 @@ test('starts a first version where its command ran, even if another node has bec
 test('refuses a release command for a job', async (t) => {
   const { deploy } = await started(t)
   await assert.rejects(deploy('1.0.0', { job: { kind: 'once', retries: 0 } }, 'migrate'), /a job cannot have a release/)
+})
+
+test('a service with files stays stopped from its release command until the new version starts, or until that command fails', async (t) => {
+  const { cluster, runs, finish } = await started(t)
+  const deploy = async (version: string, more: object = {}): Promise<void> => {
+    const manifest = parseManifest({ exec: { command: 'shop' }, env: { FILES: '{data}' }, ...more })
+    const artifact = cluster.upload(service, version, { manifest })
+    await cluster.orchestrator.deploy({ service, artifact, placement: { labels: { node: 'w1' } } }, 'ada')
+    await cluster.pass(60_000)
+  }
+  const running = (): string[] => Object.values(cluster.running(service))
+  await deploy('1.0.0')
+
+  await deploy('2.0.0', { release: 'migrate' })
+  assert.deepEqual([runs.length, running()], [1, []])
+  assert.equal(await finish(1), 'rolled-back')
+  assert.deepEqual(running(), ['1 × 1.0.0'])
+
+  await deploy('3.0.0', { release: 'migrate' })
+  assert.deepEqual([runs.length, running()], [2, []])
+  assert.equal(await finish(0), 'succeeded')
+  assert.deepEqual(running(), ['1 × 3.0.0'])
+
+  await deploy('4.0.0', { release: 'migrate', update: { order: 'start-first' } })
+  assert.deepEqual([runs.length, running()], [3, ['1 × 3.0.0']])
 })

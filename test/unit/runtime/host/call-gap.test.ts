@@ -25,7 +25,7 @@ function gap(): {
 
 test('holds calls in order for the replacement, not for an old instance that is still running', () => {
   const { gap: open, seen, wait } = gap()
-  open.open('update', () => seen.push('too long'))
+  open.openForUpdate(() => seen.push('too long'))
   open.instanceReady()
   assert.equal(open.isOpen, true)
   wait('first')
@@ -37,10 +37,12 @@ test('holds calls in order for the replacement, not for an old instance that is 
   assert.deepEqual([open.isOpen, seen], [false, ['first', 'given up: nobody waits', 'last']])
 })
 
-test('holds calls for at most 15 seconds', async () => {
+test('holds calls for as long as an update takes, and then for at most 15 seconds', async () => {
   const { clock, gap: open, seen, wait } = gap()
-  open.open('update', () => seen.push('too long'))
+  const endUpdate = open.openForUpdate(() => seen.push('too long'))
   wait('call')
+  await clock.run(600_000)
+  endUpdate()
   await clock.run(14_999)
   assert.deepEqual(seen, [])
   await clock.run(1)
@@ -49,11 +51,11 @@ test('holds calls for at most 15 seconds', async () => {
 
 test('releases calls if a crashed instance will not be back soon, but not during an update', () => {
   const { gap: open, seen, wait } = gap()
-  open.open('restart', () => seen.push('too long'))
+  open.openForRestart(() => seen.push('too long'))
   wait('call')
   open.restartFailed()
   assert.deepEqual([open.isOpen, seen], [false, ['call']])
-  open.open('update', () => seen.push('too long'))
+  open.openForUpdate(() => seen.push('too long'))
   open.restartFailed()
   assert.equal(open.isOpen, true)
   open.close()

@@ -56,6 +56,21 @@ test('a pause blocks the services in front, for a limited time', () => {
   assert.deepEqual([stops.names(), blocked()], [['web'], []])
 })
 
+test('an update blocks the services in front until it ends, on any node', () => {
+  const { clock, stops, gossip, blocked } = world()
+  const end = stops.begin('web', 'update')
+  clock.advance(5 * PAUSE_WAIT_MS_MAX)
+  assert.deepEqual([stops.names('update'), blocked()], [['web'], ['proxy']])
+  end()
+
+  const remote = world({ web: SHOP.web })
+  remote.gossip('n2', { paused: ['db'], updating: ['db'] })
+  remote.clock.advance(5 * PAUSE_WAIT_MS_MAX)
+  assert.deepEqual(remote.blocked(), ['web'])
+  gossip('n2', {})
+  assert.deepEqual(blocked(), [])
+})
+
 test('a pause outlasts a crash of the node process, until the service is ready or the time is up', () => {
   const crashed = world()
   crashed.stops.begin('web')

@@ -7,6 +7,7 @@ import { WRITTEN_DATA_PREFIX, type WrittenData } from '../../../../src/runtime/c
 import type { ServiceSpec } from '../../../../src/runtime/index.ts'
 import { memoryDatabaseInOutput, memoryDatabaseInVariables } from '../../../../src/runtime/writes/memory-database.ts'
 import { NO_FINDINGS } from '../../../../src/runtime/writes/run-sources.ts'
+import { repeatedSets } from '../../../../src/runtime/writes/set-aside-budget.ts'
 import { expiryOf, SetAsideStore } from '../../../../src/runtime/writes/set-aside-store.ts'
 import { examine } from '../../../../src/runtime/writes/tool/examine.ts'
 import { fc } from '../../../support/fast-check.ts'
@@ -107,15 +108,22 @@ test('equal sets are stored once, and only files that every start generates lose
     })
   }
 
-  for (let start = 0; start < 102; start++) {
-    await leave('generator', { 'app.conf': `started ${start}` }, 0)
-    await leave('notes', { 'notes.txt': `note ${start}` }, DAY_MS)
-  }
   for (const orders of ['[1]', '[1]', '[2]', '[1]']) await leave('shop', { 'orders.json': orders }, 0)
   await store.prune(0)
+  assert.deepEqual(
+    store.list().map(({ key }) => Number(key)),
+    [4, 3],
+  )
 
-  const counts = ['generator', 'notes', 'shop'].map((name) => store.list().filter((set) => set.service === name).length)
-  assert.deepEqual(counts, [100, 102, 2])
+  const repeatedAmong102 = async (service: string, writtenAfterMs: number): Promise<number> => {
+    await leave(service, { 'notes.txt': 'text' }, writtenAfterMs)
+    const [set = assert.fail()] = store.list()
+    const others = set.others ?? assert.fail()
+    const sets = Array.from({ length: 102 }, (_, version) => ({ ...set, others: { ...others, digest: `${version}` } }))
+    return repeatedSets({ sets, freeBytes: 1e12, heldKeys: new Set() }).length
+  }
+  assert.equal(await repeatedAmong102('generator', 0), 2)
+  assert.equal(await repeatedAmong102('notebook', DAY_MS), 0)
 })
 
 test('an in-memory database is seen in variables and output, whose values are not quoted', () => {

@@ -38,13 +38,13 @@ export class BucketRunner implements ReplicaRoutes {
     this.#needs = needs
     this.#disk = new StoreDisk(needs.clock, needs.data.pathOf(service))
     this.#syncs = new CopySyncs(needs, service, this.#disk.syncIndex)
-    this.uploadTimes = new UploadTimes(needs.clock)
+    this.uploadTimes = new UploadTimes(needs, service)
     this.#relay = new WriteRelay({
       serverPort: () => this.#hostState()?.instances.find(({ ports }) => ports)?.ports?.[BUCKET_PORT],
       sync: () => this.syncWrites(),
       onCompleted: (key) => {
-        this.uploadTimes.noteCompleted(key)
         this.#syncs.announceCompleted(this.#peers(), key)
+        return this.uploadTimes.noteCompleted(key)
       },
       onFailure: (error) => needs.log.warning('Cannot confirm a write', { service, reason: messageOf(error) }),
     })
@@ -132,7 +132,7 @@ export class BucketRunner implements ReplicaRoutes {
     if (!copyOn(this.#layout(), nodeId))
       throw new DeployError('P2P_DEPLOY_REFUSED', `${nodeId} has no copy of ${this.#service}`)
 
-    if (completedKey !== undefined) this.uploadTimes.noteCompleted(completedKey)
+    if (completedKey !== undefined) await this.uploadTimes.noteCompleted(completedKey)
     await this.#disk.syncIndex()
   }
 

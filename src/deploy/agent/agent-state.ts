@@ -30,6 +30,7 @@ const ARTIFACTS = 'agent/artifacts/'
 const RUNS = 'agent/run/'
 const ARRIVED = 'agent/arrived/'
 const REPLICAS = 'agent/replica/'
+const UPLOADS = 'agent/upload/'
 
 /**
  * The state a node needs to operate without a coordinator: its plan, its secrets and the artifacts that each service last used. The state is
@@ -44,6 +45,8 @@ export class AgentState {
   readonly #runs = new Map<string, LocalJobRun>()
   readonly #arrived = new Map<string, string>()
   readonly #replicas = new Map<string, ReplicaMark>()
+  /** By bucket, and then by object, oldest first. */
+  readonly #uploads = new Map<string, Map<string, number>>()
 
   constructor(store: ControlStore) {
     this.#store = store
@@ -60,6 +63,12 @@ export class AgentState {
     for (const [name, run] of await this.#entries<LocalJobRun>(RUNS)) this.#runs.set(name, run)
     for (const [name, move] of await this.#entries<string>(ARRIVED)) this.#arrived.set(name, move)
     for (const [name, mark] of await this.#entries<ReplicaMark>(REPLICAS)) this.#replicas.set(name, mark)
+
+    const uploads = await this.#entries<number>(UPLOADS)
+    for (const [name, completedMs] of uploads.sort(([, a], [, b]) => a - b)) {
+      const [service = '', object = ''] = name.split('/')
+      this.#uploadsOf(service).set(object, completedMs)
+    }
   }
 
   get plan(): SignedPlan | undefined {
@@ -135,6 +144,30 @@ export class AgentState {
     this.#replicas.set(service, mark)
   }
 
+  /** Returns when the latest multipart uploads of a bucket were completed, by the ID of their object. */
+  uploadTimes(service: string): ReadonlyMap<string, number> {
+    return this.#uploads.get(service) ?? new Map()
+  }
+
+  /** @param countMax beyond this many uploads, the oldest one is forgotten */
+  async saveUploadTime(service: string, object: string, completedMs: number, countMax: number): Promise<void> {
+    const uploads = this.#uploadsOf(service)
+    uploads.delete(object)
+    uploads.set(object, completedMs)
+
+    const operations: StoreWrite[] = [{ type: 'put', key: uploadKeyOf(service, object), value: jsonValue(completedMs) }]
+    const [oldest = ''] = uploads.keys()
+    if (uploads.size > countMax && uploads.delete(oldest))
+      operations.push({ type: 'delete', key: uploadKeyOf(service, oldest) })
+    await this.#commit(...operations)
+  }
+
+  #uploadsOf(service: string): Map<string, number> {
+    const uploads = this.#uploads.get(service) ?? new Map<string, number>()
+    this.#uploads.set(service, uploads)
+    return uploads
+  }
+
   /** Deletes the stored state of a service, except for its mark, which stays with its data. */
   async forget(service: string): Promise<void> {
     await this.#commit(
@@ -145,6 +178,12 @@ export class AgentState {
     this.#artifacts.delete(service)
     this.#runs.delete(service)
     this.#arrived.delete(service)
+
+    const uploads = [...this.uploadTimes(service).keys()].map((object) => ({
+      operations: [{ type: 'delete' as const, key: uploadKeyOf(service, object) }],
+      onDurable: () => this.#uploads.get(service)?.delete(object),
+    }))
+    if (uploads.length > 0) await transactSteps(this.#store, uploads)
   }
 
   async #entries<T>(prefix: string): Promise<[name: string, value: T][]> {
@@ -160,6 +199,10 @@ export class AgentState {
 /** Returns the ID of a secret version. Secret names never contain `@`. */
 function idOf({ name, version }: SecretVersion): string {
   return `${name}@${version}`
+}
+
+function uploadKeyOf(service: string, object: string): string {
+  return keyOf(UPLOADS, `${service}/${object}`)
 }
 
 /** Returns the name of the vault entry for a secret. The secret's name may contain a `/`. */

@@ -9,7 +9,6 @@ import type { ServiceBackup } from '../../../src/backups/contract/service-backup
 import { nextParent } from '../../../src/backups/plan/object-chains.ts'
 import { writeMarkOf } from '../../../src/buckets/agent/objects/write-mark.ts'
 import { systemClock } from '../../../src/platform/index.ts'
-import { UploadTimes } from '../../../src/buckets/agent/durability/upload-times.ts'
 import { GarageHost, specOf } from './lone-garage.ts'
 import { type Cleanup, makeHome } from './node-process.ts'
 
@@ -30,8 +29,9 @@ export async function startLoneBackups(cleanup: Cleanup, { program = GARAGE, clo
     measure: async () => ({ sizeBytes: 0, freeBytes: Infinity, hasData: false }),
     discardFile: async (name: string, path: string) => rmSync(join(root, name, path)),
   }
-  const uploadTimes = new UploadTimes(clock)
-  const completedMsOf = (_: string, key: string): number | undefined => uploadTimes.completedMsOf(key)
+  const completedMs = new Map<string, number>()
+  const uploadTimes = { noteCompleted: (key: string): void => void completedMs.set(key, clock.wallMs()) }
+  const completedMsOf = (_: string, key: string): number | undefined => completedMs.get(key)
   const needs = { clock, host, data, completedMsOf, stateDirectory: root, usersOf: () => ['live'] }
   const buckets = new BucketBackups(needs)
   cleanup.after(() => buckets.indexes.stop())

@@ -65,7 +65,7 @@ async function startRelay(t: TestContext, listener: RequestListener, sync: () =>
   const relay = new WriteRelay({
     serverPort,
     sync,
-    onCompleted: (key) => completed.push(key),
+    onCompleted: async (key) => void completed.push(key),
     onFailure: (error) => failures.push(error),
   })
   await relay.start()

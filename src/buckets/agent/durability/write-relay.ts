@@ -18,8 +18,8 @@ export interface WriteRelayNeeds {
   serverPort(): number | undefined
   /** Resolves when everything that the server has stored so far is on disk. */
   sync: () => Promise<void>
-  /** Called with the key of an object when the server confirms the end of its multipart upload. */
-  onCompleted?(key: string): void
+  /** Called with the key of an object when the server confirms the end of its multipart upload. The client gets that confirmation afterwards. */
+  onCompleted?(key: string): Promise<void>
   onFailure(error: unknown): void
 }
 
@@ -95,9 +95,10 @@ export class WriteRelay {
     client.once('close', () => server.destroy())
     client.pipe(requests).pipe(server)
 
-    const gate = this.#gate(detector, () => {
-      if (completedKey !== undefined) this.#needs.onCompleted?.(completedKey)
+    const gate = this.#gate(detector, async () => {
+      const key = completedKey
       completedKey = undefined
+      if (key !== undefined) await this.#needs.onCompleted?.(key)
     })
     gate.once('error', (error) => {
       this.#needs.onFailure(error)
@@ -111,14 +112,12 @@ export class WriteRelay {
     })
   }
 
-  #gate(detector: WriteDetector, onConfirmation: () => void): Transform {
-    const syncThen = callbackify(this.#needs.sync)
+  #gate(detector: WriteDetector, onConfirmation: () => Promise<void>): Transform {
+    const syncThen = callbackify(() => Promise.all([onConfirmation(), this.#needs.sync()]))
     return new Transform({
       transform(chunk: Buffer, _encoding, done) {
-        if (!detector.confirmsWrite(chunk)) return done(null, chunk)
-
-        onConfirmation()
-        syncThen((error) => done(error, chunk))
+        if (detector.confirmsWrite(chunk)) syncThen((error) => done(error, chunk))
+        else done(null, chunk)
       },
     })
   }

@@ -72,6 +72,11 @@ apply() (
   change on
 )
 sign_in() { as_app sql -F ' ' -c "SELECT shobj_description(oid, 'pg_authid'), current_setting('server_version') FROM pg_roles WHERE rolname = session_user"; }
+# Only a server that started in the last two minutes is asked, which saves every later check a connection.
+lacks_login() {
+  [ -n "$(find "$PGDATA/postmaster.opts" -mmin -2 2>/dev/null)" ] &&
+    [ "$(echo "SELECT count(*) FROM pg_roles WHERE rolname = :'user'" | as_admin sql -d postgres -v user="$(cat "$files/user")" 2>/dev/null)" = 0 ]
+}
 check() {
   pg_isready -q -U "$admin" -d postgres || not_ready 'The server does not accept connections'
   if [ -z "$P2P_PRIMARY_PORT" ]; then end_replication; else
@@ -80,8 +85,10 @@ check() {
     export PGOPTIONS='-c synchronous_commit=local'
     admit_standbys || not_ready 'The login of the standbys was not created'
   fi
+  # A new server has no login for the apps yet, and would log the attempt as a wrong password.
+  said='' mark=$(mark)
   # Warnings, such as one about a collation's version, come before the result.
-  said=$(sign_in 2>&1) mark=$(mark)
+  lacks_login || said=$(sign_in 2>&1)
   ! is_full "$said" || return 0
   case $said in
     *"$mark "*) require_server postgres "${said##*"$mark "}" ;;

@@ -19,7 +19,7 @@ import { withResults } from './project-features.ts'
 import { isScheduled, restartSteps, returnSteps } from './project-steps.ts'
 import type { Revision, StoredDeploy } from './project-store.ts'
 import { runningRevision } from './revisions.ts'
-import { cancelSteps, effectsSoFar, keptText, revertSteps } from '../undo/revert-steps.ts'
+import { cancelSteps, effectsOfRevision, keptText, revertSteps } from '../undo/revert-steps.ts'
 
 export type ResultNeeds = Pick<ProjectNeeds, 'state' | 'records' | 'orchestrator' | 'features'>
 export type WithdrawalNeeds = Pick<ProjectNeeds, 'state' | 'secrets'> & Pick<OperationRunnerNeeds, 'reconciler'>
@@ -149,7 +149,7 @@ export async function finishRevision(needs: ResultNeeds, operation: StoredOperat
     failures: failuresOf(deploy),
     endedAtMs: operation.endedAtMs,
     releasedAtMs: releaseTimeOf(operation),
-    effects: effectsSoFar(operation),
+    effects: effectsOfRevision(operation),
   }
   if (records.releaseLog.historyOf(operation).some((event) => event.operation === operation.id))
     revision.hasMigrated = true

@@ -23,7 +23,7 @@ interface FinishedRollout {
 const SHARED_KINDS: readonly ChangeEffect['kind'][] = ['runs-release', 'runs-job']
 
 /** Returns the effects that an operation has had so far. Undefined means that they are unknown. */
-export function effectsSoFar(operation: StoredOperation): ChangeEffect[] | undefined {
+function effectsSoFar(operation: StoredOperation): ChangeEffect[] | undefined {
   if (!operation.effects) return undefined
 
   const begun = begunRollouts(operation)
@@ -34,13 +34,27 @@ export function effectsSoFar(operation: StoredOperation): ChangeEffect[] | undef
   })
 
   // A plan expects a repeated release command to change nothing, but with another variable it may.
-  const unexpected = begun
-    .filter((step) => 'isDataChanged' in step)
-    .filter((step) => !planned.some(({ kind, service }) => kind === 'runs-release' && service === step.service))
+  const changing = begun.filter((step) => 'isDataChanged' in step)
+  return withReleases(planned, changing, 'changed data')
+}
+
+/**
+ * Returns the effects that an operation's revision has had. An undo would repeat a release command with the earlier values, which may drop what it
+ * has just created. So each run counts, unless PostgreSQL has shown that it changed nothing. The operation's own way back runs no command.
+ */
+export function effectsOfRevision(operation: StoredOperation): ChangeEffect[] | undefined {
+  const effects = effectsSoFar(operation)
+  const releasing = stepsOf(operation, 'deploy').filter(({ releasedAtMs }) => releasedAtMs !== undefined)
+  return effects && withReleases(effects, releasing, 'may have migrated data')
+}
+
+function withReleases(effects: readonly ChangeEffect[], steps: readonly Rollout[], outcome: string): ChangeEffect[] {
+  const added = steps
+    .filter((step) => !effects.some(({ kind, service }) => kind === 'runs-release' && service === step.service))
     .map(({ service }): ChangeEffect => {
-      return { kind: 'runs-release', service, text: `ran the release command of ${service}, which changed data` }
+      return { kind: 'runs-release', service, text: `ran the release command of ${service}, which ${outcome}` }
     })
-  return [...planned, ...unexpected]
+  return [...effects, ...added]
 }
 
 /** Cancels the rollouts that were interrupted. They have not replaced the previous version, so they need no verdict. */

@@ -62,6 +62,16 @@ test('one change is undone only if it is harmless', async (t) => {
     })
 })
 
+test('a variable is not undone if nobody knows what its release command did', async (t) => {
+  const exposed = await ExposedShop.open(t)
+  const { leader } = exposed.shop
+  leader.databases.activity.writes = () => Promise.reject(new Error('no answer'))
+  await exposed.finish(exposed.setVariable('PLUGINS', 'second'))
+
+  assert.match(leader.projects.trials.revisions('shop')[0]?.undoObstacle ?? '', /may have migrated data/)
+  assert.equal(await exposed.failTrial(exposed.latest.number), false)
+})
+
 test('after any two changes, no automatic action hides a write, runs older code on converted data, removes a copy or restores access', async (t) => {
   let undoneCount = 0
   for (const [firstName, first] of CHANGES)

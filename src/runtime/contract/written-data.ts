@@ -75,7 +75,7 @@ export type DataFindings = Pick<WrittenData, 'items' | 'unlisted' | 'sizeBytes' 
 
 /** Says what a user can do when a node has no space for more of a service's files. */
 export function freeSpaceAdvice(service: string): string {
-  return `List the files with "p2p data ${service}", and free their space with "p2p data delete ${service} ID". If the app needs none of them, deploy it with "data: ephemeral"`
+  return `List the files with "p2p data ${service}", and free their space with "p2p data delete ${service} ID", or with the ID "all-set-aside" for all of them. If the app needs none of them, deploy it with "data: ephemeral"`
 }
 
 const FOLDER_NAME = z.string().regex(/^\w[\w.-]{0,62}$/)

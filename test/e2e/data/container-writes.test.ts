@@ -65,6 +65,33 @@ test("a container's files are set aside", { skip: NO_ENGINE }, async (t) => {
     })
   }
 
+  await t.test('or stay in their container if they do not fit, which stops further changes', async () => {
+    const end = await start('large', true)
+    docker('exec', 'large', 'dd', 'if=/dev/urandom', 'of=/app/uploads/film', 'bs=1M', 'count=40')
+    await end()
+
+    const set = setOf('large')
+    assert.match(String(set.omissions), /film \(not enough space\)/)
+    assert.equal(set.original, 'the stopped container large')
+    await watch.settle()
+    assert.notEqual(docker('ps', '--all', '--quiet'), '')
+
+    const filler = join(stateDirectory, 'filler')
+    writeFileSync(filler, Buffer.alloc(60 * 1_024 ** 2))
+    await (await start('other', true))()
+    const spec = { name: 'large', manifest: { container: {} }, generation: 2 } as ServiceSpec
+    await assert.rejects(watch.requireSpace(spec, 'change'), /p2p data delete large ID/)
+    await watch.requireSpace({ ...spec, name: 'other' }, 'change')
+    assert.equal(watch.list().filter(({ shortage }) => shortage).length, 1)
+
+    rmSync(watch.store.directoryOf(set), { recursive: true })
+    watch.forgetDeleted('large')
+    await watch.settle()
+    await watch.requireSpace(spec, 'change')
+    assert.equal(docker('ps', '--all', '--quiet'), '')
+    rmSync(filler)
+  })
+
   await t.test('once a full disk has room again', async () => {
     const end = await start('full', true)
     const filler = join(stateDirectory, 'filler')

@@ -5,10 +5,14 @@ import { DATA_CHANGE_MS_MAX, DATA_LIST_MS_MAX, type UnusedDirectory } from '../.
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { plural } from '../../../base/text/plural.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { show, table } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
+
+/** No real ID looks like this, because each ends with a key. */
+const ALL_SET_ASIDE = 'all-set-aside'
 
 /** The coordinator's own time limit must pass first, because its error says more. */
 const MARGIN_MS = 10_000
@@ -33,7 +37,11 @@ const restoreCommand = (command: Command) =>
     'Run a service on one of its unused data directories, keeping its current data',
   ).option('--from <id>', 'node to leave, if the service is on several nodes and the unused data is on another')
 const deleteCommand = (command: Command) =>
-  dataCommand(command, 'delete', 'Permanently delete an unused data directory')
+  dataCommand(
+    command,
+    'delete',
+    `Permanently delete an unused data directory. The ID ${ALL_SET_ASIDE} deletes all the files that instances have left outside their volumes`,
+  )
 
 function unusedDataOf(session: Session, service: string | undefined) {
   const query = service === undefined ? {} : { service }
@@ -103,7 +111,32 @@ async function deleteUnused(
   flags: FlagsOf<typeof deleteCommand>,
 ): Promise<void> {
   const session = await connect(cli, flags)
+  if (id === ALL_SET_ASIDE) return deleteSetAside(cli, session, service, flags)
+
   if (!flags.yes) await confirm(cli, `Permanently delete ${await describeData(cli, session, service, id)}?`, '--yes')
+  await deleteOne(cli, session, service, id)
+}
+
+async function deleteSetAside(
+  cli: CliContext,
+  session: Session,
+  service: string,
+  flags: FlagsOf<typeof deleteCommand>,
+): Promise<void> {
+  const { copies, silent_nodes: silent } = await unusedDataOf(session, service)
+  for (const { node_id: node, reason } of silent) cli.stderr.write(plain(`warning: skipping ${node}: ${reason}`) + '\n')
+
+  const sets = copies.filter(({ written }) => written !== undefined)
+  if (sets.length === 0)
+    throw new DeployError('P2P_DEPLOY_REFUSED', `${service} has no files that are set aside`, { service })
+
+  const size = formatBytes(sets.reduce((sum, set) => sum + (set.size_bytes ?? 0), 0))
+  const question = `Permanently delete the files that ${plural(sets.length, 'instance')} of ${service} left outside their volumes (${size})?`
+  if (!flags.yes) await confirm(cli, question, '--yes')
+  for (const { id } of sets) await deleteOne(cli, session, service, id)
+}
+
+async function deleteOne(cli: CliContext, session: Session, service: string, id: string): Promise<void> {
   await session.call('DELETE /api/data/{service}/{id}', {
     params: { service, id },
     timeoutMs: DATA_CHANGE_MS_MAX + MARGIN_MS,

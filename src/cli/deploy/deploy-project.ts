@@ -61,10 +61,15 @@ export async function planProject(
   if (flags.output !== 'table') cli.stderr.write(projectText(cli, cli.stderr, { ...plan, services: [] }, prepared))
   if (project.rehearses) cli.stderr.write('A deploy rehearses the change first\n')
   const isPruned = prepared.body.prune === true && plan.unlisted.length > 0
+  const stopsService = plan.comparison?.some(({ kind }) => kind === 'service') ?? false
   return {
     isRefused: refusalsOf(plan).length > 0,
     hasChanges:
-      isPruned || Boolean(plan.backups?.length) || changesProjectSetting(plan) || plan.services.some(changesAnything),
+      isPruned ||
+      stopsService ||
+      Boolean(plan.backups?.length) ||
+      changesProjectSetting(plan) ||
+      plan.services.some(changesAnything),
   }
 }
 

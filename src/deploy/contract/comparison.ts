@@ -6,7 +6,7 @@ const COMPARISON_ROW = z
   .object({
     kind: describe(
       z.enum(['code', 'service', 'setting', 'variable', 'secret', 'host', 'release', 'data', 'backup']),
-      '`service`: one is added or removed. `release`: whether a release command runs',
+      '`service`: one is added, stopped or removed. `release`: whether a release command runs',
     ),
     service: describe(z.string().optional(), 'Absent if the row concerns the whole project'),
     subject: describe(z.string(), 'What changes, such as "Code", "Variable BANNER" or "Host shop.example"'),

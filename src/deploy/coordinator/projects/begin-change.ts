@@ -56,12 +56,13 @@ export async function beginChange(needs: ChangeNeeds, change: AcceptedChange): P
   const { records, operations, reconciler, secrets } = needs
   const { request, planned, hosts, by } = change
   const { project, variables, secretValues } = request
-  const { rollouts, parts, plan } = planned
+  const { rollouts, stopped, parts, plan } = planned
 
   const first = parts.flatMap((part) => part.first ?? [])
   const last = parts.flatMap((part) => part.last ?? [])
   const pruned = request.prune ? plan.unlisted : []
-  const steps = withFirstSteps(first, deploySteps({ rollouts, last, hosts, pruned, owners: ownersOf(needs, request) }))
+  const owners = ownersOf(needs, request)
+  const steps = withFirstSteps(first, deploySteps({ rollouts, last, hosts, stopped, pruned, owners }))
   await replicateBundles(needs, planned)
 
   const revision = revisionFor(needs, change, steps)

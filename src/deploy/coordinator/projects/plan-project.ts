@@ -13,6 +13,7 @@ import { variableSetOf } from '../variables/stored-variables.ts'
 import { withEmptyStart } from '../volume-checks.ts'
 import { compareStates, settingRow } from './compare-states.ts'
 import { missingSecrets } from './generated-secrets.ts'
+import { leftServices } from './left-services.ts'
 import { NO_CHANGE, planService, predecessorsOf, type ProjectPlanning } from './plan-service.ts'
 import { callOrderRemarks, planCallOrder } from './planned-calls.ts'
 import type { ProjectPart } from './project-features.ts'
@@ -38,6 +39,8 @@ export interface PlannedProject extends Pick<PlannedScope, 'recordOf'> {
   effects: ChangeEffect[]
   /** These and the features' steps carry out the plan, unless it has refusals. */
   rollouts: PlannedStep[]
+  /** The services that have left the file, and stop once every rollout has succeeded. */
+  stopped: string[]
   parts: ProjectPart[]
   replacedData: string[]
   /** All the cluster's services afterwards. */
@@ -75,6 +78,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
   const ownPlans = plans.filter(({ service }) => deploymentIn(next, service))
   const parts = planning.planners.map((planner) => planner.finish(ownPlans))
   const jobs = planJobHandover(planning, listed.deployments)
+  const stopped = leftServices(planning, listed).filter((service) => !jobs.leaving.includes(service))
   const scoped = await planScope(needs, request, { deployments: next.deployments, pruned: isDenied ? [] : pruned })
 
   const plan: ProjectPlan = {
@@ -85,6 +89,10 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
       ...parts.flatMap((part) => part.warnings ?? []),
       ...(confinement?.warnings ?? []),
       ...jobs.warnings,
+      ...stopped.map(
+        (service) =>
+          `${service} will be stopped, because it is no longer in the file. To keep it running: p2p start ${service}`,
+      ),
       ...scoped.warnings,
       ...rehearsalWarnings(planning),
     ],
@@ -100,12 +108,12 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
   }
   for (const part of parts) Object.assign(plan, part.plan)
   const effects = effectsOfRequest(needs, request, current, next)
-  const rows = [...comparisonOf(planning, plan, current, next), ...scoped.rows]
+  const rows = [...comparisonOf(planning, plan, current, next), ...stopped.map(stopRow), ...scoped.rows]
   plan.comparison = withUndoRows(rows, request, needs.records.revisions(project), effects)
   if (!isDenied) Object.assign(plan, withUndoVerdict(needs, request, plan, { current, next }))
 
   const rollouts = withShrinkingFirst(withJobHandover(listed.rollouts, jobs.starting, jobs.leaving), limited)
-  return { plan, current, next, effects, rollouts, parts, replacedData, plans, recordOf: scoped.recordOf }
+  return { plan, current, next, effects, rollouts, stopped, parts, replacedData, plans, recordOf: scoped.recordOf }
 }
 
 function beginPlanning(needs: ProjectNeeds, request: ProjectRequest): ProjectPlanning {
@@ -283,6 +291,10 @@ function planJobHandover(
       `${service} will be stopped, because ${starting.join(' or ')} may be the same job under another name. If not, run: p2p start ${service}`,
   )
   return { starting, leaving, warnings }
+}
+
+function stopRow(service: string): ComparisonRow {
+  return { kind: 'service', service, subject: 'Service', current: 'running', after: 'stopped' }
 }
 
 /** Compares the states, and adds what the plan does besides: repeated runs, recovered data and backup schedules. */

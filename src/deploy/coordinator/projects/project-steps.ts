@@ -13,11 +13,12 @@ export interface DeployParts {
   hosts: Pick<HostSteps, 'first' | 'last' | 'removed'>
   /** The services from which hosts may be taken. */
   owners: readonly string[]
+  stopped?: readonly string[]
   pruned: readonly string[]
 }
 
-/** Hosts change hands, and services are pruned, only once every rollout has succeeded. */
-export function deploySteps({ rollouts, last = [], hosts, owners, pruned }: DeployParts): PlannedStep[] {
+/** Hosts change hands, and services are stopped or pruned, only once every rollout has succeeded. */
+export function deploySteps({ rollouts, last = [], hosts, owners, stopped = [], pruned }: DeployParts): PlannedStep[] {
   const steps = [...rollouts]
   const routeOf = (route: HostRoute) =>
     ({ action: 'route', title: `Route ${route.host} to ${route.service}`, route, owners }) as const
@@ -29,6 +30,8 @@ export function deploySteps({ rollouts, last = [], hosts, owners, pruned }: Depl
     steps.push({ ...routeOf(route), needs: [...allOf(rollouts), ...loginSteps(steps, route)] })
   for (const host of hosts.removed)
     steps.push({ action: 'unroute', title: `Remove ${host}`, host, owners, needs: allOf(steps) })
+  for (const service of stopped.toReversed())
+    steps.push({ action: 'stop', title: `Stop ${service}`, service, needs: allOf(steps) })
   for (const service of pruned.toReversed())
     steps.push({ action: 'remove', title: `Remove ${service}`, service, isPruned: true, needs: allOf(steps) })
   for (const { step, waitsFor } of last) steps.push({ ...step, after: indexesOf(rollouts, waitsFor) })

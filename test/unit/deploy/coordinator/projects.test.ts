@@ -154,6 +154,31 @@ const EVENT = fc.oneof(
   fc.record({ kind: fc.constantFrom('scale', 'stop', 'env', 'grant', 'rollback', 'remove'), key: KEY }),
 )
 
+test('a deploy stops a worker that has left its file, but nothing that has data, is needed or belongs to another file', async (t) => {
+  const cluster = await started(t)
+  const running = (): string[] =>
+    cluster.orchestrator.list().flatMap(({ deployment }) => (deployment.isStopped ? [] : deployment.service))
+  const plain = { version: 1 }
+  const db = { version: 1, hasVolume: true }
+  const ofFile = { file: 'p2p.yaml' }
+
+  await deploy(cluster, { db, worker: plain }, ofFile)
+  const plan = await projectsOf(cluster).plan(requestOf(cluster, { web: plain }, ofFile))
+  assert.match(String(plan.warnings), /^shop-worker will be stopped, because it is no longer in the file[^,]*$/)
+  await deploy(cluster, { web: plain }, ofFile)
+  assert.deepEqual(running().sort(), ['shop-db', 'shop-web'])
+
+  await deploy(cluster, { web: plain, worker: plain }, ofFile)
+  await deploy(cluster, { nightly: plain }, { file: 'other.yaml' })
+  assert.deepEqual(running().sort(), ['shop-db', 'shop-nightly', 'shop-web', 'shop-worker'])
+
+  // The worker needs the web service, and has left the file earlier.
+  await deploy(cluster, { web: plain, worker: { version: 1, needsEarlier: true } }, ofFile)
+  await deploy(cluster, { web: plain, nightly: plain }, { file: 'other.yaml' })
+  await deploy(cluster, { nightly: plain }, { file: 'other.yaml' })
+  assert.deepEqual(running().sort(), ['shop-db', 'shop-nightly', 'shop-web', 'shop-worker'])
+})
+
 test('after any edits, manual changes and interrupted deploys, one deploy gives the state of a fresh one', async () => {
   const property = fc.asyncProperty(fc.array(EVENT, { minLength: 2, maxLength: 6 }), FILE, async (events, file) => {
     const used = await started()

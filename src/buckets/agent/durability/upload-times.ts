@@ -4,7 +4,7 @@ import type { AgentState } from '../../../deploy/agent/agent-state.ts'
 
 const UPLOADS_MAX = 10_000
 
-export interface UploadTimesNeeds {
+interface StoredUploadsNeeds {
   clock: Clock
   state: Pick<AgentState, 'uploadTimes' | 'saveUploadTime'>
 }
@@ -14,10 +14,10 @@ export interface UploadTimesNeeds {
  * to a time in between would bring back an object that did not exist yet. The next backup stores these times.
  */
 export class UploadTimes {
-  readonly #needs: UploadTimesNeeds
+  readonly #needs: StoredUploadsNeeds
   readonly #service: string
 
-  constructor(needs: UploadTimesNeeds, service: string) {
+  constructor(needs: StoredUploadsNeeds, service: string) {
     this.#needs = needs
     this.#service = service
   }

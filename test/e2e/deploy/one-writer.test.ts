@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { request } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { test } from 'node:test'
+import { test, type TestContext } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
 import { startCluster } from '../support/cluster.ts'
 import { eventually, freePort, makeHome, p2pRunner } from '../support/node-process.ts'
@@ -37,7 +37,8 @@ const PLACES = {
   home: {},
 }
 
-test('no change of a web app without an update order loses an order or fails a request', async (t) => {
+/** Starts a node with a gateway. */
+async function startSite(t: TestContext) {
   const home = makeHome(t)
   const cwd = home.directory
   const cluster = await startCluster(t, home, {
@@ -57,6 +58,11 @@ test('no change of a web app without an update order loses an order or fails a r
         .on('error', reject)
         .end()
     })
+  return { cwd, run, port, send }
+}
+
+test('no change of a web app without an update order loses an order or fails a request', async (t) => {
+  const { cwd, run, send } = await startSite(t)
   const deploy = (version: number | 'broken'): Promise<string> => {
     writeFileSync(join(cwd, 'shop/server.js'), `${SERVER}// Version ${version}`)
     return run('deploy', 'shop')
@@ -109,4 +115,26 @@ test('no change of a web app without an update order loses an order or fails a r
     assert.deepEqual(new Set(answers.values()), new Set(['saved']), place)
     assert.deepEqual(JSON.parse(await send(place, 'GET', '/')), [...answers.keys()], place)
   }
+})
+
+test('the first order of an app is not lost if it arrives while the next version starts', async (t) => {
+  const { cwd, run, port, send } = await startSite(t)
+  const web = { path: '.', hosts: ['home.example'], 'healthy-for': '0s' }
+  mkdirSync(join(cwd, 'shop'))
+  writeFileSync(join(cwd, 'shop/p2p.yaml'), JSON.stringify({ name: 'shop', services: { web } }))
+  writeFileSync(join(cwd, 'shop/package.json'), '{ "scripts": { "start": "node server.js" } }')
+  writeFileSync(join(cwd, 'shop/server.js'), SERVER)
+  await run('deploy', 'shop')
+  await eventually(
+    () => send('home', 'GET', '/'),
+    (body) => body === '[]',
+  )
+
+  // The next version has read that there are no orders when it sends one to the running version.
+  const order = { host: '127.0.0.1', port, method: 'POST', path: '/first', headers: { host: 'home.example' } }
+  const listen = 'const listen = () => server.listen(process.env.PORT)'
+  const start = `orders.length > 0 ? listen() : require('http').request(${JSON.stringify(order)}, listen).end()`
+  writeFileSync(join(cwd, 'shop/server.js'), SERVER.replace(/^setTimeout.*$/m, `${listen}\n${start}`))
+  await run('deploy', 'shop')
+  assert.equal(await send('home', 'GET', '/'), '["/first"]')
 })

@@ -12,6 +12,7 @@ import {
   type ServiceBackup,
   type ServiceBackupStatus,
 } from '../contract/service-backups.ts'
+import type { DataPlace } from '../../deploy/plan/service-plan.ts'
 
 const PREFIX = 'deploy/service-backups/'
 const ROOT_KEY = { entry: 'deploy/backup-root-key', bytes: 32 }
@@ -62,7 +63,9 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
    */
   inherited?: string[] | undefined
   /** Those of `inherited` that a removed service of this project made. Its owner may restore only these. */
-  leftBy?: { project: string | undefined; ids: string[] } | undefined
+  leftBy?: { project: string | undefined; ids: string[]; places?: LeftPlace[] } | undefined
+  /** The newest of `inherited`, if the directory is in use again with the data that this backup was made of. */
+  continuedFrom?: string | undefined
   /** The backups of a deleted project. Only an admin may restore them, whichever project has its name now. */
   disowned?: string[]
   /** When that project was deleted. The repositories in `earlierKeys` may have backups of it that are not listed. */
@@ -96,6 +99,9 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   replacedMs?: number[]
 }
 
+/** Where a removed service has left the data that its newest backup was made of. */
+export type LeftPlace = Pick<DataPlace, 'nodeId' | 'installation'>
+
 export type ConfiguredRecord = BackupRecord & { settings: BackupSettings }
 
 /** The state of the backups between the scheduled ones. */
@@ -125,9 +131,9 @@ export function settingsOfFormer({ settings, location }: NodeRepository): Pick<B
 }
 
 /** Whether the newest backup is one of earlier data. A backup of a new, empty database would hide it, just before the user restores it. */
-export function awaitsRestore({ inherited = [], disowned = [], backups }: BackupRecord): boolean {
+export function awaitsRestore({ inherited = [], disowned = [], backups, continuedFrom }: BackupRecord): boolean {
   const { id = '' } = backups[0] ?? {}
-  return inherited.includes(id) && !disowned.includes(id)
+  return inherited.includes(id) && !disowned.includes(id) && id !== continuedFrom
 }
 
 /** Whether the settings and backups are still those of a deleted project. */

@@ -19,7 +19,7 @@ import { separateDataText } from './backup-maker.ts'
 import type { Step, StepContext, StepResult } from '../../deploy/coordinator/operations/operation.ts'
 import { engineIn, holdsVolumes, isSplitDatabase, noBackups, refusal } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
-import { type BackupRecord, mayBeForeign } from './backup-records.ts'
+import { awaitsRestore, type BackupRecord, mayBeForeign } from './backup-records.ts'
 import type { ConfigureRequest } from './configure-backups.ts'
 import { LOG_SUFFIX } from './log-periods.ts'
 import type { BackupParts } from './backup-parts.ts'
@@ -182,8 +182,10 @@ export function backupRequests(parts: BackupParts, open: (name: string) => void)
       const isPaused = isPruned && (record.isScheduled || record.pausedFor === deployment.project)
       const rest = isPaused ? { pausedFor: deployment.project } : { pausedFor: undefined, isFromFile: false }
       const { project } = deployment
-      const leftBy = { project, ids: inherited.filter((id) => !mayBeForeign(record, id, project)) }
-      await records.update(name, { isScheduled: false, inherited, leftBy, ...rest })
+      const held = awaitsRestore(record) ? [] : (directory.plan.data ?? []).filter(({ isLost }) => !isLost)
+      const places = held.map(({ nodeId, installation }) => ({ nodeId, installation }))
+      const leftBy = { project, ids: inherited.filter((id) => !mayBeForeign(record, id, project)), places }
+      await records.update(name, { isScheduled: false, inherited, leftBy, continuedFrom: undefined, ...rest })
       await continuous.end(directory)
     }
   }

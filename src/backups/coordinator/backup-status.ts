@@ -22,6 +22,8 @@ import {
 import { homeWarnings } from '../../deploy/coordinator/home-warnings.ts'
 import { formatOf, holdsData, noBackups, soleHolders } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
+import { interimPause } from './interim-backups.ts'
+import { wantsInterimBackups } from './interim-policy.ts'
 import { adviceFor, leftOutOf } from './left-out.ts'
 import { hasChains, LOG_SUFFIX } from './log-periods.ts'
 import { baseFor } from './recoverable.ts'
@@ -148,6 +150,8 @@ export function backupStatus(parts: BackupParts) {
     status.failure = record.failure
     status.warning = record.warning
     if (directory.hasData || format !== 'files') status.advice = adviceFor(name, format, record)
+    const pause = wantsInterimBackups(record, directory) ? interimPause(parts, directory, record) : undefined
+    if (pause !== undefined) status.advice = `At present, ${name} is not backed up every 5 minutes, because ${pause}`
     status.log_problem = continuous.problem(name)
   }
 

@@ -15,7 +15,6 @@ import type { Deployment, DeployPlan, DeployRequest } from '../../deploy/contrac
 import { directoriesOf } from '../../deploy/contract/volumes.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
 import { isPreview } from '../../deploy/plan/plan-node.ts'
-import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
 import type { DatabaseEngine } from '../../databases/engines/engine.ts'
 import { newBackupWork, type BackupWork } from './backup-work.ts'
@@ -26,6 +25,7 @@ import { dataKindOf, engineIn, holdsVolumes, isEphemeral, isSplitDatabase, refus
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { interimText, intervalText } from './interim-policy.ts'
 import { databaseFolderOf, liveBackupText } from './left-out.ts'
+import { recordReturningData, type ReturningDataNeeds } from './returning-data.ts'
 import { chosenOf, completeSettings } from '../plan/backup-settings.ts'
 import { backupCommand, type DataKind } from '../plan/backup-advice.ts'
 
@@ -38,11 +38,10 @@ const CHECK_MS_MAX = 3 * MINUTE_MS
 
 type Origin = 'automatic' | 'cleared' | 'user'
 
-interface DefaultBackupsNeeds {
+interface DefaultBackupsNeeds extends ReturningDataNeeds {
   clock: Clock
   store: ControlStore
   membership: Pick<Membership, 'members' | 'get'>
-  state: Pick<DesiredState, 'plans'>
   artifacts: Pick<OrchestratorArtifacts, 'get'>
   records: BackupRecords
   tasks: BackupTasks
@@ -208,6 +207,7 @@ export class DefaultBackups {
 
   /** Call it before the deployment is stored, so that neither a crash nor a failed rollout can leave a new database without a schedule. */
   async schedule(deploy: PlannedDeploy): Promise<void> {
+    await recordReturningData(this.#needs, deploy)
     for (const { name, settings } of this.#decide(deploy)) if (settings) await this.#begin(name, settings)
   }
 

@@ -1,5 +1,6 @@
 import { messageOf } from '../../base/errors.ts'
 import { isoTime, MINUTE_MS } from '../../base/time.ts'
+import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import { withWholeChains } from '../plan/object-chains.ts'
 import type { BackupParts } from './backup-parts.ts'
 import { awaitsRestore, type BackupRecord } from './backup-records.ts'
@@ -9,6 +10,27 @@ import { bucketObstacle, interimObstacle, surveyBucket, surveyFiles, wantsInteri
 const EVERY_MS = 5 * MINUTE_MS
 /** Buckets have a limit of their own, because the nightly backups of other data can take hours. */
 const BUSY_BUCKETS_MAX = 2
+
+/** Says why a directory that should get interim backups gets none at present, as a clause. */
+export function interimPause(
+  { needs, facts, stores, lost }: BackupParts,
+  directory: DataDirectory,
+  record: BackupRecord,
+): string | undefined {
+  const { name, plan } = directory
+  if (needs.recovery.pendingSinceMs !== undefined) return 'the coordinator was restored, and waits for a confirmation'
+  if (record.isPending) return 'its repository has not been opened yet'
+
+  // A backup of empty data would hide the one that the user is about to restore.
+  if (lost.isLost(directory)) return 'its data is lost'
+  if (awaitsRestore(record))
+    return `its newest backup is of earlier data. To get that data back, run: p2p backups restore ${name}. To go on with the current data, run: p2p backups run ${name}`
+
+  if (plan.move) return 'it is being moved'
+  if (plan.hold || facts.isRestoring(name)) return 'another operation is using its data'
+  if (facts.isUnavailable(directory)) return 'its data is unavailable'
+  return stores.isUnavailable(record) ? 'the node that stores its backups is unavailable' : undefined
+}
 
 /** Looks for changed buckets and volumes, one at a time, and starts their backups. */
 export class InterimBackups {
@@ -71,16 +93,11 @@ export class InterimBackups {
   }
 
   #mayStart(name: string): boolean {
-    const { facts, records, operations, stores, lost } = this.#parts
+    const { facts, records, operations } = this.#parts
     const record = records.all.get(name)
     const directory = facts.directories().get(name)
     if (!record || !directory || !this.#isWanted(name) || this.#stopping.signal.aborted) return false
-    // A backup of empty data would hide the one that the user is about to restore.
-    if (record.isPending || awaitsRestore(record) || lost.isLost(directory)) return false
-
-    const { hold, move } = directory.plan
-    if (hold || move || facts.isRestoring(name) || operations.running(name) > 0) return false
-    if (facts.isUnavailable(directory) || stores.isUnavailable(record)) return false
+    if (interimPause(this.#parts, directory, record) !== undefined || operations.running(name) > 0) return false
     return directory.deployment.bucket ? this.#busyBuckets() < BUSY_BUCKETS_MAX : !this.#isFullyBusy()
   }
 

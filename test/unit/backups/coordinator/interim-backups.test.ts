@@ -66,6 +66,51 @@ test('a volume is backed up every five minutes while it changes, without displac
   assert.deepEqual([stored(), status().backups.length, status().warning], [[15, 1], 2, undefined])
 })
 
+test('interim backups go on when a removed project returns to its data', async (t) => {
+  const { shop, wait, change, stored, status } = await start(t)
+  for (const expected of [
+    [2, 1],
+    [3, 2, 1],
+  ]) {
+    await shop.ended((await shop.leader.projects.remove('shop', 'ada')).id)
+    await shop.deploy({ web: { volumes: ['uploads'] } })
+    await wait(1)
+    await change()
+    assert.deepEqual(stored(), expected)
+    assert.match(status().advice ?? '', /^Changes to shop_volumes are backed up every 5 minutes/)
+  }
+})
+
+for (const fate of ['deleted', 'lost with its node'])
+  test(`new data does not hide the backups of data that was ${fate}, and the status says so`, async (t) => {
+    const { shop, wait, change, stored, status } = await start(t)
+    const { cluster } = shop
+    const nodeId = status().node_id ?? assert.fail()
+    mkdirSync(cluster.dataOf(nodeId, NAME), { recursive: true })
+    writeFileSync(join(cluster.dataOf(nodeId, NAME), 'photo'), 'one')
+    await shop.ended((await shop.leader.projects.remove('shop', 'ada')).id)
+
+    const { copies } = cluster.orchestrator
+    if (fate === 'deleted') for (const { id } of (await copies.list(NAME)).copies) await copies.delete(NAME, id, 'ada')
+    else await cluster.killWorker(nodeId)
+    await wait(1)
+
+    // The second time, the project returns to data that has never been backed up.
+    for (let round = 0; round < 2; round++) {
+      if (round > 0) await shop.ended((await shop.leader.projects.remove('shop', 'ada')).id)
+      await shop.deploy({ web: { volumes: ['uploads'] } }, { emptyVolumes: true })
+      await wait(1)
+      await change()
+      assert.deepEqual(stored(), [1])
+      assert.match(status().advice ?? '', /not backed up every 5 minutes, because its newest backup is of earlier data/)
+    }
+
+    await cluster.awaited(shop.leader.serviceBackups.run(NAME, 'ada'))
+    await wait(1)
+    await change()
+    assert.deepEqual(stored(), [3, 2, 1])
+  })
+
 test('a failed interim backup is repeated, and so is failed pruning', async (t) => {
   const { repository, wait, change, stored, status } = await start(t)
   repository.failing = 'backup'

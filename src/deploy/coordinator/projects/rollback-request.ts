@@ -5,6 +5,7 @@ import type { Deployment } from '../../contract/deployment.ts'
 import type { ProjectRequest, RequestedService, RollbackChoice } from '../../contract/project.ts'
 import { codeOf } from '../../plan/data-history.ts'
 import { deploymentOf } from '../../plan/index.ts'
+import { usedServices } from '../../plan/uses.ts'
 import { withLaterSecrets } from '../../plan/secret-variables.ts'
 import { isSameApartFromSecretValues } from '../next-deployment.ts'
 import type { ProjectNeeds } from './project-needs.ts'
@@ -33,18 +34,27 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
   const hasNewSecrets = specified.some((deployment) => !target.deployments.includes(deployment))
 
   // A one-off job would run again, and a service that had already left the file need not return.
+  const finished = specified.filter((each) => isOneOff(each) && !isOneOff(currentOf(each.service)))
   const deployments = specified.flatMap((deployment) => {
     const current = currentOf(deployment.service)
     if (target.unlisted.includes(deployment.service)) return current ?? []
-    return deployment.job?.kind === 'once' && current?.job?.kind === 'once'
-      ? current
-      : withCurrentCopies(deployment, current)
+    if (isOneOff(deployment)) return current && isOneOff(current) ? current : []
+    return withoutDependencies(withCurrentCopies(deployment, current), finished)
   })
 
   // Tasks follow the file, not a revision, so the databases that have held them stay.
   for (const { service } of needs.scopes.taskDatabasesOf(project)) {
     const current = currentOf(service)
     if (current && !deployments.some((each) => each.service === service)) deployments.push(current)
+  }
+
+  // A later one-off job stays unless it needs a service that leaves, so that the next deploy does not run it again.
+  const stays = (service: string): boolean => deployments.some((each) => each.service === service)
+  const own = plansOf(project, state.plans()).map((plan) => deploymentOf(plan))
+  for (const job of own.filter((each) => isOneOff(each) && !stays(each.service))) {
+    const needed = [...job.dependsOn.map(({ service }) => service), ...usedServices(job)]
+    if (needed.every((service) => stays(service) || !own.some((each) => each.service === service)))
+      deployments.push(job)
   }
 
   const lost = deployments.find(({ artifact }) => !artifacts.get(artifact))
@@ -127,6 +137,16 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
       ),
     },
   }
+}
+
+function isOneOff(deployment: Deployment | undefined): boolean {
+  return deployment?.job?.kind === 'once'
+}
+
+/** A service need not wait for a one-off job that has run, and has been removed since. */
+function withoutDependencies(deployment: Deployment, finished: readonly Deployment[]): Deployment {
+  const dependsOn = deployment.dependsOn.filter(({ service }) => !finished.some((job) => job.service === service))
+  return dependsOn.length === deployment.dependsOn.length ? deployment : { ...deployment, dependsOn }
 }
 
 /** Gives a deployment the secrets that its variables have become since a revision. */

@@ -1,4 +1,4 @@
-import { isInside, type Manifest } from '../../service/index.ts'
+import { HOME_PATH, isInside, type Manifest } from '../../service/index.ts'
 import { frameworkOf } from './frameworks.ts'
 
 /**
@@ -18,7 +18,10 @@ export function applyFrameworkFolders(folder: string, manifest: Manifest, hasVol
       `Scratch folders for ${found.name}, which each start resets: ${scratch.join(', ')} (override with "scratch")`,
     )
   }
-  const volumes = Object.entries(found.volumes ?? {}).map((pair) => pair.join(':'))
+  // A program's home moves with it, and is backed up, without a volume.
+  const volumes = Object.entries(found.volumes ?? {}).flatMap(([name, path]) =>
+    path === HOME_PATH ? [] : `${name}:${path}`,
+  )
   if (volumes.length > 0 && !hasVolumes && manifest.web && !JSON.stringify(manifest).includes('{data}'))
     notes.push(
       `Warning: ${found.name} needs a volume for the files that its users save. Add "volumes: [${volumes.join(', ')}]" to the service in p2p.yaml`,

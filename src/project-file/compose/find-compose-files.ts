@@ -1,11 +1,15 @@
 import { existsSync, readFileSync, statSync } from 'node:fs'
+import { readFile } from 'node:fs/promises'
 import { basename, delimiter, dirname, isAbsolute, join, resolve } from 'node:path'
 import { parseEnv } from 'node:util'
-import { P2PError } from '../../base/errors.ts'
+import { CliError, P2PError } from '../../base/errors.ts'
 import { detectService } from '../../builds/detect/detect-service.ts'
 import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
 import { isComposeFile, isFolder } from '../service/service-folder.ts'
+
+/** Common keys of a project file's services that Compose does not have. */
+const PROJECT_ONLY_KEYS = ['path', 'hosts', 'database', 'bucket', 'cron', 'once', 'env', 'port', 'count', 'uses']
 
 /** In Compose's order of preference. */
 export const COMPOSE_NAMES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml']
@@ -27,6 +31,7 @@ export async function findComposeFiles(
 ): Promise<string[]> {
   const say = (sentence: string): void => void cli.stderr.write(`${plain(sentence)}\n`)
   if (target !== undefined && isComposeFile(cli, target)) {
+    await refuseProjectFile(cli, target)
     const override = overrideOf(cli, target)
     if (override !== undefined && !merged.some((file) => basename(file) === basename(override)))
       say(`${override} is not applied, because you named a file. To apply it, add --merge ${override}`)
@@ -40,6 +45,22 @@ export async function findComposeFiles(
   }
   say(`Using ${[...files, ...merged].join(', ')}`)
   return [...files, ...merged]
+}
+
+/** Only its name makes a file a project file, so one with another name would get the errors of Compose. @throws {CliError} */
+async function refuseProjectFile(cli: CliContext, file: string): Promise<void> {
+  const { parseDocument, isMap } = await import('yaml')
+  const text = await readFile(resolve(cli.workingDirectory, file), 'utf8').catch(() => '')
+  const services = parseDocument(text).get('services')
+  const definitions = isMap(services) ? services.items.map(({ value }) => value).filter(isMap) : []
+  const key = PROJECT_ONLY_KEYS.find((each) => definitions.some((service) => service.has(each)))
+  if (key === undefined) return
+
+  const name = join(dirname(file), `p2p.${basename(file)}`)
+  throw new CliError(
+    'P2P_CLI_USAGE',
+    `${file} has the key "${key}" of a project file, but its name makes it a Compose file. Rename it to p2p.yaml, or to ${name}`,
+  )
 }
 
 /** Many apps have a Compose file only for development, so an app that has yet to be built counts too. */

@@ -5,6 +5,7 @@ import { type TestContext, test } from 'node:test'
 import { stringify } from 'yaml'
 import { looksLikeSecret } from '../../../src/base/text/variables.ts'
 import type { CliContext } from '../../../src/client/context.ts'
+import { findComposeFiles } from '../../../src/project-file/compose/find-compose-files.ts'
 import { deployBody } from '../../../src/project-file/service/deploy-flags.ts'
 import { readFileProject } from '../../../src/project-file/project/file-project.ts'
 import { withKeys } from '../../../src/cli/older-coordinators/flag-keys.ts'
@@ -245,6 +246,22 @@ test("a program's volumes go into its folder or its home, and a wrong path is re
     [['a:media', 'b:media/x'], /is inside media/],
   ]
   for (const [volumes, message] of refusals) await assert.rejects(packed({ volumes }), { key: 'volumes', message })
+})
+
+test('a framework that keeps its files in its home needs no volume', async (t) => {
+  const files = { 'package.json': '{"dependencies":{"node-red":"5"}}', 'node_modules/node-red/package.json': '{}' }
+  const { notes } = await prepared(t, { services: { web: { ...APP, hosts: ['shop.example'] } } }, {}, files)
+  assert.doesNotMatch(notes, /needs a volume/)
+})
+
+test('a project file with another name is told to take a name that makes it one', async (t) => {
+  const cli = { workingDirectory: temporaryDirectory(t) } as CliContext
+  const find = (web: object): Promise<string[]> => {
+    writeFileSync(join(cli.workingDirectory, 'r.yaml'), stringify({ name: 'shop', services: { web } }))
+    return findComposeFiles(cli, 'r.yaml')
+  }
+  await assert.rejects(find(APP), /r\.yaml has the key "path" of a project file.*p2p\.r\.yaml/)
+  assert.deepEqual(await find({ image: 'nginx', ports: ['80:80'] }), ['r.yaml'])
 })
 
 test('a known framework gets scratch folders, and is told which volumes it needs', async (t) => {

@@ -141,7 +141,7 @@ function registerKeepRoute(app: App, needs: RouteNeeds): void {
       body: KEEP_DATA_BODY,
       response: responses({ 200: KEEP_DATA_PREVIEW }),
     },
-    handler: ({ params, body }) => operations().previewKeep(params.service, body.from),
+    handler: ({ params, body }) => operations().previewKeep(params.service, body.from, body.into),
   })
   app.route({
     method: 'POST',
@@ -157,7 +157,7 @@ function registerKeepRoute(app: App, needs: RouteNeeds): void {
       response: responses({ 202: OPERATION }),
     },
     handler: async ({ params, body, caller }, reply) => {
-      const operation = await operations().keepData(params.service, body.from, principalLabel(caller))
+      const operation = await operations().keepData(params.service, body.from, principalLabel(caller), body.into)
       return reply.code(202).send(toSnakeCase(operation))
     },
   })
@@ -200,7 +200,7 @@ function registerUnusedDataRoutes(app: App, needs: RouteNeeds): void {
       const isOwn = (name: string): boolean => rights.has(scope, 'data', name)
       if (query.service !== undefined && !isOwn(query.service))
         throw scope.denial(`cannot list the data of ${query.service}`)
-      const listed = await api().copies.list(query.service)
+      const listed = await (query.service === undefined ? api().copies.list() : api().copies.listFor(query.service))
       return { ...listed, copies: listed.copies.filter(({ service }) => isOwn(service)) }
     },
   })

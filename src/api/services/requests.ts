@@ -62,7 +62,13 @@ export const RPC_QUERY = z.object({
 
 export const UNUSED_DATA_QUERY = z.strictObject({ service: SERVICE_NAME.optional() })
 
-export const KEEP_DATA_BODY = z.strictObject({ from: UNUSED_DATA_ID.optional() })
+export const KEEP_DATA_BODY = z.strictObject({
+  from: UNUSED_DATA_ID.optional(),
+  into: z.string().min(1).max(63).optional().register(SCHEMA_DOCS, {
+    description:
+      "The service's volume for the databases that no volume can hold at their present paths. Requires `from`",
+  }),
+})
 
 export const KEEP_DATA_PREVIEW = z.object({ notes: z.array(z.string()), warnings: z.array(z.string()) })
 

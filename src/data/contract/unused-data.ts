@@ -74,6 +74,8 @@ export const DATA_LIST_MS_MAX = 60_000
 export interface UnusedDataAdmin {
   /** Asks every node, so it includes the data of removed services. */
   list(directory?: string): Promise<z.infer<typeof UNUSED_DATA_LIST>>
+  /** Lists the unused data of a directory, of a service with its volumes, or of a whole project. */
+  listFor(name: string): Promise<z.infer<typeof UNUSED_DATA_LIST>>
   /** Lists the data that is in use together with the unused data. */
   listAll(): Promise<z.infer<typeof VOLUMES>>
   /**

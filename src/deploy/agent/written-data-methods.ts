@@ -60,6 +60,17 @@ export function writtenDataMethods(needs: WrittenDataNeeds): ServiceDefinition['
         return { sets: await writes.inspect(service), ...(await writes.room()) }
       },
     }),
+    scan_written: method({
+      ...access,
+      description: "Looks quickly for such data of some services, and lists all of the node's; called by the leader",
+      params: z.strictObject({ services: z.array(SERVICE_NAME) }),
+      result: z.array(WRITTEN_DATA),
+      async handler({ services }, { caller }) {
+        requireLeader(caller, 'deploy_agent/scan_written', 'orchestrator', membership)
+        await writes.scanServices(services)
+        return reportedData(writes.list())
+      },
+    }),
     list_written: method({
       ...access,
       description: 'Streams the paths and digests of such data, and lets another node read it; called by the leader',

@@ -72,11 +72,12 @@ export type KeepPreview = Record<'notes' | 'warnings', string[]>
 
 export interface DataKeeping {
   /** Says what {@link keepData} would do, or refuses as it would. */
-  previewKeep(service: string, from: string | undefined): Promise<KeepPreview>
+  previewKeep(service: string, from: string | undefined, into?: string): Promise<KeepPreview>
   /**
    * Begins the operation that moves a service's data into volumes.
    * @param from the ID of the data that wins if that of several instances cannot be merged
+   * @param into the service's volume for the databases that no volume can hold at their present paths
    * @throws {DeployError} P2P_DEPLOY_REFUSED, P2P_DEPLOY_BUSY
    */
-  keepData(service: string, from: string | undefined, by: string): Promise<OperationStatus>
+  keepData(service: string, from: string | undefined, by: string, into?: string): Promise<OperationStatus>
 }

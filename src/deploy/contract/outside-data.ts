@@ -30,12 +30,13 @@ export function dataText({ items, unlisted, sizeBytes, nodeId }: OutsideData): s
   return `${itemsText(items, unlisted)} (${formatBytes(sizeBytes)} on ${nodeId})`
 }
 
-export function keepCommand({ service, id }: OutsideData): string {
+export function keepCommand({ service, id }: Pick<OutsideData, 'service' | 'id'>): string {
   return `p2p data keep ${service} --from ${id}`
 }
 
-export function notDataDirectory(service: string, id: string): DeployError {
-  const message = `${id} holds files from outside the volumes of ${service}. To use them: p2p data keep ${service} --from ${id}`
+/** @param items those that are recognised in the set */
+export function notDataDirectory(service: string, id: string, items: readonly WrittenItem[] = []): DeployError {
+  const message = `${id} holds files from outside the volumes of ${service}. ${recoveryAdvice({ service, id, items }, 'To use them')}`
   return new DeployError('P2P_DEPLOY_REFUSED', message, { service })
 }
 
@@ -45,6 +46,26 @@ export function isKeepable({ folder, isLinkable }: WrittenItem): boolean {
 }
 
 export const OWN_FOLDER_ADVICE = 'Make the app write to a folder without code, and list that under "volumes"'
+
+/** Whether a database still works after its file has been copied into another folder. */
+export function isSingleFile({ kind }: WrittenItem): boolean {
+  return ['JSON', 'SQLite', 'H2', 'bbolt', 'DuckDB', 'LMDB', 'Redis'].includes(kind)
+}
+
+type NamedItems = Pick<OutsideData, 'service' | 'id' | 'items'>
+
+/** Gives the steps that bring an instance's files back. @param purpose introduces the command, if one is enough */
+export function recoveryAdvice(data: NamedItems, purpose: string): string {
+  return data.items.some(isKeepable) ? `${purpose}: ${keepCommand(data)}` : ownFolderSteps(data)
+}
+
+/** Gives the steps for files that no volume can hold at their present path. */
+export function ownFolderSteps(data: NamedItems): string {
+  const copy = data.items.some(isSingleFile)
+    ? `bring the database back with: ${keepCommand(data)} --into VOLUME`
+    : `copy the files into that volume by hand. To find them on their node: p2p data ${data.service}`
+  return `${OWN_FOLDER_ADVICE}. Deploy that, and then ${copy}`
+}
 
 /**
  * Sorts the data that users have most likely filled to the front: the largest, and then that of the longest run. What a

@@ -10,6 +10,7 @@ import {
   type UnusedDirectory,
 } from '../../data/contract/unused-data.ts'
 import { contextOfNode } from '../../service/index.ts'
+import { deploymentOf } from '../plan/index.ts'
 import { directoriesIn } from '../plan/move-group.ts'
 import { usesDataOn } from '../plan/move.ts'
 import { listVolumes, type VolumeListNeeds } from './list-volumes.ts'
@@ -17,15 +18,18 @@ import type { OperationStatus } from '../contract/operation.ts'
 import type { ServiceMover, ServiceMoverNeeds } from './service-mover.ts'
 import { standbyOn } from '../../databases/contract/replication.ts'
 import type { ListedFile } from '../../runtime/contract/listed-files.ts'
-import { INSPECTED_DATA, WRITTEN_DATA_CALL_MS_MAX } from '../../runtime/contract/written-data.ts'
+import { INSPECTED_DATA, WRITTEN_DATA, WRITTEN_DATA_CALL_MS_MAX } from '../../runtime/contract/written-data.ts'
 import type { FillRequest } from '../../runtime/index.ts'
 import { notDataDirectory } from '../contract/outside-data.ts'
+import { reportedOutsideData } from './written/reported-data.ts'
 
 const LISTED = z.object({ copies: z.array(UNUSED_DIRECTORY) })
 const LISTED_FILES = z.array(z.tuple([z.string(), z.string()]))
 const MEASURED = z.object({ size_bytes: z.number(), has_data: z.boolean().optional() })
 /** Data in use that is not measured within this time is listed without a size. */
 const MEASURE_MS_MAX = 20_000
+/** How long a plan waits for a node to look for data outside volumes. */
+const SCAN_MS_MAX = 5_000
 
 export interface ClusterUnusedDataNeeds extends ServiceMoverNeeds, Pick<VolumeListNeeds, 'lastBackupOf'> {
   mover: ServiceMover
@@ -56,7 +60,7 @@ export class ClusterUnusedData implements UnusedDataAdmin {
       reconciler.planNodes().map(({ nodeId }) =>
         this.#listOn(nodeId, directory).then(
           (found) => copies.push(...found),
-          (error: unknown) => silent.push({ node_id: nodeId, reason: messageOf(error) }),
+          (error: unknown) => silent.push({ node_id: nodeId, reason: messageOf(error) + this.#lastKnown(nodeId) }),
         ),
       ),
     )
@@ -64,6 +68,39 @@ export class ClusterUnusedData implements UnusedDataAdmin {
       copies: copies.sort((a, b) => a.service.localeCompare(b.service) || b.modified_ms - a.modified_ms),
       silent_nodes: silent.sort((a, b) => a.node_id.localeCompare(b.node_id)),
     }
+  }
+
+  /** Names the recognised data that a node had set aside when it last reported, as a further sentence. */
+  #lastKnown(nodeId: NodeId): string {
+    const sole = this.#needs.reconciler.writtenOn(nodeId).filter(({ items, isCopied }) => items.length > 0 && !isCopied)
+    const names = [...new Set(sole.map(({ service }) => service))]
+    return names.length > 0 ? `. It last had the only copy of files that ${names.join(', ')} wrote outside volumes` : ''
+  }
+
+  async listFor(name: string): ReturnType<UnusedDataAdmin['listFor']> {
+    const { state } = this.#needs
+    const users = state.plans().filter((plan) => plan.service === name || deploymentOf(plan).project === name)
+    const recorded = state.directories().flatMap(({ directory, project }) => (project === name ? directory : []))
+    const services = [...users.map(({ service }) => service), ...state.formerServicesOf(name)]
+    const directories = new Set([name, ...services, ...users.flatMap(directoriesIn), ...recorded])
+
+    const lists = await Promise.all([...directories].sort().map((directory) => this.list(directory)))
+    const silent = new Map(lists.flatMap((each) => each.silent_nodes).map((node) => [node.node_id, node]))
+    return { copies: lists.flatMap(({ copies }) => copies), silent_nodes: [...silent.values()] }
+  }
+
+  /**
+   * Asks the nodes of some services what those have written outside their volumes, because a report may be a minute old.
+   * Never rejects: if a node does not answer, its last report stands.
+   */
+  async refreshWritten(services: readonly string[]): Promise<void> {
+    const { state, reconciler } = this.#needs
+    const nodeIds = new Set(services.flatMap((service) => state.plan(service)?.nodes.map(({ nodeId }) => nodeId) ?? []))
+    const refresh = async (nodeId: NodeId): Promise<void> => {
+      const answer = await this.#call(nodeId, 'scan_written', { services }, SCAN_MS_MAX)
+      reconciler.setWritten(nodeId, z.array(WRITTEN_DATA).parse(answer))
+    }
+    await Promise.allSettled([...nodeIds].map(refresh))
   }
 
   /** @param isMeasured chooses the directories in use whose size is needed */
@@ -81,7 +118,7 @@ export class ClusterUnusedData implements UnusedDataAdmin {
   }
 
   async restore(directory: string, id: string, by: string, from?: NodeId): Promise<void> {
-    const { mover, log } = this.#needs
+    const { mover, reconciler, log } = this.#needs
     const nodeId = nodeOf(id)
     mover.checkPlace(directory, { to: nodeId, from })
     const unused = (await this.#listOn(nodeId, directory)).find((each) => each.id === id)
@@ -89,7 +126,10 @@ export class ClusterUnusedData implements UnusedDataAdmin {
       const message = `${nodeId} has no unused data ${id} of ${directory}. List the unused data with: p2p data ${directory}`
       throw new DeployError('P2P_DEPLOY_REFUSED', message, { service: directory })
     }
-    if (unused.written) throw notDataDirectory(directory, id)
+    if (unused.written) {
+      const reported = reportedOutsideData(reconciler.reports(), directory).find((each) => each.id === id)
+      throw notDataDirectory(directory, id, reported?.items)
+    }
     const replacement = { directory, nodeId, from, copy: unused.kind === 'left-behind' ? undefined : id }
     const { state: outcome, message = '' } = await this.#needs.replace(replacement, by)
     if (outcome === 'failed') throw new DeployError('P2P_DEPLOY_REFUSED', message, { service: directory })

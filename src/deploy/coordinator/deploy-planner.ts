@@ -5,11 +5,12 @@ import { isContainer, type ServicePlan } from '../plan/index.ts'
 import type { RetainedBundles } from './retained-versions.ts'
 import { assumedPlan, type PreparedDeployment } from './prepare-deployment.ts'
 import type { AssumedState, BundleContracts, DeploymentPreview, DeploymentPreviewNeeds } from './deployment-preview.ts'
+import type { ClusterUnusedData } from './cluster-unused-data.ts'
 import type { EngineCheck } from './engine-check.ts'
 import { withEmptyStart, withOnlyBackups } from './volume-checks.ts'
 
 export interface DeployPlannerNeeds extends DeploymentPreviewNeeds {
-  copies: UnusedDataAdmin
+  copies: UnusedDataAdmin & Pick<ClusterUnusedData, 'refreshWritten'>
   retained: RetainedBundles
   checkEngines: EngineCheck
   /** Adds what can be said only about the whole cluster. @param plans all services, as they would be after the deploy */
@@ -27,7 +28,8 @@ export class DeployPlanner {
   }
 
   async plan(request: DeployRequest): Promise<PreparedDeployment> {
-    const { clock, state, reviewPlan } = this.#needs
+    const { clock, state, copies, reviewPlan } = this.#needs
+    await copies.refreshWritten([request.service])
     const prepared = await this.prepare(request)
     if (prepared.preview.refusals.length > 0) return prepared
     const current = state.plan(request.service)

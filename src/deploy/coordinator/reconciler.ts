@@ -185,6 +185,17 @@ export class Reconciler {
     return new Map(current.map(([nodeId, { report }]) => [nodeId, report]))
   }
 
+  /** Returns the data outside volumes that a node has last reported, even if it is offline now. */
+  writtenOn(nodeId: NodeId): NonNullable<PlanReport['written']> {
+    return this.#reports.get(nodeId)?.report.written ?? []
+  }
+
+  /** Updates that part of a node's report with an answer that is newer. */
+  setWritten(nodeId: NodeId, written: NonNullable<PlanReport['written']>): void {
+    const stored = this.#reports.get(nodeId)
+    if (stored) this.#reports.set(nodeId, { ...stored, report: { ...stored.report, written } })
+  }
+
   /** Returns the ID of an online node's disk, once the node has reported it. */
   installationOf(nodeId: NodeId): string | undefined {
     return isOnline(this.#needs.membership.get(nodeId)) ? this.#reports.get(nodeId)?.report.installation : undefined

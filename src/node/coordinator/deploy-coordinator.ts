@@ -456,6 +456,8 @@ export function createDeployCoordinator(
     limitChecks,
     features,
     reviewPlan,
+    copies,
+    reports: () => reconciler.reports(),
     random,
     secrets: secretStore,
     artifacts,

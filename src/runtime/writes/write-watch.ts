@@ -215,6 +215,12 @@ export class WriteWatch implements Component {
     })
   }
 
+  /** Like {@link scan}, for the instances of some services. */
+  async scanServices(services: readonly string[]): Promise<void> {
+    const runs = [...this.#running].filter(({ data }) => services.includes(data.service))
+    if (runs.length > 0) await this.scan(runs)
+  }
+
   /** Examines a service's running instances as thoroughly as at their end. @throws if one cannot be examined */
   async inspect(service: string): Promise<WrittenData[]> {
     await this.settle(service)

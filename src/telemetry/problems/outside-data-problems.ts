@@ -2,6 +2,7 @@ import {
   byValue,
   dataText,
   isKeepable,
+  isSingleFile,
   keepCommand,
   type OutsideData,
   OWN_FOLDER_ADVICE,
@@ -72,6 +73,10 @@ function filesProblem(
     details.push(...setAsideDetails(best, setAside))
     if (best.hasVolumes || best.items.some(isKeepable))
       remedies.push(`To bring the earlier files back: ${keepCommand(best)}`)
+    else if (best.items.some(isSingleFile))
+      remedies.push(
+        `Once the app keeps its database in a volume, bring it back with: ${keepCommand(best)} --into VOLUME`,
+      )
     remedies.push(`To list or delete what is set aside: p2p data ${service}`)
   }
 

@@ -629,6 +629,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['deploy_agent/sync_bucket', NAMED],
       ['deploy_agent/restore_copy', COPY],
       ['deploy_agent/inspect_written', { service: 'x' }],
+      ['deploy_agent/scan_written', { services: ['x'] }],
       ['deploy_agent/list_written', { service: 'x', key: '00000000', reader: 'x' }],
       ['deploy_agent/read_written', { service: 'x', key: '00000000' }],
       ['deploy_agent/mark_written', { service: 'x', key: '00000000' }],

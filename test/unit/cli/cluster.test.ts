@@ -528,6 +528,20 @@ suite('p2p nodes', () => {
     )
   })
 
+  test('remove names the unused data that is lost with the node', async (t) => {
+    const { user, node } = await approver(t)
+    const copy = { id: 'worker-1-00000001', service: 'shop-web', node_id: 'worker-1', written: ['db.json'] }
+    const copies = [copy, { ...copy, service: 'wiki', expires_ms: NOW_MS }, { ...copy, service: 'blog', node_id: 'b' }]
+    node.answers['GET /api/data'] = { body: { copies, silent_nodes: [] } }
+    assert.match(
+      (await user.run('nodes', 'remove', 'worker-1')).stderr,
+      /unused data of shop-web \(db\.json\), which may be the only copy/,
+    )
+
+    node.answers['GET /api/data'] = { body: { copies: [], silent_nodes: [{ node_id: 'worker-1', reason: 'Offline' }] } }
+    assert.match((await user.run('nodes', 'remove', 'worker-1')).stderr, /set aside on worker-1 is lost.*Offline/)
+  })
+
   test('ban prompts first, requires a full fingerprint, and can be listed and lifted', async (t) => {
     const { user, node } = await approver(t)
     const ban = { node_id: 'worker-1', key_fingerprints: [FINGERPRINT], reason: 'sold', banned_at_ms: NOW_MS - 60_000 }

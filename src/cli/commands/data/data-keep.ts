@@ -25,13 +25,21 @@ const keepCommand = (command: Command) =>
       .description('Move the databases and uploads that a service has written into volumes, and restart it'),
   )
     .option('--from <id>', 'take these files from p2p data, and set aside those that cannot be merged with them')
+    .option(
+      '--into <volume>',
+      'with --from: replace the content of this volume with a database that was beside the code',
+    )
     .option('--dry-run', 'say what would be kept, and change nothing')
     .option('-y, --yes', 'do not ask for confirmation')
 
 /** `p2p data keep SERVICE` */
 async function keepData(cli: CliContext, service: string, flags: FlagsOf<typeof keepCommand>): Promise<number> {
   const session = await connect(cli, flags)
-  const request = { params: { service }, body: { from: flags.from }, timeoutMs: WRITTEN_DATA_CALL_MS_MAX }
+  const request = {
+    params: { service },
+    body: { from: flags.from, into: flags.into },
+    timeoutMs: WRITTEN_DATA_CALL_MS_MAX,
+  }
   const preview = await session.call('POST /api/deployments/{service}/data/keep/plan', request).catch(unlessMissing)
   if (!preview && flags.dryRun)
     throw new CliError(

@@ -126,7 +126,7 @@ async function deleteSetAside(
   const { copies, silent_nodes: silent } = await unusedDataOf(session, service)
   for (const { node_id: node, reason } of silent) cli.stderr.write(plain(`warning: skipping ${node}: ${reason}`) + '\n')
 
-  const sets = copies.filter(({ written }) => written !== undefined)
+  const sets = copies.filter((copy) => copy.service === service && copy.written !== undefined)
   if (sets.length === 0)
     throw new DeployError('P2P_DEPLOY_REFUSED', `${service} has no files that are set aside`, { service })
 

@@ -7,6 +7,7 @@ import { plain } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { INTERRUPTED } from '../../../client/session/follow/follow-rollout.ts'
 import { followOperation } from '../../../client/session/follow/follow-operation.ts'
+import { warnOfUnusedData } from '../../../client/session/left-data.ts'
 import { diskCounts, heldTasksText, type NodeTaskList, readTasks } from '../../../client/session/node-tasks.ts'
 import { warnOfSwitchovers } from '../../../client/session/switchover-warnings.ts'
 
@@ -69,6 +70,7 @@ async function drain(cli: CliContext, node: string, flags: FlagsOf<typeof drainC
     interruption.dispose()
   }
   const held = heldTasksText(tasks)
+  if (result.state === 'succeeded' && !flags.keepData) await warnOfUnusedData(cli, session, node)
   if (flags.keepData && result.state === 'succeeded' && result.message) cli.stderr.write(`${plain(result.message)}\n`)
   if (held !== undefined) cli.stderr.write(`Not drained. ${held}. ${taskAdvice(tasks)}\n`)
   if (result.state === 'failed') cli.stderr.write(`${plain(result.message ?? '')}. ${undo}\n`)

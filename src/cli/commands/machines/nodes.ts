@@ -10,6 +10,7 @@ import { relativeTime } from '../../../base/text/relative-time.ts'
 import { showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
+import { warnOfUnusedData } from '../../../client/session/left-data.ts'
 import { heldTasksText, readTasks } from '../../../client/session/node-tasks.ts'
 import { checkNodes, checkNodesCommand } from './nodes-check.ts'
 import { freeSpace, freeSpaceCommand } from './nodes-free-space.ts'
@@ -249,6 +250,7 @@ const removeNodeCommand = (command: Command) =>
 async function removeNode(cli: CliContext, id: string, flags: FlagsOf<typeof removeNodeCommand>): Promise<void> {
   const session = await connect(cli, flags)
   await warnOfLosses(cli, session, id)
+  await warnOfUnusedData(cli, session, id)
   if (!flags.yes) {
     await warnOfTasks(cli, session, id)
     await confirm(cli, `${id} will be permanently removed from the cluster. Continue?`, '--yes')

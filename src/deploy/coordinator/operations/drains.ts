@@ -6,6 +6,7 @@ import { homesLeftOn } from '../home-warnings.ts'
 import { returnSteps } from '../projects/project-steps.ts'
 import type { Reconciler } from '../reconciler.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
+import { drainWarnings } from '../written/reported-data.ts'
 import { servicesOn } from './move-steps.ts'
 import type { OperationRunner } from './operation-runner.ts'
 import { allOf, type OperationRules, type PlannedStep, type StoredOperation } from './operation.ts'
@@ -23,7 +24,7 @@ export function createDrains(
         if (running && !running.cancellation && running.steps.some(({ action }) => action === 'move') !== keepsData)
           return operations.get(running.id) as OperationStatus
         if (running) await operations.abandon(running.id, 'Another drain of the node replaced this one')
-        const warnings = homesLeftOn(reconciler.reports(), nodeId)
+        const warnings = [...homesLeftOn(reconciler.reports(), nodeId), ...drainWarnings(reconciler.reports(), nodeId)]
         // A switchover may begin as soon as the node is drained.
         const before = orchestrator.list()
         await orchestrator.drain(nodeId, by)

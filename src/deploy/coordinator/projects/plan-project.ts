@@ -11,6 +11,7 @@ import { type PlannedScope, planScope } from '../scopes/plan-scope.ts'
 import { namesIn } from '../variables/inheritance.ts'
 import { variableSetOf } from '../variables/stored-variables.ts'
 import { withEmptyStart } from '../volume-checks.ts'
+import { plannedRemovalWarnings } from '../written/reported-data.ts'
 import { compareStates, settingRow } from './compare-states.ts'
 import { missingSecrets } from './generated-secrets.ts'
 import { leftServices } from './left-services.ts'
@@ -94,6 +95,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
           `${service} will be stopped, because it is no longer in the file. To keep it running: p2p start ${service}`,
       ),
       ...scoped.warnings,
+      ...plannedRemovalWarnings(needs.reports(), isDenied ? [] : pruned),
       ...rehearsalWarnings(planning),
     ],
     refusals: [

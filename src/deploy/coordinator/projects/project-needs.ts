@@ -2,6 +2,7 @@ import type { ArtifactFacts } from '../../../bundles/index.ts'
 import type { HostRouter } from '../../contract/host-steps.ts'
 import type { DeploymentPreviewNeeds } from '../deployment-preview.ts'
 import type { OperationRunner } from '../operations/operation-runner.ts'
+import type { Reconciler } from '../reconciler.ts'
 import type { ScopePlanningNeeds } from '../scopes/plan-scope.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
 import type { StoredVariableNeeds } from '../variables/stored-variables.ts'
@@ -15,6 +16,7 @@ export interface ProjectNeeds
   orchestrator: StoredOrchestrator
   features: readonly ProjectFeature[]
   operations: OperationRunner
+  reports: Reconciler['reports']
   router: () => HostRouter
   originalOf: StoredVariableNeeds['originalOf']
   isDatabase: (artifact: ArtifactFacts) => boolean

@@ -4,6 +4,7 @@ import type { Manifest } from '../../../service/index.ts'
 import type { Deployment } from '../../contract/deployment.ts'
 import type { ProjectRequest } from '../../contract/project.ts'
 import { deploymentOf } from '../../plan/index.ts'
+import type { DirectoryRecord } from '../../plan/volume-directories.ts'
 import { dataDirectories } from '../data-directories.ts'
 import { type EmptyStart, onceOnly } from '../volume-checks.ts'
 import type { DeploymentPreviewNeeds } from '../deployment-preview.ts'
@@ -55,6 +56,7 @@ export async function findEmptyStarts(
   const { state, records, artifacts, serverOf } = needs
   const manifestOf = ({ artifact }: Deployment): Manifest => artifacts.get(artifact)?.manifest ?? {}
   const isListed = (name: string): boolean => listed.some(({ service }) => service === name)
+  const isNewName = (name: string): boolean => !state.plan(name) && state.formerProjectOf(name) !== project
   const all = state.plans().map((plan) => deploymentOf(plan))
   const running = all.filter((each) => each.project === project || isListed(each.service))
   const revisions = records.revisions(project)
@@ -105,6 +107,9 @@ export async function findEmptyStarts(
       if (own(now, old)) return isAlike
       if (!isUnused(old) || settled.includes(old.title)) return false
       const users = history.flatMap((each) => (each.title === old.title ? each.user : []))
+      // A record does not say whether its service had declared the directory, or had only written to its home.
+      const mayBeHome = kind === 'undeclared' && old.kind === 'files' && old.folder === undefined
+      if (users.length === 0 && mayBeHome) return isNewName(user)
       if (users.includes(user) || users.length === 0) return isAlike
       // A database may also take the place of a container that ran without the key `database`.
       const mayBeAlike =
@@ -137,6 +142,36 @@ export async function findEmptyStarts(
       remedy: `To keep that data, ${carryOver(access, old, { project, isCompose, isListed: isListed(old.name) })}`,
     })
   }
+  // Kept paths are not in the file, so a renamed service does not ask for their volumes, and has no access to compare.
+  const successors = listed.filter(
+    (each) =>
+      !rollback && !state.plan(each.service) && !(each.database ?? each.bucket) && !keptVolumesOf(each).some(exists),
+  )
+  const deployed = [...running, ...revisions.flatMap((each) => each.deployments)]
+  for (const former of keepersOf(deployed, directories).filter(({ service }) => !isListed(service))) {
+    const isLeft = (old: Data): boolean => !replaced.has(old.title) && !next.some(({ title }) => title === old.title)
+    const left = keptVolumesOf(former).filter((old) => exists(old) && isLeft(old))
+    if (left.length === 0) continue
+
+    const isRemembered = deployed.some(({ service }) => service === former.service)
+    for (const successor of successors) {
+      const { service } = successor
+      if (!successor.job !== !former.job || (!isRemembered && !isNewName(service))) continue
+      for (const { title } of left) replaced.add(title)
+      if (starts.some(({ consent }) => consent === service)) continue
+
+      const paths = former.keep?.map(({ path }) => path).join(', ')
+      const places = left.map(({ title }) => title).join(' and ')
+      const context = { project, isCompose: Boolean(manifestOf(successor).container?.compose), isListed: false }
+      starts.push({
+        service,
+        consent: service,
+        cause: `${service} is new, and would start without ${paths}, which ${former.service} keeps in ${places}`,
+        remedy: `To keep that data, ${carryOver(ownData(serverOf, successor), ownData(serverOf, former), context)}`,
+      })
+    }
+  }
+
   const unused = earlier.flatMap(({ title }) => (next.some((each) => each.title === title) ? [] : title))
   return { starts, replacedData: unused.filter((title) => replaced.has(title)) }
 }
@@ -148,7 +183,8 @@ function carryOver(
 ): string {
   if (next.folder !== undefined && old.folder !== undefined)
     return isCompose ? `give the volume "name: ${old.name}"` : `write the volume as "${next.name}=${old.name}"`
-  if ((next.folder ?? old.folder) !== undefined || isListed || (old.kind !== next.kind && old.kind !== 'undeclared'))
+  const isOtherKind = old.kind !== next.kind && ![old.kind, next.kind].includes('undeclared')
+  if ((next.folder ?? old.folder) !== undefined || isListed || isOtherKind)
     return `go on using it until you have copied it with ${COPY_TOOLS[next.kind] ?? 'p2p db import'}`
   const key = isCompose ? `x-p2p-old-key: ${old.name.slice(project.length + 1)}` : `name: ${old.name}`
   return `give ${next.name} the key "${key}"`
@@ -181,6 +217,24 @@ function ownData(
 
 function volumeData(volume: Required<Pick<Data, 'name' | 'directory' | 'folder'>>): Data {
   return { ...volume, title: `the volume ${volume.name}`, kind: 'files' }
+}
+
+type Keeper = Pick<Deployment, 'service' | 'keep' | 'volumes' | 'job'>
+
+/** Returns the last known kept paths of each service. A removed project has only its records. @param deployed newest first */
+function keepersOf(deployed: readonly Deployment[], records: readonly DirectoryRecord[]): Keeper[] {
+  const recorded = records.flatMap(({ directory, volumes: folders, kept = {} }) => {
+    const volumes = Object.entries(folders).map(([name, folder]) => [name, { name, directory, folder }] as const)
+    return Object.entries(kept).map(([service, keep]) => ({ service, keep, volumes: Object.fromEntries(volumes) }))
+  })
+  const byService = Map.groupBy<string, Keeper>([...deployed, ...recorded], ({ service }) => service)
+  return [...byService.values()].flatMap(([newest]) => newest ?? [])
+}
+
+function keptVolumesOf({ keep = [], volumes = {} }: Keeper): Data[] {
+  return Object.entries(volumes).flatMap(([local, volume]) =>
+    keep.some((kept) => kept.volume === local) ? volumeData(volume) : [],
+  )
 }
 
 function accessesOf(

@@ -56,6 +56,8 @@ declare module '../operations/operation.ts' {
       reversal: DeployRequest
       /** The operation's message if it succeeds. */
       result: string
+      /** The volume that the user has named. */
+      into?: string
     }
   }
 }
@@ -99,17 +101,17 @@ export class KeepOperations implements DataKeeping {
     this.#needs = needs
   }
 
-  async previewKeep(service: string, from: string | undefined): Promise<KeepPreview> {
-    return (await this.#plan(await this.#findData(service, from), from !== undefined)).preview
+  async previewKeep(service: string, from: string | undefined, into?: string): Promise<KeepPreview> {
+    return (await this.#plan(await this.#findData(service, from), from !== undefined, into)).preview
   }
 
-  async keepData(service: string, from: string | undefined, by: string): Promise<OperationStatus> {
+  async keepData(service: string, from: string | undefined, by: string, into?: string): Promise<OperationStatus> {
     const { state, runner, records, partialChanges } = this.#needs
     const merge = await this.#findData(service, from)
     const target = targetOf(deploymentOf(knownPlan(state, service)))
 
     return runner.enter(target, async () => {
-      const { steps, next } = await this.#plan(merge, from !== undefined)
+      const { steps, next } = await this.#plan(merge, from !== undefined, into)
       const operation = { ...target, kind: 'keep', by, steps } as const
 
       const revision = partialChanges.serviceRevision(next, by)
@@ -159,6 +161,7 @@ export class KeepOperations implements DataKeeping {
   async #plan(
     found: FoundData,
     mayRefill: boolean,
+    into: string | undefined,
   ): Promise<{ steps: PlannedStep[]; next: Deployment; preview: KeepPreview }> {
     const { state, orchestrator } = this.#needs
     const [chosen, ...others] = found.merged as [OutsideData, ...OutsideData[]]
@@ -168,7 +171,8 @@ export class KeepOperations implements DataKeeping {
     const current = deploymentOf(before)
     const records = state.directories().filter(({ project }) => project === current.project)
     const takenNames = [...records.flatMap(({ volumes }) => Object.keys(volumes)), ...volumeNamesOf(current).keys()]
-    const plan = planKeep(data, { stored: this.#storedPaths(current), takenNames, mayRefill })
+    if (into !== undefined) requireRefillable(current, into, mayRefill)
+    const plan = planKeep(data, { stored: this.#storedPaths(current), takenNames, mayRefill, into })
 
     const change = { ...QUIET_CHANGE, service, keep: plan.added, dataNode: nodeId, reason: 'moved data into volumes' }
     const { deployment: next } = await orchestrator.check({ ...change, staysStopped: current.isStopped })
@@ -190,6 +194,7 @@ export class KeepOperations implements DataKeeping {
       volumes: fillsOf(plan, next),
       merge: { nodeIds: found.nodeIds, knownIds: found.knownIds, otherIds: others.map(({ id }) => id) },
       result: resultText(data, plan),
+      ...(into !== undefined && { into }),
     }
     const steps: PlannedStep[] = [
       { action: 'stop', title: `Stop ${service}`, service },
@@ -290,7 +295,7 @@ export class KeepOperations implements DataKeeping {
 
   async #finish(operation: StoredOperation): Promise<string> {
     await finishRevision(this.#needs, operation)
-    const { service, nodeId, key, volumes, result } = stepsOf(operation, 'keep-data')[0] as Step<'keep-data'>
+    const { service, nodeId, key, volumes, result, into } = stepsOf(operation, 'keep-data')[0] as Step<'keep-data'>
     if (operation.state === 'succeeded') return result
 
     for (const volume of volumes.filter(({ isNew }) => isNew)) await this.#forgetVolume(service, volume)
@@ -298,8 +303,16 @@ export class KeepOperations implements DataKeeping {
     const failure = firstFailure(operation.steps) ?? 'The data was not moved'
     const undoFailure = firstFailure(operation.steps.filter(({ isUndo }) => isUndo))
     const outcome = undoFailure ?? `${service} has its previous volumes, and not the files that were set aside`
-    return `${failure}. ${outcome}. To try again: p2p data keep ${service} --from ${nodeId}-${key}`
+    const flags = `--from ${nodeId}-${key}${into === undefined ? '' : ` --into ${into}`}`
+    return `${failure}. ${outcome}. To try again: p2p data keep ${service} ${flags}`
   }
+}
+
+/** Only an explicit choice replaces the content of a volume. @throws {DeployError} */
+function requireRefillable({ service, volumes = {} }: Deployment, volume: string, hasChosen: boolean): void {
+  if (!hasChosen) throw keepRefusal(service, `--into needs --from. List the data with: p2p data ${service}`)
+  if (!ownValue(volumes, volume))
+    throw keepRefusal(service, `it has no volume ${volume}. List that under "volumes", and deploy first`)
 }
 
 function undoSteps(operation: StoredOperation): PlannedStep[] {

@@ -1,6 +1,6 @@
 import { isOnline } from '../../../base/cluster/member.ts'
 import type { KeepPreview } from '../../contract/operation.ts'
-import { dataText, itemsText, type OutsideData, OWN_FOLDER_ADVICE } from '../../contract/outside-data.ts'
+import { dataText, itemsText, type OutsideData, ownFolderSteps } from '../../contract/outside-data.ts'
 import { deploymentOf, isEligible, type PlanNode, type ServicePlan } from '../../plan/index.ts'
 import type { Merge } from './merge-sets.ts'
 import type { KeepPlan } from './plan-keep.ts'
@@ -50,11 +50,12 @@ export function leftAsideWarnings(rest: readonly OutsideData[], apart: Merge['ap
   return warnings
 }
 
-export function resultText({ service, unlisted }: OutsideData, { added, refilled, left }: KeepPlan): string {
+export function resultText({ service, id, unlisted }: OutsideData, { added, refilled, left }: KeepPlan): string {
   const places = new Set([...added, ...refilled].map(({ path, volume }) => `${path} in the volume ${volume}`))
   const sentences = [`${service} keeps ${[...places].join(' and ')}, also after later deploys`]
 
-  if (left.length + unlisted > 0) sentences.push(`Only set aside: ${itemsText(left, unlisted)}. ${OWN_FOLDER_ADVICE}`)
+  if (left.length + unlisted > 0)
+    sentences.push(`Only set aside: ${itemsText(left, unlisted)}. ${ownFolderSteps({ service, id, items: left })}`)
   if (refilled.length > 0) sentences.push(`Its previous files are unused data. See: p2p data ${service}`)
   return sentences.join('. ')
 }

@@ -1,9 +1,17 @@
+import { posix } from 'node:path'
 import { formatBytes } from '../../../base/binary/bytes.ts'
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import { DeployError } from '../../../base/errors.ts'
 import type { WrittenItem } from '../../../runtime/contract/written-data.ts'
 import { KEPT_PATH } from '../../contract/deployment-schemas.ts'
-import { byValue, itemsText, keepCommand, type OutsideData, OWN_FOLDER_ADVICE } from '../../contract/outside-data.ts'
+import {
+  byValue,
+  isSingleFile,
+  itemsText,
+  keepCommand,
+  type OutsideData,
+  ownFolderSteps,
+} from '../../contract/outside-data.ts'
 import { isCoveredBy, type KeptPath } from '../../plan/kept-paths.ts'
 import { type Merge, ranTogether } from './merge-sets.ts'
 
@@ -88,13 +96,19 @@ function bytesOf(sets: readonly OutsideData[]): number {
 /**
  * Decides which volume each item goes to.
  * @param context.takenNames the names of the project's volumes, which may hold other data
+ * @param context.into the volume for the databases that cannot stay at their paths
  * @throws {DeployError} P2P_DEPLOY_REFUSED
  */
 export function planKeep(
-  { service, items, endedMs }: OutsideData,
-  context: { stored: readonly KeptPath[]; takenNames: readonly string[]; mayRefill: boolean },
+  { service, id, items, endedMs }: OutsideData,
+  context: {
+    stored: readonly KeptPath[]
+    takenNames: readonly string[]
+    mayRefill: boolean
+    into?: string | undefined
+  },
 ): KeepPlan {
-  const { stored, mayRefill } = context
+  const { stored, mayRefill, into } = context
   const taken = new Set([...context.takenNames, ...stored.map(({ volume }) => volume)])
   const plan: KeepPlan = { added: [], refilled: [], left: [] }
 
@@ -108,10 +122,30 @@ export function planKeep(
     else plan.added.push({ ...place, volume: takeName(service, place.path, taken) })
   }
 
+  if (into !== undefined) sendInto(service, plan, into)
+
   const losesDatabase = endedMs === undefined && plan.left.some(({ kind }) => kind !== 'uploads')
   if (losesDatabase || plan.left.length === items.length)
-    throw keepRefusal(service, `no volume can hold only ${itemsText(plan.left)}. ${OWN_FOLDER_ADVICE}`)
+    throw keepRefusal(
+      service,
+      `no volume can hold only ${itemsText(plan.left)}. ${ownFolderSteps({ service, id, items: plan.left })}`,
+    )
   return plan
+}
+
+/** Plans to put the databases that are left at the top of a volume, under their file names. @throws {DeployError} */
+function sendInto(service: string, plan: KeepPlan, volume: string): void {
+  const moved = plan.left.filter(isSingleFile)
+  if (moved.length === 0)
+    throw keepRefusal(service, 'these files have no database that needs --into. Leave that flag out')
+
+  const namesakes = [...Map.groupBy(moved, ({ path }) => posix.basename(path)).values()].find(
+    ({ length }) => length > 1,
+  )
+  if (namesakes) throw keepRefusal(service, `${itemsText(namesakes)} would have the same name in the volume ${volume}`)
+
+  plan.refilled.push(...moved.map(({ path }) => ({ path, volume })))
+  plan.left = plan.left.filter((item) => !moved.includes(item))
 }
 
 function placeOf(

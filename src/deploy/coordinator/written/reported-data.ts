@@ -1,13 +1,6 @@
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import type { WrittenData } from '../../../runtime/contract/written-data.ts'
-import {
-  byValue,
-  dataText,
-  isKeepable,
-  keepCommand,
-  type OutsideData,
-  OWN_FOLDER_ADVICE,
-} from '../../contract/outside-data.ts'
+import { byValue, dataText, type OutsideData, recoveryAdvice } from '../../contract/outside-data.ts'
 import type { DeployPlan } from '../../contract/deployment.ts'
 import type { PlanReport } from '../../model.ts'
 import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
@@ -51,10 +44,29 @@ export function plannedLossWarnings(
     .filter(({ items }) => items.length > 0)
     .map(
       (data) =>
-        `no volume holds ${dataText(data)}. New instances start without these files, which are set aside. ${remedyFor(data, 'To move them into a volume')}`,
+        `no volume holds ${dataText(data)}. New instances start without these files, which are set aside. ${recoveryAdvice(data, 'To move them into a volume')}`,
     )
   if (running.some(({ memoryDatabase }) => memoryDatabase)) warnings.push('its in-memory database will be emptied')
   return warnings.slice(0, WARNINGS_MAX)
+}
+
+/** Warns, before a change, of the data of the services that it would remove. */
+export function plannedRemovalWarnings(reports: Reports, services: readonly string[]): string[] {
+  return services.flatMap((service) => {
+    const data = reportedOutsideData(reports, service).find(({ items, endedMs }) => !endedMs && items.length > 0)
+    return data
+      ? `${service} will be removed, and no volume holds ${dataText(data)}. No other service gets these files, which are set aside. See: p2p data ${service}`
+      : []
+  })
+}
+
+/** Warns of the data of the instances that a drain of their node ends. */
+export function drainWarnings(reports: Reports, nodeId: NodeId): string[] {
+  const running = (reports.get(nodeId)?.written ?? []).filter(({ items, endedMs }) => !endedMs && items.length > 0)
+  return running.map(
+    (data) =>
+      `Warning: ${data.service} starts elsewhere without ${dataText(outsideDataOf(data, nodeId, []))}, which no volume holds. The only copy is set aside on ${nodeId}. See: p2p data ${data.service}`,
+  )
 }
 
 /** Says what has become of the data of the instances that a service's last rollout ended. */
@@ -84,14 +96,9 @@ function setAsideTexts(data: OutsideData): string[] {
     ? `the release command of ${service} wrote ${dataText(data)} outside its volumes, where the app cannot see that`
     : `${service} had ${dataText(data)} outside its volumes`
   if (items.length > 0)
-    texts.push(`${cause}. The files are set aside. ${remedyFor(data, 'To bring them back in a volume')}`)
+    texts.push(`${cause}. The files are set aside. ${recoveryAdvice(data, 'To bring them back in a volume')}`)
   const place = original === undefined ? '' : `. They stay in ${original} on ${nodeId}`
   if (endedMs !== undefined && omissions.length > 0)
     texts.push(`${service} had files that could not be set aside: ${omissions.join(', ')}${place}`)
   return texts
-}
-
-function remedyFor(data: OutsideData, purpose: string): string {
-  if (data.items.some(isKeepable)) return `${purpose}: ${keepCommand(data)}`
-  return `${OWN_FOLDER_ADVICE}. To find the files: p2p data ${data.service}`
 }

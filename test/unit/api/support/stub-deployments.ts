@@ -114,6 +114,7 @@ export class StubDeployments implements Orchestrator {
   readonly done: unknown[] = []
   readonly copies: Orchestrator['copies'] = {
     list: async () => ({ copies: [COPY], silent_nodes: [{ node_id: 'worker-2', reason: 'Node worker-2 is offline' }] }),
+    listFor: (name) => this.copies.list(name),
     listAll: async () => ({
       directories: ['shop', 'wiki'].map((directory) => ({
         directory,

@@ -468,6 +468,7 @@ function stubWrites(sets: WrittenData[]): never {
   return {
     list: () => sets,
     inspect: async () => sets,
+    scanServices: async () => {},
     settle: async () => {},
     onChange: () => () => {},
     room: async () => ({ availableBytes: 2 ** 30, freeBytes: 2 ** 31 }),

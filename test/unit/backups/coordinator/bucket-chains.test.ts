@@ -53,7 +53,7 @@ async function start() {
     access: (name: string) => ({ name }),
     supports: (nodeId: string) => nodeId !== world.older,
   }
-  const needs = { clock: { wallMs: () => world.nowMs }, log: { warning: assert.fail }, records, tasks }
+  const needs = { clock: { wallMs: () => world.nowMs }, log: { warning: assert.fail }, recovery: {}, records, tasks }
   const servingNodes = () => world.serving
   const withService = (_node: string, _service: string, _signal: unknown, work: () => unknown) => work()
   const bucketReader = async () => 'a'

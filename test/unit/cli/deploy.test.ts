@@ -914,7 +914,7 @@ suite('p2p drain', () => {
       stderr,
       'Still running: shop (no other node has disk=ssd)\nDrained: w1 can be shut down. To undo: p2p undrain w1\n',
     )
-    assert.equal(node.requests.at(-2)?.path, '/api/deployments?index=7&wait=25s')
+    assert.equal(node.requests.at(-3)?.path, '/api/deployments?index=7&wait=25s')
   })
 
   test('stops waiting and gives the reason when the remaining services cannot move', async (t) => {

@@ -303,8 +303,8 @@ export class KeepOperations implements DataKeeping {
     const failure = firstFailure(operation.steps) ?? 'The data was not moved'
     const undoFailure = firstFailure(operation.steps.filter(({ isUndo }) => isUndo))
     const outcome = undoFailure ?? `${service} has its previous volumes, and not the files that were set aside`
-    const flags = `--from ${nodeId}-${key}${into === undefined ? '' : ` --into ${into}`}`
-    return `${failure}. ${outcome}. To try again: p2p data keep ${service} ${flags}`
+    const command = `p2p data keep ${service} --from ${nodeId}-${key}`
+    return `${failure}. ${outcome}. To try again: ${command}${into === undefined ? '' : ` --into ${into}`}`
   }
 }
 

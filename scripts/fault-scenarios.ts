@@ -94,6 +94,7 @@ const WHOLE = {
   'bucket-backups': ['bucket-backups', [...ROUND_TRIP, 'bubblewrap', 'garage']],
   'rows-and-uploads': ['rows-and-uploads', [...POSTGRES_COPIES, 'garage', 'loop devices']],
   'task-ledger': ['task-ledger', POSTGRES_COPIES],
+  'confirmed-writes': ['confirmed-writes', POSTGRES_COPIES],
   'copies-failover': ['database-copies', POSTGRES_COPIES],
   'copies-faults15': ['database-copies', COPIES],
   'copies-faults18': ['database-copies', COPIES],

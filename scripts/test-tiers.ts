@@ -88,6 +88,7 @@ const DATA_FILES = [
   'test/faults/databases/database-copies.test.ts',
   'test/faults/databases/database-imports.test.ts',
   'test/faults/databases/managed-databases.test.ts',
+  'test/faults/deploy/confirmed-writes.test.ts',
   'test/faults/node/recovery.test.ts',
   'test/faults/storage/linearizability.test.ts',
   'test/faults/tasks/task-ledger.test.ts',

@@ -133,7 +133,7 @@ export function versionFiles(tool: MigrationTool, { code, name, setting }: Versi
     ...(tool.hasBuild && { build: { install: false, command: 'node build.js' } }),
   }
   const services = {
-    db: { database: 'postgres:15', copies: 1, container: false, 'healthy-for': '0s' },
+    db: { database: 'postgres:15', container: false, 'healthy-for': '0s' },
     worker: { ...app, command: 'node worker.js', env },
     [name]: { ...app, ...web, env: { ...env, NAME: name, SETTING: setting } },
   }

@@ -47,9 +47,9 @@ async function changePrimaries(cleanup: Cleanup): Promise<void> {
   }
   const to = join(machines.cli.cwd, 'backups')
   mkdirSync(to)
-  await ledger.create({ copies: 3 })
+  await ledger.create()
   await ledger.whole()
-  await run('backups', 'set', database, '--to', to, '--cron', NEVER, '--continuous')
+  await run('backups', 'set', database, '--to', to, '--cron', NEVER)
   const before = await untilStored()
 
   await write('a')

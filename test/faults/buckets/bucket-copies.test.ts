@@ -26,7 +26,7 @@ net.createServer((client) => require('stream').pipeline(client, net.connect(port
 
 scenario('bucket-faults', 'one lost machine needs nobody, and two need --accept-loss', (cleanup) =>
   withUploads(cleanup, false, async (machines, uploads) => {
-    assert.match(await uploads.deploy({ copies: 'auto' }), /shop-files tolerates the loss of a machine/)
+    assert.match(await uploads.deploy({ copies: undefined }), /shop-files tolerates the loss of a machine/)
     await uploads.untilWritable()
     assert.doesNotMatch((await machines.attempt('nodes', 'check')).stdout, /shop-files/)
 
@@ -57,7 +57,7 @@ scenario('bucket-faults', 'one lost machine needs nobody, and two need --accept-
 
 scenario('bucket-returns', 'a removed bucket returns, and restarts, without the machine on which it began', (cleanup) =>
   withUploads(cleanup, false, async (machines, uploads) => {
-    const [, first = ''] = /Its copies are on (\w+)/.exec(await uploads.deploy({ copies: 'auto' })) ?? []
+    const [, first = ''] = /Its copies are on (\w+)/.exec(await uploads.deploy({ copies: undefined })) ?? []
     const others = NODES.filter((nodeId) => nodeId !== first)
     await uploads.untilWritable()
     await machines.run('remove', 'shop', '--yes')

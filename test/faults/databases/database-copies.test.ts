@@ -1,6 +1,6 @@
 /*
- * Databases with three copies, as a container and as the installed server. Pooled clients on every machine append numbers, and every confirmed
- * one must end up on all copies. The seed chooses the faults and operations, and P2P_TEST_ROUNDS their number.
+ * Databases with the three copies that they get by default, as a container and as the installed server. Pooled clients on every machine append
+ * numbers, and every confirmed one must end up on all copies. The seed chooses the faults and operations, and P2P_TEST_ROUNDS their number.
  */
 import { type Machines, NODES, startMachines } from '../support/copies/machines.ts'
 import assert from 'node:assert/strict'
@@ -69,17 +69,8 @@ async function withLedgers(
   mkdirSync(to)
   try {
     await each(ledgers, async (ledger) => {
-      await ledger.create({ copies: 3 })
-      await machines.run(
-        'backups',
-        'set',
-        ledger.database,
-        '--to',
-        to,
-        '--cron',
-        NEVER,
-        ...(ledger.isRedis ? [] : ['--continuous']),
-      )
+      await ledger.create()
+      await machines.run('backups', 'set', ledger.database, '--to', to, '--cron', NEVER)
     })
     await trial(machines, ledgers, (text) => console.log(`${new Date().toISOString()} ${text}`))
     await each(ledgers, (ledger) => ledger.check())

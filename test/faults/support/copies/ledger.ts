@@ -1,6 +1,5 @@
 /* A project whose database has copies, the clients that append numbers to it through every machine, and the numbers that it has confirmed. */
 import assert from 'node:assert/strict'
-import { rmSync } from 'node:fs'
 import { request } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
@@ -39,13 +38,13 @@ export class Ledger {
   readonly database: string
   readonly isRedis: boolean
   /** The keys of the database in p2p.yaml. */
-  keys: object = { copies: 1 }
+  keys: object = {}
   otherServices: object = {}
   confirmed: Append[] = []
   readonly #machines: Machines
   readonly #kind: Server
   readonly #form: DatabaseForm
-  #host: string
+  readonly #host: string
   #last = 0
 
   constructor(machines: Machines, kind: Server, form: DatabaseForm, name: string = form) {
@@ -72,28 +71,23 @@ export class Ledger {
     this.keys = { ...this.keys, database: `${kind}:${version}`, ...form }
   }
 
-  async create(keys: object): Promise<void> {
+  async create(keys: object = {}): Promise<void> {
     await this.useVersion(this.#kind)
     await this.deploy(keys)
     await this.#open()
   }
 
-  /** Deploys the app with the file that `p2p init` writes for it. */
-  async createWithInit(): Promise<void> {
+  /** Deploys the app with the shortest file that works, which asks for one instance and says nothing about copies or backups. */
+  async createFromShortestFile(): Promise<void> {
     const { cli, run } = this.#machines
-    const folder = join(cli.cwd, this.name)
-    // The driver is in the bundle, so an empty package is enough to show that the app needs PostgreSQL.
-    const manifest = { name: this.name, scripts: { start: 'node app.cjs' }, dependencies: { pg: 'file:vendor/pg' } }
-    write(folder, {
-      'package.json': JSON.stringify(manifest),
-      'vendor/pg/package.json': JSON.stringify({ name: 'pg', version: '8.0.0' }),
+    const db = { database: `${this.#kind.kind}:${this.#kind.version}` }
+    const web = { path: '.', hosts: [this.#host], env: { DATABASE_URL: '{url:db}' } }
+    write(join(cli.cwd, this.name), {
+      'p2p.yaml': JSON.stringify({ name: this.name, services: { db, web } }),
+      'package.json': JSON.stringify({ scripts: { start: 'node app.cjs' } }),
       'app.cjs': APP.outputFiles[0]?.text ?? '',
     })
-    await run('init', '--from', this.name, '--domain', 'apps.example')
-    this.#host = `${this.name}.apps.example`
 
-    // These machines cannot download another version of Node.js.
-    rmSync(join(folder, '.node-version'), { force: true })
     await run('deploy', this.name)
     await this.#open()
   }

@@ -81,7 +81,7 @@ export function exclusiveOperations(machines: Machines, ledger: Ledger): Operati
       assert.doesNotMatch((await machines.attempt('why', database)).stdout, /second set of data/)
       if (!isRedis)
         assert.equal(await ledger.sql("SELECT count(*) FROM pg_replication_slots WHERE slot_name ~ 'standby'"), '0')
-      await ledger.deploy({ copies: 3 })
+      await ledger.deploy({ copies: undefined })
     },
     async forward() {
       const port = String(await freePort())

@@ -19,6 +19,7 @@ import { AS_POSTGRES, patroniFailovers } from './support/patroni.ts'
  *   node --conditions=source bench/database-copies.ts [reboot] [pauses] [failover] [throughput] [saturation] [patroni]
  *     [one-project] [idle] [many-projects]
  * For a shorter run, set P2P_BENCH_ROUNDS, P2P_BENCH_PROJECTS, and P2P_BENCH_MEGABYTES for `reboot`.
+ * P2P_BENCH_QUIET_SECONDS limits how long a project's power cut waits for a low load average.
  */
 
 const SERVER = { kind: 'postgres', repository: 'postgres', version: '15', image: postgresImage(15, POSTGRES) } as const
@@ -44,7 +45,7 @@ await withCleanup(async (cleanup) => {
   if (parts.length === 0) return
   const machines = await startMachines(cleanup, [], { hasEngines: false, hasSmallDisks: false })
   const ledger = new Ledger(machines, SERVER, 'program')
-  await ledger.create({ copies: 3 })
+  await ledger.create()
   for (const part of parts) await part(machines, ledger)
   await ledger.check()
   console.log(`All ${ledger.confirmed.length} confirmed writes are on all three copies`)
@@ -59,7 +60,7 @@ for (const [name, timeouts] of isWanted('patroni') ? Object.entries(PATRONI) : [
     await withCleanup((cleanup) => patroniFailovers(cleanup, timeouts, CUTS.patroni)),
   )
 
-/** The projects have continuous backups on a node, as they do after `p2p setup`. */
+/** The projects get their copies and their continuous backups by default. */
 async function newProjects(machines: Machines): Promise<void> {
   const projects: Ledger[] = []
   const growTo = async (count: number): Promise<void> => {
@@ -67,7 +68,7 @@ async function newProjects(machines: Machines): Promise<void> {
       while (projects.length < count) {
         const project = new Ledger(machines, SERVER, 'program', `shop${projects.length + 1}`)
         projects.push(project)
-        await project.createWithInit()
+        await project.createFromShortestFile()
       }
     })
     await Promise.all(deployers)
@@ -78,7 +79,6 @@ async function newProjects(machines: Machines): Promise<void> {
       report(`Power cut until a stored ${kind} in ${count} of ${count} new projects, in seconds`, seconds)
   }
 
-  await machines.run('backups', 'default', '--to', 'node:b')
   await machines.leader()
   const emptyPercent = isWanted('idle') ? await idlePercent(machines, IDLE_MS.empty) : undefined
   if (isWanted('one-project')) await cut(1, ONE_PROJECT_CUTS)
@@ -189,7 +189,7 @@ async function throughput(machines: Machines, ledger: Ledger): Promise<void> {
   const on = async (nodeId: string, ...words: string[]): Promise<string> =>
     (await promisify(execFile)('ip', [...machines.hostOf(nodeId).prefix.slice(1), ...words], { cwd: '/' })).stdout
   const direct = new Ledger(machines, SERVER, 'program', 'direct')
-  await direct.create({ label: { node: primary } })
+  await direct.create({ copies: 1, label: { node: primary } })
   const asAdmin = (...statements: string[]) =>
     machines.run('db', 'shell', direct.database, '--admin', '--', ...statements.flatMap((each) => ['-c', each]))
   const certificate = 'openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=direct -keyout server.key -out server.crt'

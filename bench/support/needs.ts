@@ -59,5 +59,6 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   tasks: [...ENGINE, NAMESPACES, ETCD, SERVERS, 'bubblewrap', 'restic 0.14', 'postgis, pgvector'],
   traces: [],
   uses: [SERVERS],
+  'volume-deploys': ['bubblewrap'],
   'write-watch': ENGINE,
 }

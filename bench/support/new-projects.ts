@@ -1,4 +1,4 @@
-/* Projects that run with the file that `p2p init` writes: how long a power cut interrupts them, and what they cost while idle. */
+/* Projects with the shortest file that works: how long a power cut interrupts them, and what they cost while idle. */
 import { loadavg } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ApiDeploymentStatus } from '../../src/api/types.ts'
@@ -11,7 +11,7 @@ const RETRY_MS = 500
 const REQUEST_MS_MAX = 15_000
 const OUTAGE_MS_MAX = 120_000
 const PAUSE_MS = 10_000
-const QUIET = { load: 3, waitMsMax: 180_000 }
+const QUIET = { load: 3, waitMsMax: Number(process.env['P2P_BENCH_QUIET_SECONDS'] ?? 180) * 1_000 }
 
 /** Sends one write through a gateway, and resolves with whether it was stored. */
 type Write = (project: Ledger, gateway: string) => Promise<boolean>

@@ -10,9 +10,10 @@ import {
   type UnusedDirectory,
 } from '../../data/contract/unused-data.ts'
 import { contextOfNode } from '../../service/index.ts'
-import { deploymentOf } from '../plan/index.ts'
+import { deploymentOf, isContainer, type ServicePlan } from '../plan/index.ts'
 import { directoriesIn } from '../plan/move-group.ts'
 import { usesDataOn } from '../plan/move.ts'
+import { isBuiltProgram } from './folder-settings.ts'
 import { listVolumes, type VolumeListNeeds } from './list-volumes.ts'
 import type { OperationStatus } from '../contract/operation.ts'
 import type { ServiceMover, ServiceMoverNeeds } from './service-mover.ts'
@@ -95,7 +96,8 @@ export class ClusterUnusedData implements UnusedDataAdmin {
    */
   async refreshWritten(services: readonly string[]): Promise<void> {
     const { state, reconciler } = this.#needs
-    const nodeIds = new Set(services.flatMap((service) => state.plan(service)?.nodes.map(({ nodeId }) => nodeId) ?? []))
+    const watched = services.flatMap((service) => state.plan(service) ?? []).filter(mayWriteOutsideVolumes)
+    const nodeIds = new Set(watched.flatMap(({ nodes }) => nodes.map(({ nodeId }) => nodeId)))
     const refresh = async (nodeId: NodeId): Promise<void> => {
       const answer = await this.#call(nodeId, 'scan_written', { services }, SCAN_MS_MAX)
       reconciler.setWritten(nodeId, z.array(WRITTEN_DATA).parse(answer))
@@ -228,4 +230,9 @@ export class ClusterUnusedData implements UnusedDataAdmin {
 
 function nodeOf(id: string): NodeId {
   return id.slice(0, id.lastIndexOf('-'))
+}
+
+function mayWriteOutsideVolumes(plan: ServicePlan): boolean {
+  const deployment = deploymentOf(plan)
+  return (isContainer(deployment) || isBuiltProgram(deployment)) && !deployment.database && !deployment.bucket
 }

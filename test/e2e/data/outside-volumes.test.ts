@@ -187,7 +187,7 @@ test('data outside volumes', { skip: NO_ENGINE, concurrency: true }, async (t) =
 
     const shell = (node: string, line: string) => outputOf('exec', 'pair-app', '--node', node, '--', 'sh', '-ec', line)
     await shell('worker-1', 'touch uploads/photo; echo one >uploads/same')
-    await shell('coordinator-1', 'mkdir media; touch media/film uploads/scan; echo two >uploads/same')
+    await shell('coordinator-1', 'mkdir media; echo reel >media/film; touch uploads/scan; echo two >uploads/same')
     const refused = await p2p(['data', 'keep', 'pair-app'], { cwd })
     assert.match(refused.stderr, /different content in uploads\/same\. Nothing has changed/)
 

@@ -10,6 +10,7 @@ import { Shop, type ShopFile } from './shop-file.ts'
 const PRUNE = { prune: true }
 const SQLITE = { kind: 'SQLite', path: 'app.sqlite', isLinkable: true }
 const JSON_FILE = { kind: 'JSON', path: 'db.json' }
+const CONTAINER = { isContainer: true }
 const ID = 'w1-00000001'
 
 /** Deploys to a cluster whose only worker is w1. That node finds what `write` adds only when it is asked. */
@@ -66,10 +67,10 @@ for (const volumes of [[], ['uploads']])
   })
 
 test('a plan names the data that it would reset, even if no node has reported it yet', async (t) => {
-  const { write, plan, cluster } = await deployed(t, { web: {} })
+  const { write, plan, cluster } = await deployed(t, { web: CONTAINER })
   write(JSON_FILE)
 
-  const { services } = await plan({ web: { volumes: ['data'] } })
+  const { services } = await plan({ web: { ...CONTAINER, volumes: ['data'] } })
   assert.match(services[0]?.warnings.join() ?? '', /no volume holds the JSON database db\.json.*--into VOLUME/)
   assert.match(
     (await plan({ app: {} }, PRUNE)).warnings.join(),
@@ -101,9 +102,9 @@ test('the steps for a database beside the code put it into a volume', async (t) 
 })
 
 test('a drain names the data that it sets aside', async (t) => {
-  const { shop, cluster, write, plan } = await deployed(t, { web: {} })
+  const { shop, cluster, write, plan } = await deployed(t, { web: CONTAINER })
   write(JSON_FILE)
-  await plan({ web: {} })
+  await plan({ web: CONTAINER })
   await cluster.startWorker('w2')
 
   const { id } = await cluster.awaited(shop.leader.operations.drain('w1', 'ada'))

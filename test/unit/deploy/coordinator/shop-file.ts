@@ -139,6 +139,7 @@ export class Shop {
       ? databaseManifest({ ...options, kind, version, copies, form: 'program' })
       : isContainer
         ? {
+            kind: 'container',
             container: { image: 'app', volumes: Object.fromEntries(volumes.map((each, index) => [`/${index}`, each])) },
           }
         : { exec: { command: 'app', env }, ...(keys.isSingleton && { singleton: true }) }

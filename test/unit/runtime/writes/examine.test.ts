@@ -311,17 +311,14 @@ test("the usual files of a server's image are not data", (t) => {
 })
 
 test('a snapshot of Redis is data only if it has a key', (t) => {
-  const { upper, items } = layersWith(t, {})
-  const save = (...commands: string[]): void => {
-    const script = `redis-server --port 0 --unixsocket s >/dev/null & until redis-cli -s s ping >/dev/null 2>&1; do sleep 0.05; done; redis-cli -s s; wait`
-    execFileSync('sh', ['-c', script], { cwd: upper, input: [...commands, 'shutdown save\n'].join('\n') })
-  }
+  // Redis 8.8.0 wrote these files: first without any key, and then after "set a 1".
+  const empty =
+    'UkVESVMwMDE0+glyZWRpcy12ZXIFOC44LjD6CnJlZGlzLWJpdHPAQPoFY3RpbWXCnQZCa/oIdXNlZC1tZW3CaM8LAPoIYW9mLWJhc2XAAP/F46K8n55gkQ=='
+  const withKey =
+    'UkVESVMwMDE0+glyZWRpcy12ZXIFOC44LjD6CnJlZGlzLWJpdHPAQPoFY3RpbWXCngZCa/oIdXNlZC1tZW3CCNALAPoIYW9mLWJhc2XAAP4A+wEAAAFhwAH/ppnHPnrVL80='
 
-  save()
-  assert.deepEqual([readdirSync(upper), items()], [['dump.rdb'], []])
-
-  save('set a 1')
-  assert.equal(items()[0]?.kind, 'Redis')
+  assert.deepEqual(layersWith(t, { 'dump.rdb': atob(empty) }).items(), [])
+  assert.equal(layersWith(t, { 'dump.rdb': atob(withKey) }).items()[0]?.kind, 'Redis')
 })
 
 test('a mounted file is set aside if it has changed, and no volume is offered for it', (t) => {

@@ -163,8 +163,8 @@ test('a layer imports only the layers below it, and only through their index.ts'
       if (!allowed.includes(other)) return `${layer} may not use ${other}`
       // The runtime is the other end of a service's process, so it shares the internals of service/.
       if (layer === 'runtime' && other === 'service') return undefined
-      // Features extend these folders from inside, and node/coordinator/ puts them together.
-      const isExtending = FEATURES.includes(layer) || file.startsWith('src/node/coordinator/')
+      // Features extend these folders from inside, node/coordinator/ puts them together, and migrations convert what they store.
+      const isExtending = FEATURES.includes(layer) || /^src\/node\/(coordinator|migrations)\//.test(file)
       if (OPEN.has(other) || (isExtending && ['bundles', 'data', 'deploy'].includes(other))) return undefined
       return BORDERS.has(path) || BORDERS.has(`${other}/${path}`) ? undefined : `use src/${other}/index.ts`
     }

@@ -15,6 +15,7 @@ import {
 } from '../storage/index.ts'
 import { loadStoredRole, ETCD_MEMBERSHIP_KEY, type StoredRole } from './control/stored-role.ts'
 import type { ComponentStack } from './lifecycle.ts'
+import { migrateNodeFormats } from './migrations/local/node-formats.ts'
 import type { NodeOptions } from './options.ts'
 import { identityOptions, rootKeyEntryOf } from './trust/identity-options.ts'
 import { endPackageScope, hideStateFromGit } from './trust/state-files.ts'
@@ -41,6 +42,7 @@ export interface NodeStorage {
 export async function openStorage(stack: ComponentStack, options: NodeOptions): Promise<NodeStorage> {
   const { config, log, logSpool } = options
   const { vault, joinKey, unlock } = await openVault(stack, options)
+  await migrateNodeFormats({ clock, log, store: vault.store, config })
   // Start the log spool only after the vault is open, because the vault's lock guarantees that no other node writes to this directory.
   // The shim then sends exactly the output whose lines the previous process did not store.
   await logSpool.start((position) => options.shim?.send('commit', { position }))

@@ -32,6 +32,7 @@ const OWNERS: Readonly<Record<string, KeyOwner>> = {
   'import/': 'node',
   'migrations/': 'cluster',
   'node/': 'node',
+  'node-migrations/': 'node',
   'pki/': 'cluster',
   'secrets/': 'cluster',
   'services/database-certificates/': 'node',

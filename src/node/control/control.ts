@@ -2,6 +2,7 @@ import { Listeners } from '../../base/async/listeners.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { whileLoading } from '../../platform/index.ts'
 import type { BuiltNode } from '../build-services.ts'
+import { systemClock as clock } from '../../platform/index.ts'
 import { ComponentStack } from '../lifecycle.ts'
 import type { NodeStorage } from '../open-storage.ts'
 import type { NodeOptions } from '../options.ts'
@@ -151,6 +152,9 @@ export class Control {
   async #startTerm(running: RunningTerm): Promise<void> {
     const { term, stack } = running
     if (!running.authority) {
+      const { migrateClusterFormats } = await whileLoading(() => import('../migrations/cluster/stored-formats.ts'))
+      await migrateClusterFormats({ clock, log: this.#options.log, store: term.store })
+
       const { startAuthority } = await whileLoading(() => import('../trust/authority.ts'))
       running.authority = await startAuthority(stack, term, this.#storage, this.#options)
       this.#listeners.emit()

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
-import { SourceScan } from '../../../../src/node/coordinator/migrations/source-scan.ts'
-import { type Migration, Migrations } from '../../../../src/node/coordinator/migrations/migrations.ts'
+import { SourceScan } from '../../../../src/node/migrations/cluster/source-scan.ts'
+import { type Migration, Migrations } from '../../../../src/node/migrations/migrations.ts'
 import { SimulatedClock } from '../../../../src/testing/index.ts'
 import { openVault, world } from '../../storage/support.ts'
 
@@ -32,6 +32,14 @@ test('a migration is applied once, whichever leader comes next', async () => {
   await lead([migration(1), migration(2)])
   await lead([migration(1), migration(2), migration(3)])
   assert.deepEqual(applied, [1, 2, 3])
+})
+
+test('a migration whose earlier form the previous release still writes is applied by every leader', async () => {
+  const { applied, migration, lead } = await leaders()
+
+  await lead([migration(1, { isRepeated: true }), migration(2)])
+  await lead([migration(1, { isRepeated: true }), migration(2)])
+  assert.deepEqual(applied, [1, 2, 1])
 })
 
 test('a failed migration stops the start, and the next leader repeats only that one and those after it', async () => {

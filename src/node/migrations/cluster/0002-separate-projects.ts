@@ -11,7 +11,7 @@ import type { RecordedCall } from '../../../deploy/coordinator/private-calls.ts'
 import type { ProjectScopes } from '../../../deploy/coordinator/scopes/project-scopes.ts'
 import { deploymentOf } from '../../../deploy/plan/index.ts'
 import { matchesTopic, topicPatternOf } from '../../../service/index.ts'
-import type { Migration } from './migrations.ts'
+import type { Migration } from '../migrations.ts'
 import { scanBundle, type ScannedCode, UNKNOWN_SOURCE } from './source-scan.ts'
 import { addUnconfirmedGrants, type GrantNeeds } from './unconfirmed-grants.ts'
 

@@ -2,7 +2,7 @@ import type { Membership } from '../../../base/cluster/member.ts'
 import { type ControlStore, jsonValue, parseJsonValue, put } from '../../../base/store/control-store.ts'
 import { isProductionName } from '../../../base/services/environments.ts'
 import { RECORD_PREFIXES, type RepositoryRecord } from '../../../pushes/coordinator/repositories/repository-record.ts'
-import type { Migration } from './migrations.ts'
+import type { Migration } from '../migrations.ts'
 
 export interface PushesWithoutSandboxNeeds {
   store: ControlStore

@@ -3,7 +3,7 @@ import { type ControlStore, getJson } from '../../../base/store/control-store.ts
 import type { ProjectRecord } from '../../../deploy/coordinator/projects/project-store.ts'
 import type { ProjectConfinement } from '../../../deploy/coordinator/scopes/confinement.ts'
 import type { ProjectScopes } from '../../../deploy/coordinator/scopes/project-scopes.ts'
-import type { Migration } from './migrations.ts'
+import type { Migration } from '../migrations.ts'
 import { addUnconfirmedGrants, type GrantNeeds } from './unconfirmed-grants.ts'
 
 /** Release 3.20 listed here the projects that already had members when it first led the cluster. */

@@ -16,7 +16,7 @@ import {
   INNER_FOLDER,
   KEPT_PACKAGES,
 } from '../../bundles/contract/build.ts'
-import { USED_PARTS, USED_PARTS_NAME } from '../../bundles/contract/outer-files.ts'
+import { USED_INPUTS, USED_INPUTS_NAME } from '../../bundles/contract/repository-files.ts'
 import { npmVariables } from '../tool/download-settings.ts'
 import { readSourceBundle } from '../tool/read-source.ts'
 import type { BuildProcess, ServiceHost } from '../../runtime/index.ts'
@@ -228,7 +228,7 @@ async function build(
   await runTool(['pack', work, output, job.zstd ? 'zstd' : 'gzip'], () => [settings], { writable: [work, output] })
   const scratch = join(directory, 'probe')
   const result = await finish(programProbe({ work, root, folder, scratch, path: builtPath(folder, root), run }))
-  return outer ? { ...result, used: USED_PARTS.parse(await readResult(output, USED_PARTS_NAME)) } : result
+  return outer ? { ...result, used: USED_INPUTS.parse(await readResult(output, USED_INPUTS_NAME)) } : result
 }
 
 /** Builds do not sync their files, so a power cut can leave empty ones in a cache. Steps from before a reboot are never reused. */

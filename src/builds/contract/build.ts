@@ -4,7 +4,7 @@ import { describe } from '../../base/json/schema-docs.ts'
 import { DAY_MS } from '../../base/time.ts'
 import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/text/variables.ts'
 import { BUILD_COMMAND, BUILT_FILE, IMAGE_BUILD, INNER_FOLDER } from '../../bundles/contract/build.ts'
-import { USED_PARTS } from '../../bundles/contract/outer-files.ts'
+import { USED_INPUTS } from '../../bundles/contract/repository-files.ts'
 import { DIGEST, LABELS, SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import { APP_ANSWERS, APP_ENTRY, PROBE_REQUEST } from './probe.ts'
 
@@ -137,7 +137,7 @@ export const BUILD_PROGRESS = z.object({
   /** The layers, and then the bundle. */
   files: z.array(BUILT_FILE).optional(),
   answers: APP_ANSWERS.optional(),
-  used: USED_PARTS.optional(),
+  used: USED_INPUTS.optional(),
 })
 
 export type BuildProgress = z.infer<typeof BUILD_PROGRESS>

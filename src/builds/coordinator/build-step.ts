@@ -24,7 +24,7 @@ import { keepsPlace, mustGiveWay, type QueuedBuild, waitingText } from './build-
 import { variableAdvice } from './build-variables.ts'
 import { ableBuilders, allReadZstd, builderProblem, chooseBuilder } from './choose-builder.ts'
 import type { AppAnswers, StoredAnswers } from '../contract/probe.ts'
-import { usedHashes } from './outer-inputs.ts'
+import { usedHashes } from './repository-inputs.ts'
 import { type PlannedProbe, storedAnswers } from './plan-probe.ts'
 import { settingsWarnings } from './settings-warnings.ts'
 
@@ -61,7 +61,7 @@ declare module '../../deploy/coordinator/operations/operation.ts' {
       nodeId?: NodeId
       /** The resulting bundle. */
       artifact?: string
-      /** The hashes of the parts of the repository that it has used besides the service's own. */
+      /** The hashes of the inputs from the rest of the repository that it has used. */
       used?: Readonly<Record<string, string>> | undefined
     }
   }

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto'
 import { ENGINE_LABEL, isOnline } from '../../base/cluster/member.ts'
 import { isZstdLayer } from '../../bundles/contract/build.ts'
-import type { OuterHashes } from '../../bundles/contract/outer-files.ts'
+import type { RepositoryHashes } from '../../bundles/contract/repository-files.ts'
 import { type Build, STRICT_VERSIONS } from '../contract/build.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../../deploy/contract/deployment.ts'
 import type { ProjectRequest } from '../../deploy/contract/project.ts'
@@ -16,7 +16,7 @@ import type { StoredOrchestrator } from '../../deploy/coordinator/stored-orchest
 import { withBuilds } from './build-results.ts'
 import { type BuildVariables, buildVariables, missingVariableWarnings } from './build-variables.ts'
 import { ableBuilders, allReadZstd, builderProblem, unmetPinProblem } from './choose-builder.ts'
-import { hasSameOuterInputs, originOf, recordedBuilds } from './outer-inputs.ts'
+import { hasSameRepositoryInputs, originOf, recordedBuilds } from './repository-inputs.ts'
 import { areCurrent, type PlannedProbe, planProbe } from './plan-probe.ts'
 import { settingsWarnings } from './settings-warnings.ts'
 import { keptAfter } from '../../deploy/plan/kept-paths.ts'
@@ -51,7 +51,7 @@ interface BuildSpec extends BuildVariables {
   /** The digest of the bundle with the source code. */
   source: string
   /** Set if the source has the rest of its repository. */
-  outer: OuterHashes | undefined
+  repository: RepositoryHashes | undefined
   build: Build
   /** The platform of the image, if the source was packed for one. */
   platform: string | undefined
@@ -132,7 +132,7 @@ async function planBuild(
 ): Promise<PlannedBuild> {
   const spec = resolveBuild(needs, target)
   const { service, source, build } = spec
-  const outer = spec.outer && { ownId: spec.outer.ownId, origin: originOf(needs, request.project, source) }
+  const outer = spec.repository && { ownId: spec.repository.ownId, origin: originOf(needs, request.project, source) }
   const record = {
     service,
     key: buildKey(spec, outer?.ownId ?? source),
@@ -202,7 +202,7 @@ function resolveBuild({ artifacts }: PlanBuildNeeds, target: BuildTarget): Build
   }))
 
   const probe = probeOf(target, bundle?.manifest)
-  return { service, source, outer: bundle?.outer, build, platform, labels, env, withheld, secrets, probe }
+  return { service, source, repository: bundle?.outer, build, platform, labels, env, withheld, secrets, probe }
 }
 
 function probeOf({ own, build, assumed, hosts }: BuildTarget, manifest: Manifest = {}): PlannedProbe | undefined {
@@ -241,8 +241,8 @@ function findReusableBundle(
   stored: readonly StoredBuild[],
   cache: string,
 ): StoredBuild | undefined {
-  const { outer } = spec
-  const filesId = outer?.ownId ?? spec.source
+  const { repository } = spec
+  const filesId = repository?.ownId ?? spec.source
 
   // A newer build with the same key may be that of an update that was refused or undone.
   const plan = state.plan(spec.service)
@@ -253,7 +253,7 @@ function findReusableBundle(
     if (!hasSameKey(other, spec, filesId)) return false
 
     // A build reports which files it has used, and only builds that share a cache trust each other.
-    if (outer && (other.cache !== cache || !hasSameOuterInputs(other, outer))) return false
+    if (repository && (other.cache !== cache || !hasSameRepositoryInputs(other, repository))) return false
 
     // The app has to be asked again. The node that has built it then only repeats the packing.
     if (spec.probe && probed && !areCurrent(probed, spec.probe)) return false

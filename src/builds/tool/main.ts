@@ -10,7 +10,7 @@ import { createGunzip, createZstdDecompress } from 'node:zlib'
 import { messageOf } from '../../base/errors.ts'
 import { ByteStreamReader } from '../../bundles/archive/byte-reader.ts'
 import { BUILD_NOTE_PREFIX, type BuiltImage, type ContextRequest, KEPT_PACKAGES } from '../../bundles/contract/build.ts'
-import { USED_PARTS_NAME } from '../../bundles/contract/outer-files.ts'
+import { USED_INPUTS_NAME } from '../../bundles/contract/repository-files.ts'
 import { reportOwnCrashes, runChild, useCrashExitCode } from '../../platform/os/index.ts'
 import type { SourceSettings } from './pack-source.ts'
 import type { KeptPackages } from './prepare-folder.ts'
@@ -38,7 +38,7 @@ try {
     const root = join(directory, 'app', settings.outer?.within ?? '')
     for (const note of await packOutput(root, settings, output, compression === 'zstd'))
       process.stdout.write(`${BUILD_NOTE_PREFIX}${note}\n`)
-    if (used) await writeFile(join(output, USED_PARTS_NAME), JSON.stringify(used))
+    if (used) await writeFile(join(output, USED_INPUTS_NAME), JSON.stringify(used))
   } else if (task === 'context') {
     const { prepareContext } = await import('../dockerfile/build-tasks.ts')
     const source = { content: process.stdin, digest: rest[0] ?? '', sizeBytes: Number(rest[1]) }

@@ -22,7 +22,7 @@ import { caWarnings, trustingCa } from './download-settings.ts'
 import type { CommandSettings } from './toolchain.ts'
 import { innerTarget } from './links.ts'
 import { type BuildSourceFiles, findSource, siblingNotes, slashed } from './source-files.ts'
-import { excludedPaths, type OuterFiles, selectOuterFiles } from './select-outer-files.ts'
+import { excludedPaths, type RepositoryFiles, selectRepositoryFiles } from './select-repository-files.ts'
 import type { OuterSettings } from './watch-outer-files.ts'
 import { pinProblem, runtimePins, runtimesOf } from '../detect/runtime-pins.ts'
 import { wantedNode } from './runtimes.ts'
@@ -50,7 +50,7 @@ export interface SourceSettings {
 interface SourceOptions extends PackOptions {
   name: string
   project: ProjectSettings
-  /** Set if a node of an earlier release may build. It would deploy the rest of the repository with the service. */
+  /** Set if the rest of the repository is not the caller's to upload. */
   omitsRepository?: boolean
   /** The absolute paths that the project's services exclude with "files". */
   excluded?: readonly string[] | undefined
@@ -99,8 +99,8 @@ export async function packSource(
   }
   const reserved = applyReserved(root, selection, manifest, options.reserved ?? [])
 
-  const outer = await outerFilesOf(source, [...selection.files.values()], options, own)
-  const { top, files: outerFiles, settings: { within = '' } = {} } = outer
+  const repository = await repositoryFilesOf(source, [...selection.files.values()], options, own)
+  const { top, settings: { within = '' } = {} } = repository
   const links: SourceSettings['links'] = {}
   for (const path of linkPaths)
     links[path.normalize('NFC')] = innerTarget(top, posix.join(within, path)) ?? refuseLink(path, source.folder)
@@ -114,7 +114,7 @@ export async function packSource(
     release: await options.releaseOf?.(service),
     reserved: reserved.map((path) => slashed(relative(absolute, join(root, path)))),
     links,
-    outer: outer.settings,
+    outer: repository.settings,
   }
   const release = [settings.release, manifest.release].find((each) => typeof each === 'string')
   const start = project.command ?? [manifest.exec?.command, ...(manifest.exec?.args ?? [])].join(' ')
@@ -122,7 +122,7 @@ export async function packSource(
   const scripts = detected.files.map(({ path, text }) => generatedFile(path.normalize('NFC'), utf8(text)))
   const files = [
     ...selection.files.values(),
-    ...outerFiles,
+    ...repository.files,
     ...scripts,
     generatedFile(SOURCE_SETTINGS_PATH, utf8(JSON.stringify(settings))),
   ]
@@ -159,7 +159,7 @@ export async function packSource(
   }
   const node = wantedNode([absolute, root])
   if (node) notes.push(`Using Node.js ${node.range}, because ${node.origin} asks for it`)
-  notes.push(...siblingNotes(source), ...outer.notes, ...caWarnings(source, own))
+  notes.push(...siblingNotes(source), ...repository.notes, ...caWarnings(source, own))
   if (selection.leftOut.size > 0) {
     const names = [...selection.leftOut].slice(0, 8).join(', ')
     notes.push(`The build does not get ${names}, which may hold credentials. Use "env" and "build.secrets"`)
@@ -169,17 +169,17 @@ export async function packSource(
   return { ...packed, notes, build: { folder: source.folder, commands: trustingCa(commands, source, own) } }
 }
 
-async function outerFilesOf(
+async function repositoryFilesOf(
   source: BuildSourceFiles,
   own: readonly PackedFile[],
   { omitsRepository, reserved = [], excluded = [] }: SourceOptions,
   { install, command, env = {} }: CommandSettings,
-): Promise<OuterFiles> {
+): Promise<RepositoryFiles> {
   if (omitsRepository) return { top: source.root, files: [], notes: [] }
 
   const ofVariables = reserved.filter(({ hasVariables }) => hasVariables).map(({ path }) => path)
   const texts = [install, command, ...Object.values(env)].filter((text) => typeof text === 'string')
-  return selectOuterFiles(source, { own, texts, excluded: [...excluded, ...ofVariables] })
+  return selectRepositoryFiles(source, { own, texts, excluded: [...excluded, ...ofVariables] })
 }
 
 export async function writtenManifest(folder: string, project: ProjectSettings): Promise<Manifest> {

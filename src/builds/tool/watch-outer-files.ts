@@ -20,9 +20,14 @@ import {
 } from 'node:fs'
 import { dirname, join, posix } from 'node:path'
 import { BUILD_NOTE_PREFIX, INNER_FOLDER } from '../../bundles/contract/build.ts'
-import { namesPart, OUTER_FOLDER, outerPlace, UNIT_LIST_PART } from '../../bundles/contract/outer-files.ts'
+import {
+  fileListInput,
+  REPOSITORY_FOLDER,
+  placeInRepository,
+  ENTRY_LIST_INPUT,
+} from '../../bundles/contract/repository-files.ts'
 import { staysInside } from './links.ts'
-import { namedUnits } from './named-units.ts'
+import { referencedEntries } from './referenced-entries.ts'
 
 const RECORD_NAME = 'outer.json'
 
@@ -74,14 +79,14 @@ export function placeOuterFiles(
   const top = join(work, 'app')
   const root = join(top, outer.within)
   const files = paths.flatMap((inBundle) => {
-    const place = outerPlace(inBundle)
-    return place ? { ...place, inBundle } : []
+    const place = placeInRepository(inBundle)
+    return place ? { unit: place.entry, path: place.path, inBundle } : []
   })
   const byUnit = Map.groupBy(files, ({ unit }) => unit)
   const units = [...byUnit.keys()]
   const named = Array.from(byUnit, ([unit, own]): [string, string[]] => [
     unit,
-    namedUnits(
+    referencedEntries(
       units,
       own.map(({ inBundle }) => join(root, inBundle)),
     ),
@@ -94,7 +99,7 @@ export function placeOuterFiles(
     renameSync(join(root, inBundle), target)
     for (let at = path; at !== unit; at = posix.dirname(at)) unitsByFolder.set(posix.dirname(at), unit)
   }
-  rmSync(join(root, OUTER_FOLDER), { recursive: true, force: true })
+  rmSync(join(root, REPOSITORY_FOLDER), { recursive: true, force: true })
 
   const links = Object.entries(outer.links).filter(([path, target]) => staysInside(INNER_FOLDER.parse(path), target))
   for (const [path, target] of links) {
@@ -158,14 +163,14 @@ function usedParts(top: string, { entries, parents, expected, named, showsReads:
     // Moving or linking a file does not read it, but sets its change time.
     const isChanged = stats?.ctimeMs !== ctimeMs
     if (isChanged || !isReliable) used.add(unit)
-    else if (stats.atimeMs !== 0) used.add(isFolder ? namesPart(unit) : unit)
+    else if (stats.atimeMs !== 0) used.add(isFolder ? fileListInput(unit) : unit)
   }
 
   // An outer file may also name a unit that does not exist yet.
   const read = named.filter(([unit]) => used.has(unit))
-  if (read.length > 0 || parents.some((path) => statsOf(join(top, path))?.atimeMs !== 0)) used.add(UNIT_LIST_PART)
+  if (read.length > 0 || parents.some((path) => statsOf(join(top, path))?.atimeMs !== 0)) used.add(ENTRY_LIST_INPUT)
 
-  for (const unit of [...expected, ...read.flatMap(([, others]) => others)]) used.add(namesPart(unit))
+  for (const unit of [...expected, ...read.flatMap(([, others]) => others)]) used.add(fileListInput(unit))
   return [...used].sort()
 }
 

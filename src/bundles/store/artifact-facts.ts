@@ -1,6 +1,12 @@
 import { hash } from 'node:crypto'
 import { SOURCE_SETTINGS_PATH } from '../contract/build.ts'
-import { namesPart, OUTER_UNITS_MAX, type OuterHashes, outerPlace, UNIT_LIST_PART } from '../contract/outer-files.ts'
+import {
+  fileListInput,
+  REPOSITORY_ENTRIES_MAX,
+  type RepositoryHashes,
+  placeInRepository,
+  ENTRY_LIST_INPUT,
+} from '../contract/repository-files.ts'
 import type { ImageProgram, Manifest } from '../../service/index.ts'
 import type { BundleKind, BundleManifest, BundleMethod } from '../archive/bundle-manifest.ts'
 import type { SignedBundle } from '../archive/signed-bundle.ts'
@@ -27,7 +33,7 @@ export interface ArtifactFacts {
   /** Equal for bundles with the same files, whatever their services' settings. Before 3.16, only sources had it. */
   contentsId?: string
   /** Set for a source that has the rest of its repository. */
-  outer?: OuterHashes
+  outer?: RepositoryHashes
   output?: BundleManifest['output']
   fileCount: number
   /** Total unpacked size of all files. */
@@ -44,7 +50,7 @@ export function factsOf(
 ): ArtifactFacts {
   const { service, version, kind, manifest, methods, image, bases, isSource, output, files } = bundle
   const config = image && parseImageConfig(image.config)
-  const outer = isSource && outerHashesOf(bundle)
+  const outer = isSource && repositoryHashesOf(bundle)
   return {
     ...stored,
     service,
@@ -69,21 +75,21 @@ function contentsIdOf(files: BundleManifest['files']): string {
   return hash('sha256', files.map(({ path, sha256 }) => (path === SOURCE_SETTINGS_PATH ? '' : path + sha256)).join())
 }
 
-function outerHashesOf(bundle: BundleManifest): OuterHashes | undefined {
-  const byUnit = Map.groupBy(bundle.files, ({ path }) => outerPlace(path)?.unit)
-  const units = [...byUnit.keys()].filter((unit) => unit !== undefined)
-  if (units.length === 0 || units.length > OUTER_UNITS_MAX) return undefined
+function repositoryHashesOf(bundle: BundleManifest): RepositoryHashes | undefined {
+  const byEntry = Map.groupBy(bundle.files, ({ path }) => placeInRepository(path)?.entry)
+  const entries = [...byEntry.keys()].filter((entry) => entry !== undefined)
+  if (entries.length === 0 || entries.length > REPOSITORY_ENTRIES_MAX) return undefined
 
   const idOf = (value: unknown): string => hash('sha256', JSON.stringify(value), 'base64url')
-  const parts = units.flatMap((unit) => {
-    const files = byUnit.get(unit) ?? []
+  const inputs = entries.flatMap((entry) => {
+    const files = byEntry.get(entry) ?? []
     return [
-      [unit, idOf(files)],
-      [namesPart(unit), idOf(files.map(({ path }) => path))],
+      [entry, idOf(files)],
+      [fileListInput(entry), idOf(files.map(({ path }) => path))],
     ] as const
   })
-  const ownId = idOf({ ...bundle, files: byUnit.get(undefined) })
-  return { ownId, parts: { ...Object.fromEntries(parts), [UNIT_LIST_PART]: idOf(units) } }
+  const ownId = idOf({ ...bundle, files: byEntry.get(undefined) })
+  return { ownId, parts: { ...Object.fromEntries(inputs), [ENTRY_LIST_INPUT]: idOf(entries) } }
 }
 
 /** Returns the fixed ports that every instance listens on. Port 0 in the manifest means any free port and is excluded. */

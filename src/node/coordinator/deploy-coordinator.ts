@@ -86,7 +86,7 @@ import { rememberRemovedSecrets } from '../../pushes/coordinator/jobs/removed-se
 import { pushVariables } from '../../pushes/coordinator/jobs/push-variables.ts'
 import { deploymentBackups, projectBackups } from '../../backups/coordinator/backups-in-deploys.ts'
 import { builtBundles } from '../../builds/coordinator/build-results.ts'
-import { originOf } from '../../builds/coordinator/outer-inputs.ts'
+import { originOf } from '../../builds/coordinator/repository-inputs.ts'
 import { projectBuilds } from '../../builds/coordinator/plan-build.ts'
 import type { BucketRepairs } from '../../buckets/contract/bucket-repairs.ts'
 import { CopyChanges } from '../../buckets/coordinator/copy-changes.ts'

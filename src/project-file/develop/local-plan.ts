@@ -1,7 +1,7 @@
 /* Reads a project as `p2p dev` deploys it. */
 import { dirname, relative, resolve } from 'node:path'
 import { isWithin } from '../../base/system/is-within.ts'
-import { packLink } from '../../builds/packing/pack-link.ts'
+import { packDevBundle } from '../../builds/packing/pack-dev-bundle.ts'
 import type { CliContext } from '../../client/context.ts'
 import type { Session } from '../../client/session/connect.ts'
 import type { Manifest } from '../../service/index.ts'
@@ -68,7 +68,7 @@ export async function readLocalPlan(cli: CliContext, session: Session, options: 
     const { folder, path, line } = local.source
     return async (output, packOptions) => {
       const attemptOf = (hasRelease: boolean): number => options.attemptOf(packOptions.name, hasRelease)
-      const packed = await packLink({ folder, path, line, attemptOf }, output, packOptions)
+      const packed = await packDevBundle({ folder, path, line, attemptOf }, output, packOptions)
       local.manifest = packed.manifest.manifest
       return packed
     }

@@ -10,8 +10,8 @@ import { decodeText } from '../../base/text/text-encoding.ts'
 import { parseUse } from '../../base/services/uses.ts'
 import { packBundle, packImage, packInstalled } from '../../builds/packing/pack-bundle.ts'
 import { repositoryOf } from '../../builds/workspaces/repository.ts'
-import { excludedPaths } from '../../builds/tool/select-outer-files.ts'
-import type { SourceOptions } from '../../builds/packing/pack-link.ts'
+import { excludedPaths } from '../../builds/tool/select-repository-files.ts'
+import type { SourceOptions } from '../../builds/packing/pack-dev-bundle.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
 import type { ProjectSettings } from '../../builds/packing/project-settings.ts'
 import type { ReservedFile } from '../../builds/packing/reserved-files.ts'
@@ -566,9 +566,9 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
             secretsOf,
             releaseOf: async () => body.release,
           }
-          const packLink = context.local?.packerOf(key)
-          const packed = await (packLink
-            ? packLink(output, options)
+          const packDevBundle = context.local?.packerOf(key)
+          const packed = await (packDevBundle
+            ? packDevBundle(output, options)
             : folder !== undefined
               ? build
                 ? packForBuild({ ...forBuild, session: uploads.session, folder, build }, output, options)

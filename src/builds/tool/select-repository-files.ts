@@ -9,7 +9,7 @@ import { isAtOrBelow, isWithin } from '../../base/system/is-within.ts'
 import { BUNDLE_LIMITS } from '../../bundles/archive/bundle-limits.ts'
 import { checkNames, nameFault } from '../../bundles/archive/entry-name.ts'
 import { fileOnDisk, type PackedFile, readable } from '../../bundles/archive/packed-file.ts'
-import { OUTER_UNITS_MAX, outerPath } from '../../bundles/contract/outer-files.ts'
+import { REPOSITORY_ENTRIES_MAX, pathInBundle } from '../../bundles/contract/repository-files.ts'
 import { credentialIn } from '../../service/index.ts'
 import { text } from '../detect/project.ts'
 import { settingOf } from '../detect/settings-files.ts'
@@ -19,7 +19,7 @@ import { pathIn } from '../packing/reserved-files.ts'
 import { repositoryOf } from '../workspaces/repository.ts'
 import { findSiblings } from '../workspaces/siblings.ts'
 import { innerTarget } from './links.ts'
-import { namedUnits } from './named-units.ts'
+import { referencedEntries } from './referenced-entries.ts'
 import type { OuterSettings } from './watch-outer-files.ts'
 import { type BuildSourceFiles, findSource, isPackageOf, LOCK_FILES, slashed, workspaceOf } from './source-files.ts'
 
@@ -28,7 +28,7 @@ const SOURCE_LIMITS = { bytesMax: BUNDLE_LIMITS.bundleBytesMax / 2, countMax: 20
 const NAMES_SHOWN_MAX = 8
 const WORKSPACE_FILES = [...LOCK_FILES, 'pnpm-workspace.yaml', '.yarnrc.yml', 'go.work', 'go.work.sum']
 
-export interface OuterFiles {
+export interface RepositoryFiles {
   /** The real path of the repository. */
   top: string
   files: PackedFile[]
@@ -37,44 +37,44 @@ export interface OuterFiles {
   notes: string[]
 }
 
-interface OuterRequest {
+interface RepositoryRequest {
   /** The files that the source has already. */
   own: readonly PackedFile[]
-  /** The build's commands and variables, which may name outer files too. */
+  /** The build's commands and variables, which may name repository files too. */
   texts: readonly string[]
   /** The absolute paths of files and folders that the project keeps from being uploaded. */
   excluded: readonly string[]
 }
 
-interface Unit {
+interface Entry {
   name: string
   files: PackedFile[]
 }
 
 /** @returns no files if the source is its whole repository, or is in none */
-export async function selectOuterFiles(
+export async function selectRepositoryFiles(
   source: BuildSourceFiles,
-  { own, texts, excluded }: OuterRequest,
-): Promise<OuterFiles> {
+  { own, texts, excluded }: RepositoryRequest,
+): Promise<RepositoryFiles> {
   const none = { top: source.root, files: [], notes: [] }
   const top = repositoryOf(source.root)
   // Some users keep their home directory in git, for the sake of a few settings.
   if (top === undefined || isWithin(homedir(), top) || top === join(source.root, source.folder)) return none
 
   try {
-    const { units, links, withheld } = await listUnits(top, join(source.root, source.folder), excluded)
-    const { taken, notes } = await fitUnits(units, own)
-    const files = taken.flatMap((unit) => unit.files)
+    const { entries, links, withheld } = await listEntries(top, join(source.root, source.folder), excluded)
+    const { taken, notes } = await fitEntries(entries, own)
+    const files = taken.flatMap((entry) => entry.files)
     if (withheld.length > 0) notes.push(`The build does not get ${namesText(withheld)}, which may be private`)
     if (files.length === 0) return { ...none, notes }
 
-    const named = namedUnits(
+    const named = referencedEntries(
       taken.map(({ name }) => name),
       own.flatMap(({ absolute }) => absolute ?? []),
       texts,
     )
     const expected = taken
-      .filter((unit) => named.includes(unit.name) || mayConfigureTools(unit))
+      .filter((entry) => named.includes(entry.name) || mayConfigureTools(entry))
       .map(({ name }) => name)
     const settings = { within: slashed(relative(top, source.root)), links, expected: expected.sort() }
 
@@ -85,11 +85,11 @@ export async function selectOuterFiles(
   }
 }
 
-async function listUnits(
+async function listEntries(
   top: string,
   folder: string,
   excluded: readonly string[],
-): Promise<{ units: Unit[]; links: OuterSettings['links']; withheld: string[] }> {
+): Promise<{ entries: Entry[]; links: OuterSettings['links']; withheld: string[] }> {
   const inner = findSiblings(folder, workspaceOf(folder)).needed.map((path) => slashed(relative(top, path)))
   const repository = await findSource(folder, top)
   const { paths, folder: within } = repository
@@ -99,12 +99,12 @@ async function listUnits(
   ]
   const ofIgnoreFiles = await withheldByIgnoreFiles(repository)
 
-  const units = new Map<string, Unit>()
+  const entries = new Map<string, Entry>()
   const links: OuterSettings['links'] = {}
   const withheld: string[] = []
   for (const onDisk of paths) {
-    const unit = unitOf(onDisk, inner)?.normalize('NFC')
-    if (unit === undefined || claimsFolder(top, onDisk, within)) continue
+    const entry = entryOf(onDisk, inner)?.normalize('NFC')
+    if (entry === undefined || claimsFolder(top, onDisk, within)) continue
 
     const path = onDisk.normalize('NFC')
     if (unwanted.some((each) => isAtOrBelow(path, each))) continue
@@ -116,16 +116,16 @@ async function listUnits(
       continue
     }
 
-    const file = fileOnDisk(outerPath(unit, path), join(top, onDisk), stats)
+    const file = fileOnDisk(pathInBundle(entry, path), join(top, onDisk), stats)
     if (nameFault(file.path) || !isReadable(join(top, onDisk)) || isLfsPointer(file)) continue
 
     // Unlike the service's own, a committed .env in another folder is not meant for this build.
     const isPrivate = isCredentialName(posix.basename(path)) || ofIgnoreFiles.has(onDisk)
     if (isPrivate || (await credentialIn(readable(file))) !== undefined) withheld.push(path)
-    else if (units.has(unit)) units.get(unit)?.files.push(file)
-    else units.set(unit, { name: unit, files: [file] })
+    else if (entries.has(entry)) entries.get(entry)?.files.push(file)
+    else entries.set(entry, { name: entry, files: [file] })
   }
-  return { units: [...units.values()], links, withheld }
+  return { entries: [...entries.values()], links, withheld }
 }
 
 /** Lists what the services in other folders exclude with "files". */
@@ -141,13 +141,13 @@ export function excludedPaths(listed: unknown, folder: string): string[] {
 }
 
 /** Tools search the folders above theirs for files such as tsconfig.json, and for folders such as .cargo. */
-function mayConfigureTools({ name, files }: Unit): boolean {
-  const isFile = files[0]?.path === outerPath(name, name)
+function mayConfigureTools({ name, files }: Entry): boolean {
+  const isFile = files[0]?.path === pathInBundle(name, name)
   return posix.basename(name).startsWith('.') || (isFile && !name.endsWith('.md'))
 }
 
-/** Returns the outermost part of a path that holds none of the inner paths, or undefined if it is in one of them. */
-function unitOf(path: string, inner: readonly string[]): string | undefined {
+/** Returns the entry that a path belongs to, or undefined if the path is in `inner`, the folders that the source has already. */
+function entryOf(path: string, inner: readonly string[]): string | undefined {
   if (inner.some((each) => isAtOrBelow(path, each))) return undefined
 
   const prefixes = path.split('/').map((_, index, names) => names.slice(0, index + 1).join('/'))
@@ -176,36 +176,36 @@ function isReadable(path: string): boolean {
   }
 }
 
-/** Takes whole units, the smallest first, because a build would rather fail without a folder than use half of it. */
-async function fitUnits(units: Unit[], own: readonly PackedFile[]): Promise<{ taken: Unit[]; notes: string[] }> {
-  const taken: Unit[] = []
+/** Takes whole entries, the smallest first, because a build would rather fail without a folder than use half of it. */
+async function fitEntries(entries: Entry[], own: readonly PackedFile[]): Promise<{ taken: Entry[]; notes: string[] }> {
+  const taken: Entry[] = []
   const tooLarge: string[] = []
   const notes: string[] = []
   let leftBytes = SOURCE_LIMITS.bytesMax - bytesOf(own)
   let leftCount = SOURCE_LIMITS.countMax - own.length
 
-  const sized = units.map((unit) => ({ unit, sizeBytes: bytesOf(unit.files) }))
-  for (const { unit, sizeBytes } of sized.sort((a, b) => a.sizeBytes - b.sizeBytes)) {
-    if (sizeBytes > leftBytes || unit.files.length > leftCount || taken.length === OUTER_UNITS_MAX) {
-      tooLarge.push(unit.name)
+  const sized = entries.map((entry) => ({ entry, sizeBytes: bytesOf(entry.files) }))
+  for (const { entry, sizeBytes } of sized.sort((a, b) => a.sizeBytes - b.sizeBytes)) {
+    if (sizeBytes > leftBytes || entry.files.length > leftCount || taken.length === REPOSITORY_ENTRIES_MAX) {
+      tooLarge.push(entry.name)
       continue
     }
 
-    // One path of each earlier unit shows whether two units have the same name on some systems.
-    const paths = [...unit.files, ...taken.flatMap(({ files }) => files.slice(0, 1))].map(({ path }) => path)
+    // One path of each earlier entry shows whether two entries have the same name on some systems.
+    const paths = [...entry.files, ...taken.flatMap(({ files }) => files.slice(0, 1))].map(({ path }) => path)
     const problem = await checkNames(paths.sort()).catch(messageOf)
     if (problem) {
-      notes.push(`Warning: the build does not get ${unit.name}. ${problem.replace(/\.$/, '')}`)
+      notes.push(`Warning: the build does not get ${entry.name}. ${problem.replace(/\.$/, '')}`)
       continue
     }
 
-    taken.push(unit)
+    taken.push(entry)
     leftBytes -= sizeBytes
-    leftCount -= unit.files.length
+    leftCount -= entry.files.length
   }
 
   if (tooLarge.length > 0) {
-    const limits = `${formatBytes(SOURCE_LIMITS.bytesMax)}, ${SOURCE_LIMITS.countMax} files or ${OUTER_UNITS_MAX} other folders`
+    const limits = `${formatBytes(SOURCE_LIMITS.bytesMax)}, ${SOURCE_LIMITS.countMax} files or ${REPOSITORY_ENTRIES_MAX} other folders`
     notes.push(`Warning: the build does not get ${namesText(tooLarge)}, because its source would exceed ${limits}`)
   }
   return { taken, notes }

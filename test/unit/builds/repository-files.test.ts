@@ -12,12 +12,12 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { hasSameOuterInputs, usedHashes } from '../../../src/builds/coordinator/outer-inputs.ts'
+import { hasSameRepositoryInputs, usedHashes } from '../../../src/builds/coordinator/repository-inputs.ts'
 import { packSource } from '../../../src/builds/tool/pack-source.ts'
 import { prepareFolder } from '../../../src/builds/tool/prepare-folder.ts'
 import { readSourceBundle } from '../../../src/builds/tool/read-source.ts'
 import { withdrawOuterFiles } from '../../../src/builds/tool/watch-outer-files.ts'
-import { outerPlace } from '../../../src/bundles/contract/outer-files.ts'
+import { placeInRepository } from '../../../src/bundles/contract/repository-files.ts'
 import { NO_PERMISSIONS } from '../../../src/bundles/permissions.ts'
 import { factsOf } from '../../../src/bundles/store/artifact-facts.ts'
 import { fc } from '../../support/fast-check.ts'
@@ -48,7 +48,7 @@ async function repositoryWith(t: TestContext, files: Files) {
     const bundle = join(mkdtempSync(join(directory, 'source')), 'bundle')
     const options = { name: 'web', project: PROJECT, ...more }
     const packed = await packSource(join(top, 'apps/web'), bundle, options, { command })
-    const outer = packed.manifest.files.flatMap(({ path }) => outerPlace(path)?.path ?? []).sort()
+    const outer = packed.manifest.files.flatMap(({ path }) => placeInRepository(path)?.path ?? []).sort()
     return { ...packed, bundle, outer, hashes: factsOf(packed.manifest, {} as never).outer }
   }
 
@@ -121,7 +121,7 @@ test('a build equals that of a clone, also if it is reused after random edits', 
         const { hashes } = await pack(command)
         assert.ok(hashes && last.hashes)
         const outer = { ownId: last.hashes.ownId, used: usedHashes(last.hashes, last.used) }
-        if (hasSameOuterInputs({ outer } as never, hashes)) reuses++
+        if (hasSameRepositoryInputs({ outer } as never, hashes)) reuses++
         else last = await build(command)
 
         const clone = mkdtempSync(join(directory, 'clone'))
@@ -210,7 +210,7 @@ test('a new folder repeats only a build that may look for it', ON_LINUX, async (
 
     const next = (await pack(command)).hashes
     assert.ok(hashes && next)
-    return hasSameOuterInputs({ outer: { ownId: hashes.ownId, used: usedHashes(hashes, used) } } as never, next)
+    return hasSameRepositoryInputs({ outer: { ownId: hashes.ownId, used: usedHashes(hashes, used) } } as never, next)
   }
 
   for (const added of ['apps/blog/a', 'README.md']) assert.equal(await isReusedWith('true', added), true)

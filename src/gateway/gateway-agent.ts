@@ -80,6 +80,7 @@ class GatewayAgent implements Component {
             await this.#changes.run(async () => this.#applyPlan(plan === null ? undefined : await decodePlan(plan)))
             if (plan === null) await this.#needs.process.ended
             const unsaved = this.#storeProblem !== undefined && { storeProblem: this.#storeProblem }
+            // A leader of 3.20 takes a gateway without `hasHostOptions` for one that ignores them.
             return this.#plan && !this.#plan.isDrained
               ? { ...(await this.#needs.process.state()), hasHostOptions: true, ...unsaved }
               : { ...unsaved }

@@ -146,7 +146,7 @@ export class HostTable {
   }
 }
 
-/** Returns all hosts of a plan, without the placeholders for older gateways. */
+/** Returns all hosts of a plan, without the placeholders that a leader of 3.20 adds. */
 export function hostsOf({ hosts, guardedHosts = [], newerHosts = [], bucketHosts = [] }: GatewayPlan): Host[] {
   const all = [...hosts, ...guardedHosts, ...newerHosts, ...bucketHosts]
   return [...new Map(all.map((host) => [formatHost(host), host])).values()]
@@ -158,7 +158,7 @@ export function withoutPrefix({ path }: Host, target: string): string {
   return rest.startsWith('/') ? rest : `/${rest}`
 }
 
-export function hasClientRules({ deny, rateLimit, fileRules }: Host): boolean {
+function hasClientRules({ deny, rateLimit, fileRules }: Host): boolean {
   return (deny ?? rateLimit ?? fileRules) !== undefined
 }
 

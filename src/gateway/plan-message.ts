@@ -1,7 +1,7 @@
 import { compress, decompress } from '../deploy/index.ts'
 import type { GatewayPlan } from './contract/gateway-admin.ts'
 
-/** A message holds 8 MiB. Releases before 3.19 read only plain JSON, so a plan is compressed only if it must be. */
+/** A message holds 8 MiB. Compression takes time, so a plan is compressed only if it must be. */
 const PLAIN_BYTES_MAX = 7 * 1_024 * 1_024
 
 /** Returns a plan as JSON, or as compressed JSON in base64. */

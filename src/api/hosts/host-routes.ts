@@ -11,14 +11,7 @@ import type {
   Host,
   HostChange,
 } from '../../gateway/contract/gateway-admin.ts'
-import {
-  formatHost,
-  HostTable,
-  isAddressRange,
-  isDashboard,
-  olderGatewayWarning,
-  parseHost,
-} from '../../gateway/index.ts'
+import { formatHost, HostTable, isAddressRange, isDashboard, parseHost } from '../../gateway/index.ts'
 import { RESPONSE_BOUNDS_MS } from '../../gateway/contract/host-traffic.ts'
 import { ROUTE_RANGES_MS } from '../../gateway/contract/route-traffic.ts'
 import { quantileMs } from '../../telemetry/index.ts'
@@ -422,21 +415,13 @@ function registerGatewayRoutes(app: App, needs: RouteNeeds, gatewayAdmin: () => 
 function gatewayView(admin: GatewayAdmin, gateway: Gateway, reported?: string): z.infer<typeof GATEWAY> {
   const { nodeId, httpPort, httpsPort, trustedProxies, proxyProtocol } = gateway
   const ports = { http_port: httpPort, https_port: httpsPort }
-  const {
-    state,
-    isOlder,
-    ignoredRules,
-    plan,
-    problem = state === 'running' ? reported : undefined,
-  } = admin.gatewayState(nodeId)
-  const warning = (isOlder && olderGatewayWarning(nodeId, admin.hosts())) ?? ignoredRules
+  const { state, plan, problem = state === 'running' ? reported : undefined } = admin.gatewayState(nodeId)
   return {
     node_id: nodeId,
     ...ports,
     trusted_proxies: [...trustedProxies],
     ...(proxyProtocol && { proxy_protocol: [...proxyProtocol] }),
     state,
-    ...(warning !== undefined && { warning }),
     ...(plan && { plan_state: plan.state, plan_problem: plan.text }),
     ...(problem !== undefined && { problem }),
   }

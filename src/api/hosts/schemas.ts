@@ -18,9 +18,6 @@ export const GATEWAY = z
       .register(SCHEMA_DOCS, { description: 'Addresses whose connections must start with a PROXY protocol header' }),
     state: z.enum(GATEWAY_STATES).optional(),
     problem: z.string().optional().register(SCHEMA_DOCS, { description: 'Why the gateway is not accepting requests' }),
-    warning: z.string().optional().register(SCHEMA_DOCS, {
-      description: 'Host features that this gateway does not support because it runs an older release',
-    }),
     withdrawal: z
       .string()
       .optional()

@@ -56,11 +56,9 @@ export async function reportUnreachableGateways(cli: CliContext, session: Sessio
   }
 }
 
-/** Returns a warning for each gateway that has not applied or stored the current hosts, or is too old to support their settings. */
+/** Returns a warning for each gateway that has not applied or stored the current hosts. */
 export function gatewayWarnings({ gateways }: ApiGateways): string[] {
-  return gateways
-    .flatMap(({ warning, plan_problem: problem }) => [warning, problem])
-    .flatMap((text) => (text === undefined ? [] : `Warning: ${plain(text)}`))
+  return gateways.flatMap(({ plan_problem: problem }) => (problem === undefined ? [] : `Warning: ${plain(problem)}`))
 }
 
 /** Whether `site` is a name that the wildcard matches, and the wildcard has access rules. */

@@ -136,18 +136,13 @@ export interface GatewayPlan {
   gateway: Gateway
   /** The certificate that identifies the gateway process to nodes, in PEM format. */
   identity: TlsMaterial
-  /** Hosts that require neither a password nor sign-in. */
+  /** Read them with `hostsOf`. */
   hosts: readonly Host[]
-  /** Hosts with restricted access. Listed separately because an older gateway would serve them to everyone. */
+  /** A leader of 3.20 puts some hosts in these three lists. Each list overrides the placeholders in those before it. */
   guardedHosts?: readonly Host[]
-  /**
-   * Hosts that use options which older gateways do not support. An older gateway would expose such a host or serve it incorrectly, so it sees
-   * only a paused placeholder in `hosts` or `guardedHosts`.
-   */
   newerHosts?: readonly Host[]
-  /** The hosts of buckets. They have placeholders too, because a gateway before 3.18 would run uploaded pages. */
   bucketHosts?: readonly Host[]
-  /** The dashboard where users sign in. Present if `guardedHosts` is not empty. */
+  /** The dashboard where users sign in. Present if a host has a login or a password, or is the dashboard's. */
   signIn?: SignInEndpoint
   certificates: readonly HostCertificate[]
   /** Signed permits that let gateways reach services, keyed by `targetOf(host)`. See `signPermit`. */
@@ -158,7 +153,7 @@ export interface GatewayPlan {
   isDrained?: boolean
   /** The ACME account key thumbprint. The gateway appends it to the token when responding to an HTTP-01 challenge. */
   thumbprint?: string
-  /** Increases with every plan that the coordinator sends. Earlier releases omit this and the next two fields. */
+  /** Increases with every plan that the coordinator sends. This and the next two fields are added when the plan is signed. */
   revision?: number
   /** Sequence number of the coordinator's last recovery from a backup. */
   recovery?: number
@@ -184,10 +179,6 @@ export const PLAN_STATES = ['pending', 'unsaved'] as const
 export interface GatewayState {
   state: (typeof GATEWAY_STATES)[number]
   problem?: string
-  /** Set if the gateway runs an older release that does not support host options. See `olderGatewayWarning`. */
-  isOlder?: true
-  /** Says that the gateway's release ignores the rate limits and denied addresses that hosts have. */
-  ignoredRules?: string
   /** Absent if the gateway has applied and stored the current hosts. */
   plan?: PlanProblem
 }
@@ -226,7 +217,7 @@ export interface GatewayAdmin {
   formerGateways(): FormerGateway[]
   /** Returns the gateway's last reported state, and any problem. */
   gatewayState(nodeId: NodeId): GatewayState
-  /** @throws {RpcError} P2P_GATEWAY_LIMIT, or P2P_RPC_INVALID_PARAMS if the node's release does not support a setting */
+  /** @throws {RpcError} P2P_GATEWAY_LIMIT */
   setGateway(gateway: Gateway): Promise<void>
   /** @returns false if the node was not a gateway */
   removeGateway(nodeId: NodeId): Promise<boolean>

@@ -45,8 +45,6 @@ export interface SignInFacts {
 export interface GatewayStart {
   problem?: string
   isStarting?: true
-  /** Set if the gateway supports `newerHosts` and inherited access rules. Earlier releases omit this field. */
-  hasHostOptions?: true
   /** Why the gateway could not store the plan. It applies the plan anyway. */
   storeProblem?: string
 }

@@ -78,7 +78,7 @@ export async function collectFailingRoutes(
   return routes
 }
 
-/** Returns the slots of a host's misses in wall time, oldest first. A gateway that is silent or older than 3.20 is left out. */
+/** Returns the slots of a host's misses in wall time, oldest first. A gateway that does not respond is left out. */
 export async function collectMisses(
   gateways: readonly NodeId[],
   ask: (nodeId: NodeId) => Promise<unknown>,

@@ -32,7 +32,7 @@ export interface KnownAddresses {
   proxies: readonly string[]
 }
 
-/** Finds a client with over half of a host's recent requests. A gateway that is silent or older than 3.19 is skipped. */
+/** Finds a client with over half of a host's recent requests. A gateway that does not respond is skipped. */
 export async function findDominantClient(
   gateways: readonly NodeId[],
   ask: (nodeId: NodeId) => Promise<unknown>,

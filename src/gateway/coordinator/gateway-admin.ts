@@ -45,12 +45,9 @@ import type { GatewayHealthFacts } from './zones/gateway-health.ts'
 import { ProjectIndex } from '../../base/services/project-index.ts'
 import { encodePath } from '../../base/net/web-paths.ts'
 import { withBuckets } from './bucket-hosts.ts'
-import { RpcError } from '../../base/errors.ts'
-import { ignoredClientRules } from '../older-gateways.ts'
 import { findDominantClient } from './dominant-client.ts'
 import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
 import type { LimitUse } from '../../base/cluster/limit-use.ts'
-import { takesLargePlans } from '../../base/cluster/member.ts'
 import { SignedPermits } from '../permit.ts'
 
 const THUMBPRINT = 'gateway/thumbprint'
@@ -140,7 +137,7 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     const challengeFor = (name: string) => this.zones.challengeFor(name)
     this.#public =
       publicAuthority && new PublicCertificates({ ...needs, authority: publicAuthority, onChange, challengeFor })
-    this.#hosts = new StoredHosts({ ...needs, hasOlderNodes: () => this.#hasOlderNodes() }, () => {
+    this.#hosts = new StoredHosts(needs, () => {
       this.#gateways.onHostsChange()
       this.#hostListeners.emit()
       this.#sendAll()
@@ -220,13 +217,6 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     ]
   }
 
-  #hasOlderNodes(): boolean {
-    const gateways = new Set(this.gateways().map(({ nodeId }) => nodeId))
-    return this.#needs.membership
-      .members()
-      .some(({ record }) => (record.role === 'coordinator' || gateways.has(record.nodeId)) && !takesLargePlans(record))
-  }
-
   gateways(): Gateway[] {
     return this.#gateways.list()
   }
@@ -236,13 +226,11 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
   }
 
   gatewayState(nodeId: NodeId): GatewayState {
-    const ignoredRules = ignoredClientRules(this.#needs.membership.get(nodeId), () => this.hosts())
-    return { ...this.#gateways.state(nodeId), ...(ignoredRules !== undefined && { ignoredRules }) }
+    return this.#gateways.state(nodeId)
   }
 
   async setGateway(gateway: Gateway): Promise<void> {
     requireConfirmed(this.#needs.recovery, 'Gateways cannot be changed yet')
-    this.#requireClientRules([gateway], this.hosts())
     return this.#gateways.set(gateway)
   }
 
@@ -266,12 +254,6 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
 
   async setHost(change: HostChange, options?: SetHostOptions): Promise<Host> {
     this.#requireChangeable()
-
-    const { deny, rateLimit, fileRules } = change.settings ?? {}
-    if (change.addDeny ?? deny ?? rateLimit ?? fileRules) {
-      const changed = await this.#hosts.set(change, { ...options, dryRun: true })
-      this.#requireClientRules(this.gateways(), [changed])
-    }
     return this.#hosts.set(change, options)
   }
 
@@ -284,14 +266,6 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
       return (await calls.call('system/check_ports', params, context, nodeId)) as { refusal?: string }
     }
     return openPortProblem({ membership, checkPorts }, this.hosts(), changed)
-  }
-
-  /** Withholding a host from an older gateway would turn the remedy of an incident into an outage, so the change is refused. */
-  #requireClientRules(gateways: readonly Gateway[], hosts: readonly Host[]): void {
-    for (const { nodeId } of gateways) {
-      const problem = ignoredClientRules(this.#needs.membership.get(nodeId), () => hosts)
-      if (problem !== undefined) throw new RpcError('P2P_GATEWAY_HOST_INVALID', problem, { nodeId })
-    }
   }
 
   async removeHost(host: Pick<Host, 'name' | 'path'>): Promise<boolean> {

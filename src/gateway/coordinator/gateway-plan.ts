@@ -2,9 +2,7 @@ import type { NodeIdentity } from '../../base/cluster/identity.ts'
 import type { Gateway, GatewayPlan, Host, HostCertificate, SignInEndpoint } from '../contract/gateway-admin.ts'
 import { isDashboard } from '../dashboard-host.ts'
 import { isAddress } from '../host-name.ts'
-import { HostTable } from '../host-table.ts'
 import { httpsPortOf } from '../https-port.ts'
-import { needsNewerGateway } from '../older-gateways.ts'
 import type { SignedPermits } from '../permit.ts'
 import { PUBLIC_OBJECTS_PORT, targetOf } from '../tunnel/tunnel-target.ts'
 import type { OwnCertificates } from './own-certificates.ts'
@@ -29,14 +27,7 @@ export async function planOfGateway(
   needs: GatewayPlanNeeds,
 ): Promise<GatewayPlan> {
   const { permits, ownCertificates, thumbprint, isDrained } = needs
-  const table = new HostTable(hosts)
-  const bucketHosts = hosts.filter(({ bucket }) => bucket)
-  const newerHosts = hosts.filter((host) => !host.bucket && needsNewerGateway(host, table))
-  const forAnyVersion = hosts.map((host) => (host.bucket || newerHosts.includes(host) ? placeholderFor(host) : host))
-  // A sign-in requirement applies to the whole hostname, because pages with the same origin can read each other's content.
-  const isGuarded = (host: Host): boolean =>
-    table.loginOf(host.name) !== undefined || host.passwordHash !== undefined || isDashboard(host)
-  const guardedHosts = forAnyVersion.filter(isGuarded)
+  const isGuarded = (host: Host): boolean => (host.login ?? host.passwordHash) !== undefined || isDashboard(host)
   const names = new Set(hosts.map(({ name }) => name).filter((name) => !isAddress(name)))
   const certificates: HostCertificate[] = []
   for (const name of names) certificates.push(await certificateFor(name, needs))
@@ -44,10 +35,8 @@ export async function planOfGateway(
   return {
     gateway,
     identity: { certificateChainPem, keyPem, trustPem },
-    hosts: forAnyVersion.filter((host) => !isGuarded(host)),
-    ...(newerHosts.length > 0 && { newerHosts }),
-    ...(bucketHosts.length > 0 && { bucketHosts }),
-    ...(guardedHosts.length > 0 && { guardedHosts, signIn: signInEndpoint(gateway, hosts, needs) }),
+    hosts,
+    ...(hosts.some(isGuarded) && { signIn: signInEndpoint(gateway, hosts, needs) }),
     certificates,
     permits: permits.for(targetsOf(hosts)),
     ...(needs.cloudflare && { cloudflare: needs.cloudflare }),
@@ -61,11 +50,6 @@ export function targetsOf(hosts: readonly Host[]): Set<string> {
   const targets = new Set(hosts.filter(({ service }) => service !== undefined).map(targetOf))
   for (const host of hosts) if (host.bucket?.isPublic) targets.add(targetOf({ ...host, port: PUBLIC_OBJECTS_PORT }))
   return targets
-}
-
-function placeholderFor(original: Host): Host {
-  const { allow: _, headers: __, bucket: _bucket, ...host } = original
-  return { ...host, pause: {} }
 }
 
 async function certificateFor(name: string, needs: GatewayPlanNeeds): Promise<HostCertificate> {

@@ -54,7 +54,7 @@ async function refusalOf(
   try {
     return (await needs.checkPorts(nodeId, params)).refusal
   } catch (error) {
-    // A node before 4.0 cannot tell. It reports its open ports once it has been upgraded.
+    // A node of 3.20 cannot tell. It reports its open ports once it has been upgraded.
     if (error instanceof RpcError && error.code === 'P2P_RPC_METHOD_NOT_FOUND') return undefined
     throw error
   }

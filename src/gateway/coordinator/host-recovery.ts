@@ -88,7 +88,7 @@ export class GatewayRecovery implements HostRecovery {
     const ask = async (nodeId: NodeId): Promise<void> => {
       if (membership.get(nodeId)?.status !== 'alive') throw new Error('it is offline')
       const held = await revisions.heldBy(nodeId, new AbortController().signal)
-      if (held.kind === 'unverified') throw new Error('its plan is from an earlier release, or has no valid signature')
+      if (held.kind === 'unverified') throw new Error('its plan has no valid signature')
       if (held.kind === 'signed') {
         survey.hasSignedPlan = true
         if (held.isNewer) survey.newer.push(held.plan)

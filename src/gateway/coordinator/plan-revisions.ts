@@ -1,6 +1,5 @@
 import { fromBase64Url, toBase64Url, utf8 } from '../../base/binary/bytes.ts'
 import { type ControlStore, getJson, jsonValue, put } from '../../base/store/control-store.ts'
-import { codeOf } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
 import type { Random } from '../../base/random.ts'
 import type { Recovery } from '../../base/cluster/recovery.ts'
@@ -27,7 +26,7 @@ export interface PlanRevisionsNeeds {
   recovery: Recovery
 }
 
-/** The gateway plan that a node is serving. It is `unverified` if it comes from an earlier release or was not signed by a coordinator. */
+/** The gateway plan that a node is serving. It is `unverified` if no coordinator has signed it. */
 export type HeldPlan =
   { kind: 'none' | 'unverified' } | { kind: 'signed'; plan: GatewayPlan; isNewer: boolean; isOutdated: boolean }
 
@@ -98,14 +97,8 @@ export class PlanRevisions {
   async heldBy(nodeId: NodeId, signal: AbortSignal): Promise<HeldPlan> {
     const { calls, verifier } = this.#needs
     const context = contextOfNode(this.#needs, this.#identity, 'front_door', CALL_TIMEOUT_MS, signal)
-    let response: { plan: string | null; isOutdated?: boolean }
-    try {
-      response = (await calls.call('gateway/get_plan', {}, context, nodeId)) as typeof response
-    } catch (error) {
-      if (codeOf(error) === 'P2P_RPC_METHOD_NOT_FOUND') return { kind: 'unverified' }
-      throw error
-    }
-    const { plan: text, isOutdated = false } = response
+    const response = await calls.call('gateway/get_plan', {}, context, nodeId)
+    const { plan: text, isOutdated = false } = response as { plan: string | null; isOutdated?: boolean }
     if (text === null) return { kind: 'none' }
     const { signature, ...plan } = await decodePlan(text)
     if (!signature) return { kind: 'unverified' }

@@ -18,8 +18,6 @@ import {
   type PlanProblem,
 } from '../contract/gateway-admin.ts'
 import type { GatewayStart } from '../contract/gateway-settings.ts'
-import { hostsOf } from '../host-table.ts'
-import { olderGatewayWarning } from '../older-gateways.ts'
 import type { OwnCertificates } from './own-certificates.ts'
 import type { PlanRevisions } from './plan-revisions.ts'
 import { encodePlan } from '../plan-message.ts'
@@ -164,28 +162,11 @@ export class StoredGateways {
     if (membership.get(nodeId)?.status !== 'alive') return { state: 'away' }
     if (this.#needs.recovery.pendingSinceMs !== undefined)
       return { state: 'starting', problem: "receives no changes until the cluster's state is confirmed: p2p recovery" }
-    // The node may have been downgraded since the gateway was configured.
-    const problem = this.#unsupported(this.#gateways.get(nodeId))
-    if (problem !== undefined) return { state: 'failed', problem }
     return this.#states.get(nodeId) ?? { state: 'starting' }
   }
 
-  /** Explains why the gateway's node would ignore one of its settings. Returns undefined if it supports them all. */
-  #unsupported(gateway: Gateway | undefined): string | undefined {
-    if (!gateway?.proxyProtocol) return undefined
-    const { nodeId } = gateway
-    if (this.#needs.membership.get(nodeId)?.record.features?.includes('proxyProtocol')) return undefined
-    return `${nodeId} runs an earlier release that does not support the PROXY protocol. Run p2p upgrade`
-  }
-
-  /** @throws {RpcError} P2P_GATEWAY_LIMIT or P2P_RPC_INVALID_PARAMS */
-  async set(gateway: Gateway): Promise<void> {
-    const problem = this.#unsupported(gateway)
-    if (problem !== undefined) throw new RpcError('P2P_RPC_INVALID_PARAMS', problem, { nodeId: gateway.nodeId })
-    await this.#store(gateway)
-  }
-
-  #store(gateway: Gateway): Promise<void> {
+  /** @throws {RpcError} P2P_GATEWAY_LIMIT */
+  set(gateway: Gateway): Promise<void> {
     const { nodeId } = gateway
     return this.#changes.run(async () => {
       if (!this.#gateways.has(nodeId) && this.#gateways.size >= GATEWAYS_MAX) {
@@ -243,7 +224,7 @@ export class StoredGateways {
    */
   async rediscover(gateway: Gateway, isAdopting: boolean): Promise<void> {
     const { ownCertificates } = this.#needs
-    if (isAdopting) await this.#store(gateway)
+    if (isAdopting) await this.set(gateway)
     // The certificate in the backup may have been revoked since.
     await ownCertificates.delete({ gateway: gateway.nodeId })
     await ownCertificates.of({ gateway: gateway.nodeId })
@@ -293,12 +274,7 @@ export class StoredGateways {
     if (!(await this.#needs.revisions.mayReplace(nodeId, signal))) return
     const pending = this.#gateways.get(nodeId) === gateway ? this.#pending.get(nodeId) : undefined
     const plan = await this.#needs.planOf(gateway)
-    const { problem, isStarting, hasHostOptions, storeProblem } = await this.#sendPlan(
-      nodeId,
-      plan,
-      SEND_MS_MAX,
-      signal,
-    )
+    const { problem, isStarting, storeProblem } = await this.#sendPlan(nodeId, plan, SEND_MS_MAX, signal)
     if (this.#pending.get(nodeId) === pending) this.#pending.delete(nodeId)
     const { sinceMs = this.#needs.clock.nowMs() } = this.#unsaved.get(nodeId) ?? {}
     if (storeProblem === undefined) this.#unsaved.delete(nodeId)
@@ -306,10 +282,7 @@ export class StoredGateways {
     if (plan.isDrained) this.#drained.add(nodeId)
     else this.#drained.delete(nodeId)
     const state = isStarting ? 'starting' : problem === undefined ? 'running' : 'failed'
-    const isOlder = !hasHostOptions && !plan.isDrained
-    const warning = isOlder ? olderGatewayWarning(nodeId, hostsOf(plan)) : undefined
-    if (warning !== undefined && state === 'running') this.#needs.log.warning(warning)
-    this.#states.set(nodeId, { state, ...(problem !== undefined && { problem }), ...(isOlder && { isOlder }) })
+    this.#states.set(nodeId, { state, ...(problem !== undefined && { problem }) })
     // Throw so that delivery is retried. The gateway restarts automatically, but the coordinator learns the gateway's new state only from the
     // response to a delivery.
     if (state !== 'running') throw new Error(problem ?? 'The gateway has not started yet')

@@ -7,7 +7,7 @@ import { formatHost } from '../host-name.ts'
 import { validateHost } from './host-rules.ts'
 import type { DeployedBucket } from '../../base/services/buckets.ts'
 import { withDenyEdits } from './deny-list.ts'
-import { CLUSTER_LIMITS, olderLimit } from '../../base/cluster/limits.ts'
+import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
 import { type Holding, limitRefusal, type LimitUse } from '../../base/cluster/limit-use.ts'
 import type { KnownProjects } from '../../base/services/project-index.ts'
 
@@ -17,8 +17,6 @@ export const HOSTS = 'gateway/hosts/'
 export interface StoredHostsNeeds {
   store: ControlStore
   projects?: KnownProjects
-  /** Whether a gateway or coordinator runs a release that cannot transfer a large plan. */
-  hasOlderNodes?: () => boolean
   buckets?: { list(): DeployedBucket[]; onChange(listener: () => void): () => void }
 }
 
@@ -57,11 +55,10 @@ export class StoredHosts {
 
   limitUses(): [count: LimitUse, bytes: LimitUse] {
     const { hosts, hostSettings } = CLUSTER_LIMITS
-    const limit = this.#needs.hasOlderNodes?.() ? olderLimit(hosts) : hosts
     const holdings = (sizeOf: (host: Host) => number): Holding[] =>
       this.list().map((host) => [this.#projectOf(host), sizeOf(host)])
     return [
-      { limit, used: this.#hosts.size, holdings: () => holdings(() => 1) },
+      { limit: hosts, used: this.#hosts.size, holdings: () => holdings(() => 1) },
       { limit: hostSettings, used: this.#bytes, holdings: () => holdings(bytesOf) },
     ]
   }

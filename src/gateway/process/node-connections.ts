@@ -38,13 +38,7 @@ export interface NodeConnectionsNeeds {
   onDraining: (nodeId: NodeId, instance: string) => void
 }
 
-interface OpenTunnel extends Omit<Tunnel, 'nodeId' | 'sequence' | 'client' | 'sticky'> {
-  /**
-   * Whether the node took the client's sticky session into account when it chose the instance. Nodes that run older releases ignore sticky
-   * sessions.
-   */
-  isSticky: boolean
-}
+type OpenTunnel = Omit<Tunnel, 'nodeId' | 'sequence' | 'client' | 'sticky'>
 
 export interface OpenOptions {
   affinity?: Affinity | undefined
@@ -141,16 +135,12 @@ export class NodeConnections {
           connection,
           servedPaths,
           isForFiles,
-          isSticky: CLIENT_TAG_HEADER in headers,
         }
       }
       stream.resume().close()
       isPaused = PAUSED_HEADER in headers
       if (isPaused) throw new Error(`a service that ${service} needs is paused`)
-      const hint =
-        parseTarget(service).port === undefined
-          ? ''
-          : '; a named port must be declared in the manifest and requires an upgraded node'
+      const hint = parseTarget(service).port === undefined ? '' : '; a named port must be declared in the manifest'
       throw new Error(`no instance of ${service} is accepting requests (${status})${hint}`)
     } catch (error) {
       const message = `Cannot open a tunnel to ${nodeId}: ${messageOf(error)}`

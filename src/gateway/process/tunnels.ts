@@ -1,6 +1,5 @@
 import { messageOf, P2PError, RpcError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { Logger } from '../../base/logging/log.ts'
 import { PAUSE_WAIT_MS_MAX } from '../../base/services/planned-stop.ts'
 import { type Random, shuffle } from '../../base/random.ts'
 import { isServedPath } from '../../base/services/served-paths.ts'
@@ -65,11 +64,8 @@ export class Tunnels {
   readonly #cuttable = new Map<string, Map<Tunnel, MayCut>>()
 
   /** Nodes that have already triggered a warning because they do not support sticky sessions. */
-  readonly #notSticky = new Set<NodeId>()
-  readonly #log: Logger
 
-  constructor(needs: { clock: Clock; random: Random; log: Logger; callBack: DialBack }) {
-    this.#log = needs.log
+  constructor(needs: { clock: Clock; random: Random; callBack: DialBack }) {
     const onDraining = (nodeId: NodeId, instance: string): void => this.#drain(nodeId, instance)
     this.#connections = new NodeConnections({ clock: needs.clock, dialBack: needs.callBack, onDraining })
     this.#waiting = new WaitingRequests(needs.clock)
@@ -279,13 +275,7 @@ export class Tunnels {
     const sequence = ++this.#sequence
     this.#count(service, nodeId, 1)
     try {
-      const { stream, isSticky, ...of } = await this.#connections.open(nodeId, service, options)
-      if (affinity && !isSticky && !this.#notSticky.has(nodeId)) {
-        this.#notSticky.add(nodeId)
-        this.#log.warning(
-          `${nodeId} runs an older version: --sticky pins clients to that node but not to an instance. Upgrade the node`,
-        )
-      }
+      const { stream, ...of } = await this.#connections.open(nodeId, service, options)
       return {
         ...of,
         nodeId,

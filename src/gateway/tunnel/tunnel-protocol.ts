@@ -29,8 +29,7 @@ export const DIRECT_HEADER = 'p2p-direct'
 
 /*
  * A gateway reports an instance that sends nothing with the header below, whose value is a `SilenceReport` as JSON, with the `target` and the
- * `instance`. The node probes the instance, and replies in the same header. The request has a permit but no service header, so a node before 3.19
- * refuses it instead of opening a tunnel.
+ * `instance`. The node probes the instance, and replies in the same header. The request has a permit but no service header.
  */
 export const SILENCE_HEADER = 'p2p-silence'
 /** `all-silent` means that the node has no other instance to offer. */
@@ -47,11 +46,11 @@ export const SERVICE_HEADER = 'p2p-service'
 export const PERMIT_HEADER = 'p2p-permit'
 /** ID of the instance that a tunnel connects to. */
 export const INSTANCE_HEADER = 'p2p-instance'
-/** The generation of the deployed service that the instance runs. Nodes before 3.16 omit it. */
+/** The generation of the deployed service that the instance runs. */
 export const GENERATION_HEADER = 'p2p-generation'
 /** The instance's listening port, if it has one. */
 export const PORT_HEADER = 'p2p-port'
-/** For a host with sticky sessions: a short hash of the client's address. If the node picked the instance by this hash, its response has the same header. */
+/** For a host with sticky sessions: a short hash of the client's address. A gateway of 3.20 expects the same header in the response. */
 export const CLIENT_TAG_HEADER = 'p2p-client-tag'
 /** For a host with sticky sessions: a short hash of the ID of the instance that the client is pinned to. */
 export const PINNED_HEADER = 'p2p-pinned'

@@ -3,7 +3,7 @@ import type { Host } from '../contract/gateway-admin.ts'
 
 /**
  * Returns the target of a host's tunnels: `service`, or `service:port` for a named port. Permits are signed for this string, so each permit
- * covers one port. An older node that receives `service:port` finds no such service, instead of using the wrong port.
+ * covers one port.
  */
 export function targetOf({ service = '', port }: Pick<Host, 'service' | 'port'>): string {
   return port === undefined ? service : `${service}:${port}`

@@ -43,7 +43,7 @@ export function upgradeToTunnels(
     incoming.once('error', reject)
     incoming.once('response', (response) => {
       socket.destroy()
-      const message = `the peer refused the tunnel upgrade (${response.statusCode}); it may run an older version`
+      const message = `the peer refused the tunnel upgrade (${response.statusCode})`
       reject(new TransportError('P2P_TRANSPORT_UNREACHABLE', message))
     })
     incoming.once('upgrade', (_response, upgraded, head) => {

@@ -50,14 +50,6 @@ test('client rules cover HTTP/2 and WebSockets, ignore forged addresses, and nee
   assert.equal(await statusOf('/', WEBSOCKET), 403)
   assert.equal(await statusOf('/.well-known/acme-challenge/token'), 200)
   assert.equal(await statusOf('/.well-known/p2p/ready'), 200)
-
-  edge.features.length = 0
-  const outdated = /edge-1 runs a release before 3.19.*shop.example. Run p2p upgrade/
-  assert.match(door.gatewayState('edge-1').ignoredRules ?? '', outdated)
-  await assert.rejects(door.setHost({ ...SHOP, addDeny: ['192.0.2.1'] }), outdated)
-  await assert.rejects(door.setGateway(gateway), outdated)
-  await door.setHost({ ...SHOP, settings: { deny: null, rateLimit: null } })
-  assert.equal(door.gatewayState('edge-1').ignoredRules, undefined)
 })
 
 test("deploys and rollbacks change the file's client rules, and keep those of an incident", async (t) => {

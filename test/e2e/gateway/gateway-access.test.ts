@@ -1,7 +1,5 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { formatHost } from '../../../src/gateway/host-name.ts'
-import { olderGatewayWarning } from '../../../src/gateway/older-gateways.ts'
 import { hashPassword } from '../../../src/gateway/password-hash.ts'
 import { systemRandom } from '../../../src/platform/index.ts'
 import { startTestGateway } from '../support/gateway.ts'
@@ -76,22 +74,15 @@ test('a wildcard host redirects each name to its own HTTPS URL', async (t) => {
   assert.equal(headers.location, `https://blue.shop.example:${door.gateway.httpsPort}/cart?a`)
 })
 
-test('older gateways see restricted hosts as paused, and a permit covers only the port that a host names', async (t) => {
+test('a permit covers only the port that a host names', async (t) => {
   const door = await startTestGateway(t, {
     shop: (_request, response) => response.end('shop'),
     store: (_request, response) => response.end('store'),
   })
   await door.lead('office.example', 'shop')
   await door.lead('office.example', 'shop', { path: '/admin', allow: ['192.0.2.0/24'] })
-  await door.lead('open.example', 'shop', { sticky: true })
   await door.lead('store.example', 'store', { port: 'http' })
   const plan = door.plan()
-  assert.deepEqual(plan.hosts.filter(({ pause }) => !pause).map(formatHost), ['open.example'])
-  assert.match(
-    olderGatewayWarning('edge-1', door.door.hosts()) ?? '',
-    /503 for office\.example, office\.example\/admin, store\.example; ignores --sticky.* open\.example/,
-  )
-  assert.equal(door.door.gatewayState('edge-1').isOlder, undefined)
   assert.deepEqual(Object.keys(plan.permits), ['shop', 'store:http'])
   assert.equal((await door.ask('store.example')).body, 'store')
   assert.equal((await door.ask('office.example')).body, 'shop')

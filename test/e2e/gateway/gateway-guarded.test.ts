@@ -8,21 +8,17 @@ import { hashPassword } from '../../../src/gateway/password-hash.ts'
 import { systemRandom } from '../../../src/platform/index.ts'
 import { startTestGateway } from '../support/gateway.ts'
 
-test('a host with a login and a password accepts either, and is hidden from older gateways', async (t) => {
+test('a host with a login and a password accepts either', async (t) => {
   const door = await startTestGateway(t, {
     tool: (asked, response) => void response.end(JSON.stringify(asked.headers)),
   })
-  const { plan, gateway, ca } = door
+  const { gateway, ca } = door
   await door.lead('open.example', 'tool')
   await door.lead('tool.example', 'tool', {
     login: 'viewer',
     passwordHash: await hashPassword('for guests', systemRandom),
   })
   await door.lead('tool.example', 'tool', { path: '/docs' })
-  await door.lead('locked.example', 'tool', { passwordHash: await hashPassword('x', systemRandom) })
-  const names = (hosts: readonly { name: string; path: string }[] = []) => hosts.map(({ name, path }) => name + path)
-  assert.deepEqual(names(plan().hosts), ['open.example/'])
-  assert.deepEqual(names(plan().guardedHosts), ['locked.example/', 'tool.example/', 'tool.example/docs'])
 
   const ask = async (path: string, headers: Record<string, string>) => {
     const options = { host: '127.0.0.1', port: gateway.httpsPort, servername: 'tool.example', path, agent: false }

@@ -223,8 +223,6 @@ export async function startTestGateway(
     store,
     /** The store in which the gateway's node keeps its plan. */
     agentStore: agentStorage.store,
-    /** What the node announces. A test empties this to simulate an older release. */
-    features,
     log,
     door,
     tunnels,

@@ -30,11 +30,12 @@ test("a gateway may reach only a bucket's S3 port, and the website port of a pub
   assert.deepEqual(Object.keys((await planOf(true)).permits), ['files', 'web', 'blog', 'files:website'])
 })
 
-test("a gateway of an earlier release sees a bucket's host as paused", async () => {
+test("a bucket's host names the sites of its apps, and overrides the placeholder that a leader of 3.20 adds", async () => {
   const plan = await planOf(false)
   const plain = { ...HOST, name: 'files.example', service: 'files' }
   assert.deepEqual(hostsOf(plan)[0], { ...plain, bucket: { isPublic: false, sites: ['shop.example'] } })
-  assert.deepEqual(hostsOf({ ...plan, bucketHosts: [] })[0], { ...plain, pause: {} })
+  const placeholder = { ...plain, pause: {} }
+  assert.deepEqual(hostsOf({ ...plan, hosts: [placeholder], bucketHosts: plan.hosts }), plan.hosts)
 })
 
 test('an endpoint uses HTTPS if its host gets a trusted certificate, or is behind a proxy', () => {

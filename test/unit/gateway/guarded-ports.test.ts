@@ -39,7 +39,7 @@ test('an open port does not block a new password, a deny list or a pause', async
     assert.equal(await openPortProblem(docsIsOpen, [host('/', 'docs')], host('/', 'docs', remedy)), undefined)
 })
 
-test('a node of an earlier release blocks nothing, but a silent node is not taken for a closed port', async () => {
+test('a node of 3.20 blocks nothing, but a silent node is not taken for a closed port', async () => {
   const failing = (code: RpcError['code']) => clusterWith(() => Promise.reject(new RpcError(code, 'no answer')))
   const changed = host('/', 'web', { login: 'viewer' })
 

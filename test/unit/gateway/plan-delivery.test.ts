@@ -168,19 +168,3 @@ test('the response to an earlier plan does not confirm a later change', async (t
   await until(() => calls === 2)
   assert.equal(world.plan()?.state, 'pending')
 })
-
-test('refuses the PROXY protocol for a node that would ignore it, and reports a later downgrade', async (t) => {
-  const { gateways, membership } = await start(t)
-  const balanced = { ...GATEWAY, proxyProtocol: ['10.0.0.5'] }
-  await assert.rejects(gateways.set(balanced), {
-    code: 'P2P_RPC_INVALID_PARAMS',
-    message: /^w runs an earlier release/,
-  })
-  assert.deepEqual(gateways.list(), [GATEWAY])
-  membership.set('w', { features: ['proxyProtocol'] })
-  await gateways.set(balanced)
-  await until(() => gateways.state('w').state === 'running')
-  membership.set('w')
-  assert.equal(gateways.state('w').state, 'failed')
-  assert.match(gateways.state('w').problem ?? '', /does not support the PROXY protocol/)
-})

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger } from '../../../src/base/logging/log.ts'
 import { PAUSE_WAIT_MS_MAX } from '../../../src/base/services/planned-stop.ts'
 import type { GatewaySettings } from '../../../src/gateway/contract/gateway-settings.ts'
 import { failureOf } from '../../../src/gateway/process/refusals.ts'
@@ -11,7 +10,7 @@ import { SimulatedClock, SimulatedRandom } from '../../../src/testing/index.ts'
 function gateway(paused: string[]) {
   const clock = new SimulatedClock()
   const callBack = () => Promise.reject(new Error('no nodes'))
-  const tunnels = new Tunnels({ clock, random: new SimulatedRandom(1), log: silentLogger, callBack })
+  const tunnels = new Tunnels({ clock, random: new SimulatedRandom(1), callBack })
   const update = (updating: string[]): void =>
     tunnels.applySettings({ plan: { identity: {} }, services: {}, paused, updating } as unknown as GatewaySettings)
   update([])

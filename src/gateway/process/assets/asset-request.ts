@@ -68,7 +68,7 @@ export class AssetRequest {
     this.#query = url.slice(path.length)
   }
 
-  /** @param generation of the instance that responds. A node before 3.16 does not report it, so nothing is retained */
+  /** @param generation of the instance that responds. Nothing is retained for a service that was not deployed, which has none */
   inspector(generation: string | undefined, hasOtherNode: boolean): ResponseInspector {
     return {
       holds: (status, headers) => {

@@ -14,8 +14,6 @@ export interface SignedPlan {
 
 /** Maximum size of a plan. A plan must fit in one message between nodes and in one transaction of the vault. */
 export const PLAN_BYTES_MAX = 3.5 * 1_024 * 1_024
-/** The same for a node of a release before 3.19. */
-export const OLDER_PLAN_BYTES_MAX = 512 * 1_024
 
 /** Domain separation prefix, because the same key also signs other data. */
 const CONTEXT = 'p2p-core node plan 1\n'

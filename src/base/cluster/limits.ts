@@ -113,7 +113,6 @@ export const NODE_LIMITS = {
   // The rest of a plan is kept for what the planner does not count, such as release commands and leases.
   plan: {
     max: 2.5 * MIB,
-    olderMax: 400 * KIB,
     noun: 'planned services',
     isBytes: true,
     note: 'The settings of each service and job, plus 0.5 to 1 KiB',

@@ -1,7 +1,7 @@
 import { type DeployedBucket, publicationText, becomesPublic } from '../../base/services/buckets.ts'
 import { bucketOfData, hasData } from '../../deploy/coordinator/data-directories.ts'
 import type { DeploymentChange, DeploymentFeature, Remarks } from '../../deploy/coordinator/deployment-features.ts'
-import { deploymentOf, outdatedText, type ServicePlan } from '../../deploy/plan/index.ts'
+import { deploymentOf, type ServicePlan } from '../../deploy/plan/index.ts'
 import { isPreview } from '../../deploy/plan/plan-node.ts'
 
 /** Checks that a bucket keeps its objects, and that nobody publishes them by accident. */
@@ -32,22 +32,15 @@ function dataProblem(change: DeploymentChange): string | undefined {
 }
 
 function check(change: DeploymentChange): Remarks {
-  const { deployment, plan, nodes } = change
+  const { deployment, plan } = change
   const { service, bucket } = deployment
   if (!bucket) return {}
   if (bucket.copies && isPreview(deployment))
     return { invalid: ['a preview has one copy of a bucket. Remove "copies"'] }
 
-  const [outdated] = nodes.flatMap(
-    (node) => (node.status === 'alive' && outdatedText(node, { requires: ['buckets'] })) || [],
-  )
-  const warnings = outdated
-    ? [`${outdated}. As a gateway, it returns 503 for the hosts of buckets. Run p2p upgrade`]
-    : []
-
   const before = plan ? deploymentOf(plan).bucket : bucketOfData(service, change)
-  if (!becomesPublic(before, bucket) || isPreview(deployment)) return { warnings }
+  if (!becomesPublic(before, bucket) || isPreview(deployment)) return {}
 
   const message = publicationText(service)
-  return { warnings: [message, ...warnings], confirmations: [{ code: 'PUBLISHES_BUCKET', message }] }
+  return { warnings: [message], confirmations: [{ code: 'PUBLISHES_BUCKET', message }] }
 }

@@ -40,7 +40,7 @@ export function chooseBucketForm(
     fitsLimits,
     dataBytes: needs.dataBytesOf(service),
   }
-  const wanted = { ...request, form, autoCopies, feature: 'buckets', installedLabel: GARAGE_LABEL } as const
+  const wanted = { ...request, form, autoCopies, installedLabel: GARAGE_LABEL } as const
   const singleCopyReason = autoCopies.obstacle ?? clusterObstacle(wanted, cluster)
   return singleCopyReason === undefined ? withCopies(BUCKET_COPIES) : { ...withCopies(), singleCopyReason }
 }

@@ -2,7 +2,7 @@ import { isOnline } from '../../base/cluster/member.ts'
 import { BUCKET_COPIES } from '../../base/services/buckets.ts'
 import { standbyNodes } from '../../databases/plan/standby-nodes.ts'
 import type { DeploymentChange, DeploymentFeature } from '../../deploy/coordinator/deployment-features.ts'
-import { deploymentOf, outdatedText } from '../../deploy/plan/index.ts'
+import { deploymentOf } from '../../deploy/plan/index.ts'
 import { rememberedLayout } from '../../deploy/plan/volume-directories.ts'
 import { bucketCountRefusal } from '../contract/bucket-schemas.ts'
 import { type BucketLayout, completeNodes } from '../contract/layout.ts'
@@ -46,13 +46,8 @@ function restartWarnings({ deployment, plan, nodes }: DeploymentChange): string[
 }
 
 function growthObstacle(change: DeploymentChange): string | undefined {
-  const { deployment, plan, placed, nodes } = change
+  const { deployment, plan, placed } = change
   if (!deployment.bucket?.copies || (plan && deploymentOf(plan).bucket?.copies)) return undefined
-
-  // A leader of an earlier release would run the copies as three separate buckets.
-  const coordinators = nodes.filter(({ role }) => role === 'coordinator')
-  const [outdated] = coordinators.flatMap((node) => outdatedText(node, { requires: ['buckets'] }) ?? [])
-  if (outdated !== undefined) return `${outdated}. Run p2p upgrade`
 
   const first = placed.flatMap(({ nodeId, to }) => (to > 0 ? nodeId : []))
   if (first.length === 0 || standbyNodes(deployment, first, change).length >= BUCKET_COPIES - 1) return undefined

@@ -1,9 +1,9 @@
 /* Decides how many copies one deploy gives a database whose file names no number. It adds copies only if they cannot get that deploy refused. See ADRs 79 and 114. */
 import { formatBytes } from '../../base/binary/bytes.ts'
 import { nodeList } from '../../base/cluster/peer-paths.ts'
-import { ENGINE_LABEL, type NodeFeature } from '../../base/cluster/member.ts'
+import { ENGINE_LABEL } from '../../base/cluster/member.ts'
 import { DATABASE_COPIES, type DatabaseForm, databaseTitle, serverLabel } from '../../base/services/databases.ts'
-import { deploymentOf, outdatedText, type PlanNode, type ServicePlan } from '../../deploy/plan/index.ts'
+import { deploymentOf, type PlanNode, type ServicePlan } from '../../deploy/plan/index.ts'
 import { isEligible } from '../../deploy/plan/plan-node.ts'
 import type { AutoCopies, DatabaseFormRequest } from '../contract/database-schemas.ts'
 import { canHaveCopies } from '../engines/possible-copies.ts'
@@ -12,8 +12,6 @@ import { type CopyNeeds, diskForCopy, hasDiskFor, standbyNodes } from '../plan/s
 type Request = DatabaseFormRequest & { form: DatabaseForm; autoCopies: AutoCopies }
 
 interface CopiesRequest extends Pick<Request, 'service' | 'labels' | 'form' | 'autoCopies'> {
-  /** What the coordinators and the nodes of the copies must support. */
-  feature: NodeFeature
   /** The label of the nodes on which the server is installed. */
   installedLabel: string
 }
@@ -36,7 +34,7 @@ export function singleCopyReason(request: Request, cluster: Cluster): string | u
   if (!canHaveCopies(request)) return `${databaseTitle(request)} cannot have more`
   if (request.autoCopies.obstacle !== undefined) return request.autoCopies.obstacle
   if (plan?.data && deployed?.version !== request.version) return 'its version is changing'
-  return clusterObstacle({ ...request, feature: 'databaseCopies', installedLabel: serverLabel(request) }, cluster)
+  return clusterObstacle({ ...request, installedLabel: serverLabel(request) }, cluster)
 }
 
 /** Returns why the cluster cannot hold three copies of a database or a bucket, as a clause. */
@@ -45,10 +43,6 @@ export function clusterObstacle(
   { plans, nodes: all, fitsLimits, dataBytes }: Cluster,
 ): string | undefined {
   if (!fitsLimits) return `${DATABASE_COPIES} would exceed the limits of its project`
-
-  const coordinators = all.filter(({ role }) => role === 'coordinator')
-  const [outdated] = coordinators.flatMap((node) => outdatedText(node, { requires: [request.feature] }) ?? [])
-  if (outdated !== undefined) return outdated
 
   const needs = needsOf(request)
   const label = request.form === 'container' ? ENGINE_LABEL : request.installedLabel
@@ -75,12 +69,12 @@ export function clusterObstacle(
   return `it needs ${DATABASE_COPIES} nodes with the same architecture, and enough free memory and CPU`
 }
 
-function needsOf({ service, labels, form, autoCopies, feature }: CopiesRequest): CopyNeeds {
+function needsOf({ service, labels, form, autoCopies }: CopiesRequest): CopyNeeds {
   const { memoryMb = 0, cpus = 0 } = autoCopies.services.find((each) => each.service === service) ?? {}
   return {
     service,
     placement: { labels },
     reserve: { memoryMb, cpus },
-    requires: form === 'container' ? [feature, 'containers'] : [feature],
+    requires: form === 'container' ? ['containers'] : [],
   }
 }

@@ -123,11 +123,6 @@ function placementProblem(
   const { nodes } = cluster
   const { copies = 1 } = next.database ?? {}
   if (isPreview(next)) return 'a preview has one copy of a database. Remove "copies"'
-  // Any coordinator may become the leader, and would then forget the standbys.
-  const [outdated] = nodes.flatMap(
-    (node) => (node.role === 'coordinator' && outdatedText(node, { requires: ['databaseCopies'] })) || [],
-  )
-  if (outdated !== undefined) return `${outdated}: run p2p upgrade`
   const primary = nodes.find(({ nodeId }) => nodeId === (plan?.data?.[0] ?? placed.find(({ to }) => to > 0))?.nodeId)
   if (!primary) return undefined
   // A machine that is down or drained must not prevent a deploy.

@@ -12,7 +12,7 @@ import {
 import { randomSecret } from '../../deploy/coordinator/projects/generated-secrets.ts'
 import { cancelSteps } from '../../deploy/coordinator/undo/revert-steps.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
-import { callDatabase, type DatabaseCallNeeds, runningWriter } from './database-calls.ts'
+import { callDatabase, type DatabaseCallNeeds } from './database-calls.ts'
 import type { Membership } from '../../base/cluster/member.ts'
 import { serverOf } from '../engines/engines.ts'
 
@@ -76,15 +76,12 @@ export function accountsStep(needs: RotationNeeds): StepRunner<'accounts'> {
 /** The user comes first, so that no deploy can combine the new password with the login that the running apps use. */
 async function storeNewLogin(
   needs: RotationNeeds,
-  { service, database, secrets, secretVersions = {} }: Deployment,
+  { database, secrets, secretVersions = {} }: Deployment,
   by: string,
 ): Promise<{ user: string; password: string }> {
-  const { secrets: store, random, membership } = needs
+  const { secrets: store, random } = needs
   // A login that stays can still alter the views and routines that it has defined.
-  const keepsLogin =
-    database &&
-    serverOf(database.kind).hasTwoPasswords(database.version) &&
-    membership.get(runningWriter(needs, service))?.record.features?.includes('twoPasswords')
+  const keepsLogin = database && serverOf(database.kind).hasTwoPasswords(database.version)
   const next = async (name: string, change: (current: string | undefined) => string): Promise<string> => {
     const version = store.version(name) ?? 0
     const latest = store.value(name, version)

@@ -62,9 +62,21 @@ export interface Deployment extends Omit<Internal<typeof schemas.DEPLOYMENT>, 'e
   previewLimits?: { instances: number; memoryMb: number }
   /** The limits that its project had when its processes started. No single instance may exceed them. */
   projectLimits?: { memoryMb?: number | undefined; cpus?: number | undefined }
-  /** Features that a node's release must support to run this deployment. */
-  requires?: readonly NodeFeature[]
+  /** What a node must provide to run it. A leader of 3.20 stores further words here, which mean nothing any more. */
+  requires?: readonly Requirement[]
 }
+
+/** Something that a deployment needs from its node. It follows from the bundle and the settings, so it never counts as a change. */
+export type Requirement =
+  /** A container engine. See `isContainer`. */
+  | 'containers'
+  /** The output of a build, which runs as a program. See `isBuiltProgram`. */
+  | 'builds'
+  /** Python 3.9 or later. */
+  | 'pythonServices'
+  /** Only 3.20 reads this, in `p2p why`. */
+  | 'uses'
+  | Extract<NodeFeature, 'closedPorts' | 'secretVariables'>
 
 /** Environment variables: plain values, and the names of the secrets that hold the others. */
 export type VariableSet = Record<'env' | 'secrets', Readonly<Record<string, string>>>

@@ -1,11 +1,5 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
-import {
-  type EngineOutage,
-  isOnline,
-  type Membership,
-  type MemberStatus,
-  takesLargePlans,
-} from '../../base/cluster/member.ts'
+import { type EngineOutage, isOnline, type Membership, type MemberStatus } from '../../base/cluster/member.ts'
 import { serverLabels } from '../../base/services/databases.ts'
 import type { Clock } from '../../base/time.ts'
 import type { PlanReport } from '../model.ts'
@@ -47,9 +41,7 @@ export class ClusterView {
     const { clock, membership, state } = this.#needs
     const drained = state.drained()
     const backups = this.#needs.backupNodes()
-    const members = membership.members()
-    const hasOlderCoordinator = members.some(({ record }) => record.role === 'coordinator' && !takesLargePlans(record))
-    const nodes = members.map(({ record, status }): PlanNode => {
+    const nodes = membership.members().map(({ record, status }): PlanNode => {
       const { nodeId, role, capacity, features, addresses, paths, platform, runtimes } = record
       const labels = record.servers?.length ? { ...record.labels, ...serverLabels(record.servers) } : record.labels
       const awayForMs = this.#awayForMs(nodeId, status)
@@ -68,7 +60,6 @@ export class ClusterView {
         ...(runtimes && { runtimes }),
         ...(record.lacksSandbox && { lacksSandbox: true }),
         ...(record.isRestarting && { isRestarting: true }),
-        ...((hasOlderCoordinator || !takesLargePlans(record)) && { needsSmallPlan: true }),
         ...(planFailure !== undefined && { planFailure }),
         ...(engineOutage && { engineOutage }),
       }

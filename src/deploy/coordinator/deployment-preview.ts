@@ -47,7 +47,6 @@ export interface DeploymentPreviewNeeds {
   members?: ProjectMembers | undefined
   isUnlistedAccount?: ((name: string) => boolean) | undefined
   releaseLog: ReleaseLog
-  isConfined?: PreparationInput['isConfined']
   variablesOf: (project: string | undefined) => VariableSet | undefined
 }
 
@@ -120,7 +119,6 @@ export class DeploymentPreview {
         return secrets.version(name, login ?? ownValue(request.rollback?.secretVersions ?? {}, name))
       },
       isReserved,
-      isConfined: this.#needs.isConfined,
       clusterUseOf: secrets.clusterUseOf,
       homeWarnings: homeWarnings(reconciler.reports(), [request.service]),
       by,

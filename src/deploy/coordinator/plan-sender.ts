@@ -8,7 +8,7 @@ import type { Recovery } from '../../base/cluster/recovery.ts'
 import type { Clock } from '../../base/time.ts'
 import { Delivery } from '../delivery.ts'
 import type { NodePlan } from '../model.ts'
-import { PLAN_BYTES_MAX, type SignedPlan, signPlan, OLDER_PLAN_BYTES_MAX } from '../signed-plan.ts'
+import { PLAN_BYTES_MAX, type SignedPlan, signPlan } from '../signed-plan.ts'
 import type { DesiredState } from './desired-state.ts'
 
 export interface PlanSenderNeeds {
@@ -23,7 +23,6 @@ export interface PlanSenderNeeds {
    * coordinator's own vault is stale.
    */
   isHeard(nodeId: NodeId): boolean
-  takesLargePlans(nodeId: NodeId): boolean
   /** Lists the services in the node's latest report. */
   servicesOn(nodeId: NodeId): readonly string[]
   /** Sends the plan to the node's agent. @throws {P2PError} */
@@ -90,20 +89,19 @@ export class PlanSender {
    */
   #fit(content: PlanContent): MeasuredPlan | undefined {
     const { nodeId } = content
-    const bytesMax = this.#needs.takesLargePlans(nodeId) ? PLAN_BYTES_MAX : OLDER_PLAN_BYTES_MAX
     const { upcoming: _upcoming, ...required } = content
 
     let measured = this.#measure(content)
-    if (measured.length > bytesMax) measured = measure(required)
-    if (measured.length <= bytesMax) {
+    if (measured.length > PLAN_BYTES_MAX) measured = measure(required)
+    if (measured.length <= PLAN_BYTES_MAX) {
       this.#overfull.delete(nodeId)
       return measured
     }
 
-    this.#refuse(nodeId, measured.length, bytesMax)
+    this.#refuse(nodeId, measured.length)
     const sent = this.#newest.get(nodeId)?.assignments.map(({ service }) => service) ?? []
     const reduced = measure(withOnly(required, new Set([...sent, ...this.#needs.servicesOn(nodeId)])))
-    return reduced.length <= bytesMax ? reduced : undefined
+    return reduced.length <= PLAN_BYTES_MAX ? reduced : undefined
   }
 
   /** Every pass sets every node's plan, but few plans change, so an unchanged plan is not serialised again. */
@@ -163,8 +161,8 @@ export class PlanSender {
   }
 
   /** Records that a plan is too large, so that rollouts can explain why they are stalled. */
-  #refuse(nodeId: NodeId, length: number, bytesMax: number): void {
-    const reason = `its plan would be ${length} bytes, and the limit is ${bytesMax}. Deploy fewer services or shorten their configuration`
+  #refuse(nodeId: NodeId, length: number): void {
+    const reason = `its plan would be ${length} bytes, and the limit is ${PLAN_BYTES_MAX}. Deploy fewer services or shorten their configuration`
     if (!this.#overfull.has(nodeId)) {
       this.#needs.log.error('Cannot send plan to node', { node: nodeId, reason })
       this.#needs.onFailure()

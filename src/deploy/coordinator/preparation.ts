@@ -48,8 +48,6 @@ export interface PreparationInput {
   /** Returns a secret's latest version, or undefined if it does not exist. */
   secretVersion: (name: string) => number | undefined
   isReserved: (service: string) => boolean
-  /** Whether a project's code may reach only the project and its grants. */
-  isConfined?: ((project: string) => boolean) | undefined
   clusterUseOf: ClusterUseOf
   /** What to say if the service keeps using its present home folder. */
   homeWarnings?: readonly string[]

@@ -4,7 +4,7 @@ import { DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
 import { Listeners } from '../../base/async/listeners.ts'
 import type { Logger } from '../../base/logging/log.ts'
-import { isOnline, type Member, takesLargePlans } from '../../base/cluster/member.ts'
+import { isOnline, type Member } from '../../base/cluster/member.ts'
 import type { Random } from '../../base/random.ts'
 import { type Recovery, requireConfirmed } from '../../base/cluster/recovery.ts'
 import type { Timer } from '../../base/time.ts'
@@ -116,8 +116,6 @@ export class Reconciler {
       signer,
       recovery,
       isHeard: (nodeId) => isOnline(membership.get(nodeId)) && this.#reports.has(nodeId),
-      // A node that is unknown gets no plan yet, so its size is no failure.
-      takesLargePlans: (nodeId) => !membership.get(nodeId) || takesLargePlans(membership.get(nodeId)?.record),
       servicesOn: (nodeId) => reportOf(nodeId)?.assignments.map(({ service }) => service) ?? [],
       give: (nodeId, signed, signal) => this.#send(nodeId, signed, signal),
       onFailure: () => this.requestPass(),

@@ -1,5 +1,4 @@
 import type { Manifest } from '../../service/index.ts'
-import { runsProgram } from '../../base/services/service-name.ts'
 import { fixedPorts, withoutUnusedPrivileges } from '../../bundles/index.ts'
 import type { Deployment, DeployRequest } from '../contract/deployment.ts'
 import { deploymentOf, jobProgress, type ServicePlan } from '../plan/index.ts'
@@ -8,7 +7,7 @@ import { startDefaults, withEngineLabel } from './container-checks.ts'
 import { applyChanges, isSameProcess, keptFrom, nextDeployment, withProcessGeneration } from './next-deployment.ts'
 import { withBackupStops, withNodeEnv, withProductionDefaults } from './production-defaults.ts'
 import { releaseSettings } from './release-command.ts'
-import { requiredFeatures } from './required-features.ts'
+import { withRequirements } from './required-features.ts'
 import { usesDataDirectory } from './shared-data.ts'
 import { hasPlaceholder } from './unused-options.ts'
 import { withUsedDatabases } from './used-databases.ts'
@@ -53,7 +52,7 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
     atMs,
   })
   const complete = withUsedDatabases(withDerivedSettings(deployment, input, base), base, manifest, input)
-  return withProductionDefaults(withRequiredFeatures(complete, input), base, manifest)
+  return withProductionDefaults(withRequirements(complete, artifact), base, manifest)
 }
 
 /**
@@ -124,18 +123,6 @@ function withDerivedSettings(
   if (next.project !== undefined && usesDataDirectory({ deployment: next, manifest: manifest ?? {} }))
     next.usesDataDirectory = true
   return next
-}
-
-/** Records the features that a node's release must support to run the deployment. */
-function withRequiredFeatures(deployment: Deployment, { artifact, isConfined }: PreparationInput): Deployment {
-  const isBuiltProgram = !artifact?.image && (artifact?.isSource ?? artifact?.output) !== undefined
-  const requires = requiredFeatures(deployment, artifact?.manifest, isBuiltProgram)
-
-  // An earlier release confines only previews.
-  const { project, callsOnly } = deployment
-  const makesCalls = artifact !== undefined && artifact.kind !== 'program' && !runsProgram(artifact.kind)
-  if (makesCalls && !callsOnly && project !== undefined && isConfined?.(project)) requires.push('scopes')
-  return requires.length > 0 ? { ...deployment, requires } : deployment
 }
 
 /** Other variables are no reason to repeat a one-off job, unless it has failed. */

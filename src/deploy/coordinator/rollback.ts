@@ -198,7 +198,7 @@ function targetRefusals(
     return [{ code: 'P2P_DEPLOY_NO_EARLIER', message }]
   }
   const manifestOf = ({ artifact }: Deployment) => artifacts.get(artifact)?.manifest
-  const context = { plans: state.plans(), nodes: reconciler.planNodes(), manifestOf }
+  const context = { plans: state.plans(), manifestOf }
   const messages = [...(target.uses ? useRefusals(target, context) : []), ...brokenUses(target, context)]
   if (unused.length > 0) {
     messages.push(

@@ -1,4 +1,3 @@
-import type { NodeFeature } from '../../base/cluster/member.ts'
 import { isWithin } from '../../base/system/is-within.ts'
 import { oneWriterReason, stopFirstReason, writtenVolumes } from '../../service/index.ts'
 import type { DeployPlan } from '../contract/deployment.ts'
@@ -51,17 +50,12 @@ function splitData({ before, next, plans }: Change): string[] {
   return beginsToShare ? [`${text}. All its instances would write to the same files`] : []
 }
 
-function orderNotes({ before, next, placed, plans, nodes }: Change): string[] {
+function orderNotes({ before, next, placed, plans }: Change): string[] {
   const { service, job } = next.deployment
   if (job || !placed.some(({ replaces }) => replaces)) return []
   if (next.deployment.bucket && placed.length > 1) return ['Update order: one copy at a time']
-  if (before?.deployment.database?.copies && next.deployment.database?.copies) {
-    const standbys = plans.find((plan) => plan.service === service)?.replication?.standbys ?? []
-    const copies = [...placed, ...standbys].map(({ nodeId }) => nodeId)
-    const hasGap = nodes.some(({ nodeId, features }) => copies.includes(nodeId) && !features?.includes('logTimelines'))
-    const order = 'Update order: one standby at a time, and then a switchover'
-    return [hasGap ? `${order}. A continuous backup gets a short gap` : order]
-  }
+  if (before?.deployment.database?.copies && next.deployment.database?.copies)
+    return ['Update order: one standby at a time, and then a switchover']
   const write = writablePaths(next)
   const hasFiles = hasOwnFiles(plans.find((plan) => plan.service === service))
   const volumes = Object.keys(next.deployment.volumes ?? {})
@@ -135,19 +129,18 @@ function otherWriters({ before, next, placed, plans, manifestOf }: Change): stri
   })
 }
 
-/** A node of an earlier release starts the new instances first, unless the manifest says otherwise. */
+/** A node of 3.20 starts the new instances of a web service with a volume first, unless the manifest says otherwise. */
 function outdatedNodes({ next, placed, nodes }: Change): string[] {
   const { job, volumes = {} } = next.deployment
   const { update, singleton, ports = {}, web, container } = next.manifest
   if (job || update || singleton || Object.values(ports).some((port) => port !== 0)) return []
 
-  const requires: NodeFeature[] = []
-  if (writablePaths(next).length > 0) requires.push('stopFirstOnWrite')
-  else if (web && !container && Object.keys(volumes).length > 0) requires.push('stopFirstOnVolume')
+  // It does stop a service with a write= grant first.
+  if (!web || container || Object.keys(volumes).length === 0 || writablePaths(next).length > 0) return []
 
   return nodes
     .filter((node) => placed.some(({ nodeId, replaces }) => replaces && nodeId === node.nodeId))
-    .flatMap((node) => outdatedText(node, { requires }) ?? [])
+    .flatMap((node) => outdatedText(node, { requires: ['stopFirstOnVolume'] }) ?? [])
     .map((text) => `${text}. Run p2p upgrade, or set the update order to stop-first`)
 }
 

@@ -3,13 +3,12 @@ import { isMethodsTarget, METHODS_PORT, parseUse, USES_MAX } from '../../base/se
 import { isWholeSite, type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployRequest } from '../contract/deployment.ts'
 import { isFromFile, settingTextOf } from '../contract/setting-text.ts'
-import { deploymentOf, outdatedText, type PlanNode, type ServicePlan } from '../plan/index.ts'
+import { deploymentOf, type ServicePlan } from '../plan/index.ts'
 import { BUCKET_PORT } from '../../base/services/buckets.ts'
 
 /** The cluster in which a deployment's `uses` are checked. */
 export interface UseContext {
   plans: readonly ServicePlan[]
-  nodes: readonly PlanNode[]
   manifestOf: (deployment: Deployment) => Manifest | undefined
   /** Whether its bundle is source, whose manifest describes a program whatever the build will make of it. */
   isUnbuilt?: (deployment: Deployment) => boolean
@@ -114,7 +113,7 @@ export function useWarnings(
   })
 }
 
-function targetProblem(target: string, { plans, nodes, manifestOf, isUnbuilt }: UseContext): string | undefined {
+function targetProblem(target: string, { plans, manifestOf, isUnbuilt }: UseContext): string | undefined {
   const { service, port } = parseUse(target)
   const plan = plans.find((each) => each.service === service)
   if (!plan) {
@@ -139,11 +138,7 @@ function targetProblem(target: string, { plans, nodes, manifestOf, isUnbuilt }: 
     const fix = ports.length > 0 ? `Its ports are named: ${ports.join(', ')}` : 'Add it to "ports" in its manifest'
     return `${service} has no port named ${port}. ${fix}`
   }
-  const places = new Set([...plan.nodes, ...(plan.data ?? [])].map(({ nodeId }) => nodeId))
-  const outdated = nodes
-    .filter(({ nodeId, status }) => places.has(nodeId) && status === 'alive')
-    .flatMap((node) => outdatedText(node, { requires: ['uses'] }) ?? [])
-  return outdated.length === 0 ? undefined : `${service} cannot be used: ${outdated.join('; ')}. Run p2p upgrade`
+  return undefined
 }
 
 /** Returns each `{uses:…}` placeholder with the text after its colon. */

@@ -78,15 +78,8 @@ export function bestHome(
   const ranked = [...capacities]
     .filter(({ node }) => node.status === 'alive' && members.every((member) => isEligible(node, member)))
     .map((capacity) => {
-      const { planFailure, features } = capacity.node
-      // A member that is deployed later may need a volume of an earlier one.
       const isEngineDown = members.some((member) => lacksEngine(capacity.node, member))
-      const drawbacks = [
-        isEngineDown,
-        !hasRoom(members, capacity),
-        planFailure !== undefined,
-        !features?.includes('volumes'),
-      ]
+      const drawbacks = [isEngineDown, !hasRoom(members, capacity), capacity.node.planFailure !== undefined]
       return {
         capacity,
         data: rank?.(capacity.node) ?? 0,

@@ -66,7 +66,6 @@ export function withCurrentKeptPaths(earlier: Deployment, { keep, volumes = {} }
   return {
     ...earlier,
     keep: keptAfter({ keep }, earlier),
-    requires: [...new Set([...(earlier.requires ?? []), 'keptPaths' as const])],
     ...(kept.length > 0 && { volumes: { ...earlier.volumes, ...Object.fromEntries(kept) } }),
   }
 }

@@ -5,7 +5,6 @@ import { isJobRunning } from './job.ts'
 import { NodeCapacity } from './node-capacity.ts'
 import { isPreview, outdatedRemedy, outdatedText, type PlanNode } from './plan-node.ts'
 import { deploymentOf, type ServicePlan } from './service-plan.ts'
-import { usedServices, withUseRequirement } from './uses.ts'
 
 /** Returns a copy of the plan without the move and its progress fields. */
 export function withoutMove(plan: ServicePlan): ServicePlan {
@@ -170,10 +169,8 @@ function targetRefusal({ plan, from, to, plans, nodes }: MoveCheck): string | un
   if (node.isDraining) return `${to} is being drained. Run p2p undrain ${to}`
 
   const deployment = relabel(deploymentOf(plan), { from, to })
-  const used = new Set(plans.flatMap((other) => usedServices(deploymentOf(other))))
-  const required = withUseRequirement(deployment, used)
-  const tooOld = outdatedText(node, required)
-  if (tooOld !== undefined) return `${tooOld}. ${outdatedRemedy([node], required)}`
+  const tooOld = outdatedText(node, deployment)
+  if (tooOld !== undefined) return `${tooOld}. ${outdatedRemedy([node], deployment)}`
 
   const capacity = remainingCapacity(node, plans, deployment)
   const missing = capacity.missingLabels(deployment.placement.labels).join(', ')

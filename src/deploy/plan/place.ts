@@ -20,7 +20,7 @@ import {
 } from './plan-node.ts'
 import { compareBest, compareRank, type RankedNode, RankedQueue, tieBreak } from './ranked-queue.ts'
 import { placementProblems } from './placement-problems.ts'
-import { usedServices, withUseRequirement } from './uses.ts'
+import { usedServices } from './uses.ts'
 
 export interface PlacementInput {
   /** All deployments, one for each service. */
@@ -90,7 +90,6 @@ export function place({ deployments, nodes, placed, fixed = [], spares }: Placem
     placed.filter(({ isStandby }) => !isStandby),
     ({ service }) => service,
   )
-  const used = new Set(deployments.flatMap(usedServices))
   const affinity = new DataAffinity()
   for (const deployment of deployments) {
     const places = before.get(deployment.service) ?? []
@@ -101,9 +100,7 @@ export function place({ deployments, nodes, placed, fixed = [], spares }: Placem
       )
   }
   const databases: Databases = new Map()
-  const drafts = deployments.map(
-    (deployment) => new Draft(withUseRequirement(deployment, used), capacities, affinity, databases),
-  )
+  const drafts = deployments.map((deployment) => new Draft(deployment, capacities, affinity, databases))
   for (const each of [...fixed, ...drafts])
     if (storesData(each.deployment)) databases.set(each.deployment.service, each)
   const inTurn = [...drafts].sort((a, b) => compareNeed(a.deployment, b.deployment))

@@ -1,7 +1,7 @@
 import type { NodeId, NodeRole } from '../../base/cluster/identity.ts'
-import { isOnline, type MemberStatus, NODE_FEATURES } from '../../base/cluster/member.ts'
+import { isOnline, type MemberStatus, NODE_FEATURES, type NodeFeature } from '../../base/cluster/member.ts'
 import type { PeerPath } from '../../base/cluster/peer-paths.ts'
-import type { Deployment } from '../contract/deployment.ts'
+import type { Deployment, Requirement } from '../contract/deployment.ts'
 
 /**
  * The planner's view of a node. If a node has instances but has not been seen since the coordinator started, it must still be listed, as
@@ -38,8 +38,6 @@ export interface PlanNode {
   paths?: readonly PeerPath[]
   /** The data directories whose backups the node stores. */
   backupsOf?: readonly string[]
-  /** Set if the node, or a coordinator that may have to send its plan, runs a release before 3.19. */
-  needsSmallPlan?: true
   /** Why the node did not accept its latest plan. */
   planFailure?: string
   /** Set while the node is online and its container engine does not respond. */
@@ -66,17 +64,30 @@ export function isEligible(node: PlanNode, deployment: Pick<Deployment, 'placeme
   return !node.isDraining && hasLabels && outdatedText(node, deployment) === undefined
 }
 
+/** What a node is asked for: a deployment's requirements, or features of its release. */
+interface Needs {
+  requires?: readonly (Requirement | NodeFeature)[] | undefined
+}
+
 /** Explains why the node's release, or its Python, cannot run the deployment. Returns undefined if it can. */
-export function outdatedText(node: PlanNode, { requires }: Pick<Deployment, 'requires'>): string | undefined {
-  const missing = requires?.filter((feature) => !node.features?.includes(feature))
-  if (!missing?.length) return requires?.includes('pythonServices') ? pythonText(node) : undefined
+export function outdatedText(node: PlanNode, { requires }: Needs): string | undefined {
+  if (!requires) return undefined
+
+  const missing = missingFeatures(node, requires)
+  if (missing.length === 0) return requires.includes('pythonServices') ? pythonText(node) : undefined
+
   const names = missing.map((feature) => NODE_FEATURES[feature]).join(' or ')
   // The features of a node that has not been seen since the coordinator started are unknown.
   if (!isOnline(node)) return `${node.nodeId} is offline and is not known to support ${names}`
   return `${node.nodeId} runs an earlier release that does not support ${names}`
 }
 
-function pythonText({ nodeId, platform, runtimes }: PlanNode): string | undefined {
+function missingFeatures({ features }: PlanNode, requires: readonly string[]): NodeFeature[] {
+  return requires.filter((each): each is NodeFeature => each in NODE_FEATURES && !features?.includes(each))
+}
+
+function pythonText({ nodeId, platform, runtimes, isUnseen }: PlanNode): string | undefined {
+  if (isUnseen) return undefined
   if (platform?.startsWith('win32')) return `${nodeId} runs Windows, where Python services do not run`
 
   const version = runtimes?.['python']
@@ -86,7 +97,7 @@ function pythonText({ nodeId, platform, runtimes }: PlanNode): string | undefine
 
 /** Returns the fix for the {@link outdatedText} of these nodes, as a sentence without a full stop. */
 export function outdatedRemedy(nodes: readonly PlanNode[], { requires = [] }: Pick<Deployment, 'requires'>): string {
-  const isOld = nodes.some(({ features }) => requires.some((feature) => !features?.includes(feature)))
+  const isOld = nodes.some((node) => missingFeatures(node, requires).length > 0)
   return isOld ? 'Run p2p upgrade' : 'Install Python 3.9 or later on a Linux or macOS node, and restart that node'
 }
 

@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { type Holding, limitRefusal, type LimitUse } from '../../base/cluster/limit-use.ts'
-import { type Limit, NODE_LIMITS, olderLimit } from '../../base/cluster/limits.ts'
+import { type Limit, NODE_LIMITS } from '../../base/cluster/limits.ts'
 import { type ProjectMembers, withoutPreview } from '../../base/services/project-index.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import type { PlanNode } from './plan-node.ts'
@@ -12,7 +12,6 @@ const FIXED_BYTES = 600
 const EXTRA_BYTES = { job: 512, service: 1_024, use: 256 }
 /** The size of a service in a gossip record: without its name and version, and the most that counts as one service. */
 const RECORD_BYTES = { fixed: 74, typical: 110 }
-const OLDER_PLAN_LIMIT = olderLimit(NODE_LIMITS.plan)
 
 interface Measure {
   limit: Limit
@@ -29,11 +28,11 @@ export class PlanRoom {
   readonly #services = new Map<string, Deployment>()
   readonly #measures: readonly Measure[]
 
-  constructor({ nodeId, needsSmallPlan }: PlanNode) {
+  constructor({ nodeId }: PlanNode) {
     this.#nodeId = nodeId
     this.#measures = [
       { limit: NODE_LIMITS.running, used: 0, sizeOf: recordShareOf },
-      { limit: needsSmallPlan ? OLDER_PLAN_LIMIT : NODE_LIMITS.plan, used: 0, sizeOf: planBytesOf },
+      { limit: NODE_LIMITS.plan, used: 0, sizeOf: planBytesOf },
     ]
   }
 

@@ -7,14 +7,6 @@ export function usedServices({ uses = {} }: Pick<Deployment, 'uses'>): string[] 
   return Object.values(uses).map((target) => parseUse(target).service)
 }
 
-/** If other services use this service, its node must accept their tunnels, so this adds the `uses` feature to its requirements. */
-export function withUseRequirement(deployment: Deployment, used: ReadonlySet<string>): Deployment {
-  const { service, requires = [] } = deployment
-  return used.has(service) && !requires.includes('uses')
-    ? { ...deployment, requires: [...requires, 'uses'] }
-    : deployment
-}
-
 /**
  * Returns a permit for every target that some deployment uses. The result is sorted, so that an unchanged permit does not change a plan.
  * @param deployments every generation that may be running

@@ -139,7 +139,7 @@ export class FileProtection implements CopyGrowth {
     if (database) return singleCopyReason({ ...request, ...database }, cluster)
 
     const form = artifacts.get(artifact)?.manifest.container ? 'container' : 'program'
-    return clusterObstacle({ ...request, form, feature: 'buckets', installedLabel: GARAGE_LABEL }, cluster)
+    return clusterObstacle({ ...request, form, installedLabel: GARAGE_LABEL }, cluster)
   }
 
   #deploymentsOf(project: string): Deployment[] {

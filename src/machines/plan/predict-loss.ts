@@ -10,7 +10,7 @@ import { type LeaseTable, quorumOf } from '../../deploy/plan/lease.ts'
 import { place, type PlacementInput, type ServicePlacement } from '../../deploy/plan/place.ts'
 import { AWAY_GRACE_MS, isEligible, isPreview, type PlanNode, REPLACE_AFTER_MS } from '../../deploy/plan/plan-node.ts'
 import { placeableDeployment, placedInstances, type ServicePlan } from '../../deploy/plan/service-plan.ts'
-import { usedServices, withUseRequirement } from '../../deploy/plan/uses.ts'
+import { usedServices } from '../../deploy/plan/uses.ts'
 import { predictWrites } from '../../databases/plan/copies-verdict.ts'
 import type { Reports } from '../../databases/plan/copy-facts.ts'
 
@@ -77,9 +77,7 @@ export class LossPredictor {
     this.#input = input
     this.#online = input.nodes.filter(isOnline)
     // An operation holds a service only for a while.
-    const placeable = input.plans.map(({ hold: _hold, ...plan }) => placeableDeployment(plan))
-    const used = new Set(placeable.flatMap(usedServices))
-    const deployments = placeable.map((each) => withUseRequirement(each, used))
+    const deployments = input.plans.map(({ hold: _hold, ...plan }) => placeableDeployment(plan))
     const current = placedInstances(input.plans)
     this.#relays = new Set(this.#online.flatMap(({ paths = [] }) => paths.map(({ relay }) => relay)))
     const online = new Set(this.#online.map(({ nodeId }) => nodeId))

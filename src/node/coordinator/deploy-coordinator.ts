@@ -342,11 +342,10 @@ export function createDeployCoordinator(
     withWaitingTasks(needs.tasks, await nodeCheck.withNote(previews, plans))
   const variableNeeds = { records, secrets: secretStore, originalOf }
   const meter = new UsageMeter({ ...moverNeeds, identity, copies })
-  const limits = new StoredLimits({ clock, log, reconciler, meter, store: limitStore, checks: limitChecks })
+  const limits = new StoredLimits({ clock, log, meter, store: limitStore, checks: limitChecks })
   const orchestrator = new StoredOrchestrator({
     members,
     isUnlistedAccount: needs.isUnlistedAccount,
-    isConfined: (project) => confinement.of(project).isConfined === true,
     releaseLog: records.releaseLog,
     limitChecks,
     variablesOf: (project) => (project === undefined ? undefined : variableSetOf(variableNeeds, project)),
@@ -452,7 +451,6 @@ export function createDeployCoordinator(
     confinement,
     access: grants,
     tasks: needs.tasks,
-    planNodes: () => reconciler.planNodes(),
     limitChecks,
     features,
     reviewPlan,

@@ -53,11 +53,6 @@ export function encodesSecrets(manifest: object): boolean {
   return /\{secret:[\w.-]+\|url\}/.test(JSON.stringify(manifest))
 }
 
-/** Whether a manifest has a placeholder for a bucket's access key ID. */
-export function derivesKeyIds(manifest: object): boolean {
-  return /\{secret:[\w.-]+\|key-id\}/.test(JSON.stringify(manifest))
-}
-
 /** Expands only `{volume:…}`, and only for the service's volumes, because a service without any may use that text for something else. */
 export function expandVolumes(text: string, { volumes = {} }: Pick<Placeholders, 'volumes'>): string {
   return text.replace(/\{volume:([\w.-]+)\}/g, (match, name: string) => ownValue(volumes, name) ?? match)

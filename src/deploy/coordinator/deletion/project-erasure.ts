@@ -6,7 +6,7 @@ import { contextOfNode } from '../../../service/index.ts'
 import type { TaskErasure } from '../../../tasks/contract/task-transfer.ts'
 import type { HostRouter } from '../../contract/host-steps.ts'
 import type { Projects } from '../../contract/project.ts'
-import { outdatedText, type PlanNode } from '../../plan/index.ts'
+import type { PlanNode } from '../../plan/index.ts'
 import { directoriesIn } from '../../plan/move-group.ts'
 import type { SecretStore } from '../../secrets/secret-store.ts'
 import type { OperationRunner } from '../operations/operation-runner.ts'
@@ -98,10 +98,8 @@ export class ProjectErasure {
     const params = { project: this.#project, directories: this.#directories() }
     const context = contextOfNode(this.#needs, identity, 'orchestrator', DATA_CHANGE_MS_MAX, signal)
     try {
-      // A node of an earlier release never runs previews.
-      if (outdatedText(node, { requires: ['previews'] }) === undefined)
-        await calls.call('deploy_agent/erase_project', params, context, nodeId)
-      if (outdatedText(node, { requires: ['scopes'] }) === undefined) await this.#eraseTasksOn(nodeId, signal)
+      await calls.call('deploy_agent/erase_project', params, context, nodeId)
+      await this.#eraseTasksOn(nodeId, signal)
     } catch (error) {
       return [`${nodeId}: ${messageOf(error)}`]
     }

@@ -13,8 +13,6 @@ import {
 } from '../../contract/project-limits.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import { CLAIMED, instanceToRestart, memoryOf, totalOf } from '../../plan/project-use.ts'
-import type { Reconciler } from '../reconciler.ts'
-import { requireUpgradedCoordinators } from '../required-features.ts'
 import { type LimitChecks, limitText, raiseAdvice, REDUCE } from './limit-checks.ts'
 import { ceilingsOf, type LimitRecord, type LimitStore } from './limit-store.ts'
 import type { ProjectUsage, UsageMeter } from './usage-meter.ts'
@@ -36,7 +34,6 @@ export interface StoredLimitsNeeds {
   store: LimitStore
   checks: LimitChecks
   meter: UsageMeter
-  reconciler: Pick<Reconciler, 'planNodes'>
 }
 
 /** Sets the limits of projects, measures their use, and restarts an instance when a project really uses more memory than it may. */
@@ -77,10 +74,8 @@ export class StoredLimits implements ProjectLimits {
   }
 
   async change(project: string, change: LimitsChange, by: string): Promise<LimitsStatus> {
-    const { store, reconciler, clock, log } = this.#needs
+    const { store, clock, log } = this.#needs
     this.#requireOriginal(project)
-    if (Object.values(change).some((limit) => typeof limit === 'number'))
-      requireUpgradedCoordinators(reconciler.planNodes(), 'projectLimits')
     await this.#changes.run(async () => {
       const { isComplete } = await this.#measure(project)
       const use: Amounts = totalOf(this.#needs.checks.claimsOf(project))

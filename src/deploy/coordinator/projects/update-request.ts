@@ -2,8 +2,6 @@ import { DeployError } from '../../../base/errors.ts'
 import { cutText } from '../../../base/text/cut-text.ts'
 import type { ComparisonRow } from '../../contract/comparison.ts'
 import type { ProjectRequest, RequestedService, ServiceUpdate, UpdateChoice } from '../../contract/project.ts'
-import type { Reconciler } from '../reconciler.ts'
-import { requireUpgradedCoordinators } from '../required-features.ts'
 import type { ProjectNeeds } from './project-needs.ts'
 import { currentState, dataAgeIn, deploymentIn } from './project-state.ts'
 import { rebuildRequest } from './rebuild-request.ts'
@@ -12,13 +10,8 @@ import { requestFor } from './rollback-request.ts'
 const REASON_CHARACTERS_MAX = 200
 
 /** Returns the request that gives services newer images or runtimes, and keeps everything else as it runs. */
-export function updateRequest(
-  needs: ProjectNeeds & { reconciler: Pick<Reconciler, 'planNodes'> },
-  choice: UpdateChoice,
-): ProjectRequest {
+export function updateRequest(needs: ProjectNeeds, choice: UpdateChoice): ProjectRequest {
   const { project, updates } = choice
-  requireUpgradedCoordinators(needs.reconciler.planNodes(), 'updates')
-
   const subjects = new Set(updates.flatMap(({ changes }) => changes.map(({ subject }) => subject)))
   return {
     ...choice,

@@ -1,13 +1,10 @@
 import { canHoldTasks } from '../../../base/services/databases.ts'
 import { toHex } from '../../../base/binary/bytes.ts'
-import { isOnline } from '../../../base/cluster/member.ts'
-import { nodeList } from '../../../base/cluster/peer-paths.ts'
 import type { Random } from '../../../base/random.ts'
 import { plural } from '../../../base/text/plural.ts'
 import type { ComparisonRow } from '../../contract/comparison.ts'
 import type { Deployment, DeployPlan } from '../../contract/deployment.ts'
 import { keepsFile, type ProjectRequest } from '../../contract/project.ts'
-import { outdatedText, type PlanNode } from '../../plan/index.ts'
 import type { ProjectRecord, ProjectStore } from '../projects/project-store.ts'
 import type { ProjectConfinement } from './confinement.ts'
 import { environmentOf, usualKeyOf } from './project-names.ts'
@@ -23,7 +20,6 @@ export interface ScopePlanningNeeds {
   scopes: ProjectScopes
   confinement: Pick<ProjectConfinement, 'hasDeployers' | 'of'>
   tasks?: TaskCounts | undefined
-  planNodes: () => PlanNode[]
 }
 
 /** The services of a project after a change, and those that it removes. */
@@ -61,8 +57,8 @@ export async function planScope(
 
   if (scope && !request.rollback) {
     planned.rows.push(...taskRows(before, scope))
-    planned.refusals.push(...taskRefusals(needs, scope, change))
-    planned.warnings.push(...keyWarnings(needs, request, scope, callable), ...otherWarnings(needs, scope, callable))
+    planned.refusals.push(...taskRefusals(scope, change))
+    planned.warnings.push(...keyWarnings(needs, request, scope, callable), ...taskWarnings(scope, callable))
   }
 
   planned.refusals.push(...(await prunedDatabaseRefusals(needs, project, change.pruned)))
@@ -105,17 +101,14 @@ function taskRows(before: StoredScope | undefined, { tasks }: StoredScope): Comp
   return [tasks === undefined ? { ...row, takesBack: 'Tasks are lost with the machine that holds them' } : row]
 }
 
-function taskRefusals(needs: ScopePlanningNeeds, { tasks }: StoredScope, change: ScopeChange): DeployPlan['refusals'] {
+function taskRefusals({ tasks }: StoredScope, change: ScopeChange): DeployPlan['refusals'] {
   if (tasks === undefined) return []
 
   const { database } = change.deployments.find(({ service }) => service === tasks) ?? {}
-  const outdated = outdatedNodes(needs)
-  const problems = [
-    !canHoldTasks(database) &&
-      `"tasks" names ${tasks}, which is not a service of the project with "database: postgres"`,
-    outdated.length > 0 && `"tasks" needs a later release on ${nodeList(outdated)}: run p2p upgrade`,
-  ]
-  return problems.flatMap((message) => (message ? { code: 'P2P_DEPLOY_REFUSED', message } : []))
+  if (canHoldTasks(database)) return []
+
+  const message = `"tasks" names ${tasks}, which is not a service of the project with "database: postgres"`
+  return [{ code: 'P2P_DEPLOY_REFUSED', message }]
 }
 
 /** Its data would stay, but nothing would run the tasks in it. */
@@ -160,22 +153,7 @@ function keyWarnings(
   })
 }
 
-function otherWarnings(
-  needs: ScopePlanningNeeds,
-  { environment, tasks }: StoredScope,
-  callable: readonly string[],
-): string[] {
-  if (callable.length === 0)
-    return tasks === undefined ? [] : ['"tasks" has no effect until the project has a TypeScript service']
-
-  const outdated = callable.length > 1 || environment !== undefined ? outdatedNodes(needs) : []
-  if (outdated.length === 0) return []
-  return [
-    `On ${nodeList(outdated)}, services cannot call each other by their keys, and events cross environments: run p2p upgrade`,
-  ]
-}
-
-function outdatedNodes({ planNodes }: ScopePlanningNeeds): string[] {
-  const outdated = planNodes().filter((node) => isOnline(node) && outdatedText(node, { requires: ['scopes'] }))
-  return outdated.map(({ nodeId }) => nodeId)
+function taskWarnings({ tasks }: StoredScope, callable: readonly string[]): string[] {
+  const isUnused = tasks !== undefined && callable.length === 0
+  return isUnused ? ['"tasks" has no effect until the project has a TypeScript service'] : []
 }

@@ -7,7 +7,7 @@ import type { ProjectRequest } from '../../contract/project.ts'
 import type { SecretValue } from '../../contract/secrets.ts'
 import { type ChangeEffect, INTENDED } from '../../contract/undo-verdict.ts'
 import { codeOf } from '../../plan/data-history.ts'
-import type { ServicePlan } from '../../plan/index.ts'
+import { isContainer, type ServicePlan } from '../../plan/index.ts'
 import type { SecretStore } from '../../secrets/secret-store.ts'
 import type { DesiredState } from '../desired-state.ts'
 import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
@@ -134,8 +134,7 @@ function mayConvertData({ state }: EffectNeeds, before: Deployment, after: Deplo
   }
 
   // A container's base image may be the app, so a new build of the same code counts too.
-  const isContainer = after.requires?.includes('containers') === true
-  const isOtherCode = isContainer ? before.artifact !== after.artifact : codeOf(before) !== codeOf(after)
+  const isOtherCode = isContainer(after) ? before.artifact !== after.artifact : codeOf(before) !== codeOf(after)
   return isOtherCode && hasOwnData(before, state.plan(before.service))
 }
 

@@ -16,7 +16,6 @@ import { currentState, dataAgeIn } from '../projects/project-state.ts'
 import { isRefusedAddition, runningRevision } from '../projects/revisions.ts'
 import { rebuildRequest } from '../projects/rebuild-request.ts'
 import { skippedReleaseText } from '../release-command.ts'
-import { requireUpgradedCoordinators } from '../required-features.ts'
 import { namesIn, overrideWarnings } from './inheritance.ts'
 import {
   type EditedVariables,
@@ -36,7 +35,6 @@ export async function changeVariables(
   by: string,
 ): Promise<VariablesResult> {
   const { project, rights } = change
-  requireUpgradedCoordinators(needs.reconciler.planNodes(), 'projectVariables')
   const edited = editVariables(needs, change, { by, changedAtMs: needs.clock.wallMs() })
   const { variables, secretValues, changed } = edited
   const warnings = valueWarnings(needs, change, edited)

@@ -10,8 +10,6 @@ import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
 
 /* Decides which of a project's variables a service gets. */
 
-const FEATURE = 'projectVariables' as const
-
 interface InheritanceNeeds extends Pick<Inheritance, 'features'> {
   artifacts: Pick<OrchestratorArtifacts, 'get'>
   secrets: Pick<SecretStore, 'version'>
@@ -68,14 +66,13 @@ export function inheritedBy(own: OwnSettings, manifest: Manifest, variables: Var
 export function withInherited(deployment: Deployment, inheritance: Inheritance): Deployment {
   const { projectVariables, artifact, features, secretVersion } = inheritance
   if (!artifact || (!deployment.inherited && namesIn(projectVariables).length === 0)) return deployment
-  const { inherited: _earlier, requires: required = [], ...own } = deployment
+  const { inherited: _earlier, ...own } = deployment
   const isHeir =
     hasEnvironment(artifact.manifest) &&
     !artifact.manifest.managedBucket &&
     !features.some((each) => each.isDatabase?.(artifact))
   const inherited = inheritedBy(own, artifact.manifest, isHeir ? projectVariables : undefined)
   const hasAny = namesIn(inherited).length > 0
-  const requires = [...required.filter((each) => each !== FEATURE), ...(hasAny ? [FEATURE] : [])]
   const versions = [
     ...Object.values(inherited.secrets).map((name) => [name, secretVersion(name) ?? 0] as const),
     ...Object.entries(own.secretVersions ?? {}).filter(([name]) => secretNamesOf(own).includes(name)),
@@ -83,7 +80,6 @@ export function withInherited(deployment: Deployment, inheritance: Inheritance):
   return {
     ...own,
     ...(hasAny && { inherited }),
-    ...(requires.length > 0 && { requires }),
     secretVersions: Object.fromEntries(versions),
   }
 }

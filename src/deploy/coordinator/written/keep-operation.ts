@@ -26,7 +26,6 @@ import type { PartialChanges } from '../projects/partial-changes.ts'
 import { finishRevision, type ResultNeeds } from '../projects/project-results.ts'
 import type { ProjectStore } from '../projects/project-store.ts'
 import type { Reconciler } from '../reconciler.ts'
-import { requireUpgradedCoordinators } from '../required-features.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
 import { keepPreview, leftAsideWarnings, resultText } from './keep-texts.ts'
 import { companionsOf, isInUse, type Merge, mergedItems, mergeSets } from './merge-sets.ts'
@@ -125,7 +124,6 @@ export class KeepOperations implements DataKeeping {
 
   async #findData(service: string, from: string | undefined): Promise<FoundData> {
     const { state, reconciler } = this.#needs
-    requireUpgradedCoordinators(reconciler.planNodes(), 'keptPaths')
     const plan = knownPlan(state, service)
     if (deploymentOf(plan).bucket)
       throw keepRefusal(service, 'it is a bucket, which keeps its objects without a volume')
@@ -138,7 +136,6 @@ export class KeepOperations implements DataKeeping {
     const chosen = chooseData(service, all, from)
     const merge = await this.#merge(chosen, companionsOf(chosen, all))
     if (from === undefined) requireMerged(merge)
-    if (merge.merged.length > 1) requireUpgradedCoordinators(reconciler.planNodes(), 'mergedFiles')
     requireRoom(merge.merged, new Map(inspected.map((each) => [each.nodeId, each])))
 
     const rest = all.filter((data) => data.items.length > 0 && !isInUse(data) && !merge.merged.includes(data))

@@ -51,20 +51,17 @@ test('"auto" leaves room within the limits for the other services of the file', 
 
 test('"auto" chooses three copies on healthy clusters, and never where they would be refused', () => {
   const labels = serverLabels(['postgres:15'])
-  const healthy = { labels, features: ['databaseCopies'], platform: 'linux-x64' }
+  const healthy = { labels, platform: 'linux-x64' }
   const flaws = fc.constantFrom(
     { status: 'dead' },
     { isDraining: true },
     { platform: 'linux-arm64' },
     { labels: {} },
-    { features: [] },
-    { features: [], role: 'coordinator' },
     { capacity: { cpus: 1, memoryBytes: 2 ** 20 } },
   )
   const database = deployment({
     service: DB,
     database: { ...DATABASE, copies: 3 },
-    requires: ['databaseCopies'],
     placement: { labels },
     reserve: { memoryMb: 1_000, cpus: 0 },
   })
@@ -84,9 +81,7 @@ test('"auto" chooses three copies on healthy clusters, and never where they woul
 test('"auto" gives one copy if too few disks have room for the data, and prefers the disks that have', () => {
   const labels = serverLabels(['postgres:15'])
   const nodesWith = (...gigabytes: number[]) =>
-    gigabytes.map((free, index) =>
-      node(`n${index}`, { labels, features: ['databaseCopies'], freeDiskBytes: free * 2 ** 30 }),
-    )
+    gigabytes.map((free, index) => node(`n${index}`, { labels, freeDiskBytes: free * 2 ** 30 }))
   const reason = (dataBytes: number | undefined, ...gigabytes: number[]) =>
     singleCopyReason(REQUEST, { plans: [], nodes: nodesWith(...gigabytes), fitsLimits: true, dataBytes })
 

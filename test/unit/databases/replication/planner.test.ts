@@ -19,10 +19,10 @@ import { copyNodes, REPLICATION_PLANNER } from '../../../../src/databases/plan/r
 import { deployment, node, nodes } from '../../deploy/plan/fixture.ts'
 
 const SINGLE = { kind: 'postgres', version: '17', form: 'program' } as const
-const FEATURES = { features: ['databaseCopies'], platform: 'linux-x64' }
+const PLATFORM = { platform: 'linux-x64' }
 
 function database(fields: Partial<Deployment> = {}): Deployment {
-  return deployment({ service: 'db', database: { ...SINGLE, copies: 3 }, requires: ['databaseCopies'], ...fields })
+  return deployment({ service: 'db', database: { ...SINGLE, copies: 3 }, ...fields })
 }
 
 /** Nodes that do what their plans say by the next pass. */
@@ -40,7 +40,7 @@ class Cluster {
   #wallMs = 0
 
   constructor(count = 3) {
-    this.nodes = nodes(count, { ...FEATURES, role: 'coordinator' })
+    this.nodes = nodes(count, { ...PLATFORM, role: 'coordinator' })
     this.run().history.clear()
   }
 
@@ -318,7 +318,7 @@ test('the predicted loss of a node stops the database only if another copy is do
 test('a refusal says why each node cannot have a copy', () => {
   const labels = { 'installed-server/postgres:17': 'true' }
   const refusal = (third: Partial<PlanNode>): string => {
-    const all = [...nodes(2, { ...FEATURES, labels }), node('n3', { ...FEATURES, labels, ...third })]
+    const all = [...nodes(2, { ...PLATFORM, labels }), node('n3', { ...PLATFORM, labels, ...third })]
     return (
       copiesRemarks(database({ placement: { labels } }), [{ nodeId: 'n1', from: 0, to: 1, replaces: false }], {
         plans: [],
@@ -333,8 +333,6 @@ test('a refusal says why each node cannot have a copy', () => {
   )
   assert.match(refusal({ labels: {} }), /n3 has no PostgreSQL 17/)
   assert.match(refusal({ isDraining: true }), /n3 is drained/)
-  for (const role of ['worker', 'coordinator'] as const)
-    assert.match(refusal({ role, features: [] }), /n3 runs an earlier release.*p2p upgrade/)
 })
 
 test("a machine's primaries fail over to both of the other machines", () => {

@@ -18,7 +18,6 @@ import { deployment, nodes } from '../../deploy/plan/fixture.ts'
 
 const MIB = 2 ** 20
 const FEATURES = {
-  features: ['databaseCopies'],
   platform: 'linux-x64',
   role: 'coordinator',
 } satisfies Partial<PlanNode>
@@ -26,7 +25,7 @@ const UNLOGGED = { unloggedTables: { count: 3, names: ['public.cache', 'public.s
 
 function database(fields: Partial<Deployment> = {}): Deployment {
   const server = { kind: 'postgres', version: '17', form: 'program', copies: 3 } as const
-  return deployment({ service: 'db', database: server, requires: ['databaseCopies'], ...fields })
+  return deployment({ service: 'db', database: server, ...fields })
 }
 
 function disk(freeMib: number, expendableMib = 0): Partial<ReplicaReport> {

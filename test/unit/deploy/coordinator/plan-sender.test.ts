@@ -26,18 +26,17 @@ test('sends an oversized plan without its new services, logs its size and the li
     state: new DesiredState(vault.store),
     signer: simulatedSigner({ cluster: 'test', role: 'coordinator', nodeId: 'c1' }),
     recovery: NONE,
-    takesLargePlans: () => false,
     servicesOn: () => ['running'],
     isHeard: () => true,
     give: async (_nodeId, signed) => void sent.push(planOf(signed).assignments.map(({ service }) => service)),
     onFailure: () => failures++,
   })
-  const large = deployment({ config: { text: 'x'.repeat(299_700) } })
+  const large = deployment({ config: { text: 'x'.repeat(1_999_700) } })
   const assignments = ['new', 'running'].map((service) => ({ service, generation: 1, instances: 1, deployment: large }))
   const huge = { ...CONTENT, assignments }
   await giver.set(huge)
   await giver.set(huge)
-  assert.match(giver.failure('w1') ?? '', /would be 600\d{3} bytes, and the limit is 524288/)
+  assert.match(giver.failure('w1') ?? '', /would be 4000\d{3} bytes, and the limit is 3670016/)
   assert.equal(failures, 1)
   await clock.run(0)
   assert.deepEqual(sent, [['running']])
@@ -62,7 +61,6 @@ test('sends the plan to a node that reported before the plan existed or was offl
       state,
       signer: simulatedSigner({ cluster: 'test', role: 'coordinator', nodeId: 'c1' }),
       recovery: NONE,
-      takesLargePlans: () => false,
       servicesOn: () => ['running'],
       isHeard: (nodeId) => present.has(nodeId),
       give: async (_nodeId, signed) => void given.push(planOf(signed).revision),

@@ -253,7 +253,6 @@ test('reports a secret that would break a URL, without its value', async () => {
   await secrets().set('password', `${CANARY}/`, ADA)
   assert.deepEqual(variablesIn((await cluster.orchestrator.plan(request)).warnings), ['BROKEN'])
   await cluster.orchestrator.deploy(request, ADA)
-  assert.ok(cluster.orchestrator.get('web').deployment.requires?.includes('urlSecrets'))
   const cases = { '+': ['QUERY'], '#': ['BROKEN', 'QUERY'], '%z': ['BROKEN', 'QUERY'], '%2F': [], '-_=': [] }
   for (const [end, broken] of Object.entries(cases))
     assert.deepEqual(variablesIn((await secrets().set('password', CANARY + end, ADA, 'store')).warnings), broken, end)

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import type { DeployRequest } from '../../../../src/deploy/contract/deployment.ts'
-import { sharedDataRemarks } from '../../../../src/deploy/coordinator/shared-data.ts'
 import { parseManifest } from '../../../../src/service/index.ts'
 import { Cluster } from './cluster.ts'
 
@@ -73,15 +72,4 @@ test('warns if a web service would have a data directory on each of several node
     })
   assert.match(await spread(), /shop has a separate data directory on each of c1, w1/)
   assert.equal(await spread({ data: 'ephemeral' }), '')
-})
-
-test('a switchover announces a backup gap only if a copy runs an earlier release', () => {
-  const next = { deployment: { service: 'db', database: { copies: 2 }, granted: PERMISSIONS }, manifest: {} }
-  const notesWith = (features: string[]): string => {
-    const nodes = [{ nodeId: 'w1', features }, { nodeId: 'other' }]
-    const change = { before: next, next, placed: [{ nodeId: 'w1', replaces: true }], plans: [], nodes }
-    return sharedDataRemarks(change as unknown as Parameters<typeof sharedDataRemarks>[0]).notes.join()
-  }
-  assert.match(notesWith(['logTimelines']), /then a switchover$/)
-  assert.match(notesWith([]), /short gap/)
 })

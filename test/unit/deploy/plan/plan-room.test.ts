@@ -6,12 +6,9 @@ import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
 import { changeTo, place, type PlanNode, reconcile, type ServicePlan } from '../../../../src/deploy/plan/index.ts'
 import { indexPlans } from '../../../../src/deploy/plan/plan-index.ts'
 import { AWAY_GRACE_MS, REPLACE_AFTER_MS } from '../../../../src/deploy/plan/plan-node.ts'
-import { OLDER_PLAN_BYTES_MAX, PLAN_BYTES_MAX } from '../../../../src/deploy/signed-plan.ts'
+import { PLAN_BYTES_MAX } from '../../../../src/deploy/signed-plan.ts'
 import { fc } from '../../../support/fast-check.ts'
 import { deployment, node } from './fixture.ts'
-
-/** A leader before 3.19 reads this many assignments of a report. */
-const OLDER_ASSIGNMENTS_MAX = 512
 
 const batch = fc.record({
   size: fc.constantFrom(5, 60, 250),
@@ -46,10 +43,9 @@ function checkedPass(before: ServicePlan[], nodes: PlanNode[]): ServicePlan[] {
   const earlier = indexPlans(before).assignments
   const current = indexPlans(plans).assignments
 
-  for (const { nodeId, needsSmallPlan } of nodes.filter(({ status }) => status === 'alive')) {
+  for (const { nodeId } of nodes.filter(({ status }) => status === 'alive')) {
     const assignments = current.get(nodeId) ?? []
-    assert.ok(JSON.stringify(assignments).length < (needsSmallPlan ? OLDER_PLAN_BYTES_MAX : PLAN_BYTES_MAX))
-    assert.ok(!needsSmallPlan || assignments.length <= OLDER_ASSIGNMENTS_MAX)
+    assert.ok(JSON.stringify(assignments).length < PLAN_BYTES_MAX)
     assert.ok(assignments.filter((each) => !each.deployment.job).length <= NODE_LIMITS.running.max)
 
     const kept = new Set(assignments.map(({ service }) => service))
@@ -63,9 +59,8 @@ function checkedPass(before: ServicePlan[], nodes: PlanNode[]): ServicePlan[] {
 
 test('no sequence of lost nodes gives a survivor more than its plan, report and gossip record can hold', () => {
   const batches = fc.array(batch, { minLength: 2, maxLength: 4 })
-  const areOlder = fc.array(fc.boolean(), { minLength: 2, maxLength: 4 })
-  const property = fc.property(batches, areOlder, (chosen, older) => {
-    const nodes = older.map((isOlder, index) => node(`n${index}`, isOlder ? { needsSmallPlan: true } : {}))
+  const property = fc.property(batches, fc.integer({ min: 2, max: 4 }), (chosen, count) => {
+    const nodes = Array.from({ length: count }, (_, index) => node(`n${index}`))
     const deployments = chosen.flatMap(({ size, configBytes, kind }, number) => {
       const config = { text: 'x'.repeat(configBytes) }
       return Array.from({ length: size }, (_, index) =>

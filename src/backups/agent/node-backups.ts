@@ -14,13 +14,7 @@ import {
   type ServiceSpec,
   servicesStateOf,
 } from '../../runtime/index.ts'
-import {
-  type BackupPhase,
-  destinationOf,
-  type RestoreEffect,
-  resticProblem,
-  type ServiceBackup,
-} from '../contract/service-backups.ts'
+import { type BackupPhase, destinationOf, resticProblem, type ServiceBackup } from '../contract/service-backups.ts'
 import {
   type BackupTask,
   isConnectionFailure,
@@ -77,7 +71,6 @@ interface Run {
   logDamage?: LogDamage
   signal: AbortSignal
   progress: TaskProgress
-  data?: RestoreEffect | undefined
 }
 
 /** Performs the leader's backup tasks on this node. It stores nothing, and a task ends when the leader stops listening. */
@@ -140,7 +133,6 @@ export class NodeBackups {
         const isMissing = failureKindOf(error) === 'missing'
         return {
           failure,
-          ...(run.data && { data: run.data }),
           ...(this.#stopping.signal.aborted && { is_stopping: true }),
           ...(isMissing && { is_missing: true }),
           ...(run.logDamage && { log_damage: run.logDamage }),
@@ -168,7 +160,7 @@ export class NodeBackups {
 
   /** A service may have both a directory of its own and volumes, whose tasks begin together and would refuse or interrupt each other. */
   #claimOf(task: BackupTask): Claim | undefined {
-    if (task.action !== 'backup' && task.action !== 'stage' && task.action !== 'restore') return undefined
+    if (task.action !== 'backup' && task.action !== 'stage') return undefined
     return {
       services: new Set([task.service, ...this.#needs.usersOf(task.directory)]),
       isExclusive: task.action !== 'backup' || (task.format === 'files' && !task.is_live),
@@ -211,7 +203,6 @@ export class NodeBackups {
         case 'backup':
           return this.#backUp(task, open, run)
         case 'stage':
-        case 'restore':
         case 'verify':
           return task.replay
             ? this.#needs.destinations.use(task.replay.repository, run.signal, (log) =>
@@ -384,7 +375,7 @@ export class NodeBackups {
   }
 
   async #restore(
-    task: TaskOf<'stage' | 'restore' | 'verify'>,
+    task: TaskOf<'stage' | 'verify'>,
     { repository }: OpenRepository,
     run: Run,
     log?: OpenRepository,
@@ -438,13 +429,10 @@ export class NodeBackups {
     }
     try {
       if (task.action === 'verify') return { notes: [await this.restorer.verify(restore, task.may_start)] }
-      const check = async (copy: TemporaryServer): Promise<void> =>
-        void notes.push(...(await checkRestore(copy.run, restore)))
-      return await this.#needs.exclusively(task, async () =>
-        task.action === 'stage'
-          ? { copy: await this.restorer.stage({ ...restore, check }, task.is_held), notes }
-          : { notes: (await this.restorer.restore({ ...restore, check }, (data) => (run.data = data))).concat(notes) },
-      )
+      const check = async (server: TemporaryServer): Promise<void> =>
+        void notes.push(...(await checkRestore(server.run, restore)))
+      const key = await this.#needs.exclusively(task, () => this.restorer.stage({ ...restore, check }, task.is_held))
+      return { copy: key, notes }
     } catch (error) {
       // Whatever reads the backup reports only that it ended early.
       throw failure ?? error

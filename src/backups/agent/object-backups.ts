@@ -122,7 +122,7 @@ async function* withCompletionTimes(
   }
 }
 
-/** Earlier releases must be able to read a full backup. */
+/** A backup without a parent is complete, so it needs no record of what was removed. */
 async function* withoutRemovals(entries: AsyncIterable<BucketObject | RemovedObject>): AsyncGenerator<BucketObject> {
   for await (const entry of entries) if (!('removedMs' in entry)) yield entry
 }

@@ -30,7 +30,7 @@ const FILE_NAMES: Readonly<Record<BackupFormat, string>> = {
 
 /** Snapshots without this tag belong to other programs, and are neither listed nor removed. */
 const TAG = '--tag=p2p'
-/** A bucket's interim backups have another tag and file name. So retention policies do not count them, and no earlier release mistakes one for a full backup. */
+/** A bucket's interim backups have another tag and file name. So retention policies do not count them, and nobody mistakes one for a full backup. */
 const INTERIM = { tag: '--tag=p2p-interim', file: 'changes.tar' }
 
 const KEEP_FLAGS: Readonly<Record<string, string>> = { h: 'hourly', d: 'daily', w: 'weekly', m: 'monthly', y: 'yearly' }

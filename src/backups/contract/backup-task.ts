@@ -8,7 +8,6 @@ import {
   BACKUP_SETTINGS,
   COPIED_SERVER,
   LOG_CHAIN,
-  RESTORE_EFFECT,
   SERVICE_BACKUP,
 } from './service-backups.ts'
 
@@ -136,8 +135,6 @@ export const BACKUP_TASK = z.discriminatedUnion('action', [
     without_isolation: z.boolean().optional(),
     is_held: z.boolean(),
   }),
-  // Only leaders before 3.5 send this.
-  z.strictObject({ action: z.literal('restore'), ...SOURCE, without_isolation: z.boolean().optional() }),
   z.strictObject({ action: z.literal('verify'), ...SOURCE, may_start: z.boolean() }),
 ])
 export type BackupTask = z.infer<typeof BACKUP_TASK>
@@ -175,7 +172,7 @@ const TASK_RESULT = z.object({
   log: LOG_CURSOR.extend({ time: TIME, is_changed: z.boolean() }).optional(),
   /** Why the chain has ended. */
   log_gap: TEXT.optional(),
-  /** What the log's repository held, if the task has read it. Nodes before 3.6 report only `log_ends`. */
+  /** What the log's repository held, if the task has read it. */
   log_spans: z.array(LOG_SPAN).optional(),
   is_log_missing: z.boolean().optional(),
   /** The time of each chain's last stored change. */
@@ -207,7 +204,6 @@ export const TASK_EVENT = z.union([
   z.object({ result: TASK_RESULT }),
   z.object({
     failure: TEXT,
-    data: RESTORE_EFFECT.optional(),
     is_missing: z.boolean().optional(),
     /** Set if the node interrupted the task, because it is stopping. */
     is_stopping: z.boolean().optional(),

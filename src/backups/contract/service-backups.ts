@@ -195,7 +195,7 @@ export type ServiceBackup = z.infer<typeof SERVICE_BACKUP>
 export const BACKUP_PHASE = z.enum(['waiting', 'opening', 'storing', 'checking', 'pruning', 'restoring', 'starting'])
 export type BackupPhase = z.infer<typeof BACKUP_PHASE>
 
-export const RESTORE_EFFECT = z.enum(['restored', 'unknown'])
+const RESTORE_EFFECT = z.enum(['restored', 'unknown'])
 export type RestoreEffect = z.infer<typeof RESTORE_EFFECT>
 
 export const BACKUP_OPERATION = z

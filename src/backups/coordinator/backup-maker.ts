@@ -17,7 +17,7 @@ import {
   type TaskOf,
   type TaskResult,
 } from '../contract/backup-task.ts'
-import { engineOfFormat, physicalBackupsOf } from '../../databases/engines/engines.ts'
+import { physicalBackupsOf } from '../../databases/engines/engines.ts'
 import type { BackupWork } from './backup-work.ts'
 import { chosenOf } from '../plan/backup-settings.ts'
 import { type BackupRecord, type ConfiguredRecord, type LogRecord, withFailedAttempt } from './backup-records.ts'
@@ -30,7 +30,6 @@ import type { BackupMakerNeeds } from './backup-maker-needs.ts'
 import { databaseAtRisk, interimObstacle, surveyBucket, surveyFiles, wantsInterimBackups } from './interim-policy.ts'
 import { INTERIM_KEPT, pruneChains, pruneInterimBackups } from './prune-interim-backups.ts'
 import { neededLinks, nextParent } from '../plan/object-chains.ts'
-import { canCopy } from './backup-method.ts'
 import {
   isAt,
   lossNotes,
@@ -189,6 +188,7 @@ export class BackupMaker {
     const { artifacts, random, tasks } = this.#needs
     const { nodes, writer = '', plan } = directory
     if (!hasSeparateData(directory) || !plan.data?.length) {
+      // A node of 3.20 cannot say whose files a backup holds.
       const isPart = nodesWithDirectory(directory).length > 1 && tasks.supports(writer, 'separateBackups')
       return this.#backUp(directory, { ...run, isPart }, operation)
     }
@@ -220,7 +220,7 @@ export class BackupMaker {
     if (nodeId === undefined) return this.#skipEmpty(name, operation)
 
     const repository = tasks.access(name, settings, password)
-    const format = this.#chooseFormat(directory, nodeId)
+    const format = this.#formatOf(directory)
     if (!this.#record(name).location) {
       if (format !== 'dump' && !plan.data) return this.#skipEmpty(name, operation)
       const opened = await openRepository(this.#needs, nodeId, repository, 'create', this.#record(name), operation)
@@ -255,15 +255,11 @@ export class BackupMaker {
     return `${name} has no data to back up`
   }
 
-  /**
-   * Returns the configured format, or that of a dump if the node cannot make a physical backup.
-   * @throws if the database is in a folder of the node, which only the user's own dump command can back up
-   */
-  #chooseFormat(directory: DataDirectory, nodeId: NodeId): BackupFormat {
+  /** @throws if the database is in a folder of the node, which only the user's own dump command can back up */
+  #formatOf(directory: DataDirectory): BackupFormat {
     const { artifacts } = this.#needs
     const { name, deployment } = directory
-    let format = formatOf(directory, this.#record(name), artifacts)
-    if (!canCopy(this.#needs, nodeId, directory)) format = engineOfFormat(format)?.name ?? format
+    const format = formatOf(directory, this.#record(name), artifacts)
 
     const folder = format === 'dump' ? undefined : databaseFolderOf(artifacts.get(deployment.artifact))
     if (folder !== undefined) throw new Error(databaseFolderText(name, folder))
@@ -397,11 +393,11 @@ export class BackupMaker {
       format,
       dump: settings.dump,
       is_live: isLive,
+      restore_point: point,
     }
     if (attempt.isPart) details.node_id = nodeId
     if (database !== undefined && !isLive) details.stops_only_briefly = true
-    if (tasks.supports(nodeId, 'stagedRestore')) details.restore_point = point
-    if (format === 'objects' && attempt.isInterim && tasks.supports(nodeId, 'bucketHistory')) {
+    if (format === 'objects' && attempt.isInterim) {
       const { backups, inherited = [] } = this.#record(name)
       // A chain never continues the backups of earlier data, such as a deleted project's.
       const isEarlier = inherited.includes(backups[0]?.id ?? '')

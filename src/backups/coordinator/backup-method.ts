@@ -1,7 +1,4 @@
-import type { NodeId } from '../../base/cluster/identity.ts'
 import { type BackupFormat, type BackupSettings, unloggedNotes } from '../contract/service-backups.ts'
-import type { TaskResult } from '../contract/backup-task.ts'
-import { engineOf } from '../../databases/engines/recognition.ts'
 import { engineOfFormat, physicalBackupsOf } from '../../databases/engines/engines.ts'
 import type { BackupWork } from './backup-work.ts'
 import type { BackupRecord } from './backup-records.ts'
@@ -25,11 +22,9 @@ export async function chooseMethod(
   const format = formatOf(directory, { settings, method: wanted }, artifacts)
   const nodeId = needs.reachableNode(directory)
   if (engineOfFormat(format) === undefined || !nodes.includes(nodeId)) return wanted
-  const { trial = {} } = canCopy(needs, nodeId, directory)
-    ? await needs.withService(nodeId, deployment.service, operation.signal, () =>
-        tasks.run(nodeId, { action: 'try', service: deployment.service }, operation),
-      )
-    : { trial: { no_copy: `${nodeId} runs an earlier release. Run p2p upgrade` } as NonNullable<TaskResult['trial']> }
+  const { trial = {} } = await needs.withService(nodeId, deployment.service, operation.signal, () =>
+    tasks.run(nodeId, { action: 'try', service: deployment.service }, operation),
+  )
   const { no_dump: noDump, no_copy: noCopy, is_unknown: isUnknown } = trial
   if (isUnknown) {
     operation.status.notes.push(`Warning: ${name} did not respond, so its backups may fail. ${noDump}`)
@@ -40,13 +35,6 @@ export async function chooseMethod(
     operation.status.notes.push(...unloggedNotes(name, trial).map((text) => `Warning: ${text}`))
   if (reason === undefined) return wanted
   return { kind: noDump === undefined ? 'logical' : 'files', reason }
-}
-
-/** A node can dump a database that it does not recognise, but can neither try it nor make a physical backup. */
-export function canCopy(needs: BackupMakerNeeds, nodeId: NodeId, { deployment }: DataDirectory): boolean {
-  const { tasks, artifacts } = needs
-  const { manifest = {} } = artifacts.get(deployment.artifact) ?? {}
-  return tasks.supports(nodeId, engineOf({ manifest }) ? 'physicalBackups' : 'imageVariables')
 }
 
 /** Completes the sentence "NAME is backed up to DESTINATION". */

@@ -5,7 +5,7 @@ import type { BackupMakerNeeds } from './backup-maker-needs.ts'
 import type { BackupRecord, ConfiguredRecord } from './backup-records.ts'
 import type { BackupSettings, ServiceBackup } from '../contract/service-backups.ts'
 import type { BackupWork } from './backup-work.ts'
-import { engineOfFormat, physicalBackupsOf } from '../../databases/engines/engines.ts'
+import { engineOfFormat } from '../../databases/engines/engines.ts'
 import type { TaskOf } from '../contract/backup-task.ts'
 import { chainOf } from '../plan/object-chains.ts'
 import { completedAt, logRepository } from './log-periods.ts'
@@ -67,7 +67,7 @@ export class BackupRestores {
 
   /** @throws {DeployError} if the directory cannot receive such a backup */
   source(part: BackupToRead) {
-    const { name, record, backup, target, nodeId } = part
+    const { name, record, backup, target } = part
     const { artifacts, tasks } = this.#needs
     const { id, format, server, tables } = backup
     const database = engineOfFormat(format)
@@ -85,9 +85,6 @@ export class BackupRestores {
         name,
         `Backup ${id} is not of a bucket. To copy a volume into ${target.name}, use p2p bucket import`,
       )
-    const isCurrent = tasks.supports(nodeId, 'physicalBackups')
-    if (physicalBackupsOf(format) && !isCurrent)
-      throw refusal(name, `Node ${nodeId} runs an earlier release, which cannot read backup ${id}. Run p2p upgrade`)
     const replay = format === 'objects' ? undefined : part.replay
     const repository = tasks.access(
       name,
@@ -101,20 +98,15 @@ export class BackupRestores {
       id,
       format,
       load: record.load,
-      ...(isCurrent && { server, tables }),
+      server,
+      tables,
       ...(format === 'objects' && this.#objectSources(part)),
       ...(replay && { replay: { ...replay, repository: logRepository(repository), from: completedAt(backup) } }),
     }
   }
 
-  #objectSources({
-    name,
-    record,
-    backup,
-    nodeId,
-    replay,
-    around,
-  }: BackupToRead): Pick<TaskOf<'stage'>, 'objects' | 'size_bytes'> {
+  #objectSources(part: BackupToRead): Pick<TaskOf<'stage'>, 'objects' | 'size_bytes'> {
+    const { name, record, backup, replay, around } = part
     const chain = chainOf(record.backups, backup)
     if (!chain)
       throw refusal(name, `Backup ${backup.id} builds on one that is gone. Choose another from: p2p backups ${name}`)
@@ -123,11 +115,6 @@ export class BackupRestores {
     // Later backups may replace the objects of earlier ones, so only the largest is a size that the bucket has had.
     const size = { size_bytes: sizes.length === 0 ? undefined : Math.max(...sizes) }
     if (!backup.is_interim && !replay) return size
-    if (!this.#needs.tasks.supports(nodeId, 'bucketHistory'))
-      throw refusal(
-        name,
-        `Node ${nodeId} runs an earlier release, which restores only a full backup by its ID. Run p2p upgrade`,
-      )
 
     const backups = (around ?? chain).map(({ id, is_interim, parent }) => ({ id, is_interim, parent }))
     return { ...size, objects: { backups, until: replay?.until } }

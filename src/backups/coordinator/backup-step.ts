@@ -89,7 +89,6 @@ export function backupStep(
   }
 
   function requireRepeatable({ directory: name, request }: Step<'backup'>, { atMs }: StoredOperation): void {
-    // A leader before 3.12 does not see these operations, and may have stored newer settings meanwhile.
     if (request.type === 'set' || clock.wallMs() - atMs > REPEAT_MS_MAX)
       throw new Error('The leader changed or restarted, which ended the operation. Run the command again')
     // A restore may have got its turn first.

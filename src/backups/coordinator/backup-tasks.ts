@@ -107,12 +107,7 @@ export class BackupTasks {
     const grant = { name: repository.name, node: nodeId, access: accessFor(task) }
     const call: AgentCall = ['grant_repository', grant]
     const granted = { ...operation, signal }
-    const heartbeats = this.#stream(
-      destination.nodeId,
-      call,
-      this.#isResumable(nodeId, task) ? call : undefined,
-      granted,
-    )
+    const heartbeats = this.#stream(destination.nodeId, call, isResumable(task) ? call : undefined, granted)
     try {
       const { path } = GRANT.parse((await heartbeats.next()).value)
       const hold = async (): Promise<void> => {
@@ -129,7 +124,7 @@ export class BackupTasks {
     const { status } = operation
     const isUpkeep = status.phase === 'pruning'
     this.#requireOnline(nodeId)
-    const id = this.#isResumable(nodeId, task) ? toHex(this.#needs.random.bytes(TASK_ID_BYTES)) : undefined
+    const id = isResumable(task) ? toHex(this.#needs.random.bytes(TASK_ID_BYTES)) : undefined
     const resume: AgentCall | undefined = id === undefined ? undefined : ['resume_backup_task', { id }]
     for await (const item of this.#stream(nodeId, ['run_backup_task', { task, id }], resume, operation)) {
       const event = TASK_EVENT.parse(item)
@@ -154,13 +149,6 @@ export class BackupTasks {
 
   supports(nodeId: NodeId, feature: NodeFeature): boolean {
     return this.#needs.membership.get(nodeId)?.record.features?.includes(feature) === true
-  }
-
-  /** The other tasks are short. */
-  #isResumable(nodeId: NodeId, { action }: BackupTask): boolean {
-    return (
-      ['backup', 'verify', 'stage', 'dump_old', 'load_new'].includes(action) && this.supports(nodeId, 'backupResume')
-    )
   }
 
   /** @param resume continues the stream if its connection is lost */
@@ -188,7 +176,7 @@ export class BackupTasks {
           heardMs !== undefined && clock.nowMs() - heardMs < RESUME_MS_MAX && membership.get(nodeId)?.status !== 'left'
         if (!resume || !mayReturn || !isConnectionFailure(error) || operation.delaysRecovery()) {
           this.#requireOnline(nodeId)
-          throw callError(nodeId, error)
+          throw new Error(`The call to ${nodeId} failed: ${messageOf(error)}`, { cause: error })
         }
       }
       await delay(clock, RESUME_PAUSE_MS, signal)
@@ -196,12 +184,9 @@ export class BackupTasks {
   }
 }
 
-function callError(nodeId: NodeId, cause: unknown): Error {
-  return codeOf(cause) === 'P2P_RPC_METHOD_NOT_FOUND'
-    ? new Error(`Node ${nodeId} runs an earlier release, which has no service backups. Run p2p upgrade first`, {
-        cause,
-      })
-    : new Error(`The call to ${nodeId} failed: ${messageOf(cause)}`, { cause })
+/** The other tasks are short. */
+function isResumable({ action }: BackupTask): boolean {
+  return ['backup', 'verify', 'stage', 'dump_old', 'load_new'].includes(action)
 }
 
 function onlyReads(task: BackupTask): boolean {

@@ -14,7 +14,7 @@ const REPLACEMENTS_MAX = 32
 
 type BucketPart = Omit<RestorePart, 'replay'> & { until: string | undefined; isHeld: boolean }
 
-export function bucketTimeline({ facts, tasks, lost }: BackupParts, name: string, at: string): BucketTimeline {
+export function bucketTimeline({ facts, lost }: BackupParts, name: string, at: string): BucketTimeline {
   const record = facts.configured(name)
   const directory = facts.directories().get(name)
   const { backups, isEarlier } = backupsOfEra(record, directory?.deployment.project, Date.parse(at))
@@ -26,12 +26,7 @@ export function bucketTimeline({ facts, tasks, lost }: BackupParts, name: string
   // A backup of a new, empty bucket would hide the one that the user is about to restore.
   const isGone = !directory || facts.isUnavailable(directory) || lost.isLost(directory) || awaitsRestore(record)
   if (isGone) return { ...known, completeUntil, live: 'gone' }
-  if (directory.deployment.isStopped) return { ...known, completeUntil, live: 'stopped' }
-
-  const isCurrent = directory.nodes.every(
-    (nodeId) => !facts.isOnline(nodeId) || tasks.supports(nodeId, 'bucketHistory'),
-  )
-  return { ...known, completeUntil, live: isCurrent ? 'readable' : 'outdated' }
+  return { ...known, completeUntil, live: directory.deployment.isStopped ? 'stopped' : 'readable' }
 }
 
 /** A repository may also have the backups of an earlier bucket with this name, whose objects must never be mixed with this one's. */

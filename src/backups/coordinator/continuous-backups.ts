@@ -252,7 +252,7 @@ export class ContinuousBackups {
   /** Learns from the repository how far each chain reaches, which may be more or less than was recorded. */
   async scan(name: string, nodeId: NodeId, operation: BackupWork): Promise<void> {
     const { records, tasks } = this.#needs
-    if (this.#chains(name).length === 0 || !tasks.supports(nodeId, 'physicalBackups')) return
+    if (this.#chains(name).length === 0) return
     const before = this.#ends(name)
     const task = { action: 'scan_log', repository: this.#repository(name) } as const
     await this.#applyRepositoryFindings(name, before, await tasks.run(nodeId, task, operation))
@@ -457,7 +457,7 @@ export class ContinuousBackups {
 
     const repository = this.#repository(name)
     const task: TaskOf<'store_log'> = { action: 'store_log', repository, service, chain, token: cursor?.token }
-    if (baseTime !== undefined && this.#mayFollow(plan, nodeId)) task.follows_after = baseTime
+    if (baseTime !== undefined && mayFollow(plan, nodeId)) task.follows_after = baseTime
     if (!mustList) task.stored = cursor?.stored
     return task
   }
@@ -497,16 +497,6 @@ export class ContinuousBackups {
     progress.last = { chain, cursor }
     progress.goodMs = this.#needs.clock.nowMs()
     progress.failure = undefined
-  }
-
-  /**
-   * Whether a new primary may continue the chain. After a forced failover, a restore to the last moments before it would lack confirmed commits
-   * without saying so. Any copy's node may have to restore, and one of an earlier release cannot follow a timeline.
-   */
-  #mayFollow({ replication }: DataDirectory['plan'], nodeId: NodeId): boolean {
-    const { lastChange, standbys = [] } = replication ?? {}
-    if (lastChange?.to !== nodeId || lastChange.kind === 'forced') return false
-    return [{ nodeId }, ...standbys].every((copy) => this.#needs.tasks.supports(copy.nodeId, 'logTimelines'))
   }
 
   async #prune(name: string, nodeId: NodeId, operation: BackupWork): Promise<void> {
@@ -583,6 +573,11 @@ export class ContinuousBackups {
 /** Whether a database has a log to store, or a slot to drop. */
 function needsUpkeep(record: BackupRecord | undefined): boolean {
   return record !== undefined && (isContinuous(record) || record.log?.hasSlot === true)
+}
+
+/** Whether a new primary may continue the chain. After a forced failover, a restore to the last moments before it would lack confirmed commits without saying so. */
+function mayFollow({ replication }: DataDirectory['plan'], nodeId: NodeId): boolean {
+  return replication?.lastChange?.to === nodeId && replication.lastChange.kind !== 'forced'
 }
 
 /** Returns 0 if the database has never changed its primary. */

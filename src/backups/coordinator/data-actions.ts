@@ -7,7 +7,7 @@ import type { DataPlace } from '../../deploy/plan/service-plan.ts'
 
 declare module '../../deploy/coordinator/operations/operation.ts' {
   interface FeatureActions {
-    /** `chosen` has the keys of the file, from which `settings` follow. Leaders before 4.0 neither store nor read it. */
+    /** `chosen` has the keys of the file, from which `settings` follow. A leader of 3.20 neither stores nor reads it. */
     schedule: { directory: string; settings: BackupSettings | 'none' | 'resumed'; chosen?: ChosenBackups }
     /** Lasts while a client sends an archive, which replaces one of the directories. A dump that the running server loads has none. */
     import: { service: string; directories: readonly string[] }
@@ -74,7 +74,7 @@ export interface BackupSource {
   /** The directory of which it is a backup. */
   name: string
   id: string
-  /** When the backup began. Absent before 3.16. */
+  /** When the backup began, if that was recorded. */
   time?: string
   withoutIsolation?: boolean | undefined
   /** The time up to which its log is replayed. With `isLatest`, staging replaces it with the time that the log reaches then. */

@@ -269,10 +269,7 @@ async function unswap(needs: DataStepNeeds, step: Step<'unswap'>, context: StepC
     if (previous === undefined) {
       if (has(swapped)) return
       if (!earlierCopies)
-        throw new DeployError(
-          'P2P_DEPLOY_REFUSED',
-          'an earlier release replaced it, and did not record where it kept the previous data',
-        )
+        throw new DeployError('P2P_DEPLOY_REFUSED', 'it is not recorded where the previous data was kept')
       previous = setAside.find(({ id, kind }) => kind === 'replaced' && !earlierCopies.includes(id))?.id ?? empty
       await context.save({ previous })
     }

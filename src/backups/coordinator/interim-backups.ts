@@ -5,7 +5,7 @@ import { withWholeChains } from '../plan/object-chains.ts'
 import type { BackupParts } from './backup-parts.ts'
 import { awaitsRestore, type BackupRecord } from './backup-records.ts'
 import { newBackupWork } from './backup-work.ts'
-import { bucketObstacle, interimObstacle, surveyBucket, surveyFiles, wantsInterimBackups } from './interim-policy.ts'
+import { interimObstacle, surveyBucket, surveyFiles, wantsInterimBackups } from './interim-policy.ts'
 
 const EVERY_MS = 5 * MINUTE_MS
 /** Buckets have a limit of their own, because the nightly backups of other data can take hours. */
@@ -119,15 +119,14 @@ export class InterimBackups {
     const fingerprint = await surveyBucket(tasks, directory, nodes, work)
 
     const { interim, backups, failure, failedAttempts } = records.all.get(name) as BackupRecord
-    const obstacle = bucketObstacle(tasks, nodes)
     const id = withWholeChains(backups)[0]?.id
     const isUnchanged = fingerprint !== undefined && fingerprint === interim?.fingerprint
     const unchanged = isUnchanged && id !== undefined && id === interim.fingerprintOf ? { id, time } : undefined
-    await records.updateInterim(name, { obstacle, isDue: undefined, ...(unchanged && { unchanged }) })
+    await records.updateInterim(name, { isDue: undefined, ...(unchanged && { unchanged }) })
 
     // Only a success ends the report of a failure. The schedule repeats its own.
     const isWanted = !unchanged || (failure !== undefined && !failedAttempts)
-    if (!isWanted || obstacle !== undefined || !this.#mayStart(name)) return
+    if (!isWanted || !this.#mayStart(name)) return
 
     this.#started.add(name)
     operations.startUnattended(name, { type: 'backup', isInterim: true }, 'interim backup')

@@ -32,12 +32,6 @@ export function intervalText(name: string, obstacle?: string): string {
   return `${name} is backed up only on its schedule, and not every 5 minutes, because ${obstacle}`
 }
 
-/** Says why a bucket gets no interim backups, if so. @param nodes those whose copies answer requests */
-export function bucketObstacle(tasks: BackupTasks, nodes: readonly NodeId[]): string | undefined {
-  const older = nodes.find((nodeId) => !tasks.supports(nodeId, 'bucketHistory'))
-  return older && `${older} runs an earlier release. Run p2p upgrade`
-}
-
 /**
  * Returns a fingerprint that changes with every write to a bucket. One copy may miss a confirmed write, but two cannot.
  * @param nodes those whose copies answer requests
@@ -50,21 +44,21 @@ export async function surveyBucket(
   work: BackupWork,
 ): Promise<string | undefined> {
   const nodesMin = bucket?.copies && plan.bucketLayout?.phase === 'joined' ? 2 : 1
-  if (nodes.length < nodesMin || bucketObstacle(tasks, nodes) !== undefined) return undefined
+  if (nodes.length < nodesMin) return undefined
 
   const ask = (nodeId: NodeId) => tasks.run(nodeId, { action: 'survey_bucket', service }, work)
   const results = await Promise.all(nodes.toSorted().map(ask)).catch(() => void work.signal.throwIfAborted())
   return results && hash('sha256', results.map((result) => result.write_mark).join())
 }
 
-/** Asks a directory's node for the size and fingerprint of its files. @returns undefined if that node cannot tell */
+/** Asks a directory's node for the size and fingerprint of its files. @returns undefined if it has no node */
 export async function surveyFiles(
   tasks: BackupTasks,
   { name, writer }: DataDirectory,
   work: BackupWork,
   entriesMax = ENTRIES_MAX,
 ): Promise<TaskResult['survey']> {
-  if (writer === undefined || !tasks.supports(writer, 'interimBackups')) return undefined
+  if (writer === undefined) return undefined
   const { survey } = await tasks.run(writer, { action: 'survey', directory: name, entries_max: entriesMax }, work)
   return survey
 }
@@ -81,7 +75,7 @@ export function interimObstacle(
   directory: DataDirectory,
 ): string | undefined {
   if (hasSeparateData(directory)) return 'it has separate files on several nodes'
-  if (!survey) return 'its node could not list its files, or runs an earlier release'
+  if (!survey) return 'its node could not list its files'
   const database = directory.deployment.stopsForBackups && databaseAtRisk(survey, record)
   if (database !== undefined) return `it holds files of ${database}, for which its services stop during each backup`
   if (survey.entries > ENTRIES_MAX) return `it has more than ${ENTRIES_MAX} files`

@@ -37,7 +37,7 @@ export function unmountedDataWarnings({ job, env }: Deployment, service: PackedS
 /** Says how a directory could be backed up in a better way. */
 export function adviceFor(name: string, format: BackupFormat, record: BackupRecord): string | undefined {
   const { method, isFromFile, settings, interim } = record
-  if (format === 'objects') return interim?.obstacle && intervalText(name, interim.obstacle)
+  if (format === 'objects') return undefined
   if (settings?.live && interim?.obstacle !== undefined) return intervalText(name, interim.obstacle)
   if (settings?.live && interim) return `${interimText(name, settings)}. ${liveBackupText(name)}`
   if (record.isDefault && settings?.live) return liveBackupText(name)

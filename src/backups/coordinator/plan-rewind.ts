@@ -15,8 +15,8 @@ export interface BucketTimeline {
   replacedMs: readonly number[]
   /** Until when it is known to have stayed as it is in its newest backup. */
   completeUntil: string | undefined
-  /** Whether the objects that no backup has yet can be read. `outdated`: a node with a copy runs an earlier release. */
-  live: 'readable' | 'stopped' | 'outdated' | 'gone'
+  /** Whether the objects that no backup has yet can be read. */
+  live: 'readable' | 'stopped' | 'gone'
 }
 
 /**
@@ -41,11 +41,6 @@ export function planRewind(
   const cause = `${name} may have objects from before ${at} that no backup has yet`
   if (needsLive && live === 'stopped')
     throw refusal(name, `${cause}, and it is stopped. Start it without its apps: p2p start ${name}`)
-  if (needsLive && live === 'outdated')
-    throw refusal(
-      name,
-      `${cause}, and a node with a copy runs an earlier release. Run p2p upgrade, or restore a backup by its ID`,
-    )
 
   // Staging makes the backup that is missing, and reports the gap that then remains.
   const isComplete = around.after !== undefined || (needsLive && live === 'readable')

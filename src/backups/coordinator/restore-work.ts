@@ -44,8 +44,6 @@ export function restoreWork(parts: BackupParts) {
     const { name, nodeId } = part
     restores.source({ ...part, record: facts.configured(name) })
     if (!facts.isOnline(nodeId)) throw refusal(name, `Node ${nodeId} is offline or unknown. Check it with: p2p nodes`)
-    if (!tasks.supports(nodeId, 'stagedRestore'))
-      throw refusal(name, `Node ${nodeId} runs an earlier release. Run p2p upgrade before you restore on it`)
   }
 
   /** Has a node build a directory from a backup, after the directory's earlier backup operations. */
@@ -88,10 +86,7 @@ export function restoreWork(parts: BackupParts) {
   function upgradeOf(service: string, artifact: string): PlannedUpgrade {
     const directory = facts.directory(service)
     if (directory.nodes.length > 1) throw refusal(service, separateDataText(directory))
-    const nodeId = facts.onlineNode(directory)
-    if (!tasks.supports(nodeId, 'physicalBackups'))
-      throw refusal(service, `Node ${nodeId} runs an earlier release. Run p2p upgrade first`)
-    return planUpgrade(directory, nodeId, artifact, (digest) => needs.artifacts.get(digest))
+    return planUpgrade(directory, facts.onlineNode(directory), artifact, (digest) => needs.artifacts.get(digest))
   }
 
   /** Has a node do one half of a major upgrade. */

@@ -10,7 +10,7 @@ export interface Scheduled {
   isDefault?: boolean | undefined
 }
 
-/** Returns the settings that a user has named. Releases before 4.0 stored only those, or only the default. */
+/** Returns the settings that a user has named. A leader of 3.20 stores only those, or only the default. */
 export function chosenOf({ chosen, settings, isDefault }: Scheduled): ChosenBackups {
   return chosen ?? (isDefault ? {} : { ...settings })
 }

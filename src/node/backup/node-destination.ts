@@ -1,4 +1,4 @@
-import { codeOf, messageOf } from '../../base/errors.ts'
+import { messageOf } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
 import { isOnline, type Membership } from '../../base/cluster/member.ts'
 import { onOtherMachines } from '../../base/cluster/other-machines.ts'
@@ -59,9 +59,7 @@ export function nodeAsker(needs: NodeDestinationNeeds): (signal: AbortSignal) =>
         await calls.call('deploy_agent/use_coordinator_backups', { request }, context, nodeId),
       )
     } catch (cause) {
-      throw codeOf(cause) === 'P2P_RPC_METHOD_NOT_FOUND'
-        ? new Error(`Node ${nodeId} runs an earlier release, which cannot store them. Run p2p upgrade`, { cause })
-        : new Error(`On ${nodeId}: ${messageOf(cause)}`, { cause })
+      throw new Error(`On ${nodeId}: ${messageOf(cause)}`, { cause })
     }
   }
 }

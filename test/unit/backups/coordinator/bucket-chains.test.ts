@@ -23,7 +23,7 @@ const DIRECTORY = {
 } as never
 
 async function start() {
-  const world = { nowMs: START_MS, marks: { a: 0, b: 0, c: 0 }, serving: ['a', 'b', 'c'], older: '', failing: '' }
+  const world = { nowMs: START_MS, marks: { a: 0, b: 0, c: 0 }, serving: ['a', 'b', 'c'], failing: '' }
   const repository = { backups: [] as ServiceBackup[], made: 0 }
 
   function perform(nodeId: 'a', task: BackupTask): TaskResult {
@@ -51,7 +51,6 @@ async function start() {
   const tasks = {
     run: async (nodeId: 'a', task: BackupTask) => perform(nodeId, task),
     access: (name: string) => ({ name }),
-    supports: (nodeId: string) => nodeId !== world.older,
   }
   const needs = { clock: { wallMs: () => world.nowMs }, log: { warning: assert.fail }, recovery: {}, records, tasks }
   const servingNodes = () => world.serving
@@ -111,15 +110,11 @@ test('an idle bucket gets no backup but counts as current, and a write that one 
   )
 })
 
-test('no answer means changed, and an older node is named', async () => {
-  const { world, repository, record, passFiveMinutes } = await start()
+test('no answer means changed', async () => {
+  const { world, repository, passFiveMinutes } = await start()
   world.failing = 'survey_bucket'
   await passFiveMinutes()
   assert.equal(repository.made, 2)
-
-  world.older = 'b'
-  await passFiveMinutes()
-  assert.deepEqual([repository.made, record().interim?.obstacle], [2, 'b runs an earlier release. Run p2p upgrade'])
 })
 
 test('an interim backup does not hide the failure of the scheduled one', async () => {
@@ -215,6 +210,5 @@ test('a restore to a time says what it lacks, and is refused if the bucket could
   assert.equal(plan('stopped', 8), '')
   assert.match(plan('gone', 12), new RegExp(`lacks any object that was uploaded between ${at(10)} and ${at(12)}`))
   assert.throws(() => plan('stopped', 12), /p2p start files/)
-  assert.throws(() => plan('outdated', 12), /p2p upgrade/)
   assert.throws(() => plan('readable', 61), /in the future/)
 })

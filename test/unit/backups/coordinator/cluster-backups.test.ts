@@ -88,7 +88,7 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
     membership: {
       get: (nodeId: string) => ({
         status: nodeId !== 'w1' || node.isOnline ? 'alive' : 'dead',
-        record: { features: ['backupResume'] },
+        record: {},
       }),
     },
     operations,

@@ -168,12 +168,9 @@ test('names the directories that it has no backup of', async () => {
   assert.match(consequences.join('\n'), /no known backup.*: shop-wiki$/)
 })
 
-test('refuses an unknown restore point, an older node and a busy project before anything changes', async () => {
+test('refuses an unknown restore point and a busy project before anything changes', async () => {
   await using shop = await start()
   await assert.rejects(shop.restore({ id: 'ffffffff' }), /no backup ffffffff.*p2p backups shop/)
-  shop.cluster.members.outdated.add('w2')
-  shop.cluster.members.set('w2', 'worker', {})
-  await assert.rejects(shop.restore({ node: 'w2' }), /w2 runs an earlier release.*p2p upgrade/)
   const first = shop.restore()
   await assert.rejects(shop.restore(), /still restoring shop/)
   await assert.rejects(shop.leader().serviceBackups.run('shop-db', 'ada'), /still restoring shop/)

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
+import { DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'
 import {
@@ -221,10 +221,7 @@ export class ClusterUnusedData implements UnusedDataAdmin {
     if (status === undefined) throw refusalError('is unknown. List the unused data with: p2p data')
     if (!isOnline({ status })) throw refusalError('is offline')
     const context = contextOfNode(this.#needs, this.#identity, 'orchestrator', timeoutMs, new AbortController().signal)
-    return calls.call(`deploy_agent/${method}`, params, context, nodeId).catch((error: unknown) => {
-      if (codeOf(error) !== 'P2P_RPC_METHOD_NOT_FOUND') throw error
-      throw refusalError('runs an earlier release, which cannot manage unused data. Run p2p upgrade first')
-    })
+    return calls.call(`deploy_agent/${method}`, params, context, nodeId)
   }
 }
 

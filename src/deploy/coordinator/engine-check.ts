@@ -11,7 +11,7 @@ const REUSE_MS = 500
 /** Returns a sentence, with the node's name and the fix, for each of the nodes whose container engine does not respond. */
 export type EngineCheck = (nodeIds: readonly NodeId[]) => Promise<string[]>
 
-/** A node that is unreachable or runs an earlier release is not reported, because the rollout deals with it. */
+/** A node that is unreachable is not reported, because the rollout deals with it. */
 export function engineCheck(
   needs: { clock: Clock; random: Random; calls: Caller },
   identity: NodeIdentity,

@@ -86,7 +86,7 @@ export class NodePlans {
       const upcoming = bundles.get(nodeId)
       const held = state.index().held.get(nodeId)
       const updating = held?.filter((service) => state.index().updating.has(service)) ?? []
-      // A node that was downgraded would run a singleton without a lease.
+      // A node gets no singleton while its leases are unknown.
       const canLease = this.#reportOf(nodeId)?.leases !== undefined
       const assignments = canLease ? planned : planned.filter(({ deployment }) => !deployment.isSingleton)
       const sites = sitesOf(assignments)

@@ -1,5 +1,5 @@
 import { formatBytes } from '../../base/binary/bytes.ts'
-import { codeOf, DeployError } from '../../base/errors.ts'
+import { DeployError } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
@@ -273,24 +273,14 @@ export class ServiceMover {
       MEASURE_MS_MAX,
       new AbortController().signal,
     )
-    try {
-      const response = await this.#needs.calls.call(
-        'deploy_agent/measure_data',
-        { service_name: service },
-        context,
-        nodeId,
-      )
-      const sizes = response as { size_bytes: number; free_bytes: number; has_data?: boolean }
-      // Earlier releases do not send `has_data`.
-      return {
-        sizeBytes: sizes.size_bytes,
-        freeBytes: sizes.free_bytes,
-        hasData: sizes.has_data ?? sizes.size_bytes > 0,
-      }
-    } catch (error) {
-      if (codeOf(error) !== 'P2P_RPC_METHOD_NOT_FOUND') throw error
-      throw refusalError(service, `node ${nodeId} runs an older release that cannot move data. Run "p2p upgrade" first`)
-    }
+    const response = await this.#needs.calls.call(
+      'deploy_agent/measure_data',
+      { service_name: service },
+      context,
+      nodeId,
+    )
+    const sizes = response as { size_bytes: number; free_bytes: number; has_data: boolean }
+    return { sizeBytes: sizes.size_bytes, freeBytes: sizes.free_bytes, hasData: sizes.has_data }
   }
 
   #change(service: string, change: (plan: ServicePlan) => ServicePlan | ServicePlan[]): Promise<void> {

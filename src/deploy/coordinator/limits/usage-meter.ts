@@ -1,5 +1,4 @@
 import type { NodeId, NodeIdentity } from '../../../base/cluster/identity.ts'
-import { codeOf } from '../../../base/errors.ts'
 import type { Random } from '../../../base/random.ts'
 import { type Clock, MINUTE_MS } from '../../../base/time.ts'
 import { type Caller, contextOfNode } from '../../../service/index.ts'
@@ -70,10 +69,9 @@ export class UsageMeter {
           if (bytes === undefined) notes.add(`${nodeId} cannot measure ${service}, which counts what it reserves`)
           else found.push({ service, nodeId, id, memoryMb: bytes / MB, cpus: percent / 100 })
         }
-      } catch (error) {
+      } catch {
         isComplete = false
-        const cause = codeOf(error) === 'P2P_RPC_METHOD_NOT_FOUND' ? 'runs an earlier release' : 'does not respond'
-        notes.add(`${nodeId} ${cause}, so the instances there are not measured`)
+        notes.add(`${nodeId} does not respond, so the instances there are not measured`)
       }
     })
     await Promise.all(asking)

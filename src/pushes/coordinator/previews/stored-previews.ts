@@ -18,7 +18,7 @@ import { DEPLOY_REHEARSAL } from '../../contract/rehearsals.ts'
 import { repositoryIdOf } from '../../contract/repository-id.ts'
 import type { ProjectRequest, Projects } from '../../../deploy/contract/project.ts'
 import type { Restores } from '../../../backups/contract/restore-operations.ts'
-import { deploymentOf, outdatedText } from '../../../deploy/plan/index.ts'
+import { deploymentOf } from '../../../deploy/plan/index.ts'
 import type { OperationRunner } from '../../../deploy/coordinator/operations/operation-runner.ts'
 import { actorOf } from '../../../deploy/coordinator/operations/operation-text.ts'
 import type { ServiceChanges } from '../../../deploy/coordinator/operations/service-changes.ts'
@@ -219,15 +219,9 @@ export class StoredPreviews implements Previews {
   /** @returns the settings that apply @throws {DeployError} unless the preview may be deployed now */
   #check(project: string, name: string, purpose: Purpose): PreviewSettings {
     const { isAgent, isRehearsal = false, rehearsalId } = purpose
-    const { records, state, secrets, projects, reconciler } = this.#needs
+    const { records, state, secrets, projects } = this.#needs
     const settings = this.#settingsFor(project, purpose)
     this.#requireSandbox(settings, purpose)
-    // Any coordinator may have to take over.
-    const outdated = reconciler
-      .planNodes()
-      .filter(({ role, status }) => role === 'coordinator' && status === 'alive')
-      .flatMap((node) => outdatedText(node, { requires: ['previews'] }) ?? [])
-    if (outdated.length > 0) throw refusal(`${outdated.join('; ')}. Run p2p upgrade`)
     const runsAs = previewProjectOf(project, name)
     if (!isServiceName(runsAs)) throw refusal(`The name ${runsAs} is longer than 63 characters. Choose a shorter one`)
     const record = this.#store.previews.get(runsAs)

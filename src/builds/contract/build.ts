@@ -99,9 +99,7 @@ export const REVISION_BUILDS = z.object({
 
 export type RevisionBuild = Internal<typeof REVISION_BUILDS>['builds'][number]
 
-/**
- * Set in a job's `env` if the node must refuse a runtime version that it cannot provide. It is not a field, which a node of 3.9 would reject.
- */
+/** Set in a job's `env` if the node must refuse a runtime version that it cannot provide. */
 export const STRICT_VERSIONS = 'P2P_STRICT_VERSIONS'
 
 /** What the leader asks a node to build. */
@@ -124,7 +122,7 @@ export const BUILD_JOB = z.strictObject({
   /** The output of an earlier job is reused only if this is equal too. */
   salt: z.string().max(200),
   probe: PROBE_REQUEST.optional(),
-  /** Set if every node can read zstd layers. */
+  /** Set for a program, whose layers are compressed with zstd. A leader of 3.20 may omit it, and then gets gzip. */
   zstd: z.object({ runsHere: describe(z.boolean(), 'Whether this node is planned to run the service') }).optional(),
 })
 

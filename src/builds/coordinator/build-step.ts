@@ -22,7 +22,7 @@ import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrato
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import { keepsPlace, mustGiveWay, type QueuedBuild, waitingText } from './build-turns.ts'
 import { variableAdvice } from './build-variables.ts'
-import { ableBuilders, allReadZstd, builderProblem, chooseBuilder } from './choose-builder.ts'
+import { ableBuilders, chooseBuilder, noBuilderText } from './choose-builder.ts'
 import type { AppAnswers, StoredAnswers } from '../contract/probe.ts'
 import { usedHashes } from './repository-inputs.ts'
 import { type PlannedProbe, storedAnswers } from './plan-probe.ts'
@@ -177,7 +177,7 @@ class BuildFollower implements QueuedBuild {
         continue
       }
       try {
-        const params = { job: { ...this.#jobFor(nodeId), ...this.#probeFor(nodeId) }, known_lines: this.#known }
+        const params = { job: this.#jobFor(nodeId), known_lines: this.#known }
         const { state, log, reason, files, answers, used } = BUILD_PROGRESS.parse(
           await context.waitFor(this.#call('run_build', params)),
         )
@@ -213,25 +213,20 @@ class BuildFollower implements QueuedBuild {
   }
 
   #jobFor(nodeId: NodeId): BuildJob {
-    if (this.#job.image || !allReadZstd(this.#needs.reconciler.planNodes())) return this.#job
-    return { ...this.#job, zstd: { runsHere: this.#step.runsOn?.includes(nodeId) ?? false } }
-  }
-
-  /** A node of an earlier release would reject the field. */
-  #probeFor(nodeId: NodeId): Pick<BuildJob, 'probe'> {
-    const { probe, probed } = this.#step
-    if (!probe || probed) return {}
-
-    const node = this.#needs.reconciler.planNodes().find((each) => each.nodeId === nodeId)
-    return node?.features?.includes('appProbes') ? { probe: probe.request } : {}
+    const { runsOn = [], probe, probed } = this.#step
+    return {
+      ...this.#job,
+      ...(!this.#job.image && { zstd: { runsHere: runsOn.includes(nodeId) } }),
+      ...(probe && !probed && { probe: probe.request }),
+    }
   }
 
   /** Stores an app's answers for the deploys that reuse this build, and warns where they disagree with this one. */
   async #compare(given: AppAnswers | undefined): Promise<Pick<StepResult, 'notes'>> {
     const { probe, probed, built } = this.#step
-    if (!probe) return {}
+    const answers = given ?? probed?.answers
+    if (!probe || !answers) return {}
 
-    const answers = given ?? probed?.answers ?? { unknown: `${this.#nodeId} ran an earlier release` }
     await this.#context.save({ probed: storedAnswers(probe, answers) })
     return { notes: settingsWarnings(probe, answers).map((text) => `warning: ${built}: ${text}`) }
   }
@@ -272,12 +267,11 @@ class BuildFollower implements QueuedBuild {
   /** Returns the node that has the cache, for as long as that is worth waiting for. */
   async #awaitedNode(startedAtMs: number): Promise<NodeId | undefined> {
     const { clock, reconciler } = this.#needs
-    const { labels, build } = this.#step
     const cachedOn = this.#cachedOn
     if (this.#nodeId !== undefined && this.#nodeId !== cachedOn) return undefined
 
     while (clock.wallMs() - startedAtMs < CACHE_WAIT_MS) {
-      const node = ableBuilders(reconciler.planNodes(), labels, build).find(({ nodeId }) => nodeId === cachedOn)
+      const node = ableBuilders(reconciler.planNodes(), this.#step.labels).find(({ nodeId }) => nodeId === cachedOn)
       if (node?.status !== 'suspect' || this.#nodeId !== undefined) return node?.nodeId
 
       // A suspected node soon either responds or is declared dead.
@@ -302,7 +296,7 @@ class BuildFollower implements QueuedBuild {
     const nodeId = awaited ?? chooseBuilder(nodes, state.plans(), { ...this.#step, cachedOn: this.#cachedOn }, busy)
     if (current !== undefined && (nodeId === undefined || busy.includes(nodeId))) return current
     if (nodeId === undefined)
-      throw new DeployError('P2P_DEPLOY_REFUSED', builderProblem(nodes, this.#step.labels, this.#step.build) ?? '')
+      throw new DeployError('P2P_DEPLOY_REFUSED', noBuilderText(this.#step.labels, this.#step.build))
     this.#release()
     this.#known = 0
     if (this.#cachedOn !== undefined && this.#cachedOn !== nodeId)

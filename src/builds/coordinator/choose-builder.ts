@@ -1,53 +1,26 @@
 /* Which nodes can run a build, and which of them should. */
 import { hash } from 'node:crypto'
 import { intersects, validRange } from 'semver'
-import { isOnline, NODE_FEATURES, type NodeFeature } from '../../base/cluster/member.ts'
+import { isOnline } from '../../base/cluster/member.ts'
 import { ownValue } from '../../base/json/own-value.ts'
 import type { Step } from '../../deploy/coordinator/operations/operation.ts'
-import {
-  deploymentOf,
-  isEligible,
-  outdatedText,
-  placedInstances,
-  type PlanNode,
-  type ServicePlan,
-} from '../../deploy/plan/index.ts'
+import { deploymentOf, isEligible, placedInstances, type PlanNode, type ServicePlan } from '../../deploy/plan/index.ts'
 import type { Build } from '../contract/build.ts'
 
 /** The memory that a framework's build is assumed to need if `build.memory` is not set. */
 const USUAL_BUILD_MB = 1_536
 
-type BuildKind = Pick<Build, 'image' | 'secrets'>
-
-function featureOf({ image, secrets = {} }: BuildKind): NodeFeature {
-  return !image ? 'builds' : Object.keys(secrets).length > 0 ? 'buildKit' : 'imageBuilds'
-}
-
-function labelled(nodes: readonly PlanNode[], labels: Record<string, string>): PlanNode[] {
+/** Returns the nodes that may run a build, including suspected ones. */
+export function ableBuilders(nodes: readonly PlanNode[], labels: Record<string, string>): PlanNode[] {
   return nodes.filter((node) => isOnline(node) && isEligible(node, { placement: { labels } }))
 }
 
-/** Returns the nodes that may run a build, including suspected ones. */
-export function ableBuilders(nodes: readonly PlanNode[], labels: Record<string, string>, build: BuildKind): PlanNode[] {
-  return labelled(nodes, labels).filter((node) => !outdatedText(node, { requires: [featureOf(build)] }))
-}
-
-/** Explains why no node can build. Every coordinator must know builds, because it may have to take over. */
-export function builderProblem(
-  nodes: readonly PlanNode[],
-  labels: Record<string, string>,
-  build: BuildKind = {},
-): string | undefined {
-  const requires = [featureOf(build)]
-  const outdated = (some: readonly PlanNode[]): string[] =>
-    some.flatMap((node) => outdatedText(node, { requires }) ?? [])
-  const matching = labelled(nodes, labels)
-  const texts = outdated(nodes.filter(({ role, status }) => role === 'coordinator' && status === 'alive'))
-  if (outdated(matching).length === matching.length) texts.push(...outdated(matching))
-  if (texts.length > 0) return `${[...new Set(texts)].join('; ')}: run p2p upgrade`
-  if (matching.length > 0) return undefined
+/** Explains that there are no {@link ableBuilders}. */
+export function noBuilderText(labels: Record<string, string>, { image }: Pick<Build, 'image'>): string {
   const wanted = Object.entries(labels).map((pair) => pair.join('='))
-  return `no node is available for ${NODE_FEATURES[featureOf(build)]}${wanted.length > 0 ? ` with the labels ${wanted.join(', ')}: correct "build.label" or "label"` : ': see p2p nodes'}`
+  const problem = `no node is available for ${image ? 'building a Dockerfile' : 'builds'}`
+  if (wanted.length === 0) return `${problem}: see p2p nodes`
+  return `${problem} with the labels ${wanted.join(', ')}: correct "build.label" or "label"`
 }
 
 /** Explains a pinned version that every builder is known to lack. If a version is unknown, the build finds out. */
@@ -79,7 +52,7 @@ export function chooseBuilder(
     build = {},
     cachedOn,
     runsOn = [],
-  }: Pick<Step<'build'>, 'labels' | 'cache' | 'cachedOn' | 'runsOn'> & { build?: BuildKind & Pick<Build, 'memoryMb'> },
+  }: Pick<Step<'build'>, 'labels' | 'cache' | 'cachedOn' | 'runsOn'> & { build?: Pick<Build, 'memoryMb'> },
   busy: readonly (string | undefined)[] = [],
 ): string | undefined {
   const withData = new Set(plans.flatMap(({ data = [] }) => data.map(({ nodeId }) => nodeId)))
@@ -92,20 +65,11 @@ export function chooseBuilder(
       .map(Number)
       .join('') + hash('sha256', JSON.stringify([cache, node.nodeId]))
   const queueOf = ({ nodeId }: PlanNode): number => busy.filter((each) => each === nodeId).length
-  // An earlier release refuses many Dockerfiles.
-  const ageOf = (node: PlanNode): number =>
-    Number(Boolean(build.image && outdatedText(node, { requires: ['buildKit'] })))
-  const able = ableBuilders(nodes, labels, build)
+  const able = ableBuilders(nodes, labels)
   const alive = able.filter(({ status }) => status === 'alive')
   // A suspected node is usually only busy, so it builds if no other node can.
-  return (alive.length > 0 ? alive : able).sort(
-    (a, b) => ageOf(a) - ageOf(b) || queueOf(a) - queueOf(b) || (rank(a) < rank(b) ? -1 : 1),
-  )[0]?.nodeId
-}
-
-/** An offline node whose release is unknown counts as an earlier one. */
-export function allReadZstd(nodes: readonly PlanNode[]): boolean {
-  return nodes.every(({ features }) => features?.includes('zstdLayers'))
+  return (alive.length > 0 ? alive : able).sort((a, b) => queueOf(a) - queueOf(b) || (rank(a) < rank(b) ? -1 : 1))[0]
+    ?.nodeId
 }
 
 function unreservedMb({ nodeId, capacity }: PlanNode, plans: readonly ServicePlan[]): number {

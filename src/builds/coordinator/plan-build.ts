@@ -1,6 +1,5 @@
 import { hash } from 'node:crypto'
-import { ENGINE_LABEL, isOnline } from '../../base/cluster/member.ts'
-import { isZstdLayer } from '../../bundles/contract/build.ts'
+import { ENGINE_LABEL } from '../../base/cluster/member.ts'
 import type { RepositoryHashes } from '../../bundles/contract/repository-files.ts'
 import { type Build, STRICT_VERSIONS } from '../contract/build.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../../deploy/contract/deployment.ts'
@@ -15,7 +14,7 @@ import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
 import { withBuilds } from './build-results.ts'
 import { type BuildVariables, buildVariables, missingVariableWarnings } from './build-variables.ts'
-import { ableBuilders, allReadZstd, builderProblem, unmetPinProblem } from './choose-builder.ts'
+import { ableBuilders, noBuilderText, unmetPinProblem } from './choose-builder.ts'
 import { hasSameRepositoryInputs, originOf, recordedBuilds } from './repository-inputs.ts'
 import { areCurrent, type PlannedProbe, planProbe } from './plan-probe.ts'
 import { settingsWarnings } from './settings-warnings.ts'
@@ -163,14 +162,14 @@ async function planBuild(
   const caching = planCaching(needs, request, spec, otherBuilds)
   const { cache, inputs, builtOn } = caching
   const step = createStep(request, spec, caching, target.assumed)
-  const owner = rehearsedProject(needs, request)
+  const owner = rehearsedProject(request)
   if (owner !== undefined) step.owner = owner
 
   // The build would fail for the same reason, but only after its time in the queue.
   const checksPins = STRICT_VERSIONS in step.env && !request.force
-  const nodes = needs.reconciler.planNodes()
-  const pinProblem = checksPins ? unmetPinProblem(ableBuilders(nodes, spec.labels, build), build) : undefined
-  const problem = builderProblem(nodes, spec.labels, build) ?? pinProblem
+  const builders = ableBuilders(needs.reconciler.planNodes(), spec.labels)
+  const pinProblem = checksPins ? unmetPinProblem(builders, build) : undefined
+  const problem = builders.length === 0 ? noBuilderText(spec.labels, build) : pinProblem
   if (problem !== undefined) refusals.push({ code: 'P2P_DEPLOY_REFUSED', message: problem, key: 'build' })
 
   return {
@@ -228,15 +227,15 @@ function buildKey(spec: BuildSpec, filesId: string, variables: object = spec.env
 function hasSameKey({ key, settings, unread = {} }: StoredBuild, spec: BuildSpec, filesId: string): boolean {
   if (key === buildKey(spec, filesId)) return true
 
-  // From 3.13 to 3.20, a key covered only some of the variables, and the others were stored beside it.
+  // A key of 3.20 covers only some of the variables, and the others are stored beside it.
   const keyed = Object.entries(spec.env).filter(([name]) => !Object.hasOwn(unread, name))
   const hasSameOthers = Object.entries(unread).every(([name, value]) => spec.env[name] === value)
   return hasSameOthers && key === buildKey(spec, filesId, [Object.fromEntries(keyed), settings?.reads])
 }
 
-/** Finds a build with the same key whose bundle every online node can read. */
+/** Finds a build with the same key whose result still holds. */
 function findReusableBundle(
-  { artifacts, reconciler, state }: PlanBuildNeeds,
+  { state }: PlanBuildNeeds,
   spec: BuildSpec,
   stored: readonly StoredBuild[],
   cache: string,
@@ -249,18 +248,14 @@ function findReusableBundle(
   const running = stored.filter(({ artifact }) => plan && artifact === deploymentOf(plan).artifact)
 
   return [...running, ...stored].find((other) => {
-    const { probed, artifact = '' } = other
+    const { probed } = other
     if (!hasSameKey(other, spec, filesId)) return false
 
     // A build reports which files it has used, and only builds that share a cache trust each other.
     if (repository && (other.cache !== cache || !hasSameRepositoryInputs(other, repository))) return false
 
     // The app has to be asked again. The node that has built it then only repeats the packing.
-    if (spec.probe && probed && !areCurrent(probed, spec.probe)) return false
-
-    // A node of an earlier release may have joined since.
-    const usesZstd = artifacts.get(artifact)?.output?.layers.some(isZstdLayer)
-    return !usesZstd || allReadZstd(reconciler.planNodes().filter(isOnline))
+    return !spec.probe || !probed || areCurrent(probed, spec.probe)
   })
 }
 
@@ -304,8 +299,8 @@ function planCaching(
   const inputs = idOf(parts)
 
   const history = [...siblings.toReversed(), ...recordedBuilds(needs, request.project)]
-  const ofCache = history.filter((other) => (other.cache ? other.cache === cache : other.service === spec.service))
-  const able = ableBuilders(needs.reconciler.planNodes(), spec.labels, spec.build).map(({ nodeId }) => nodeId)
+  const ofCache = history.filter((other) => other.cache === cache)
+  const able = ableBuilders(needs.reconciler.planNodes(), spec.labels).map(({ nodeId }) => nodeId)
   // Services with the same inputs leave the cache as they have found it.
   const changes = ofCache.filter((other) => other.state !== 'waiting' || other.inputs !== inputs)
   const { cachedOn, last } = locateCache(changes.length > 0 ? changes : sharedBuilds(needs, request, cache), able)
@@ -344,7 +339,7 @@ function cacheIdOf(needs: PlanBuildNeeds, request: ProjectRequest, spec: BuildSp
   const { secrets = {}, folder } = spec.build
   // A build can leave anything in its caches, and read what others have left there.
   const isLimitedToServices = typeof rights === 'object' && rights.project === undefined
-  const original = rehearsedProject(needs, request)
+  const original = rehearsedProject(request)
   const rehearsers = precedesDeploy ? '' : `rehearsals of ${isAgent ? 'agents' : 'users'}`
   const users = original === undefined ? (isLimitedToServices ? spec.service : '') : rehearsers
 
@@ -359,9 +354,8 @@ function cacheIdOf(needs: PlanBuildNeeds, request: ProjectRequest, spec: BuildSp
 }
 
 /** Returns the project that keeps a rehearsal's caches, because the rehearsal itself is soon deleted. */
-function rehearsedProject({ reconciler }: PlanBuildNeeds, { preview }: ProjectRequest): string | undefined {
-  const canShare = reconciler.planNodes().every(({ features }) => features?.includes('sharedCaches'))
-  return preview?.isRehearsal && canShare ? preview.project : undefined
+function rehearsedProject({ preview }: ProjectRequest): string | undefined {
+  return preview?.isRehearsal ? preview.project : undefined
 }
 
 /** Identifies how a service is built, whatever its files contain. Only builds with the same recipe share caches. */

@@ -55,7 +55,7 @@ export interface TemplateSettings extends CommandSettings {
   packages?: readonly string[] | undefined
   variables: readonly string[]
   secrets: readonly string[]
-  /** Whether the node adds an ARG for each variable. */
+  /** Whether the node adds an ARG for each variable. A Dockerfile that is written for the user declares them itself. */
   nodeDeclaresArguments?: boolean
   /** The paths of volumes, absolute or from the service's folder. A new volume gets their owner. */
   volumes: readonly string[]

@@ -17,7 +17,6 @@ export interface LocalBuild {
   nodes(): Promise<readonly TargetNode[]>
 }
 
-/** A node of an earlier release reports neither its platform nor its runtimes. */
 export interface TargetNode {
   nodeId: string
   platform?: string | undefined

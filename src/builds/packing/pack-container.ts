@@ -1,4 +1,3 @@
-import { rm } from 'node:fs/promises'
 import { utf8 } from '../../base/binary/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
 import { type ContainerProgram, type Manifest, manifestNotes, parseManifest } from '../../service/index.ts'
@@ -35,8 +34,6 @@ export interface ContainerOptions extends SegmentedBundleOptions {
   credentialFix?: string
   /** Whether the settings come from `p2p.yaml`. */
   isInProject?: boolean
-  /** The digest of the service's deployed bundle. It is kept if it lacks only `writableMounts`, which is no reason for a restart. */
-  deployedDigest?: string | undefined
   signal?: AbortSignal | undefined
 }
 
@@ -73,44 +70,16 @@ export async function packContainer(
   )
   const image = { config, layers: await local.upload(), ...(port !== undefined && { port }) }
   const files = [...selection.files.values(), ...(source?.files ?? [])].sort((a, b) => (a.path < b.path ? -1 : 1))
-  const pack = (chosen: Manifest): Promise<PackedBundle> =>
-    packFiles(
-      files,
-      {
-        service,
-        version,
-        kind: 'container',
-        manifest: chosen,
-        image,
-        ...(source && { isSource: true, bases: source.bases }),
-      },
-      output,
-      options.signal,
-      source && options,
-    )
-  const leftOut = [...selection.leftOut].sort()
-
-  if (options.deployedDigest !== undefined && container.writableMounts && !source) {
-    const readOnly = await pack(withReadOnlyMounts(manifest))
-    const note = `To avoid a restart, the mounted files of ${service} stay read-only until they or its image change`
-    if (readOnly.digest === options.deployedDigest) return { ...readOnly, leftOut, notes: [...notes, note] }
-    await rm(output)
-  }
-
-  const packed = await pack(manifest)
+  const metadata = { service, version, kind: 'container', manifest, image } as const
+  const ofSource = source && ({ isSource: true, bases: source.bases } as const)
+  const packed = await packFiles(files, { ...metadata, ...ofSource }, output, options.signal, source && options)
   const build = source && {
     folder: '',
     commands: [],
     image: source.build,
     ...(source.variables && { variables: source.variables }),
   }
-  return { ...packed, leftOut, notes, ...(build && { build }) }
-}
-
-/** Returns a container's manifest as releases before 3.15 wrote it. */
-export function withReadOnlyMounts(manifest: Manifest): Manifest {
-  const { writableMounts: _writable, ...container } = manifest.container ?? {}
-  return { ...manifest, container }
+  return { ...packed, leftOut: [...selection.leftOut].sort(), notes, ...(build && { build }) }
 }
 
 /** Lets a manifest be validated before the image has provided its port, which `web` and `health` may already refer to. */

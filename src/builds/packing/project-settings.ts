@@ -81,7 +81,7 @@ export function completeSettings(manifest: Manifest, settings: ProjectSettings):
   }
   if (Object.keys(requested).length > 0) manifest.permissions = requested as NonNullable<Manifest['permissions']>
   if (manifest.container) return completeContainer(manifest, manifest.container, settings)
-  // A command with a port but no hosts may be a database, which a node of 3.20 or earlier would otherwise run twice during an update.
+  // A command with a port but no hosts may be a database, which a node of 3.20 would otherwise run twice during an update.
   const mayBeDatabase = command !== undefined && manifest.web && !settings.hasHosts && !settings.manifest['web']
   if (mayBeDatabase && volumes.length > 0) manifest.update ??= { order: 'stop-first' }
   placeVolumes(manifest, volumes)

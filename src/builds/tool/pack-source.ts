@@ -51,7 +51,7 @@ interface SourceOptions extends PackOptions {
   name: string
   project: ProjectSettings
   /** Set if the rest of the repository is not the caller's to upload. */
-  omitsRepository?: boolean
+  omitsRepository?: boolean | undefined
   /** The absolute paths that the project's services exclude with "files". */
   excluded?: readonly string[] | undefined
 }

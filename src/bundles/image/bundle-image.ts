@@ -35,7 +35,7 @@ const IMAGE_CONFIG = z.object({
   config: z
     .object({
       Entrypoint: z.array(z.string()).nullish(),
-      // Bundles of earlier releases were accepted without a look at these three.
+      // Signed bundles exist in which these three were never validated, and they must still run.
       Env: z.array(z.string()).nullish().catch(undefined),
       Shell: z.array(z.string()).nullish().catch(undefined),
       OnBuild: z.array(z.string()).nullish().catch(undefined),

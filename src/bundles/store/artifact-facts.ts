@@ -25,12 +25,12 @@ export interface ArtifactFacts {
   manifest: Manifest
   /** The service's methods; undefined if they can only be discovered at run time. */
   methods?: readonly BundleMethod[]
-  /** Set for kind `container`. A bundle that was stored before 3.6 has no `program`. */
+  /** Set for kind `container`. `program` is absent if it was not recorded when the bundle was stored. */
   image?: { platform: string; layers: readonly StoredLayer[]; port?: number | undefined; program?: ImageProgram }
   /** The layers of a source's base images. */
   baseLayers?: readonly StoredLayer[]
   isSource?: BundleManifest['isSource']
-  /** Equal for bundles with the same files, whatever their services' settings. Before 3.16, only sources had it. */
+  /** Equal for bundles with the same files, whatever their services' settings. Absent if it was not recorded. */
   contentsId?: string
   /** Set for a source that has the rest of its repository. */
   outer?: RepositoryHashes

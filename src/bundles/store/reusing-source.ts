@@ -35,7 +35,7 @@ export function reusingSource(source: ArtifactSource, needs: ReuseNeeds): Artifa
     nodeId: source.nodeId,
     isCoordinator: source.isCoordinator,
     async *read(digest, from, signal) {
-      // A node of an earlier release cannot list segments.
+      // Without a list, the whole bundle is read. That also reports what is wrong with the source.
       const { data: segments } = SEGMENTS.safeParse(await source.segments?.(digest, signal).catch(() => undefined))
       if (!segments) return yield* source.read(digest, from, signal)
       for (const { offset, sizeBytes, baseOffset } of rangesOf(segments, base.segments)) {

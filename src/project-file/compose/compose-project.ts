@@ -1,5 +1,5 @@
 import { dirname, resolve } from 'node:path'
-import type { ApiDeployment, ApiDeploymentStatus, ApiDeployRequest } from '../../api/types.ts'
+import type { ApiDeployment, ApiDeployRequest } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import { ENGINE_LABEL } from '../../base/cluster/member.ts'
 import { isProductionName } from '../../base/services/environments.ts'
@@ -23,7 +23,6 @@ import { type ComposeExtensions, composeExtensions } from './compose-extensions.
 import { type ComposeProject, placeInFiles, readComposeFile, refusal } from './compose-file.ts'
 import { type ProjectService, projectServices } from './compose-services.ts'
 import { deployedServices } from './deployed-services.ts'
-import { forOutdatedNodes, forReadOnlyNodes, keysOfLaterReleases } from './outdated-nodes.ts'
 import { asMountError, CREDENTIAL_FIX } from './mount-advice.ts'
 import type { ClientRulesBody } from '../project/client-keys.ts'
 
@@ -109,49 +108,17 @@ export async function readComposeProject(
     ...(flags.environment !== undefined && {
       environment: { name: flags.environment, ...(environmentOf !== undefined && { of: environmentOf }) },
     }),
-    async members(session, hasOldCoordinator = false) {
+    async members(session) {
       await reportInheritedHosts(cli, session, inherited)
 
-      const [statuses, { nodes }] = await Promise.all([
-        deployedServices(session, project.name),
-        session.call('GET /cluster/nodes'),
-      ])
-      const deployed = statuses.map(({ deployment }) => deployment)
-      const current = statuses.flatMap(({ instances }) => instances.map((instance) => instance.node_id))
-
-      const readOnly = forReadOnlyNodes(services, { nodes, current })
-      if (readOnly) cli.stderr.write(`${plain(readOnly.note)}\n`)
-      const supported = readOnly?.services ?? services
-
-      const adapted = forOutdatedNodes(supported, project.services, {
-        hasOldCoordinator,
-        nodes,
-        labels: labelsOf(requested, deployed[0]),
-        current,
-      })
-      if (adapted && hasOldCoordinator) {
-        const hasBackups = [...backups.values()].some(Boolean)
-        const later = [
-          ...keysOfLaterReleases(adapted.services),
-          ...(hasBackups ? ['x-p2p-backup'] : []),
-          ...(flags.prune ? ['--prune'] : []),
-        ]
-        const needs = later.map((key) => `${key}: this needs release 3.2 on the coordinator; run p2p upgrade first`)
-        if (sticky.size > 0)
-          needs.push('x-p2p-sticky: this needs release 3.13 on the coordinator; run p2p upgrade first')
-        if (clientRules.size > 0)
-          needs.push('x-p2p-rate-limit, x-p2p-deny: these need release 3.19 on the coordinator; run p2p upgrade first')
-        if (needs.length > 0) throw refusal(file, needs)
-      }
-      if (adapted) cli.stderr.write(`${plain(adapted.note)}\n`)
-      return (adapted?.services ?? supported).map((service) => ({
+      const deployed = (await deployedServices(session, project.name)).map(({ deployment }) => deployment)
+      return services.map((service) => ({
         ...memberOf(service, {
           placeOf,
           folder,
           flags,
           requested: { ...requested, ...(checks.has(service.key) && { check: checks.get(service.key) }) },
           deployed,
-          deployedDigest: workingDigest(statuses, service.name),
           startEmpty,
           hosts: hosts.get(service.key) ?? [],
           login: logins.get(service.key) ?? flags.login,
@@ -241,7 +208,6 @@ interface MemberContext {
   requested: ApiDeployRequest
   /** The project's current services. */
   deployed: readonly ApiDeployment[]
-  deployedDigest: string | undefined
   hosts: readonly string[]
   login: ProjectFlags['login']
   sticky: boolean | undefined
@@ -251,19 +217,7 @@ interface MemberContext {
 
 function memberOf(
   service: ProjectService,
-  {
-    placeOf,
-    folder,
-    flags,
-    requested,
-    deployed,
-    deployedDigest,
-    hosts,
-    login,
-    sticky,
-    clientRules,
-    startEmpty,
-  }: MemberContext,
+  { placeOf, folder, flags, requested, deployed, hosts, login, sticky, clientRules, startEmpty }: MemberContext,
 ): ProjectFileService {
   const { name, manifest, texts, platform = flags.platform } = service
   const current = deployed.find((deployment) => deployment.service === name)
@@ -280,7 +234,6 @@ function memberOf(
         packContainer(folder, manifest, file, {
           ...shared,
           texts,
-          deployedDigest,
           credentialFix: CREDENTIAL_FIX,
         }).catch((error: unknown) => {
           if (!isImageError(error)) throw asMountError(service.key, error)
@@ -314,13 +267,6 @@ function memberOf(
       }
     },
   }
-}
-
-/** Returns the digest of a service's bundle, unless the service has failed to start with it. */
-function workingDigest(statuses: readonly ApiDeploymentStatus[], service: string): string | undefined {
-  const status = statuses.find(({ deployment }) => deployment.service === service)
-  if (status?.rollout?.state === 'failed' && status.healthy === 0) return undefined
-  return status?.deployment.artifact
 }
 
 function labelsOf(requested: ApiDeployRequest, current: ApiDeployment | undefined): Record<string, string> {

@@ -191,7 +191,7 @@ export class ComposeStorage {
   }
 
   /**
-   * @param source determines the volume's folder, by the same rule as in release 3.0, so that existing data is found
+   * @param source determines the volume's folder. The rule must never change, or existing data would not be found
    * @param shared the project's name for the volume, unless it is private to the service
    */
   #keep({ target, read_only: isReadOnly, volume }: ComposeMount, source: string, shared?: string, seed?: string): void {

@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events'
 import { mkdtemp } from 'node:fs/promises'
 import { join } from 'node:path'
 import { formatBytes } from '../../base/binary/bytes.ts'
-import { CliError, codeOf } from '../../base/errors.ts'
+import { CliError } from '../../base/errors.ts'
 import { ENGINE_LABEL } from '../../base/cluster/member.ts'
 import { plural } from '../../base/text/plural.ts'
 import type { StoredLayer } from '../../bundles/contract/artifact-uploads.ts'
@@ -40,7 +40,7 @@ export interface ImageNeeds {
 /** What the services of a project are uploading or have uploaded. If an upload fails, it yields undefined, and the next service tries. */
 export interface SharedImages {
   project: string
-  deployed?: Promise<DeployedImages | undefined>
+  deployed?: Promise<DeployedImages>
   images: Map<string, Promise<{ config: string; layers: StoredLayer[] } | undefined>>
   /** By diff ID. */
   layers: Map<string, Promise<StoredLayer | undefined>>
@@ -88,7 +88,7 @@ export async function localImage(
   const isOnNode = name === undefined && needs.shared !== undefined && (await buildsOnNode(needs, service))
   const mayHaveImages = name !== undefined || current?.project !== undefined
   const images = mayHaveImages ? await deployedImages(needs, service, current) : []
-  const deployed = name === undefined || pull ? undefined : findDeployedImage(images ?? [], { service, name, platform })
+  const deployed = name === undefined || pull ? undefined : findDeployedImage(images, { service, name, platform })
   const key = JSON.stringify([name ?? [folder, container.build], platform, pull, deployed?.facts.id])
   const obtain = async (): Promise<Pick<LocalImage, 'config' | 'upload'>> => {
     const { known, report } = await joinUpload(needs.shared?.images, key, signal)
@@ -100,9 +100,9 @@ export async function localImage(
       if (diffIds.every((diffId) => layers.has(diffId))) found = layers
       return found !== undefined
     }
-    const bases = images?.filter((each) => each.service === service)
-    const request = { container, service, folder, platform, pull, bases, directory, isStored, signal }
-    const image = await obtainImage(cli, { ...request, deployed, remembersLocally: images === undefined })
+    const bases = images.filter((each) => each.service === service)
+    const request = { container, service, folder, platform, pull, deployed, bases, directory, isStored, signal }
+    const image = await obtainImage(cli, request)
     const upload = async (): Promise<StoredLayer[]> => {
       const layers = await uploadLayers(needs, image, container.image ?? service, found)
       report?.({ config: image.config, layers })
@@ -137,7 +137,7 @@ export async function pullIntoCluster(
   platform: string,
 ): Promise<{ config: string; layers: StoredLayer[] }> {
   const directory = await mkdtemp(join(needs.temporary, 'image-'))
-  const request = { platform, directory, pull: true, remembersLookup: true, signal: needs.signal }
+  const request = { platform, directory, remembersLookup: true, signal: needs.signal }
   const image = await registryImage(needs.cli, name, request)
   return { config: image.config, layers: await uploadLayers(needs, image, name, undefined) }
 }
@@ -169,7 +169,7 @@ function deployedImages(
   { session, shared }: ImageNeeds,
   service: string,
   current: { project?: string | undefined } | undefined,
-): Promise<DeployedImages | undefined> {
+): Promise<DeployedImages> {
   if (!shared || (current && current.project !== shared.project)) return listDeployedImages(session, { service })
   return (shared.deployed ??= listDeployedImages(session, { project: shared.project }))
 }
@@ -234,7 +234,6 @@ async function uploadLayers(
   setMaxListeners(0, signal)
   await Promise.all(missing.map((diffId) => provide(diffId).catch((error: unknown) => failed.abort(error))))
   failed.signal.throwIfAborted()
-  await image.onStored?.()
   const layers = facts.diffIds.map((diffId) => known.get(diffId) as StoredLayer)
   // Reproducible builds set the time to zero.
   const builtMs = Date.parse(facts.created ?? '')
@@ -250,13 +249,7 @@ async function storedLayers(session: Session, diffIds: readonly string[]): Promi
   const known = new Map<string, StoredLayer>()
   for (let at = 0; at < diffIds.length; at += LAYERS_PER_QUERY) {
     const query = { diff_ids: diffIds.slice(at, at + LAYERS_PER_QUERY).join() }
-    const { layers } = await session.call('GET /api/layers', { query }).catch(async (error: unknown) => {
-      if (codeOf(error) !== 'P2P_HTTP_NOT_FOUND') throw error
-      const { nodes } = await session.call('GET /cluster/nodes')
-      const name = nodes.find(({ role, status }) => role === 'coordinator' && status === 'alive')?.node_id
-      const message = `Coordinator ${name} runs an earlier release, which does not support containers. Run p2p upgrade first`
-      throw new CliError('P2P_DEPLOY_REFUSED', message)
-    })
+    const { layers } = await session.call('GET /api/layers', { query })
     for (const { diff_id: diffId, digest, size_bytes: sizeBytes } of layers)
       known.set(diffId, { diffId, digest, sizeBytes })
   }

@@ -19,8 +19,6 @@ export interface ImageRequest {
   deployed?: DeployedImage | undefined
   /** For a build on this machine: the base images of the service's running build, if a node made that. */
   bases?: readonly { name: string; config: string }[] | undefined
-  /** Set if the coordinator runs an earlier release, which cannot say what a name means. This machine then remembers that. */
-  remembersLocally?: boolean
   /** An empty directory for the image's layers. */
   directory: string
   /** Whether the cluster has all layers of an image, which then need not be exported. */
@@ -38,6 +36,4 @@ export interface ObtainedImage {
     signal: AbortSignal,
     onProgress: (receivedBytes: number, sizeBytes: number) => void,
   ): Promise<string>
-  /** Call it when the cluster has all layers. */
-  onStored?(): Promise<void>
 }

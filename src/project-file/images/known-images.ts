@@ -8,8 +8,8 @@ const IMAGES_MAX = 256
 
 /**
  * Remembers the configurations of exported images in the user's cache directory, because an engine reveals their exact bytes only in an export.
- * An image's ID is a digest of its content, so such an entry never goes stale. For coordinators before 3.6, it also remembers which image
- * a name meant when it was pulled. An update keeps its lookups here, which the registry confirms before each use. Nothing here rejects.
+ * An image's ID is a digest of its content, so such an entry never goes stale. An update keeps its lookups here too, which
+ * the registry confirms before each use. Nothing here rejects.
  */
 export class KnownImages {
   readonly #directory: string | undefined
@@ -49,7 +49,7 @@ export class KnownImages {
   }
 }
 
-/** Evicts by the time of last use, so that many builds do not make a tag in use mean a newer image. */
+/** Evicts by the time of last use, so that many builds do not push out the images in use. */
 async function evictOlderHalf(paths: readonly string[]): Promise<void> {
   const entries = await Promise.all(paths.map(async (path) => ({ path, usedMs: (await stat(path)).mtimeMs })))
   for (const { path } of entries.sort((a, b) => b.usedMs - a.usedMs).slice(IMAGES_MAX / 2))

@@ -1,9 +1,8 @@
 import { join } from 'node:path'
 import { z } from 'zod'
 import { tryParseJson } from '../../base/json/parse-json.ts'
-import { relativeTime } from '../../base/text/relative-time.ts'
 import type { CliContext } from '../../client/context.ts'
-import { DIGEST, type ImageReference, parseImageReference } from '../../builds/registry/image-reference.ts'
+import { type ImageReference, parseImageReference } from '../../builds/registry/image-reference.ts'
 import type { ImageRequest, ObtainedImage } from './image-request.ts'
 import { KnownImages } from './known-images.ts'
 import type { RegistryClient } from '../../builds/registry/registry-client.ts'
@@ -11,13 +10,10 @@ import { checkedFacts, DESCRIPTOR, lookUpImage } from '../../builds/registry/loo
 
 const FOUND = z.object({ config: z.string(), layers: z.array(DESCRIPTOR) })
 const LOOKUP = z.object({ digests: z.object({ named: z.string(), image: z.string() }), found: FOUND })
-/** What a name meant when it was last pulled. */
-const PULLED = FOUND.extend({ pulledMs: z.number() })
 
-type Pulled = z.infer<typeof PULLED>
+type Found = z.infer<typeof FOUND>
 
-interface RegistryRequest
-  extends Pick<ImageRequest, 'platform' | 'directory' | 'pull' | 'remembersLocally' | 'signal'> {
+interface RegistryRequest extends Pick<ImageRequest, 'platform' | 'directory' | 'signal'> {
   /** Set for an update, which often follows its own dry run. The registry is then asked only whether the image has changed. */
   remembersLookup?: boolean
 }
@@ -29,32 +25,21 @@ interface RegistryRequest
 export async function registryImage(cli: CliContext, name: string, request: RegistryRequest): Promise<ObtainedImage> {
   const { platform, directory, signal } = request
   const reference = parseImageReference(name)
-  const { host, repository, version } = reference
-  let client: Promise<RegistryClient> | undefined
-  const connect = (): Promise<RegistryClient> =>
-    (client ??= import('../../builds/registry/registry-client.ts').then(
-      (loaded) => new loaded.RegistryClient(cli, reference, signal),
-    ))
-  const known = request.remembersLocally ? new KnownImages(cli.environment) : undefined
-  const key = `${host}/${repository} ${version} ${platform}`
-  const earlier = request.pull ? undefined : PULLED.safeParse(tryParseJson((await known?.get(key)) ?? '')).data
-  if (!earlier) cli.stderr.write(`Pulling ${name} for ${platform} from ${host}\n`)
-  else if (!DIGEST.test(version)) {
-    const when = relativeTime(earlier.pulledMs, cli.wallMs())
-    cli.stderr.write(`Using ${name} as pulled ${when}; --pull checks for a newer image\n`)
-  }
-  const pulled = earlier ?? (await lookUp(cli, await connect(), reference, request))
+  const { RegistryClient } = await import('../../builds/registry/registry-client.ts')
+  const client = new RegistryClient(cli, reference, signal)
+
+  cli.stderr.write(`Pulling ${name} for ${platform} from ${reference.host}\n`)
+  const pulled = await lookUp(cli, client, reference, request)
   const { config, layers } = pulled
   return {
     config,
     facts: checkedFacts(name, pulled, platform),
     async layerFile(index, layerSignal, onProgress) {
-      const layer = layers[index] as Pulled['layers'][number]
+      const layer = layers[index] as Found['layers'][number]
       const file = join(directory, `layer-${index}`)
-      await (await connect()).download(layer, file, layerSignal, (bytes) => onProgress(bytes, layer.size))
+      await client.download(layer, file, layerSignal, (bytes) => onProgress(bytes, layer.size))
       return file
     },
-    onStored: async () => (earlier ? undefined : known?.remember(key, JSON.stringify(pulled))),
   }
 }
 
@@ -63,12 +48,12 @@ async function lookUp(
   client: RegistryClient,
   reference: ImageReference,
   { platform, remembersLookup }: RegistryRequest,
-): Promise<Pulled> {
+): Promise<Found> {
   const known = remembersLookup ? new KnownImages(cli.environment) : undefined
   const key = `lookup ${reference.host}/${reference.repository} ${reference.version} ${platform}`
   const earlier = LOOKUP.safeParse(tryParseJson((await known?.get(key)) ?? '')).data
 
   const lookup = await lookUpImage(client, reference, { platform, earlier, describe: (image) => image })
   if (lookup !== earlier) await known?.remember(key, JSON.stringify(lookup))
-  return { ...lookup.found, pulledMs: cli.wallMs() }
+  return lookup.found
 }

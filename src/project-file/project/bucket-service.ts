@@ -7,7 +7,7 @@ import type { Session } from '../../client/session/connect.ts'
 import type { Manifest } from '../../service/index.ts'
 import { SpecError } from '../service/spec-keys.ts'
 import { quotaMbOf } from './bucket-keys.ts'
-import { outdatedCoordinator, requiredForm, type ServerRequest, singleCopyText } from './database-service.ts'
+import { requiredForm, type ServerRequest, singleCopyText } from './database-service.ts'
 import type { ResolvedKeys, ServiceKeys } from './service-keys.ts'
 
 const ORIGIN_PLACEHOLDER = /\{p2p-origin:([\w-]+)\}/g
@@ -78,7 +78,7 @@ export async function askBucketForm(
     .call('POST /api/projects/{project}/bucket-form', { params: { project }, body })
     .catch((error: unknown) => {
       if (codeOf(error) === 'P2P_DEPLOY_REFUSED') throw new SpecError('bucket', messageOf(error), { cause: error })
-      throw codeOf(error) === 'P2P_HTTP_NOT_FOUND' ? outdatedCoordinator('"bucket"') : error
+      throw error
     })
 
   if (chosen.reason !== undefined) note(chosen.reason)

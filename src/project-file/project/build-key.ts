@@ -1,12 +1,10 @@
 import { z } from 'zod'
 import type { ApiProjectRequest } from '../../api/types.ts'
-import { CliError, codeOf } from '../../base/errors.ts'
 import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/text/variables.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
 import { parseDuration } from '../../config/duration.ts'
 import { DAY_MS } from '../../base/time.ts'
 import { BUILD_MEMORY_MB } from '../../builds/contract/build.ts'
-import type { Session } from '../../client/session/connect.ts'
 
 const COMMAND = z.string().trim().min(1).max(4_096)
 const VARIABLE = z.string().regex(VARIABLE_NAME, VARIABLE_NAME_RULE)
@@ -75,13 +73,4 @@ export function buildRequest(
 
 function asStrings(values: object): Record<string, string> {
   return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, String(value)]))
-}
-
-/** An earlier release is recognised by a route that it lacks. */
-export async function requireBuilds(session: Session, project: string): Promise<void> {
-  const params = { project, revision: '1' }
-  const route = 'GET /api/projects/{project}/revisions/{revision}/builds'
-  if ((await session.call(route, { params }).then(() => undefined, codeOf)) !== 'P2P_HTTP_NOT_FOUND') return
-  const message = 'The coordinator runs an earlier release, which does not support "build". Run p2p upgrade first'
-  throw new CliError('P2P_DEPLOY_REFUSED', message)
 }

@@ -14,7 +14,6 @@ export interface ClientRulesBody {
   deny?: string[]
 }
 
-/** Omits the keys that are not set, because a coordinator before 3.19 refuses them. */
 export function clientRulesBody(rateLimit: string | undefined, denied: string | string[] = []): ClientRulesBody {
   const deny = [denied].flat()
   return { ...(rateLimit !== undefined && { rate_limit: rateLimit }), ...(deny.length > 0 && { deny }) }

@@ -11,7 +11,6 @@ import { CliError, codeOf, messageOf } from '../../base/errors.ts'
 import { toSnakeCase } from '../../base/json/field-names.ts'
 import type { AutoCopies } from '../../databases/contract/database-schemas.ts'
 import { conflictingSetting } from '../../databases/engines/replication.ts'
-import { databaseManifest } from '../../databases/engines/manifest.ts'
 import { serverOf } from '../../databases/engines/engines.ts'
 import type { Manifest } from '../../service/index.ts'
 import type { Session } from '../../client/session/connect.ts'
@@ -145,34 +144,16 @@ export async function manifestOf(
     settings: Object.entries(keys.settings ?? {}).map(([setting, value]) => ({ name: setting, value })),
     ...(keys.copies === DATABASE_COPIES && { copies: keys.copies }),
   }
-  const ask = (more: object) =>
-    session.call('POST /api/projects/{project}/database-form', {
-      params: { project },
-      body: { ...service, kind, version, form, ...more },
-    })
-  const chosen = await ask(toSnakeCase({ options, autoCopies }))
-    .catch(async (error: unknown) => {
-      if (!autoCopies || !/Unrecognized key.*auto_copies/.test(messageOf(error))) throw error
-      note('the coordinator runs an earlier release, so it adds no copies by itself. Run p2p upgrade')
-      const copies = await deployedCopies(session, service.service)
-      return ask(toSnakeCase({ options: { ...options, copies } }))
-    })
-    .catch((error: unknown) => {
-      throw options.copies && messageOf(error).includes('Unrecognized key') ? outdatedCoordinator('"copies"') : error
-    })
-    // Before 3.9, a coordinator refuses `options`, and chooses only the form.
-    .catch((error: unknown) =>
-      messageOf(error).includes('Unrecognized key: "options"') ? ask({}) : Promise.reject(error),
-    )
+  const body = { ...service, kind, version, form, ...toSnakeCase({ options, autoCopies }) }
+  const chosen = await session
+    .call('POST /api/projects/{project}/database-form', { params: { project }, body })
     .catch((error: unknown) => {
       if (codeOf(error) === 'P2P_DEPLOY_REFUSED') throw new SpecError('database', messageOf(error), { cause: error })
-      throw codeOf(error) === 'P2P_HTTP_NOT_FOUND' ? outdatedCoordinator('"database"') : error
+      throw error
     })
   if (chosen.reason !== undefined) note(chosen.reason)
   if (chosen.single_copy_reason !== undefined) note(singleCopyText(chosen.single_copy_reason))
-  if (!chosen.manifest)
-    note('the coordinator runs an earlier release, so the database gets the scripts of this one, and may restart once')
-  return chosen.manifest ?? databaseManifest({ ...options, kind, version, form: chosen.form })
+  return chosen.manifest as Manifest
 }
 
 /** Says what one copy does not protect. @param reason a clause */
@@ -184,11 +165,6 @@ export function singleCopyText(reason: string): string {
 export function requiredForm({ image, container }: ResolvedKeys): DatabaseForm | undefined {
   if (container === false) return 'program'
   return (image ?? container) ? 'container' : undefined
-}
-
-async function deployedCopies(session: Pick<Session, 'call'>, service: string): Promise<number | undefined> {
-  const { deployments } = await session.call('GET /api/deployments')
-  return deployments.find(({ deployment }) => deployment.service === service)?.deployment.database?.copies
 }
 
 export function outdatedCoordinator(feature: string): CliError {

@@ -53,7 +53,7 @@ import { reservedFiles } from './reserved-files.ts'
 import { resolveServices } from './resolve-keys.ts'
 import { siblingCalls } from './sibling-calls.ts'
 import { MANIFEST_KEYS, type ResolvedKeys, type ServiceKeys } from './service-keys.ts'
-import { buildRequest, buildSettings, requireBuilds } from './build-key.ts'
+import { buildRequest, buildSettings } from './build-key.ts'
 import { COMMIT_PLACEHOLDER, withCommit } from './commit-placeholder.ts'
 import { askBucketForm, neededOrigins, withOrigin, bucketProblems, expandedBucketKeys } from './bucket-service.ts'
 import { s3Variables } from './s3-variables.ts'
@@ -540,7 +540,6 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
     namesImage: folder === undefined,
     async prepare(uploads) {
       const secretsOf = async (): Promise<string[]> => Object.keys(body.secrets ?? {})
-      if (build) await requireBuilds(uploads.session, file.name)
       const bundle = await uploads.upload(
         {
           job: spec.job ?? false,

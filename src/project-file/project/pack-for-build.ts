@@ -7,29 +7,13 @@ import type { PackedBundle } from '../../bundles/index.ts'
 import { packBundle } from '../../builds/packing/pack-bundle.ts'
 import { packSource } from '../../builds/tool/pack-source.ts'
 import { findSource } from '../../builds/tool/source-files.ts'
-import type { ApiResult } from '../../api/types.ts'
 import { allDeployments } from '../../client/session/all-services.ts'
 import type { Session } from '../../client/session/connect.ts'
 import { imageError, isImageError } from '../../builds/registry/image-reference.ts'
 import { SpecError } from '../service/spec-keys.ts'
 import { type BuildSettings, buildSecretNames } from './build-key.ts'
 import { expectedVariables } from '../../builds/tool/expected-variables.ts'
-import { hasPythonService } from '../../builds/detect/detect-service.ts'
-import { requirePythonRelease } from '../service/python-release.ts'
 import { appEntry } from '../../builds/detect/app-entry.ts'
-
-/** The releases before 3.11, which give a Dockerfile neither variables nor secrets. */
-const OUTDATED_VERSION = /^3\.(\d|10)\./
-/** The releases before 3.13, which reject the variables that a build reads. */
-const WITHOUT_READS = /^3\.(\d|1[0-2])\./
-/** These releases know `reads`, but reject a build with `expects`. */
-const WITHOUT_EXPECTS = /^3\.1[345]\./
-/** These releases know `reads`, but reject a build with `entry`. */
-const WITHOUT_ENTRY = /^3\.1[3-6]\./
-/** These releases know `reads`, but reject a build with `pins`. */
-const WITHOUT_PINS = /^3\.1[3-7]\./
-/** The releases before 3.20, which cannot keep the rest of a repository out of a build's output. */
-const WITHOUT_REPOSITORY = /^3\.1?\d\./
 
 interface BuiltService {
   session: Session
@@ -56,30 +40,19 @@ export async function packForBuild(
   options: Parameters<typeof packSource>[2],
 ): Promise<PackedBundle> {
   const { folder, build } = service
-  const isPythonService = options.project.command === undefined && hasPythonService(folder)
-  if (isPythonService) await requirePythonRelease(service.session, build.label ?? service.labels)
-
   const variables = [...new Set([...service.variables, ...Object.keys(build.env ?? {})])].sort()
-  const { nodes } = await service.session.call('GET /cluster/nodes')
-  const isCurrent = !nodes.some(({ metadata }) => WITHOUT_READS.test(metadata.version))
   const release = (await options.releaseOf?.(options.name)) ?? undefined
-  const settings = { ...build, release, variables, secrets: buildSecretNames(build), nodeDeclaresArguments: isCurrent }
+  const settings = { ...build, release, variables, secrets: buildSecretNames(build) }
   const form = await generatedForm(folder, options.project, { ...settings, reserved: options.reserved })
   const complete = async (packed: PackedBundle, notes: string[], isGenerated = false): Promise<PackedBundle> => {
     const result = { ...packed, notes: [...notes, ...(packed.notes ?? [])] }
     // The app's own Dockerfile declares what it reads.
-    if (!isCurrent || !packed.build || (packed.build.image && !isGenerated)) return result
-
-    const source = await findSource(await realpath(folder))
-    const acceptsExpects = !nodes.some(({ metadata }) => WITHOUT_EXPECTS.test(metadata.version))
-    const expects = acceptsExpects ? expectedVariables(source, build) : []
+    if (!packed.build || (packed.build.image && !isGenerated)) return result
 
     const { command, listens } = options.project
-    const acceptsEntry = !nodes.some(({ metadata }) => WITHOUT_ENTRY.test(metadata.version))
-    const entry = acceptsEntry && (listens || command === undefined) && appEntry(folder, command)
-
-    const acceptsPins = !nodes.some(({ metadata }) => WITHOUT_PINS.test(metadata.version))
-    const pins = acceptsPins && !isGenerated ? installedRuntimePins(folder) : []
+    const expects = expectedVariables(await findSource(await realpath(folder)), build)
+    const entry = (listens || command === undefined) && appEntry(folder, command)
+    const pins = isGenerated ? [] : installedRuntimePins(folder)
     return {
       ...result,
       build: {
@@ -104,21 +77,13 @@ export async function packForBuild(
         `"build.dockerfile" is false, so "container" needs an app in Python, Ruby, PHP, Go or Java, and no "image" or "build". Remove one of the two`,
       )
     const manifest = { ...project.manifest, ...(build.dockerfile === false && { container: false }) }
-    const hasOlderNode = nodes.some(({ metadata }) => WITHOUT_REPOSITORY.test(metadata.version))
-    const omitsRepository = hasOlderNode || service.omitsRepository === true
-    return complete(
-      await packSource(
-        folder,
-        output,
-        { ...options, omitsRepository, excluded: service.excluded, project: { ...project, manifest } },
-        settings,
-      ),
-      note === undefined ? [] : [note],
-    )
+    const { omitsRepository, excluded } = service
+    const sourceOptions = { ...options, omitsRepository, excluded, project: { ...project, manifest } }
+    return complete(await packSource(folder, output, sourceOptions, settings), note === undefined ? [] : [note])
   }
   if (!form) return withoutImage()
   const ofNode = `${options.name} uses the nodes' own ${form.title}, because`
-  const { deployedAs, obstacle, runtimes } = await clusterFacts(service, options.name, nodes)
+  const { deployedAs, hasEngine, runtimes } = await clusterFacts(service, options.name)
   const isSettled = form.isRequested || deployedAs === 'container'
   if (form.obstacle !== undefined) {
     if (!isSettled) return withoutImage(`${ofNode} it has ${form.obstacle}`)
@@ -129,7 +94,7 @@ export async function packForBuild(
   }
   if (!isSettled && deployedAs === 'program')
     return withoutImage(`${ofNode} its folder is deployed that way. For a generated Dockerfile, set "container: {}"`)
-  if (!isSettled && obstacle !== undefined) return withoutImage(`${ofNode} ${obstacle}`)
+  if (!isSettled && !hasEngine) return withoutImage(`${ofNode} they have no container engine`)
   const { project, notes } = await form.generate()
   const chosen = `${options.name} is a container with a generated Dockerfile for ${form.title} (to edit it, run p2p init --dockerfile). Files outside its volumes are lost at each restart`
   try {
@@ -149,11 +114,8 @@ export async function packForBuild(
   }
 }
 
-async function clusterFacts(
-  { session, labels, build, siblings }: BuiltService,
-  name: string,
-  nodes: ApiResult<'GET /cluster/nodes'>['nodes'],
-) {
+async function clusterFacts({ session, labels, build, siblings }: BuiltService, name: string) {
+  const { nodes } = await session.call('GET /cluster/nodes')
   const deployments = await allDeployments(session)
   const deployed = [name, ...siblings].flatMap(
     (each) => deployments.find(({ deployment }) => deployment.service === each) ?? [],
@@ -169,10 +131,9 @@ async function clusterFacts(
   const hasEngine = [labels, build.label ?? labels].every((each) =>
     matching(each).some(({ metadata }) => ENGINE_LABEL in metadata.labels),
   )
-  const outdated = nodes.find(({ status, metadata }) => status === 'alive' && OUTDATED_VERSION.test(metadata.version))
   return {
     deployedAs: deployed && (isContainer ? 'container' : 'program'),
-    obstacle: hasEngine ? outdated && `${outdated.node_id} runs an earlier release` : 'they have no container engine',
+    hasEngine,
     runtimes: matching(labels).flatMap(({ metadata }) => Object.keys(metadata.runtimes ?? {})),
   }
 }

@@ -1,8 +1,7 @@
-import { CliError, codeOf, usageError } from '../../base/errors.ts'
-import { ENGINE_LABEL, NODE_FEATURES, type NodeFeature } from '../../base/cluster/member.ts'
+import { usageError } from '../../base/errors.ts'
+import { ENGINE_LABEL } from '../../base/cluster/member.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
 import type { PackOptions } from '../../builds/packing/pack-bundle.ts'
-import { encodesSecrets } from '../../runtime/index.ts'
 import { plain } from '../../client/terminal/style.ts'
 import { findDeployment } from '../../client/session/all-services.ts'
 import type { Session } from '../../client/session/connect.ts'
@@ -58,9 +57,6 @@ export async function checkOptions(
   const { service, manifest } = packed.manifest
   const name = plain(service)
   if (!manifest.container) refuseContainerFlags(spec, `${name} is not a container`, nameOf)
-  if (manifest.exec?.volumes ?? manifest.scratch?.length)
-    await requireFeature('programFolders', session.call('GET /api/operations', { query: { subject: name } }))
-  if (encodesSecrets(manifest)) await requireFeature('urlSecrets', session.call('GET /api/default-backups'))
   if (packed.runs === 'files') {
     const provided = [
       ...namesSet(spec.secrets).map((secret) => `${nameOf('secrets')} ${secret}`),
@@ -127,12 +123,4 @@ function flagSecrets({ secret = [] }: DeployFlags): string[] {
 
 export async function currentDeployment(session: Session, service: string) {
   return (await findDeployment(session, service))?.deployment
-}
-
-/** A coordinator of an earlier release would ignore the feature. @param probe a request to a route of the feature's release */
-async function requireFeature(feature: NodeFeature, probe: Promise<unknown>): Promise<void> {
-  const failure = await probe.then(() => undefined, codeOf)
-  if (failure !== 'P2P_HTTP_NOT_FOUND') return
-  const message = `The coordinator runs an earlier release, which does not support ${NODE_FEATURES[feature]}. Run p2p upgrade first`
-  throw new CliError('P2P_DEPLOY_REFUSED', message)
 }

@@ -33,7 +33,6 @@ import { uploadWithProgress } from './upload-with-progress.ts'
 import { specOf } from './deploy-flags.ts'
 import { asFlag } from '../../deploy/contract/setting-text.ts'
 import { withoutListenAddress } from './variable-flags.ts'
-import { requirePythonRelease } from './python-release.ts'
 
 /** A bundle that has been uploaded to the coordinator. */
 export interface UploadedBundle {
@@ -53,12 +52,9 @@ export function withBundle(
   { digest: artifact, manifest }: UploadedBundle,
   flags: PackFlags,
 ): ApiDeployRequest {
-  const { exec, container, web, env, release, renamedFrom, uses, singleton } = manifest
-  const provided =
-    body.env && (exec ?? container) && web ? withoutListenAddress(cli, body.env, specOf(flags).env) : body.env
-  // A coordinator of an earlier release would ignore these parts of the manifest, but it rejects a request that has `env`.
-  const needsSupport = singleton === true || (env ?? release ?? renamedFrom ?? uses) !== undefined
-  return { ...body, artifact, ...((provided ?? needsSupport) && { env: provided ?? {} }) }
+  const { exec, container, web } = manifest
+  if (!body.env || !(exec ?? container) || !web) return { ...body, artifact }
+  return { ...body, artifact, env: withoutListenAddress(cli, body.env, specOf(flags).env) }
 }
 
 /**
@@ -124,7 +120,7 @@ export async function findBase(
     return { digest: base.digest, segments }
   } catch (error) {
     if (codeOf(error) === 'P2P_RPC_ACCESS_DENIED') throw error
-    // A coordinator of an earlier release has no such route. Any other problem is reported by the upload.
+    // Any other problem is reported by the upload.
     return undefined
   }
 }
@@ -160,7 +156,6 @@ export async function packThenUpload(
     const file = join(temporary.path, 'bundle')
     const packed = await pack(file, signal, true)
     const { manifest, patch } = packed
-    if (manifest.manifest.pythonService) await requirePythonRelease(session)
     const sizeBytes = patch?.bundleBytes ?? packed.sizeBytes
     const { service, version, files } = manifest
     const count = plural(files.length, 'file')

@@ -33,7 +33,7 @@ export interface RegistryQuestion {
 export type RegistryAnswer = LookupResult<ImageSummary> & {
   /** Records that an operator has had the leader contact this private registry, so later checks may too. */
   isPrivate?: boolean
-  /** Absent after a failure, and in the answers that earlier releases have stored. */
+  /** Without them, as after a failure, the next check downloads the image's manifest again. */
   digests?: ImageLookup<ImageSummary>['digests']
 }
 

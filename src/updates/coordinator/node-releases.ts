@@ -59,8 +59,7 @@ export function machineItems(
   isUsed: (runtime: string) => boolean,
 ): OutdatedItem[] {
   const { node: inPath, ...others } = record.runtimes ?? {}
-  // A node before 3.20 reports only the Node.js that programs find.
-  const own = record.nodejs ?? inPath
+  const own = record.nodejs
   const item = { nodeId: record.nodeId, kind: 'runtime' } as const
   const items: OutdatedItem[] = []
 

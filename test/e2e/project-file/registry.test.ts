@@ -246,9 +246,8 @@ test('p2p deploy takes images from a registry', { skip: isLeftOut('docker-regist
     assert.match(await deploy(name, '--pull'), /3 layers, 1 new/)
   })
 
-  await t.test('remembers a tag itself for an older coordinator, and --pull fetches only the new layer', async (t) => {
-    const { node, deploy, has } = await startUser(t)
-    delete node.answers['GET /api/images']
+  await t.test('--pull fetches only the new layer', async (t) => {
+    const { deploy, has } = await startUser(t)
     await push('public/moving', 'latest', 'amd64', BASE, AMD)
     await deploy(`${host}/public/moving`)
     const config = configFor('amd64')
@@ -258,8 +257,6 @@ test('p2p deploy takes images from a registry', { skip: isLeftOut('docker-regist
       compress: zstdCompressSync,
     })
     Object.assign(registry, { requests: [], downloads: [] })
-    assert.match(await deploy(`${host}/public/moving`), /as pulled .*; --pull checks.*\n.*2 layers, 0 new/)
-    assert.deepEqual([registry.requests, has(NEWER)], [[], [false]])
     assert.match(await deploy(`${host}/public/moving`, '--pull'), /2 layers, 1 new/)
     assert.deepEqual([layerDownloads(newer), has(NEWER)], [[newer.blobs[1]?.digest], [true]])
   })

@@ -1,11 +1,9 @@
-/* Deploys containers with release 3.14, upgrades the node, and checks what their users are told and what changes for them. */
+/* Deploys containers from images with known vulnerabilities, and checks what their users are told. */
 import { busyboxImage, NO_ENGINE, startEngine } from '../support/engine.ts'
 import assert from 'node:assert/strict'
-import { mkdirSync, readdirSync } from 'node:fs'
+import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { installedProgram, packProgram } from '../../../scripts/install-program.ts'
-import { previousRelease, RELEASE_3_14 } from '../../../scripts/previous-release.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
 import { send } from '../support/deployments.ts'
 import { signIn } from '../support/node-api.ts'
@@ -26,7 +24,7 @@ function composeFile(keys: object = {}): string {
   return JSON.stringify({ services: { web: { image: OLD_GITEA, expose: [80], volumes, ...keys } } })
 }
 
-test('projects that release 3.14 has deployed', { skip: NO_ENGINE }, async (t) => {
+test('projects with the images of earlier templates', { skip: NO_ENGINE }, async (t) => {
   const engine = await startEngine('docker')
   const image = await busyboxImage({ Cmd: ['busybox', 'httpd', '-f'], StopSignal: 'SIGKILL' })
   for (const tag of [OLD_WORDPRESS, NEW_WORDPRESS, OLD_GITEA]) await engine.load(image, tag)
@@ -34,7 +32,6 @@ test('projects that release 3.14 has deployed', { skip: NO_ENGINE }, async (t) =
   const home = makeHome(t)
   const cwd = home.directory
   const env = { DOCKER_HOST: `unix://${engine.socketPath}` }
-  const command = previousRelease(RELEASE_3_14)
   const port = await freePort()
   const config = home.config('c1', {
     port,
@@ -43,12 +40,11 @@ test('projects that release 3.14 has deployed', { skip: NO_ENGINE }, async (t) =
     container_engine: env.DOCKER_HOST,
     rate_limit_enabled: false,
   })
-  const node = startNode(t, config, { cwd, command, isAlone: true })
+  const node = startNode(t, config, { cwd, isAlone: true })
   await new Promise<void>((resolve) => node.whenWritten(/Ready: /, resolve))
 
   const url = `https://127.0.0.1:${port}`
   const operatorFile = join(cwd, 'data/c1/operator.json')
-  const oldCli = p2pRunner({ cwd, env, command, includesStderr: true })
   const run = p2pRunner({ cwd, env, includesStderr: true })
   const container = (): string => engine.docker('ps', '--filter=name=code-web', '--format={{.Names}}').trim()
   const inContainer = (script: string): string => engine.docker('exec', container(), 'busybox', 'sh', '-c', script)
@@ -60,24 +56,14 @@ test('projects that release 3.14 has deployed', { skip: NO_ENGINE }, async (t) =
     'code/app.ini': 'first',
     'closed/compose.yaml': composeFile({ volumes: [], 'x-p2p-hosts': 'closed.localhost', 'x-p2p-login': 'operator' }),
   })
-  await oldCli('login', '--credential-file', operatorFile)
-  for (const project of ['blog', 'code']) await oldCli('deploy', project, ...FLAGS)
+  await run('login', '--credential-file', operatorFile)
+  for (const project of ['blog', 'code']) await run('deploy', project, ...FLAGS)
   const original = container()
 
-  await t.test('the older command refuses a login, and the older coordinator applies it', async () => {
-    await assert.rejects(oldCli('deploy', 'closed', ...FLAGS), /x-p2p-login: unknown key/)
+  await t.test('a Compose file can ask for a login', async () => {
     await run('deploy', 'closed', ...FLAGS)
     assert.match(await run('hosts'), /closed\.localhost.*login: operator/)
     await run('hosts', 'remove', 'closed.localhost')
-  })
-
-  await t.test('mounted files restart nothing, before or after the upgrade', async () => {
-    assert.match(await run('deploy', 'code', ...FLAGS), /read-only, because the release on c1/)
-
-    mkdirSync(join(copies, 'left-by-a-crash'), { recursive: true })
-    await run('upgrade', packProgram(installedProgram(), cwd))
-    assert.match(await run('deploy', 'code', ...FLAGS), /stay read-only/)
-    assert.equal(container(), original)
   })
 
   await t.test('the status has an advisory for each image, and a member sees only their own', async () => {
@@ -87,7 +73,6 @@ test('projects that release 3.14 has deployed', { skip: NO_ENGINE }, async (t) =
     )
     assert.match(status, /Security.*blog-web .*WordPress.*Dashboard > Updates/s)
     assert.match(status, /Security.*code-web .*Gitea/)
-    assert.match(await oldCli('status'), /blog-web may run a vulnerable release/)
     await run('why', 'blog-web')
 
     const api = { url, ...(await signIn(url, operatorFile)) }

@@ -83,7 +83,7 @@ test('a check downloads only the manifests that have changed', { skip: isLeftOut
     assert.deepEqual(await check(registry, { platform: 'linux/arm64' }), [3, 2])
   })
 
-  await t.test('after a leader of an earlier release, which stores no digest', async () => {
+  await t.test('after a stored answer without digests', async () => {
     const withoutDigests = async (question: RegistryQuestion, signal: AbortSignal) => {
       const { digests: _digests, ...answer } = await needs.askRegistry(question, signal)
       return answer

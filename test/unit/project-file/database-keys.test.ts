@@ -160,17 +160,3 @@ test('a database gets copies without a key, but only in production, and without 
   assert.equal(withAutoCopies({ copies: 1 }).autoCopies, undefined)
   assert.equal(withAutoCopies({ database: 'mysql:8.4' }).autoCopies?.services[0]?.count, 1)
 })
-
-test('with a coordinator of an earlier release, a database keeps the copies that are deployed', async () => {
-  const { autoCopies, ...file } = withAutoCopies()
-  for (const copies of [undefined, 3]) {
-    const call = async (route: string, request?: { body: { options: object } }) => {
-      if (!request) return { deployments: [{ deployment: { service: 'shop-db', database: { copies } } }] }
-      if ('auto_copies' in request.body) throw new Error(`${route}: Unrecognized key: "auto_copies"`)
-      return { form: 'container', manifest: { managedDatabase: request.body.options } }
-    }
-    const service = { project: 'shop', service: 'shop-db', labels: {}, autoCopies }
-    const manifest = await manifestOf({ call } as never, service, file, () => {})
-    assert.equal(manifest.managedDatabase?.copies, copies)
-  }
-})

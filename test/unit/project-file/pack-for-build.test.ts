@@ -32,7 +32,7 @@ async function formIn(
     '.python-version': '3.12',
     ...files,
   })
-  const metadata = { version: '3.11.0', labels: { engine: 'linux/amd64' }, runtimes: { python: '3.12' }, ...node }
+  const metadata = { labels: { engine: 'linux/amd64' }, runtimes: { python: '3.12' }, ...node }
   const lists = {
     nodes: [{ node_id: 'w1', status: 'alive', metadata }],
     deployments: deployed ? [{ deployment: { ...deployed, artifact: 'a' } }] : [],
@@ -64,7 +64,6 @@ test('a new service gets a generated Dockerfile where it can, and a deployed one
     [{ ...unused, manifest: { container: { build: {} } } }, /Error: "build\.dockerfile" is false/],
     [{ manifest: { user: 'www-data' } }, /^exec: .*because it has "user"/],
     [{ node: { labels: {} } }, /^exec: .*no container engine/],
-    [{ node: { version: '3.10.0' } }, /^exec: .*w1 runs an earlier release/],
     [{ deployed: { service: 'web' } }, /^exec: .*set "container: \{\}"/],
     [{ deployed: { service: 'worker' } }, /^exec/],
     [{ deployed: { service: 'web' }, manifest: { container: {} } }, /^container/],
@@ -85,12 +84,12 @@ test('a new service gets a generated Dockerfile where it can, and a deployed one
   for (const [situation, expected] of outcomes) assert.match(await formIn(t, situation).catch(String), expected)
 })
 
-test('the source of a generated image does not depend on the variables, unless a node has an earlier release', async (t) => {
+test('the source of a generated image does not depend on the variables', async (t) => {
   const folder = temporaryDirectory(t)
   await writeFolder(folder, { 'app.py': 'app = Flask(__name__)', 'requirements.txt': 'flask' })
   const storeBase = async () => ({ config: '{"os":"linux","architecture":"amd64","rootfs":{}}', layers: [] })
-  const pack = async (version: string, variables: string[]) => {
-    const nodes = [{ node_id: 'w1', status: 'alive', metadata: { version, labels: { engine: 'linux/amd64' } } }]
+  const pack = async (variables: string[]) => {
+    const nodes = [{ node_id: 'w1', status: 'alive', metadata: { labels: { engine: 'linux/amd64' } } }]
     const session = { call: async () => ({ nodes, deployments: [] }) } as unknown as Session
     const file = join(temporaryDirectory(t), 'bundle')
     const packed = await packForBuild(
@@ -107,14 +106,12 @@ test('the source of a generated image does not depend on the variables, unless a
     )
     return { ...packed, file }
   }
-  const { digest, sizeBytes, build, file } = await pack('3.13.0', ['MODEL'])
-  assert.equal((await pack('3.13.0', ['BANNER', 'MODEL'])).digest, digest)
+  const { digest, sizeBytes, build, file } = await pack(['MODEL'])
+  assert.equal((await pack(['BANNER', 'MODEL'])).digest, digest)
   assert.deepEqual(build?.reads, ['*'])
   const work = temporaryDirectory(t)
   const request = { args: { MODEL: 'a', BANNER: 'b' }, label: 'a', tags: ['base'], isCurrent: true }
   await prepareContext(work, { content: createReadStream(file), digest, sizeBytes }, request)
   const { buildKit, classic } = JSON.parse(readFileSync(join(work, 'dockerfiles.json'), 'utf8'))
   for (const { text } of [buildKit, classic]) assert.match(text, /\nARG BANNER MODEL\n.*echo \$MODEL/s)
-  const { build: earlier } = await pack('3.12.0', ['MODEL'])
-  assert.deepEqual([earlier?.reads, earlier?.variables], [undefined, ['CI', 'MODEL']])
 })

@@ -65,7 +65,7 @@ async function simulate(deploys: readonly Deploy[], ticksMax: number) {
     return { state, log: { lines: [], total: 0 } }
   }
 
-  const node = { nodeId: 'n1', role: 'worker', labels: {}, capacity: {}, features: ['builds'], status: 'alive' }
+  const node = { nodeId: 'n1', role: 'worker', labels: {}, capacity: {}, status: 'alive' }
   const runner = buildStep({
     clock,
     random: { bytes: (count: number) => new Uint8Array(count) },

@@ -10,7 +10,7 @@ import { type BuildNeeds, runBuild } from '../../../../src/builds/agent/run-buil
 import { OutputTail } from '../../../../src/deploy/output-tail.ts'
 import { BUILD_OUTPUT, type BuildJob } from '../../../../src/builds/contract/build.ts'
 import { buildStep, type BuildStepNeeds } from '../../../../src/builds/coordinator/build-step.ts'
-import { builderProblem, chooseBuilder, unmetPinProblem } from '../../../../src/builds/coordinator/choose-builder.ts'
+import { chooseBuilder, noBuilderText, unmetPinProblem } from '../../../../src/builds/coordinator/choose-builder.ts'
 import type { PlanNode, ServicePlan } from '../../../../src/deploy/plan/index.ts'
 import { systemClock as clock } from '../../../../src/platform/index.ts'
 import { buildVariables } from '../../../../src/builds/coordinator/build-variables.ts'
@@ -24,7 +24,6 @@ function node(nodeId: string, more: Partial<PlanNode> = {}): PlanNode {
     role,
     labels: {},
     capacity,
-    features: ['builds'],
     status: 'alive',
     awayForMs: 0,
     isDraining: false,
@@ -32,24 +31,16 @@ function node(nodeId: string, more: Partial<PlanNode> = {}): PlanNode {
   }
 }
 
-test('a build goes to a current worker without data, unless its labels say otherwise', () => {
-  const nodes = [
-    node('leader'),
-    node('old', { features: [] }),
-    node('database'),
-    node('away', { status: 'dead' }),
-    node('free'),
-  ]
+test('a build goes to a worker without data, unless its labels say otherwise', () => {
+  const nodes = [node('leader'), node('database'), node('away', { status: 'dead' }), node('free')]
   const plans = [{ data: [{ nodeId: 'database' }] }] as unknown as ServicePlan[]
   const choose = (labels: Record<string, string>) => chooseBuilder(nodes, plans, { labels, cache: '' })
-  assert.deepEqual([choose({}), choose({ node: 'database' }), choose({ node: 'old' })], ['free', 'database', undefined])
+  assert.deepEqual(
+    [choose({}), choose({ node: 'database' }), choose({ node: 'away' })],
+    ['free', 'database', undefined],
+  )
   assert.equal(chooseBuilder(nodes, plans, { labels: {}, cache: '', cachedOn: 'database' }), 'database')
-  assert.equal(builderProblem(nodes, {}), undefined)
-  assert.match(builderProblem(nodes, { node: 'old' }) ?? '', /^old runs an earlier release.*run p2p upgrade$/)
-  assert.match(builderProblem(nodes, { size: 'large' }) ?? '', /labels size=large: correct "build\.label"/)
-  const image = { image: { args: {}, labels: {} } }
-  assert.match(builderProblem(nodes, {}, image) ?? '', /^leader runs .* does not support building a Dockerfile/)
-  assert.match(builderProblem([node('leader', { features: [] }), node('free')], {}) ?? '', /^leader runs an earlier/)
+  assert.match(noBuilderText({ size: 'large' }, {}), /labels size=large: correct "build\.label"/)
 })
 
 test('a pinned version is refused only if every builder is known to have another', () => {
@@ -66,9 +57,6 @@ test('a build goes to a suspected node only if no other can build it', () => {
   const nodes = [node('slow', { status: 'suspect' }), node('free'), node('away', { status: 'dead' })]
   const choose = (labels: Record<string, string>) => chooseBuilder(nodes, [], { labels, cache: '', cachedOn: 'slow' })
   assert.deepEqual([choose({}), choose({ node: 'slow' }), choose({ node: 'away' })], ['free', 'slow', undefined])
-  assert.equal(builderProblem(nodes, { node: 'slow' }), undefined)
-  const mixed = nodes.with(1, node('old', { features: [] }))
-  assert.equal(chooseBuilder(mixed, [], { labels: {}, cache: '' }), 'slow')
 })
 
 test('a build goes to the node that will run it, if that has memory to spare', () => {

@@ -34,6 +34,11 @@ export const ERROR_CODES = {
   P2P_CLI_NOT_LOGGED_IN: { rpc: -32052, http: 401, retryable: false, exit: 77 },
   /** Changing a system service requires root. @fix Run the `sudo` command shown in the message. */
   P2P_CLI_NOT_ROOT: { rpc: -32052, http: 403, retryable: false, exit: 77 },
+  /**
+   * The `p2p` command and the cluster are more than one release apart.
+   * @fix Update the command, or [upgrade the cluster](older-releases.md#from-a-release-before-320).
+   */
+  P2P_CLI_RELEASE_UNSUPPORTED: { rpc: -32050, http: 400, retryable: false, exit: 1 },
   /** An external tool such as `systemctl` failed, or an image cannot be pulled. @fix The message includes the tool's name and output. */
   P2P_CLI_TOOL_FAILED: { rpc: -32051, http: 500, retryable: false, exit: 1 },
   // storage: vault, key file, control store

@@ -152,7 +152,7 @@ export async function buildServices(
       projects,
       development,
     },
-    { identity, configuredRole: config.role, stateDirectory, artifactStoreBytesMax: config.artifactStoreBytesMax },
+    { identity, stateDirectory, artifactStoreBytesMax: config.artifactStoreBytesMax },
   )
   permits = deployments.permits
   routesOf = deployments.routesOf

@@ -116,18 +116,14 @@ async function runLogged(options: RunNodeOptions): Promise<number> {
   const logFile = options.logFile === undefined ? undefined : boundLogFile(systemClock, options.logFile)
   const restart = new AbortController()
   const shim = hasShim() ? await connectToShim(config, logSpool) : undefined
-  let canAdopt = true
-  const decideOnServices = (): void => shim?.setKeeping(canAdopt && !options.signal.aborted)
+  const decideOnServices = (): void => shim?.setKeeping(!options.signal.aborted)
+  decideOnServices()
   options.signal.addEventListener('abort', decideOnServices)
   const program = createReleaseControl({
     stateDirectory: config.stateDirectory,
     cannotRestart: options.cannotRestart,
     onRestart: (reason) => restart.abort(new Error(reason)),
     problemOfSuccessor: configSources && ((release) => problemOfSuccessor(config, configSources, release)),
-    onSelection: (isAble) => {
-      canAdopt = isAble
-      decideOnServices()
-    },
   })
   const onStarted = (services: ServiceHost): void => {
     const { cannotRestart = NO_SHIM } = options

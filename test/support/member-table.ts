@@ -19,7 +19,7 @@ export class MemberTable implements Membership {
       role: 'worker',
       cluster: 'test',
       recordVersion: 1,
-      softwareVersion: '3.0.0',
+      softwareVersion: '4.0.0',
       addresses: [`${nodeId}.test:8001`],
       services: [],
       labels: {},

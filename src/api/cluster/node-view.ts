@@ -1,6 +1,7 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Member, MemberStatus, Membership } from '../../base/cluster/member.ts'
 import { isoTime } from '../../base/time.ts'
+import { isBelowFloor, OLD_NODE_REMEDY, oldNodeCause } from '../../base/version-floor.ts'
 import type { DrainState, Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { DashboardSource } from '../../telemetry/contract/dashboard-source.ts'
 import { parseHostPort } from '../../transport/index.ts'
@@ -54,6 +55,7 @@ export function nodeRemarks({ deployments, dashboard }: RemarksNeeds): Map<NodeI
 /** Returns the API representation of a cluster node. */
 export function clusterNode({ record, status, sinceMs }: Member, wallMs: number, remarks: NodeRemarks = {}) {
   const places = record.addresses.map(parseHostPort).filter((place) => place !== undefined)
+  const version = record.softwareVersion
   const paths = status === 'alive' ? (record.paths ?? []) : []
   return {
     node_id: record.nodeId,
@@ -62,6 +64,7 @@ export function clusterNode({ record, status, sinceMs }: Member, wallMs: number,
     role: record.role,
     status: STATUS_NAMES[status],
     ...remarks,
+    ...(isBelowFloor(version) && { attention: [`${oldNodeCause(record.nodeId, version)}. ${OLD_NODE_REMEDY}`] }),
     ...(paths.length > 0 && { paths: paths.map(({ nodeId, ...path }) => ({ node_id: nodeId, ...path })) }),
     services: Object.fromEntries(
       record.services.map(({ name, version, health, description, methods }) => [
@@ -73,7 +76,7 @@ export function clusterNode({ record, status, sinceMs }: Member, wallMs: number,
     last_seen: isoTime(status === 'alive' ? wallMs : sinceMs),
     metadata: {
       started_at: isoTime(record.startedAtMs),
-      version: record.softwareVersion,
+      version,
       cpus: record.capacity.cpus,
       memory_bytes: record.capacity.memoryBytes,
       labels: record.labels,

@@ -2,6 +2,7 @@ import type { FastifyRequest } from 'fastify'
 import { hasZodFastifySchemaValidationErrors } from 'fastify-type-provider-zod'
 import { P2PError, RpcError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
+import { oldCommandHint } from './old-commands.ts'
 import { type ProblemResponse, problemOf } from './problem.ts'
 
 /** Returns the request's path without the query string. The query may contain values that must not appear in logs or responses. */
@@ -12,7 +13,8 @@ export function pathOf(request: FastifyRequest): string {
 /** Converts any error from a route into problem details (RFC 9457). Unexpected errors are logged here with their stack trace. */
 export function toProblem(error: unknown, request: FastifyRequest, log: Logger): ProblemResponse {
   const problem = describedProblem(error, request, log)
-  return problem.instance.startsWith('/acme/') ? { ...problem, type: acmeType(problem.status) } : problem
+  if (problem.instance.startsWith('/acme/')) return { ...problem, type: acmeType(problem.status) }
+  return { ...problem, detail: problem.detail + oldCommandHint(request.headers, problem.code) }
 }
 
 /**

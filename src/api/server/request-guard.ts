@@ -5,6 +5,7 @@ import { addressPrefix, type ConnectionFacts, RateLimiter } from '../../transpor
 import { ACCESS, exceedsSandbox, isAllowed, type RouteKey } from '../../access/rights/access-table.ts'
 import type { Authenticator, Credentialed } from '../auth/authenticator.ts'
 import { accessDenied } from '../../access/rights/refusal.ts'
+import { requireSupportedCommand } from './old-commands.ts'
 
 /** The classes of request whose rate limits can be configured. Each class is limited separately. */
 export type LimitClass = 'rpc' | 'health' | 'default'
@@ -81,6 +82,8 @@ class TableGate implements RequestGuard {
   }
 
   async admit(key: RouteKey | undefined, request: GateRequest): Promise<Principal> {
+    requireSupportedCommand(request.headers)
+
     const limitClass = limitClassOf(key)
     const limiter = this.#limits?.[limitClass]
     const isOpen = key !== undefined && ACCESS[key] === 'open'

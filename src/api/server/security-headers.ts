@@ -1,4 +1,5 @@
 import { VERSION } from '../../base/version.ts'
+import { VERSION_HEADER } from '../../base/version-floor.ts'
 
 /**
  * Returns the Content-Security-Policy for a page. The policy allows scripts, styles and requests only from the page's own origin, plus data:
@@ -33,4 +34,4 @@ export const SECURITY_HEADERS: Readonly<Record<string, string>> = {
 }
 
 /** Headers sent with every response to an authenticated caller. They let the `p2p` CLI detect when it is older than the cluster. */
-export const VERSION_HEADERS: Readonly<Record<string, string>> = { 'p2p-version': VERSION }
+export const VERSION_HEADERS: Readonly<Record<string, string>> = { [VERSION_HEADER]: VERSION }

@@ -1,23 +1,18 @@
-import { satisfies } from 'semver'
 import { confirm } from '../../client/confirm.ts'
 import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
 import { callMethod } from '../../client/session/call-method.ts'
 import type { Session } from '../../client/session/connect.ts'
 
-/** The first release that adopts running services. */
-const ADOPTING_RELEASES = '>=3.5.0-0'
-
-/** Lists the services with data that stop while these nodes switch to a version: `wiki on worker-1`. */
-export async function dataOn(session: Session, nodeIds: readonly string[], version: string): Promise<string[]> {
+/** Lists the services with data that stop while these nodes restart: `wiki on worker-1`. */
+export async function dataOn(session: Session, nodeIds: readonly string[]): Promise<string[]> {
   const { deployments } = await session.call('GET /api/deployments')
   const places = deployments.flatMap(({ deployment: { service }, data }) =>
     (data?.node_ids ?? []).filter((nodeId) => nodeIds.includes(nodeId)).map((nodeId) => ({ service, nodeId })),
   )
   const kept = new Map<string, readonly string[]>()
-  if (satisfies(version, ADOPTING_RELEASES, { includePrerelease: true }))
-    for (const node of new Set(places.map(({ nodeId }) => nodeId)))
-      kept.set(node, await keptOn(session, node, 'kept_services'))
+  for (const node of new Set(places.map(({ nodeId }) => nodeId)))
+    kept.set(node, await keptOn(session, node, 'kept_services'))
   return places
     .filter(({ service, nodeId }) => !kept.get(nodeId)?.includes(service))
     .map(({ service, nodeId }) => `${plain(service)} on ${plain(nodeId)}`)

@@ -7,7 +7,9 @@ import { endInSlices } from '../../base/async/end-in-slices.ts'
 import { CliError, codeOf, type ErrorCode, isErrorCode, P2PError, PkiError, RpcError } from '../../base/errors.ts'
 import { onlyUriOf, parseSpiffeId } from '../../base/cluster/identity.ts'
 import { resolveRoute, type RouteValues } from '../../base/net/resolve-route.ts'
-import { olderNodeHint } from './older-command.ts'
+import { VERSION } from '../../base/version.ts'
+import { VERSION_HEADER } from '../../base/version-floor.ts'
+import { oldClusterError, olderNodeHint } from './older-command.ts'
 
 export interface ApiTarget {
   /** `https://host:port` of a node. */
@@ -104,6 +106,9 @@ export async function download(target: ApiTarget, call: ApiRequest): Promise<Buf
 }
 
 function parseResponse(target: ApiTarget, call: ApiRequest, { status, headers, bytes }: RawResponse): unknown {
+  const tooOld = oldClusterError(headers, status < 400 && call.method !== 'GET')
+  if (tooOld) throw tooOld
+
   const text = bytes.toString('utf8')
   if (status < 400) call.onHeaders?.(headers)
   if (status === 204 || (status < 400 && text === '')) return undefined
@@ -208,6 +213,7 @@ export function requestOptions(target: ApiTarget, call: ApiRequest): RequestOpti
     timeout: call.timeoutMs ?? TIMEOUT_MS_DEFAULT,
     headers: {
       accept: 'application/json, application/problem+json',
+      [VERSION_HEADER]: VERSION,
       ...(target.accessToken !== undefined && { authorization: `Bearer ${target.accessToken}` }),
       ...call.headers,
     },
@@ -288,6 +294,9 @@ export function problemError(
   body: unknown,
   what: string,
 ): P2PError {
+  const tooOld = oldClusterError(headers)
+  if (tooOld) return tooOld
+
   const { code, detail, title, trace_id, details, issues } = recordOf(body)
   const text = [detail, title].find((part) => typeof part === 'string') ?? `${what} was refused with status ${status}`
   const lines = Array.isArray(issues)

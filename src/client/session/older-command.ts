@@ -1,11 +1,10 @@
 import type { IncomingHttpHeaders } from 'node:http'
+import { CliError } from '../../base/errors.ts'
 import { VERSION } from '../../base/version.ts'
+import { isBelowFloor, oldClusterRefusal, VERSION_HEADER } from '../../base/version-floor.ts'
 import type { CliContext } from '../context.ts'
 import type { OutputFormat } from '../terminal/show.ts'
 import { plain } from '../terminal/style.ts'
-
-/** Header in which a node reports its version to authenticated clients. */
-const VERSION_HEADER = 'p2p-version'
 
 /** Called with the headers of each response. */
 export type ResponseListener = (headers: IncomingHttpHeaders) => Promise<void>
@@ -19,6 +18,21 @@ export function noticeOlderCommand(cli: CliContext, output: OutputFormat = 'tabl
     const { gt, valid } = await import('semver')
     if (valid(reported) && gt(reported, VERSION)) cli.stderr.write(`${olderCommand(reported)}\n`)
   }
+}
+
+/**
+ * Returns the error for a response from a node below the version floor. Such a node cannot refuse this command, so it has already answered.
+ * @param mayHaveChanged whether the node has accepted a request that may change something
+ */
+export function oldClusterError(
+  { [VERSION_HEADER]: version }: IncomingHttpHeaders,
+  mayHaveChanged = false,
+): CliError | undefined {
+  if (typeof version !== 'string' || !isBelowFloor(version)) return undefined
+  const note = mayHaveChanged ? '\nThe cluster has already accepted the first request of this command' : ''
+  return new CliError('P2P_CLI_RELEASE_UNSUPPORTED', oldClusterRefusal('The cluster', plain(version)) + note, {
+    version,
+  })
 }
 
 /** The errors with which a node rejects a route or a field that it does not know. */

@@ -408,7 +408,6 @@ export function createDeployCoordinator(
       ...needs,
       identity,
       deployments: () => orchestrator.list(),
-      operations: operationStore,
       beginOperation: (...operation): Promise<OperationStatus> => runner.begin(...operation),
     },
     { softwareVersion },

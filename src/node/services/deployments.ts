@@ -1,8 +1,7 @@
 import { totalmem, uptime } from 'node:os'
 import { join } from 'node:path'
 import type { Component } from '../../base/component.ts'
-import type { NodeIdentity, NodeRole } from '../../base/cluster/identity.ts'
-import { leaderOf } from '../../base/cluster/leader.ts'
+import type { NodeIdentity } from '../../base/cluster/identity.ts'
 import { type Logger, silentLogger } from '../../base/logging/log.ts'
 import type { Membership } from '../../base/cluster/member.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
@@ -57,7 +56,7 @@ import type { Control } from '../control/control.ts'
 import { type Development, inSourceFolder } from '../development.ts'
 import type { ComponentStack } from '../lifecycle.ts'
 import { buildTool, folderThreadUrl } from '../../platform/release-files.ts'
-import { releasesDirectory, requireCoordinatorSupport } from '../../upgrades/agent/selected-release.ts'
+import { releasesDirectory } from '../../upgrades/agent/selected-release.ts'
 import { agentFeatures } from './agent-features.ts'
 import { BundleMirror } from './bundle-mirror.ts'
 import type { CheckedSite } from '../../base/services/pages.ts'
@@ -84,8 +83,6 @@ export interface DeploymentsNeeds {
 
 export interface DeploymentsOptions {
   identity: NodeIdentity
-  /** The role that `coordinator_mode` specifies. */
-  configuredRole: NodeRole
   stateDirectory: string
   artifactStoreBytesMax: number
 }
@@ -134,7 +131,7 @@ export async function createDeployments(
     projects,
     development,
   }: DeploymentsNeeds,
-  { identity, configuredRole, stateDirectory, artifactStoreBytesMax }: DeploymentsOptions,
+  { identity, stateDirectory, artifactStoreBytesMax }: DeploymentsOptions,
 ): Promise<DeploymentComponents> {
   const { cluster } = identity
   const common = { clock, random, log, membership, calls: services }
@@ -268,15 +265,10 @@ export async function createDeployments(
       ?.assignments.flatMap(deploymentsIn)
       .some(({ artifact }) => artifact === digest) ?? false
   const describe = contractReader({ artifacts, folders, host: services.host, isPlanned, loading })
-  const prepare = async (folder: string): Promise<void> => {
-    const isElecting = leaderOf(membership)?.record.term !== undefined
-    await requireCoordinatorSupport(folder, { isElecting, role: identity.role, configuredRole })
-    await program.prepare(folder)
-  }
   const upgradeAgent = createUpgradeAgent(
     {
       ...common,
-      control: { ...program, prepare },
+      control: program,
       programs,
       store: vault.store,
       services: () => ({ states: services.host.states(), assignments: agent.plan()?.assignments ?? [] }),

@@ -4,6 +4,7 @@ import { plural } from '../../base/text/plural.ts'
 import type { StalePart } from '../../base/system/stale-part.ts'
 import type { PendingNode } from '../../pki/contract/enrolment.ts'
 import { DAY_MS, HOUR_MS } from '../../base/time.ts'
+import { isBelowFloor, OLD_NODE_REMEDY, oldNodeCause } from '../../base/version-floor.ts'
 import type { MetricsReport } from '../contract/dashboard-schemas.ts'
 import type { Finding } from '../contract/problem.ts'
 import { openPortProblems } from './port-problems.ts'
@@ -56,7 +57,9 @@ const DISK_FORECAST_PERCENT_MIN = 25
 const CLOCK_WARNING_MS = 5_000
 const CLOCK_ERROR_MS = 60_000
 
-export function memberProblems({ record: { nodeId, engineOutage }, status, sinceMs }: Member): Finding[] {
+export function memberProblems({ record, status, sinceMs }: Member): Finding[] {
+  const { nodeId, engineOutage, softwareVersion } = record
+  if (status === 'dead' && isBelowFloor(softwareVersion)) return [oldNodeProblem(nodeId, softwareVersion, sinceMs)]
   if (status === 'alive' && engineOutage) return [engineProblem(nodeId, engineOutage)]
   if (status !== 'dead' && status !== 'suspect') return []
   const isDead = status === 'dead'
@@ -73,6 +76,20 @@ export function memberProblems({ record: { nodeId, engineOutage }, status, since
       sinceMs,
     },
   ]
+}
+
+function oldNodeProblem(nodeId: NodeId, version: string, sinceMs: number): Finding {
+  return {
+    id: `node/${nodeId}`,
+    cause: 'node-down',
+    severity: 'error',
+    title: oldNodeCause(nodeId, version),
+    brief: 'runs a release that is too old',
+    detail: 'The other nodes refuse it, so it gets no work.',
+    remedy: `${OLD_NODE_REMEDY}.`,
+    node_id: nodeId,
+    sinceMs,
+  }
 }
 
 function engineProblem(nodeId: NodeId, { reason }: EngineOutage): Finding {

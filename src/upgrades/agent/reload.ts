@@ -77,7 +77,7 @@ export async function acceptReloads(needs: ReloadNeeds): Promise<void> {
 export async function requestReload(stateDirectory: string): Promise<void> {
   const before = readStatus(stateDirectory)
   if (!before || !(await isAlive(before.node))) {
-    const message = `No running node was found in ${stateDirectory}. It may still be starting, run a release before 3.5, or use another state_directory. Try again, or restart it`
+    const message = `No running node was found in ${stateDirectory}. It may still be starting, or use another state_directory. Try again, or restart it`
     throw new CliError('P2P_CLI_UNREACHABLE', message)
   }
   process.kill(before.node.pid, RELOAD_SIGNAL)

@@ -12,8 +12,8 @@ import { cp, mkdir, readFile, rm, symlink } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { satisfies } from 'semver'
 import { DeployError, messageOf } from '../../base/errors.ts'
-import type { NodeRole } from '../../base/cluster/identity.ts'
 import { VERSION } from '../../base/version.ts'
+import { isBelowFloor, oldClusterRefusal } from '../../base/version-floor.ts'
 import { parsePointer, type ReleasePointer, releaseToStart, type ReleaseVersion } from './release-pointer.ts'
 import type { ReleaseControl, ReleaseFiles } from './release-control.ts'
 import {
@@ -55,6 +55,7 @@ export function releasesDirectory(stateDirectory: string): string {
 export async function runSelectedRelease(stateDirectory: string, say: (text: string) => void): Promise<void> {
   const why = switchRelease(stateDirectory, say)
   if (why !== undefined) say(why)
+  refuseUpgradeFromBelowFloor(stateDirectory)
 
   try {
     await switchNodejs(stateDirectory)
@@ -64,6 +65,18 @@ export async function runSelectedRelease(stateDirectory: string, say: (text: str
     if (existsSync(path) && readPointer(path)?.isConfirmed === false) throw error
     say(`${messageOf(error)}. Running on Node.js ${process.versions.node} instead`)
   }
+}
+
+/**
+ * A release below the version floor knows no floor, and so switches to this one. This hands the node back before any data is opened. The
+ * installed release then rolls the upgrade back, and the previous one reports the reason.
+ */
+function refuseUpgradeFromBelowFloor(stateDirectory: string): void {
+  const pointer = runningDigest(stateDirectory) === undefined ? undefined : readPointer(pointerPath(stateDirectory))
+  if (!pointer || pointer.isConfirmed) return
+
+  const previous = pointer.previous?.version ?? pointer.installed
+  if (isBelowFloor(previous)) restartProcess({ [FAILURE_VARIABLE]: oldClusterRefusal('The node', previous) })
 }
 
 /** Each release does this for itself, because the installed one may be too old to know about it. */
@@ -109,22 +122,15 @@ export interface ReleaseControlOptions {
   onRestart: (reason: string) => void
   /** Returns why a node process could not start with this release, or else with the running one. */
   problemOfSuccessor?: ((release: ReleaseFiles | undefined) => Promise<string | undefined>) | undefined
-  /** Receives whether every release that may run next can adopt running services: at once, and whenever the selection changes. */
-  onSelection?: (canAdopt: boolean) => void
 }
 
 /** Creates the control that reports which release this process runs and switches to another. */
 export function createReleaseControl(options: ReleaseControlOptions): ReleaseControl {
-  const { stateDirectory, cannotRestart, onRestart, onSelection } = options
+  const { stateDirectory, cannotRestart, onRestart } = options
   const path = pointerPath(stateDirectory)
   let pointer = existsSync(path) ? readPointer(path) : undefined
   const digest = runningDigest(stateDirectory)
   const running: ReleaseVersion | null = digest === undefined ? null : { digest, version: VERSION }
-  const reportSelection = (): void => {
-    const next = pointer ? [pointer.current, ...(pointer.isConfirmed ? [] : [pointer.previous])] : []
-    onSelection?.(next.every((release) => release?.digest === digest || canAdopt(stateDirectory, release)))
-  }
-  reportSelection()
   return {
     running,
     // After an upgrade, the installed release launches the new release and records the installed version in the pointer file.
@@ -133,7 +139,6 @@ export function createReleaseControl(options: ReleaseControlOptions): ReleaseCon
     save(next) {
       writePointer(path, next)
       pointer = next
-      reportSelection()
     },
     requireReplaceable() {
       const why = cannotRestart ?? reasonAgainstReplacing()
@@ -171,17 +176,6 @@ function folderOf(stateDirectory: string, release: ReleaseVersion | null): strin
   return release ? join(releasesDirectory(stateDirectory), release.digest) : installedDirectory()
 }
 
-/** Whether a release knows the shim. An earlier one would kill the services that it finds running. */
-function canAdopt(stateDirectory: string, release: ReleaseVersion | null): boolean {
-  try {
-    const folder = folderOf(stateDirectory, release)
-    const { p2p } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as PackageJson
-    return p2p?.features?.includes('shim') === true
-  } catch {
-    return false
-  }
-}
-
 function reasonAgainstReplacing(): string | undefined {
   if (!canReplaceProcess()) {
     return process.platform === 'win32'
@@ -200,7 +194,7 @@ function channelDescriptor(): number {
   return (process.channel as unknown as { fd: number }).fd
 }
 
-/** By default it runs the installed Node.js, because a release before 3.20 would stay on any other. */
+/** By default it runs the installed Node.js, because the installed release may be too old to leave any other. */
 function restartProcess(added: Record<string, string>, node = installedNodejs().path): never {
   const environment = installedNodejsVariables(node)
   if (process.connected) {
@@ -283,23 +277,6 @@ export async function linkDependencies(folder: string, nodejs: string): Promise<
   }
 }
 
-/**
- * Checks that the release in `folder` can run a node that has been involved with several coordinators.
- * @param node.isElecting whether the cluster elects its leader
- * @throws {DeployError} P2P_DEPLOY_REFUSED
- */
-export async function requireCoordinatorSupport(
-  folder: string,
-  node: { isElecting: boolean; role: NodeRole; configuredRole: NodeRole },
-): Promise<void> {
-  const { version, p2p } = await readPackage(folder)
-  if (p2p?.features?.includes('coordinators') || (!node.isElecting && node.role === node.configuredRole)) return
-  const fix = node.isElecting
-    ? 'Go back to one coordinator first: p2p coordinators remove NODE...'
-    : `It would start this ${node.role} as a ${node.configuredRole}. Set coordinator_mode to ${node.role === 'coordinator'} and restart the node first`
-  throw new DeployError('P2P_DEPLOY_REFUSED', `Version ${version} declares no support for several coordinators. ${fix}`)
-}
-
 /** For file systems without links. */
 async function copyDependencies(folder: string): Promise<void> {
   await rm(join(folder, 'node_modules'), { recursive: true, force: true })
@@ -311,7 +288,6 @@ interface PackageJson {
   version: string
   dependencies?: Record<string, string>
   engines?: Record<string, string>
-  p2p?: { features?: string[] }
 }
 
 async function readPackage(folder: string): Promise<PackageJson> {

@@ -30,7 +30,7 @@ export function healthyCounts({ states }: NodeServices, wallMs: number): Healthy
 
 /**
  * Compares a node's services with their health before an upgrade.
- * @param before undefined if the previous release did not record it. Every service must then be healthy
+ * @param before undefined if it was not recorded. Every service must then be healthy
  * @param elapsedMs time since the new release became ready
  */
 export function recoveryOf(now: NodeServices, before: HealthyCounts | undefined, elapsedMs: number): ServiceRecovery {

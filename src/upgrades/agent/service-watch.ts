@@ -9,7 +9,7 @@ const HEALTHY_MS = 5_000
 const CHECK_MS = 250
 /** Interval between reports while nothing changes. Each report restarts the coordinator's deadline. */
 const REPORT_MS = 60_000
-/** The release pointer cannot hold this record, because earlier releases refuse a pointer with unknown fields. */
+/** The release pointer cannot hold this record, because the installed release, which may be of any age, refuses a pointer with unknown fields. */
 const WATCH_KEY = 'node/upgrade-watch'
 
 export interface ServiceWatchNeeds {
@@ -24,7 +24,7 @@ export interface ServiceWatchNeeds {
 
 interface WatchRecord {
   upgrade: string
-  /** Absent if an earlier release began the upgrade. */
+  /** Absent if the previous process failed to store it. */
   before?: HealthyCounts
   hasRecovered?: true
 }

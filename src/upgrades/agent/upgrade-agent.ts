@@ -7,6 +7,7 @@ import type { Logger } from '../../base/logging/log.ts'
 import type { Membership, NodeRecord } from '../../base/cluster/member.ts'
 import type { Random } from '../../base/random.ts'
 import { abortAfter, type Clock, type Timer } from '../../base/time.ts'
+import { downgradeRefusal, isBelowFloor } from '../../base/version-floor.ts'
 import {
   type Caller,
   defineService,
@@ -177,6 +178,8 @@ export class UpgradeAgent implements Component {
   #accept(request: UpgradeRequest): void {
     const isKnown = this.#request?.upgrade === request.upgrade && this.#request.failure === undefined
     if (isKnown || this.#needs.control.pointer()?.upgrade === request.upgrade) return
+    // A leader of 3.20 allows any downgrade.
+    if (isBelowFloor(request.version)) throw new DeployError('P2P_DEPLOY_REFUSED', downgradeRefusal(request.version))
     this.#needs.control.requireReplaceable()
     if (this.#request && this.#request.failure === undefined) {
       throw new DeployError('P2P_DEPLOY_BUSY', `The node is already upgrading to ${this.#request.version}`)
@@ -269,7 +272,7 @@ export class UpgradeAgent implements Component {
     if (leader) await calls.call(`${UPGRADES_SERVICE}/report`, params, context, leader.nodeId)
   }
 
-  /** Returns the leader's record if the leader supports upgrades. An older release may lack this support. */
+  /** Returns the leader's record once it lists the service that takes the reports. */
   #leader(): NodeRecord | undefined {
     const record = leaderOf(this.#needs.membership)?.record
     return record?.services.some(({ name }) => name === UPGRADES_SERVICE) ? record : undefined

@@ -3,27 +3,18 @@ import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { toHex } from '../../base/binary/bytes.ts'
 import type { Membership } from '../../base/cluster/member.ts'
 import type { Component } from '../../base/component.ts'
-import { DeployError, messageOf } from '../../base/errors.ts'
+import { DeployError } from '../../base/errors.ts'
 import { type ControlStore, jsonValue } from '../../base/store/control-store.ts'
-import { delay } from '../../base/time.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { ArtifactFacts } from '../../bundles/index.ts'
 import { type RolloutStatus, upgradeTarget } from '../../deploy/contract/deployment.ts'
 import type { NewOperation, OperationRunner } from '../../deploy/coordinator/operations/operation-runner.ts'
-import type { OperationStore } from '../../deploy/coordinator/operations/operation-store.ts'
 import type { OperationHandlers } from '../../deploy/coordinator/operations/operation.ts'
 import type { ServiceDefinition } from '../../service/index.ts'
 import { PACKAGE_NAME, type Upgrade, upgradeStatus } from '../contract/upgrade.ts'
 import { prepareUpgrade, type UpgradePlan, type UpgradeRequest } from '../plan/prepare-upgrade.ts'
 import { UPGRADE_KEY, UpgradeRecord } from './upgrade-record.ts'
-import {
-  clusterUpgradeRules,
-  RETRY_MS,
-  switchRelease,
-  upgradeKeyOf,
-  type UpgradeStepNeeds,
-  upgradeSteps,
-} from './upgrade-steps.ts'
+import { clusterUpgradeRules, switchRelease, type UpgradeStepNeeds, upgradeSteps } from './upgrade-steps.ts'
 import { type BeginRequest, createUpgradesService } from './upgrades-service.ts'
 
 const KEY_BYTES = 16
@@ -32,7 +23,6 @@ export interface ClusterUpgradesNeeds extends Omit<UpgradeStepNeeds, 'record'> {
   store: ControlStore
   membership: Membership
   beginOperation: OperationRunner['begin']
-  operations: Pick<OperationStore, 'running'>
   artifacts: {
     get(digest: ArtifactDigest): ArtifactFacts | undefined
     /** Resolves once the release would survive the loss of this machine. */
@@ -77,8 +67,6 @@ export class ClusterUpgrades implements Component {
 
   async start(): Promise<void> {
     this.#started.resolve()
-    // This rejects only once the node stops leading.
-    this.#adopt().catch(() => {})
   }
 
   async stop(): Promise<void> {
@@ -91,26 +79,6 @@ export class ClusterUpgrades implements Component {
   artifactInUse(): ArtifactDigest | undefined {
     const { latest } = this.#record
     return latest?.state === 'running' ? latest.digest : undefined
-  }
-
-  /** Gives an operation to an upgrade that a leader of 3.11 or earlier began. */
-  async #adopt(): Promise<void> {
-    const { clock, log, beginOperation, operations } = this.#needs
-    const attempt = async (): Promise<void> => {
-      // That leader may have stopped between storing the last report and the result.
-      await this.#record.change(this.#record.latest?.key ?? '', (upgrade) => upgrade)
-      const { latest } = this.#record
-      if (latest?.state !== 'running' || operations.running().some((each) => upgradeKeyOf(each) === latest.key)) return
-      await beginOperation(operationOf(latest))
-    }
-    for (;;) {
-      try {
-        return await this.#beginnings.run(attempt)
-      } catch (error) {
-        log.warning('Failed to resume the upgrade; will retry', { reason: messageOf(error) })
-      }
-      await delay(clock, RETRY_MS, this.#stopped.signal)
-    }
   }
 
   #plan(request: UpgradeRequest): UpgradePlan {
@@ -153,7 +121,9 @@ export class ClusterUpgrades implements Component {
       by,
       startedAtMs: clock.wallMs(),
     }
-    await beginOperation(operationOf(upgrade), [{ type: 'put', key: UPGRADE_KEY, value: jsonValue(upgrade) }], () => {
+    const steps = upgradeSteps(upgrade)
+    const operation: NewOperation = { kind: 'cluster-upgrade', scope: 'cluster', subject: PACKAGE_NAME, by, steps }
+    await beginOperation(operation, [{ type: 'put', key: UPGRADE_KEY, value: jsonValue(upgrade) }], () => {
       this.#record.remember(upgrade)
       log.info('Upgrade started', { version, nodejs, nodes: upgrade.nodes.length, by })
     })
@@ -171,9 +141,4 @@ export class ClusterUpgrades implements Component {
       await Promise.race([changed, gone])
     }
   }
-}
-
-function operationOf(upgrade: Upgrade): NewOperation {
-  const { by } = upgrade
-  return { kind: 'cluster-upgrade', scope: 'cluster', subject: PACKAGE_NAME, by, steps: upgradeSteps(upgrade) }
 }

@@ -8,7 +8,7 @@ import { stepUpgrade, withReport } from '../plan/step-upgrade.ts'
 
 export const UPGRADE_KEY = 'upgrade/latest'
 
-/** The latest upgrade, with the state of each node. A leader of 3.11 or earlier continues an upgrade from this record alone. */
+/** The latest upgrade, with the state of each node. */
 export class UpgradeRecord {
   readonly #needs: { clock: Clock; log: Logger; store: ControlStore }
   readonly #queue = new SerialQueue()

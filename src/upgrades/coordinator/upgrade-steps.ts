@@ -30,10 +30,10 @@ declare module '../../deploy/coordinator/operations/operation.ts' {
 const NODE_MS_MAX = 10 * 60_000
 const REQUEST_TIMEOUT_MS = 15_000
 /** Delay before retrying after a node was busy or unreachable, or the disk was full. */
-export const RETRY_MS = 5_000
+const RETRY_MS = 5_000
 /** Maximum time to wait for a node's running jobs and `p2p exec` commands to finish. */
 const BUSY_MS_MAX = HOUR_MS
-const RESULT_UNKNOWN = 'A leader of an earlier release continued this upgrade, and did not keep its result'
+const RESULT_UNKNOWN = 'A later upgrade has replaced the record of this one, so its result is unknown'
 /** Errors returned by a node that is starting or stopping. */
 const NOT_REACHED: ReadonlySet<ErrorCode> = new Set([
   'P2P_RPC_NO_INSTANCE',
@@ -68,7 +68,7 @@ export function upgradeSteps(upgrade: Upgrade): PlannedStep[] {
   })
 }
 
-export function upgradeKeyOf(operation: StoredOperation): string | undefined {
+function upgradeKeyOf(operation: StoredOperation): string | undefined {
   return stepsOf(operation, 'switch-release')[0]?.upgrade
 }
 

@@ -59,6 +59,7 @@ export function createUpgradesService(
         public: true,
         requiredRole: 'admin',
         params: z.strictObject(REQUEST),
+        // Without `waitsForJobs`, the command of 3.20 ignores --interrupt.
         handler: (request) => toSnakeCase({ ...needs.plan(request), waitsForJobs: true }),
       }),
       begin: method({

@@ -4,9 +4,6 @@ import { ARCHITECTURES, type Architecture } from '../../base/system/architecture
 import { NODE_MAJOR_MIN, nodejsFlaw } from '../../base/system/node-version.ts'
 import { INSTALLED_NODEJS } from '../contract/nodejs.ts'
 
-/** The first release that can run on a delivered Node.js. */
-const FIRST_RELEASE = '3.20.0-0'
-
 /** What speaks against a change. The user can overrule `risks` with --force, but not `obstacles`. */
 export interface NodejsObjections {
   obstacles: string[]
@@ -19,8 +16,6 @@ export function architectureOf({ platform }: NodeRecord): Architecture | undefin
 
 /** Says why a node cannot change its Node.js, if it cannot. */
 export function reasonAgainstNodejs(record: NodeRecord): string | undefined {
-  if (record.nodejs === undefined)
-    return `runs ${record.softwareVersion}, which has no --nodejs: first upgrade it without that option`
   if (architectureOf(record) === undefined)
     return `runs on ${record.platform}: install Node.js on that machine, and restart the node`
   return undefined
@@ -33,21 +28,14 @@ export function runsNodejs({ nodejs, installedNodejs }: NodeRecord, requested: s
 
 /**
  * Judges what an upgrade does to the Node.js of its nodes.
- * @param request.nodejs undefined if the nodes should keep theirs
+ * @param requested undefined if the nodes should keep theirs
  */
-export function nodejsObjections(
-  { version, nodejs: requested }: { version: string; nodejs?: string | undefined },
-  records: readonly NodeRecord[],
-): NodejsObjections {
-  const isEarlierRelease = lt(version, FIRST_RELEASE)
-  if (isEarlierRelease && requested !== undefined)
-    return { obstacles: [`${version} always runs on the installed Node.js: leave out --nodejs`], risks: [] }
+export function nodejsObjections(requested: string | undefined, records: readonly NodeRecord[]): NodejsObjections {
   if (requested !== undefined && valid(requested) && major(requested) < NODE_MAJOR_MIN)
     return { obstacles: [`Node.js ${requested} is too old: choose ${NODE_MAJOR_MIN} or later`], risks: [] }
 
-  const target = isEarlierRelease ? INSTALLED_NODEJS : requested
   const risks = records.flatMap(({ nodejs: from, installedNodejs = from }) => {
-    const to = target === INSTALLED_NODEJS ? installedNodejs : target
+    const to = requested === INSTALLED_NODEJS ? installedNodejs : requested
     return from && to && valid(from) && valid(to) && from !== to ? risksOf(from, to) : []
   })
   return { obstacles: [], risks: [...new Set(risks)] }

@@ -2,8 +2,8 @@ import { compare, lt, valid } from 'semver'
 import type { Member, NodeRecord } from '../../base/cluster/member.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Architecture } from '../../base/system/architecture.ts'
+import { downgradeRefusal, isBelowFloor } from '../../base/version-floor.ts'
 import { type DeployPlan, upgradeTarget } from '../../deploy/contract/deployment.ts'
-import { UPGRADE_AGENT_SERVICE } from '../contract/upgrade.ts'
 import { architectureOf, nodejsObjections, reasonAgainstNodejs, runsNodejs } from './nodejs-change.ts'
 import { upgradeWaves } from './step-upgrade.ts'
 
@@ -39,7 +39,7 @@ export interface UpgradePlan {
 /** Previews an upgrade: its changes and any reasons to reject it. Has no side effects. */
 export function prepareUpgrade(request: UpgradeRequest, members: readonly Member[], leader: NodeId): UpgradePlan {
   const { version, nodejs, nodes, batch, force } = request
-  const reasons: string[] = []
+  const reasons = isBelowFloor(version) ? [downgradeRefusal(version)] : []
   const leftOut: UpgradePlan['leftOut'] = []
 
   for (const id of nodes ?? []) {
@@ -63,7 +63,7 @@ export function prepareUpgrade(request: UpgradeRequest, members: readonly Member
     return []
   })
 
-  const { obstacles, risks } = nodejsObjections(request, targets)
+  const { obstacles, risks } = nodejsObjections(nodejs, targets)
   reasons.push(...obstacles, ...targets.flatMap((record) => reasonAgainstRelease(record, request) ?? []))
   if (!force) reasons.push(...risks.map((risk) => `${risk}: use --force to go ahead`))
 
@@ -84,10 +84,10 @@ export function prepareUpgrade(request: UpgradeRequest, members: readonly Member
   }
 }
 
-function reasonToSkip(record: NodeRecord, status: Member['status']): string | undefined {
-  if (status !== 'alive') return `is ${status}: run the same command again when it is back online`
-  if (record.services.some(({ name }) => name === UPGRADE_AGENT_SERVICE)) return undefined
-  return `runs ${record.softwareVersion}, which does not support p2p upgrade: install the new version on it manually`
+function reasonToSkip({ softwareVersion }: NodeRecord, status: Member['status']): string | undefined {
+  if (isBelowFloor(softwareVersion))
+    return `runs ${softwareVersion}, which is too old: install the release on its machine`
+  return status === 'alive' ? undefined : `is ${status}: run the same command again when it is back online`
 }
 
 function isUpToDate(record: NodeRecord, { version, nodejs, keep }: UpgradeRequest): boolean {
@@ -101,7 +101,7 @@ function reasonAgainstRelease(
 ): string | undefined {
   if (keep && running !== version)
     return `node ${nodeId} runs ${running}, but your CLI is ${version}: also name the package that it should run, such as p2p-core-${running}.tgz`
-  if (!force && lt(version, running))
+  if (!force && lt(version, running) && !isBelowFloor(version))
     return `${version} is older than ${running} on node ${nodeId}: use --force to downgrade`
   return undefined
 }

@@ -132,7 +132,7 @@ export class Machine {
         nodeId: this.nodeId,
         role: this.role,
         cluster: credentials.identity().cluster,
-        softwareVersion: '3.0.0',
+        softwareVersion: '4.0.0',
         record: { ...record(), capacity: { cpus: 4, memoryBytes: 2 ** 33 } },
         seeds,
         intervalMsMin: 5_000,

@@ -67,7 +67,7 @@ test('cluster nodes use the field names of the Python version', async () => {
     last_seen: '2025-12-31T00:00:00.000Z',
     metadata: {
       started_at: '2025-12-31T23:59:00.000Z',
-      version: '3.0.0',
+      version: '4.0.0',
       cpus: 2,
       memory_bytes: 1000,
       labels: { rack: 'a' },

@@ -1049,6 +1049,24 @@ suite('p2p token, ca, status and logout', () => {
   })
 })
 
+test('refuses a cluster below the version floor, whatever that answers', async (t) => {
+  const { user, node } = await cluster(t)
+  const headers = { 'p2p-version': '3.19.2' }
+  const missing = problem('P2P_HTTP_NOT_FOUND', 404)
+  for (const answer of [
+    { body: { pending: [] }, headers },
+    { ...missing, headers: { ...missing.headers, ...headers } },
+  ]) {
+    node.answers['GET /api/nodes/pending'] = answer
+    const { code, output, stderr } = await user.run(...ASK)
+    assert.deepEqual([code, output], [1, ''])
+    assert.match(
+      stderr,
+      /error: The cluster runs 3\.19\.2, .* Upgrade to 3\.20 first.*\n\(P2P_CLI_RELEASE_UNSUPPORTED\)\n$/,
+    )
+  }
+})
+
 suite('a CLI that is older than the cluster', () => {
   const REMEDY =
     /^The p2p CLI is version \S+, but the cluster runs 99\.1\.0\. To update: npm install --global p2p-core-99\.1\.0\.tgz\n$/
@@ -1065,7 +1083,7 @@ suite('a CLI that is older than the cluster', () => {
   })
 
   test('prints no warning for JSON output, an older node or an invalid version', async (t) => {
-    for (const words of [['99.1.0', '--output', 'json'], ['1.0.0'], ['newest']] as [string, ...string[]][]) {
+    for (const words of [['99.1.0', '--output', 'json'], ['3.20.0'], ['newest']] as [string, ...string[]][]) {
       const { output, stderr } = await ask(t, ...words)
       assert.doesNotMatch(output + stderr, /To update/, words.join(' '))
     }
@@ -1097,7 +1115,7 @@ test('blames an older release only if the node reports one, and prints a validat
     node.answers['POST /services/shop/exec'] = { ...refusal, headers: { ...refusal.headers, 'p2p-version': version } }
     return (await user.run('exec', '-i', 'shop', '--', 'ls')).stderr
   }
-  assert.match(await errorFrom('2.9.0'), /The node runs 2\.9\.0, an older release/)
+  assert.match(await errorFrom('3.20.0'), /The node runs 3\.20\.0, an older release/)
   assert.equal(
     await errorFrom('10.0.0'),
     'error: Invalid request: body/attach/terminal/type: invalid\n(P2P_HTTP_BODY_INVALID)\n',

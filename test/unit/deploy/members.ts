@@ -63,7 +63,7 @@ export class StubMembers implements Membership {
       role,
       cluster: 'test',
       recordVersion: 1,
-      softwareVersion: '3.0.0',
+      softwareVersion: '4.0.0',
       ...(!this.outdated.has(nodeId) && { features: Object.keys(NODE_FEATURES) }),
       addresses: ['127.0.0.1:1'],
       services,

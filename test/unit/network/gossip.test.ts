@@ -61,7 +61,7 @@ class World {
         nodeId,
         role,
         cluster: () => 'test',
-        softwareVersion: '3.0.0',
+        softwareVersion: '4.0.0',
         record: { addresses: [address], certificateSerial: nodeId },
         seeds: [],
         intervalMsMin: 5_000,

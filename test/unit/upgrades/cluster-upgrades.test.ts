@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test, type TestContext } from 'node:test'
-import { type ControlStore, getJson, jsonValue, put } from '../../../src/base/store/control-store.ts'
+import type { ControlStore } from '../../../src/base/store/control-store.ts'
 import { DeployError, RpcError } from '../../../src/base/errors.ts'
 import type { NodeIdentity, Principal } from '../../../src/base/cluster/identity.ts'
 import { silentLogger } from '../../../src/base/logging/log.ts'
@@ -19,24 +19,6 @@ const COORDINATOR: NodeIdentity = { cluster: 'test', role: 'coordinator', nodeId
 const ADMIN: Principal = { kind: 'person', name: 'ada', role: 'admin' }
 const digest = 'b'.repeat(64)
 const HOUR_MS = 60 * 60_000
-
-/** What 3.11 has stored when its leader restarts with the new release. */
-const OLDER_UPGRADE = {
-  key: 'a'.repeat(32),
-  number: 4,
-  digest,
-  version: '3.12.0',
-  fromVersion: '3.11.0',
-  waves: [['w1'], ['c1'], ['c2']],
-  nodes: [
-    { nodeId: 'w1', state: 'done' },
-    { nodeId: 'c1', state: 'starting' },
-    { nodeId: 'c2', state: 'waiting' },
-  ],
-  state: 'running',
-  by: 'person:ada',
-  startedAtMs: 1,
-}
 
 interface Order {
   node: string
@@ -97,14 +79,13 @@ class Coordinator {
         log: silentLogger,
         identity: COORDINATOR,
         store: this.store,
-        operations,
         beginOperation: (...operation) => this.runner.begin(...operation),
         membership: this.members,
         calls: { call } as Caller,
         deployments: () => this.deployments as never,
         artifacts: { get: (asked) => (asked === digest ? this.#facts() : undefined) },
       },
-      { softwareVersion: '3.0.0' },
+      { softwareVersion: '4.0.0' },
     )
     this.runner.register(this.upgrades.handlers)
     await operations.load()
@@ -119,14 +100,6 @@ class Coordinator {
     await this.upgrades.stop()
     await this.runner.stop()
     await this.#vault?.stop()
-  }
-
-  /** Lets a leader of 3.11 change the store, and then leads again. */
-  async afterOlderLeader(entries: Record<string, object>): Promise<void> {
-    await this.runner.stop()
-    for (const [key, value] of Object.entries(entries)) await put(this.store, key, jsonValue(value))
-    await this.stop()
-    await this.start()
   }
 
   /** Returns each operation's state and message, followed by the states of its steps. */
@@ -145,17 +118,17 @@ class Coordinator {
   }
 
   #facts(): ArtifactFacts {
-    return { service: 'p2p-core', version: '3.0.1', kind: this.kind } as ArtifactFacts
+    return { service: 'p2p-core', version: '4.0.1', kind: this.kind } as ArtifactFacts
   }
 
   begin(request: object = {}, caller: Principal = ADMIN): Promise<unknown> {
-    const params = { digest, version: '3.0.1', batch: 2, force: false, ...request }
+    const params = { digest, version: '4.0.1', batch: 2, force: false, ...request }
     return callMethod(this.upgrades.service, 'begin', params, caller)
   }
 
   async report(node: string, state: string, reason?: string): Promise<void> {
-    const key = this.orders.findLast((order) => order.node === node)?.upgrade ?? OLDER_UPGRADE.key
-    const params = { node_id: node, version: '3.0.0', upgrade: { key, state, ...(reason && { reason }) } }
+    const key = this.orders.findLast((order) => order.node === node)?.upgrade ?? ''
+    const params = { node_id: node, version: '4.0.0', upgrade: { key, state, ...(reason && { reason }) } }
     const caller: Principal = { kind: 'node', nodeId: node, role: 'worker', service: 'program' }
     await callMethod(this.upgrades.service, 'report', params, caller)
     await this.clock.run(0)
@@ -283,7 +256,7 @@ suite('an upgrade of the cluster', () => {
     // A node that lost the request by restarting during the fetch is sent it again.
     const before = c.orders.length
     const forgetful: Principal = { kind: 'node', nodeId: 'w3', role: 'worker', service: 'program' }
-    await callMethod(c.upgrades.service, 'report', { node_id: 'w3', version: '3.0.0' }, forgetful)
+    await callMethod(c.upgrades.service, 'report', { node_id: 'w3', version: '4.0.0' }, forgetful)
     await c.clock.run(0)
     assert.deepEqual(c.asked().slice(before), ['w3'])
     assert.equal(new Set(c.orders.map(({ upgrade }) => upgrade)).size, 1, 'one upgrade, one key')
@@ -311,7 +284,7 @@ suite('an upgrade of the cluster', () => {
   test('is rejected during another upgrade, for other bundles and for unauthorised callers', async (t) => {
     const c = await new Coordinator().start(t)
     await assert.rejects(c.begin({ digest: 'c'.repeat(64) }), { code: 'P2P_DEPLOY_ARTIFACT_UNKNOWN' })
-    await assert.rejects(c.begin({ version: '3.0.2' }), { code: 'P2P_DEPLOY_INVALID' })
+    await assert.rejects(c.begin({ version: '4.0.2' }), { code: 'P2P_DEPLOY_INVALID' })
     c.kind = 'exec'
     await assert.rejects(c.begin(), { code: 'P2P_DEPLOY_INVALID' })
     c.kind = 'program'
@@ -321,7 +294,7 @@ suite('an upgrade of the cluster', () => {
     await c.begin()
     await assert.rejects(c.begin(), { code: 'P2P_DEPLOY_BUSY' })
     const other: Principal = { kind: 'node', nodeId: 'w2', role: 'worker', service: 'program' }
-    const forged = callMethod(c.upgrades.service, 'report', { node_id: 'w1', version: '3.0.1' }, other)
+    const forged = callMethod(c.upgrades.service, 'report', { node_id: 'w1', version: '4.0.1' }, other)
     await assert.rejects(forged, { code: 'P2P_RPC_ACCESS_DENIED' })
   })
 })
@@ -334,7 +307,7 @@ suite('the operation of an upgrade', () => {
     await c.report('w2', 'returned', 'exited with code 1')
     assert.deepEqual(c.operations(), [['running', undefined, 'succeeded', 'failed', 'running', 'skipped']])
     await c.report('w3', 'done')
-    const message = 'Nodes upgraded to 3.0.1: 2 of 4. w2: exited with code 1'
+    const message = 'Nodes upgraded to 4.0.1: 2 of 4. w2: exited with code 1'
     assert.deepEqual(c.operations(), [['failed', message, 'succeeded', 'failed', 'succeeded', 'skipped']])
   })
 
@@ -348,7 +321,7 @@ suite('the operation of an upgrade', () => {
     await c.report('w1', 'done')
     const { state, reason } = await c.status()
     assert.deepEqual([state, reason, c.asked()], ['failed', 'cancelled by ada', ['w1']])
-    assert.equal(c.runner.get(1)?.message, 'Cancelled by ada. Nodes upgraded to 3.0.1: 1 of 4')
+    assert.equal(c.runner.get(1)?.message, 'Cancelled by ada. Nodes upgraded to 4.0.1: 1 of 4')
     await c.begin()
   })
 
@@ -360,57 +333,5 @@ suite('the operation of an upgrade', () => {
     await c.start()
     await c.clock.run(60_000)
     assert.equal((await c.status()).reason, "the coordinator's state was restored from a backup")
-  })
-})
-
-suite('an upgrade that a leader of 3.11 shares', () => {
-  test('finishes if that leader began it', async (t) => {
-    const c = await new Coordinator().start(t)
-    await c.afterOlderLeader({ 'upgrade/latest': OLDER_UPGRADE })
-    await c.afterOlderLeader({})
-    assert.deepEqual(c.operations(), [['running', undefined, 'succeeded', 'running', 'waiting']])
-    assert.deepEqual(c.orders, [])
-    await c.report('c1', 'done')
-    assert.deepEqual(c.orders, [{ node: 'c2', upgrade: OLDER_UPGRADE.key }])
-    await c.report('c2', 'done')
-    const { state, generation } = await c.status()
-    assert.deepEqual([state, generation, c.runner.get(1)?.state], ['succeeded', 4, 'succeeded'])
-  })
-
-  test('leaves that leader the record that it knows, and no operation', async (t) => {
-    const c = await new Coordinator().start(t)
-    await c.begin({ force: true })
-    await c.report('w1', 'done')
-    const record = await getJson<typeof OLDER_UPGRADE>(c.store, 'upgrade/latest')
-    assert.deepEqual(Object.keys(record ?? {}), Object.keys(OLDER_UPGRADE))
-    assert.deepEqual(
-      record?.nodes.map(({ state }) => state),
-      ['done', 'fetching', 'fetching', 'waiting'],
-    )
-    assert.deepEqual(await c.store.range('deploy/operation/'), [])
-
-    const nodes = record?.nodes.map(({ nodeId }) => ({ nodeId, state: 'done' }))
-    await c.afterOlderLeader({ 'upgrade/latest': { ...record, nodes, state: 'succeeded' } })
-    assert.deepEqual([c.runner.get(1)?.state, c.asked()], ['succeeded', ['w1', 'w2', 'w3']])
-  })
-
-  test('ends the operation of an upgrade that this leader replaced with its own', async (t) => {
-    const c = await new Coordinator().start(t)
-    await c.begin()
-    await c.afterOlderLeader({ 'upgrade/latest': OLDER_UPGRADE })
-    assert.match(c.runner.get(1)?.message ?? '', /^A leader of an earlier release continued this upgrade/)
-    assert.deepEqual([(await c.status()).state, c.runner.get(2)?.state], ['running', 'running'])
-  })
-
-  test('gets a new operation if that leader used the ID of the first', async (t) => {
-    const c = await new Coordinator().start(t)
-    await c.begin({ nodes: ['w1'] })
-    const stop = { id: 1, kind: 'stop', scope: 'service', subject: 'web', state: 'succeeded', steps: [] }
-    await c.afterOlderLeader({ 'deploy/operation/0000000001': stop })
-    await c.report('w1', 'done')
-    assert.deepEqual(
-      c.runner.list().map(({ id, kind, state }) => `${id} ${kind} ${state}`),
-      ['2 cluster-upgrade succeeded', '1 stop succeeded'],
-    )
   })
 })

@@ -21,7 +21,7 @@ test('exactly the versions of the advisory have a known flaw, and the pinned one
 })
 
 const anyNodejs = fc.constantFrom('24.24.0', '26.10.0', '26.14.0', '26.15.1')
-const anyRelease = fc.constantFrom('3.20.0', '3.20.0', '3.20.0', '3.21.0', '3.19.2')
+const anyRelease = fc.constantFrom('3.20.0', '3.20.0', '3.20.0', '3.21.0')
 const anyNodes = fc.array(
   fc.record({
     softwareVersion: anyRelease,
@@ -44,7 +44,6 @@ test('without --force, no upgrade gives a node an older, a flawed or another maj
     fc.property(anyNodes, anyRequest, (nodes, request) => {
       const records = nodes.map((node, index) => ({
         ...node,
-        ...(node.softwareVersion === '3.19.2' && { nodejs: undefined, installedNodejs: undefined }),
         nodeId: `w${index}`,
         role: 'worker',
         services: [{ name: 'program' }],
@@ -57,12 +56,12 @@ test('without --force, no upgrade gives a node an older, a flawed or another maj
       for (const record of records.filter(({ nodeId }) => plan.waves.flat().includes(nodeId))) {
         if (request.keep) assert.equal(record.softwareVersion, request.version)
         if (request.nodejs !== undefined) {
-          assert.ok(record.nodejs && request.version !== '3.19.2' && request.nodejs !== '22.24.0')
+          assert.ok(request.nodejs !== '22.24.0')
           assert.ok(plan.nodejs?.architectures.some((each) => record.platform === `linux-${each}`))
         }
 
         const from = record.nodejs
-        const isInstalled = request.nodejs === 'installed' || request.version === '3.19.2'
+        const isInstalled = request.nodejs === 'installed'
         const to = (isInstalled ? record.installedNodejs : request.nodejs) ?? from
         if (from === undefined || to === undefined || to === from) continue
 

@@ -7,7 +7,6 @@ import { VERSION } from '../../../src/base/version.ts'
 import {
   createReleaseControl,
   linkDependencies,
-  requireCoordinatorSupport,
   runSelectedRelease,
 } from '../../../src/upgrades/agent/selected-release.ts'
 import type { ReleasePointer } from '../../../src/upgrades/agent/release-pointer.ts'
@@ -30,22 +29,6 @@ const POINTER: ReleasePointer = {
   isConfirmed: false,
   hadCompany: false,
 }
-
-test('refuses a release without support for several coordinators, unless the node would not notice', async (t) => {
-  const earlier = folder(t)
-  writeFileSync(join(earlier, 'package.json'), JSON.stringify({ version: '2.9.0' }))
-  const plain = { isElecting: false, role: 'worker', configuredRole: 'worker' } as const
-  await requireCoordinatorSupport(earlier, plain)
-  for (const [change, message] of [
-    [{ isElecting: true }, /2\.9\.0 .* p2p coordinators remove/],
-    [{ role: 'coordinator' }, /Set coordinator_mode to true/],
-    [{ configuredRole: 'coordinator' }, /Set coordinator_mode to false/],
-  ] as const) {
-    const node = { ...plain, ...change }
-    await assert.rejects(requireCoordinatorSupport(earlier, node), { code: 'P2P_DEPLOY_REFUSED', message })
-    await requireCoordinatorSupport(root, node)
-  }
-})
 
 suite('dependencies of an unpacked release', () => {
   const write = (t: TestContext, about: object): string => {

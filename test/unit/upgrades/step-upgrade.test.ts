@@ -13,8 +13,8 @@ function upgrade(states: Record<string, RolloutNodeState> = {}): Upgrade {
     key: 'u1',
     number: 1,
     digest: 'b'.repeat(64),
-    version: '3.0.1',
-    fromVersion: '3.0.0',
+    version: '4.0.1',
+    fromVersion: '4.0.0',
     waves: WAVES,
     nodes: WAVES.flat().map((nodeId) => ({ nodeId, state: states[nodeId] ?? 'waiting' })),
     state: 'running',
@@ -25,7 +25,7 @@ function upgrade(states: Record<string, RolloutNodeState> = {}): Upgrade {
 
 const report = (nodeId: string, state: RolloutNodeState, key = 'u1') => ({
   nodeId,
-  version: '3.0.0',
+  version: '4.0.0',
   upgrade: { key, state, reason: `${state} there` },
 })
 
@@ -67,7 +67,7 @@ suite('the order of an upgrade', () => {
     const forgotten = withReport(upgrade({ w1: 'fetching' }), report('w1', 'done', 'another'))
     assert.deepEqual(stepUpgrade(forgotten, 9).ask, ['w1'])
     const untouched = upgrade({ w1: 'done' })
-    assert.deepEqual(withReport(untouched, { nodeId: 'w1', version: '3.0.0' }), untouched)
+    assert.deepEqual(withReport(untouched, { nodeId: 'w1', version: '4.0.0' }), untouched)
     assert.deepEqual(withState(untouched, 'w1', 'failed', 'late'), untouched)
     assert.deepEqual(withReport(untouched, report('stranger', 'done')), untouched)
   })
@@ -80,37 +80,45 @@ suite('upgrade checks', () => {
     found.set('c1', 'coordinator', { services })
     found.set('w1', 'worker', { services })
     found.set('w2', 'worker', { services, status: 'dead' })
-    found.set('w3', 'worker')
+    found.set('w3', 'worker', { status: 'dead' })
+    Object.assign(found.get('w3')?.record ?? {}, { softwareVersion: '3.19.2' })
     return found
   }
   const plan = (request: { version?: string; nodes?: string[]; force?: boolean }) =>
-    prepareUpgrade({ version: '3.0.1', batch: 1, force: false, ...request }, members().members(), 'c1')
+    prepareUpgrade({ version: '4.0.1', batch: 1, force: false, ...request }, members().members(), 'c1')
 
   test('skips and lists nodes that are offline or too old to upgrade', () => {
     const { waves, leftOut, refusals, fromVersion } = plan({})
-    assert.deepEqual([waves, refusals, fromVersion], [[['w1'], ['c1']], [], '3.0.0'])
+    assert.deepEqual([waves, refusals, fromVersion], [[['w1'], ['c1']], [], '4.0.0'])
     assert.deepEqual(
       leftOut.map(({ nodeId }) => nodeId),
       ['w2', 'w3'],
     )
     assert.match(leftOut[0]?.why ?? '', /is dead/)
-    assert.match(leftOut[1]?.why ?? '', /manually/)
+    assert.match(leftOut[1]?.why ?? '', /runs 3\.19\.2, which is too old/)
   })
 
   test('refuses rather than skips explicitly requested nodes', () => {
     assert.match(plan({ nodes: ['w2'] }).refusals[0]?.message ?? '', /w2 is dead/)
-    assert.match(plan({ nodes: ['w3'] }).refusals[0]?.message ?? '', /w3 .*manually/)
+    assert.match(plan({ nodes: ['w3'] }).refusals[0]?.message ?? '', /w3 .*too old/)
     assert.match(plan({ nodes: ['w9'] }).refusals[0]?.message ?? '', /unknown node w9/)
     assert.deepEqual(plan({ nodes: ['w1'] }).waves, [['w1']])
   })
 
+  test('refuses a release below the version floor once, even with force', () => {
+    for (const force of [false, true]) {
+      const messages = plan({ version: '3.19.2', force }).refusals.map(({ message }) => message)
+      assert.match(messages.join('\n'), /^Cannot install 3\.19\.2, .* Choose 3\.20 or a later release$/)
+    }
+  })
+
   test('requires force for an older or identical version', () => {
-    const older = plan({ version: '2.9.9' })
-    assert.match(older.refusals[0]?.message ?? '', /2\.9\.9 is older than 3\.0\.0 on node \S+: use --force/)
-    assert.deepEqual(plan({ version: '2.9.9', force: true }).refusals, [])
-    assert.match(plan({ version: '3.0.0' }).refusals[0]?.message ?? '', /no nodes need upgrading/)
-    assert.deepEqual(plan({ version: '3.0.0', force: true }).waves, [['w1'], ['c1']])
+    const older = plan({ version: '3.20.0' })
+    assert.match(older.refusals[0]?.message ?? '', /3\.20\.0 is older than 4\.0\.0 on node \S+: use --force/)
+    assert.deepEqual(plan({ version: '3.20.0', force: true }).refusals, [])
+    assert.match(plan({ version: '4.0.0' }).refusals[0]?.message ?? '', /no nodes need upgrading/)
+    assert.deepEqual(plan({ version: '4.0.0', force: true }).waves, [['w1'], ['c1']])
     // A release candidate comes before its release.
-    assert.equal(plan({ version: '3.0.0-rc.1' }).refusals.length, 2)
+    assert.equal(plan({ version: '4.0.0-rc.1' }).refusals.length, 2)
   })
 })

@@ -73,7 +73,7 @@ suite('watching services after an upgrade', () => {
     node.startProblems = { installed: 'node.yaml:3:1: unknown key' }
     node.agent.ready()
     assert.ok(await node.clock.runUntil(() => node.state === 'failed', 6 * MINUTE_MS))
-    assert.match(node.told.at(-1)?.upgrade?.reason ?? '', /^Still running 3\.0\.1, .*node\.yaml:3:1.* web has 0 of 1/)
+    assert.match(node.told.at(-1)?.upgrade?.reason ?? '', /^Still running 4\.0\.1, .*node\.yaml:3:1.* web has 0 of 1/)
     assert.deepEqual([node.restarts.length, node.pointer?.current, node.pointer?.isConfirmed], [1, NEW, true])
     await node.order('u2')
     assert.ok(await node.clock.runUntil(() => node.restarts.length === 2, MINUTE_MS))
@@ -104,7 +104,7 @@ suite('upgrading a node', () => {
     assert.ok(await node.clock.runUntil(() => node.restarts.length > 0, MINUTE_MS))
     assert.deepEqual(node.pointer?.current, NEW)
     assert.deepEqual([node.pointer?.previous, node.pointer?.isConfirmed, node.pointer?.hadCompany], [null, false, true])
-    assert.deepEqual(node.restarts, ['upgrading to version 3.0.1'])
+    assert.deepEqual(node.restarts, ['upgrading to version 4.0.1'])
     // A restarted coordinator sends the same request again.
     await node.order()
     await node.clock.run(MINUTE_MS)
@@ -192,7 +192,7 @@ suite('upgrading a node', () => {
       node.manifest = { ...node.manifest, ...manifest }
       await node.order()
       assert.ok(await node.clock.runUntil(() => node.state === 'failed', MINUTE_MS))
-      assert.match(node.told.at(-1)?.upgrade?.reason ?? '', /not P2P Core 3\.0\.1/)
+      assert.match(node.told.at(-1)?.upgrade?.reason ?? '', /not P2P Core 4\.0\.1/)
       await node.agent.stop()
     }
   })

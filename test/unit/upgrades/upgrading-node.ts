@@ -11,7 +11,7 @@ import { MemoryStore } from '../../support/memory-store.ts'
 import { callMethod } from '../deploy/agent/node.ts'
 import { serviceRecord, StubMembers } from '../deploy/members.ts'
 
-export const NEW = { digest: 'b'.repeat(64), version: '3.0.1' }
+export const NEW = { digest: 'b'.repeat(64), version: '4.0.1' }
 export const FROM_UPGRADES: Principal = { kind: 'node', nodeId: 'c1', role: 'coordinator', service: 'upgrades' }
 const WORKER: NodeIdentity = { cluster: 'test', role: 'worker', nodeId: 'w1' }
 
@@ -60,7 +60,7 @@ export class UpgradingNode {
           keepOnly: async (wanted) => void this.kept.push([...wanted()]),
         },
       },
-      { identity: WORKER, softwareVersion: this.running?.version ?? '3.0.0' },
+      { identity: WORKER, softwareVersion: this.running?.version ?? '4.0.0' },
     )
     await this.agent.start(new AbortController().signal)
     return this
@@ -89,7 +89,7 @@ export class UpgradingNode {
       get running() {
         return running()
       },
-      installed: '3.0.0',
+      installed: '4.0.0',
       pointer: () => this.pointer,
       save: (pointer) => {
         if (this.faults.save) throw this.faults.save

@@ -1,11 +1,19 @@
 import { statSync } from 'node:fs'
 import { basename, resolve } from 'node:path'
+import { gte } from 'semver'
 import type { Command } from '@commander-js/extra-typings'
-import type { ApiRollout } from '../../../api/types.ts'
+import type { ApiClusterNode, ApiRollout } from '../../../api/types.ts'
 import { DEPLOYED_SERVICE } from '../../../base/services/bounds.ts'
-import { CliError, codeOf } from '../../../base/errors.ts'
+import { CliError } from '../../../base/errors.ts'
 import type { SnakeCased } from '../../../base/json/field-names.ts'
 import { VERSION } from '../../../base/version.ts'
+import {
+  downgradeRefusal,
+  isBelowFloor,
+  OLD_NODE_REMEDY,
+  oldClusterRefusal,
+  oldNodeCause,
+} from '../../../base/version-floor.ts'
 import type { UpgradePlan } from '../../../upgrades/plan/prepare-upgrade.ts'
 import { ownRelease, packRelease, type Release, readRelease } from '../../../upgrades/releases/pack-release.ts'
 import { upgradeTarget } from '../../../deploy/contract/deployment.ts'
@@ -32,8 +40,7 @@ import { olderCommand } from '../../../client/session/older-command.ts'
 import { affectedProjectsText } from './affected-projects.ts'
 import type { NodejsChoice } from './upgrade-nodejs.ts'
 
-/** Coordinators of earlier releases do not wait for running jobs before an upgrade, so in that case this command waits for them. */
-type Plan = SnakeCased<UpgradePlan> & { waits_for_jobs?: true }
+type Plan = SnakeCased<UpgradePlan>
 type Flags = FlagsOf<typeof upgradeCommand>
 
 const NODEJS_ARCHIVE = /^node-(v\d|linux-)/
@@ -66,8 +73,7 @@ const upgradeCommand = (command: Command) =>
       'after',
       `
 Upgrades one worker first, then the other workers, then the coordinators. On Linux, programs
-and containers keep running if both releases are 3.5 or later. Otherwise, as when upgrading from
-3.4, every service restarts with its node. TypeScript services and singletons always restart.
+and containers keep running. TypeScript services and singletons always restart.
 The next node follows once the services are as healthy as before. Otherwise the node rolls back
 automatically and the upgrade stops. Afterwards, "p2p status" lists the p2p commands and systemd
 units that are outdated. Nodes keep their Node.js, unless --nodejs chooses another.
@@ -166,12 +172,11 @@ async function upgradeTo(
 
   const architectures = plan.nodejs?.architectures ?? []
   nodejs?.requireBuilds(architectures)
-  const mayProceed = await announceRestarts(cli, session, plan, flags)
+  await announceRestarts(cli, session, plan, flags)
   if (flags.dryRun) {
     await show(cli, flags.output, plan, () => '')
     return 0
   }
-  if (!mayProceed) return INTERRUPTED
 
   const bundle = await packThenUpload(cli, session, async (output, signal) => {
     const added = (await nodejs?.files(architectures, signal)) ?? []
@@ -181,7 +186,7 @@ async function upgradeTo(
 
   const started = (await callMethod(session, {
     method: 'upgrades/begin',
-    params: { ...request, digest: bundle.digest, ...(flags.interrupt && plan.waits_for_jobs && { interrupt: true }) },
+    params: { ...request, digest: bundle.digest, ...(flags.interrupt && { interrupt: true }) },
     node: session.leaderTarget,
   })) as ApiRollout
   const { rollout, exitCode } = await followUpgrade(cli, session, started)
@@ -192,24 +197,32 @@ async function upgradeTo(
   return exitCode
 }
 
-async function requestPlan(session: Session, params: { version: string; nodejs?: string }): Promise<Plan> {
-  try {
-    return (await callMethod(session, { method: 'upgrades/plan', params, node: session.leaderTarget })) as Plan
-  } catch (error) {
-    if (params.nodejs === undefined || codeOf(error) !== 'P2P_RPC_INVALID_PARAMS') throw error
-    const message =
-      'The coordinator runs an earlier release, which has no --nodejs. First upgrade the cluster without that option'
-    throw new CliError('P2P_CLI_USAGE', message, {}, { cause: error })
-  }
+async function requestPlan(session: Session, params: { version: string }): Promise<Plan> {
+  // A leader of 3.20 would allow it.
+  if (isBelowFloor(params.version)) throw new CliError('P2P_CLI_RELEASE_UNSUPPORTED', downgradeRefusal(params.version))
+
+  const { nodes } = await session.call('GET /cluster/nodes')
+  const plan = (await callMethod(session, { method: 'upgrades/plan', params, node: session.leaderTarget })) as Plan
+  return gte(params.version, VERSION) ? withFloor(plan, nodes) : plan
 }
 
-/** Names the services with data that will stop, and the work that the upgrade waits for. @returns false if interrupted */
-async function announceRestarts(cli: CliContext, session: Session, plan: Plan, flags: Flags): Promise<boolean> {
-  const nodeIds = plan.waves.flat()
-  if (!flags.dryRun) await confirmDowntime(cli, await dataOn(session, nodeIds, plan.to_version), flags)
+/** Adds the nodes below the floor of the new release, which the leader does not know yet. They cannot be upgraded, or would be left behind. */
+function withFloor(plan: Plan, nodes: readonly ApiClusterNode[]): Plan {
+  const refusals = [...plan.refusals]
+  const warnings = [...(plan.warnings ?? [])]
+  for (const { node_id: nodeId, metadata } of nodes.filter((node) => isBelowFloor(node.metadata.version))) {
+    if (plan.waves.flat().includes(nodeId))
+      refusals.push({ code: 'P2P_DEPLOY_REFUSED', message: oldClusterRefusal(`Node ${nodeId}`, metadata.version) })
+    else warnings.push(`${oldNodeCause(nodeId, metadata.version)}, so the cluster will refuse it. ${OLD_NODE_REMEDY}`)
+  }
+  return { ...plan, refusals, ...(warnings.length > 0 && { warnings }) }
+}
 
-  const action = flags.interrupt ? 'interrupt' : plan.waits_for_jobs || flags.dryRun ? 'name' : 'wait'
-  return announceWork(cli, session, nodeIds, action)
+/** Names the services with data that will stop, and the work that the upgrade waits for. */
+async function announceRestarts(cli: CliContext, session: Session, plan: Plan, flags: Flags): Promise<void> {
+  const nodeIds = plan.waves.flat()
+  if (!flags.dryRun) await confirmDowntime(cli, await dataOn(session, nodeIds), flags)
+  await announceWork(cli, session, nodeIds, flags)
 }
 
 async function nodejsText(session: Session, { to_version: version, nodejs, waves }: Plan): Promise<string> {
@@ -244,7 +257,7 @@ function planText(plan: Plan): string {
     lines.push(
       `From ${plain(from)} to ${plain(to)}, in this order:`,
       ...waves.map((ids, index) => `  ${index + 1}. ${ids.map(plain).join(', ')}`),
-      'On Linux, programs and containers keep running if both releases are 3.5 or later. Other services restart with their node',
+      'On Linux, programs and containers keep running. Other services restart with their node',
     )
   }
   return lines.map((line) => `${line}\n`).join('')

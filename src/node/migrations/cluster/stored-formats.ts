@@ -2,10 +2,11 @@ import type { Logger } from '../../../base/logging/log.ts'
 import type { ControlStore } from '../../../base/store/control-store.ts'
 import type { Clock } from '../../../base/time.ts'
 import { Migrations } from '../migrations.ts'
+import { endUnfinishedUpgrade } from './0010-unfinished-upgrade.ts'
 
 /** Converts the cluster's entries to today's formats. A new leader calls this before any component reads the store. */
 export async function migrateClusterFormats(needs: { clock: Clock; log: Logger; store: ControlStore }): Promise<void> {
   const migrations = new Migrations(needs)
   await migrations.load()
-  await migrations.run([])
+  await migrations.run([endUnfinishedUpgrade(needs)])
 }

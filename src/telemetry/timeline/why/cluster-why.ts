@@ -203,6 +203,7 @@ async function nodeAnswer(needs: ClusterWhyNeeds, nodeId: string): Promise<WhyAn
     status: member.status,
     sinceMs: member.sinceMs,
     startedAtMs: member.record.startedAtMs,
+    version: member.record.softwareVersion,
     failing: Object.entries(services ?? {})
       .filter(([, service]) => isUnhealthy(service))
       .map(([service, { reason, cause }]) => ({ service, reason, cause })),

@@ -53,6 +53,7 @@ export interface NodeWhyFacts extends WhyContext {
   status: MemberStatus
   sinceMs: number
   startedAtMs: number
+  version: string
   /** The node's unhealthy services. */
   failing: readonly { service: string; reason: string | undefined; cause?: FailureCause | undefined }[]
 }

@@ -1,3 +1,4 @@
+import { isBelowFloor, OLD_NODE_REMEDY, oldNodeCause } from '../../../base/version-floor.ts'
 import type { LogLine } from '../../contract/log-line.ts'
 import type { TimelineEvent } from '../../contract/timeline.ts'
 import { causeOfOutput } from '../../../base/services/failure-cause.ts'
@@ -30,6 +31,15 @@ export function whyNode(facts: NodeWhyFacts): WhyAnswer {
 function diagnoseAbsent(facts: NodeWhyFacts): Diagnosis {
   const { name, status, sinceMs, nowMs } = facts
   const since = spanText(nowMs - sinceMs)
+  if (isBelowFloor(facts.version)) {
+    const cause = {
+      code: 'node-down',
+      text: oldNodeCause(name, facts.version),
+      sinceMs,
+      remedy: `${OLD_NODE_REMEDY}.`,
+    } as const
+    return { state: 'down', sentences: [`The other nodes refuse ${name}`], cause }
+  }
   if (status === 'left') {
     const text = `${name} left the cluster cleanly: a user stopped it, or its machine was shut down`
     const remedy = `To start it again, run p2p --config FILE on ${name}, or start its system service.`

@@ -167,7 +167,7 @@ test('the first message contains everything that the page shows', async () => {
   assert.deepEqual(data.cluster, {
     name: 'blue',
     node_id: 'coordinator-1',
-    version: '3.0.0',
+    version: '4.0.0',
     coordinators: ['coordinator-1'],
   })
   assert.deepEqual(data.metrics, dashboard.source.metrics())

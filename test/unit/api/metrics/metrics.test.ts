@@ -117,7 +117,7 @@ test('exports node, member, service, method and request metrics in the Prometheu
   assert.equal(answer.headers.get('content-type'), 'text/plain; version=0.0.4; charset=utf-8')
   const lines = answer.text.split('\n')
   for (const expected of [
-    'p2p_node_info{node_id="coordinator-1",role="coordinator",cluster="blue",version="3.0.0"} 1',
+    'p2p_node_info{node_id="coordinator-1",role="coordinator",cluster="blue",version="4.0.0"} 1',
     'p2p_node_healthy 1',
     'p2p_cluster_members{status="alive"} 1',
     'p2p_cluster_members{status="suspected"} 1',

@@ -104,7 +104,7 @@ export function member(nodeId: string, role: NodeRole, status: MemberStatus = 'a
       role,
       cluster: 'blue',
       recordVersion: 1,
-      softwareVersion: '3.0.0',
+      softwareVersion: '4.0.0',
       addresses: [`10.0.0.${nodeId.length}:8001`, '[fd00::1]:8001'],
       services: [
         { name: 'inventory', version: '1.2.0', description: 'Hosts', health: 'healthy', methods: ['list'] },

@@ -57,7 +57,7 @@ test('p2p why names the tasks of a node, and those for a service', () => {
   const problems = listOf(findingsFor([{ ...SCHEDULED, dead_lettered: 2, backlog: 1_500 }])).all
   const context = { nowMs: 0, events: [], lines: [], failing: [], problems }
   const service = { ...context, name: 'mail', wanted: 1, running: 1, healthy: 1, versions: [], nodes: [] }
-  const node = { ...context, name: 'w1', role: 'worker', sinceMs: 0, startedAtMs: 0 } as const
+  const node = { ...context, name: 'w1', role: 'worker', sinceMs: 0, version: '4.0.0', startedAtMs: 0 } as const
   const deployment = { version: '1', isStopped: true, by: 'person:ada', problems: [], change: undefined }
   const running = [whyService(service), whyNode({ ...node, status: 'alive' })]
   for (const { summary } of [

@@ -562,6 +562,7 @@ function node(more: Partial<NodeWhyFacts> = {}): NodeWhyFacts {
     nowMs: NOW,
     status: 'alive',
     sinceMs: NOW - 5 * MINUTE,
+    version: '4.0.0',
     startedAtMs: NOW - 3 * 3_600_000,
     failing: [],
     events: [],

@@ -106,7 +106,7 @@ export interface RouteSchemas {
     body: typeof servicesIn.CONTROL_SERVICE_BODY
     response: typeof services.CONTROLLED_SERVICE
   }
-  'POST /api/nodes/{id}/drain': { query: typeof deployIn.DRAIN_QUERY; response: typeof services.DRAINED_NODE }
+  'POST /api/nodes/{id}/drain': { query: typeof deployIn.DRAIN_QUERY; response: typeof services.DRAINING_NODE }
   'POST /api/nodes/{id}/undrain': { response: typeof services.DRAINED_NODE }
 
   'POST /auth/token': { body: typeof usersIn.CREATE_ACCESS_TOKEN_BODY; response: typeof users.ACCESS_TOKEN }

@@ -1,6 +1,6 @@
 import { didYouMean } from '../../base/text/did-you-mean.ts'
 import type { ControlRequest } from '../../deploy/index.ts'
-import { CONTROLLED_SERVICE, DRAINED_NODE } from './schemas.ts'
+import { CONTROLLED_SERVICE, DRAINED_NODE, DRAINING_NODE } from './schemas.ts'
 import type { FastifyRequest } from 'fastify'
 import { z } from 'zod'
 import { toSnakeCase } from '../../base/json/field-names.ts'
@@ -89,6 +89,7 @@ function registerDraining(app: App, needs: RouteNeeds): void {
       operationId: 'drainNode',
       summary: 'Move all deployed services and their data off a node, and place nothing on it until it is undrained',
       querystring: DRAIN_QUERY,
+      response: responses({ 200: DRAINING_NODE }),
     },
     handler: async ({ params: { id }, query, caller }) => {
       const drains = operations()

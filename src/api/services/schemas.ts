@@ -107,3 +107,4 @@ export const CONTROLLED_SERVICE = z.object({
 })
 
 export const DRAINED_NODE = z.object({ node_id: z.string(), is_draining: z.boolean(), operation: OPERATION.optional() })
+export const DRAINING_NODE = DRAINED_NODE.required()

@@ -2,8 +2,6 @@ import type { ApiDeployRequest, ApiOperation, ApiRollout } from '../../api/types
 import { CliError } from '../../base/errors.ts'
 import type { CliContext } from '../../client/context.ts'
 import type { FlagsOf, withChange } from '../../client/options.ts'
-import { routeEach } from '../older-coordinators/service-hosts.ts'
-import { unlessMissing } from '../../client/session/unless-missing.ts'
 import { plain } from '../../client/terminal/style.ts'
 import { reportNewBackups } from '../../client/session/backup-directories.ts'
 import type { Session } from '../../client/session/connect.ts'
@@ -13,7 +11,6 @@ import { INTERRUPTED } from '../../client/session/follow/follow-rollout.ts'
 import { followJobRun } from '../../client/session/follow/report-job-run.ts'
 import { reportRollout } from '../../client/session/follow/report-rollout.ts'
 import { hostAdvice } from '../../client/session/host-advice.ts'
-import { sendWithSource } from './request-plan.ts'
 import { loginBody } from '../../project-file/service/host-login.ts'
 
 type Login = Parameters<typeof loginBody>[0]
@@ -27,9 +24,11 @@ export async function applyDeploy(
   body: ApiDeployRequest,
   flags: ApplyFlags,
 ): Promise<number> {
-  const rollout = await sendWithSource(body, (sent) =>
-    session.call('PUT /api/deployments/{service}', { params: { service }, timeoutMs: PREPARATION_MS_MAX, body: sent }),
-  )
+  const rollout = await session.call('PUT /api/deployments/{service}', {
+    params: { service },
+    timeoutMs: PREPARATION_MS_MAX,
+    body,
+  })
   // A job has no instances to wait for, so its rollout succeeds as soon as it is created.
   const isJob = rollout.state === 'succeeded'
   const routing = isJob ? undefined : await routeHosts(session, service, flags, flags.detach ? undefined : rollout)
@@ -37,7 +36,7 @@ export async function applyDeploy(
   if (isJob) return exitCode || reportOnce(cli, session, service, flags)
   if (exitCode === 0 && rollout.from_version === undefined && !flags.detach)
     await reportNewBackups(cli, session, service)
-  if (exitCode === INTERRUPTED && routing?.operation) return exitCode
+  if (exitCode === INTERRUPTED && routing) return exitCode
   const hostsCode = await reportHosts(cli, session, service, routing, exitCode === 0 ? undefined : rollout)
   if (exitCode !== 0 || hostsCode !== 0 || flags.detach) return exitCode || hostsCode
   return reportLastCheck(cli, session, rollout)
@@ -49,7 +48,7 @@ export async function reportLastCheck(
   session: Session,
   { service, generation }: ApiRollout,
 ): Promise<number> {
-  const { operations = [] } = (await session.call('GET /api/operations').catch(unlessMissing)) ?? {}
+  const { operations } = await session.call('GET /api/operations')
   const started = operations.find(
     (each) => each.kind === 'deploy' && each.service === service && each.steps[0]?.rollout?.generation === generation,
   )
@@ -76,26 +75,17 @@ export async function setHosts(cli: CliContext, session: Session, service: strin
   return reportHosts(cli, session, service, await routeHosts(session, service, flags))
 }
 
-interface Routing {
-  requests: Awaited<ReturnType<typeof hostRequests>>
-  /** Absent if the coordinator runs an earlier release. */
-  operation: ApiOperation | undefined
-}
-
 /** @param rollout the rollout that must succeed first */
 async function routeHosts(
   session: Session,
   service: string,
   flags: ApplyFlags,
   rollout?: ApiRollout,
-): Promise<Routing | undefined> {
+): Promise<ApiOperation | undefined> {
   const requests = await hostRequests(session, service, flags)
   if (requests.length === 0) return undefined
   const body = { hosts: requests.map(({ service: _service, ...host }) => host), generation: rollout?.generation }
-  const operation = await session
-    .call('POST /api/deployments/{service}/hosts', { params: { service }, body })
-    .catch(unlessMissing)
-  return { requests, operation }
+  return session.call('POST /api/deployments/{service}/hosts', { params: { service }, body })
 }
 
 /** Waits for the hosts, and says which ones are routed. @returns the exit code */
@@ -103,14 +93,11 @@ async function reportHosts(
   cli: CliContext,
   session: Session,
   service: string,
-  routing: Routing | undefined,
+  routing: ApiOperation | undefined,
   failed?: ApiRollout,
 ): Promise<number> {
   if (!routing) return 0
-  const { requests, operation } = routing
-  const ended = operation
-    ? await followOperation(cli, session, operation, { isQuiet: true })
-    : await routeEach(session, requests, failed)
+  const ended = await followOperation(cli, session, routing, { isQuiet: true })
   if (!ended) return INTERRUPTED
   const results = new Map(
     ended.steps.flatMap(({ host, state }) => (host === undefined ? [] : [[host, state === 'succeeded']])),
@@ -137,12 +124,12 @@ async function reportHosts(
 }
 
 /**
- * Checks the `--host` names before a deploy changes anything. A coordinator of an earlier release cannot check them in advance.
+ * Checks the `--host` names before a deploy changes anything.
  * @throws {P2PError} the error that {@link setHosts} would throw
  */
 export async function checkHosts(session: Session, service: string, flags: ApplyFlags): Promise<void> {
   for (const { host, ...body } of await hostRequests(session, service, flags)) {
-    await session.call('POST /api/hosts/{host}/plan', { params: { host }, body }).catch(unlessMissing)
+    await session.call('POST /api/hosts/{host}/plan', { params: { host }, body })
   }
 }
 

@@ -100,7 +100,7 @@ async function checkEnvironment(
     return confirmTakeover(cli, name, plain(text), flags)
   }
 
-  // Releases before 3.16 did not record it, and scripts that deploy their environments must keep working.
+  // It may never have been recorded, and scripts that deploy their environments must keep working.
   if (after === null || isSame(deployed, source)) return
   cli.stderr.write(`warning: ${plain(`This deploy replaces ${name}, which is not known to be ${kindOf(after)}`)}\n`)
 }

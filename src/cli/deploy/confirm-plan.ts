@@ -1,9 +1,7 @@
 import type { ApiDeployPlan } from '../../api/types.ts'
 import { confirm } from '../../client/confirm.ts'
 import type { CliContext } from '../../client/context.ts'
-import { scalingConfirmations } from '../older-coordinators/scaling-confirmations.ts'
 import { plain } from '../../client/terminal/style.ts'
-import type { Session } from '../../client/session/connect.ts'
 
 /**
  * Asks the questions of plans that would otherwise be carried out.
@@ -11,13 +9,12 @@ import type { Session } from '../../client/session/connect.ts'
  */
 export async function confirmPlans(
   cli: CliContext,
-  session: Session,
   plans: readonly ApiDeployPlan[],
   flags: { yes?: boolean; force?: boolean },
 ): Promise<void> {
   if (flags.yes || flags.force) return
   for (const plan of plans) {
-    for (const { code, message } of plan.confirmations ?? (await scalingConfirmations(session, plan))) {
+    for (const { code, message } of plan.confirmations ?? []) {
       if (code !== 'EMPTY_VOLUMES') await confirm(cli, `${plain(message)}. Continue?`, '--yes')
     }
   }

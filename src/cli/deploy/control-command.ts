@@ -1,8 +1,6 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { ApiProject } from '../../api/types.ts'
 import type { CliContext } from '../../client/context.ts'
-import { controlEach } from '../older-coordinators/project-commands.ts'
-import { unlessMissing } from '../../client/session/unless-missing.ts'
 import { type ActionWrapper, type FlagsOf, withChange } from '../../client/options.ts'
 import { show } from '../../client/terminal/show.ts'
 import { connect, type Session } from '../../client/session/connect.ts'
@@ -60,8 +58,7 @@ async function controlProject(
   flags: Flags,
 ): Promise<number> {
   const params = { project: project.name }
-  const started = await session.call(`POST /api/projects/{project}/${action}`, { params }).catch(unlessMissing)
-  if (!started) return controlEach(cli, session, project, action, flags)
+  const started = await session.call(`POST /api/projects/{project}/${action}`, { params })
   const exitCode = await reportOperation(cli, session, started, flags)
   if (action !== 'stop' || flags.output === 'table') return exitCode
   const { deployments } = await session.call('GET /api/deployments')

@@ -1,6 +1,6 @@
 import { basename } from 'node:path'
 import type { ApiDeployPlan, ApiProjectPlan, ApiProjectRequest } from '../../api/types.ts'
-import { CliError, codeOf, messageOf, P2PError } from '../../base/errors.ts'
+import { CliError, messageOf, P2PError } from '../../base/errors.ts'
 import { isForceable } from '../../deploy/contract/deployment.ts'
 import { locatedRefusal } from '../../deploy/contract/text/located-refusal.ts'
 import { additionsOf } from '../../deploy/contract/text/plan-additions.ts'
@@ -14,30 +14,24 @@ import { reportNewBackups } from '../../client/session/backup-directories.ts'
 import { connect, type Session } from '../../client/session/connect.ts'
 import { PREPARATION_MS_MAX } from '../../client/session/deployment-path.ts'
 import { reportOperation } from '../../client/session/follow/follow-operation.ts'
-import { followPreview, requirePreviews } from '../../client/session/follow/follow-preview.ts'
+import { followPreview } from '../../client/session/follow/follow-preview.ts'
 import { INTERRUPTED } from '../../client/session/follow/follow-rollout.ts'
 import { addressLines, checkedPages, hostAdvice } from '../../client/session/host-advice.ts'
 import { loginWarnings } from '../../gateway/contract/host-lines.ts'
 import { askGrants } from './ask-grants.ts'
 import { checkProjectSource, lackedCommits, projectSource } from './check-source.ts'
-import { deployOneByOne, planOneByOne } from '../older-coordinators/compose-deploy.ts'
-import { withKeys } from '../older-coordinators/flag-keys.ts'
 import { confirmPlans, wantsEmptyVolumes } from './confirm-plan.ts'
 import { grantedOf } from '../../project-file/service/service-settings.ts'
 import { SpecError } from '../../project-file/service/spec-keys.ts'
 import { readSource } from '../../project-file/service/folder-source.ts'
-import { outdatedCoordinator } from '../../project-file/project/database-service.ts'
 import { withGrantCommand } from '../../project-file/project/grant-command.ts'
 import { isImageError } from '../../builds/registry/image-reference.ts'
 import { prepareMembers } from '../../project-file/project/prepare-members.ts'
-import { applyBackups, backupChanges } from '../older-coordinators/project-backups.ts'
-import { followDeploy } from '../older-coordinators/project-commands.ts'
-import { unlessMissing } from '../../client/session/unless-missing.ts'
 import type { ProjectFlags } from '../../project-file/project/project-flags.ts'
 import type { ProjectFileService, Project } from '../../project-file/project/project.ts'
 import { withSharedLists } from '../../project-file/project/uploads.ts'
 import { requestsBucket } from '../../base/services/buckets.ts'
-import { explainUnknownIntent, intentOf } from './change-intent.ts'
+import { intentOf } from './change-intent.ts'
 
 export type ProjectDeployFlags = ProjectFlags & FlagsOf<typeof withChange>
 type PlanFlags = ProjectFlags & FlagsOf<typeof withConnection> & FlagsOf<typeof withOutput>
@@ -56,7 +50,6 @@ export async function planProject(
     prepared.body.empty_volumes = true
     plan = await requestProjectPlan(session, project, prepared)
   }
-  if (!prepared.hasOldCoordinator) plan.backups ??= await backupChanges(session, prepared.members)
   await show(cli, flags.output, plan.services, () => projectText(cli, cli.output, plan, prepared))
   if (flags.output !== 'table') cli.stderr.write(projectText(cli, cli.stderr, { ...plan, services: [] }, prepared))
   if (project.rehearses) cli.stderr.write('A deploy rehearses the change first\n')
@@ -106,10 +99,9 @@ export async function deployPrepared(
     cli.stderr.write(`Nothing was changed${mayForce ? '. Use --force to deploy anyway' : ''}\n`)
     return 1
   }
-  await confirmPlans(cli, session, plan.services, flags)
+  await confirmPlans(cli, plan.services, flags)
   const stopped = await check?.(plan)
   if (stopped !== undefined) return stopped
-  if (prepared.hasOldCoordinator) return deployOneByOne(cli, session, body, plan, flags)
   const params = { project: project.name }
   const started = await session.call('PUT /api/projects/{project}', { params, body, timeoutMs: PREPARATION_MS_MAX })
   let exitCode = 0
@@ -119,10 +111,6 @@ export async function deployPrepared(
       omitsPages: true,
       followsTrial: !project.preview,
     })
-  else if (!prepared.hasOperations) {
-    if (started.deploy?.state === 'running') exitCode = await followDeploy(cli, session, started, flags)
-    if (exitCode !== INTERRUPTED) exitCode = (await applyBackups(cli, session, prepared.members)) || exitCode
-  }
   if (exitCode !== 0 || flags.detach) return exitCode
   const { addsData, routed, withNewAccess } = additionsOf(plan.services)
   if (project.preview) exitCode = await waitUntilSeeded(cli, session, project.name)
@@ -146,7 +134,7 @@ export async function deployPrepared(
   return 0
 }
 
-/** Never rejects, because the deploy has succeeded, and coordinators before 3.18 lack the route. */
+/** Never rejects, because the deploy has succeeded. */
 async function lossLine(session: Session, project: string): Promise<string> {
   const answer = await session.call('GET /api/projects/{project}/loss', { params: { project } }).catch(() => undefined)
   return answer?.loss ? `${plain(answer.loss.text)}\n` : ''
@@ -169,8 +157,6 @@ async function waitUntilSeeded(cli: CliContext, session: Session, project: strin
 export interface PreparedProject {
   body: ApiProjectRequest
   members: readonly ProjectFileService[]
-  hasOldCoordinator: boolean
-  hasOperations: boolean
 }
 
 /** Uploads every service. Nothing that runs is changed. @returns undefined if the user interrupted it */
@@ -183,18 +169,12 @@ export async function prepareProject(
 ): Promise<PreparedProject | undefined> {
   // A Compose file always needs all the lists.
   const shared = withSharedLists(session, project.name, !project.isComplete)
-  const [known, folderSource, operations] = await Promise.all([
-    session.call('GET /api/projects').catch((error: unknown) => unlessOldRelease(error, project)),
-    readSource(project.folder),
-    session.call('GET /api/operations', { query: { subject: project.name } }).catch(unlessMissing),
-    project.preview && requirePreviews(session),
-  ])
+  const [known, folderSource] = await Promise.all([session.call('GET /api/projects'), readSource(project.folder)])
   const source = projectSource(folderSource, project, flags)
-  const hasOldCoordinator = known === undefined
   const file = basename(project.file)
   await checkProjectSource(
     cli,
-    known?.projects ?? [],
+    known.projects,
     { name: project.name, file, folder: project.folder, source },
     // A plan and a push only warn. An agent cannot use --force.
     {
@@ -203,7 +183,7 @@ export async function prepareProject(
       force: flags.force === true || !mayPrompt || session.login.program === 'agent',
     },
   )
-  const members = await project.members(shared, hasOldCoordinator)
+  const members = await project.members(shared)
   const problems: { member: ProjectFileService; error: P2PError }[] = []
   const services = await prepareMembers(cli, shared, project.name, members, (member, error) => {
     if (!member.placeOf || !(error instanceof P2PError)) throw error
@@ -221,26 +201,19 @@ export async function prepareProject(
   const { force, reason } = flags
   const { preview } = project
   const prune = preview ? true : flags.prune
-  // A coordinator before 3.7 has no default to decline, and would reject `false`.
-  const hasDefault =
-    !preview &&
-    members.some(({ backup }) => backup === false) &&
-    (await session.call('GET /api/default-backups').catch(unlessMissing))
-  for (const each of operations ? services : []) {
+  for (const each of services) {
     const { backup = null } = members.find(({ name }) => name === each.service) ?? {}
-    each.backup = backup === false && !hasDefault ? null : backup
+    each.backup = backup === false && preview ? null : backup
   }
 
   // A colleague may have pushed during the upload. For a push, the leader compares the commits.
-  const isCompared = known && source?.commit !== undefined && !preview && !cli.pushVariables
+  const isCompared = source?.commit !== undefined && !preview && !cli.pushVariables
   const latest = isCompared ? await session.call('GET /api/projects') : undefined
   const current = latest?.projects.find(({ name }) => name === project.name)
   const lacked = await lackedCommits(session, current, project.folder, source)
 
   return {
     members,
-    hasOldCoordinator,
-    hasOperations: operations !== undefined,
     body: {
       services,
       is_complete: project.isComplete,
@@ -260,68 +233,22 @@ export async function prepareProject(
   }
 }
 
-/** A coordinator before 3.2 has no projects, but can deploy the services of a Compose file. */
-function unlessOldRelease(error: unknown, { isComplete }: Project): undefined {
-  if (codeOf(error) !== 'P2P_HTTP_NOT_FOUND') throw error
-  if (!isComplete) return undefined
-  const message = 'The coordinator runs an earlier release, which does not support projects. Run p2p upgrade first'
-  throw new CliError('P2P_DEPLOY_REFUSED', message, {}, { cause: error })
-}
-
 /** Asks the coordinator for the plan, and adds the file and line to each refusal. */
 export async function requestProjectPlan(
   session: Session,
   project: Project,
-  { body, members, hasOldCoordinator, hasOperations }: PreparedProject,
+  { body, members }: PreparedProject,
 ): Promise<ApiProjectPlan> {
-  if (hasOldCoordinator) return planOneByOne(session, project.name, body)
-  const plan = await sendForPlan(session, project.name, body).catch(explainUnknownIntent)
-  if (project.undo === 'auto' && body.undo === undefined)
-    plan.warnings.push(
-      '"undo: auto" has no effect, because the coordinator runs an earlier release. Run p2p upgrade, then deploy again',
-    )
+  const request = { params: { project: project.name }, body, timeoutMs: PREPARATION_MS_MAX }
+  const plan = await session.call('POST /api/projects/{project}/plan', request)
 
-  const worded = (text: string): string => (hasOperations ? text : withKeys(text))
   const located = (each: ApiDeployPlan): ApiDeployPlan => {
     const member = members.find(({ name }) => name === each.service)
     if (!member?.placeOf) return each
     const placeOf = member.placeOf.bind(member)
-    const refusals = each.refusals.map((refusal) =>
-      locatedRefusal({ ...refusal, message: worded(refusal.message) }, placeOf),
-    )
-    return {
-      ...each,
-      refusals,
-      warnings: each.warnings.map(worded),
-      ...(each.notes && { notes: each.notes.map(worded) }),
-    }
+    return { ...each, refusals: each.refusals.map((refusal) => locatedRefusal(refusal, placeOf)) }
   }
   return { ...plan, services: plan.services.map(located) }
-}
-
-/** Deletes the fields from the body that the coordinator predates and can do without, so that the deploy omits them too. */
-async function sendForPlan(session: Session, project: string, body: ApiProjectRequest): Promise<ApiProjectPlan> {
-  try {
-    const request = { params: { project }, body, timeoutMs: PREPARATION_MS_MAX }
-    return await session.call('POST /api/projects/{project}/plan', request)
-  } catch (error) {
-    // An earlier release names the unknown field only in its message.
-    const problem = codeOf(error) === 'P2P_HTTP_BODY_INVALID' ? messageOf(error) : ''
-    if (/Unrecognized key.*"generated_secrets"/.test(problem)) throw outdatedCoordinator('generated secrets')
-    if (/Unrecognized key.*"(rate_limit|deny)"/.test(problem)) throw outdatedCoordinator('"rate-limit" and "deny"')
-    if (/Unrecognized key.*"tasks"/.test(problem)) throw outdatedCoordinator('"tasks"')
-
-    const isNamed = (key: string): boolean => problem.includes(`"${key}"`)
-    const unknown = (['lacks_commits', 'undo', 'environment', 'rehearses'] as const).filter(
-      (key) => body[key] && isNamed(key),
-    )
-    const lacksScopes = body.services.some((each) => (each.key && isNamed('key')) || (each.calls && isNamed('calls')))
-    if (unknown.length === 0 && !lacksScopes) throw error
-
-    for (const key of unknown) delete body[key]
-    if (lacksScopes) body.services = body.services.map(({ key: _key, calls: _calls, ...each }) => each)
-    return sendForPlan(session, project, body)
-  }
 }
 
 /** Offers to grant what the services request. @returns whether the user granted something */

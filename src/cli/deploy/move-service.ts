@@ -60,7 +60,7 @@ export async function moveService(
   return status
 }
 
-/** Sends a move, and asks before it replaces more data with less. Coordinators on earlier releases reject `replace_data`, so it is sent only then. */
+/** Sends a move, and asks before it replaces more data with less. */
 export async function requestMove<Result>(
   cli: CliContext,
   node: string,

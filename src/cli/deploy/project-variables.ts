@@ -1,5 +1,5 @@
 import type { ApiResult } from '../../api/types.ts'
-import { codeOf, messageOf, P2PError, usageError } from '../../base/errors.ts'
+import { P2PError, usageError } from '../../base/errors.ts'
 import type { CliContext } from '../../client/context.ts'
 import type { FlagsOf, withChange } from '../../client/options.ts'
 import { findDeployment } from '../../client/session/all-services.ts'
@@ -10,7 +10,7 @@ import { type OutputFormat, show, showRows } from '../../client/terminal/show.ts
 import { plain, styler } from '../../client/terminal/style.ts'
 import { reachText } from '../../deploy/contract/variable-text.ts'
 import { comparisonText } from '../../deploy/contract/text/plan-text.ts'
-import { explainUnknownIntent, type IntentFlags, intentOf } from './change-intent.ts'
+import { type IntentFlags, intentOf } from './change-intent.ts'
 
 type VariableList = ApiResult<'GET /api/projects/{project}/variables'>
 /** The flags that only a project accepts. */
@@ -29,8 +29,6 @@ export async function findVariables(
   } catch (error) {
     if (!(error instanceof P2PError) || error.facts.retryable) throw error
     if (!flag) return undefined
-    if (error.code === 'P2P_HTTP_NOT_FOUND')
-      throw usageError('The coordinator runs an earlier release, which has no project variables. Run p2p upgrade first')
     if (!(await findDeployment(session, name))) throw error
     throw usageError(`--${flag} needs a project, but ${name} is a service. List the projects with p2p projects`)
   }
@@ -74,10 +72,11 @@ export async function changeProjectVariables(
     create: flags.create,
     ...intentOf(flags),
   }
-  const result = await session
-    .call('POST /api/projects/{project}/variables', { params: { project }, body, timeoutMs: PREPARATION_MS_MAX })
-    .catch(explainUnknownFlag)
-    .catch(explainUnknownIntent)
+  const result = await session.call('POST /api/projects/{project}/variables', {
+    params: { project },
+    body,
+    timeoutMs: PREPARATION_MS_MAX,
+  })
   const { changed, comparison, warnings, operation } = result
   const names = plain(changed.join(', '))
 
@@ -96,13 +95,4 @@ export async function changeProjectVariables(
   }
   cli.stderr.write(`Changing ${names} for the project ${plain(project)}\n`)
   return reportOperation(cli, session, operation, flags)
-}
-
-/** An earlier coordinator rejects the whole request, and names the unknown field only in its message. */
-function explainUnknownFlag(error: unknown): never {
-  const field = /"(dry_run|create)"/.exec(messageOf(error))?.[1]
-  if (codeOf(error) !== 'P2P_HTTP_BODY_INVALID' || field === undefined) throw error
-
-  const flag = `--${field.replace('_', '-')}`
-  throw usageError(`The coordinator runs an earlier release, which has no ${flag}. Run p2p upgrade first`)
 }

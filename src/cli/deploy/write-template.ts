@@ -1,10 +1,9 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { codeOf, usageError } from '../../base/errors.ts'
+import { codeOf } from '../../base/errors.ts'
 import { defaultHost } from '../../base/net/default-host.ts'
 import type { CliContext } from '../../client/context.ts'
 import { connect, type ConnectionFlags } from '../../client/session/connect.ts'
-import { unlessMissing } from '../../client/session/unless-missing.ts'
 import { plain } from '../../client/terminal/style.ts'
 import { BUILT_IN, renderBuiltIn, unknownTemplate } from '../../templates/built-in.ts'
 import {
@@ -14,15 +13,9 @@ import {
   type TemplateRequest,
   TOOL_MS_MAX,
 } from '../../templates/contract/templates.ts'
-import { withTemplateLogin } from '../older-coordinators/template-login.ts'
 
 /** Allows for one other request before it. */
 export const CATALOGUE_REQUEST_MS_MAX = 2 * TOOL_MS_MAX
-
-export function needsNewerCoordinator(error: unknown): never {
-  unlessMissing(error)
-  throw usageError('A catalogue of templates requires release 3.13 or later on the coordinator. See: p2p upgrade')
-}
 
 /** Writes a template's files into an empty folder. @param shown the folder as the user would type it */
 export async function writeTemplate(
@@ -76,9 +69,7 @@ async function renderInCluster(
     const isTypo = codeOf(error) === 'P2P_CLI_NOT_LOGGED_IN' && !body.template.startsWith(CATALOGUE_PREFIX)
     throw isTypo ? unknownTemplate(body.template, BUILT_IN) : error
   })
-  const response = await session
-    .call('POST /api/templates/render', { body, timeoutMs: CATALOGUE_REQUEST_MS_MAX })
-    .catch(needsNewerCoordinator)
+  const response = await session.call('POST /api/templates/render', { body, timeoutMs: CATALOGUE_REQUEST_MS_MAX })
   // The schema keeps the paths inside the folder.
-  return withTemplateLogin(RENDERED_TEMPLATE.loose().parse(response))
+  return RENDERED_TEMPLATE.loose().parse(response)
 }

@@ -6,7 +6,6 @@ import { CONNECTION_REFUSED, openPortsIn } from '../../base/services/failure-cau
 import type { CliContext } from '../../client/context.ts'
 import type { FlagsOf, withConnection } from '../../client/options.ts'
 import { connect, type Session } from '../../client/session/connect.ts'
-import { unlessMissing } from '../../client/session/unless-missing.ts'
 import { plain } from '../../client/terminal/style.ts'
 import type { RehearsalStart } from '../../deploy/contract/project.ts'
 import { type RehearsalFile, rehearsalFile } from '../../project-file/develop/rehearsal-file.ts'
@@ -15,7 +14,7 @@ import { parseProjectFile } from '../../project-file/project/project-file.ts'
 import type { ProjectFlags } from '../../project-file/project/project-flags.ts'
 import type { Project } from '../../project-file/project/project.ts'
 import { DEPLOY_REHEARSAL } from '../../pushes/contract/rehearsals.ts'
-import { RehearsalDeploys, withoutRehearsals } from './rehearsal-deploys.ts'
+import { RehearsalDeploys } from './rehearsal-deploys.ts'
 import { Rehearsal } from './rehearsal.ts'
 import { SiteClient } from './site-client.ts'
 import { SiteServer } from './site-server.ts'
@@ -99,13 +98,8 @@ export async function openRehearsal(cli: CliContext, path: string, flags: Rehear
   }
 }
 
-/** @throws {CliError} P2P_DEPLOY_REFUSED if the coordinator runs an earlier release */
-export async function rehearsalStart(session: Session, project: string): Promise<RehearsalStart> {
-  const start = await session
-    .call('GET /api/projects/{project}/rehearsal', { params: { project } })
-    .catch(unlessMissing)
-  if (!start) throw withoutRehearsals()
-  return start
+export function rehearsalStart(session: Session, project: string): Promise<RehearsalStart> {
+  return session.call('GET /api/projects/{project}/rehearsal', { params: { project } })
 }
 
 async function readRehearsal(

@@ -1,6 +1,6 @@
 import type { ApiOperation, ApiProjectPlan, ApiProjectRequest } from '../../api/types.ts'
 import { assert } from '../../base/assert.ts'
-import { CliError, codeOf, messageOf, P2PError } from '../../base/errors.ts'
+import { codeOf, messageOf, P2PError } from '../../base/errors.ts'
 import { MINUTE_MS } from '../../base/time.ts'
 import type { CliContext, Output } from '../../client/context.ts'
 import { deploymentsFor } from '../../client/session/all-services.ts'
@@ -146,7 +146,6 @@ export class RehearsalDeploys {
         return
       } catch (error) {
         const reason = messageOf(error)
-        if (codeOf(error) === 'P2P_HTTP_BODY_INVALID' && reason.includes('is_rehearsal')) throw withoutRehearsals()
         if (codeOf(error) !== 'P2P_DEPLOY_BUSY' || cli.wallMs() > untilMs) throw error
 
         // An agent must not be able to hold up production.
@@ -204,9 +203,4 @@ function failureText(operation: ApiOperation | undefined): string {
 
 function refusalText(plan: ApiProjectPlan): string {
   return ['The cluster refused the rehearsal', ...refusalsOf(plan).map(({ message }) => message)].join('. ')
-}
-
-export function withoutRehearsals(): CliError {
-  const message = 'The coordinator runs an earlier release, which has no rehearsals. Run p2p upgrade first'
-  return new CliError('P2P_DEPLOY_REFUSED', message)
 }

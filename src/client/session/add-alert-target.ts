@@ -2,7 +2,6 @@ import type { ApiCallOptions } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import { isWebhookUrl, WEBHOOK_URL_RULE } from '../../base/net/webhook-url.ts'
 import type { CliContext } from '../context.ts'
-import { unlessMissing } from './unless-missing.ts'
 import { plain } from '../terminal/style.ts'
 import type { Session } from './connect.ts'
 
@@ -23,12 +22,7 @@ export async function addAlertTarget(
   session: Pick<Session, 'call'>,
   body: ApiCallOptions<'POST /api/alerts/targets'>['body'],
 ): Promise<boolean> {
-  const target = await session.call('POST /api/alerts/targets', { body }).catch(unlessMissing)
-  if (!target)
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      'The coordinator runs an earlier release, which has targets only in its config file. Run p2p upgrade first',
-    )
+  const target = await session.call('POST /api/alerts/targets', { body })
   const { name, format, severity, host = '' } = target
   const say = (line: string): void => void cli.stderr.write(`${plain(line)}\n`)
   say(

@@ -1,5 +1,5 @@
 import type { ApiClusterNode, ApiDeploymentStatus, ApiProject } from '../../api/types.ts'
-import { codeOf, P2PError } from '../../base/errors.ts'
+import { codeOf } from '../../base/errors.ts'
 import type { Session } from './connect.ts'
 import { pageFailure } from '../../base/services/pages.ts'
 
@@ -64,17 +64,8 @@ function isDeploying(project: ApiProject | undefined): boolean {
 }
 
 /** Lists at least the deployments that a project has or could adopt. On a large cluster, the whole list is costly. */
-export async function deploymentsFor(
-  session: Session,
-  project: string,
-): Promise<{ deployments: ApiDeploymentStatus[] }> {
-  try {
-    return await session.call('GET /api/deployments', { query: { for_project: project } })
-  } catch (error) {
-    // Coordinators before 3.19 reject the parameter.
-    if (codeOf(error) !== 'P2P_HTTP_BODY_INVALID') throw error
-    return session.call('GET /api/deployments')
-  }
+export function deploymentsFor(session: Session, project: string): Promise<{ deployments: ApiDeploymentStatus[] }> {
+  return session.call('GET /api/deployments', { query: { for_project: project } })
 }
 
 /** Returns all deployments, or none if the node is not a coordinator. */
@@ -82,7 +73,7 @@ export async function allDeployments(session: Session): Promise<ApiDeploymentSta
   try {
     return (await session.call('GET /api/deployments')).deployments
   } catch (error) {
-    if (isUnsupported(error)) return []
+    if (codeOf(error) === 'P2P_HTTP_COORDINATOR_ONLY') return []
     throw error
   }
 }
@@ -92,14 +83,10 @@ export async function findDeployment(session: Session, service: string): Promise
   try {
     return await session.call('GET /api/deployments/{service}', { params: { service } })
   } catch (error) {
-    if (codeOf(error) === 'P2P_DEPLOY_UNKNOWN_SERVICE' || isUnsupported(error)) return undefined
+    if (codeOf(error) === 'P2P_DEPLOY_UNKNOWN_SERVICE' || codeOf(error) === 'P2P_HTTP_COORDINATOR_ONLY')
+      return undefined
     throw error
   }
-}
-
-/** Whether the error means that the node does not serve this route. This happens if the node is a worker or runs an earlier release. */
-function isUnsupported(error: unknown): boolean {
-  return error instanceof P2PError && ['P2P_HTTP_COORDINATOR_ONLY', 'P2P_HTTP_NOT_FOUND'].includes(error.code)
 }
 
 function summary(

@@ -1,6 +1,5 @@
 import type { ApiNodeStatus, ApiProject } from '../../api/types.ts'
 import { isBuiltInService } from '../../base/services/service-name.ts'
-import { unlessMissing } from './unless-missing.ts'
 import { combinedStatus, SERVICE_STATUSES, summarizeServices } from './all-services.ts'
 import type { Session } from './connect.ts'
 
@@ -47,17 +46,17 @@ export async function readApplications(
   const { url } = session
   // This request comes first, because it moves the session to the leader.
   const { deployments } = await session.call('GET /api/deployments', { signal })
-  const [leader, { nodes }, listed, routed] = await Promise.all([
+  const [leader, { nodes }, { projects }, routed] = await Promise.all([
     session.url === url ? node : session.call('GET /api/status', { signal }),
     session.call('GET /cluster/nodes', { signal }),
-    session.call('GET /api/projects', { signal }).catch(unlessMissing),
-    session.call('GET /api/hosts', { signal }).catch(unlessMissing),
+    session.call('GET /api/projects', { signal }),
+    session.call('GET /api/hosts', { signal }),
   ])
   const summaries = summarizeServices(nodes, deployments).filter(({ service }) => !isBuiltInService(service))
   const describe = (name: string, services: string[], project?: ApiProject): Application => {
     const own = summaries.filter(({ service }) => services.includes(service))
     const running = own.filter(({ status }) => status !== 'job' && status !== 'stopped')
-    const hosts = (routed?.hosts ?? []).flatMap(({ host, service = '' }) => (services.includes(service) ? host : []))
+    const hosts = routed.hosts.flatMap(({ host, service = '' }) => (services.includes(service) ? host : []))
     const related = [...(leader.attention ?? []), ...(leader.notices ?? [])].filter(
       ({ severity, service = '', host = '' }) =>
         severity !== 'info' && (services.includes(service) || hosts.includes(host)),
@@ -78,7 +77,6 @@ export async function readApplications(
       hosts,
     }
   }
-  const projects = listed?.projects ?? []
   const members = new Set(projects.flatMap(({ services }) => services))
   const applications = [
     ...projects.map((project) => describe(project.name, project.services, project)),

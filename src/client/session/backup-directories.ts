@@ -1,4 +1,4 @@
-import { CliError, codeOf, DeployError } from '../../base/errors.ts'
+import { DeployError } from '../../base/errors.ts'
 import { earlierBackupsText, type ServiceBackupStatus } from '../../backups/contract/service-backups.ts'
 import { dataNamed, type DataRisk, riskLines } from '../../machines/contract/data-safety.ts'
 import type { CliContext } from '../context.ts'
@@ -8,14 +8,7 @@ import { followBackup } from './follow/follow-backup.ts'
 
 /** Lists all data directories with the state of their backups. */
 export async function backupDirectories(session: Session): Promise<ServiceBackupStatus[]> {
-  const { directories } = await session.call('GET /api/backups').catch((error: unknown) => {
-    if (codeOf(error) !== 'P2P_HTTP_NOT_FOUND') throw error
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      'The coordinator runs an earlier release, which has no service backups. Run p2p upgrade first',
-    )
-  })
-  return directories
+  return (await session.call('GET /api/backups')).directories
 }
 
 /** Returns the data directories of a service or, if no service has that name, of a project. */

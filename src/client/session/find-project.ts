@@ -24,7 +24,7 @@ export async function forServiceOrProject<Result>(
   }
 }
 
-/** A worker and a coordinator of an earlier release know no projects. */
+/** A worker knows no projects. */
 async function projectNamed(session: Session, project: string): Promise<ApiProject | undefined> {
   try {
     return await session.call('GET /api/projects/{project}', { params: { project } })

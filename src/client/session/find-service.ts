@@ -6,9 +6,6 @@ import { findDeployment } from './all-services.ts'
 import { callMethod } from './call-method.ts'
 import type { Session } from './connect.ts'
 
-/** Default method limits, for nodes on earlier releases that do not return them. */
-const LIMITS_DEFAULT = { timeout_ms: 30_000, cache_ttl_ms: 0 }
-
 /** A service description. It is complete if it comes from a node that runs the service, and partial if it was obtained through another node. */
 export type DescribedService = Omit<ApiServiceDetails, 'health' | 'info'> & {
   health: string | null
@@ -29,7 +26,7 @@ const TAKES_CALLS: ReadonlySet<string | undefined> = new Set(['healthy', 'failin
 /**
  * Describes a service and its methods. Queries the session's node if the service runs there, and another node otherwise.
  * @param target the node to prefer if the session's node does not run the service
- * @param withPrivate whether to include private methods, which nodes before 3.20 do not describe
+ * @param withPrivate whether to include private methods
  * @throws {CliError} P2P_CLI_USAGE if no node has the service
  */
 export async function findService(
@@ -80,17 +77,12 @@ async function describeThrough(
   owner: ApiClusterNode,
   withPrivate: boolean,
 ): Promise<DescribedService> {
-  const ask = (params: Record<string, unknown>) =>
-    callMethod(session, { method: 'system/describe_service', params, node: owner.node_id })
-  const answer = await ask({ name, ...(withPrivate && { private: true }) }).catch((error: unknown) => {
-    // A node before 3.20 refuses that parameter.
-    if (!withPrivate || codeOf(error) !== 'P2P_RPC_INVALID_PARAMS') throw error
-    return ask({ name })
-  })
+  const params = { name, private: withPrivate }
+  const answer = await callMethod(session, { method: 'system/describe_service', params, node: owner.node_id })
 
   const response = answer as Pick<ApiServiceDetails, 'method_details' | 'private_method_details'>
   const { version, description, status: health } = owner.services[name] ?? { version: '', description: '', status: '' }
-  const methods = response.method_details.map((method) => ({ ...LIMITS_DEFAULT, ...method }))
+  const methods = response.method_details
   return {
     status: 'running',
     health,

@@ -1,5 +1,5 @@
 import type { ApiClusterNode } from '../../api/types.ts'
-import { codeOf, messageOf } from '../../base/errors.ts'
+import { messageOf } from '../../base/errors.ts'
 import type { TaskList } from '../../node/index.ts'
 import { plain } from '../terminal/style.ts'
 import { callMethod } from './call-method.ts'
@@ -18,13 +18,7 @@ export interface TaskQuery {
 }
 
 /** The tasks of one node, or the reason why they could not be listed. */
-export type NodeTaskList = { node: string } & (
-  | (TaskList & {
-      /** Whether the node holds more tasks than it returned. This happens on older releases, which support neither filters nor pagination. */
-      isPartial?: boolean
-    })
-  | { unknown: string }
-)
+export type NodeTaskList = { node: string } & (TaskList | { unknown: string })
 
 /** Returns why a node cannot be queried, or undefined if it can. */
 export function absenceOf(status: ApiClusterNode['status']): string | undefined {
@@ -46,32 +40,7 @@ export async function readTasks(session: Session, node: string, query: TaskQuery
       if (cursor === undefined || tasks.length >= limit) return { node, ...page, tasks }
     }
   } catch (error) {
-    // If a node lacks this method, its release does not support tasks, so its list is empty.
-    if (codeOf(error) === 'P2P_RPC_METHOD_NOT_FOUND') return { node, waiting: 0, aside: 0, tasks: [] }
-    const unknown = (cause: unknown): NodeTaskList => ({ node, unknown: messageOf(cause) })
-    if (codeOf(error) !== 'P2P_RPC_INVALID_PARAMS' || cursor !== undefined) return unknown(error)
-    // A node that returns a cursor supports filters, so it has rejected their values.
-    return ask({}).then(
-      (list) => (list.next_cursor === undefined ? { node, ...filterLocally(list, query) } : unknown(error)),
-      unknown,
-    )
-  }
-}
-
-/** Applies the filter in the CLI, for older nodes whose `system/list_tasks` takes no parameters and returns only the first 1,000 tasks. */
-function filterLocally(list: TaskList, { state, method, limit }: TaskQuery): TaskList & { isPartial: boolean } {
-  const found = list.tasks.filter(
-    (task) =>
-      (state === undefined || task.state === state) &&
-      (method === undefined || `${task.method}/`.startsWith(`${method}/`)),
-  )
-  const count = (name: 'waiting' | 'aside'): number =>
-    method === undefined && (state ?? name) === name ? list[name] : found.filter((task) => task.state === name).length
-  return {
-    waiting: count('waiting'),
-    aside: count('aside'),
-    tasks: found.slice(0, limit),
-    isPartial: list.tasks.length < list.waiting + list.aside,
+    return { node, unknown: messageOf(error) }
   }
 }
 

@@ -1,5 +1,4 @@
 import type { ApiResult } from '../../api/types.ts'
-import { CliError, codeOf } from '../../base/errors.ts'
 import type { Session } from './connect.ts'
 import { PREPARATION_MS_MAX } from './deployment-path.ts'
 
@@ -15,17 +14,8 @@ export async function outdatedItems(
   const queries = projects.length > 0 ? [...new Set(projects)].map((project) => ({ project })) : [forAll]
   const items: ApiOutdatedItem[] = []
   for (const query of queries) {
-    const response = await session
-      .call(`${method} /api/outdated`, { query, timeoutMs: PREPARATION_MS_MAX })
-      .catch(explainMissing)
+    const response = await session.call(`${method} /api/outdated`, { query, timeoutMs: PREPARATION_MS_MAX })
     items.push(...response.items)
   }
   return items
-}
-
-function explainMissing(error: unknown): never {
-  if (codeOf(error) !== 'P2P_HTTP_NOT_FOUND') throw error
-  const message =
-    'The coordinator runs an earlier release, which does not check for newer builds. Run p2p upgrade first'
-  throw new CliError('P2P_DEPLOY_REFUSED', message)
 }

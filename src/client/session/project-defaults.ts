@@ -33,7 +33,7 @@ export async function findProjectDefaults(cli: CliContext, flags: ConnectionFlag
     const session = await connect(cli, flags)
     const signal = AbortSignal.timeout(WAIT_MS_MAX)
     const { default_domain: domain } = await session.call('GET /api/hosts', { signal })
-    // A cluster before 3.14 lacks this route, and some tokens may not call it. A deploy then names the versions that can run.
+    // Some tokens may not call this route. A deploy then names the versions that can run.
     const found = await session.call('GET /api/database-versions', { signal }).catch(() => undefined)
     const { nodes } = await session.call('GET /cluster/nodes', { signal }).catch(() => ({ nodes: [] }))
     return {

@@ -1,4 +1,4 @@
-import { CliError, messageOf } from '../../base/errors.ts'
+import { messageOf } from '../../base/errors.ts'
 import { nodeList } from '../../base/cluster/peer-paths.ts'
 import { DATABASE_COPIES } from '../../base/services/databases.ts'
 import type { DataSafety } from '../../machines/contract/data-safety.ts'
@@ -7,18 +7,12 @@ import { plain } from '../terminal/style.ts'
 import type { Session } from './connect.ts'
 import { followBackup } from './follow/follow-backup.ts'
 import { reportOperation } from './follow/follow-operation.ts'
-import { unlessMissing } from './unless-missing.ts'
 
 /** The data that gets each protection. */
 export type Protection = Record<DataSafety['offers'][number], readonly DataSafety[]>
 
 export async function readDataSafety(session: Session): Promise<DataSafety[]> {
-  const result = await session.call('GET /api/data-safety').catch(unlessMissing)
-  if (result) return result.data
-  throw new CliError(
-    'P2P_CLI_USAGE',
-    'The coordinator runs an earlier release, which cannot do this. Run p2p upgrade first',
-  )
+  return (await session.call('GET /api/data-safety')).data
 }
 
 export function offeredProtection(all: readonly DataSafety[]): Protection {

@@ -12,7 +12,7 @@ export async function warnOfNextPush(
   service: string,
   key: 'env' | 'count',
 ): Promise<void> {
-  // An earlier release has no repositories, and a deploy token may not list them.
+  // A deploy token may not list the repositories.
   const { repositories } = await session.call('GET /api/repos').catch(() => ({ repositories: [] }))
   if (repositories.length === 0) return
   const { projects } = await session.call('GET /api/projects')

@@ -1,6 +1,5 @@
 import type { ApiResult, ApiOperation } from '../../api/types.ts'
 import type { CliContext } from '../context.ts'
-import { unlessMissing } from '../session/unless-missing.ts'
 import type { Session } from '../session/connect.ts'
 import { plain } from './style.ts'
 
@@ -21,7 +20,7 @@ export async function offerUndoServiceRelease(
   name: string,
   generation?: number,
 ): Promise<void> {
-  const { operations = [] } = (await session.call('GET /api/operations').catch(unlessMissing)) ?? {}
+  const { operations } = await session.call('GET /api/operations')
   const isMeant = ({ subject, service, steps: [first] }: ApiOperation): boolean =>
     [subject, service].includes(name) && (generation === undefined || first?.rollout?.generation === generation)
   offerUndoRelease(

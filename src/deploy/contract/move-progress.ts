@@ -73,7 +73,7 @@ export function placesOf({ data, instances }: Status): string[] {
 }
 
 /** Whether a service runs wherever there is room, so that a move of its project leaves it alone. */
-export function isUntied(status: Status): boolean {
+function isUntied(status: Status): boolean {
   const { deployment, group, data } = status
   return (
     !group && (deployment.job !== undefined || deployment.count === 'every' || (!data && placesOf(status).length > 1))

@@ -4,7 +4,6 @@ import { previewNameOf, previewProjectOf } from '../../pushes/contract/previews.
 import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
 import { connect } from '../../client/session/connect.ts'
-import { requirePreviews } from '../../client/session/follow/follow-preview.ts'
 import type { ParsedFile } from './project-file.ts'
 
 const PLACEHOLDER = '{preview}'
@@ -29,7 +28,8 @@ export async function previewNameFrom(
   if (name === text) return name
   if (isPreviewName(text)) {
     // A text such as release-20260101 looks like a name with a hash, and only the cluster knows whether it is a branch.
-    const { previews } = await requirePreviews(await connect(cli, flags))
+    const session = await connect(cli, flags)
+    const { previews } = await session.call('GET /api/previews')
     const has = (wanted: string): boolean => previews.some((each) => each.project === project && each.name === wanted)
     if (has(text) || !has(name)) return text
   }

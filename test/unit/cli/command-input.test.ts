@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
 import { RpcError } from '../../../src/base/errors.ts'
-import { hasInput, isTooOld, sendInput, sendSignal } from '../../../src/cli/commands/services/command-input.ts'
+import { sendInput, sendSignal } from '../../../src/cli/commands/services/command-input.ts'
 import { requestFor, type RouteArguments } from '../../../src/client/session/api-client.ts'
 import type { Session } from '../../../src/client/session/connect.ts'
 
@@ -56,25 +56,4 @@ test('does not fail if the command exits before its input or a signal arrives', 
   const exited = { call: () => Promise.reject(new RpcError('P2P_SERVICE_NOT_FOUND', 'exited')) } as unknown as Session
   await assert.doesNotReject(sendInput(host(new PassThrough().end()), exited, COMMAND, signal))
   await assert.doesNotReject(sendSignal(exited, COMMAND, 'SIGINT'))
-})
-
-test('detects whether a pipe has input', async () => {
-  const silent = new PassThrough()
-  const ended = new PassThrough()
-  const full = new PassThrough()
-  ended.end()
-  full.write('x')
-  assert.deepEqual(
-    await Promise.all(
-      [silent, ended, full].map((input) =>
-        hasInput({ ...host(input), pause: () => new Promise((done) => setImmediate(done)) }),
-      ),
-    ),
-    [false, false, true],
-  )
-})
-
-test('recognises an older node by the field that it rejects', () => {
-  assert.ok(isTooOld(new RpcError('P2P_RPC_INVALID_PARAMS', 'Unrecognized key: "attach"')))
-  assert.ok(!isTooOld(new RpcError('P2P_RPC_INVALID_PARAMS', 'command: too long')))
 })

@@ -8,7 +8,6 @@ import type { CliContext } from '../../../src/client/context.ts'
 import { findComposeFiles } from '../../../src/project-file/compose/find-compose-files.ts'
 import { deployBody } from '../../../src/project-file/service/deploy-flags.ts'
 import { readFileProject } from '../../../src/project-file/project/file-project.ts'
-import { withKeys } from '../../../src/cli/older-coordinators/flag-keys.ts'
 import type { Uploads } from '../../../src/project-file/project/project.ts'
 import type { Session } from '../../../src/client/session/connect.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -151,13 +150,6 @@ test('"command" can be combined with the keys of "exec" that do not name a comma
   const refused = (web: object) => prepared(t, { services: { web } })
   await assert.rejects(refused({ ...APP, exec: { args: ['a'] } }), /"command" replaces "exec.command" and "exec.args"/)
   await assert.rejects(refused({ path: '.', exec: { files } }), /"exec" needs a command/)
-})
-
-test('messages name keys instead of flags, except for flags that are not keys or belong to another command', () => {
-  assert.equal(
-    withKeys('correct --secret or --label, or use --force, or run p2p scale web --count 2'),
-    'correct "secrets" or "label", or use --force, or run p2p scale web --count 2',
-  )
 })
 
 test('the same problem names keys and a line in a file, and flags on the command line', async (t) => {

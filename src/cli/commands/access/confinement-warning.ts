@@ -21,7 +21,7 @@ export async function warnOfConfinement(cli: CliContext, session: Session, proje
 }
 
 async function warningFor(session: Session, project: string): Promise<string> {
-  // The project may not exist yet, and a coordinator before 3.20 confines nothing.
+  // The project may not exist yet.
   const status = await session
     .call('GET /api/projects/{project}/access', { params: { project } })
     .catch(() => undefined)

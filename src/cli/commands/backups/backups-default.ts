@@ -2,7 +2,6 @@ import type { Command } from '@commander-js/extra-typings'
 import { CliError } from '../../../base/errors.ts'
 import { BACKUP_DEFAULTS } from '../../../backups/contract/service-backups.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { facts, show } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -45,13 +44,7 @@ async function run(cli: CliContext, flags: DefaultFlags): Promise<void> {
   const session = await connect(cli, flags)
   const result = await (body
     ? session.call('PUT /api/default-backups', { body, timeoutMs: PREPARATION_MS_MAX })
-    : session.call(flags.clear ? 'DELETE /api/default-backups' : 'GET /api/default-backups')
-  ).catch(unlessMissing)
-  if (!result)
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      'The coordinator runs an earlier release, which has no default backups. Run p2p upgrade first',
-    )
+    : session.call(flags.clear ? 'DELETE /api/default-backups' : 'GET /api/default-backups'))
   const { settings, notes } = result
   const shown = settings && { ...BACKUP_DEFAULTS, ...settings }
   await show(cli, flags.output, result, () =>

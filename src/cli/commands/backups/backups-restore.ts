@@ -1,10 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
-import { CliError } from '../../../base/errors.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'
-import { restoreEach } from '../../older-coordinators/directory-backups.ts'
-import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { plain, styler } from '../../../client/terminal/style.ts'
 import { findDirectories } from '../../../client/session/backup-directories.ts'
 import { connect } from '../../../client/session/connect.ts'
@@ -49,19 +46,14 @@ async function restore(cli: CliContext, name: string, id: string | undefined, fl
     const scan = await session.call('POST /api/backups/{name}/scan', { params: { name: source.name }, body })
     if ((await followBackup(cli, session, source.name, scan)).state === 'failed') return 1
   }
-  const ask = async (consequences: readonly string[], stopped = 'The service is'): Promise<void> => {
-    for (const line of consequences) cli.stderr.write(`${plain(line)}\n`)
-    if (!flags.yes) await confirm(cli, `${stopped} stopped meanwhile, and the current data is kept. Continue?`, '--yes')
-  }
   const request = { name, id, at, into, node, without_isolation: flags.withoutIsolation }
-  const plan = await session.call('POST /api/restores/plan', { body: request }).catch(unlessMissing)
-  if (!plan && at !== undefined)
-    throw new CliError('P2P_CLI_USAGE', 'The coordinator runs an earlier release, which has no --at. Run p2p upgrade')
-  if (!plan) return restoreEach(cli, session, request, ask)
+  const plan = await session.call('POST /api/restores/plan', { body: request })
 
   cli.stderr.write(comparisonText(plan.comparison, styler(cli.stderr, cli.environment)))
-  const consequences = notTakenBack(plan.consequences, plan.comparison)
-  await ask(consequences, `${plain(plan.services.join(', '))} ${plan.services.length === 1 ? 'is' : 'are'}`)
+  for (const line of notTakenBack(plan.consequences, plan.comparison)) cli.stderr.write(`${plain(line)}\n`)
+  const stopped = `${plain(plan.services.join(', '))} ${plan.services.length === 1 ? 'is' : 'are'}`
+  if (!flags.yes) await confirm(cli, `${stopped} stopped meanwhile, and the current data is kept. Continue?`, '--yes')
+
   const started = await session.call('POST /api/restores', { body: { ...request, backups: plan.backups } })
   return reportOperation(cli, session, started, { output: 'table' })
 }

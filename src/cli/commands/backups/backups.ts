@@ -6,7 +6,6 @@ import type { BackupOperation, ChosenBackups, ServiceBackupStatus } from '../../
 import { listedBackups } from '../../../backups/contract/listed-backups.ts'
 import { periodsText } from '../../../backups/contract/backup-progress.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { facts, show, showRows } from '../../../client/terminal/show.ts'
@@ -237,10 +236,8 @@ async function set(cli: CliContext, name: string, flags: FlagsOf<typeof setComma
     return 1
   }
   const names = directories.map((each) => each.name)
-  const started = await session.call('PUT /api/backups', { body: { names, set: body } }).catch(unlessMissing)
-  const results = await followAll(cli, session, names, started, (params) =>
-    session.call('PUT /api/backups/{name}', { params, body }),
-  )
+  const started = await session.call('PUT /api/backups', { body: { names, set: body } })
+  const results = await followAll(cli, session, names, started)
   const failed = results.filter(({ state }) => state === 'failed').map((each) => each.name)
   if (failed.length > 0) {
     if (failed.length < results.length)
@@ -287,8 +284,7 @@ function onlyDirectory(directories: ServiceBackupStatus[], name: string, flag: s
 async function unset(cli: CliContext, name: string, flags: FlagsOf<typeof withConnection>): Promise<void> {
   const session = await connect(cli, flags)
   const names = (await select(session, name, ({ settings }) => settings)).map((each) => each.name)
-  if (!(await session.call('PUT /api/backups', { body: { names } }).catch(unlessMissing)))
-    for (const each of names) await session.call('DELETE /api/backups/{name}', { params: { name: each } })
+  await session.call('PUT /api/backups', { body: { names } })
   cli.stderr.write(`${plain(name)} is no longer backed up. Its backups and their key are kept\n`)
 }
 
@@ -298,14 +294,12 @@ function startNow(action: 'run' | 'verify') {
     const session = await connect(cli, flags)
     const directories = await select(session, name, (each) => (action === 'run' ? each.settings : each.last_good))
     const names = directories.map((each) => each.name)
-    const started = await session.call('POST /api/backups', { body: { names, action } }).catch(unlessMissing)
-    const results = await followAll(cli, session, names, started, (params) =>
-      session.call(`POST /api/backups/{name}/${action}`, { params }),
-    )
+    const started = await session.call('POST /api/backups', { body: { names, action } })
+    const results = await followAll(cli, session, names, started)
     await show(cli, flags.output, results, () => '')
     const states = results.map(({ state }) => state)
     if (!states.includes('succeeded') || states.includes('failed')) return 1
-    const point = started?.restore_point
+    const point = started.restore_point
     if (point !== undefined)
       cli.stderr.write(`To return to this restore point: p2p backups restore ${plain(name)} ${point}\n`)
     return 0
@@ -364,17 +358,16 @@ async function select(
   )
 }
 
-/** Follows the operations that one request has started. An older coordinator lacks that request, and `startOne` is called for each directory. */
+/** Follows the operations that one request has started. */
 async function followAll(
   cli: CliContext,
   session: Session,
   names: readonly string[],
-  started: ApiResult<'POST /api/backups'> | undefined,
-  startOne: (params: { name: string }) => Promise<BackupOperation>,
+  { operations }: ApiResult<'POST /api/backups'>,
 ): Promise<(BackupOperation & { name: string })[]> {
   const results = []
   for (const [index, name] of names.entries()) {
-    const operation = started?.operations[index] ?? (await startOne({ name }))
+    const operation = operations[index] as BackupOperation
     results.push({ name, ...(await followBackup(cli, session, name, operation)) })
   }
   return results

@@ -1,17 +1,12 @@
 import type { Command } from '@commander-js/extra-typings'
-import { CliError } from '../../../base/errors.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withChange } from '../../../client/options.ts'
 import { connect } from '../../../client/session/connect.ts'
 import { reportOperation } from '../../../client/session/follow/follow-operation.ts'
-import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { show } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { WRITTEN_DATA_CALL_MS_MAX } from '../../../runtime/contract/written-data.ts'
-
-const EARLIER_RELEASE =
-  'The coordinator runs an earlier release, which keeps the files of only one instance. To merge them, run p2p upgrade first'
 
 export function registerKeep(command: Command, wrap: ActionWrapper): void {
   keepCommand(command).action(wrap(keepData))
@@ -40,14 +35,9 @@ async function keepData(cli: CliContext, service: string, flags: FlagsOf<typeof 
     body: { from: flags.from, into: flags.into },
     timeoutMs: WRITTEN_DATA_CALL_MS_MAX,
   }
-  const preview = await session.call('POST /api/deployments/{service}/data/keep/plan', request).catch(unlessMissing)
-  if (!preview && flags.dryRun)
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      'The coordinator runs an earlier release, which has no --dry-run. Run p2p upgrade first',
-    )
+  const preview = await session.call('POST /api/deployments/{service}/data/keep/plan', request)
 
-  const { notes, warnings } = preview ?? { notes: [], warnings: [EARLIER_RELEASE] }
+  const { notes, warnings } = preview
   const text = [...notes, ...warnings.map((warning) => `Warning: ${warning}`)]
     .map((line) => `${plain(line)}\n`)
     .join('')

@@ -105,10 +105,7 @@ async function open(
 async function copiesOf(session: Session, service: string): Promise<Copies> {
   const { replication } = await session.call('GET /api/deployments/{service}', { params: { service } })
   if (replication) return replication
-  throw new CliError(
-    'P2P_DEPLOY_REFUSED',
-    'The coordinator runs an earlier release, which does not support copies of a database. Run p2p upgrade first',
-  )
+  throw new CliError('P2P_DEPLOY_REFUSED', `${service} is no longer a database`)
 }
 
 /** Waits for the new primary and its standbys, but not for a clone. */

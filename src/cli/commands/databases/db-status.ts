@@ -7,7 +7,6 @@ import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { DATABASE_ARGUMENT, findDatabaseServer } from '../../../client/session/find-database.ts'
-import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { show } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { type DatabaseActivity, SESSION_ID } from '../../../databases/contract/activity.ts'
@@ -16,7 +15,6 @@ import { copiesText } from './db-copies.ts'
 
 /** The state of the copies matters most while the primary does not respond. */
 const ACTIVITY_MS_MAX = 10_000
-const OLDER_COORDINATOR = 'The coordinator runs an earlier release, which does not know sessions. Run p2p upgrade'
 
 interface Reading {
   activity?: SnakeCased<DatabaseActivity>
@@ -72,8 +70,7 @@ async function readActivity(session: Session, server: ApiDeploymentStatus, shows
   const request = { params: { service }, query: { values: showsValues ? 'true' : 'false' }, signal } as const
 
   try {
-    const activity = await session.call('GET /api/databases/{service}/activity', request).catch(unlessMissing)
-    return activity ? { activity } : { activity_unavailable: OLDER_COORDINATOR }
+    return { activity: await session.call('GET /api/databases/{service}/activity', request) }
   } catch (error) {
     if (showsValues && codeOf(error) === 'P2P_RPC_ACCESS_DENIED') throw error
 
@@ -97,11 +94,7 @@ async function kill(cli: CliContext, name: string, ids: string[], flags: FlagsOf
 
   for (const id of ids) {
     const params = { service, session: id }
-    const result = await session
-      .call('DELETE /api/databases/{service}/sessions/{session}', { params })
-      .catch(unlessMissing)
-    if (!result) throw usageError(OLDER_COORDINATOR)
-
+    const result = await session.call('DELETE /api/databases/{service}/sessions/{session}', { params })
     cli.output.write(
       result.was_open ? `Ended session ${id}\n` : `${plain(service)} has no session ${id}. It may have ended already\n`,
     )

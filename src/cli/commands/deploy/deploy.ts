@@ -122,6 +122,6 @@ async function deploy(cli: CliContext, target: string | undefined, flags: Flags)
     return 1
   }
   await confirmReplacement(cli, session, { service, secrets: body.secrets }, flags)
-  await confirmPlans(cli, session, [plan], flags)
+  await confirmPlans(cli, [plan], flags)
   return applyDeploy(cli, session, service, body, hosts)
 }

@@ -1,10 +1,8 @@
 import { type Command, Option } from '@commander-js/extra-typings'
-import type { ApiDeploymentHistoryEntry, ApiProject, ApiRevision } from '../../../api/types.ts'
+import type { ApiDeploymentHistoryEntry, ApiOperation, ApiProject, ApiRevision } from '../../../api/types.ts'
 import { versionText } from '../../../deploy/contract/deployment.ts'
 import { commitText } from '../../../deploy/contract/source.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { followDeploy } from '../../older-coordinators/project-commands.ts'
-import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { CliError } from '../../../base/errors.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { actorName } from '../../../base/text/actor-name.ts'
@@ -90,9 +88,22 @@ async function followLatest(
   project: ApiProject,
   flags: FlagsOf<typeof historyCommand>,
 ): Promise<number> {
-  const listed = await session.call('GET /api/operations', { query: { subject: project.name } }).catch(unlessMissing)
-  const latest = listed?.operations.find(({ scope }) => scope === 'project')
-  return latest ? reportOperation(cli, session, latest, flags) : followDeploy(cli, session, project, flags)
+  const { operations } = await session.call('GET /api/operations', { query: { subject: project.name } })
+  const latest = operations.find(({ scope }) => scope === 'project') ?? lastDeployOf(project)
+  if (latest) return reportOperation(cli, session, latest, flags)
+  cli.stderr.write(`No operation of ${plain(project.name)} is in progress\n`)
+  return 0
+}
+
+/** The coordinator keeps only recent operations, but a project still knows how its last deploy ended. */
+function lastDeployOf({ name, deploy }: ApiProject): ApiOperation | undefined {
+  if (!deploy) return undefined
+  const { state, reason, by, at_ms } = deploy
+  const left = deploy.steps.filter((step) => step.state !== 'succeeded').map(({ service }) => service)
+  const failure = `${reason ?? `Not deployed: ${left.join(', ')}`}. Fix the cause and deploy again to continue`
+  const steps = deploy.steps.map((step) => ({ ...step, title: step.service, message: step.reason }))
+  const message = state === 'failed' ? failure : undefined
+  return { id: 0, kind: 'deploy', scope: 'project', subject: name, by, at_ms, state, steps, message }
 }
 
 async function showRevisions(
@@ -103,13 +114,12 @@ async function showRevisions(
 ): Promise<number> {
   // Scripts rely on the generations in JSON and YAML.
   const { by = flags.output === 'table' ? 'revision' : 'generation' } = flags
-  const request = () => session.call('GET /api/projects/{project}/revisions', { params: { project: name } })
-  const listed = by === 'revision' ? await (flags.by ? request() : request().catch(unlessMissing)) : undefined
-  if (!listed) return showHistory(cli, session, name, services, flags)
+  if (by === 'generation') return showHistory(cli, session, name, services, flags)
+  const { revisions } = await session.call('GET /api/projects/{project}/revisions', { params: { project: name } })
   await showRows(
     cli,
     flags.output,
-    listed.revisions,
+    revisions,
     [
       { title: 'REVISION', value: ({ number }) => number, align: 'right' },
       {
@@ -126,9 +136,9 @@ async function showRevisions(
     ],
     `${name} has no revisions`,
   )
-  if (flags.output === 'table') explainTrials(cli, listed.revisions)
+  if (flags.output === 'table') explainTrials(cli, revisions)
   await offerUndoServiceRelease(cli, session, name)
-  const released = listed.revisions.filter((revision) => revision.undo_release)
+  const released = revisions.filter((revision) => revision.undo_release)
   for (const revision of released.slice(0, RELEASES_SHOWN)) offerUndoRelease(cli, revision)
   return 0
 }

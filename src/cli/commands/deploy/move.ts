@@ -5,8 +5,6 @@ import { moveProgress } from '../../../deploy/contract/move-progress.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { moveService, requestMove } from '../../deploy/move-service.ts'
-import { moveEach } from '../../older-coordinators/project-commands.ts'
-import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { type ActionWrapper, type FlagsOf, withChange } from '../../../client/options.ts'
 import { show } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -76,10 +74,8 @@ async function moveProject(
   const request = { params: { project: project.name }, timeoutMs: PREPARATION_MS_MAX }
   const started = await requestMove(cli, node, flags, (body) =>
     session.call('POST /api/projects/{project}/move', { ...request, body }),
-  ).catch(unlessMissing)
-  const exitCode = await (started
-    ? reportOperation(cli, session, started, flags)
-    : moveEach(cli, session, project, node, flags))
+  )
+  const exitCode = await reportOperation(cli, session, started, flags)
   if (flags.output === 'table' || exitCode === INTERRUPTED) return exitCode
   const { deployments } = await session.call('GET /api/deployments')
   const own = deployments.filter(({ deployment }) => deployment.project === project.name)

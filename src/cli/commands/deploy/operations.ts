@@ -3,7 +3,6 @@ import type { ApiOperation } from '../../../api/types.ts'
 import { CliError } from '../../../base/errors.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { type ActionWrapper, type FlagsOf, wholeNumber, withConnection, withOutput } from '../../../client/options.ts'
 import { actorName } from '../../../base/text/actor-name.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
@@ -106,14 +105,7 @@ async function cancel(cli: CliContext, id: number, flags: FlagsOf<typeof cancelC
   const session = await connect(cli, flags)
   const params = { id: String(id) }
   const before = await session.call('GET /api/operations/{id}', { params })
-  const started = await session
-    .call('POST /api/operations/{id}/cancel', { params, body: { force } })
-    .catch(unlessMissing)
-  if (!started)
-    throw new CliError(
-      'P2P_DEPLOY_REFUSED',
-      'The coordinator runs an earlier release, which cannot cancel operations. Run p2p upgrade first',
-    )
+  const started = await session.call('POST /api/operations/{id}/cancel', { params, body: { force } })
   if (started.state === 'running')
     cli.stderr.write(
       before.is_undoing && !force

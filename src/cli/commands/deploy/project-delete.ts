@@ -4,7 +4,6 @@ import { askText, confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type FlagsOf, withConnection } from '../../../client/options.ts'
 import { connect } from '../../../client/session/connect.ts'
-import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import type { DeletionPlan } from '../../../deploy/contract/project-deletion.ts'
 
@@ -25,11 +24,7 @@ export async function deleteProject(
 ): Promise<void> {
   const session = await connect(cli, flags)
   const request = { params: { project }, timeoutMs: DELETION_MS_MAX }
-  const plan = await session.call('GET /api/projects/{project}/deletion', request).catch(unlessMissing)
-  if (!plan) {
-    const message = 'The coordinator runs an earlier release, which cannot delete projects. Run p2p upgrade first'
-    throw new CliError('P2P_DEPLOY_REFUSED', message)
-  }
+  const plan = await session.call('GET /api/projects/{project}/deletion', request)
 
   const stream = flags.dryRun ? cli.output : cli.stderr
   stream.write(deletionText(plan))

@@ -34,7 +34,7 @@ async function removeProject(
   { yes }: { yes?: boolean },
 ): Promise<void> {
   const parts = plain([...services, ...hosts].join(', '))
-  // An earlier release has no repositories, and the removal itself reports any other error.
+  // A deploy token may not list the repositories, and the removal itself reports any other error.
   const { repositories } = await session.call('GET /api/repos').catch(() => ({ repositories: [] }))
   const repository = repositories.find((each) => each.name === name)
   const returns =

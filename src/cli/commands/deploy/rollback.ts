@@ -4,8 +4,6 @@ import { revisionText } from '../../../deploy/contract/source.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { confirmPlans } from '../../deploy/confirm-plan.ts'
-import { rollBackEach } from '../../older-coordinators/project-commands.ts'
-import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { type ActionWrapper, type FlagsOf, wholeNumber, withChange } from '../../../client/options.ts'
 import {
   changesAnything,
@@ -65,15 +63,14 @@ async function rollBackService(
   const { force } = flags
   const params = { service }
   const query = { ...(generation && { generation: String(generation) }), ...(force && { force: 'true' as const }) }
-  // Coordinators before 3.1.0 have no preview.
-  const preview = await session.call('GET /api/deployments/{service}/rollback', { params, query }).catch(unlessMissing)
-  cli.stderr.write(preview ? rollbackText(preview, styler(cli.stderr, cli.environment)) : NO_PREVIEW)
-  const restored = preview?.refusals.length === 0 ? preview.restored : []
+  const preview = await session.call('GET /api/deployments/{service}/rollback', { params, query })
+  cli.stderr.write(rollbackText(preview, styler(cli.stderr, cli.environment)))
+  const restored = preview.refusals.length === 0 ? preview.restored : []
   // Objects that have been public cannot be taken back, so a script has to agree too.
-  const publishes = preview?.changes.some(({ path, to }) => path === 'bucket' && to === 'public')
+  const publishes = preview.changes.some(({ path, to }) => path === 'bucket' && to === 'public')
   if (restored.length > 0) await ask(cli, flags, publishes)
   // A refused rollback is sent too, so that the coordinator audits the attempt and words the error.
-  const body = { generation, force, fingerprint: preview?.fingerprint }
+  const body = { generation, force, fingerprint: preview.fingerprint }
   return reportRollout(
     cli,
     session,
@@ -92,9 +89,7 @@ async function rollBackProject(
   const { force } = flags
   const request = { params: { project: project.name }, timeoutMs: PREPARATION_MS_MAX }
   const query = { ...(chosen && { revision: String(chosen) }), ...(force && { force: 'true' as const }) }
-  const preview = await session.call('GET /api/projects/{project}/rollback', { ...request, query }).catch(unlessMissing)
-  const rollBack = (service: string, generation: number) => rollBackService(cli, session, service, generation, flags)
-  if (!preview) return rollBackEach(cli, session, project, { revision: chosen, force, rollBack })
+  const preview = await session.call('GET /api/projects/{project}/rollback', { ...request, query })
   const { revision, plan, prunes } = preview
   const { restored = [], unlisted, services } = plan
   if ([plan, ...services].every(({ refusals }) => refusals.length === 0)) {
@@ -114,7 +109,7 @@ async function rollBackProject(
     cli.stderr.write(projectChangesText({ ...plan, services: services.filter(changesAnything) }, style))
     for (const line of remarks) cli.stderr.write(`${line}\n`)
     offerUndoRelease(cli, preview.withdrawn_release)
-    await confirmPlans(cli, session, services, flags)
+    await confirmPlans(cli, services, flags)
     if (plan.needs_consent || restored.length > 0 || (prunes && unlisted.length > 0)) await ask(cli, flags)
   }
   const body = { revision: revision.number, force }
@@ -128,6 +123,3 @@ async function rollBackProject(
 async function ask(cli: CliContext, { yes }: Flags, isRequired = false): Promise<void> {
   if ((cli.input.isTTY || isRequired) && !yes) await confirm(cli, 'Roll back anyway?', '--yes')
 }
-
-const NO_PREVIEW =
-  'warning: the coordinator cannot preview a rollback, which may restore earlier secrets and permissions. Check the result with p2p history\n'

@@ -28,7 +28,7 @@ async function scale(
   flags: FlagsOf<typeof scaleCommand>,
 ): Promise<number> {
   const session = await connect(cli, flags)
-  if (!flags.yes) await confirmPlans(cli, session, [await requestPlan(session, service, { count })], flags)
+  if (!flags.yes) await confirmPlans(cli, [await requestPlan(session, service, { count })], flags)
   const rollout = await session.call('POST /api/deployments/{service}/scale', { params: { service }, body: { count } })
   await warnOfNextPush(cli, session, service, 'count')
   return reportRollout(cli, session, rollout, flags)

@@ -3,7 +3,6 @@ import { CliError } from '../../../base/errors.ts'
 import { isMaskable, MASKED_CHARACTERS_MIN } from '../../../base/secrets/secret-forms.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { readEnvFile } from '../../../project-file/service/env-file.ts'
-import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -38,13 +37,7 @@ async function importSecrets(
   const values = await valuesOf(cli, file, flags.compose === true, say)
   const session = await connect(cli, flags)
   const body = { secrets: [...values].map(([name, value]) => ({ name: prefix + name, value })) }
-  const stored = await session.call('PUT /api/secrets', { body }).catch(unlessMissing)
-  if (!stored)
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      'The coordinator runs an earlier release, which cannot import secrets. Run p2p upgrade first',
-    )
-  const { secrets } = stored
+  const { secrets } = await session.call('PUT /api/secrets', { body })
   await showRows(
     cli,
     flags.output,

@@ -4,11 +4,10 @@ import { cutText } from '../../../base/text/cut-text.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { connect } from '../../../client/session/connect.ts'
-import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { BUILT_IN } from '../../../templates/built-in.ts'
-import { CATALOGUE_REQUEST_MS_MAX, needsNewerCoordinator } from '../../deploy/write-template.ts'
+import { CATALOGUE_REQUEST_MS_MAX } from '../../deploy/write-template.ts'
 
 const TESTED = { yes: 'yes', 'stand-in': 'with a stand-in image', no: 'untested' }
 
@@ -27,7 +26,7 @@ const listCommand = (command: Command) =>
 /** `p2p templates` */
 async function list(cli: CliContext, flags: FlagsOf<typeof listCommand>): Promise<void> {
   const found = await connect(cli, flags)
-    .then((session) => session.call('GET /api/templates').catch(unlessMissing))
+    .then((session) => session.call('GET /api/templates'))
     .catch((error: unknown) => {
       const isOffline = codeOf(error) === 'P2P_CLI_NOT_LOGGED_IN' || codeOf(error) === 'P2P_CLI_UNREACHABLE'
       if (!isOffline || (flags.profile ?? flags.url) !== undefined) throw error
@@ -60,9 +59,10 @@ const connectCommand = (command: Command) =>
 /** `p2p templates connect URL` */
 async function connectCatalogue(cli: CliContext, url: string, flags: FlagsOf<typeof connectCommand>): Promise<void> {
   const session = await connect(cli, flags)
-  const { commit, templates } = await session
-    .call('PUT /api/templates/catalogue', { body: { url, commit: flags.commit }, timeoutMs: CATALOGUE_REQUEST_MS_MAX })
-    .catch(needsNewerCoordinator)
+  const { commit, templates } = await session.call('PUT /api/templates/catalogue', {
+    body: { url, commit: flags.commit },
+    timeoutMs: CATALOGUE_REQUEST_MS_MAX,
+  })
   cli.stderr.write(
     `Connected ${plain(url)}, pinned to ${plain(commit)}. Untested templates: ${templates.length}. See: p2p templates\n`,
   )
@@ -73,6 +73,6 @@ const disconnectCommand = (command: Command) =>
 
 /** `p2p templates disconnect` */
 async function disconnectCatalogue(cli: CliContext, flags: FlagsOf<typeof disconnectCommand>): Promise<void> {
-  await (await connect(cli, flags)).call('DELETE /api/templates/catalogue').catch(needsNewerCoordinator)
+  await (await connect(cli, flags)).call('DELETE /api/templates/catalogue')
   cli.stderr.write('Disconnected the catalogue. Projects keep their files\n')
 }

@@ -1,13 +1,11 @@
 import { Argument, type Command } from '@commander-js/extra-typings'
 import type { ApiResult } from '../../../api/types.ts'
-import { CliError } from '../../../base/errors.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, wholeNumber, withChange } from '../../../client/options.ts'
-import { connect, type Session } from '../../../client/session/connect.ts'
+import { connect } from '../../../client/session/connect.ts'
 import { PREPARATION_MS_MAX } from '../../../client/session/deployment-path.ts'
 import { reportOperation } from '../../../client/session/follow/follow-operation.ts'
-import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { plain, styler } from '../../../client/terminal/style.ts'
 import { revisionText } from '../../../deploy/contract/source.ts'
 import { confirmPlans } from '../../deploy/confirm-plan.ts'
@@ -39,16 +37,12 @@ async function undo(cli: CliContext, project: string, chosen: number | undefined
   const { force } = flags
   const request = { params: { project }, timeoutMs: PREPARATION_MS_MAX }
   const query = { ...(chosen && { revision: String(chosen) }), ...(force && { force: 'true' as const }) }
-  const preview = await session.call('GET /api/projects/{project}/undo', { ...request, query }).catch(unlessMissing)
-  if (!preview) {
-    const message = `The coordinator runs an earlier release, which has no undo. Use p2p rollback for code, or p2p env set for a variable`
-    throw new CliError('P2P_DEPLOY_REFUSED', message)
-  }
+  const preview = await session.call('GET /api/projects/{project}/undo', { ...request, query })
 
   // A refused undo is sent too, so that the coordinator audits the attempt and words the error.
   const { plan, revision } = preview
   const isAccepted = [plan, ...plan.services].every(({ refusals }) => refusals.length === 0)
-  if (isAccepted) await review(cli, session, preview, flags)
+  if (isAccepted) await review(cli, preview, flags)
 
   const body = { revision: revision.number, force }
   const { operation } = await session.call('POST /api/projects/{project}/undo', { ...request, body })
@@ -59,7 +53,7 @@ async function undo(cli: CliContext, project: string, chosen: number | undefined
 }
 
 /** Shows the plan, and asks if it would restore or remove something. */
-async function review(cli: CliContext, session: Session, { revision, plan, prunes }: Preview, flags: Flags) {
+async function review(cli: CliContext, { revision, plan, prunes }: Preview, flags: Flags) {
   const { restored = [], unlisted, services, warnings } = plan
   const style = styler(cli.stderr, cli.environment)
   const heading = [`Undo ${revisionText(revision)} of ${plan.project}`, revision.reason].filter(Boolean).join(': ')
@@ -69,7 +63,7 @@ async function review(cli: CliContext, session: Session, { revision, plan, prune
   cli.stderr.write(projectChangesText({ ...plan, services: services.filter(changesAnything) }, style))
   for (const line of remarks) cli.stderr.write(`${line}\n`)
 
-  await confirmPlans(cli, session, services, flags)
+  await confirmPlans(cli, services, flags)
   const needsConsent = plan.needs_consent || restored.length > 0 || (prunes && unlisted.length > 0)
   if (needsConsent && cli.input.isTTY && !flags.yes) await confirm(cli, 'Undo it anyway?', '--yes')
 }

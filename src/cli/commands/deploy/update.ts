@@ -18,7 +18,7 @@ import { projectChangesText, remarkLines } from '../../../deploy/contract/text/p
 import { pullIntoCluster } from '../../../project-file/images/deploy-image.ts'
 import type { PulledImage } from '../../../updates/contract/updates.ts'
 import { confirmPlans } from '../../deploy/confirm-plan.ts'
-import { explainUnknownIntent, intentOf } from '../../deploy/change-intent.ts'
+import { intentOf } from '../../deploy/change-intent.ts'
 
 type Flags = FlagsOf<typeof updateCommand>
 
@@ -93,9 +93,7 @@ async function updateProject(run: Run, project: string, known: readonly ApiOutda
 
   const body = { ...toSnakeCase({ images }), ...intentOf(flags) }
   const request = { params: { project }, body, timeoutMs: PREPARATION_MS_MAX }
-  const { plan, items } = await session
-    .call('POST /api/projects/{project}/update/plan', request)
-    .catch(explainUnknownIntent)
+  const { plan, items } = await session.call('POST /api/projects/{project}/update/plan', request)
   const reason = leftOutText(items, images)
   if (!plan) return { result: items.some((item) => lacksImage(item, images)) ? 'failed' : 'unchanged', reason }
 
@@ -107,7 +105,7 @@ async function updateProject(run: Run, project: string, known: readonly ApiOutda
   if (refusal) return { result: 'failed', reason: refusal.message }
   if (flags.dryRun) return { result: 'planned', reason }
 
-  await confirmPlans(cli, session, plan.services, flags)
+  await confirmPlans(cli, plan.services, flags)
   const { operation } = await session.call('POST /api/projects/{project}/update', request)
   if (!operation) return { result: 'unchanged', reason }
 

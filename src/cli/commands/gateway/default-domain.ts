@@ -5,7 +5,6 @@ import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { connect } from '../../../client/session/connect.ts'
 import { domainAdvice } from '../../../client/session/host-advice.ts'
-import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { show } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 
@@ -31,10 +30,8 @@ async function defaultDomain(
   if (typed !== undefined && flags.remove) throw usageError('Specify either a domain or --remove')
   const wanted = typed === undefined ? undefined : parseDefaultDomain(typed)
   const session = await connect(cli, flags)
-  if (wanted !== undefined) {
-    if (!(await session.call('PUT /api/default-domain', { body: { domain: wanted } }).catch(unlessMissing)))
-      throw usageError('A default domain requires release 3.13 or later on the coordinator. See: p2p upgrade')
-  } else if (flags.remove) await session.call('DELETE /api/default-domain').catch(unlessMissing)
+  if (wanted !== undefined) await session.call('PUT /api/default-domain', { body: { domain: wanted } })
+  else if (flags.remove) await session.call('DELETE /api/default-domain')
   const { default_domain: domain } = await session.call('GET /api/hosts')
   await show(cli, flags.output, { domain: domain ?? null }, () => (domain === undefined ? '' : `${plain(domain)}\n`))
   if (flags.output !== 'table') return

@@ -1,7 +1,6 @@
 import type { Command } from '@commander-js/extra-typings'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { drainByHand } from '../../older-coordinators/project-commands.ts'
 import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
@@ -50,11 +49,9 @@ async function drain(cli: CliContext, node: string, flags: FlagsOf<typeof drainC
     cli.stderr.write(`Draining: ${plain(node)}. ${undo}\n`)
     return 0
   }
-  const result = await (operation
-    ? followOperation(cli, session, operation)
-    : drainByHand(cli, session, node, flags.keepData))
+  const result = await followOperation(cli, session, operation)
   if (!result) return INTERRUPTED
-  if ('cancelled_by' in result) {
+  if (result.cancelled_by !== undefined) {
     cli.stderr.write(`${plain(result.message ?? '')}\n`)
     return 1
   }
@@ -110,7 +107,7 @@ function taskAdvice(tasks: NodeTaskList): string {
   const states = [...(waiting > 0 ? [' --state waiting'] : []), ...(aside > 0 ? [''] : [])]
   const commands = (verb: string): string =>
     states.map((state) => `p2p tasks ${verb} --all --node ${node}${state}`).join('; ')
-  return `A task moves once it is not running, if this node and another one run release 3.20 or later. Keep the node running, and drain it again.
+  return `A task moves once it is not running, if another node is online. Keep the node running, and drain it again.
   List them:     p2p tasks --node ${node}
   Run them now:  ${commands('retry')}
   Delete them:   ${commands('drop')}`

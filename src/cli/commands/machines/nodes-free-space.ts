@@ -1,5 +1,4 @@
 import type { Command } from '@commander-js/extra-typings'
-import { CliError, codeOf } from '../../../base/errors.ts'
 import { formatBytes } from '../../../base/binary/bytes.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type FlagsOf, withConnection } from '../../../client/options.ts'
@@ -21,13 +20,7 @@ export const freeSpaceCommand = (command: Command) =>
 /** `p2p nodes free-space ID` */
 export async function freeSpace(cli: CliContext, node: string, flags: FlagsOf<typeof freeSpaceCommand>): Promise<void> {
   const session = await connect(cli, flags)
-  const freed = (await callMethod(session, { method: 'system/free_space', node }).catch((error: unknown) => {
-    if (codeOf(error) !== 'P2P_RPC_METHOD_NOT_FOUND') throw error
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      `${node} runs a release before 3.19, which has no reserve. Delete files on its machine`,
-    )
-  })) as FreedSpace
+  const freed = (await callMethod(session, { method: 'system/free_space', node })) as FreedSpace
 
   const lines = [
     freed.reserve_bytes > 0

@@ -1,5 +1,4 @@
 import type { Command } from '@commander-js/extra-typings'
-import { CliError, codeOf } from '../../../base/errors.ts'
 import { PING_COUNT_MAX, type PingResult } from '../../../network/contract/ping.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, countOption, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
@@ -32,14 +31,7 @@ async function ping(cli: CliContext, node: string, flags: FlagsOf<typeof pingCom
   const { from, count } = flags
   const session = await connect(cli, flags)
   const call = { method: 'system/ping_node', params: { node, count }, node: from ?? 'local', timeoutMs: 60_000 }
-  const result = (await callMethod(session, call).catch((error: unknown) => {
-    if (codeOf(error) !== 'P2P_RPC_METHOD_NOT_FOUND') throw error
-    const source = from ?? 'The node you are signed in to'
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      `${source} runs an earlier release and cannot send pings. Upgrade it, or choose another node with --from`,
-    )
-  })) as PingResult
+  const result = (await callMethod(session, call)) as PingResult
   await show(cli, flags.output, result, () =>
     pingLines(result)
       .map((line) => `${plain(line)}\n`)

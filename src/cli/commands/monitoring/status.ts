@@ -181,16 +181,11 @@ function noticeLines({ notices = [] }: ApiNodeStatus): [string, string][] {
 }
 
 /** Lists the protection that data lacks, each with its fix. */
-function dataLines(status: ApiNodeStatus): [string, string][] {
-  const { data_reminders: reminders, data_without_backup: without, data_beside_backup: beside } = status
-  // A leader before 3.20 sends only names.
+function dataLines({ data_reminders: reminders = [] }: ApiNodeStatus): [string, string][] {
   // Those that need attention are already among the problems.
   const lines = reminders
-    ?.filter(({ severity }) => severity === 'info')
-    .map(({ title, remedy }) => `${title}. ${remedy}`) ?? [
-    ...(without ? [`no backups of ${firstNames(without)}. See: p2p backups default`] : []),
-    ...(beside ? [`on the same machine as its backups: ${firstNames(beside)}. See: p2p backups`] : []),
-  ]
+    .filter(({ severity }) => severity === 'info')
+    .map(({ title, remedy }) => `${title}. ${remedy}`)
 
   const more = lines.length - PROBLEMS_SHOWN
   const shown = [...lines.slice(0, PROBLEMS_SHOWN), ...(more > 0 ? [`and ${more} more: p2p data check`] : [])]

@@ -3,7 +3,6 @@ import type { ApiProject, WhyAnswer } from '../../../api/types.ts'
 import { CliError, messageOf, P2PError } from '../../../base/errors.ts'
 import { isServiceName } from '../../../base/services/service-name.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { eventText } from '../../output/event-text.ts'
 import { problemLines } from '../../output/problem-text.ts'
@@ -69,7 +68,7 @@ async function why(cli: CliContext, name: string, flags: FlagsOf<typeof whyComma
 
 /** Says why a project differs from its branch, and what its last push warned of. @param name of the project, or one of its services or hosts */
 async function pushText(session: Session, name: string): Promise<string> {
-  const { attention = [], notices = [] } = (await session.call('GET /api/status').catch(unlessMissing)) ?? {}
+  const { attention = [], notices = [] } = await session.call('GET /api/status')
   const problems = [...attention, ...notices].filter(({ cause }) => cause === 'repository')
   if (problems.length === 0) return ''
   const { projects } = await session.call('GET /api/projects')
@@ -94,7 +93,7 @@ async function firstOf(kinds: readonly Kind[], ask: (kind: Kind) => Promise<WhyA
     try {
       return await ask(kind)
     } catch (error) {
-      // Clusters on earlier releases do not support hosts.
+      // The name may not be a valid host.
       if (!isUnknown(error) && kind !== 'host') throw error
       refusals.push(messageOf(error))
     }

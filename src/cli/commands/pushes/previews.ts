@@ -19,7 +19,7 @@ import {
 import { showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect } from '../../../client/session/connect.ts'
-import { followPreview, requirePreviews } from '../../../client/session/follow/follow-preview.ts'
+import { followPreview } from '../../../client/session/follow/follow-preview.ts'
 import { INTERRUPTED } from '../../../client/session/follow/follow-rollout.ts'
 
 /** How long `remove` waits once the removal is held up, as by a node that is offline. */
@@ -45,7 +45,8 @@ Examples:
 
 /** `p2p previews` */
 async function list(cli: CliContext, flags: FlagsOf<typeof listCommand>): Promise<void> {
-  const { previews, settings } = await requirePreviews(await connect(cli, flags))
+  const session = await connect(cli, flags)
+  const { previews, settings } = await session.call('GET /api/previews')
   await showRows(
     cli,
     flags.output,
@@ -118,7 +119,7 @@ const allowCommand = (command: Command) =>
 /** `p2p previews allow PROJECT` */
 async function allow(cli: CliContext, project: string, flags: FlagsOf<typeof allowCommand>): Promise<void> {
   const session = await connect(cli, flags)
-  const before = await requirePreviews(session)
+  const before = await session.call('GET /api/previews')
   const { hosts = [], max, expire, seed, instances, memory } = flags
   const body = {
     hosts,
@@ -152,7 +153,7 @@ const disallowCommand = (command: Command) =>
 /** `p2p previews disallow PROJECT` */
 async function disallow(cli: CliContext, project: string, flags: FlagsOf<typeof disallowCommand>): Promise<void> {
   const session = await connect(cli, flags)
-  const { previews } = await requirePreviews(session)
+  const { previews } = await session.call('GET /api/previews')
   await session.call('DELETE /api/previews/{project}', { params: { project } })
   const left = previews.flatMap((each) => (each.project === project && each.state !== 'removing' ? each.name : []))
   const rest = left.length > 0 ? `. These stay until they are removed or expire: ${left.join(', ')}` : ''
@@ -175,7 +176,7 @@ async function remove(
 ): Promise<number> {
   const name = await previewNameFrom(cli, project, text, flags)
   const session = await connect(cli, flags)
-  const { previews } = await requirePreviews(session)
+  const { previews } = await session.call('GET /api/previews')
   if (flags.ifExists && !previews.some((each) => each.project === project && each.name === name)) {
     cli.stderr.write(`${plain(project)} has no preview ${name}\n`)
     return 0

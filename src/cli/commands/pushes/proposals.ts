@@ -5,7 +5,6 @@ import type { CliContext } from '../../../client/context.ts'
 import type { Session } from '../../../client/session/connect.ts'
 import { PREPARATION_MS_MAX } from '../../../client/session/deployment-path.ts'
 import { reportOperation } from '../../../client/session/follow/follow-operation.ts'
-import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { styler } from '../../../client/terminal/style.ts'
 import { proposalLine, proposalText } from '../../output/proposal-text.ts'
 
@@ -17,9 +16,8 @@ interface ApproveFlags {
   detach?: true
 }
 
-/** A coordinator before 3.14 has none. */
 export async function listProposals(session: Session): Promise<ApiProposal[]> {
-  return (await session.call('GET /api/proposals').catch(unlessMissing))?.proposals ?? []
+  return (await session.call('GET /api/proposals')).proposals
 }
 
 /** Approves the proposal that `p2p repos approve` refers to. @returns the exit code, or undefined if it refers to a push */

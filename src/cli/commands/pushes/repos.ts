@@ -286,7 +286,7 @@ async function approvePush(
     const reasons = push.approval.reasons.map((reason) => `  ${plain(reason)}\n`).join('')
     const stored = push.is_draft ? await session.call('GET /api/repos/{name}/file', { params: { name } }) : undefined
     const draft = stored ? draftText(name, stored) : ''
-    // A coordinator before 3.16 has the plan only in the log.
+    // If no comparison was recorded, the log has the plan.
     const plan = push.comparison
       ? comparisonText(push.comparison, styler(cli.stderr, cli.environment), push.warnings)
       : buildLogText(log, 0)

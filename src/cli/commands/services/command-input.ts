@@ -14,8 +14,6 @@ const WAITING_BYTES_MAX = 2 * PART_BYTES_MAX
 const RESPONSE_MS_MAX = 60_000
 const FAILURES_MAX = 5
 const RETRY_MS = 1_000
-/** How long to wait for the first byte before treating a pipe as empty. */
-const FIRST_BYTE_MS_MAX = 300
 
 /** A command running on a node. */
 export interface RemoteCommand {
@@ -82,24 +80,6 @@ export async function sendInput(
 /** Whether the command has exited. Its exit code is then still on its way, on another connection. */
 function hasExited(error: unknown): boolean {
   return codeOf(error) === 'P2P_SERVICE_NOT_FOUND'
-}
-
-/** Whether any data is available on stdin. */
-export async function hasInput({ input, pause }: Pick<CliContext, 'input' | 'pause'>): Promise<boolean> {
-  const waiting = new InputBuffer(input)
-  const late = new AbortController()
-  const limit = pause(FIRST_BYTE_MS_MAX, late.signal).then(() => ({ part: new Uint8Array() }))
-  const first = await Promise.race([waiting.next(late.signal), limit]).finally(() => late.abort())
-  waiting.stop()
-  return first.part.length > 0
-}
-
-/** Whether the error comes from a node whose release does not support attaching to a command. */
-export function isTooOld(error: unknown): boolean {
-  // A node on an older release fails in one of two ways. If it is the node that we contacted, it rejects the request body. If it is the node
-  // that runs the service, it rejects the RPC parameters. Either names the unknown key only in its message.
-  const isRefusal = codeOf(error) === 'P2P_HTTP_BODY_INVALID' || codeOf(error) === 'P2P_RPC_INVALID_PARAMS'
-  return isRefusal && error instanceof Error && /Unrecognized keys?: .*"attach"/.test(error.message)
 }
 
 /** Buffers input until the command has accepted it. */

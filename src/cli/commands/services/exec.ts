@@ -5,7 +5,6 @@ import { COMMAND_SECONDS_MAX } from '../../../deploy/contract/service-command.ts
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'
 import { connect } from '../../../client/session/connect.ts'
-import { hasInput, isTooOld } from './command-input.ts'
 import { attachment, followCommand } from './follow-command.ts'
 
 type ExecFlags = FlagsOf<typeof execCommand>
@@ -49,28 +48,14 @@ async function exec(cli: CliContext, service: string, command: string[], flags: 
     )
   }
   const session = await connect(cli, flags)
+  const attach = attachment(cli, flags)
   const body = {
     command,
+    attach,
     ...(flags.node !== undefined && { node: flags.node }),
     ...(timeoutMs !== undefined && { timeout_seconds: Math.ceil(timeoutMs / 1_000) }),
   }
-  const attach = attachment(cli, flags)
-  const run = (attached?: typeof attach): Promise<number> =>
-    followCommand(cli, session, service, attached, (options) =>
-      session.call('POST /services/{name}/exec', {
-        ...options,
-        params: { name: service },
-        body: { ...body, attach: attached },
-      }),
-    )
-  try {
-    return await run(attach)
-  } catch (error) {
-    if (!isTooOld(error)) throw error
-    if (flags.terminal || flags.interactive || (attach.input && (await hasInput(cli)))) {
-      const message = `Cannot forward input: an older release is installed on the node running ${service} or on the node you connected to. Upgrade that node with p2p upgrade`
-      throw new CliError('P2P_CLI_USAGE', message)
-    }
-    return run()
-  }
+  return followCommand(cli, session, service, attach, (options) =>
+    session.call('POST /services/{name}/exec', { ...options, params: { name: service }, body }),
+  )
 }

@@ -3,7 +3,7 @@ import { type AddressInfo, createServer, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Command } from '@commander-js/extra-typings'
 import { connectForward, PORT_FORWARD_PROTOCOL, forwardConnection } from '../../../api/index.ts'
-import { CliError, codeOf, messageOf, P2PError } from '../../../base/errors.ts'
+import { CliError, messageOf, P2PError } from '../../../base/errors.ts'
 import { systemCode } from '../../../base/system/system-errors.ts'
 import { systemClock } from '../../../node/index.ts'
 import { reset } from '../../../runtime/index.ts'
@@ -48,9 +48,7 @@ async function forward(cli: CliContext, target: string, flags: FlagsOf<typeof fo
   signal.addEventListener('abort', () => ended.resolve())
   const path = `/services/${service}/forward/${port}`
   const dial = (): Promise<Duplex> =>
-    session
-      .open((node) => upgradeConnection(node, path, PORT_FORWARD_PROTOCOL, stopped), stopped)
-      .catch(explainOldRelease)
+    session.open((node) => upgradeConnection(node, path, PORT_FORWARD_PROTOCOL, stopped), stopped)
   const tunnels = connectForward(systemClock, dial, () => {
     // Dialling again tells a revoked login from a lost connection.
     if (!stopped.aborted) cli.pause(REDIAL_MS, stopped).then(tunnels.connect).catch(report)
@@ -94,12 +92,4 @@ async function forward(cli: CliContext, target: string, flags: FlagsOf<typeof fo
     for (const socket of clients) reset(socket)
     tunnels.close()
   }
-}
-
-function explainOldRelease(error: unknown): never {
-  if (codeOf(error) !== 'P2P_HTTP_NOT_FOUND') throw error
-  throw new CliError(
-    'P2P_DEPLOY_REFUSED',
-    'The coordinator runs an earlier release, which cannot forward ports. Run p2p upgrade first',
-  )
 }

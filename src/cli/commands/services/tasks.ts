@@ -1,6 +1,6 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import type { ApiClusterNode } from '../../../api/types.ts'
-import { CliError, codeOf, messageOf } from '../../../base/errors.ts'
+import { CliError, messageOf } from '../../../base/errors.ts'
 import { plural } from '../../../base/text/plural.ts'
 import type { TaskList } from '../../../node/index.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -88,8 +88,8 @@ async function listTasks(cli: CliContext, flags: FlagsOf<typeof listTasksCommand
     }),
   )
   for (const list of lists) for (const line of 'unknown' in list ? [] : unknownDatabases(list)) cli.stderr.write(line)
-  if (flags.count) return showCounts(cli, flags.output, lists, filter)
-  const isKnown = lists.every((list) => !('unknown' in list) && !list.isPartial && unknownDatabases(list).length === 0)
+  if (flags.count) return showCounts(cli, flags.output, lists)
+  const isKnown = lists.every((list) => !('unknown' in list) && unknownDatabases(list).length === 0)
   const isFiltered = (filter.state ?? filter.method ?? cursor) !== undefined
   const empty = `No ${isFiltered ? 'matching ' : ''}tasks${isKnown ? '' : ' found, but the list is incomplete'}`
   await showTasks(
@@ -135,8 +135,6 @@ function footer(list: NodeTaskList, isLaterPage: boolean): string {
   const node = plain(list.node)
   if ('unknown' in list) return `Tasks on ${node}: unknown (${plain(list.unknown)})\n`
   const shown = `Showing ${list.tasks.length} of ${countsText(list)} on ${node}`
-  if (list.isPartial)
-    return `${shown}. The node runs an older release, which returns only its first 1,000 tasks: upgrade it to see all tasks\n`
   if (list.next_cursor !== undefined) {
     return `${shown}. To see the next page, add: --node ${node} --cursor ${plain(list.next_cursor)}\n`
   }
@@ -144,11 +142,9 @@ function footer(list: NodeTaskList, isLaterPage: boolean): string {
 }
 
 /** `p2p tasks --count`: one row per node. Unknown counts are null. */
-function showCounts(cli: CliContext, format: OutputFormat, lists: NodeTaskList[], { method }: Filter): Promise<void> {
+function showCounts(cli: CliContext, format: OutputFormat, lists: NodeTaskList[]): Promise<void> {
   const rows = lists.map((list) => {
-    const unknown = (reason: string) => ({ node_id: list.node, waiting: null, aside: null, reason })
-    if ('unknown' in list) return unknown(list.unknown)
-    if (list.isPartial && method !== undefined) return unknown('its release cannot count by method')
+    if ('unknown' in list) return { node_id: list.node, waiting: null, aside: null, reason: list.unknown }
     return { node_id: list.node, waiting: list.waiting, aside: list.aside, reason: '' }
   })
   return showRows(
@@ -254,11 +250,7 @@ async function change(
   const holder = store === undefined ? undefined : await holderOf(session, store)
   const changed = holder
     ? await ask(holder.node, { number: Number(number), database: holder.database })
-    : await changeAll(cli, await selectNodes(session, flags.node), (target) =>
-        // Omit the state filter if it has the default value (dead-lettered). Nodes on older releases do not support filters and would reject
-        // the call.
-        ask(target, { ...filter, state: filter.state === 'aside' ? undefined : filter.state }),
-      )
+    : await changeAll(cli, await selectNodes(session, flags.node), (target) => ask(target, filter))
   if (changed === 0 && task !== undefined) {
     throw new CliError('P2P_CLI_USAGE', `Task ${task} not found. It may have completed or been dropped`)
   }
@@ -292,10 +284,7 @@ async function changeAll(
       try {
         if (reason === undefined) return await apply(node)
       } catch (error) {
-        // If a node lacks this method, its release does not support tasks, so there is nothing to change.
-        if (codeOf(error) === 'P2P_RPC_METHOD_NOT_FOUND') return 0
-        reason =
-          codeOf(error) === 'P2P_RPC_INVALID_PARAMS' ? 'its release has no filters: upgrade it' : messageOf(error)
+        reason = messageOf(error)
       }
       const text = `Tasks on ${plain(node)}: unknown, not included (${plain(reason)})`
       if (nodes.length === 1) throw new CliError('P2P_CLI_UNREACHABLE', text)

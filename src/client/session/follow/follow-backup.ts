@@ -17,7 +17,7 @@ const BAR_WIDTH = 20
  * Shows an operation's progress until it ends, and then its result.
  * @param subject the directory that the operation changes, if that is not the one whose backups it uses
  * @param showsSuccess whether to print a result other than a failure
- * @throws {CliError} if a leader before 3.12 begins or stops leading, which ends the operation
+ * @throws {CliError} if the leader no longer knows the operation
  */
 export async function followBackup(
   cli: CliContext,

@@ -17,15 +17,7 @@ type Step = ApiOperation['steps'][number]
 /** How much of a hidden log is kept for the case of a failure. */
 const HELD_CHARACTERS_MAX = 4 * 2 ** 20
 
-/** Polls an operation until `isEnough` returns true. */
-export type OperationWatch = (
-  signal: AbortSignal,
-  isEnough: (operation: ApiOperation) => boolean,
-) => Promise<ApiOperation>
-
 export interface FollowOperationOptions {
-  /** Replaces the usual route, and the suggested command for checking progress. */
-  watch?: { poll: OperationWatch; command: string }
   /** Set if the caller words the result itself. */
   isQuiet?: boolean
   /** Shows one live line per service, and the full log only after a failure. Needs a terminal. */
@@ -41,7 +33,7 @@ export async function followOperation(
   cli: CliContext,
   session: Session,
   started: ApiOperation,
-  { watch, isQuiet = false, isBrief = false }: FollowOperationOptions = {},
+  { isQuiet = false, isBrief = false }: FollowOperationOptions = {},
 ): Promise<ApiOperation | undefined> {
   const lines = isBrief ? new ServiceLines(cli) : undefined
   const withStderr = (stderr: Output): CliContext => Object.create(cli, { stderr: { value: stderr } })
@@ -69,12 +61,15 @@ export async function followOperation(
   const { signal } = interruption
   try {
     const params = { id: String(started.id) }
-    return await (watch?.poll(signal, isEnough) ??
-      watchUntil(lines ? withStderr(lines) : cli, session, 'GET /api/operations/{id}', { params, signal, isEnough }))
+    return await watchUntil(lines ? withStderr(lines) : cli, session, 'GET /api/operations/{id}', {
+      params,
+      signal,
+      isEnough,
+    })
   } catch (error) {
     lines?.finish()
     if (!signal.aborted) throw error
-    cli.stderr.write(`The operation continues in the background. ${progressHint(started, watch)}\n`)
+    cli.stderr.write(`The operation continues in the background. ${progressHint(started)}\n`)
     return undefined
   } finally {
     interruption.dispose()
@@ -107,7 +102,7 @@ export async function reportOperation(
   for (const { rollout } of steps) if (rollout) await show(cli, flags.output, { ...rollout, ...ofTrial }, () => '')
   if (flags.detach) {
     cli.stderr.write(
-      `The ${kind === 'variables' || kind === 'keep' ? 'change' : kind} of ${plain(subject)} has begun. ${progressHint(started, options.watch)}\n`,
+      `The ${kind === 'variables' || kind === 'keep' ? 'change' : kind} of ${plain(subject)} has begun. ${progressHint(started)}\n`,
     )
     return 0
   }
@@ -132,8 +127,8 @@ export async function reportOperation(
   return 1
 }
 
-function progressHint({ id }: ApiOperation, watch: FollowOperationOptions['watch']): string {
-  return `Check progress: ${watch?.command ?? `p2p operations ${id} --follow`}`
+function progressHint({ id }: ApiOperation): string {
+  return `Check progress: p2p operations ${id} --follow`
 }
 
 /** Prints the last lines of each one-off job that has failed. @returns the exit code of the first, or 0 */

@@ -9,7 +9,7 @@ type Trial = ApiResult<'GET /api/projects/{project}/revisions/{revision}/trial'>
 
 /**
  * Waits while the coordinator suspects a revision that has just been deployed. The coordinator limits that time.
- * @returns its last known state, or undefined if the coordinator cannot say, as before 3.20
+ * @returns its last known state, or undefined if the coordinator cannot say
  */
 export async function followTrial(
   cli: CliContext,

@@ -85,8 +85,6 @@ export class ServiceLines {
 
   #remarkIn(line: string, service: string): string | undefined {
     if (line.startsWith(BUILD_NOTE_PREFIX)) return line.slice(BUILD_NOTE_PREFIX.length)
-    // Nodes before 3.10 do not mark their guesses.
-    if (line.includes('(override with ')) return line
     if (line.startsWith('$ ') || !TOOL_WARNING.test(line)) return undefined
     const shown = this.#warnings.get(service) ?? new Set()
     if (shown.size < TOOL_WARNINGS_MAX) this.#warnings.set(service, shown.add(line))

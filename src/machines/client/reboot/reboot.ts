@@ -12,7 +12,6 @@ import { isDestination, type SshConnection } from '../setup/ssh.ts'
 import { type ClusterState, copyWarnings, obstaclesIn, onlyOn, readState, runningGateways } from './cluster-state.ts'
 import { identityProblem } from './identity.ts'
 import { MachineReboot, type RebootTarget } from './machine-reboot.ts'
-import { unlessMissing } from '../../../client/session/unless-missing.ts'
 
 export interface RebootRequest {
   /** Empty for all nodes. */
@@ -103,8 +102,8 @@ async function checkMachines(
 ): Promise<RebootTarget[]> {
   const machines = await inspectAll(cli, connections, {})
   const ownBootId = await (await cli.load(() => import('../../../node/index.ts'))).bootId()
-  const check = await session.call('GET /api/node-check').catch(unlessMissing)
-  const problems = [check ? undefined : 'The coordinator runs an earlier release. Run: p2p upgrade']
+  const check = await session.call('GET /api/node-check')
+  const problems: (string | undefined)[] = []
   const targets: RebootTarget[] = []
   for (const [index, nodeId] of nodeIds.entries()) {
     const machine = machines[index] as Machine | string
@@ -115,7 +114,7 @@ async function checkMachines(
         ? `${machine}. For another user or address, add --ssh ${nodeId}=USER@HOST`
         : identityProblem(machine, { nodeId, bootId }, ownBootId),
     )
-    const { stays_down: staysDown = [], affected = [] } = check?.nodes.find(({ node_id: id }) => id === nodeId) ?? {}
+    const { stays_down: staysDown = [], affected = [] } = check.nodes.find(({ node_id: id }) => id === nodeId) ?? {}
     const isIndispensable = state.nodes.length === 1 || runningGateways(state).join() === nodeId
     targets.push({
       nodeId,

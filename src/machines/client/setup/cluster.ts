@@ -1,7 +1,6 @@
 import type { ApiResult, ApiRoute, ApiCoordinators } from '../../../api/types.ts'
 import { CliError, codeOf, type ErrorCode } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import type { RouteArguments } from '../../../client/session/api-client.ts'
 import { type Access, LeaderFinder } from '../../../client/session/leader-finder.ts'
 import type { OperatorCredential } from '../../../client/session/sign-in/credential-file.ts'
@@ -17,8 +16,7 @@ export interface SetupClusterState {
   gateways: readonly string[]
   users: readonly string[]
   defaultDomain?: string | undefined
-  /** Undefined if the release has no default backups. */
-  defaultBackups: Pick<ApiResult<'GET /api/default-backups'>, 'settings' | 'is_automatic'> | undefined
+  defaultBackups: Pick<ApiResult<'GET /api/default-backups'>, 'settings' | 'is_automatic'>
   /** Undefined if the release cannot say whether data is safe. */
   data?: readonly DataSafety[] | undefined
 }
@@ -94,13 +92,13 @@ export class Cluster {
       coordinators: (await this.call('GET /api/coordinators')).coordinators,
       gateways: (await this.call('GET /api/gateways')).gateways.map(({ node_id: id }) => id),
       defaultDomain: (await this.call('GET /api/hosts')).default_domain,
-      defaultBackups: await this.call('GET /api/default-backups').catch(unlessMissing),
+      defaultBackups: await this.call('GET /api/default-backups'),
       data: await this.dataSafety(),
     }
   }
 
-  async dataSafety(): Promise<DataSafety[] | undefined> {
-    return (await this.call('GET /api/data-safety').catch(unlessMissing))?.data
+  async dataSafety(): Promise<DataSafety[]> {
+    return (await this.call('GET /api/data-safety')).data
   }
 
   async #access(): Promise<Access> {

@@ -19,9 +19,9 @@ export function defaultToSet(
   nodeId: string | undefined,
   view: SetupClusterState | undefined,
 ): DefaultSettings | undefined {
-  if (request.without.includes('restic') || (view && !view.defaultBackups)) return undefined
+  if (request.without.includes('restic')) return undefined
   const onNode = nodeId === undefined ? undefined : { to: `node:${nodeId}` }
-  const current = view?.defaultBackups?.is_automatic ? undefined : view?.defaultBackups?.settings
+  const current = view?.defaultBackups.is_automatic ? undefined : view?.defaultBackups.settings
   if (request.backupTo === undefined) return current ? undefined : onNode
   const wanted = settingsAt(request.backupTo)
   if (wanted.credentials !== undefined && !hasS3Credentials(request)) return undefined
@@ -34,7 +34,7 @@ export function defaultToSet(
 
 /** Returns the present default if it is a directory that setup has chosen. A machine that is added needs that directory too. */
 export function defaultDirectory({ defaultBackups }: SetupClusterState): DefaultSettings | undefined {
-  const settings = defaultBackups?.settings
+  const { settings } = defaultBackups
   return settings?.to.startsWith('/') && settings.to.endsWith(`/${FOLDER}`) ? settings : undefined
 }
 
@@ -43,7 +43,7 @@ export function restoredBucket(
   request: SetupRequest,
   { defaultBackups }: SetupClusterState,
 ): DefaultSettings | undefined {
-  const settings = defaultBackups?.settings
+  const { settings } = defaultBackups
   if (request.restore === undefined || request.backupTo === undefined || !hasS3Credentials(request)) return undefined
   return settings?.credentials === S3_SECRET && settings.to === settingsAt(request.backupTo).to ? settings : undefined
 }

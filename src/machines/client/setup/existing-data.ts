@@ -103,7 +103,7 @@ async function pollData(
 ): Promise<DataSafety[]> {
   const limitMs = cli.wallMs() + timeoutMs
   for (;;) {
-    const all = (await cluster.dataSafety()) ?? []
+    const all = await cluster.dataSafety()
     if (isDone(all) || cli.wallMs() > limitMs) return all
     await cli.pause(POLL_MS, new AbortController().signal)
   }

@@ -2,7 +2,6 @@
 import { CliError } from '../../../base/errors.ts'
 import type { RepairPlan, RepairRequest } from '../../../backups/contract/restores.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import type { Session } from '../../../client/session/connect.ts'
 import { followBackup } from '../../../client/session/follow/follow-backup.ts'
@@ -25,12 +24,7 @@ export async function planDataRepair(
   successors: ReadonlyMap<string, Machine>,
 ): Promise<DataRepair> {
   const request = { nodes: [...successors.keys()], mounted: [] as string[] }
-  const first = await cluster.call('POST /api/repairs/plan', { body: request }).catch(unlessMissing)
-  if (!first)
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      'The coordinator runs an earlier release, which cannot say where lost data comes back from. Run "p2p upgrade" first',
-    )
+  const first = await cluster.call('POST /api/repairs/plan', { body: request })
   for (const { name, node_id: nodeId, backup_directory: path } of first.directories) {
     const machine = successors.get(nodeId) as Machine
     if (path && (await listDirectory(needs, machine, `${path}/${name}`)).length > 0) request.mounted.push(name)

@@ -1,5 +1,4 @@
 import { codeOf } from '../../../base/errors.ts'
-import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import type { Login } from '../../../client/session/sign-in/login-file.ts'
 import { fetchBackup } from './backup-source.ts'
@@ -62,9 +61,9 @@ export async function planRestoration(
       const { deployments } = await cluster.call('GET /api/deployments')
       const names = new Set(deployments.flatMap(({ deployment }) => deployment.project ?? []))
       const nodes = [...[...successors.values()].map(({ nodeId }) => nodeId), ...note.removes]
-      const repair = await cluster.call('POST /api/repairs/plan', { body: { nodes } }).catch(unlessMissing)
+      const repair = await cluster.call('POST /api/repairs/plan', { body: { nodes } })
       return [
-        ...(repair?.directories ?? []).flatMap(({ name, advice }) =>
+        ...repair.directories.flatMap(({ name, advice }) =>
           advice ? `Before you deploy, choose the data of ${name}. ${advice}` : [],
         ),
         ...(names.size > 0

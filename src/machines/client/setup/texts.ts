@@ -201,7 +201,7 @@ export function summaryText(
   const those = (isMeant: (one: MachinePlan) => boolean, text: (list: string) => string): string[] =>
     machines.some(isMeant) ? [text(names(machines.filter(isMeant)))] : []
   const profile = request.profile === 'default' ? '' : ` --profile ${request.profile}`
-  const databasesTo = view.defaultBackups?.settings?.to
+  const databasesTo = view.defaultBackups.settings?.to
   // After a restore, its own tasks say how the data returns.
   const data = request.restore === undefined ? (view.data ?? []) : []
   const lacking = lackingCopies(data).map(({ name }) => name)

@@ -213,7 +213,6 @@ test("sets the default for databases, but leaves an admin's", () => {
   for (const kept of [onNas, { to: 'node:office' }, { to: 'node:b', keep: 3 }])
     assert.deepEqual([toSet({}, kept), toSet(nas, kept)], [undefined, undefined])
   assert.equal(toSet({ without: ['restic'] }), undefined)
-  assert.equal(defaultToSet(REQUEST, 'b', { ...viewOf('ab'), defaultBackups: undefined }), undefined)
 
   const s3Credentials = { AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'key' }
   const s3 = { backupTo: 's3://bucket/shop?region=eu-west-1', s3Credentials }

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { totpCode } from '../../../../src/access/sign-in/totp.ts'
 import { fromBase32 } from '../support/from-base32.ts'
 import { UNRECORDED } from '../support/unrecorded.ts'
 import { FROM, PASSWORD, startUserServices, startWithAda } from '../support/start-user-services.ts'
+import { totpCode } from '../../../support/totp-code.ts'
 
 const NEXT = 'a second, better password'
 const isRefused = { code: 'P2P_AUTH_CREDENTIAL_INVALID', message: 'Incorrect name, password or code' }

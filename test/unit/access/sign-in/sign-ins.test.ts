@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decodeJwt } from 'jose'
 import { StorageError } from '../../../../src/base/errors.ts'
-import { totpCode } from '../../../../src/access/sign-in/totp.ts'
 import { fromBase32 } from '../support/from-base32.ts'
 import { UNRECORDED } from '../support/unrecorded.ts'
 import { FROM, PASSWORD, startUserServices, startWithAda } from '../support/start-user-services.ts'
+import { totpCode } from '../../../support/totp-code.ts'
 
 const HOUR_MS = 3600_000
 const isRefused = { code: 'P2P_AUTH_CREDENTIAL_INVALID', message: 'Incorrect name, password or code' }

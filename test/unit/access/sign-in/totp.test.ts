@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { stepOfCode, toBase32, totpAddress, totpCode } from '../../../../src/access/sign-in/totp.ts'
+import { stepOfCode, toBase32, totpAddress } from '../../../../src/access/sign-in/totp.ts'
+import { totpCode } from '../../../support/totp-code.ts'
 
 /** From RFC 6238 appendix B (SHA-1), using the last six of the eight digits. */
 const secret = Buffer.from('12345678901234567890')
@@ -13,8 +14,9 @@ const VECTORS: [seconds: number, code: string][] = [
   [20_000_000_000, '353130'],
 ]
 
-test('generates the codes of the RFC test vectors', () => {
-  for (const [seconds, code] of VECTORS) assert.equal(totpCode(secret, seconds * 1_000), code)
+test('accepts the codes of the RFC test vectors', () => {
+  for (const [seconds, code] of VECTORS)
+    assert.equal(stepOfCode(secret, code, seconds * 1_000, 0), Math.floor(seconds / 30))
 })
 
 test('accepts only the codes of the current, previous and next time steps', () => {
@@ -25,7 +27,7 @@ test('accepts only the codes of the current, previous and next time steps', () =
     [-2, -1, 0, 1, 2].map((steps) => at(steps) !== undefined),
     [false, true, true, true, false],
   )
-  for (const wrong of ['', '000000', '5924', '005924 ', '0059240']) {
+  for (const wrong of ['', '000000', '5924', '005924 ', '0059240', '００５９２４']) {
     assert.equal(stepOfCode(secret, wrong, nowMs, 0), undefined, wrong)
   }
 })

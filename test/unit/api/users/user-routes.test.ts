@@ -3,11 +3,11 @@ import { createHmac } from 'node:crypto'
 import { test } from 'node:test'
 import { SignJWT } from 'jose'
 import { StorageError } from '../../../../src/base/errors.ts'
-import { totpCode } from '../../../../src/access/sign-in/totp.ts'
 import { fromBase32 } from '../../access/support/from-base32.ts'
 import { StubAudit } from '../support/stub-audit.ts'
 import { stubTimeline } from '../support/stub-timeline.ts'
 import { type Answer, jsonBody, type StubNode, startStubNode, strangerConnection } from '../support/stub-node.ts'
+import { totpCode } from '../../../support/totp-code.ts'
 
 const PASSWORD = 'correct horse battery staple'
 const CREDENTIAL = { name: 'ada', password: PASSWORD }

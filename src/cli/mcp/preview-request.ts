@@ -150,7 +150,7 @@ async function send(cli: CliContext, { client, cookies }: PreviewSite, hop: Hop)
 
   const request = { method, url: url.pathname + url.search, headers, body }
   const reply = await client.send(request, cli.interruption().signal)
-  cookies.store(url, reply.cookies, cli.wallMs())
+  await cookies.store(url, reply.cookies)
   return reply
 }
 

@@ -1,51 +1,29 @@
-import { parseSetCookie } from 'set-cookie-parser'
+import type { CookieJar as Jar } from 'tough-cookie'
 
+/** The limit for one response, and for one request. */
 const COOKIES_MAX = 50
 /** Browsers ignore larger cookies too. */
 const COOKIE_CHARACTERS_MAX = 4_096
 
-interface Cookie {
-  pair: string
-  domain: string
-  includesSubdomains: boolean
-  path: string
-}
-
 /** The cookies of one visit. */
 export class CookieJar {
-  readonly #cookies = new Map<string, Cookie>()
+  #jar: Jar | undefined
 
   /** @param headers the `Set-Cookie` headers of a response from `url` */
-  store(url: URL, headers: readonly string[], wallMs: number): void {
-    for (const parsed of parseSetCookie(headers.slice(0, COOKIES_MAX), { decodeValues: false })) {
-      const { name, value, maxAge, expires } = parsed
-      const pair = `${name}=${value}`
-      const domain = parsed.domain?.replace(/^\./, '').toLowerCase() || url.hostname
-      if (!isWithin(url, domain) || pair.length > COOKIE_CHARACTERS_MAX) continue
+  async store(url: URL, headers: readonly string[]): Promise<void> {
+    for (const header of headers.slice(0, COOKIES_MAX)) {
+      if (header.replace(/;.*/s, '').length > COOKIE_CHARACTERS_MAX) continue
 
-      const folder = url.pathname.slice(0, url.pathname.lastIndexOf('/')) || '/'
-      const path = parsed.path?.startsWith('/') ? parsed.path : folder
-      const key = `${domain} ${path} ${name}`
-      this.#cookies.delete(key)
-
-      const hasExpired = maxAge === undefined ? Number(expires) <= wallMs : maxAge <= 0
-      if (hasExpired || this.#cookies.size >= COOKIES_MAX) continue
-      this.#cookies.set(key, { pair, domain, path, includesSubdomains: Boolean(parsed.domain) })
+      // The library includes the list of public suffixes, which most nodes never need.
+      const library = await import('tough-cookie')
+      this.#jar ??= new library.CookieJar()
+      await this.#jar.setCookie(header, url, { ignoreError: true })
     }
   }
 
   /** Returns the `Cookie` header for a request, or an empty string. */
   headerFor(url: URL): string {
-    return [...this.#cookies.values()]
-      .filter(({ domain, includesSubdomains }) =>
-        includesSubdomains ? isWithin(url, domain) : url.hostname === domain,
-      )
-      .filter(({ path }) => url.pathname === path || url.pathname.startsWith(path.endsWith('/') ? path : `${path}/`))
-      .map(({ pair }) => pair)
-      .join('; ')
+    const cookies = this.#jar?.getCookiesSync(url.href).slice(0, COOKIES_MAX) ?? []
+    return cookies.map((cookie) => cookie.cookieString()).join('; ')
   }
-}
-
-function isWithin({ hostname }: URL, domain: string): boolean {
-  return `.${hostname}`.endsWith(`.${domain}`)
 }

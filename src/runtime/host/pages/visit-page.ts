@@ -119,7 +119,7 @@ class PageVisit {
       const response = await this.#needs.request(target.service, { ...target, kind, cookie, timeoutMs })
       if (!response) break
       if (response.status === 429) this.#isRateLimited = true
-      this.#cookies.store(url, response.cookies ?? [], clock.wallMs())
+      await this.#cookies.store(url, response.cookies ?? [])
 
       const { status, location } = response
       const next = REDIRECTS.has(status) && location !== undefined ? URL.parse(location, url.href) : null

@@ -1,7 +1,4 @@
-/*
- * During a build, BuildKit fetches files and secrets from its client, with gRPC over a connection that the client has opened. The messages are
- * those of session/secrets/secrets.proto in BuildKit, and of types/wire.proto and types/stat.proto in fsutil.
- */
+/* During a build, BuildKit fetches files and secrets from its client, with gRPC over a connection that the client has opened. */
 import { randomUUID } from 'node:crypto'
 import { createReadStream } from 'node:fs'
 import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2'
@@ -9,8 +6,8 @@ import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { acceptStream } from '../../../base/net/accept-stream.ts'
 import type { EngineClient } from '../../../runtime/index.ts'
+import { decodeMessage, encodeMessage } from './buildkit-messages.ts'
 import { contextEntries } from './engine-build.ts'
-import { DecodedMessage, encodeMessage } from './protobuf.ts'
 
 export interface SessionContent {
   context: string
@@ -21,11 +18,11 @@ export interface SessionContent {
 interface Call {
   content: SessionContent
   headers: IncomingHttpHeaders
-  requests: AsyncIterable<DecodedMessage>
+  requests: AsyncIterable<Buffer>
 }
 
 /** Yields the responses. @returns the status, unless it is OK */
-type Method = (call: Call) => AsyncGenerator<Buffer, number | void>
+type Method = (call: Call) => AsyncGenerator<Uint8Array, number | void>
 
 const STATUS = { ok: 0, notFound: 5, unimplemented: 12 }
 const PACKET = { stat: 0, request: 1, data: 2, end: 3 }
@@ -36,13 +33,13 @@ const PREFIX_BYTES = 5
 
 const METHODS: Readonly<Record<string, Method>> = {
   async *'/grpc.health.v1.Health/Check'() {
-    yield encodeMessage({ 1: 1 })
+    yield encodeMessage('HealthCheckResponse', { status: 1 })
   },
   async *'/moby.buildkit.secrets.v1.Secrets/GetSecret'({ content, requests }) {
     for await (const request of requests) {
-      const value = content.secretOf(request.text(1))
+      const value = content.secretOf(decodeMessage('GetSecretRequest', request).id)
       if (value === undefined) return STATUS.notFound
-      yield encodeMessage({ 1: value })
+      yield encodeMessage('GetSecretResponse', { data: Buffer.from(value) })
     }
     return STATUS.ok
   },
@@ -76,7 +73,7 @@ export async function openSession(
 async function respond(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, content: SessionContent) {
   const method = METHODS[headers[':path'] ?? '']
   let status = STATUS.unimplemented
-  async function* responses(): AsyncGenerator<Buffer> {
+  async function* responses(): AsyncGenerator<Uint8Array> {
     if (method) status = (yield* method({ content, headers, requests: requestsOf(stream) })) ?? STATUS.ok
     stream.resume()
   }
@@ -87,7 +84,7 @@ async function respond(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, 
   await pipeline(responses(), framed, stream)
 }
 
-async function* framed(messages: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+async function* framed(messages: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
   for await (const message of messages) {
     const frame = Buffer.concat([Buffer.alloc(PREFIX_BYTES), message])
     frame.writeUInt32BE(message.length, 1)
@@ -95,41 +92,41 @@ async function* framed(messages: AsyncIterable<Buffer>): AsyncGenerator<Buffer> 
   }
 }
 
-async function* requestsOf(stream: ServerHttp2Stream): AsyncGenerator<DecodedMessage> {
+async function* requestsOf(stream: ServerHttp2Stream): AsyncGenerator<Buffer> {
   let rest = Buffer.alloc(0)
   for await (const chunk of stream.iterator({ destroyOnReturn: false })) {
     rest = Buffer.concat([rest, chunk as Buffer])
     while (rest.length >= PREFIX_BYTES) {
       const end = PREFIX_BYTES + rest.readUInt32BE(1)
       if (rest.length < end) break
-      yield new DecodedMessage(rest.subarray(PREFIX_BYTES, end))
+      yield rest.subarray(PREFIX_BYTES, end)
       rest = rest.subarray(end)
     }
   }
 }
 
 /** Lists a directory's entries, and then sends those that BuildKit requests by their position. */
-async function* sendFiles({ content: { context, dockerfile }, headers, requests }: Call): AsyncGenerator<Buffer> {
-  const files: (() => AsyncIterable<Buffer> | string[])[] = []
+async function* sendFiles({ content: { context, dockerfile }, headers, requests }: Call): AsyncGenerator<Uint8Array> {
+  const files: (() => AsyncIterable<Buffer> | Buffer[])[] = []
   if (headers['dir-name'] === 'dockerfile') {
-    files.push(() => [dockerfile])
-    const stat = encodeMessage({ 1: 'Dockerfile', 2: 0o644, 5: Buffer.byteLength(dockerfile) })
-    yield encodeMessage({ 1: PACKET.stat, 2: stat })
+    files.push(() => [Buffer.from(dockerfile)])
+    const stat = { path: 'Dockerfile', mode: 0o644, size: Buffer.byteLength(dockerfile) }
+    yield encodeMessage('Packet', { type: PACKET.stat, stat })
     // The context has been filtered already, so BuildKit gets no ignore file.
   } else if (headers['followpaths'] !== '.dockerignore') {
     for await (const { name, type, mode, size, mtime, linkname } of contextEntries(context)) {
       files.push(() => (type === 'file' ? createReadStream(join(context, name)) : []))
-      const nanoseconds = BigInt(mtime.getTime()) * 1_000_000n
-      const stat = encodeMessage({ 1: name, 2: TYPE_BITS[type] + mode, 5: size, 6: nanoseconds, 7: linkname })
-      yield encodeMessage({ 1: PACKET.stat, 2: stat })
+      const nanoseconds = String(BigInt(mtime.getTime()) * 1_000_000n)
+      const stat = { path: name, mode: TYPE_BITS[type] + mode, size, modTime: nanoseconds, linkname }
+      yield encodeMessage('Packet', { type: PACKET.stat, stat })
     }
   }
-  yield encodeMessage({ 1: PACKET.stat })
+  yield encodeMessage('Packet', { type: PACKET.stat })
   for await (const request of requests) {
-    if (request.number(1) !== PACKET.request) break
-    const id = request.number(3)
-    for await (const chunk of files[id]?.() ?? []) yield encodeMessage({ 1: PACKET.data, 3: id, 4: chunk })
-    yield encodeMessage({ 1: PACKET.data, 3: id })
+    const { type, id } = decodeMessage('Packet', request)
+    if (type !== PACKET.request) break
+    for await (const data of files[id]?.() ?? []) yield encodeMessage('Packet', { type: PACKET.data, id, data })
+    yield encodeMessage('Packet', { type: PACKET.data, id })
   }
-  yield encodeMessage({ 1: PACKET.end })
+  yield encodeMessage('Packet', { type: PACKET.end })
 }

@@ -17,8 +17,7 @@ import {
   STOP_LABEL,
 } from '../../../runtime/index.ts'
 import type { ContainerImage } from '../../../service/index.ts'
-import { progressPrinter } from './buildkit-progress.ts'
-import { openSession, type SessionContent } from './buildkit-session.ts'
+import type { SessionContent } from './buildkit-session.ts'
 import { BUILD_CPU_SHARES, BUILD_NETWORK, type EngineBuild, requestBuild } from './engine-build.ts'
 
 export interface BuilderEngine extends NodeContainerNeeds {
@@ -145,6 +144,10 @@ export class BuildKit {
 
   /** @returns the image's ID @throws the errors of {@link requestBuild} */
   async build(build: EngineBuild & SessionContent & { target?: string | undefined }): Promise<string> {
+    // These load the library for Protocol Buffers, which most nodes never need.
+    const { openSession } = await import('./buildkit-session.ts')
+    const { progressPrinter } = await import('./buildkit-progress.ts')
+
     const session = await openSession(this.#client, build, build.signal)
     // The default exporter would also unpack the image.
     const outputs = [{ Type: 'image', Attrs: { compression: 'gzip', 'compression-level': '1' } }]

@@ -88,8 +88,12 @@ const BORDERS = new Set([
   'config/duration.ts',
 ])
 
-/** Differences between operating systems, and the paths of P2P Core's own files. Any layer above `base/` may import them. */
-const INSTALLATION = new Set(['src/platform/os/index.ts', 'src/platform/release-files.ts'])
+/** Differences between operating systems, the paths of P2P Core's own files, and the HTTP client. Any layer above `base/` may import them. */
+const INSTALLATION = new Set([
+  'src/platform/os/index.ts',
+  'src/platform/release-files.ts',
+  'src/platform/http-request.ts',
+])
 
 /** Contract folders hold types, schemas and enumerations that any layer may import. They import only `base/` and each other. */
 const CONTRACT = /^src\/[^/]+\/contract\//

@@ -1,5 +1,5 @@
-import { request } from 'node:https'
 import { messageOf, RpcError } from '../../base/errors.ts'
+import { httpRequest } from '../../platform/http-request.ts'
 
 /**
  * Sends a request to an identity provider over TLS, without following redirects.
@@ -18,7 +18,21 @@ const RESPONSE_BYTES_MAX = 256 * 1_024
 export function createFetchJson(options: { ca?: string | undefined } = {}): FetchJson {
   return async (url, { form, headers } = {}) => {
     try {
-      const { status, text } = await exchange(url, form, headers, options.ca)
+      if (new URL(url).protocol !== 'https:') throw new Error('the URL must start with https://')
+      const { status, text, isCut } = await httpRequest(url, {
+        method: form === undefined ? 'GET' : 'POST',
+        headers: {
+          accept: 'application/json',
+          ...(form !== undefined && { 'content-type': 'application/x-www-form-urlencoded' }),
+          ...headers,
+        },
+        body: form,
+        bytesMax: RESPONSE_BYTES_MAX,
+        timeoutMs: TIMEOUT_MS,
+        connect: { minVersion: 'TLSv1.2', ca: options.ca },
+      })
+
+      if (isCut) throw new Error('the response is too large')
       return { status, body: JSON.parse(text) as unknown }
     } catch (error) {
       const { host } = new URL(url)
@@ -30,41 +44,4 @@ export function createFetchJson(options: { ca?: string | undefined } = {}): Fetc
       )
     }
   }
-}
-
-function exchange(
-  url: string,
-  form: string | undefined,
-  headers: Record<string, string> | undefined,
-  ca: string | undefined,
-): Promise<{ status: number; text: string }> {
-  return new Promise((resolve, reject) => {
-    const outgoing = request(
-      url,
-      {
-        method: form === undefined ? 'GET' : 'POST',
-        agent: false,
-        minVersion: 'TLSv1.2',
-        signal: AbortSignal.timeout(TIMEOUT_MS),
-        ...(ca !== undefined && { ca }),
-        headers: {
-          accept: 'application/json',
-          ...(form !== undefined && { 'content-type': 'application/x-www-form-urlencoded' }),
-          ...headers,
-        },
-      },
-      (incoming) => {
-        let text = ''
-        incoming.setEncoding('utf8')
-        incoming.on('data', (chunk: string) => {
-          text += chunk
-          if (text.length > RESPONSE_BYTES_MAX) outgoing.destroy(new Error('the response is too large'))
-        })
-        incoming.on('end', () => resolve({ status: incoming.statusCode ?? 0, text }))
-        incoming.on('error', reject)
-      },
-    )
-    outgoing.on('error', reject)
-    outgoing.end(form)
-  })
 }

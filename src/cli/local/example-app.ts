@@ -1,9 +1,9 @@
 import { mkdtemp, rm } from 'node:fs/promises'
-import { get } from 'node:http'
 import { dirname, join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ApiGateway } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
+import { httpRequest } from '../../platform/http-request.ts'
 import { tryChild } from '../../platform/os/index.ts'
 import { packageRoot } from '../../client/package-root.ts'
 import { nextFreePort } from './free-port.ts'
@@ -64,11 +64,9 @@ async function untilServed(address: string, port: number, stopped: AbortSignal):
   const url = `http://${SITE}:${port}/`
   const signal = AbortSignal.any([stopped, AbortSignal.timeout(FIRST_PAGE_MS)])
   while (!signal.aborted) {
-    const status = await new Promise<number | undefined>((resolve) => {
-      const request = { host: address, port, headers: { host: `${SITE}:${port}` }, agent: false, signal }
-      get(request, (response) => resolve(response.resume().statusCode)).on('error', () => resolve(undefined))
-    })
-    if (status === 200) return url
+    const request = { headers: { host: `${SITE}:${port}` }, bytesMax: 0, signal }
+    const response = await httpRequest(`http://${address}:${port}/`, request).catch(() => undefined)
+    if (response?.status === 200) return url
     await pause(RETRY_MS)
   }
   throw new CliError(

@@ -4,6 +4,7 @@ import { recordOf, tryParseJson } from '../../base/json/parse-json.ts'
 import { retryAfterMsOf } from '../../base/net/retry-after.ts'
 import type { Clock } from '../../base/time.ts'
 import { VERSION } from '../../base/version.ts'
+import { httpRequest } from '../../platform/http-request.ts'
 
 const REQUEST_MS_MAX = 30_000
 const RESPONSE_BYTES_MAX = 1_024 * 1_024
@@ -51,20 +52,22 @@ export async function acmeRequest(
   signal: AbortSignal,
 ): Promise<AcmeResponse> {
   if (URL.parse(url)?.protocol !== 'https:') throw invalidResponse(`expected an https URL, got ${url}`)
-  const { Agent, request } = await import('undici')
-  const dispatcher = new Agent({ connect: ca === undefined ? {} : { ca }, maxResponseSize: RESPONSE_BYTES_MAX })
   try {
-    const response = await request(url, {
+    const response = await httpRequest(url, {
       method,
-      dispatcher,
-      body: body ?? null,
       headers: { 'user-agent': USER_AGENT, ...(body !== undefined && { 'content-type': 'application/jose+json' }) },
-      signal: AbortSignal.any([signal, AbortSignal.timeout(REQUEST_MS_MAX)]),
+      body,
+      bytesMax: RESPONSE_BYTES_MAX,
+      signal,
+      timeoutMs: REQUEST_MS_MAX,
+      connect: { ca },
     })
-    const text = await response.body.text()
+    const { status, text, isCut } = response
+    if (isCut) throw new Error('the response is too large')
+
     const { 'replay-nonce': nonce, location } = response.headers
     return {
-      status: response.statusCode,
+      status,
       body: recordOf(tryParseJson(text)),
       text,
       location: typeof location === 'string' ? URL.parse(location, url)?.href : undefined,
@@ -75,8 +78,6 @@ export async function acmeRequest(
     if (signal.aborted) throw error
     const message = `Cannot reach the certificate authority at ${new URL(url).host}: ${messageOf(error)}`
     throw new PkiError('P2P_PKI_BUSY', message, {}, { cause: error })
-  } finally {
-    void dispatcher.close()
   }
 }
 

@@ -1,9 +1,9 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { Resolver } from 'node:dns/promises'
-import { get } from 'node:http'
 import { connect, type TLSSocket } from 'node:tls'
 import { toBase64Url } from '../../base/binary/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
+import { httpRequest } from '../../platform/http-request.ts'
 import { AcmeProblem } from '../acme/problem.ts'
 import { resolveHost } from '../enrolment/address-proof.ts'
 import { canonicalAddress } from '../address.ts'
@@ -40,41 +40,21 @@ interface Endpoint {
 }
 
 /** Sends one GET over plain HTTP/1.1. Redirects are not followed, because they would let a client reach other networks through this server. */
-function probeHttp({ address, port }: Endpoint, question: ChallengeQuestion, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const request = get({
-      host: address,
-      port,
-      path: HTTP_PATH + question.token,
-      headers: { connection: 'close', host: hostHeader(question.identifier.value, port) },
-      agent: false,
-      maxHeaderSize: 4_096,
-      signal,
-    })
-    const fail = (reason: string): void => {
-      const where = `http://${hostHeader(question.identifier.value, port)}${HTTP_PATH}${question.token}`
-      reject(new AcmeProblem('incorrectResponse', `${where} (${address}): ${reason}`))
-      request.destroy()
-    }
-    request.on('error', (error) =>
-      reject(new AcmeProblem('connection', `${address} port ${port}: ${messageOf(error)}`)),
-    )
-    request.on('response', (response) => {
-      if (response.statusCode !== 200) return fail(`status ${response.statusCode} (redirects are not followed)`)
-      let body = ''
-      response.setEncoding('latin1')
-      response.on('data', (text: string) => {
-        body += text
-        if (body.length > RESPONSE_BYTES_MAX) fail(`the response is longer than ${RESPONSE_BYTES_MAX} bytes`)
-      })
-      response.on('end', () =>
-        body.trimEnd() === question.keyAuthorization
-          ? resolve()
-          : fail('the response does not match the key authorization'),
-      )
-      response.on('error', reject)
-    })
-  })
+async function probeHttp({ address, port }: Endpoint, question: ChallengeQuestion, signal: AbortSignal): Promise<void> {
+  const host = hostHeader(question.identifier.value, port)
+  const path = HTTP_PATH + question.token
+  const options = { headers: { host }, bytesMax: RESPONSE_BYTES_MAX, maxHeaderSize: 4_096, signal }
+  const { status, text, isCut } = await httpRequest(`http://${hostHeader(address, port)}${path}`, options).catch(
+    (error: unknown) => {
+      throw new AcmeProblem('connection', `${address} port ${port}: ${messageOf(error)}`)
+    },
+  )
+
+  const incorrect = (reason: string): AcmeProblem =>
+    new AcmeProblem('incorrectResponse', `http://${host}${path} (${address}): ${reason}`)
+  if (status !== 200) throw incorrect(`status ${status} (redirects are not followed)`)
+  if (isCut) throw incorrect(`the response is longer than ${RESPONSE_BYTES_MAX} bytes`)
+  if (text.trimEnd() !== question.keyAuthorization) throw incorrect('the response does not match the key authorization')
 }
 
 async function probeDns(

@@ -1,6 +1,7 @@
 import { existsSync, readdirSync } from 'node:fs'
-import { get } from 'node:https'
+import { httpRequest } from '../../../platform/http-request.ts'
 import { CliError } from '../../../base/errors.ts'
+import { formatAddress } from '../../../config/address.ts'
 import type { NodeConfig } from '../../../config/index.ts'
 import { dataDirectoryOf, servicesStateOf } from '../../../runtime/index.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -16,18 +17,13 @@ const RESPONSE_MS_MAX = 5_000
 /** Whether the node responds on its port. A node does not listen until it has joined its cluster. */
 export function isResponding({ bindAddress, port }: NodeConfig): Promise<boolean> {
   const host = { '0.0.0.0': '127.0.0.1', '::': '127.0.0.1' }[bindAddress] ?? bindAddress
-  return new Promise((answer) => {
-    // Skipping certificate verification is safe here: we send no data and only check that the port is open.
-    const request = get(
-      { host, port, path: '/health', rejectUnauthorized: false, timeout: RESPONSE_MS_MAX },
-      (response) => {
-        response.resume()
-        // 503 means that the node is still starting.
-        answer(response.statusCode !== 503)
-      },
-    )
-    request.once('timeout', () => request.destroy()).once('error', () => answer(false))
-  })
+  // Skipping certificate verification is safe here: we send no data and only check that the port is open.
+  const options = { bytesMax: 0, timeoutMs: RESPONSE_MS_MAX, connect: { rejectUnauthorized: false } }
+  return httpRequest(`https://${formatAddress(host, port)}/health`, options).then(
+    // 503 means that the node is still starting.
+    ({ status }) => status !== 503,
+    () => false,
+  )
 }
 
 /** @throws {CliError} P2P_CLI_NOT_ROOT if the user is not root. The message shows how to run the command with sudo. */

@@ -1,6 +1,6 @@
 import { createSocket } from 'node:dgram'
 import { createServer, isIPv6 } from 'node:net'
-import { request } from 'node:https'
+import { httpRequest } from '../../../platform/http-request.ts'
 import { MTU_REMEDY, MTU_SYMPTOM } from '../../../base/net/mtu-advice.ts'
 import { formatAddress, type NodeConfig } from '../../../config/index.ts'
 import { type DoctorFinding, ok, problem, skippedFinding, warning } from './finding.ts'
@@ -83,31 +83,12 @@ async function respondsAsNode(address: string): Promise<boolean> {
 }
 
 /** Requests `/health` without verifying the certificate. The request therefore carries no secrets, and the response must not be trusted. */
-function requestHealth(url: string): Promise<HealthResponse> {
-  return new Promise((resolve, reject) => {
-    const outgoing = request(
-      new URL('/health', url),
-      { rejectUnauthorized: false, agent: false, timeout: TIMEOUT_MS },
-      (incoming) => {
-        let text = ''
-        incoming.setEncoding('utf8')
-        incoming.on('data', (chunk: string) => {
-          text = (text + chunk).slice(0, 65_536)
-        })
-        incoming.on('end', () => {
-          const dateMs = Date.parse(incoming.headers.date ?? '')
-          resolve({
-            isNode: /"status":\s*"(healthy|degraded)"/.test(text),
-            dateMs: Number.isNaN(dateMs) ? undefined : dateMs,
-          })
-        })
-        incoming.on('error', reject)
-      },
-    )
-    outgoing.on('timeout', () => outgoing.destroy(Object.assign(new Error('request timed out'), { code: 'ETIMEDOUT' })))
-    outgoing.on('error', reject)
-    outgoing.end()
-  })
+async function requestHealth(url: string): Promise<HealthResponse> {
+  const options = { bytesMax: 65_536, timeoutMs: TIMEOUT_MS, connect: { rejectUnauthorized: false } }
+  const { headers, text } = await httpRequest(new URL('/health', url), options)
+
+  const dateMs = Date.parse(headers.date ?? '')
+  return { isNode: /"status":\s*"(healthy|degraded)"/.test(text), dateMs: Number.isNaN(dateMs) ? undefined : dateMs }
 }
 
 /** Checks that each coordinator responds and that its clock matches this machine's. */

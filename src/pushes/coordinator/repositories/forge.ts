@@ -1,10 +1,8 @@
 import { createHmac, hash, timingSafeEqual } from 'node:crypto'
-import { once } from 'node:events'
-import http, { type IncomingMessage } from 'node:http'
-import https from 'node:https'
 import type { ExternalHosts } from '../../../base/net/external-hosts.ts'
 import { cutText } from '../../../base/text/cut-text.ts'
 import { RpcError } from '../../../base/errors.ts'
+import { httpRequest } from '../../../platform/http-request.ts'
 import type { FORGES, Webhook } from '../../contract/repository.ts'
 
 const TIMEOUT_MS = 10_000
@@ -17,9 +15,9 @@ const REFUSED_CHARACTERS = /[\u{10000}-\u{10FFFF}\p{Surrogate}](?:\u200D|\uFE0F)
 const TEMPORARY_STATUSES: ReadonlySet<number> = new Set([408, 409, 429])
 /** A forge responds with 404 if the token may not see the repository. */
 const TOKEN_STATUSES: ReadonlySet<number> = new Set([401, 403, 404])
-const REFUSAL_CHARACTERS_MAX = 4_096
+const REFUSAL_BYTES_MAX = 4_096
 /** A page of check runs includes their reports. */
-const RESOURCE_CHARACTERS_MAX = 16 * 2 ** 20
+const RESOURCE_BYTES_MAX = 16 * 2 ** 20
 
 export interface Forge {
   kind: (typeof FORGES)[number]
@@ -56,7 +54,7 @@ interface ForgeResponse {
   status: number
   isJson: boolean
   isRateLimited: boolean
-  /** The body of a successful response, if it was requested. */
+  /** The start of the body. */
   text: string
 }
 
@@ -154,7 +152,7 @@ export async function sendCommitStatus(
 
 /** Returns a resource of a forge's API, parsed. @throws {ForgeRefusal} or the error of the connection */
 export async function readResource(url: string, access: ForgeAccess): Promise<unknown> {
-  const { ok, status, isRateLimited, text } = await request(url, access, { readsBody: true })
+  const { ok, status, isRateLimited, text } = await request(url, access, { bytesMax: RESOURCE_BYTES_MAX })
 
   const message = `the forge responded with ${status}`
   if (isRateLimited || status === 429)
@@ -171,12 +169,11 @@ export async function readResource(url: string, access: ForgeAccess): Promise<un
 
 /** Follows no redirect, so that the token reaches no other server. */
 async function request(
-  text: string,
+  url: string,
   { token, signal, external }: ForgeAccess,
-  { body, readsBody }: { body?: object; readsBody?: true } = {},
+  { body, bytesMax = REFUSAL_BYTES_MAX }: { body?: object; bytesMax?: number } = {},
 ): Promise<ForgeResponse> {
-  const url = new URL(text)
-  const sent = (url.protocol === 'https:' ? https : http).request(url, {
+  const { status, headers, text } = await httpRequest(url, {
     method: body ? 'POST' : 'GET',
     headers: {
       accept: '*/*',
@@ -184,43 +181,22 @@ async function request(
       'content-type': 'application/json',
       'user-agent': 'p2p-core',
     },
-    // A pooled connection may lead to an address that was not checked.
-    agent: false,
-    ...(external && { lookup: await external.lookupFor(url.hostname) }),
-    signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]),
+    body: body && JSON.stringify(body),
+    bytesMax,
+    signal,
+    timeoutMs: TIMEOUT_MS,
+    connect: { lookup: await external?.lookupFor(new URL(url).hostname) },
   })
-  sent.on('error', () => {}).end(body && JSON.stringify(body))
-  const [response] = (await once(sent, 'response')) as [IncomingMessage]
-  const { statusCode: status = 0, headers } = response
-  const ok = status >= 200 && status < 300
-  try {
-    return {
-      ok,
-      status,
-      text: ok && readsBody ? await readStart(response, RESOURCE_CHARACTERS_MAX) : '',
-      isJson: headers['content-type']?.includes('json') === true,
-      isRateLimited: status === 403 && (await reportsRateLimit(response)),
-    }
-  } finally {
-    response.destroy()
+
+  // GitHub may mention a secondary rate limit only in the body.
+  const hasLimit = headers['x-ratelimit-remaining'] === '0' || headers['retry-after'] !== undefined
+  return {
+    ok: status >= 200 && status < 300,
+    status,
+    text,
+    isJson: headers['content-type']?.includes('json') === true,
+    isRateLimited: status === 403 && (hasLimit || /rate limit/i.test(text)),
   }
-}
-
-/** GitHub may mention a secondary rate limit only in the body. */
-async function reportsRateLimit(response: IncomingMessage): Promise<boolean> {
-  const { headers } = response
-  if (headers['x-ratelimit-remaining'] === '0' || headers['retry-after'] !== undefined) return true
-
-  return /rate limit/i.test(await readStart(response, REFUSAL_CHARACTERS_MAX))
-}
-
-async function readStart(response: IncomingMessage, charactersMax: number): Promise<string> {
-  let body = ''
-  for await (const chunk of response.setEncoding('utf8')) {
-    body += chunk as string
-    if (body.length >= charactersMax) break
-  }
-  return body
 }
 
 /**

@@ -1,8 +1,7 @@
 import { createHmac } from 'node:crypto'
-import http, { type IncomingMessage } from 'node:http'
-import https from 'node:https'
 import type { Clock } from '../../../base/time.ts'
 import type { ExternalHosts } from '../../../base/net/external-hosts.ts'
+import { httpRequest } from '../../../platform/http-request.ts'
 import type { TargetFormat } from '../../contract/alert-targets.ts'
 import { type AlertSender, PermanentRejection } from './alert-sender.ts'
 import { formatOf, WEBHOOK_FORMATS } from './webhook-formats.ts'
@@ -29,7 +28,7 @@ export function createWebhook(
   { clock }: { clock: Clock },
   { url, secret, external, format = formatOf(url) }: WebhookOptions,
 ): AlertSender {
-  const { protocol, host } = new URL(url)
+  const { host } = new URL(url)
   return {
     name: `webhook ${host}`,
     async send(message, signal) {
@@ -42,22 +41,17 @@ export function createWebhook(
       const seconds = Math.floor(clock.wallMs() / 1_000)
       const headers = {
         'content-type': isText ? 'text/plain; charset=utf-8' : 'application/json',
-        'content-length': Buffer.byteLength(body),
         'user-agent': USER_AGENT,
         'p2p-delivery': message.delivery,
         ...(secret !== undefined && { 'p2p-signature': `t=${seconds},v1=${signature(secret, seconds, body)}` }),
       }
-      const { request } = protocol === 'https:' ? https : http
-      const checked = external && { lookup: await external.lookupFor(target.hostname) }
-      await new Promise<void>((resolve, reject) => {
-        // Do not pool the connection: the next message may be hours away.
-        const sending = request(target, { method: 'POST', headers, signal, agent: false, ...checked })
-        sending.once('error', (error) => reject(signal.aborted ? (signal.reason as Error) : error))
-        sending.once('response', (answer) => {
-          readResponse(answer, host).then(resolve, reject)
-        })
-        sending.end(body)
-      })
+      const connect = { lookup: await external?.lookupFor(target.hostname) }
+      const request = { method: 'POST', headers, body, bytesMax: RESPONSE_BYTES_MAX, signal, connect } as const
+      const { status } = await httpRequest(target, request)
+      if (status < 300) return
+
+      const reason = `${host} responded with status ${status}`
+      throw isFinal(status) ? new PermanentRejection(reason) : new Error(reason)
     },
   }
 }
@@ -70,22 +64,4 @@ export function signature(secret: string, seconds: number, body: string): string
 /** Whether the status means that this particular message will never be accepted. Authentication and rate limit errors do not count. */
 function isFinal(status: number): boolean {
   return [400, 406, 413, 415, 422].includes(status)
-}
-
-/** Drains the response, up to a size limit. */
-async function readResponse(answer: IncomingMessage, host: string): Promise<void> {
-  const status = answer.statusCode ?? 0
-  const isTaken = status >= 200 && status < 300
-  if (!isTaken) {
-    answer.destroy()
-    const reason = `${host} responded with status ${status}`
-    throw isFinal(status) ? new PermanentRejection(reason) : new Error(reason)
-  }
-  let bytes = 0
-  for await (const chunk of answer) {
-    bytes += (chunk as Buffer).length
-    // The message was accepted, so the rest of the body is irrelevant.
-    if (bytes > RESPONSE_BYTES_MAX) break
-  }
-  answer.destroy()
 }

@@ -119,7 +119,7 @@ describe('a webhook', () => {
     aborting.abort(new Error('no response within 30 s'))
     await assert.rejects(sending, { message: 'no response within 30 s' })
     const rude = await webServer(t, (request) => request.socket.destroy())
-    await assert.rejects(createWebhook({ clock }, { url: rude }).send(MESSAGE, soon()), /hang up|ECONNRESET/)
+    await assert.rejects(createWebhook({ clock }, { url: rude }).send(MESSAGE, soon()), /other side closed|ECONNRESET/)
     await assert.rejects(createWebhook({ clock }, { url: 'http://127.0.0.1:1/' }).send(MESSAGE, soon()), /ECONNREFUSED/)
   })
 })

@@ -1,4 +1,5 @@
 import { spawnSync } from 'node:child_process'
+import { shellWord } from '../base/text/shell-words.ts'
 import { CliError } from '../base/errors.ts'
 
 export interface ToolResult {
@@ -32,5 +33,5 @@ export function toolLines(command: string, args: readonly string[]): string[] {
 
 /** Formats a command with shell quoting. */
 export function commandLine(words: readonly string[]): string {
-  return words.map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`)).join(' ')
+  return words.map(shellWord).join(' ')
 }

@@ -3,6 +3,7 @@
  * because every user on a machine can see the arguments of a process.
  */
 
+import { shellWord } from '../text/shell-words.ts'
 import { isLoopback } from '../net/is-loopback.ts'
 import { isPrivateAddress } from '../net/private-address.ts'
 
@@ -51,9 +52,4 @@ export function joinCommand(coordinator: string, role: string, token: string): s
 /** Returns {@link joinCommand} for PowerShell, which would read unquoted addresses with commas as an array. */
 export function powerShellJoinCommand(coordinator: string, role: string, token: string): string {
   return `$env:P2P_JOIN_TOKEN = '${token}'; p2p --config config/${role}.yaml --coord '${coordinator}'`
-}
-
-/** Quotes text that contains brackets, such as an IPv6 address. Without quotes, zsh would treat the text as a glob pattern. */
-function shellWord(text: string): string {
-  return text.includes('[') ? `'${text}'` : text
 }

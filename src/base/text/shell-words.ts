@@ -5,5 +5,5 @@ export function quoteForShell(word: string): string {
 
 /** Quotes a word only if a shell would otherwise interpret it. */
 export function shellWord(word: string): string {
-  return /^[\w./:=@+-]+$/.test(word) ? word : quoteForShell(word)
+  return /^[\w@%+=:,./-]+$/.test(word) ? word : quoteForShell(word)
 }

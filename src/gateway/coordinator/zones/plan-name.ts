@@ -1,3 +1,4 @@
+import { shellWord } from '../../../base/text/shell-words.ts'
 import type { SideEffect } from './change-review.ts'
 import { type GatewayCondition, isServing } from './gateway-health.ts'
 import { type DnsRecord, isRouting, type NameChange } from './provider.ts'
@@ -121,10 +122,6 @@ export function effectsText(effects: readonly SideEffect[]): string {
   const rest = effects.length - EFFECTS_SHOWN_MAX
   const shown = effects.slice(0, EFFECTS_SHOWN_MAX).map(({ text }) => text)
   return [...shown, ...(rest > 0 ? [`and ${rest} more`] : [])].join('; ')
-}
-
-function shellWord(name: string): string {
-  return name.startsWith('*') ? `'${name}'` : name
 }
 
 function conflictText(name: string, foreign: readonly DnsRecord[], raisedTtl: number | undefined): string {

@@ -1,6 +1,6 @@
 import { createReadStream } from 'node:fs'
 import { CliError, codeOf, messageOf } from '../base/errors.ts'
-import { encodingFault } from '../base/text/text-encoding.ts'
+import { decodeUtf8 } from '../base/text/text-encoding.ts'
 import type { CliContext } from './context.ts'
 import { withoutFinalNewline } from '../base/text/variables.ts'
 
@@ -35,9 +35,7 @@ export async function readExactSecret(
     }
     const bytes = Buffer.concat(chunks)
     chunks.push(bytes)
-    const fault = encodingFault(bytes)
-    if (fault !== undefined) throw new Error(fault)
-    return new TextDecoder().decode(bytes)
+    return decodeUtf8(bytes)
   } catch (error) {
     if (codeOf(error)) throw error
     const where = descriptor === undefined ? 'stdin' : `${flag} ${descriptor}`

@@ -48,7 +48,11 @@ export function formsOf(value: string): SecretForm[] {
   return [...parts].flatMap((part) => {
     // HTML forms encode a space as `+`, which the mask does not decode.
     const plain = [part, ...linesOf(part), part.replaceAll(' ', '+'), ...base64Of(part)]
-    const escaped = [...new Set([JSON.stringify(part).slice(1, -1), encodeURIComponent(part), ...quotedFormsOf(part)])]
+    // Output in Latin-1 is read as UTF-8, which replaces only the letters beyond ASCII.
+    const misread = Buffer.from(part, 'latin1').toString()
+    const escaped = [
+      ...new Set([JSON.stringify(part).slice(1, -1), encodeURIComponent(part), misread, ...quotedFormsOf(part)]),
+    ]
     return [
       // The start of a URL is no secret, and other URLs share it.
       ...plain.map((text) => ({

@@ -1,5 +1,6 @@
 import { readdirSync, readFileSync, type Stats, statSync } from 'node:fs'
 import { join, posix } from 'node:path'
+import { decodeLoosely } from '../../base/text/text-encoding.ts'
 import type { Manifest } from '../../service/index.ts'
 import { wordsOf } from '../packing/ignored-files.ts'
 
@@ -48,10 +49,7 @@ export function has(folder: string, path: string): boolean {
 
 /** Reads a source file, handling any byte order mark and line ending. Returns an empty string if the file does not exist. */
 export function text(folder: string, path: string): string {
-  if (!statsOf(folder, path)?.isFile()) return ''
-  const bytes = readFileSync(join(folder, path))
-  const encoding = { fffe: 'utf-16le', feff: 'utf-16be' }[bytes.toString('hex', 0, 2)]
-  return new TextDecoder(encoding).decode(bytes).replaceAll(/\r\n?/g, '\n')
+  return statsOf(folder, path)?.isFile() ? decodeLoosely(readFileSync(join(folder, path))) : ''
 }
 
 /** Returns the sorted names in a subfolder, excluding hidden files. Returns an empty array if the folder is missing or unreadable. */

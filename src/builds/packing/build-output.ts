@@ -1,6 +1,6 @@
 import { readdirSync } from 'node:fs'
 import { basename, dirname, join, posix, resolve } from 'node:path'
-import { parseEnv } from 'node:util'
+import { envValuesIn } from '../../base/text/env-file.ts'
 import { wordsOf } from './ignored-files.ts'
 import { readPackageJson } from './installed-packages.ts'
 import type { PackedFile } from '../../bundles/archive/packed-file.ts'
@@ -104,7 +104,7 @@ async function variableFindings({ variables, environment }: LocalBuild, output: 
   const { root, command, files, sources } = output
   const local = new Map<string, { value: string; origin: string }>()
   const origins = [
-    ...VARIABLE_FILES.map((file) => [file, parseEnv(text(root, file))] as const),
+    ...VARIABLE_FILES.map((file) => [file, envValuesIn(text(root, file))] as const),
     ['your shell', environment] as const,
   ]
   for (const [origin, values] of origins)

@@ -4,7 +4,7 @@ import { basename, dirname, join } from 'node:path'
 import { valid } from 'semver'
 import { messageOf } from '../../base/errors.ts'
 import { findJsonError, parseJsonText } from '../../base/json/json-text.ts'
-import { decodeText } from '../../base/text/text-encoding.ts'
+import { decodeUtf8 } from '../../base/text/text-encoding.ts'
 import { nearServiceName } from '../../base/services/service-name.ts'
 import { MAIN_FILES } from '../../runtime/index.ts'
 import { isWebAppManifest, type Manifest, parseManifest, PYTHON_MAIN } from '../../service/index.ts'
@@ -229,7 +229,7 @@ export async function readJsonFile(folder: string, name: string): Promise<Record
     throw invalidFolder('unreadable', name, `cannot be read: ${messageOf(error)}.`, error)
   }
   try {
-    const text = decodeText(bytes)
+    const text = decodeUtf8(bytes)
     // Imprecise numbers are tolerated in package.json, because only other tools use the numbers in that file.
     const isExact = name === 'manifest.json' || findJsonError(text) !== undefined
     const value = isExact ? parseJsonText(text, name) : (JSON.parse(text) as unknown)

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { parse } from 'yaml'
 import type { z } from 'zod'
+import { decodeLoosely } from '../../base/text/text-encoding.ts'
 import { CliError } from '../../base/errors.ts'
 import { DataFile } from '../../config/index.ts'
 import type { CliContext } from '../../client/context.ts'
@@ -44,7 +45,7 @@ export async function readComposeFile(cli: CliContext, file: string, ...others: 
   const folder = dirname(paths[0] ?? '')
   const read = async (): Promise<ComposeProject> => {
     const project = parseComposeProject(await config(files), file)
-    const texts = await Promise.all(paths.map((path) => readFile(path, 'utf8')))
+    const texts = await Promise.all(paths.map((path) => readFile(path).then(decodeLoosely)))
     if (texts.some((text) => MAY_HAVE_EXTENSIONS.test(text))) project.yaml = await config(files, 'yaml')
     const sources = [project.secrets, project.configs].flatMap((section) => Object.values(section))
     const names = [...new Set(sources.flatMap((source) => source.environment ?? []))]
@@ -94,7 +95,7 @@ async function composeConfig(
 export function placeInFiles(cli: CliContext, files: readonly string[], path: readonly string[]): string {
   const placeIn = (file: string): string | undefined => {
     try {
-      return new DataFile(readFileSync(resolve(cli.workingDirectory, file), 'utf8'), file).placeOf(path)
+      return new DataFile(decodeLoosely(readFileSync(resolve(cli.workingDirectory, file))), file).placeOf(path)
     } catch {
       // Compose has tags of its own, such as `!reset`.
       return undefined

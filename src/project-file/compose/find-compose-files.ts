@@ -1,7 +1,8 @@
 import { existsSync, readFileSync, statSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { basename, delimiter, dirname, isAbsolute, join, resolve } from 'node:path'
-import { parseEnv } from 'node:util'
+import { decodeLoosely } from '../../base/text/text-encoding.ts'
+import { envValuesIn } from '../../base/text/env-file.ts'
 import { CliError, P2PError } from '../../base/errors.ts'
 import { detectService } from '../../builds/detect/detect-service.ts'
 import type { CliContext } from '../../client/context.ts'
@@ -50,7 +51,7 @@ export async function findComposeFiles(
 /** Only its name makes a file a project file, so one with another name would get the errors of Compose. @throws {CliError} */
 async function refuseProjectFile(cli: CliContext, file: string): Promise<void> {
   const { parseDocument, isMap } = await import('yaml')
-  const text = await readFile(resolve(cli.workingDirectory, file), 'utf8').catch(() => '')
+  const text = await readFile(resolve(cli.workingDirectory, file)).then(decodeLoosely, () => '')
   const services = parseDocument(text).get('services')
   const definitions = isMap(services) ? services.items.map(({ value }) => value).filter(isMap) : []
   const key = PROJECT_ONLY_KEYS.find((each) => definitions.some((service) => service.has(each)))
@@ -78,7 +79,7 @@ function composeFilesIn(cli: CliContext, folder: string): string[] {
   // A Python virtual environment may be called `.env`.
   const path = dotEnv && resolve(cli.workingDirectory, dotEnv)
   const isFile = path !== undefined && statSync(path).isFile()
-  const written = isFile && parseEnv(readFileSync(path, 'utf8'))
+  const written = isFile && envValuesIn(decodeLoosely(readFileSync(path)))
   const variables = { ...written, ...cli.pushVariables?.values, ...cli.environment }
   const { COMPOSE_FILE: listed, COMPOSE_PATH_SEPARATOR: separator } = variables
   if (listed) return listed.split(separator || delimiter).map((file) => (isAbsolute(file) ? file : join(folder, file)))

@@ -2,10 +2,10 @@
 import { existsSync } from 'node:fs'
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { basename, join, relative, resolve, sep } from 'node:path'
-import { parseEnv } from 'node:util'
+import { decodeLoosely } from '../../base/text/text-encoding.ts'
 import { isCredentialName } from '../../base/secrets/credential-name.ts'
 import { isWithin } from '../../base/system/is-within.ts'
-import { ENV_FILE_BYTES_MAX } from '../../base/text/env-file.ts'
+import { ENV_FILE_BYTES_MAX, envValuesIn } from '../../base/text/env-file.ts'
 import { contextRules } from '../../builds/packing/build-context.ts'
 import { copiesPath, copySources, privateContextFiles } from '../../builds/packing/copied-files.ts'
 import { git, isInCheckout } from '../../builds/packing/git.ts'
@@ -42,15 +42,14 @@ export async function textOf(
   const facts = await stat(absolute).catch(() => undefined)
   if (!facts?.isFile() || facts.size > bytesMax || !isWithinRoot(cli, absolute)) return undefined
 
-  // Without its zero bytes and byte order mark, ASCII text that was saved as UTF-16 can be searched too.
-  const text = await readFile(absolute, 'utf8').catch(() => undefined)
-  return text?.replaceAll(/[\0\uFEFF\uFFFD]/g, '')
+  // Without its zero bytes, ASCII text that was saved as UTF-16 with no byte order mark can be searched too.
+  const text = await readFile(absolute).then(decodeLoosely, () => undefined)
+  return text?.replaceAll('\0', '')
 }
 
 /** Reads an env file as leniently as apps do. */
 export async function variablesIn(cli: CliContext, path: string): Promise<Record<string, string>> {
-  const variables = Object.entries(parseEnv((await textOf(cli, path)) ?? ''))
-  return Object.fromEntries(variables.flatMap(([name, value = '']) => (/^[\w.-]+$/.test(name) ? [[name, value]] : [])))
+  return envValuesIn((await textOf(cli, path)) ?? '')
 }
 
 /** Whether a file holds credentials as a whole, as a private key or an env file does. */

@@ -1,6 +1,7 @@
 import { existsSync, readFileSync, realpathSync, writeFileSync } from 'node:fs'
 import { join, posix, resolve } from 'node:path'
 import { parseDocument } from 'yaml'
+import { decodeText } from '../../base/text/text-encoding.ts'
 import { usageError } from '../../base/errors.ts'
 import { containerCommand, GENERATED_START_MS, volumePath } from '../../builds/languages/generated-form.ts'
 import type { GeneratedContext } from '../../builds/languages/generated-context.ts'
@@ -33,7 +34,7 @@ export async function writeDockerfile(cli: CliContext, path: string, name: strin
   if (root === undefined) await writeProjectFile(cli, path, name)
   else if (name !== undefined) throw usageError('p2p.yaml already names the project. Leave out the name')
   const file = join(root ?? folder, 'p2p.yaml')
-  const source = readFileSync(file, 'utf8')
+  const source = decodeText(readFileSync(file))
   const parsed = parseProjectFile(source, 'p2p.yaml')
   const services = Object.entries(parsed.services).filter(
     ([, keys]) => keys.path !== undefined && resolve(root ?? folder, keys.path) === folder,

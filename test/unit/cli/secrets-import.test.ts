@@ -23,7 +23,7 @@ async function start(t: TestContext) {
 test('p2p secrets import sends a file in one request, and prints only names', async (t) => {
   const { user, sent } = await start(t)
   const text = '\uFEFFKEY=hunter2-old\r\nEMPTY=\r\nexport TOKEN="hunter2 # ${KEY}"\r\nKEY=hunter2-new\r\n'
-  writeFileSync(join(user.folder, '.env'), text, 'utf16le')
+  writeFileSync(join(user.folder, '.env'), `\uFEFF${text}`, 'utf16le')
   const { output, stderr } = await user.run('secrets', 'import', 'shop', '.env')
   user.piped = text
   await user.run('secrets', 'import', 'shop', '-')

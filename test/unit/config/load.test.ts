@@ -552,10 +552,10 @@ test('names a file that is missing, a directory or not text', (t) => {
     message: /Cannot read config file none\.yaml: no such file/,
   })
   assert.throws(() => attempt('.'), { code: 'P2P_CONFIG_NOT_FOUND', message: /it is a directory/ })
-  writeFileSync(join(folder, 'binary.yaml'), Buffer.from([0xff, 0xfe, 0x00, 0x80]))
+  writeFileSync(join(folder, 'binary.yaml'), Buffer.from([0x89, 0x50, 0x00, 0x80]))
   assert.throws(() => attempt('binary.yaml'), {
     code: 'P2P_CONFIG_INVALID',
-    message: 'binary.yaml: the file is saved as UTF-16; save it as UTF-8',
+    message: 'binary.yaml: the file is not UTF-8 text, perhaps Windows-1252; save it as UTF-8',
   })
   writeFileSync(join(folder, 'bom.yaml'), `\uFEFF${COORDINATOR}`)
   assert.equal(loadConfig({ file: 'bom.yaml', workingDirectory: folder }).role, 'coordinator')

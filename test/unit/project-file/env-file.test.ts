@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseEnvFile } from '../../../src/base/text/env-file.ts'
+import { envValuesIn, parseEnvFile } from '../../../src/base/text/env-file.ts'
 
 function parsed(content: string | Uint8Array): Record<string, string> {
   const variables = parseEnvFile(typeof content === 'string' ? Buffer.from(content) : content, 'app.env')
@@ -40,14 +40,18 @@ test('reads comments, export, quotes, escapes and values that span lines', () =>
 
 test('gives the same result for every common encoding and line ending', () => {
   for (const end of ['\n', '\r\n', '\r']) {
-    for (const mark of ['', '\uFEFF']) {
-      const text = `${mark}A=grüße${end}B="x${end}y"${end}`
-      for (const bytes of [Buffer.from(text), Buffer.from(text, 'utf16le'), Buffer.from(text, 'utf16le').swap16()]) {
-        assert.deepEqual(parsed(bytes), { A: 'grüße', B: 'x\ny' })
-      }
-    }
+    const text = `A=grüße${end}B="x${end}y"${end}`
+    const utf16 = Buffer.from(`\uFEFF${text}`, 'utf16le')
+    for (const bytes of [Buffer.from(text), Buffer.from(`\uFEFF${text}`), utf16, Buffer.from(utf16).swap16()])
+      assert.deepEqual(parsed(bytes), { A: 'grüße', B: 'x\ny' })
   }
-  assert.throws(() => parsed(Buffer.from('A=grüße', 'latin1')), /app\.env is not UTF-8 or UTF-16/)
+  assert.throws(() => parsed(Buffer.from('A=grüße', 'latin1')), /app\.env: .* perhaps Windows-1252/)
+  assert.throws(() => parsed(Buffer.from('A=b', 'utf16le')), /app\.env: .* perhaps UTF-16/)
+})
+
+test("reads what it can of another program's file", () => {
+  const text = ['no assignment', 'db.url=a#b # note', 'B="x" y', 'MY KEY=1', "C='open", 'export D=last'].join('\n')
+  assert.deepEqual(envValuesIn(text), { 'db.url': 'a#b', B: 'x', C: "'open", D: 'last' })
 })
 
 test('refuses a malformed line by file and line, without quoting its value', () => {

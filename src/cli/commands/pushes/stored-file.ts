@@ -64,10 +64,7 @@ export async function readReplacement(cli: CliContext, path: string): Promise<st
   const file = resolve(cli.workingDirectory, path)
   try {
     if ((await stat(file)).size > STORED_BYTES_MAX) throw new Error(`the limit is ${STORED_BYTES_MAX / 1_024} KB`)
-    const bytes = await readFile(file)
-    // PowerShell saves redirected output as UTF-16.
-    const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe
-    return (isUtf16 ? bytes.toString('utf16le', 2) : decodeText(bytes)).replaceAll('\r\n', '\n')
+    return decodeText(await readFile(file)).replaceAll('\r\n', '\n')
   } catch (error) {
     throw usageError(`Cannot store ${path}: ${messageOf(explainSystemError(error, path))}`)
   }

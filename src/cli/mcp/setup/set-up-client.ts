@@ -2,7 +2,7 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, realpathSync, statSync 
 import { dirname, join } from 'node:path'
 import { messageOf, usageError } from '../../../base/errors.ts'
 import { blankJsonComments } from '../../../base/text/json-comments.ts'
-import { encodingFault } from '../../../base/text/text-encoding.ts'
+import { decodeUtf8 } from '../../../base/text/text-encoding.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { packageRoot } from '../../../client/package-root.ts'
 import { writePrivate } from '../../../client/session/sign-in/login-file.ts'
@@ -83,8 +83,12 @@ function readText(cli: SetupContext, file: string): string {
     throw usageError(`Cannot read ${file}: ${messageOf(error)}. Make it a file that you can read`)
   }
 
-  const fault = encodingFault(bytes)
-  if (fault !== undefined) throw usageError(`Cannot read ${file}: ${fault}`)
+  try {
+    decodeUtf8(bytes)
+  } catch (error) {
+    throw usageError(`Cannot read ${file}: ${messageOf(error)}`)
+  }
+  // This keeps a byte order mark, which is written back.
   return bytes.toString()
 }
 

@@ -1,4 +1,5 @@
 import { existsSync, readFileSync } from 'node:fs'
+import { decodeLoosely } from '../../../base/text/text-encoding.ts'
 import { CliError } from '../../../base/errors.ts'
 import { type Environment, NODE_SECRETS } from '../../../config/index.ts'
 
@@ -13,12 +14,8 @@ export function secretNames(environment: Environment): string[] {
  */
 export function secretsFileWith(environment: Environment, path: string): string {
   const names = secretNames(environment)
-  const lines = existsSync(path)
-    ? readFileSync(path, 'utf8')
-        .replace(/^\uFEFF/, '')
-        .split(/\r?\n/)
-        .filter((line) => line.trim() !== '')
-    : []
+  const text = existsSync(path) ? decodeLoosely(readFileSync(path)) : ''
+  const lines = text.split('\n').filter((line) => line.trim() !== '')
   const retained = lines.filter((line) => !names.includes((line.split('=')[0] as string).trim()))
   return [...retained, ...names.map((name) => lineOf(name, environment[name] as string))]
     .map((line) => `${line}\n`)

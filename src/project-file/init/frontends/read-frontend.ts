@@ -1,6 +1,6 @@
 /* Reads what a frontend's settings declare about its API. */
 import { readdirSync } from 'node:fs'
-import { parseEnv } from 'node:util'
+import { envValuesIn } from '../../../base/text/env-file.ts'
 import { isPublicName } from '../../../base/text/variables.ts'
 import { appCode, codeSigns } from '../../../builds/detect/app-code.ts'
 import { has, text } from '../../../builds/detect/project.ts'
@@ -46,11 +46,11 @@ export async function servedFolder(server: string, excluded: readonly string[]):
 export function localAddresses(folders: readonly string[]): AddressVariable[] {
   const entries = folders.flatMap((folder) => {
     const files = readdirSync(folder).filter((name) => /(^|\.)env(\.|$)/.test(name) && !/test|\.[cm]?[jt]s$/.test(name))
-    return files.sort().flatMap((file) => Object.entries(parseEnv(text(folder, file))))
+    return files.sort().flatMap((file) => Object.entries(envValuesIn(text(folder, file))))
   })
 
   const addresses = new Map<string, AddressVariable>()
-  for (const [name, example = ''] of entries) {
+  for (const [name, example] of entries) {
     const isLocal = LOCAL_ORIGIN.test(example) || (example.startsWith('/') && isPublicName(name))
     if (isLocal && !addresses.has(name)) addresses.set(name, { name, example })
   }

@@ -1,12 +1,12 @@
 import type { Readable } from 'node:stream'
 import { stripVTControlCharacters } from 'node:util'
+import { decoderFor } from '../../../base/text/text-encoding.ts'
 import { cutText } from '../../../base/text/cut-text.ts'
 import { parseExactJson } from '../../../base/json/exact-number.ts'
 import type { LogEntry, LogLevel } from '../../../base/logging/log.ts'
 import type { Clock, Timer } from '../../../base/time.ts'
 import type { SecretMask } from '../../../base/secrets/secret-mask.ts'
 import { levelFromCode, levelFromName, levelOfText } from './line-level.ts'
-import { OutputText } from './output-text.ts'
 import { continuesTrace, mayStartTrace, parseTrace } from './stack-trace.ts'
 
 /** Maximum length of a line that is parsed as JSON. Parsing a longer line would block the event loop. */
@@ -51,7 +51,7 @@ interface ReadLinesOptions {
  */
 export function readLines(stream: Readable, options: ReadLinesOptions): void {
   const { clock, level, onLine, mask, isRunning, onLogged } = options
-  const decoder = new OutputText()
+  let decoder: ReturnType<typeof decoderFor> | undefined
   let line = ''
   let pause: Timer | undefined
   /**
@@ -95,7 +95,9 @@ export function readLines(stream: Readable, options: ReadLinesOptions): void {
     if (record.length === 1 && !SERIOUS.has(recordLevel) && !mayStartTrace(complete)) endRecord()
   }
   const take = (chunk: Buffer): void => {
-    const text = decoder.read(chunk)
+    decoder ??= decoderFor(chunk)
+    // A terminal does not show null characters. Between the letters of a secret, as in UTF-16, they would hide it from the mask.
+    const text = decoder.decode(chunk, { stream: true }).replaceAll('\0', '')
     let from = 0
     let fromByte = 0
     for (let to = text.indexOf('\n'); to !== -1; to = text.indexOf('\n', from)) {
@@ -147,7 +149,7 @@ export function readLines(stream: Readable, options: ReadLinesOptions): void {
     window?.cancel()
     recordEnd?.cancel()
     pause?.cancel()
-    add(decoder.end())
+    add(decoder?.decode() ?? '')
     end()
     flushRecord()
   })

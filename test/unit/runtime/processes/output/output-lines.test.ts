@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
+import { SecretMask } from '../../../../../src/base/secrets/secret-mask.ts'
 import type { Clock } from '../../../../../src/base/time.ts'
 import { type OutputLine, readLines } from '../../../../../src/runtime/processes/output/output-lines.ts'
 import { ManualClock } from '../../../../support/manual-clock.ts'
@@ -38,20 +39,25 @@ test('replaces invalid UTF-8 bytes without losing any line', async () => {
   assert.equal(second, 'next')
 })
 
-test('decodes Latin-1, even next to UTF-8 and at chunk boundaries', async () => {
-  const latin = Buffer.from('café\n', 'latin1')
-  assert.deepEqual(await messages('größer\n', latin.subarray(0, 4), latin.subarray(4), 'größer\n'), [
-    'größer',
-    'café',
-    'größer',
-  ])
+test('decodes UTF-16 after a byte order mark, at any chunk boundary', async () => {
+  const little = Buffer.from('\uFEFFGrüße 😀\nzwei\n', 'utf16le')
+  assert.deepEqual(await messages(little.subarray(0, 15), little.subarray(15)), ['Grüße 😀', 'zwei'])
+  assert.deepEqual(await messages(Buffer.from(little).swap16()), ['Grüße 😀', 'zwei'])
 })
 
-test('decodes UTF-16 with or without a byte order mark, at any chunk boundary', async () => {
-  const little = Buffer.from('Grüße 😀\nzwei\n', 'utf16le')
-  assert.deepEqual(await messages(Buffer.from([0xff, 0xfe]), little), ['Grüße 😀', 'zwei'])
-  assert.deepEqual(await messages(little.subarray(0, 13), little.subarray(13)), ['Grüße 😀', 'zwei'])
-  assert.deepEqual(await messages(Buffer.from(little).swap16()), ['Grüße 😀', 'zwei'])
+test('masks a secret that a program prints in Latin-1, or in UTF-16 without a byte order mark', async () => {
+  for (const encoding of ['latin1', 'utf16le'] as const) {
+    const lines: string[] = []
+    const stream = new PassThrough()
+    const mask = new SecretMask(['grün-und-geheim'])
+    readLines(stream, { clock: new ManualClock(), level: 'INFO', mask, onLine: ({ message }) => lines.push(message) })
+
+    stream.write(Buffer.from('key grün-und-geheim\r\nnext\r\n', encoding))
+    await turn()
+
+    assert.deepEqual(lines, [mask.text('key grün-und-geheim'), 'next'])
+    assert.doesNotMatch(lines.join(), /geheim/)
+  }
 })
 
 test('logs an unterminated line once after a second, and holds the rest until the newline', async () => {

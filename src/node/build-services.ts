@@ -20,7 +20,6 @@ import { createGatewayParts, type GatewayParts } from './gateway/gateway-parts.t
 import { ProgramCalls } from '../api/index.ts'
 import { databaseCertificates } from './services/database-certificates.ts'
 import { programKeyOf } from './services/program-key.ts'
-import { developmentSettings } from './development.ts'
 import type { ClusterAccess } from './join-cluster.ts'
 import type { ComponentStack } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
@@ -120,9 +119,6 @@ export async function buildServices(
       shim,
       projects: projects.known,
       queueEvent: (event, methods): Promise<void> => tasks.queueEvent(event, methods),
-      settingsOf:
-        development &&
-        ((spec) => developmentSettings(spec, development, (name) => control.plane?.deployments.secretValue(name))),
       ...(spans && { spans }),
     },
     {

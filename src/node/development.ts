@@ -1,6 +1,5 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { RpcError } from '../base/errors.ts'
 import { DAY_MS } from '../base/time.ts'
 import type { ArtifactDigest } from '../bundles/contract/artifact.ts'
 import { SOURCE_LINK_NAME, type SourceLink } from '../bundles/contract/source-link.ts'
@@ -9,41 +8,16 @@ import type { ServiceSpec } from '../runtime/index.ts'
 
 /** Hooks that `p2p dev` adds to its node. */
 export interface Development {
+  /** Without a `p2p.yaml`, the services will be deployed outside projects, so the rules for private methods must be those. */
+  readonly hasProjectFile: boolean
   /** Returns configuration that overrides the manifest of the service in `folder`. */
   configOf(folder: string): Readonly<Record<string, unknown>>
   /** Returns the debugger port of a service, or undefined if debugging is off. */
-  inspectPortOf(service: Pick<ServiceSpec, 'name' | 'folder'>): number | undefined
-  /** Called before a service outside a project starts, with the names of the secrets that its manifest requires. */
-  needsSecrets?(folder: string, names: readonly string[]): void
-  /** Resolves when this version of a project's service may start. @throws the abort reason */
-  admit?(service: Pick<ServiceSpec, 'name' | 'instances'>, digest: ArtifactDigest, signal: AbortSignal): Promise<void>
+  inspectPortOf(service: Pick<ServiceSpec, 'name'>): number | undefined
+  /** Resolves when this version of a service may start. @throws the abort reason */
+  admit(service: Pick<ServiceSpec, 'name' | 'instances'>, digest: ArtifactDigest, signal: AbortSignal): Promise<void>
   /** Called when a secret is set. */
-  onSecret(name: string): void
-}
-
-/**
- * Returns the settings of a service under development. The secrets named in its manifest are read from the node's own vault.
- * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a secret is not set
- */
-export function developmentSettings(
-  spec: ServiceSpec,
-  development: Development,
-  secretValue: (name: string) => string | undefined,
-): Partial<ServiceSpec> {
-  const { name, folder, manifest } = spec
-  const needed = manifest.secrets ?? []
-  development.needsSecrets?.(folder, needed)
-  const values = needed.map((secret) => [secret, secretValue(secret)] as const)
-  const missing = values.filter(([, value]) => value === undefined).map(([secret]) => secret)
-  if (missing.length > 0) {
-    const remedy = missing.map((secret) => `"p2p secrets set ${secret} --profile dev"`).join(', ')
-    const message = `Service ${name} is waiting for secrets. Run ${remedy}`
-    throw new RpcError('P2P_SERVICE_LOAD_FAILED', message, { service: name, secrets: missing })
-  }
-  const config = { ...spec.config, ...development.configOf(folder) }
-  const secrets = Object.fromEntries(values) as Record<string, string>
-  const inspectPort = inspectPortOf(spec, development)
-  return { config, secrets, nodeEnv: 'development', ...(inspectPort !== undefined && debuggable(spec, inspectPort)) }
+  onSecret(): void
 }
 
 /** Moves a deployed service to the folder that its bundle links to. Databases and containers have no link, and stay as they are. */
@@ -55,18 +29,14 @@ export async function inSourceFolder(
   const file = join(bundled.folder, SOURCE_LINK_NAME)
   if (!existsSync(file)) return bundled
 
-  await development.admit?.(bundled, digest, signal)
+  await development.admit(bundled, digest, signal)
   const { folder, path } = JSON.parse(readFileSync(file, 'utf8')) as SourceLink
   const config = { ...bundled.config, ...development.configOf(folder) }
   const spec: ServiceSpec = { ...bundled, folder, source: { path }, config, nodeEnv: 'development' }
 
-  const inspectPort = inspectPortOf(spec, development)
+  // The debugger is that of Node.js.
+  const inspectPort = spec.kind === 'exec' || spec.manifest.pythonService ? undefined : development.inspectPortOf(spec)
   return inspectPort === undefined ? spec : { ...spec, ...debuggable(spec, inspectPort) }
-}
-
-/** The debugger is that of Node.js. */
-function inspectPortOf(spec: ServiceSpec, development: Development): number | undefined {
-  return spec.kind === 'exec' || spec.manifest.pythonService ? undefined : development.inspectPortOf(spec)
 }
 
 /**
@@ -90,14 +60,14 @@ export function observedSecrets(secrets: Secrets, development: Development): Sec
   return {
     list: (names) => secrets.list(names),
     mask: (service, text) => secrets.mask(service, text),
-    async set(name, ...secret) {
-      const facts = await secrets.set(name, ...secret)
-      development.onSecret(name)
+    async set(...secret) {
+      const facts = await secrets.set(...secret)
+      development.onSecret()
       return facts
     },
     async setAll(values, by) {
       const facts = await secrets.setAll(values, by)
-      for (const { name } of values) development.onSecret(name)
+      development.onSecret()
       return facts
     },
     delete: (...secret) => secrets.delete(...secret),

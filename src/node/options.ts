@@ -28,7 +28,7 @@ export interface NodeOptions {
   staleParts?: (() => Promise<StalePart[]>) | undefined
   /** Set if a shim runs this process. */
   shim?: ShimClient | undefined
-  /** Set only under `p2p dev`. Supplies settings for the services in the services directory. */
+  /** Set only under `p2p dev`. */
   development?: Development | undefined
   /** Cancels the start when aborted. */
   signal: AbortSignal

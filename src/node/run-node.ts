@@ -58,7 +58,7 @@ export interface RunNodeOptions {
   logFile?: string
   /** Receives every log line instead of standard output. */
   onLine?: (line: LogEntry) => void
-  /** Set only under `p2p dev`. Supplies settings for the services in the services directory. */
+  /** Set only under `p2p dev`. */
   development?: Development
   /** Called once the node is running, with the object that starts and stops its services. */
   onStarted?: (services: ServiceHost) => void

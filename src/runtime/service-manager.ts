@@ -31,7 +31,6 @@ import { type EventCounts, EventHub, type EventHubNeeds } from '../service/event
 import { InlineEvents } from '../service/events/inline-events.ts'
 import type { OutsideOptions, WebClients } from './drivers/driver-needs.ts'
 import { ExpectedServices } from '../service/calls/routing/expected-services.ts'
-import type { FolderSettings } from './host/local-services.ts'
 import { NodeServiceHost, type StoppedServices } from './host/node-service-host.ts'
 import { InstancePool } from './host/instance-pool.ts'
 import { formatMethodName, PeerRpc, type ReceivedCall, type Reply, type ServedCall } from '../rpc/index.ts'
@@ -89,8 +88,6 @@ export interface ServiceManagerNeeds {
   shim?: ShimClient | undefined
   /** Projects get equal shares of the log. */
   projects?: KnownProjects
-  /** Provides extra settings for service folders. If undefined, a service folder gets its settings only from its manifest. */
-  settingsOf?: FolderSettings | undefined
   /** If absent, no event is stored as a task by its publisher. */
   queueEvent?: EventHubNeeds['queueEvent']
 }
@@ -246,7 +243,6 @@ class NodeServiceManager implements ServiceManager, Component {
         writes: needs.writes,
         portGuard: needs.portGuard,
         shim: needs.shim,
-        settingsOf: needs.settingsOf,
         isBuiltin: (name) => this.#builtins.has(name),
         onChange: () => this.#changed(),
       },

@@ -10,21 +10,16 @@ const SERVICE_LOGGER = 'Service.'
 export class DevScreen {
   readonly #cli: CliContext
   readonly #folderOf: (service: string | undefined) => string
-  readonly #showsNames: boolean
   readonly #style: ReturnType<typeof styler>
   /** Locations already shown during the current reload, to avoid duplicates. */
   #shownPlaces: Set<string> | undefined
   /** A program that keeps crashing would repeat it. */
   #lastFrame: string | undefined
 
-  /**
-   * @param folderOf returns a service's folder with symlinks resolved
-   * @param showsNames whether to prefix each line with the service name
-   */
-  constructor(cli: CliContext, folderOf: (service: string | undefined) => string, showsNames = false) {
+  /** @param folderOf returns a service's folder with symlinks resolved */
+  constructor(cli: CliContext, folderOf: (service: string | undefined) => string) {
     this.#cli = cli
     this.#folderOf = folderOf
-    this.#showsNames = showsNames
     this.#style = styler(cli.stderr, cli.environment)
   }
 
@@ -46,7 +41,7 @@ export class DevScreen {
       ([name, value]) => ` ${this.#style('dim', `${name}=`)}${plain(valueText(value))}`,
     )
     const service = isService ? logger.slice(SERVICE_LOGGER.length) : /^[^#]+/.exec(valueText(fields['instance']))?.[0]
-    const name = this.#showsNames && service !== undefined ? ` ${this.#style('cyan', plain(service))}` : ''
+    const name = service !== undefined ? ` ${this.#style('cyan', plain(service))}` : ''
     const time = this.#style('dim', new Date(timeMs).toTimeString().slice(0, 8))
     const word = isWrong ? this.#style(level === 'WARNING' ? 'yellow' : 'red', level) : this.#style('dim', level)
     this.say(`${time} ${word}${name} ${plain(message)}${shown.join('')}`)
@@ -80,8 +75,7 @@ export class DevScreen {
 
   /** @param runsOn whether the previous version is still running */
   refused(name: string, reason: string, runsOn: boolean): void {
-    const subject = this.#showsNames ? `${plain(name)} not reloaded:` : 'Not reloaded:'
-    this.say(`${this.#style('red', subject)} ${plain(reason)}`)
+    this.say(`${this.#style('red', `${plain(name)} not reloaded:`)} ${plain(reason)}`)
     this.#frame(reason, this.#folderOf(name))
     this.#shownPlaces = undefined
     if (runsOn) this.say(this.#style('dim', 'The previous version is still running. Fix the error and save again.'))

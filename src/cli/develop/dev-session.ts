@@ -8,7 +8,7 @@ import { loginLink } from '../../client/session/sign-in/login-link.ts'
 import { signIn } from '../../client/session/sign-in/sign-in.ts'
 import type { NodeEvent } from '../../node/index.ts'
 import type { ServiceHost } from '../../runtime/index.ts'
-import type { Developed } from './developed.ts'
+import type { DevelopedProject } from './developed-project.ts'
 import { DEVELOPMENT_PROFILE } from './development-name.ts'
 
 const METHODS_SHOWN_MAX = 8
@@ -18,7 +18,7 @@ type ReadyEvent = Extract<NodeEvent, { type: 'ready' }>
 /** State of `p2p dev` while its node runs. */
 export class DevSession {
   readonly #cli: CliContext
-  readonly #developed: Developed
+  readonly #developed: DevelopedProject
   readonly #stateDirectory: string
   readonly #withShownCalls = new Set<string>()
   #ready: ReadyEvent | undefined
@@ -28,7 +28,7 @@ export class DevSession {
   #starting: Promise<void> | undefined
   #isStopping = false
 
-  constructor(cli: CliContext, developed: Developed, stateDirectory: string) {
+  constructor(cli: CliContext, developed: DevelopedProject, stateDirectory: string) {
     this.#cli = cli
     this.#developed = developed
     this.#stateDirectory = stateDirectory
@@ -44,11 +44,10 @@ export class DevSession {
   }
 
   line(line: LogEntry): void {
-    if (this.#developed.showsLine?.(line) !== false) this.#developed.screen.line(line)
+    if (this.#developed.showsLine(line)) this.#developed.screen.line(line)
   }
 
   started(services: ServiceHost): void {
-    this.#developed.watch?.(services)
     this.#starting = this.#start(services).catch((error: unknown) => {
       if (!this.#isStopping) this.#developed.screen.say(messageOf(error))
     })
@@ -86,7 +85,7 @@ export class DevSession {
 
     const developed = this.#developed
     developed.screen.say(`
-Node listening on ${url}; ${developed.summary}. Press Ctrl-C to stop.
+Node listening on ${url}; services reload on every save. Press Ctrl-C to stop.
 Dashboard (single-use link, valid for 10 minutes): ${link}`)
     await developed.start({ services, session, showCalls: (name) => this.#showCalls(session, name) })
   }

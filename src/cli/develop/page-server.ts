@@ -1,11 +1,8 @@
 import { createServer, type IncomingMessage, request, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
-import type { ServiceHost } from '../../runtime/index.ts'
-import { nextFreePort } from '../local/free-port.ts'
 
 const HOST = '127.0.0.1'
-const PORT_FIRST = 3_000
 const RELOAD_PATH = '/.p2p/reload'
 const SCRIPT_PATH = '/.p2p/reload.js'
 const SCRIPT_TAG = `<script src="${SCRIPT_PATH}"></script>`
@@ -19,20 +16,7 @@ events.onmessage = () => location.reload()
 /** Where a page server sends its requests. */
 export interface PageTarget {
   connect: () => Promise<Duplex>
-  /** Returns its current name, which an edit may change. */
-  nameOf: () => string
-}
-
-/** Returns a function that connects to the newest running instance of a service. */
-export function serviceConnector(services: ServiceHost, nameOf: () => string): PageTarget['connect'] {
-  return () => {
-    const instance = services.stateOf(nameOf())?.instances.findLast(({ isWeb, state }) => isWeb && state === 'running')
-    return services.openWeb(instance?.id ?? '')
-  }
-}
-
-export function freePagePort(taken: ReadonlySet<number> = new Set()): Promise<number> {
-  return nextFreePort(PORT_FIRST, HOST, taken)
+  name: string
 }
 
 /** Development proxy for pages, with live reload. Forwards requests the way a gateway does. */
@@ -131,7 +115,7 @@ export class PageServer {
       response.destroy()
       return
     }
-    const text = `${this.#target.nameOf()} is not running. See the p2p dev terminal for details.`
+    const text = `${this.#target.name} is not running. See the p2p dev terminal for details.`
     response.writeHead(503, { 'content-type': 'text/html; charset=utf-8' })
     response.end(`<!doctype html><title>${text}</title><p>${text}</p>${SCRIPT_TAG}`)
   }

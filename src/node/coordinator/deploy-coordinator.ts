@@ -153,6 +153,8 @@ export interface DeployCoordinatorOptions {
   softwareVersion: string
   /** Number of versions of each service for which the bundle is retained. */
   versionsKept: number
+  /** Set if `p2p dev` runs folders without a `p2p.yaml`. Their project then has the rules of services outside projects. */
+  isProjectImplicit?: boolean
 }
 
 /** Manages all deployments; coordinators only. */
@@ -221,7 +223,7 @@ const OLD_VERSIONS_AFTER_MS = 10 * 60_000
 /** Creates the component that stores the desired state and sends each node its signed plan. */
 export function createDeployCoordinator(
   needs: DeployCoordinatorNeeds,
-  { identity, softwareVersion, versionsKept }: DeployCoordinatorOptions,
+  { identity, softwareVersion, versionsKept, isProjectImplicit }: DeployCoordinatorOptions,
 ): DeployCoordinator {
   const { clock, random, store, signer, verifier, membership, calls, artifacts, isReserved, recovery, members } = needs
   const log = needs.log.child('Orchestrator')
@@ -245,7 +247,7 @@ export function createDeployCoordinator(
   const isPreview = (project: string): boolean => previewStore.previews.get(project) !== undefined
   const onChange = (): void => reconciler.requestPass()
   const migrations = new Migrations({ clock, log, store, onChange })
-  const isMigrated = (): boolean => migrations.has(SEPARATE_PROJECTS)
+  const isMigrated = (): boolean => migrations.has(SEPARATE_PROJECTS) && !isProjectImplicit
   const confinement = new ProjectConfinement({ ...needs, log, records, isMigrated, onChange })
   const runningOperations = (): ReturnType<OperationStore['running']> => operationStore.running()
   const scopes = new ProjectScopes({ state, records, artifacts, membership, confinement, runningOperations })

@@ -72,7 +72,7 @@ export function createOrchestration(
     authority: { ca, recovery, people },
     term,
   }: ControlPlaneNeeds,
-  { config, log }: NodeOptions,
+  { config, log, development }: NodeOptions,
 ): Orchestration {
   const { identity, signer, verifier, services } = node
   const { store, describe } = node.deployments
@@ -143,7 +143,12 @@ export function createOrchestration(
           : undefined
       },
     },
-    { identity, softwareVersion: VERSION, versionsKept: config.serviceVersionsKept },
+    {
+      identity,
+      softwareVersion: VERSION,
+      versionsKept: config.serviceVersionsKept,
+      isProjectImplicit: development?.hasProjectFile === false,
+    },
   )
   return {
     definitions: [coordinator.upgrades.service, ...coordinator.services],

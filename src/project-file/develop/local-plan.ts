@@ -1,5 +1,5 @@
 /* Reads a project as `p2p dev` deploys it. */
-import { dirname, relative, resolve } from 'node:path'
+import { dirname, join, relative, resolve } from 'node:path'
 import { isWithin } from '../../base/system/is-within.ts'
 import { packDevBundle } from '../../builds/packing/pack-dev-bundle.ts'
 import type { CliContext } from '../../client/context.ts'
@@ -11,12 +11,13 @@ import type { ProjectFileService } from '../project/project.ts'
 import { resolveServices } from '../project/resolve-keys.ts'
 import type { ServiceKeys } from '../project/service-keys.ts'
 import { siblingCalls } from '../project/sibling-calls.ts'
+import { implicitFile } from './implicit-file.ts'
 import { LOCAL_ENVIRONMENT, localFile, type LocalMachine, parseLocalFile } from './local-file.ts'
 import { type SourceService, sourceService } from './source-service.ts'
 
 export interface LocalPlanOptions extends LocalMachine {
-  /** The real path of the file. */
-  file: string
+  /** The real path of the file. Without one, the services are `folder` or its subfolders. */
+  file: string | undefined
   /** Only the services in this folder run, with what they need. */
   folder: string
   canMount: boolean
@@ -36,10 +37,11 @@ export interface LocalMember {
 
 export interface LocalPlan {
   name: string
+  file: string | undefined
   /** The name of the database that holds its tasks. */
   tasks: string | undefined
   members: LocalMember[]
-  /** The absolute paths of the files that its settings come from. */
+  /** The absolute paths of the other files that its settings come from. */
   settingsFiles: string[]
   /** What differs from a deploy. */
   notes: string[]
@@ -47,9 +49,10 @@ export interface LocalPlan {
 
 /** @throws {CliError} P2P_CLI_USAGE with the file, line and fix of every problem */
 export async function readLocalPlan(cli: CliContext, session: Session, options: LocalPlanOptions): Promise<LocalPlan> {
-  const root = dirname(options.file)
-  const shown = relative(cli.workingDirectory, options.file)
-  const written = parseLocalFile(await readText(options.file, shown), shown)
+  const root = options.file === undefined ? options.folder : dirname(options.file)
+  const shown = relative(cli.workingDirectory, options.file ?? join(root, 'p2p.yaml'))
+  const written =
+    options.file === undefined ? await implicitFile(root) : parseLocalFile(await readText(options.file, shown), shown)
   const { file, notes } = localFile(written, options)
 
   const sources = new Map<string, SourceService>()
@@ -73,7 +76,11 @@ export async function readLocalPlan(cli: CliContext, session: Session, options: 
       return packed
     }
   }
-  const copy = { kind: 'development', environment: LOCAL_ENVIRONMENT, file: written } as const
+  // Without a file, there is no production to inherit from.
+  const copy =
+    options.file === undefined
+      ? undefined
+      : ({ kind: 'development', environment: LOCAL_ENVIRONMENT, file: written } as const)
   const project = await readFileProject(cli, shown, { job: true }, { copy, file, packerOf })
 
   const listed = await project.members(session)
@@ -92,8 +99,8 @@ export async function readLocalPlan(cli: CliContext, session: Session, options: 
   const named = members.flatMap(({ keys }) =>
     [keys['env-file'] ?? [], typeof keys.config === 'string' ? keys.config : []].flat(),
   )
-  const settingsFiles = [options.file, ...named.map((path) => resolve(root, path))]
-  return { name: file.name, tasks: project.tasks, members, settingsFiles, notes }
+  const settingsFiles = named.map((path) => resolve(root, path))
+  return { name: file.name, file: options.file, tasks: project.tasks, members, settingsFiles, notes }
 }
 
 /** Databases and buckets always run, so that they keep their data attached. */

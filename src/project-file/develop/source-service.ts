@@ -97,7 +97,7 @@ function programNotes(
     ],
     [
       !hasEnvironment && PYTHON_FILES.some((file) => has(folder, file)),
-      `uses the python3 in your PATH. To give it a virtual environment, create ${join(shown, '.venv')} and save p2p.yaml`,
+      `uses the python3 in your PATH. To give it a virtual environment, create ${join(shown, '.venv')} and restart p2p dev`,
     ],
   ]
   return notes.flatMap(([applies, note]) => (applies ? `${key} ${note}` : []))
@@ -157,5 +157,5 @@ function missingPackages(folder: string, shown: string): string | undefined {
   const runner = scriptRunner(workspaceOf(folder) ?? folder)
   // Yarn's Plug'n'Play has no node_modules.
   if (missing === undefined || has(workspaceOf(folder) ?? folder, '.pnp.cjs')) return undefined
-  return `the package ${missing} is not installed. Run "${runner} install" in ${shown}, then save p2p.yaml`
+  return `the package ${missing} is not installed. Run "${runner} install" in ${shown}, then save any of its files`
 }

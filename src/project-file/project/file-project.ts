@@ -83,7 +83,7 @@ interface FileContext {
 
 /** How `p2p dev` or a rehearsal departs from a deploy. */
 export interface LocalRun {
-  copy: FileCopy
+  copy: FileCopy | undefined
   /** Replaces the file, with the changes that one machine needs. */
   file: ParsedFile
   /** Returns the packer of a service that runs in its source folder, or undefined if it needs a real bundle. */

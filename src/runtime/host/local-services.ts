@@ -6,16 +6,9 @@ import type { ServiceSpec } from '../service-spec.ts'
 import { checkSpec } from './check-spec.ts'
 import { findServiceFolders, specOfFolder } from './service-folders.ts'
 
-export type FolderSettings = (spec: ServiceSpec) => Partial<ServiceSpec>
-
 export interface LocalServicesNeeds {
   files: Files
   log: Logger
-  /**
-   * Provides a service folder with settings beyond those in its manifest. If undefined, the service gets no extra settings and no secrets.
-   * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a setting is missing
-   */
-  settingsOf: FolderSettings | undefined
 }
 
 export interface LocalServicesOptions {
@@ -50,8 +43,7 @@ export class LocalServices {
   }
 
   async specOf(folder: string): Promise<ServiceSpec> {
-    const found = await specOfFolder(this.#needs.files, folder, this.#options.kindDefault)
-    const spec = { ...found, ...this.#needs.settingsOf?.(found) }
+    const spec = await specOfFolder(this.#needs.files, folder, this.#options.kindDefault)
     checkSpec(spec)
     if (spec.manifest.singleton) {
       const message = '"singleton" is not enforced for a local service folder. To enforce it, use p2p deploy'

@@ -47,8 +47,8 @@ test('a service is created, tested, run and edited while running, and leaves not
 
   writeFileSync(main, source.replace('return {', 'return { {'))
   const dev = startDev(t, ['shop', '--port', String(await freePort())], env, cwd)
-  await dev.said(/Not reloaded: .*main\.ts:\d+:\d+/)
   await dev.said(/https:\/\/127\.0\.0\.1:\d+\/dashboard#login=[\w-]{43}\n/)
+  await dev.said(/shop cannot start: .*main\.ts:\d+:\d+/)
   writeFileSync(main, source)
   await dev.said(/p2p call shop\/greet --param name=… --profile dev\n/)
   assert.equal(await greet(), 'Hello Ada')
@@ -58,7 +58,7 @@ test('a service is created, tested, run and edited while running, and leaves not
   assert.equal(await greet(), 'Bonjour Ada')
 
   writeFileSync(main, source.replace('return {', 'return { {'))
-  await dev.said(/Not reloaded: .*main\.ts:\d+:\d+/)
+  await dev.said(/shop not reloaded: .*main\.ts:\d+:\d+/)
   await dev.said(/> \d+ \| .*return \{ \{ greeting/)
   await dev.said(/The previous version is still running/)
   assert.equal(await greet(), 'Bonjour Ada')
@@ -96,7 +96,7 @@ export default defineService({ name: '${name}', description: '', methods: {
   write('services/till/manifest.json', '{"secrets":["code"],"config":{"colour":"red"}}')
   write('services/till/config.dev.yaml', 'colour: blue')
   const dev = startDev(t, ['services', '--port', String(await freePort())], env, cwd)
-  const [remedy] = /p2p secrets set code --profile dev/.exec(await dev.said(/is waiting for secrets\. .*/)) ?? []
+  const [remedy] = /p2p secrets set code --profile dev/.exec(await dev.said(/till cannot start: .*/)) ?? []
   await dev.said(/p2p call scale\/go --profile dev\n/)
   const typed = ['sh', '-c', 'echo 4711 | "$0" "$@"']
   const set = await p2p((remedy ?? '').split(' ').slice(1), { cwd, env, prefix: typed })
@@ -202,12 +202,51 @@ test('rejects a folder without a service', async (t) => {
   assert.ok(!existsSync(join(cwd, '.p2p')))
 })
 
-test('rejects the flags of a project for a folder without p2p.yaml', async (t) => {
+test('folders without p2p.yaml keep their data, permissions and open methods, until a reset or a file replaces them', async (t) => {
   const cwd = temporaryDirectory(t, 'p2p-develop-')
-  await writeFolder(cwd, { 'index.html': '<h1>Hello</h1>' })
-  for (const flags of [['--reset'], ['--site-port', '3000']]) {
-    const { code, stderr } = await p2p(['dev', ...flags], { cwd })
-    assert.equal(code, 2)
-    assert.match(stderr, /requires a p2p\.yaml/)
+  const env = { XDG_CONFIG_HOME: join(cwd, 'xdg') }
+  const run = p2pRunner({ cwd, env })
+  await writeFolder(cwd, {
+    'all/first/manifest.json': '{ "name": "visits", "permissions": { "childProcess": true } }',
+    'all/first/main.ts': `import { execFileSync } from 'node:child_process'
+import { appendFileSync, readFileSync } from 'node:fs'
+import { defineService, method } from 'p2p-core/service'
+export default defineService({ name: 'visits', description: '', fetch: () => new Response('page'), methods: {
+  add: method({ description: '', public: true, handler(_, { service }) {
+    appendFileSync(service.dataDirectory + '/count', execFileSync('/bin/echo', ['-n', 'x']))
+    return readFileSync(service.dataDirectory + '/count').length
+  } }) } })`,
+    'all/words/main.py': `from layers.service import BaseService, service_method
+class Run(BaseService):
+    @service_method(description="")
+    async def shout(self, text: str): return text.upper()`,
+  })
+  const start = async (...flags: string[]) => {
+    const dev = startDev(t, ['all', '--port', String(await freePort()), ...flags], env, cwd)
+    await dev.said(/ is ready/)
+    return dev
   }
+  const call = async (...args: string[]) => JSON.parse(await run('call', ...args, '--profile', 'dev'))
+
+  const sitePort = await freePort()
+  const first = await start('--site-port', String(sitePort))
+  await first.said(/Preview visits at/)
+  assert.equal(await (await fetch(`http://localhost:${sitePort}/`)).text(), 'page')
+  assert.equal(await call('words/shout', 'text=a'), 'A')
+  assert.equal(await call('visits/add'), 1)
+  await first.stop()
+
+  const second = await start()
+  assert.equal(await call('visits/add'), 2)
+  await second.stop()
+
+  const reset = await start('--reset')
+  assert.equal(await call('visits/add'), 1)
+  await reset.stop()
+
+  await writeFolder(cwd, { 'all/p2p.yaml': 'name: shop\nservices:\n  words: { path: words }' })
+  const project = await start()
+  await assert.rejects(call('shop-words/shout', 'text=a'), /public=True/)
+  await assert.rejects(call('visits/add'))
+  assert.equal(await project.stop(), 0)
 })

@@ -103,7 +103,7 @@ suite('p2p dev shows', () => {
     screen.refused('shop', 'it failed: x (main.ts:2:7)', true)
     assert.doesNotMatch(said.text, /not started again/)
     assert.equal(said.text.match(/> 2 \|/g)?.length, 1)
-    assert.match(said.text, /Not reloaded: it failed: x \(main\.ts:2:7\)/)
+    assert.match(said.text, / not reloaded: it failed: x \(main\.ts:2:7\)/)
     assert.match(said.text, /is still running/)
     screen.refused('shop', 'nothing runs', false)
     assert.equal(said.text.match(/is still running/g)?.length, 1)

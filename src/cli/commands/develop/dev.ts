@@ -5,16 +5,14 @@ import { usageError } from '../../../base/errors.ts'
 import { isWithin } from '../../../base/system/is-within.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, inspectOption, wholeNumber } from '../../../client/options.ts'
+import { serviceFolders } from '../../../project-file/develop/implicit-file.ts'
 import { findLocalProject, type LocalProject } from '../../../project-file/project/local-project.ts'
 import { requireFolder } from '../../../project-file/service/service-folder.ts'
 import { DevSession } from '../../develop/dev-session.ts'
-import type { Developed, DevelopedOptions } from '../../develop/developed.ts'
-import { DevelopedFolders } from '../../develop/developed-folders.ts'
-import { developedFolders, isPlainFolder, linkServices, nodeConfig } from '../../develop/development-node.ts'
-import { linkPackage } from '../../develop/link-package.ts'
+import { DevelopedProject } from '../../develop/developed-project.ts'
+import { nodeConfig } from '../../develop/development-node.ts'
+import { freeSitePorts } from '../../develop/local-sites.ts'
 import { openBrowser } from '../../develop/open-browser.ts'
-import { DevelopedProject } from '../../develop/project/developed-project.ts'
-import { freeSitePorts } from '../../develop/project/local-sites.ts'
 
 /** Debugger port of the first service, and the port that debuggers try by default. Each additional service uses the next port number. */
 const INSPECT_PORT = 9_229
@@ -34,11 +32,11 @@ const devCommand = (command: Command) =>
       ),
     )
     .addOption(
-      new Option('--site-port <port>', "port of a project's sites (default: the first free port from 3000)").argParser(
+      new Option('--site-port <port>', 'port of the sites (default: the first free port from 3000)').argParser(
         wholeNumber(1, 65_535),
       ),
     )
-    .option('--reset', "delete a project's local databases, volumes and buckets first")
+    .option('--reset', 'delete the local databases, volumes and buckets first')
     .option('--no-open', 'do not open a browser')
     .addOption(inspectOption('enable debugging: port 9229 for the first service, 9230 for the second, and so on'))
     .addHelpText(
@@ -73,20 +71,25 @@ async function dev(cli: CliContext, directory: string | undefined, flags: Flags)
   const shown = directory ?? '.'
   requireFolder(cli, shown)
   const folder = realpathSync(resolve(cli.workingDirectory, shown))
-  const options: DevelopedOptions = {
+  const project = projectOf(cli, folder)
+  if (!project && serviceFolders(folder).length === 0)
+    throw usageError(
+      `No service found in ${shown}: neither it nor its subdirectories contain main.ts, main.js, manifest.json or a Python service. Create one with p2p init. For a web app, write a p2p.yaml with p2p init --from .`,
+    )
+
+  const root = project?.folder ?? folder
+  const fixedPorts = project?.services.flatMap(({ keys }) => Object.values(keys.ports ?? {}))
+  const developed = new DevelopedProject(cli, project, {
+    folder,
+    ports: await freeSitePorts(root, new Set(fixedPorts), flags.sitePort),
+    resets: flags.reset === true,
     inspectPort: flags.inspect === true ? INSPECT_PORT : flags.inspect || undefined,
     onSite(url) {
       if (flags.open && cli.stderr.isTTY === true) openBrowser(url, cli.platform, cli.environment)
     },
-  }
+  })
 
-  const project = projectOf(cli, folder)
-  const root = project?.folder ?? folder
-  const developed = project
-    ? await developProject(cli, project, { ...options, folder }, flags)
-    : developFolders(cli, developedFolders(folder, shown), { ...options, folder }, flags)
-
-  const config = await nodeConfig(root, flags.port, project && cli.environment['P2P_CONTAINER_ENGINE'])
+  const config = await nodeConfig(root, flags.port, cli.environment['P2P_CONTAINER_ENGINE'])
   const context = await cli.loadNodeRunner()
   const interruption = cli.interruption()
   const session = new DevSession(cli, developed, join(root, '.p2p'))
@@ -117,29 +120,4 @@ function projectOf(cli: CliContext, folder: string): LocalProject | undefined {
     path === undefined ? [] : resolve(project.folder, path),
   )
   return listed.some((path) => isWithin(path, folder)) ? project : undefined
-}
-
-type FolderOptions = DevelopedOptions & { folder: string }
-
-async function developProject(
-  cli: CliContext,
-  project: LocalProject,
-  options: FolderOptions,
-  { sitePort, reset }: Flags,
-): Promise<Developed> {
-  const fixed = project.services.flatMap(({ keys }) => Object.values(keys.ports ?? {}))
-  const ports = await freeSitePorts(project.folder, new Set(fixed), sitePort)
-
-  linkServices(project.folder, [])
-  return new DevelopedProject(cli, project, { ...options, ports, resets: reset === true })
-}
-
-function developFolders(cli: CliContext, folders: readonly string[], options: FolderOptions, flags: Flags): Developed {
-  if (flags.reset) throw usageError('--reset requires a p2p.yaml. To start a service without its data, delete .p2p')
-  if (flags.sitePort !== undefined) throw usageError('--site-port requires a p2p.yaml')
-
-  const places = linkServices(options.folder, folders)
-  // A static site has no imports to resolve.
-  for (const place of places) if (!isPlainFolder(place.folder)) linkPackage(place.folder)
-  return new DevelopedFolders(cli, places, options)
 }

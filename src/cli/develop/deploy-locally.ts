@@ -1,20 +1,21 @@
 /* Deploys a project to the node of `p2p dev`. Unlike a deploy to a cluster, it starts whatever can start, and reports the rest. */
 import { basename } from 'node:path'
-import type { ApiOperation, ApiProjectRequest } from '../../../api/types.ts'
-import { CliError, codeOf, messageOf, P2PError } from '../../../base/errors.ts'
-import { parseUse } from '../../../base/services/uses.ts'
-import type { CliContext, Output } from '../../../client/context.ts'
-import type { Session } from '../../../client/session/connect.ts'
-import { PREPARATION_MS_MAX } from '../../../client/session/deployment-path.ts'
-import { watchUntil } from '../../../client/session/follow/watch-until.ts'
-import { locatedRefusal } from '../../../deploy/contract/text/located-refusal.ts'
-import { LOCALHOST } from '../../../project-file/develop/local-hosts.ts'
-import type { LocalMember, LocalPlan } from '../../../project-file/develop/local-plan.ts'
-import type { WantedService } from '../../../project-file/project/project.ts'
-import { createUploads, withSharedLists } from '../../../project-file/project/uploads.ts'
-import { SpecError } from '../../../project-file/service/spec-keys.ts'
-import type { ServiceHost } from '../../../runtime/index.ts'
-import { DEVELOPMENT_NODE } from '../development-name.ts'
+import type { ApiOperation, ApiProjectRequest } from '../../api/types.ts'
+import { CliError, codeOf, messageOf, P2PError } from '../../base/errors.ts'
+import { parseUse } from '../../base/services/uses.ts'
+import type { CliContext, Output } from '../../client/context.ts'
+import type { Session } from '../../client/session/connect.ts'
+import { PREPARATION_MS_MAX } from '../../client/session/deployment-path.ts'
+import { watchUntil } from '../../client/session/follow/watch-until.ts'
+import { locatedRefusal } from '../../deploy/contract/text/located-refusal.ts'
+import { LOCALHOST } from '../../project-file/develop/local-hosts.ts'
+import type { LocalMember, LocalPlan } from '../../project-file/develop/local-plan.ts'
+import type { WantedService } from '../../project-file/project/project.ts'
+import { createUploads, withSharedLists } from '../../project-file/project/uploads.ts'
+import { SpecError } from '../../project-file/service/spec-keys.ts'
+import type { ServiceHost } from '../../runtime/index.ts'
+import { removeProject } from './delete-data.ts'
+import { DEVELOPMENT_NODE } from './development-name.ts'
 import { engineProblem, withAdvice, withProfile } from './local-advice.ts'
 
 const BUSY_RETRY_MS = 500
@@ -26,6 +27,8 @@ export interface LocalDeployNeeds {
   cli: CliContext
   session: Session
   services: ServiceHost
+  /** The services that serve HTTP although their manifests do not say so. */
+  webServices: ReadonlySet<string>
   /** Shows the progress of pulling and building images. Absent without a container engine. */
   imageOutput: Output | undefined
   note: (text: string) => void
@@ -54,9 +57,12 @@ export async function deployLocally(needs: LocalDeployNeeds, plan: LocalPlan): P
 
   const prepared = await prepareServices(needs, plan, fail)
   needs.onPrepared(prepared)
-  addHosts(plan.members, prepared)
+  addHosts(plan.members, prepared, needs.webServices)
 
   const { projects } = await needs.session.call('GET /api/projects', { signal: needs.signal })
+  // The project has had another name, or no file. Its services would run twice. Their data stays.
+  for (const { name } of projects) if (name !== plan.name) await removeProject(needs.session, name, needs.signal)
+
   const deployed = projects.find(({ name }) => name === plan.name)?.services ?? []
   const body = await acceptedRequest(needs, plan, prepared, { deployed, failed, fail })
   if (!body) return { services: [], failed, hasChanged: false }
@@ -113,11 +119,17 @@ async function prepareServices(needs: LocalDeployNeeds, plan: LocalPlan, fail: F
 }
 
 /** Gives an address to each web app that has no `hosts` yet. */
-function addHosts(members: readonly LocalMember[], services: readonly WantedService[]): void {
+function addHosts(
+  members: readonly LocalMember[],
+  services: readonly WantedService[],
+  webServices: ReadonlySet<string>,
+): void {
   for (const { key, keys, member, manifest } of members) {
     const wanted = services.find(({ service }) => service === member.name)
     const isSite =
-      manifest?.web !== undefined && !wanted?.request.job && (keys.ports === undefined || keys.web !== undefined)
+      (manifest?.web !== undefined || webServices.has(member.name)) &&
+      !wanted?.request.job &&
+      (keys.ports === undefined || keys.web !== undefined)
     if (!wanted || !isSite || wanted.hosts?.length) continue
 
     const taken = services.flatMap(({ hosts = [] }) => hosts.map(({ host }) => host))
@@ -148,7 +160,7 @@ async function acceptedRequest(
       prune: !deployed.some((service) => failed.has(service)),
       force: true,
       skips_check: true,
-      file: basename(plan.settingsFiles[0] ?? ''),
+      file: plan.file && basename(plan.file),
     }
     const request = { params: { project: plan.name }, body, timeoutMs: PREPARATION_MS_MAX, signal }
     const planned = await session.call('POST /api/projects/{project}/plan', request)

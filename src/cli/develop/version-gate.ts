@@ -1,5 +1,5 @@
 import { EventEmitter, once } from 'node:events'
-import type { ServiceSpec } from '../../../runtime/index.ts'
+import type { ServiceSpec } from '../../runtime/index.ts'
 
 /**
  * The node remembers the deployments of the previous run, and would start them before the file has been read again. This holds back those

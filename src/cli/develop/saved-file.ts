@@ -1,6 +1,6 @@
 /* Decides what a saved file means for a service of a project. */
 import { basename, matchesGlob, relative, sep } from 'node:path'
-import { DEVELOPMENT_CONFIG } from '../../../bundles/index.ts'
+import { DEVELOPMENT_CONFIG } from '../../bundles/index.ts'
 
 /** These decide how a folder runs. */
 const SETTINGS_FILES = ['manifest.json', 'package.json', 'Procfile', DEVELOPMENT_CONFIG]

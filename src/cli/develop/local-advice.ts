@@ -1,9 +1,9 @@
 /* Rewords the advice for clusters, and adds the ways out that only development has. */
-import { usesSdk } from '../../../builds/detect/detect-service.ts'
-import type { CliContext } from '../../../client/context.ts'
-import { LOCAL_ENVIRONMENT } from '../../../project-file/develop/local-file.ts'
-import type { LocalMember } from '../../../project-file/develop/local-plan.ts'
-import { DEVELOPMENT_PROFILE } from '../development-name.ts'
+import { usesSdk } from '../../builds/detect/detect-service.ts'
+import type { CliContext } from '../../client/context.ts'
+import { LOCAL_ENVIRONMENT } from '../../project-file/develop/local-file.ts'
+import type { LocalMember } from '../../project-file/develop/local-plan.ts'
+import { DEVELOPMENT_PROFILE } from './development-name.ts'
 
 const USE_ENGINE = 'start Docker or Podman and run p2p dev with P2P_CONTAINER_ENGINE=unix:///run/docker.sock'
 const MISSING_SERVER = /^no node has (?:a container engine or )?(.*?)\. Install/
@@ -42,6 +42,6 @@ export function withProfile(message: string): string {
 }
 
 function wayOut({ key, keys }: LocalMember): string {
-  if (keys.path !== undefined) return 'To run it with a command of your own, set "dev"'
+  if (keys.path !== undefined) return 'To run it with a command of your own, set "dev" in p2p.yaml'
   return `To do without it, set "${key}: null" under environments.${LOCAL_ENVIRONMENT}.services`
 }

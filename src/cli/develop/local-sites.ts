@@ -1,17 +1,18 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
-import type { CliContext } from '../../../client/context.ts'
-import { confirmedGateways } from '../../../client/session/host-coverage.ts'
-import type { WantedService } from '../../../project-file/project/project.ts'
+import type { CliContext } from '../../client/context.ts'
+import { confirmedGateways } from '../../client/session/host-coverage.ts'
+import type { WantedService } from '../../project-file/project/project.ts'
 import { crc32 } from 'node:zlib'
-import { usageError } from '../../../base/errors.ts'
-import { isPortFree, nextFreePort } from '../../local/free-port.ts'
-import type { ReadyNode } from '../developed.ts'
-import { DEVELOPMENT_NODE } from '../development-name.ts'
-import { freePagePort, PageServer, serviceConnector } from '../page-server.ts'
+import { usageError } from '../../base/errors.ts'
+import { isPortFree, nextFreePort } from '../local/free-port.ts'
+import { DEVELOPMENT_NODE } from './development-name.ts'
+import type { ReadyNode } from './development-node.ts'
+import { PageServer } from './page-server.ts'
 
 const HOST = '127.0.0.1'
+const PAGE_PORT_FIRST = 3_000
 /** Each project has its own place in this range, so that two can start at once, and the address of a bucket stays the same. */
 const GATEWAY_PORTS = { first: 9_300, count: 600 }
 
@@ -41,7 +42,11 @@ export async function freeSitePorts(
     throw usageError(`Cannot listen on port ${chosen}. Stop the program that uses it, or choose another --site-port`)
 
   const http = await nextFreePort(GATEWAY_PORTS.first + (crc32(folder) % GATEWAY_PORTS.count), HOST, taken)
-  return { page: chosen ?? (await freePagePort(taken)), http, https: await nextFreePort(http + 1, HOST, taken) }
+  return {
+    page: chosen ?? (await nextFreePort(PAGE_PORT_FIRST, HOST, taken)),
+    http,
+    https: await nextFreePort(http + 1, HOST, taken),
+  }
 }
 
 /** Serves a project's sites: a real gateway routes them, behind a page server that adds live reload. */
@@ -107,14 +112,21 @@ export class LocalSites {
     if (known) return known
 
     const target = this.#hasGateway
-      ? { connect: () => this.#connect(), nameOf: () => 'The gateway' }
-      : { connect: serviceConnector(this.#node.services, () => service), nameOf: () => service }
+      ? { connect: () => this.#connectToGateway(), name: 'The gateway' }
+      : { connect: () => this.#connectToService(service), name: service }
     const pages = await PageServer.start(target, await nextFreePort(this.#ports.page, HOST, new Set()))
     this.#pages.set(id, pages)
     return pages
   }
 
-  async #connect(): Promise<Duplex> {
+  /** Connects to the newest running instance. */
+  #connectToService(name: string): Promise<Duplex> {
+    const { services } = this.#node
+    const instance = services.stateOf(name)?.instances.findLast(({ isWeb, state }) => isWeb && state === 'running')
+    return services.openWeb(instance?.id ?? '')
+  }
+
+  async #connectToGateway(): Promise<Duplex> {
     const socket = connect({ port: this.#ports.http, host: HOST, noDelay: true })
     await once(socket, 'connect')
     return socket

@@ -1,22 +1,24 @@
-import { dirname, resolve } from 'node:path'
-import { ENGINE_LABEL } from '../../../base/cluster/member.ts'
-import { messageOf } from '../../../base/errors.ts'
-import type { LogEntry } from '../../../base/logging/log.ts'
-import { isWithin } from '../../../base/system/is-within.ts'
-import type { CliContext, Output } from '../../../client/context.ts'
-import { plain } from '../../../client/terminal/style.ts'
-import { type LocalPlan, readLocalPlan } from '../../../project-file/develop/local-plan.ts'
-import type { LocalProject } from '../../../project-file/project/local-project.ts'
-import type { WantedService } from '../../../project-file/project/project.ts'
-import type { ServiceKeys } from '../../../project-file/project/service-keys.ts'
-import { type ServiceSpec, systemTools } from '../../../runtime/index.ts'
-import { DevScreen } from '../dev-screen.ts'
-import type { Developed, DevelopedOptions, ReadyNode } from '../developed.ts'
-import { DEVELOPMENT_PROFILE } from '../development-name.ts'
-import { developmentConfig, isTypeScriptService } from '../development-node.ts'
-import { linkPackage, linkPackageIfMissing } from '../link-package.ts'
-import { Reloader } from '../reloader.ts'
-import { watchFiles } from '../source-watch.ts'
+import { join, resolve } from 'node:path'
+import { ENGINE_LABEL } from '../../base/cluster/member.ts'
+import { messageOf } from '../../base/errors.ts'
+import type { LogEntry } from '../../base/logging/log.ts'
+import { isWithin } from '../../base/system/is-within.ts'
+import { hasPythonService, usesSdk } from '../../builds/detect/detect-service.ts'
+import type { CliContext, Output } from '../../client/context.ts'
+import { plain } from '../../client/terminal/style.ts'
+import type { Development } from '../../node/index.ts'
+import { serviceFolders } from '../../project-file/develop/implicit-file.ts'
+import { type LocalPlan, readLocalPlan } from '../../project-file/develop/local-plan.ts'
+import type { LocalProject } from '../../project-file/project/local-project.ts'
+import type { WantedService } from '../../project-file/project/project.ts'
+import type { ServiceKeys } from '../../project-file/project/service-keys.ts'
+import { type ServiceSpec, systemTools } from '../../runtime/index.ts'
+import { DevScreen } from './dev-screen.ts'
+import { DEVELOPMENT_PROFILE } from './development-name.ts'
+import { developmentConfig, type ReadyNode } from './development-node.ts'
+import { linkPackage, linkPackageIfMissing } from './link-package.ts'
+import { Reloader } from './reloader.ts'
+import { watchFiles } from './source-watch.ts'
 import { deleteData } from './delete-data.ts'
 import { deployLocally, type LocalDeploy } from './deploy-locally.ts'
 import { LocalSites, type SitePorts } from './local-sites.ts'
@@ -26,7 +28,11 @@ import { WatchedMember } from './watched-member.ts'
 /** Longer than for a reload, because a package manager or git writes many files. */
 const DEBOUNCE_MS = 100
 
-export interface DevelopedProjectOptions extends DevelopedOptions {
+export interface DevelopedProjectOptions {
+  /** The debugger port of the first service. */
+  inspectPort: number | undefined
+  /** Is called with the address of the first site, once. */
+  onSite: (url: string) => void
   /** Only the services in this folder run, with what they need. */
   folder: string
   ports: SitePorts
@@ -34,11 +40,13 @@ export interface DevelopedProjectOptions extends DevelopedOptions {
   resets: boolean
 }
 
-/** A `p2p.yaml` that is deployed to the development node, and deployed again whenever its settings change. */
-export class DevelopedProject implements Developed {
+/** A project that is deployed to the development node, and deployed again whenever its settings change. */
+export class DevelopedProject implements Development {
   readonly screen: DevScreen
   readonly #cli: CliContext
-  readonly #project: LocalProject
+  /** Undefined for service folders without a `p2p.yaml`. */
+  readonly #project: LocalProject | undefined
+  readonly #root: string
   readonly #options: DevelopedProjectOptions
   readonly #deploys = new Reloader(() => this.#deployQuietly(), DEBOUNCE_MS)
   readonly #gate = new VersionGate()
@@ -48,6 +56,8 @@ export class DevelopedProject implements Developed {
   readonly #inspectPorts = new Map<string, number>()
   /** Notes and addresses are printed once. */
   readonly #said = new Set<string>()
+  /** The services whose code has turned out to handle HTTP requests. */
+  readonly #webServices = new Set<string>()
   #node: ReadyNode | undefined
   #sites: LocalSites | undefined
   #plan: LocalPlan | undefined
@@ -64,17 +74,18 @@ export class DevelopedProject implements Developed {
   /** Each start deploys every service anew, because its code may have changed in the meantime. */
   readonly #startedMs: number
 
-  constructor(cli: CliContext, project: LocalProject, options: DevelopedProjectOptions) {
+  constructor(cli: CliContext, project: LocalProject | undefined, options: DevelopedProjectOptions) {
     this.#cli = cli
     this.#project = project
+    this.#root = project?.folder ?? options.folder
     this.#options = options
     this.#startedMs = cli.wallMs()
     this.#releasedMs = this.#startedMs
-    this.screen = new DevScreen(cli, (service) => this.#folderOf(service), true)
+    this.screen = new DevScreen(cli, (service) => this.#folderOf(service))
   }
 
-  get summary(): string {
-    return `${this.#project.name} follows every save`
+  get hasProjectFile(): boolean {
+    return this.#project !== undefined
   }
 
   /** A database logs much while it starts and stops, including errors that mean nothing. `p2p logs` has all of it. */
@@ -94,9 +105,7 @@ export class DevelopedProject implements Developed {
     const { inspectPort } = this.#options
     if (inspectPort === undefined) return undefined
 
-    const listed = this.#project.services.flatMap(({ nameInCluster, sdkFolder }) =>
-      sdkFolder && isTypeScriptService(sdkFolder) ? nameInCluster : [],
-    )
+    const listed = this.#services.flatMap((each) => (isTypeScriptService(each.folder) ? each.name : []))
     for (const each of [...listed, name])
       if (!this.#inspectPorts.has(each)) this.#inspectPorts.set(each, inspectPort + this.#inspectPorts.size)
     return this.#inspectPorts.get(name)
@@ -115,13 +124,13 @@ export class DevelopedProject implements Developed {
     const sites = new LocalSites(node, this.#options.ports, this.#cli.platform)
     this.#node = node
     this.#sites = sites
-    if (this.#project.services.some(({ keys }) => keys.hosts !== undefined)) await sites.listen()
+    if (this.#services.some(({ keys }) => keys.hosts !== undefined)) await sites.listen()
 
     if (this.#options.resets) {
       await deleteData(node.session, this.#stopping.signal)
       this.screen.say('Deleted the data of earlier runs')
     }
-    this.#watchSettings([this.#project.file])
+    this.#watchSettings([])
     this.#deploys.request()
   }
 
@@ -138,15 +147,23 @@ export class DevelopedProject implements Developed {
     this.#sites?.stop()
   }
 
-  get #services(): { name: string; keys: ServiceKeys }[] {
-    const planned = this.#plan?.members.map(({ member, keys }) => ({ name: member.name, keys }))
-    return planned ?? this.#project.services.map(({ nameInCluster, keys }) => ({ name: nameInCluster, keys }))
+  /** Until the first plan has been read, these come from the file. @returns `folder` for a service that runs in its source folder */
+  get #services(): { name: string; keys: ServiceKeys; folder: string | undefined }[] {
+    const planned = this.#plan?.members.map(({ member, keys, source }) => ({
+      name: member.name,
+      keys,
+      folder: source?.folder,
+    }))
+    const listed = this.#project?.services.map(({ nameInCluster, keys, sdkFolder }) => ({
+      name: nameInCluster,
+      keys,
+      folder: sdkFolder,
+    }))
+    return planned ?? listed ?? []
   }
 
   #folderOf(service: string | undefined): string {
-    const local = this.#plan?.members.find(({ member }) => member.name === service)
-    const listed = this.#project.services.find(({ nameInCluster }) => nameInCluster === service)
-    return local?.source?.folder ?? listed?.sdkFolder ?? this.#project.folder
+    return this.#services.find(({ name }) => name === service)?.folder ?? this.#root
   }
 
   async #deployQuietly(): Promise<void> {
@@ -158,7 +175,7 @@ export class DevelopedProject implements Developed {
       await this.#deploy(this.#node, this.#sites)
     } catch (error) {
       if (!this.#stopping.signal.aborted)
-        this.screen.failed('Not applied:', messageOf(error), 'Fix the error and save p2p.yaml again.')
+        this.screen.failed('Not applied:', messageOf(error), 'Fix the error and save again.')
     } finally {
       this.#isDeploying = false
       this.#gate.open()
@@ -187,6 +204,7 @@ export class DevelopedProject implements Developed {
       cli: this.#cli,
       session: node.session,
       services: node.services,
+      webServices: this.#webServices,
       imageOutput: hasEngine ? output : undefined,
       note: (text: string) => this.#sayOnce(text),
       onPrepared: (services: readonly WantedService[]) => {
@@ -207,6 +225,7 @@ export class DevelopedProject implements Developed {
     if (!this.#saved.isDisjointFrom(deployed.failed)) this.#deploys.request()
 
     await this.#showResult(node, sites, plan, deployed)
+    this.#noteWebServices(node)
     const waiting = [...failed.keys()].join(', ')
     const tookSeconds = ((this.#cli.wallMs() - startedMs) / 1_000).toFixed(1)
     if (failed.size > 0) this.screen.failed(`${plan.name} is incomplete:`, `waiting for a fix to ${waiting}`)
@@ -221,7 +240,7 @@ export class DevelopedProject implements Developed {
     const { bwrap, unshareMounts, setpriv } = await systemTools()
     this.#plan = await readLocalPlan(cli, session, {
       ...machine,
-      file: this.#project.file,
+      file: this.#project?.file,
       folder: this.#options.folder,
       sitePort: this.#options.ports.page,
       canMount: bwrap !== undefined || (unshareMounts !== undefined && setpriv !== undefined),
@@ -235,7 +254,7 @@ export class DevelopedProject implements Developed {
   #linkPackages({ members }: LocalPlan): void {
     const folders = members.flatMap(({ source }) => (source && isTypeScriptService(source.folder) ? source.folder : []))
     for (const folder of folders) linkPackage(folder)
-    if (folders.length > 0) linkPackageIfMissing(this.#project.folder)
+    if (this.#project && folders.length > 0) linkPackageIfMissing(this.#root)
   }
 
   #retry(service: string): boolean {
@@ -249,29 +268,41 @@ export class DevelopedProject implements Developed {
     if (this.#stopping.signal.aborted) return
 
     this.#unwatchSettings()
-    this.#unwatchSettings = watchFiles(files, (path) => {
-      if (path === this.#project.file) this.#releasedMs = this.#cli.wallMs()
+    const described = this.#project?.file ?? serviceFolders(this.#root).map((folder) => join(folder, 'manifest.json'))
+    this.#unwatchSettings = watchFiles([described, files].flat(), (path) => {
+      if (path === this.#project?.file) this.#releasedMs = this.#cli.wallMs()
       this.#deploys.request()
     })
   }
 
-  #watchPlan({ services, showCalls }: ReadyNode, { members, settingsFiles }: LocalPlan): void {
+  /** Only running code shows whether it has a `fetch` handler. Another deploy then gives it an address. */
+  #noteWebServices({ services }: ReadyNode): void {
+    for (const { member, keys, manifest } of this.#plan?.members ?? []) {
+      const isUnknown =
+        manifest && !(manifest.web ?? manifest.exec ?? keys.hosts) && !this.#webServices.has(member.name)
+      if (!isUnknown || !services.stateOf(member.name)?.instances.some(({ isWeb }) => isWeb)) continue
+
+      this.#webServices.add(member.name)
+      this.#deploys.request()
+    }
+  }
+
+  #watchPlan(node: ReadyNode, { members, settingsFiles }: LocalPlan): void {
     const needs = {
-      services,
+      services: node.services,
       screen: this.screen,
       wallMs: () => this.#cli.wallMs(),
       retry: (service: string) => this.#retry(service),
       redeploy: () => this.#deploys.request(),
       onLoaded: async (service: string) => {
         this.#sites?.reload()
-        await showCalls(service)
+        this.#noteWebServices(node)
+        await node.showCalls(service)
       },
     }
     const placed = members.flatMap((local) => {
       const { path } = local.keys
-      return path === undefined
-        ? []
-        : { local, folder: local.source?.folder ?? resolve(dirname(this.#project.file), path) }
+      return path === undefined ? [] : { local, folder: local.source?.folder ?? resolve(this.#root, path) }
     })
 
     const before = this.#watched
@@ -323,4 +354,8 @@ export class DevelopedProject implements Developed {
       },
     }
   }
+}
+
+function isTypeScriptService(folder: string | undefined): boolean {
+  return folder !== undefined && usesSdk(folder) && !hasPythonService(folder)
 }

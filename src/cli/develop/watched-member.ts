@@ -1,16 +1,25 @@
 import { basename } from 'node:path'
-import { messageOf } from '../../../base/errors.ts'
-import { runsProgram } from '../../../base/services/service-name.ts'
-import type { LocalMember } from '../../../project-file/develop/local-plan.ts'
-import { DEBOUNCE_MS, type ServiceReloadNeeds, reloadService } from '../reload-service.ts'
-import { Reloader } from '../reloader.ts'
-import { SourceWatch } from '../source-watch.ts'
+import { messageOf } from '../../base/errors.ts'
+import { runsProgram } from '../../base/services/service-name.ts'
+import type { LocalMember } from '../../project-file/develop/local-plan.ts'
+import type { ServiceHost } from '../../runtime/index.ts'
+import type { DevScreen } from './dev-screen.ts'
+import { Reloader } from './reloader.ts'
+import { SourceWatch } from './source-watch.ts'
 import { isMigration, isNotSource, isSettingsFile, restartsService, type WatchedFolder } from './saved-file.ts'
 
 /** The project has its own watch. */
 const PROJECT_FILE = /^p2p\.ya?ml$/
 
-export interface WatchedMemberNeeds extends ServiceReloadNeeds {
+/** Editors often write several times per save. */
+const DEBOUNCE_MS = 20
+
+export interface WatchedMemberNeeds {
+  services: ServiceHost
+  screen: DevScreen
+  wallMs: () => number
+  /** Called after each successful reload. */
+  onLoaded: (name: string) => Promise<void>
   /** Deploys again if the service was left out or has failed to start, or does so in the current deploy. @returns whether it already has */
   retry: (service: string) => boolean
   /** Asks for another deploy of the project. */
@@ -89,13 +98,32 @@ export class WatchedMember {
     this.#needs.screen.say(`A migration of ${member.name} has changed. To run its release command, save p2p.yaml`)
   }
 
+  /** Replaces the service's instances, and reports the result. Never rejects. */
   async #reload(): Promise<void> {
-    const { services, wallMs } = this.#needs
+    const { services, screen, wallMs, onLoaded } = this.#needs
     const { name } = this.#local.member
     const savedMs = this.#savedMs ?? wallMs()
     this.#savedMs = undefined
 
-    await reloadService(this.#needs, { name: () => name, state: () => services.stateOf(name) }, savedMs)
+    const running = (): string[] =>
+      services.stateOf(name)?.instances.flatMap(({ id, state }) => (state === 'running' ? id : [])) ?? []
+    const before = new Set(running())
+    let answeredMs: number | undefined
+    // The reload has ended when the new instance runs. `restart` itself resolves later, once the old instance has exited.
+    const unsubscribe = services.onChange(() => {
+      if (running().some((id) => !before.has(id))) answeredMs ??= wallMs()
+    })
+
+    screen.reloading()
+    try {
+      await services.restart(name)
+      screen.reloaded(name, (answeredMs ?? wallMs()) - savedMs)
+      await onLoaded(name).catch((error: unknown) => screen.say(messageOf(error)))
+    } catch (error) {
+      screen.refused(name, messageOf(error), running().length > 0)
+    } finally {
+      unsubscribe()
+    }
     await this.#followImports()
   }
 

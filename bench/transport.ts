@@ -15,7 +15,6 @@ import type { PeerChannel } from '../src/base/cluster/peer.ts'
 import { systemClock, systemRandom } from '../src/platform/index.ts'
 import { createPeers, createTransport } from '../src/transport/index.ts'
 import { createTestAuthority, TestCredentials, TestRevocations } from '../test/unit/transport/certificates.ts'
-import { withVersion1Only } from '../test/unit/transport/scripted-peer.ts'
 import { openSession } from './support/http2-session.ts'
 
 /*
@@ -58,8 +57,7 @@ function parts(nodeId: string, material: TlsMaterial) {
     revocations: new TestRevocations(),
   }
   const transport = createTransport(needs, { bindAddress: '127.0.0.1', port: 0, cluster: CLUSTER })
-  const accepting = process.argv.includes('--version-1') ? withVersion1Only(transport) : transport
-  const peers = createPeers({ ...needs, transport: accepting }, { nodeId, cluster: CLUSTER })
+  const peers = createPeers({ ...needs, transport }, { nodeId, cluster: CLUSTER })
   return { transport, peers }
 }
 

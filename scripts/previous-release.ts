@@ -16,12 +16,20 @@ export interface Release {
 export const RELEASE_3_20 = { version: '3.20.0', commit: '3f0f45b1908932e34143bacc3ee0804f1fc130a7' }
 /** Update this after each release (docs/internals/checklists/release.md). */
 export const PREVIOUS_RELEASE = RELEASE_3_20
-/** The last release without image advisories, `x-p2p-login` and writable mounted files. */
-export const RELEASE_3_14 = { version: '3.14.2', commit: 'd4d86facb1ecd7800b39c2267d7ff9ab40f3e957' }
+/** The last release below the version floor. */
+export const RELEASE_3_19 = {
+  version: '3.19.2',
+  commit: 'a686bb1c7af5881def39802b00c34d144d436e2e',
+  isProgramOnly: true,
+}
 /** The first release with `p2p setup` and the key `database`. */
 export const RELEASE_3_8 = { version: '3.8.0', commit: '27ae81d5a96244e65b557aa39ebbe643e9fd296c' }
 /** The last release whose services stop with the node process. */
-export const RELEASE_WITHOUT_SHIM = { version: '3.4.0', commit: 'a50d66d806c68a33d7ed3143d410353634cc3bb7' }
+export const RELEASE_WITHOUT_SHIM = {
+  version: '3.4.0',
+  commit: 'a50d66d806c68a33d7ed3143d410353634cc3bb7',
+  isProgramOnly: true,
+}
 
 /** Builds and installs an earlier release, unless an earlier run has. @returns the path of its `p2p` command */
 export function previousRelease(release: Release = PREVIOUS_RELEASE): string {

@@ -18,7 +18,7 @@ import { type App, routeKeyOf, ZOD_COMPILERS } from './server/fastify-app.ts'
 import type { RouteNeeds } from './http-needs.ts'
 import { type OpenApiDocument, withServiceMethods } from './openapi-methods.ts'
 import { CALL_TIMEOUT_MS_MAX, TIMEOUT_HEADER } from './services/rpc-route.ts'
-import { bodyOf, responses } from './server/response-schemas.ts'
+import { responses } from './server/response-schemas.ts'
 
 /**
  * Generates the OpenAPI document once from the route definitions.
@@ -146,21 +146,6 @@ function registerFastRoutes(app: App): void {
       response: responses({
         200: z.unknown(),
         204: z.undefined().register(SCHEMA_DOCS, { description: 'Only notifications were sent' }),
-      }),
-    },
-    handler: isDescribedOnly,
-  })
-  app.route({
-    method: 'POST',
-    url: '/p2p/v1/channel',
-    schema: {
-      operationId: 'openChannel',
-      summary: 'Open the frame stream that carries gossip and calls between two nodes',
-      description:
-        'This route is for nodes that run earlier releases, not for clients. It requires HTTP/2, TLS 1.3 and certificates on both sides (docs/internals/transport.md).',
-      tags: ['cluster'],
-      response: responses({
-        200: bodyOf('application/octet-stream', 'Frame stream, open until either side closes it'),
       }),
     },
     handler: isDescribedOnly,

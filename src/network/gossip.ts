@@ -4,10 +4,11 @@ import type { NodeId, NodeRole } from '../base/cluster/identity.ts'
 import type { InterfaceFact } from '../base/net/interface-fact.ts'
 import { Listeners } from '../base/async/listeners.ts'
 import type { Logger } from '../base/logging/log.ts'
-import type { Member, MemberEvent, Membership, Seed } from '../base/cluster/member.ts'
+import type { Member, MemberEvent, Membership, MemberStatus, Seed } from '../base/cluster/member.ts'
 import type { PeerChannel, PeerTarget, ReleasablePeers } from '../base/cluster/peer.ts'
 import type { Random } from '../base/random.ts'
 import type { Clock, Timer } from '../base/time.ts'
+import { isBelowFloor, OLD_NODE_REMEDY, oldNodeCause } from '../base/version-floor.ts'
 import { orderForPeer } from './addresses.ts'
 import { compress, decompress } from './compression.ts'
 import { CoordinatorChannels } from './coordinator-channels.ts'
@@ -33,6 +34,8 @@ export interface GossipNeeds {
   verifier: NodeVerifier
   /** Whether the path to an address drops only large packets. Never rejects. */
   losesLargePackets?: (address: string, signal: AbortSignal) => Promise<boolean>
+  /** Closes the channel of a node below the version floor, and refuses that node until it restarts. */
+  refuseProcess?: (channel: PeerChannel, reason: string) => void
   /** Dead or departed members whose certificate is revoked are removed from the member list. */
   revocations?: RevocationList
   /** Returns this machine's current network interfaces, which determine the order in which a peer's addresses are dialled. */
@@ -156,6 +159,8 @@ class SwimGossip implements Gossip, Acquaintable, Component {
   readonly #listeners = new Set<(event: MemberEvent) => void>()
   readonly #unsubscribe: (() => void)[] = []
   readonly #dropped: Record<FrameFault, number> = { malformed: 0, oversized: 0, version: 0, cluster: 0 }
+  /** The members whose last known record is below the version floor. */
+  readonly #belowFloor = new Set<NodeId>()
   #cluster = ''
   #swim: Swim | undefined
   #isRunning = false
@@ -300,8 +305,8 @@ class SwimGossip implements Gossip, Acquaintable, Component {
   former(nodeId: NodeId): FormerMember | undefined {
     const state = this.#swim?.get(nodeId)
     if (!state) return undefined
-    const { status, incarnation, sinceMs, signed } = state
-    return { status, incarnation, sinceMs, envelope: signed.envelope }
+    const { status, incarnation, sinceMs } = toMember(state)
+    return { status, incarnation, sinceMs, envelope: state.signed.envelope }
   }
 
   recall({ envelope, sinceMs, ...claim }: FormerMember): void {
@@ -382,6 +387,26 @@ class SwimGossip implements Gossip, Acquaintable, Component {
       return
     }
     this.#step({ type: 'receive', from: channel.peer.nodeId, messages: decoded.messages })
+    this.#refuseIfBelowFloor(channel, decoded.messages)
+  }
+
+  /**
+   * Only a node's record tells its release. The known one may be from before the node was updated, so the peer is asked for its own, and refused
+   * once it has sent an old one itself.
+   */
+  #refuseIfBelowFloor(channel: PeerChannel, messages: readonly Message[]): void {
+    const { nodeId } = channel.peer
+    const known = this.#swim?.get(nodeId)?.record
+    if (!known || !isBelowFloor(known.softwareVersion) || channel.closed.aborted) return
+
+    const records = messages.flatMap((message) => (message.type === 'record' && this.#open(message.envelope)) || [])
+    const version = records.find(({ record }) => record.nodeId === nodeId)?.record.softwareVersion
+    if (version === undefined) this.#outbox.send(nodeId, this.#encode([{ type: 'pull', nodeIds: [nodeId] }]))
+    else if (isBelowFloor(version)) {
+      const reason = `${oldNodeCause(nodeId, version)}. ${OLD_NODE_REMEDY}`
+      this.#log.warning(reason, { node: nodeId })
+      this.#needs.refuseProcess?.(channel, reason)
+    }
   }
 
   #open(envelope: RecordEnvelope): SignedRecord | undefined {
@@ -448,12 +473,15 @@ class SwimGossip implements Gossip, Acquaintable, Component {
 
   // ---- Listeners ----
 
-  #onChanged({ nodeId, previous }: Extract<SwimOutput, { type: 'changed' }>): void {
+  #onChanged(change: Extract<SwimOutput, { type: 'changed' }>): void {
+    const { nodeId } = change
+    const previous = change.previous && statusOf(change.previous, this.#belowFloor.delete(nodeId))
     const state = this.#swim?.get(nodeId)
     // A new member may also have evicted another.
     if (!state || previous === undefined) this.#members = undefined
     if (!state) return
-    if (state.status !== previous) this.#swim?.noteSince(nodeId, this.#needs.clock.wallMs())
+    if (isBelowFloor(state.record.softwareVersion)) this.#belowFloor.add(nodeId)
+    if (toMember(state).status !== previous) this.#swim?.noteSince(nodeId, this.#needs.clock.wallMs())
     const member = this.get(nodeId) as Member
     this.#replaceListed(member)
     this.#logChange(member, previous)
@@ -502,7 +530,7 @@ class SwimGossip implements Gossip, Acquaintable, Component {
   }
 
   #logChange({ record, status, incarnation }: Member, previous: MemberEvent['previous']): void {
-    if (status === previous) return
+    if (status === previous || isBelowFloor(record.softwareVersion)) return
     const fields = { node: record.nodeId, role: record.role, status, previous, incarnation }
     // If every worker logged every other worker, a cluster of n nodes would send n * n lines as it starts, and again when it is overloaded.
     const routine = record.role === 'worker' && this.#own.current.role === 'worker' ? 'debug' : 'info'
@@ -530,7 +558,12 @@ class SwimGossip implements Gossip, Acquaintable, Component {
 }
 
 function toMember({ record, status, incarnation, sinceMs }: MemberState): Member {
-  return { record, status, incarnation, sinceMs }
+  return { record, status: statusOf(status, isBelowFloor(record.softwareVersion)), incarnation, sinceMs }
+}
+
+/** A node below the version floor counts as dead and gets no work, even while nodes of the previous release still vouch for it. */
+function statusOf(status: MemberStatus, isTooOld: boolean): MemberStatus {
+  return isTooOld && status !== 'left' ? 'dead' : status
 }
 
 const NO_STATS = {

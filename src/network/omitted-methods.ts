@@ -34,7 +34,7 @@ export class OmittedMethods {
     if (services.length === 0) return
     for (const [service] of services) this.#named.add(service)
     this.#needs.log.warning(
-      "Too many methods to fit in this node's gossip record (32 KiB). Other nodes will query this node for the omitted methods, but nodes on older releases will not find those methods. Run fewer services on this node, or remove `public: true` from methods that are only called from within their own service",
+      "Too many methods to fit in this node's gossip record (32 KiB). Other nodes will query this node for the omitted methods. Run fewer services on this node, or remove `public: true` from methods that are only called from within their own service",
       { left_out: services.map(([service, count]) => `${service}: ${count} methods`) },
     )
   }

@@ -163,6 +163,7 @@ export async function joinCluster(
       verifier,
       revocations,
       losesLargePackets,
+      refuseProcess: (channel, reason) => peers.refuseProcess(channel, reason),
       interfaces: () => interfacesOf(config),
       methodPriority: (service, method) => methodPriority(service, method),
     },

@@ -74,8 +74,8 @@ export interface MessageWriterNeeds {
 }
 
 /**
- * Writes the messages for one end of a connection. The other end announces support for batches by sending a greeting. After that, all requests
- * and results written in the same tick are sent as one batch. Older releases send no greeting, so they receive each message as JSON.
+ * Writes the messages for one end of a connection. Messages are JSON until the other end's greeting has arrived. After that, all requests and
+ * results written in the same tick are sent as one batch.
  */
 export class MessageWriter {
   readonly #channel: RpcChannel

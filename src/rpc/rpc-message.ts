@@ -119,7 +119,7 @@ function controlMessage(kind: number, id: number, bytes: number): Buffer {
   return message
 }
 
-/** Returns the greeting that announces support for compact messages and batches. Older releases drop it as invalid. */
+/** Returns the greeting that announces support for compact messages and batches. */
 export function greetingMessage(): Buffer {
   return Buffer.from([GREETING, COMPACT_VERSION])
 }

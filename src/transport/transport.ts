@@ -65,15 +65,6 @@ export type FallbackHandler = (
 
 export type UpgradeHandler = (request: IncomingMessage, socket: Duplex, head: Buffer) => void
 
-/** An HTTP/2 request whose stream is handed over to the handler before any of the body has been read. */
-export interface StreamRequest {
-  readonly stream: ServerHttp2Stream
-  readonly headers: IncomingHttpHeaders
-  readonly connection: ConnectionFacts
-}
-
-export type StreamHandler = (request: StreamRequest) => void
-
 /** A non-HTTP connection. Its handler takes ownership and must enforce timeouts and revocation. */
 export interface ProtocolConnection {
   readonly socket: TLSSocket
@@ -98,8 +89,6 @@ export interface Transport {
   plainRoute(path: string, handler: PlainHandler): void
   /** Passes connections that negotiate this ALPN name (peer channels) to the handler. */
   protocol(name: string, handler: ProtocolHandler): void
-  /** Passes raw HTTP/2 streams (channels of earlier releases) to the handler. HTTP/1.1 requests for the path get status 505. */
-  stream(method: string, path: string, handler: StreamHandler): void
   /** Sets the handler for requests that match no route. */
   fallback(handler: FallbackHandler): void
   /**
@@ -144,7 +133,6 @@ class TlsServer implements Transport, Component {
   readonly #cluster: () => string
 
   readonly #routes = new Map<string, RouteHandler>()
-  readonly #streamHandlers = new Map<string, StreamHandler>()
   readonly #protocolHandlers = new Map<string, ProtocolHandler>()
   #fallback: FallbackHandler = respondNotFound
   /** Keyed by protocol. The default handler uses the empty string. */
@@ -205,7 +193,9 @@ class TlsServer implements Transport, Component {
   }
 
   route(method: string, path: string, handler: RouteHandler): void {
-    this.#register(this.#routes, method, path, handler)
+    const key = `${method} ${path}`
+    assert(!this.#routes.has(key), `${key} is registered once`)
+    this.#routes.set(key, handler)
   }
 
   plainRoute(path: string, handler: PlainHandler): void {
@@ -215,10 +205,6 @@ class TlsServer implements Transport, Component {
   protocol(name: string, handler: ProtocolHandler): void {
     assert(!this.#protocolHandlers.has(name), `${name} is registered once`)
     this.#protocolHandlers.set(name, handler)
-  }
-
-  stream(method: string, path: string, handler: StreamHandler): void {
-    this.#register(this.#streamHandlers, method, path, handler)
   }
 
   fallback(handler: FallbackHandler): void {
@@ -259,12 +245,6 @@ class TlsServer implements Transport, Component {
         this.#server?.emit('secureConnection', socket)
       else socket.destroy()
     })
-  }
-
-  #register<Handler>(table: Map<string, Handler>, method: string, path: string, handler: Handler): void {
-    const key = `${method} ${path}`
-    assert(!this.#routes.has(key) && !this.#streamHandlers.has(key), `${key} is registered once`)
-    table.set(key, handler)
   }
 
   #createServer(): Http2SecureServer {
@@ -349,16 +329,9 @@ class TlsServer implements Transport, Component {
       return true
     }
     const { ':method': method = '', ':path': url = '' } = headers
-    const key = routeKey(method, url)
-    const streamHandler = this.#streamHandlers.get(key)
     const hasBody = (flags & constants.NGHTTP2_FLAG_END_STREAM) === 0
-    connection.addStream(stream, hasBody && !streamHandler)
-    if (streamHandler) {
-      connection.handOver(stream)
-      streamHandler({ stream, headers, connection: connection.facts })
-      return true
-    }
-    const handler = this.#routes.get(key)
+    connection.addStream(stream, hasBody)
+    const handler = this.#routes.get(routeKey(method, url))
     if (!handler) {
       this.#factsOfStream.set(stream, connection.facts)
       return false
@@ -385,10 +358,8 @@ class TlsServer implements Transport, Component {
       return
     }
     const { method = '', url = '' } = request
-    const key = routeKey(method, url)
-    const handler = this.#routes.get(key)
+    const handler = this.#routes.get(routeKey(method, url))
     if (handler) void serveHttp1Route(this.#routeContext(handler, method, url, connection.facts), request, response)
-    else if (this.#streamHandlers.has(key)) respondHttp1(response, HTTP2_ONLY)
     else this.#fallback(request, response)
   }
 
@@ -439,8 +410,6 @@ const SURPLUS_PROBLEM = problem(
 )
 /** The response sent on an over-limit connection. The request is not processed. */
 const SURPLUS: RouteResponse = { ...SURPLUS_PROBLEM, headers: { ...SURPLUS_PROBLEM.headers, 'retry-after': '1' } }
-
-const HTTP2_ONLY = problem(505, 'HTTP version not supported', 'This path is served over HTTP/2 only.')
 
 function respondNotFound(
   request: IncomingMessage | Http2ServerRequest,

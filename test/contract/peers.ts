@@ -8,7 +8,7 @@ import type { PeerChannel } from '../../src/base/cluster/peer.ts'
 import type { PeersLimits } from '../../src/transport/index.ts'
 import { TURN_BYTES } from '../../src/transport/peers/peers-limits.ts'
 import { createTestAuthority } from '../unit/transport/certificates.ts'
-import { dialId, requestVersion1, requestVersion2, withVersion1Only } from '../unit/transport/scripted-peer.ts'
+import { dialId, requestChannel } from '../unit/transport/scripted-peer.ts'
 import { ManualClock } from '../support/manual-clock.ts'
 import { HOST, startTestNode, type TestNode, type TestNodeOptions } from '../unit/transport/nodes.ts'
 
@@ -82,7 +82,6 @@ function intercept(onRequest: (pass: () => void) => void): Wrap {
   return (transport) => ({
     accept: (stream, via) => transport.accept(stream, via),
     protocol: (name, handler) => transport.protocol(name, (connection) => onRequest(() => handler(connection))),
-    stream: (method, path, handler) => transport.stream(method, path, (request) => onRequest(() => handler(request))),
   })
 }
 
@@ -102,18 +101,11 @@ function gate() {
   return { wrap, arrival, pass }
 }
 
-/** Tests that channels between nodes must pass in every protocol version, over real TLS. */
-export function peersContract(version: 1 | 2): void {
-  const requestChannel = version === 1 ? requestVersion1 : requestVersion2
-
+/** Tests of the channels between nodes, over real TLS. */
+export function peersContract(): void {
   async function startNode(nodeId: string, options: TestNodeOptions = {}): Promise<TestNode> {
-    const wrap: Wrap = (transport) => {
-      const speaking = version === 1 ? withVersion1Only(transport) : transport
-      return options.wrap?.(speaking) ?? speaking
-    }
     const node = await startTestNode(authority, nodeId, {
       ...options,
-      wrap,
       limits: { stopGraceMs: 50, ...options.limits },
     })
     stops.push(node.stop)
@@ -214,7 +206,7 @@ export function peersContract(version: 1 | 2): void {
       authority.issue({ nodeId: 'b' }),
     ])
     node.revocations.revoke(revoked.serial)
-    const refusal = async (...request: Parameters<typeof requestVersion2>): Promise<string> => {
+    const refusal = async (...request: Parameters<typeof requestChannel>): Promise<string> => {
       const { status, detail } = await requestChannel(...request)
       return `${status} ${detail}`
     }
@@ -224,7 +216,7 @@ export function peersContract(version: 1 | 2): void {
     assert.match(await refusal(node, revoked), /^403 .*revoked/)
     assert.match(await refusal(node, same), /^403 .*itself/)
     assert.match(await refusal(node, good, { maxVersion: 'TLSv1.2' }), /^403 .*TLS 1\.3/)
-    assert.match(await refusal(node, good, { dial: '' }), new RegExp(`^400 .*version ${version}`))
+    assert.match(await refusal(node, good, { dial: '' }), /^400 .*not valid/)
     assert.deepEqual(node.peers.list(), [])
     assert.equal((await requestChannel(node, good)).status, 200)
   })
@@ -374,6 +366,21 @@ export function peersContract(version: 1 | 2): void {
     const atB = await fromB
     assert.equal(atB.dialled, true)
     assert.equal((await otherEnd(a, 'b')).dialled, false)
+  })
+
+  test('a refused process gets the reason and no channel in either direction, until it restarts', async () => {
+    const [a, b] = await startPair()
+    await b.peers.open(targetOf(a))
+    const channel = b.peers.get('a') as PeerChannel
+    a.peers.refuseProcess(await otherEnd(a, 'b'), 'it is too old')
+    if (!channel.closed.aborted) await once(channel.closed, 'abort')
+
+    const refusal = { code: 'P2P_TRANSPORT_REFUSED', message: /it is too old/ }
+    await assert.rejects(b.peers.open(targetOf(a)), refusal)
+    await assert.rejects(a.peers.open(targetOf(b)), refusal)
+
+    await b.stop()
+    await (await startNode('b')).peers.open(targetOf(a))
   })
 
   test('a newer request from a peer replaces its channel, but an older request does not', async () => {
@@ -613,7 +620,7 @@ export function peersContract(version: 1 | 2): void {
 
   /** Starts a peer in a separate process and opens a channel to it. */
   async function openToProcess(peerLimits: Partial<PeersLimits>) {
-    const child = fork(new URL('../../bench/transport.ts', import.meta.url), ['--serve', `--version-${version}`], {
+    const child = fork(new URL('../../bench/transport.ts', import.meta.url), ['--serve'], {
       execArgv: ['--conditions=source'],
     })
     stops.push(async () => void child.kill('SIGKILL'))

@@ -48,7 +48,6 @@ export const ACCESS = {
   'GET /metrics/targets': { ...AUTHENTICATED, tokens: ['metrics'] },
   'GET /openapi.json': AUTHENTICATED,
   'POST /rpc': { ...AUTHENTICATED, scope: 'handler', job: 'call a method' },
-  'POST /p2p/v1/channel': NODES, // the transport checks the certificate
 
   // The documentation pages contain no cluster data. They load /openapi.json, which requires a credential.
   'GET /docs': 'open',

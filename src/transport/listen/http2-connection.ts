@@ -23,7 +23,7 @@ export const TURN_REQUESTS = 16
 
 interface OpenStream extends IndexedItem {
   readonly stream: ServerHttp2Stream
-  /** When the stream opened or last made progress, or Infinity if its body has no timeout. */
+  /** When the stream opened or last made progress, or Infinity if it has no body. */
   sinceMs: number
   /** The stream's share of the bytes that the session has received since then. */
   receivedBytes: number
@@ -40,7 +40,6 @@ export class Http2Connection {
   readonly #clock: Clock
   readonly #probe: SessionProbe
   readonly #streams = new SwapRemoveList<OpenStream>()
-  #handedOver = 0
   #hasHadStreams = false
   #idleSinceMs: number
   #bytesRead = 0
@@ -56,21 +55,14 @@ export class Http2Connection {
     this.#idleSinceMs = clock.nowMs()
   }
 
-  /** @param isReceiptBounded whether the request timeout applies to the stream's body */
-  addStream(stream: ServerHttp2Stream, isReceiptBounded: boolean): void {
+  addStream(stream: ServerHttp2Stream, hasBody: boolean): void {
     this.#hasHadStreams = true
-    const open = { stream, sinceMs: isReceiptBounded ? this.#clock.nowMs() : Infinity, receivedBytes: 0, place: -1 }
+    const open = { stream, sinceMs: hasBody ? this.#clock.nowMs() : Infinity, receivedBytes: 0, place: -1 }
     this.#streams.add(open)
     stream.on('close', () => {
       this.#streams.delete(open)
       if (this.#streams.size === 0) this.#idleSinceMs = this.#clock.nowMs()
     })
-  }
-
-  /** Suspends liveness checks while this stream is open, because its handler monitors the session. */
-  handOver(stream: ServerHttp2Stream): void {
-    this.#handedOver++
-    stream.once('close', () => this.#handedOver--)
   }
 
   /**
@@ -85,7 +77,7 @@ export class Http2Connection {
     const received = bytesRead - this.#bytesRead
     this.#bytesWritten = bytesWritten
     this.#bytesRead = bytesRead
-    if (this.#handedOver === 0 && !this.#probe.check(false, this.#unreadBytes > 0 ? Infinity : 0)) {
+    if (!this.#probe.check(false, this.#unreadBytes > 0 ? Infinity : 0)) {
       this.cut()
       return
     }

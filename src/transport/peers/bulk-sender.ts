@@ -12,8 +12,6 @@ export interface BulkSenderNeeds {
   writer: Pick<FrameWriter, 'write'>
   /** Calls back once the peer has received everything written so far. */
   ping: (onAnswer: () => void) => void
-  /** False if the peer runs an earlier release. Frames are then paced, but never split. */
-  acceptsFragments: boolean
 }
 
 interface Lane {
@@ -99,7 +97,7 @@ export class BulkSender {
   #writeNext(key: number, lane: Lane, sliceBytes: number): number {
     const frame = lane.frames[0] as Buffer
     const begin = lane.written
-    const isComplete = !this.#needs.acceptsFragments || (begin === 0 && this.#window.fitsEntirely(frame.length))
+    const isComplete = begin === 0 && this.#window.fitsEntirely(frame.length)
     const end = isComplete ? frame.length : Math.min(frame.length, begin + sliceBytes)
     if (end - begin === frame.length) this.#write(lane.kind, frame)
     else this.#write(FRAGMENT_KIND, fragmentHeader(key, lane.kind, frame.length), frame.subarray(begin, end))

@@ -1,3 +1,4 @@
+import type { Duplex } from 'node:stream'
 import { formatBytes } from '../../base/binary/bytes.ts'
 import { messageOf, TransportError } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
@@ -6,8 +7,6 @@ import type { Clock } from '../../base/time.ts'
 import { FrameWriter } from '../../base/binary/frame-writer.ts'
 import { FRAME_HEADER_BYTES, FrameParser } from '../../base/binary/frames.ts'
 import { BUSY_BYTES, type ProbeThresholds, SessionProbe } from '../session-probe.ts'
-import { EARLIER_WINDOWS, type PeerWindows, WINDOWS } from '../streams/stream-limits.ts'
-import type { Carrier } from './carriers/carrier.ts'
 import { BulkSender } from './bulk-sender.ts'
 import { FRAGMENT_KIND, laneKey, Reassembly } from './fragments.ts'
 import { TimedPings } from '../timed-pings.ts'
@@ -28,7 +27,7 @@ export interface ChannelLimits {
 }
 
 export interface ChannelParts {
-  carrier: Carrier
+  socket: Duplex
   peer: NodeIdentity
   peerSerial: string
   remoteAddress: string
@@ -68,16 +67,14 @@ export class Channel implements PeerChannel {
   /** Resolves once the underlying connection has closed or the close grace period has elapsed. */
   readonly finished: Promise<void>
   readonly share: TurnShare
-  readonly lanes: Lanes | undefined
-  readonly #carrier: Carrier
+  readonly lanes: Lanes
+  readonly #socket: Duplex
   readonly #clock: Clock
   readonly #limits: ChannelLimits
   readonly #writer: FrameWriter
   readonly #pings: TimedPings
-  /** Undefined if the carrier has its own pings. */
-  readonly #framePings: FramePings | undefined
-  /** Undefined on HTTP/2, whose pings overtake data and therefore cannot acknowledge it. */
-  readonly #bulk: BulkSender | undefined
+  readonly #framePings = new FramePings((kind) => this.#signal(kind))
+  readonly #bulk: BulkSender
   readonly #reassembly: Reassembly
   readonly #probe: SessionProbe
   readonly #closed = new AbortController()
@@ -100,29 +97,26 @@ export class Channel implements PeerChannel {
     this.relay = parts.relay
     this.dialled = parts.dialled
     this.share = parts.share
-    this.#carrier = parts.carrier
+    this.#socket = parts.socket
     this.#clock = parts.clock
     this.#limits = parts.limits
     this.#hasStreams = () => parts.hasStreams(this)
-    this.#writer = new FrameWriter(parts.carrier.stream)
-    const pings = parts.carrier.pings ?? (this.#framePings = new FramePings((kind) => this.#signal(kind)))
-    this.#pings = new TimedPings(pings, parts.clock)
+    this.#writer = new FrameWriter(parts.socket)
+    this.#pings = new TimedPings(this.#framePings, parts.clock)
     this.#probe = new SessionProbe(this.#pings, parts.limits.probeThresholds)
     this.#receivedMs = parts.clock.nowMs()
     this.#reassembly = new Reassembly(parts.limits)
-    this.#bulk =
-      this.#framePings &&
-      new BulkSender({
-        clock: parts.clock,
-        writer: this.#writer,
-        ping: (onAnswer) => this.#pings.ping(onAnswer),
-        acceptsFragments: parts.carrier.acceptsFragments === true,
-      })
-    this.lanes = this.#bulk && lanesOf(this.#bulk, this.#reassembly)
+    this.#bulk = new BulkSender({
+      clock: parts.clock,
+      writer: this.#writer,
+      ping: (onAnswer) => this.#pings.ping(onAnswer),
+    })
+    this.lanes = lanesOf(this.#bulk, this.#reassembly)
     const { promise, resolve } = Promise.withResolvers<void>()
     this.finished = promise
     this.#finish = resolve
-    void parts.carrier.closed.then(resolve)
+    if (parts.socket.closed) resolve()
+    else parts.socket.once('close', () => resolve())
     this.#receive(parts)
   }
 
@@ -133,10 +127,6 @@ export class Channel implements PeerChannel {
   /** Aborted when streams stop working too. This is later than `closed` if a retired or silent channel still has open streams. */
   get disconnected(): AbortSignal {
     return this.#disconnected.signal
-  }
-
-  get peerWindows(): PeerWindows {
-    return this.#carrier.acceptsWideStreams ? WINDOWS : EARLIER_WINDOWS
   }
 
   /** Whether the channel has carried anything other than gossip, in either direction. */
@@ -154,11 +144,11 @@ export class Channel implements PeerChannel {
     const bytes = payload.length + (rest?.length ?? 0)
     if (bytes > this.#limits.frameBytesMax) throw this.#tooLarge(bytes)
     // Bulk data that is held back never causes a small frame to be rejected.
-    const queued = this.#writer.backlogBytes + (lane === undefined ? 0 : (this.#bulk?.backlogBytes ?? 0))
+    const queued = this.#writer.backlogBytes + (lane === undefined ? 0 : this.#bulk.backlogBytes)
     if (queued + FRAME_HEADER_BYTES + bytes > this.#limits.sendQueueBytesMax) throw this.#overloaded(queued)
     const code = FRAME_KINDS[kind]
     this.#noteUse(code)
-    if (lane !== undefined && this.#bulk) this.#bulk.send(laneKey(code, lane), code, payload, rest)
+    if (lane !== undefined) this.#bulk.send(laneKey(code, lane), code, payload, rest)
     else this.#writer.write(code, payload, rest)
     // Gossip is excluded: it has its own failure detection, and half of its messages are acknowledgements that get no reply.
     if (kind !== 'gossip') this.#isAwaitingResponse = true
@@ -166,18 +156,18 @@ export class Channel implements PeerChannel {
 
   close(reason = 'this node closed it', { keepsStreams = false } = {}): void {
     if ((keepsStreams && this.#closeExceptStreams(reason)) || !this.#markClosed(reason)) return
-    this.#carrier.end()
+    this.#socket.end()
     const cutting = this.#clock.after(this.#limits.closeGraceMs, () => {
-      this.#carrier.destroy()
+      this.#socket.destroy()
       this.#finish()
     })
-    void this.#carrier.closed.then(() => cutting.cancel())
+    void this.finished.then(() => cutting.cancel())
   }
 
   /** Closes the channel immediately, discarding any frames that have not been delivered yet. */
   cut(reason: string): void {
     this.#markClosed(reason)
-    this.#carrier.destroy()
+    this.#socket.destroy()
   }
 
   /** Like {@link cut}, but open streams continue if the connection recovers. */
@@ -189,7 +179,7 @@ export class Channel implements PeerChannel {
   checkAlive(timeoutFactor = 1): void {
     if (this.disconnected.aborted) return
     const isReceiving = this.#bytesSinceCheck >= BUSY_BYTES
-    const isSending = this.lanes?.isEmpty() === false
+    const isSending = !this.lanes.isEmpty()
     this.#bytesSinceCheck = 0
     if (isReceiving) this.#pings.ping()
     if (isReceiving || isSending) this.#busyMs = this.#clock.nowMs()
@@ -253,14 +243,14 @@ export class Channel implements PeerChannel {
     else this.cut('the peer sends pings but does not read the replies')
   }
 
-  #receive({ carrier: { stream }, limits, onFrame }: ChannelParts): void {
+  #receive({ socket, limits, onFrame }: ChannelParts): void {
     let hasFrame = false
     const deliver = (kind: number, payload: Uint8Array): void => {
       if (!this.closed.aborted || kind === FRAME_KINDS.stream) onFrame(this, kind, payload)
     }
     const parser = new FrameParser(limits.frameBytesMax, (kind, payload) => {
       hasFrame = true
-      if (this.disconnected.aborted || this.#framePings?.take(kind)) return
+      if (this.disconnected.aborted || this.#framePings.take(kind)) return
       if (kind === STREAMS_ONLY_KIND) {
         this.close('the peer closed it', { keepsStreams: true })
         return
@@ -273,11 +263,11 @@ export class Channel implements PeerChannel {
       const frame = this.#reassembly.add(payload)
       if (frame) deliver(frame.kind, frame.payload)
     })
-    stream.on('data', (chunk: Buffer) => {
+    socket.on('data', (chunk: Buffer) => {
       this.#isAwaitingResponse = false
       this.#receivedMs = this.#clock.nowMs()
       this.#bytesSinceCheck += chunk.length
-      this.#framePings?.countReceived(chunk.length)
+      this.#framePings.countReceived(chunk.length)
       hasFrame = false
       try {
         parser.push(chunk)
@@ -285,22 +275,22 @@ export class Channel implements PeerChannel {
         this.cut(messageOf(error))
       }
       if (this.share.take(hasFrame ? chunk.length : chunk.length / COPIED_COST)) return
-      stream.pause()
-      this.share.whenRenewed(() => stream.resume())
+      socket.pause()
+      this.share.whenRenewed(() => socket.resume())
     })
-    stream.once('end', () => this.close('the peer closed it'))
-    stream.on('error', (error) => this.cut(messageOf(error)))
-    stream.once('close', () => this.close('the connection was lost'))
-    stream.resume()
+    socket.once('end', () => this.close('the peer closed it'))
+    socket.on('error', (error) => this.cut(messageOf(error)))
+    socket.once('close', () => this.close('the connection was lost'))
+    socket.resume()
   }
 
   #noteUse(kind: number): void {
     if (kind !== FRAME_KINDS.gossip && kind !== RELEASE_KIND) this.#hasCarriedCalls = true
   }
 
-  /** @returns false, without closing anything, if there are no streams that both ends would keep */
+  /** @returns false, without closing anything, if there are no streams */
   #closeExceptStreams(reason: string): boolean {
-    if (this.disconnected.aborted || !this.#carrier.keepsStreams || !this.#hasStreams()) return false
+    if (this.disconnected.aborted || !this.#hasStreams()) return false
     if (!this.closed.aborted) this.#signal(STREAMS_ONLY_KIND)
     this.#closed.abort(this.#closedError(reason))
     return true
@@ -309,8 +299,8 @@ export class Channel implements PeerChannel {
   /** @returns false if the channel was already disconnected */
   #markClosed(reason: string): boolean {
     if (this.disconnected.aborted) return false
-    if (this.#carrier.stream.writable) {
-      this.#bulk?.drain()
+    if (this.#socket.writable) {
+      this.#bulk.drain()
       this.#writer.drain()
     }
     const error = this.#closedError(reason)

@@ -7,7 +7,7 @@ const PONG_KIND = 4
 /** Maximum number of pending ping callbacks. Bounds memory if a peer keeps sending but never replies. */
 const WAITING_MAX = 1_024
 
-/** Implements pings for carriers that have none of their own. Pings are sent in order with all other frames. */
+/** A channel's pings. They are sent in order with all other frames. */
 export class FramePings implements Pingable {
   readonly destroyed = false
   readonly socket = { bytesRead: 0 }

@@ -1,4 +1,5 @@
 import type { X509Certificate } from 'node:crypto'
+import type { TLSSocket } from 'node:tls'
 import { assert } from '../../base/assert.ts'
 import { toHex } from '../../base/binary/bytes.ts'
 import type { Component } from '../../base/component.ts'
@@ -17,9 +18,14 @@ import {
 import type { Random } from '../../base/random.ts'
 import { SharedTask } from '../../base/async/shared-task.ts'
 import { abortAfter, type Clock, type Timer } from '../../base/time.ts'
-import type { Carrier, ChannelRequest, IncomingRequest, ChannelRefusal } from './carriers/carrier.ts'
-import { CHANNEL_PATH, incomingOverHttp2, requestOverHttp2 } from './carriers/http2-carrier.ts'
-import { CHANNEL_PROTOCOL, incomingOverTls, requestOverTls } from './carriers/tls-carrier.ts'
+import {
+  CHANNEL_PROTOCOL,
+  type ChannelRefusal,
+  type ChannelRequest,
+  type IncomingRequest,
+  readChannelRequest,
+  requestChannel,
+} from './channel-request.ts'
 import { Channel, RELEASE_KIND } from './channel.ts'
 import { unreachable } from '../dial/connect-tls.ts'
 import type { PeerConnection } from '../dial/connect-to-peer.ts'
@@ -35,7 +41,7 @@ import { TrustedIssuers } from '../trusted-issuers.ts'
 import { TurnShare } from '../turn-share.ts'
 
 export interface PeersNeeds {
-  transport: Pick<Transport, 'protocol' | 'stream' | 'accept'>
+  transport: Pick<Transport, 'protocol' | 'accept'>
   clock: Clock
   random: Random
   log: Logger
@@ -91,9 +97,11 @@ export interface MovablePeers extends ReleasablePeers {
   readonly paths: Pick<PathFinder, 'direct' | 'stream' | 'hasFailed' | 'watchRelay'>
   /** Whether the peer replies to a ping on this channel within `limitMs`. */
   ping(channel: PeerChannel, limitMs: number): Promise<boolean>
+  /** Closes a peer's channel, and refuses all further ones until the peer's process restarts. The peer is told the reason. */
+  refuseProcess(channel: PeerChannel, reason: string): void
 }
 
-const PROTOCOLS = [CHANNEL_PROTOCOL, 'h2']
+const PROTOCOLS = [CHANNEL_PROTOCOL]
 
 /**
  * Creates the channel registry, which dials, accepts and mutually verifies peers and keeps at most one active channel per peer
@@ -153,6 +161,8 @@ class ChannelRegistry implements MovablePeers, Component {
   readonly #requests = new Map<NodeId, SharedTask<PeerChannel>>()
   /** Incoming requests on hold because this node's own request to the same peer takes precedence. */
   readonly #parked = new Map<NodeId, () => void>()
+  /** The peers' processes that may open no channel. */
+  readonly #refused = new Map<NodeId, { dial: DialId; reason: string }>()
   /** Every channel whose socket is not closed yet. */
   readonly #unfinished = new Set<Channel>()
 
@@ -178,9 +188,7 @@ class ChannelRegistry implements MovablePeers, Component {
     signal.throwIfAborted()
     this.#instance = toHex(this.#needs.random.bytes(8))
     this.#isRunning = true
-    const { transport } = this.#needs
-    transport.protocol(CHANNEL_PROTOCOL, (connection) => void this.#onConnection(connection))
-    transport.stream('POST', CHANNEL_PATH, (request) => this.#onRequest(incomingOverHttp2(request)))
+    this.#needs.transport.protocol(CHANNEL_PROTOCOL, (connection) => void this.#onConnection(connection))
     this.#unsubscribe = this.#needs.revocations.onChange(() => this.#cutRevoked())
     const check = (): void => {
       for (const channel of this.#unfinished) channel.checkAlive(this.#needs.timeoutFactor?.(channel.peer.nodeId))
@@ -225,6 +233,13 @@ class ChannelRegistry implements MovablePeers, Component {
 
   async ping(channel: PeerChannel, limitMs: number): Promise<boolean> {
     return channel instanceof Channel && channel.answers(limitMs)
+  }
+
+  refuseProcess(channel: PeerChannel, reason: string): void {
+    const { nodeId } = channel.peer
+    const current = this.#channels.get(nodeId)
+    if (current?.channel === channel) this.#refused.set(nodeId, { dial: current.peerDial, reason })
+    channel.close(reason)
   }
 
   release(channel: PeerChannel): boolean {
@@ -311,27 +326,31 @@ class ChannelRegistry implements MovablePeers, Component {
   }
 
   async #request(connection: PeerConnection, isMove: boolean, signal: AbortSignal): Promise<PeerChannel> {
-    const { peer, address } = connection
+    const { peer, address, socket } = connection
     const dial = { instance: this.#instance, count: ++this.#dialCount }
     const late = (): Error => unreachable(address, 'the channel request timed out')
-    const request = connection.socket.alpnProtocol === CHANNEL_PROTOCOL ? requestOverTls : requestOverHttp2
     const limitMs = this.#limits.dialTimeoutMs * (this.#needs.timeoutFactor?.(peer.nodeId) ?? 1)
     const response = await abortAfter(this.#clock, limitMs, { signal, late }, (inTime) =>
-      request(connection, { dial, isMove }, inTime),
+      requestChannel(connection, { dial, isMove }, inTime),
     )
     if (!response.isOpen) return this.#onRefusal(peer, address, response)
-    const { carrier, peerDial } = response
+    const { peerDial } = response
+    const refusal = this.#refusalOf(peer.nodeId, peerDial)
+    if (refusal !== undefined) {
+      socket.destroy()
+      throw new TransportError('P2P_TRANSPORT_REFUSED', refusal, { peer: peer.nodeId, address })
+    }
     if (isMove && this.#isOtherProcess(peer.nodeId, peerDial)) {
-      carrier.destroy()
+      socket.destroy()
       throw unreachable(address, `the machine at that address also claims to be ${peer.nodeId}`)
     }
-    if (signal.aborted || !carrier.stream.readable || this.#needs.revocations.isRevoked(connection.serial)) {
-      carrier.destroy()
+    if (signal.aborted || !socket.readable || this.#needs.revocations.isRevoked(connection.serial)) {
+      socket.destroy()
       throw signal.aborted ? signal.reason : unreachable(address, 'the connection closed immediately')
     }
     const remoteAddress = formatHostPort(connection.remoteAddress, connection.remotePort)
     const facts = { peer, peerSerial: connection.serial, remoteAddress, dialled: true }
-    return this.#register(this.#channelOn(carrier, facts, connection.via), peerDial, connection, isMove)
+    return this.#register(this.#channelOn(socket, facts, connection.via), peerDial, connection, isMove)
   }
 
   #onRefusal(peer: NodeIdentity, address: string, refusal: ChannelRefusal): PeerChannel {
@@ -352,23 +371,30 @@ class ChannelRegistry implements MovablePeers, Component {
 
   /** Never rejects. */
   async #onConnection(connection: ProtocolConnection): Promise<void> {
-    const request = await incomingOverTls(connection, this.#clock, this.#limits.dialTimeoutMs)
+    const request = await readChannelRequest(connection, this.#clock, this.#limits.dialTimeoutMs)
     if (!request) return
     if (connection.isSurplus) refuse(request, 503, 'too many open connections from your address')
     else this.#onRequest(request)
   }
 
   #onRequest(request: IncomingRequest): void {
-    const { connection, asked, version } = request
+    const { connection, asked } = request
     const peer = connection.identity
+    const refusal = peer && asked && this.#refusalOf(peer.nodeId, asked.dial)
     if (!this.#isRunning) refuse(request, 503, 'this node is stopping')
     else if (!peer) refuse(request, 403, ...this.#whyUnverified(request))
     else if (connection.tlsVersion !== 'TLSv1.3') refuse(request, 403, 'channels require TLS 1.3')
-    else if (!asked) refuse(request, 400, `expected version ${version} of the channel protocol`)
+    else if (!asked) refuse(request, 400, 'the channel request is not valid')
+    else if (refusal !== undefined) refuse(request, 426, refusal)
     else if (peer.nodeId === this.#nodeId) refuse(request, 403, `${peer.nodeId} cannot open a channel to itself`)
     else if (peer.nodeId === connection.via?.peer.nodeId) refuse(request, 400, 'a node cannot relay its own channel')
     else if (this.#isOtherProcess(peer.nodeId, asked.dial)) void this.#acceptUnlessCopied(request, peer)
     else this.#acceptSerially(request, peer, asked)
+  }
+
+  #refusalOf(nodeId: NodeId, dial: DialId): string | undefined {
+    const refused = this.#refused.get(nodeId)
+    return refused && !isOtherRun(dial, refused.dial) ? refused.reason : undefined
   }
 
   #isOtherProcess(nodeId: NodeId, dial: DialId): boolean {
@@ -424,11 +450,11 @@ class ChannelRegistry implements MovablePeers, Component {
       refuse(request, 409, 'another channel request came first')
       return
     }
-    const carrier = request.accept({ instance: this.#instance, count: this.#dialCount })
-    if (!carrier) return
+    const socket = request.accept({ instance: this.#instance, count: this.#dialCount })
+    if (!socket) return
     const remoteAddress = formatHostPort(connection.remoteAddress, connection.remotePort)
     const facts = { peer, peerSerial: connection.serial as string, remoteAddress, dialled: false }
-    const channel = this.#channelOn(carrier, facts, connection.via)
+    const channel = this.#channelOn(socket, facts, connection.via)
     const { issuer, notAfterMs = 0, via } = connection
     const verified = { issuer, notAfterMs, verifiedUnder: this.#issuers.trustPem, via }
     this.#register(channel, dial, verified, isMove)
@@ -446,7 +472,7 @@ class ChannelRegistry implements MovablePeers, Component {
   // ---- Open channels ----
 
   #channelOn(
-    carrier: Carrier,
+    socket: TLSSocket,
     facts: Pick<PeerChannel, 'peer' | 'peerSerial' | 'remoteAddress' | 'dialled'>,
     via: PeerChannel | undefined,
   ): Channel {
@@ -454,13 +480,13 @@ class ChannelRegistry implements MovablePeers, Component {
     const shared = { clock: this.#clock, limits: this.#limits, share, onFrame: this.#onFrame }
     const relayed = via && { relay: via.peer.nodeId, remoteAddress: via.remoteAddress }
     const channel = new Channel({
-      carrier,
+      socket,
       ...facts,
       ...relayed,
       ...shared,
       hasStreams: (own) => this.#relay.hasStreams(own),
     })
-    if (!via && carrier.acceptsStreams) this.#relay.attach(channel)
+    if (!via) this.#relay.attach(channel)
     return channel
   }
 

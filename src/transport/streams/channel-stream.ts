@@ -1,9 +1,9 @@
 import { Duplex } from 'node:stream'
 import type { Clock } from '../../base/time.ts'
 import {
+  CHANNEL_WINDOW_BYTES,
   DATA_BYTES_MAX,
   FRAME_COST_BYTES,
-  type PeerWindows,
   WINDOW_BYTES_MAX,
   WINDOW_BYTES_MIN,
 } from './stream-limits.ts'
@@ -23,7 +23,6 @@ const SMALL_BYTES_MAX = WINDOW_BYTES_MIN + FRAME_COST_BYTES
 /** The channel of a stream, with the byte counts that all its streams share. */
 export interface StreamLink {
   readonly clock: Clock
-  readonly peerWindows: PeerWindows
   /** Unacknowledged bytes of all streams. */
   inFlight: number
   send(type: number, id: number, body?: Uint8Array, isBulk?: boolean): void
@@ -138,7 +137,7 @@ export class ChannelStream extends Duplex {
     if (!unsent) return
     const link = this.#link
     while (unsent.bytes.length > 0 && !this.#isPeerGone) {
-      const shared = this.#inFlight + link.peerWindows.channelBytes - link.inFlight
+      const shared = this.#inFlight + CHANNEL_WINDOW_BYTES - link.inFlight
       const allowed = Math.max(WINDOW_BYTES_MIN, Math.min(this.#windowBytes, shared))
       const length = Math.min(unsent.bytes.length, DATA_BYTES_MAX, allowed - this.#inFlight)
       if (length <= 0) return
@@ -160,9 +159,7 @@ export class ChannelStream extends Duplex {
     this.#link.inFlight -= bytes
     this.#inFlight -= bytes
     const isCongested = body[4] === 1
-    this.#windowBytes = isCongested
-      ? WINDOW_BYTES_MIN
-      : Math.min(this.#link.peerWindows.streamBytes, this.#windowBytes + bytes)
+    this.#windowBytes = isCongested ? WINDOW_BYTES_MIN : Math.min(WINDOW_BYTES_MAX, this.#windowBytes + bytes)
     this.#flush()
   }
 

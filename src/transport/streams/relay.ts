@@ -35,7 +35,7 @@ export class Relay {
     this.#limits = limits
   }
 
-  /** Enables streams on a direct channel whose peer supports them. */
+  /** Enables streams on a direct channel. */
   attach(channel: StreamChannel): void {
     const onStream = (stream: ChannelStream, target: string): void => void this.#serve(stream, channel, target)
     const { clock } = this.#needs
@@ -57,7 +57,6 @@ export class Relay {
   channelsTo(target: NodeId): PeerChannel[] {
     const { peers, random } = this.#needs
     const rank = (channel: PeerChannel): number => {
-      if (!this.#tables.has(channel)) return 4
       if (channel.peer.nodeId === target) return 0
       return channel.peer.role === 'coordinator' ? 1 : channel.dialled ? 2 : 3
     }
@@ -73,7 +72,7 @@ export class Relay {
    */
   async open(channel: PeerChannel, target: NodeId, signal: AbortSignal): Promise<Duplex> {
     const table = this.#tables.get(channel)
-    if (!table) throw new Error(`${channel.peer.nodeId} runs an earlier release that does not support relaying`)
+    if (!table) throw new Error(`no direct channel to ${channel.peer.nodeId}`)
     return table.open(target, signal)
   }
 

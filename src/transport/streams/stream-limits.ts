@@ -31,13 +31,3 @@ export const WINDOW_BYTES_MIN = 16 * 1024
 export const WINDOW_BYTES_MAX = 6 * 1024 * 1024
 /** Once the streams of a channel have this many unacknowledged bytes in total, each is limited to its minimum window. */
 export const CHANNEL_WINDOW_BYTES = 8 * 1024 * 1024
-
-/** The most unacknowledged bytes that a peer accepts. */
-export interface PeerWindows {
-  streamBytes: number
-  channelBytes: number
-}
-
-export const WINDOWS: PeerWindows = { streamBytes: WINDOW_BYTES_MAX, channelBytes: CHANNEL_WINDOW_BYTES }
-/** The limits of releases before 3.3.0. */
-export const EARLIER_WINDOWS: PeerWindows = { streamBytes: 2 * 1024 * 1024, channelBytes: 4 * 1024 * 1024 }

@@ -2,13 +2,7 @@ import { codeOf } from '../../base/errors.ts'
 import type { PeerChannel } from '../../base/cluster/peer.ts'
 import type { Clock } from '../../base/time.ts'
 import { ChannelStream, STREAM_FRAMES, type StreamLink } from './channel-stream.ts'
-import {
-  CHANNEL_WINDOW_BYTES,
-  FRAME_COST_BYTES,
-  type PeerWindows,
-  type StreamLimits,
-  WINDOW_BYTES_MIN,
-} from './stream-limits.ts'
+import { CHANNEL_WINDOW_BYTES, FRAME_COST_BYTES, type StreamLimits, WINDOW_BYTES_MIN } from './stream-limits.ts'
 
 /** A frame starts with its type and the stream's ID. */
 const HEADER_BYTES = 5
@@ -27,7 +21,6 @@ export interface StreamUsage {
 export interface StreamChannel extends PeerChannel {
   /** Aborted when the channel can no longer carry its open streams. New streams are refused as soon as it is closed. */
   readonly disconnected: AbortSignal
-  readonly peerWindows: PeerWindows
 }
 
 export interface StreamTableNeeds {
@@ -42,7 +35,6 @@ export interface StreamTableNeeds {
 /** The streams of one channel. */
 export class StreamTable implements StreamLink {
   readonly clock: Clock
-  readonly peerWindows: PeerWindows
   inFlight = 0
   readonly #needs: StreamTableNeeds
   readonly #streams = new Map<number, ChannelStream>()
@@ -55,7 +47,6 @@ export class StreamTable implements StreamLink {
     const { disconnected, dialled } = needs.channel
     this.#needs = needs
     this.clock = needs.clock
-    this.peerWindows = needs.channel.peerWindows
     this.#nextId = dialled ? 1 : 2
     const loseAll = (): void => this.#streams.forEach((stream) => stream.lose(disconnected.reason))
     disconnected.addEventListener('abort', loseAll, { once: true })

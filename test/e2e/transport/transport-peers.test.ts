@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import type { ClientHttp2Session } from 'node:http2'
 import { after, describe, test } from 'node:test'
 import type { TLSSocket } from 'node:tls'
 import { runTransportBench } from '../../../bench/transport.ts'
@@ -8,17 +7,8 @@ import type { PeerChannel } from '../../../src/base/cluster/peer.ts'
 import { peersContract } from '../../contract/peers.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 import { createTestAuthority } from '../../unit/transport/certificates.ts'
-import {
-  requestHttp1,
-  requestHttp2,
-  openHttp2,
-  openTls,
-  readToEnd,
-  startTestNode,
-  type TestNode,
-  type TestNodeOptions,
-} from '../../unit/transport/nodes.ts'
-import { dialId, requestVersion1, requestVersion2, VERSION_1_PATH } from '../../unit/transport/scripted-peer.ts'
+import { openTls, readToEnd, startTestNode, type TestNode, type TestNodeOptions } from '../../unit/transport/nodes.ts'
+import { dialId, requestChannel } from '../../unit/transport/scripted-peer.ts'
 
 const authority = await createTestAuthority('test')
 const material = await authority.issue({ nodeId: 'b' })
@@ -32,7 +22,7 @@ async function startNode(nodeId: string, options: TestNodeOptions = {}): Promise
 }
 
 describe('frames on TLS', () => {
-  peersContract(2)
+  peersContract()
 
   const PING = Buffer.from([0, 0, 0, 0, 3])
   const PONG = Buffer.from([0, 0, 0, 0, 4])
@@ -52,28 +42,13 @@ describe('frames on TLS', () => {
     assert.deepEqual(await nextSignal(socket), PONG)
   }
 
-  test('two nodes of this release connect without HTTP, and frames sent right after the response arrive', async () => {
+  test('frames sent right after the response arrive', async () => {
     const a = await startNode('a')
-    const b = await startNode('b', {
-      wrap: (transport) => ({
-        protocol: (name, handler) => transport.protocol(name, handler),
-        stream: () => {},
-        accept: () => {},
-      }),
-    })
+    const b = await startNode('b')
     b.peers.onOpen((channel) => channel.send('rpc', Buffer.from('at '), Buffer.from('once')))
     const heard = new Promise((resolve) => a.peers.handle('rpc', (_channel, payload) => resolve(payload)))
     await a.peers.open({ addresses: [b.address] })
     assert.deepEqual(await heard, Buffer.from('at once'))
-  })
-
-  test('a node reconnects after a downgrade and after an upgrade', async () => {
-    const a = await startNode('a')
-    for (const [count, request] of [requestVersion2, requestVersion1, requestVersion2].entries()) {
-      const before = a.peers.get('b')
-      assert.equal((await request(a, material, { dial: dialId(count) })).status, 200)
-      assert.notEqual(a.peers.get('b'), before)
-    }
   })
 
   test('accepts a fragmented request followed by a frame', async () => {
@@ -101,15 +76,15 @@ describe('frames on TLS', () => {
 
   test('reports the limit to an address with too many connections', async () => {
     const a = await startNode('a', { limits: { connectionsPerAddressMax: 1 } })
-    await requestVersion2(a, material)
-    const { status, detail } = await requestVersion2(a, material, { dial: dialId(2) })
+    await requestChannel(a, material)
+    const { status, detail } = await requestChannel(a, material, { dial: dialId(2) })
     assert.match(`${status} ${detail}`, /^503 .*too many open connections/)
   })
 
   test('an idle channel stays open while the peer responds to pings, and can still be released', async () => {
     const clock = new ManualClock()
     const a = await startNode('a', { clock, peerLimits: { probeThresholds: { idleChecks: 2, responseChecks: 2 } } })
-    const { stream } = await requestVersion2(a, material)
+    const { stream } = await requestChannel(a, material)
     for (let i = 0; i < 3; i++) {
       await pingPong(stream)
       clock.advance(3_000)
@@ -122,7 +97,7 @@ describe('frames on TLS', () => {
 
   test('sends unsolicited keepalives to a busy sender, whose own ping would queue behind its frames', async () => {
     const clock = new ManualClock()
-    const { stream } = await requestVersion2(await startNode('a', { clock }), material)
+    const { stream } = await requestChannel(await startNode('a', { clock }), material)
     stream.write(Buffer.concat([Buffer.from([0, 1, 0, 0, 1]), Buffer.alloc(65_536)]))
     await pingPong(stream)
     clock.advance(1_000)
@@ -134,40 +109,12 @@ describe('frames on TLS', () => {
 
   test('disconnects a peer that pings without reading before the pongs fill memory', async () => {
     const a = await startNode('a', { peerLimits: { sendQueueBytesMax: 1_024 } })
-    const { stream } = await requestVersion2(a, material)
+    const { stream } = await requestChannel(a, material)
     const { closed } = a.peers.get('b') as PeerChannel
     stream.write(Buffer.alloc(50_000_000, PING))
     await once(closed, 'abort')
     assert.match(closed.reason.message, /does not read/)
     stream.destroy()
-  })
-})
-
-describe('frames on HTTP/2, with nodes of earlier releases', () => {
-  peersContract(1)
-
-  test('refuses other protocol versions and HTTP/1.1 on the channel path', async () => {
-    const { port } = await startNode('a')
-    const headers = { 'p2p-protocol': '2', 'p2p-dial': dialId(1) }
-    const { status, text } = await requestHttp2(await openHttp2(port, { material }), VERSION_1_PATH, '', headers)
-    assert.match(`${status} ${text}`, /^400 .*version 1/)
-    assert.equal((await requestHttp1(port, VERSION_1_PATH, '', { material })).status, 505)
-  })
-
-  test('an idle channel stays open while the peer responds to PING', async () => {
-    const clock = new ManualClock()
-    const a = await startNode('a', { clock, peerLimits: { probeThresholds: { idleChecks: 2, responseChecks: 2 } } })
-    const { stream } = await requestVersion1(a, material)
-    const session = stream.session as ClientHttp2Session
-    for (let i = 0; i < 3; i++) {
-      // The PING response proves that the node has received everything sent before it.
-      await new Promise<void>((resolve) => session.ping(() => resolve()))
-      const pinged = once(session, 'ping')
-      clock.advance(3_000)
-      await pinged
-    }
-    assert.equal(a.peers.get('b')?.closed.aborted, false)
-    session.destroy()
   })
 })
 

@@ -1,6 +1,7 @@
 /* The README's commands on a server with cgroup v2, AppArmor, swap, ufw and a translated address. P2P_TEST_ROUNDS sets the power cuts per command. */
 import { patiently } from '../support/server/virtual-server.ts'
 import assert from 'node:assert/strict'
+import { dirname } from 'node:path'
 import { installedProgram, packProgram } from '../../../scripts/install-program.ts'
 import { previousRelease, RELEASE_3_8 } from '../../../scripts/previous-release.ts'
 import { PINNED_NODE } from '../../../src/base/pinned-node.ts'
@@ -70,7 +71,7 @@ scenario('new-server', 'setup and deploy work on a rented server, through power 
 
 scenario(
   'upgraded-server',
-  'an upgrade from 3.8 and the next setup keep data and owners, through power cuts',
+  'on a server that 3.8 has set up, an upgrade and the next setup keep data and owners, through power cuts',
   (cleanup) =>
     Site.use(cleanup, async (site) => {
       const { server } = site
@@ -81,6 +82,12 @@ scenario(
       await site.expectWorking()
       // The unit imitates one that an upgrade outdates. What 3.8 has written is as old as on a real server.
       await server.must('sed -i /^OOMScoreAdjust/d /etc/systemd/system/p2p.service; systemctl daemon-reload; sync')
+
+      const previous = previousRelease()
+      await p2pRunner({ ...server.laptop, command: previous })(
+        'upgrade',
+        packProgram(dirname(dirname(previous)), server.laptop.cwd),
+      )
 
       const upgrade = ['upgrade', packProgram(installedProgram(), server.laptop.cwd)]
       await site.cutDuring(upgrade, [/./, /server/, /restart/i], () => site.expectWorking())

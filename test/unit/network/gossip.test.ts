@@ -19,6 +19,7 @@ class World {
   readonly clock = new SimulatedClock()
   readonly network = new SimulatedNetwork(this.clock, new SimulatedRandom(1))
   readonly lines: string[] = []
+  readonly refused = new Set<string>()
   /** Each node's revocation list. Node names are used as serials. */
   readonly revocations = new Map<string, TestRevocations>()
   readonly #machines = new Set<string>()
@@ -56,6 +57,7 @@ class World {
         },
         revocations,
         interfaces: () => [],
+        refuseProcess: ({ peer }) => void this.refused.add(peer.nodeId),
       },
       {
         nodeId,
@@ -102,6 +104,28 @@ test('lists only itself at first, and both nodes in ID order after a join', asyn
   assert.deepEqual(b.targetOf('a'), { nodeId: 'a', addresses: ['a:8001'] })
   assert.equal(b.targetOf('nobody'), undefined)
   assert.equal(b.get('nobody'), undefined)
+})
+
+test('counts a node below the version floor as dead and refuses it, until it runs a later release', async () => {
+  const world = new World()
+  const a = await world.node('a', { role: 'coordinator' })
+  const changes: string[] = []
+  a.gossip.onChange(({ member, previous }) => {
+    if (member.status !== previous) changes.push(`${member.record.nodeId} ${previous} ${member.status}`)
+  })
+  await world.node('previous', { seeds: ['a:8001'], softwareVersion: '3.20.0' })
+  await world.clock.run(1_000)
+  const old = await world.node('old', { seeds: ['a:8001'], softwareVersion: '3.19.2' })
+  await world.clock.run(30_000)
+  assert.deepEqual([...world.refused], ['old'])
+  assert.deepEqual(changes.splice(0), ['previous undefined alive', 'old undefined dead'])
+
+  await old.gossip.stop()
+  world.network.kill('old', 'killed')
+  world.refused.clear()
+  await world.node('old', { seeds: ['a:8001'] })
+  await world.clock.run(30_000)
+  assert.deepEqual([changes, [...world.refused]], [['old dead alive'], []])
 })
 
 test('adds a peer that dialled before gossip started', async () => {

@@ -699,7 +699,6 @@ const KEYS = Object.keys(ACCESS) as RouteKey[]
  * deployment-routes.test.ts.
  */
 const STREAMS = [
-  'POST /p2p/v1/channel',
   'GET /cluster/events',
   'GET /api/logs/events',
   // These need a log store, and are tested in test/e2e/telemetry/traces.test.ts.

@@ -29,11 +29,11 @@ class Link {
   readonly near: { channel: Channel; rpc: PeerRpc }
   readonly far: { channel: Channel; rpc: PeerRpc }
 
-  constructor(acceptsFragments = true) {
+  constructor() {
     const near: Duplex = this.#streamTo(() => far)
     const far: Duplex = this.#streamTo(() => near)
-    this.near = this.#end(near, 'far', acceptsFragments)
-    this.far = this.#end(far, 'near', acceptsFragments)
+    this.near = this.#end(near, 'far')
+    this.far = this.#end(far, 'near')
   }
 
   call(method: string, params: object = {}, options: Partial<OutgoingRequest> = {}): Promise<unknown> {
@@ -69,7 +69,7 @@ class Link {
     })
   }
 
-  #end(stream: Duplex, nodeId: string, acceptsFragments: boolean): { channel: Channel; rpc: PeerRpc } {
+  #end(stream: Duplex, nodeId: string): { channel: Channel; rpc: PeerRpc } {
     const { clock } = this
     let onFrame: FrameHandler | undefined
     const peers = { handle: (_kind, handler) => void (onFrame = handler) } as Peers
@@ -88,7 +88,7 @@ class Link {
     rpc.start()
     const channel = new Channel({
       hasStreams: () => false,
-      carrier: { stream, acceptsFragments, closed: new Promise(() => {}), end() {}, destroy() {} },
+      socket: stream,
       peer: { cluster: 'test', role: 'worker', nodeId },
       peerSerial: '01',
       remoteAddress: '192.0.2.1:8001',
@@ -156,13 +156,6 @@ describe('a channel at 512 kbit/s with a round trip of 150 ms', () => {
     const link = new Link()
     const stream = link.call('stream', { items: 3, bytes: 400_000 }, { deadlineMs: 2_000 })
     assert.deepEqual(await link.finish(readAll(stream)), [0, 1, 2])
-  })
-
-  test('stays open during large frames to a peer that cannot reassemble fragments', async () => {
-    const link = new Link(false)
-    link.bytesPerMs = 8
-    await link.finish(link.call('echo', large(300_000)))
-    assert.deepEqual([link.near.channel.closed.aborted, link.far.channel.closed.aborted], [false, false])
   })
 
   test('closes if the link goes silent in the middle of a transfer', async () => {

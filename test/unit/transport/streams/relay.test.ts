@@ -12,7 +12,6 @@ import { ManualClock } from '../../../support/manual-clock.ts'
 import { until } from '../../../support/until.ts'
 import { createTestAuthority } from '../certificates.ts'
 import { HOST, NEVER, readToEnd, startTestNode, type TestNode, type TestNodeOptions } from '../nodes.ts'
-import { withVersion1Only } from '../scripted-peer.ts'
 
 const authority = await createTestAuthority('test')
 /** A target without addresses can only be reached through a channel. */
@@ -238,11 +237,6 @@ test('disconnects a revoked node, whether the relay or the target learns of the 
     await until(() => channel.closed.aborted && !nodes.b.peers.get('a'))
     await assert.rejects(nodes.a.peers.open(hidden('b')), informed === 'b' ? /has been revoked/ : /cannot be reached/)
   }
-})
-
-test('names a relay that runs an earlier release', async (t) => {
-  const { a } = await startTriangle(t, { wrap: withVersion1Only })
-  await assert.rejects(a.peers.open(hidden('b')), /relay runs an earlier release/)
 })
 
 test('limits the streams per peer and in total, and frees them when they close', async (t) => {

@@ -1,28 +1,50 @@
 import type { TLSSocket } from 'node:tls'
-import type { Clock } from '../../../base/time.ts'
-import { unreachable } from '../../dial/connect-tls.ts'
-import type { PeerConnection } from '../../dial/connect-to-peer.ts'
-import type { ProtocolConnection } from '../../transport.ts'
-import { formatDialId, parseDialId } from '../dial-id.ts'
-import {
-  type Carrier,
-  type ChannelResponse,
-  type ChannelRequest,
-  type IncomingRequest,
-  parseJsonObject,
-  OPENING_BYTES_MAX,
-  refusalResponse,
-} from './carrier.ts'
+import { type ErrorCode, isErrorCode } from '../../base/errors.ts'
+import { tryParseJson } from '../../base/json/parse-json.ts'
+import type { Clock } from '../../base/time.ts'
+import type { ConnectionFacts } from '../connection-facts.ts'
+import { unreachable } from '../dial/connect-tls.ts'
+import type { PeerConnection } from '../dial/connect-to-peer.ts'
+import type { ProtocolConnection } from '../transport.ts'
+import { type DialId, formatDialId, parseDialId } from './dial-id.ts'
 
-/* Version 2 of the channel protocol. Each side sends one line of JSON, after which frames are sent directly over the TLS connection. */
+/* The opening of a channel. Each side sends one line of JSON, after which frames are sent directly over the TLS connection. */
 
-const VERSION = '2'
 /** The ALPN protocol name (RFC 7301). */
-export const CHANNEL_PROTOCOL = `p2p/${VERSION}`
+export const CHANNEL_PROTOCOL = 'p2p/2'
 
-/** The optional features that this node announces in its opening line. */
+/** A node's request to open a channel. */
+export interface ChannelRequest {
+  dial: DialId
+  /** Whether the new channel replaces a working one, which stays open for calls in flight. */
+  isMove: boolean
+}
+
+/** The reason a channel request was refused. */
+export interface ChannelRefusal {
+  /** An HTTP status code. */
+  status: number
+  detail: string
+  code?: ErrorCode | undefined
+}
+
+type ChannelResponse = { isOpen: true; peerDial: DialId } | ({ isOpen: false } & ChannelRefusal)
+
+/** A pending channel request. The sender has not been authorised yet. */
+export interface IncomingRequest {
+  readonly connection: ConnectionFacts
+  /** Undefined if the request is not valid. */
+  readonly asked: ChannelRequest | undefined
+  /** @returns undefined if the peer has already disconnected */
+  accept(ownDial: DialId): TLSSocket | undefined
+  refuse(refusal: ChannelRefusal): void
+}
+
+/** A node of 3.20 uses each of these only if the peer's opening line announces it. */
 const FEATURES = { fragments: true, streams: true, keepsStreams: true, wideStreams: true }
 
+/** Maximum size of the opening request or response. */
+const OPENING_BYTES_MAX = 4 * 1024
 const LINE_FEED = 0x0a
 
 /**
@@ -30,7 +52,7 @@ const LINE_FEED = 0x0a
  * @throws {TransportError} P2P_TRANSPORT_UNREACHABLE
  * @throws the signal's reason if aborted
  */
-export async function requestOverTls(
+export async function requestChannel(
   { socket, address }: PeerConnection,
   { dial, isMove }: ChannelRequest,
   signal: AbortSignal,
@@ -43,11 +65,17 @@ export async function requestOverTls(
   signal.removeEventListener('abort', cut)
   signal.throwIfAborted()
   if (!response) throw unreachable(address, 'the connection closed before the peer responded')
-  const { status } = response
+
+  const { status, detail, code } = response
   const peerDial = parseDialId(response['dial'])
-  if (status === 200 && peerDial) return { isOpen: true, carrier: carrierOn(socket, response), peerDial }
+  if (status === 200 && peerDial) return { isOpen: true, peerDial }
   cut()
-  return refusalResponse(typeof status === 'number' ? status : 0, response)
+  return {
+    isOpen: false,
+    status: typeof status === 'number' ? status : 0,
+    detail: typeof detail === 'string' ? detail : 'its response is not valid',
+    code: isErrorCode(code) ? code : undefined,
+  }
 }
 
 /**
@@ -55,7 +83,7 @@ export async function requestOverTls(
  * @param timeoutMs how long the peer may take to send its request, and to disconnect after a refusal
  * @returns undefined if the connection closed before a request arrived
  */
-export async function incomingOverTls(
+export async function readChannelRequest(
   { socket, connection }: ProtocolConnection,
   clock: Clock,
   timeoutMs: number,
@@ -69,32 +97,17 @@ export async function incomingOverTls(
   const dial = parseDialId(request['dial'])
   return {
     connection,
-    version: VERSION,
     asked: dial && { dial, isMove: request['move'] === true },
     accept(ownDial) {
       if (!socket.writable || !socket.readable) return undefined
       socket.write(lineOf({ status: 200, dial: formatDialId(ownDial), ...FEATURES }))
-      return carrierOn(socket, request)
+      return socket
     },
     refuse(refusal) {
       if (!socket.writable) return
       late = clock.after(timeoutMs, cut)
       socket.end(lineOf(refusal))
     },
-  }
-}
-
-/** @param opening the peer's first line */
-function carrierOn(socket: TLSSocket, opening: Record<string, unknown>): Carrier {
-  return {
-    stream: socket,
-    acceptsFragments: opening['fragments'] === true,
-    acceptsStreams: opening['streams'] === true,
-    keepsStreams: opening['keepsStreams'] === true,
-    acceptsWideStreams: opening['wideStreams'] === true,
-    closed: new Promise((resolve) => (socket.closed ? resolve() : socket.once('close', () => resolve()))),
-    end: () => void socket.end(),
-    destroy: () => void socket.destroy(),
   }
 }
 
@@ -120,7 +133,7 @@ function readOpening(socket: TLSSocket): Promise<Record<string, unknown> | undef
       }
       socket.pause().off('data', onData).off('close', onClose)
       if (end + 1 < bytes.length) socket.unshift(bytes.subarray(end + 1))
-      resolve(parseJsonObject(bytes.subarray(0, end)))
+      resolve({ ...(tryParseJson(bytes.toString('utf8', 0, end)) as object | undefined) })
     }
     socket.on('data', onData).once('close', onClose)
   })

@@ -139,7 +139,7 @@ export class TaskDisk implements TaskStore {
     return this.#labelled
   }
 
-  /** A release before 3.20 has stored the origin of a task only in its encrypted part. */
+  /** Completes step 3 of `thread/schema-steps.ts`. */
   async #label(): Promise<void> {
     let labels: { id: number; origin: string }[] = []
     do {

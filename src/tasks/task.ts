@@ -19,7 +19,7 @@ export interface TaskRequest {
   subject?: Subject | undefined
   /** Trace ID shared by all attempts. */
   traceId: string
-  /** The span that queued the task. Absent before release 3.20.0. */
+  /** The span that queued the task, if it was recorded. */
   parentSpanId?: string | undefined
   /** Length of the chain of calls and events that caused this task. */
   hops: number

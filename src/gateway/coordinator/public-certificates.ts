@@ -84,7 +84,7 @@ export interface PublicCertificatesNeeds {
 interface Stored extends HostCertificate {
   /**
    * URL of the ACME directory that issued the certificate. The value is `other` if the URL is unknown but is not the configured directory.
-   * Earlier releases did not store this field.
+   * It is absent until the CA has been asked, as for a certificate that was recovered from a gateway.
    */
   directory?: string | undefined
 }
@@ -306,7 +306,7 @@ export class PublicCertificates {
     return true
   }
 
-  /** Asks the CA when to renew. For a certificate stored by an earlier release, first checks whether this CA issued it. */
+  /** Asks the CA when to renew. If the certificate's directory is unknown, first checks whether this CA issued it. */
   async #check(name: string, desired: RenewalState): Promise<void> {
     const { clock, random, log, authority, onChange } = this.#needs
     const { signal } = this.#stopped

@@ -107,9 +107,7 @@ export class StoredGateways {
 
   former(): FormerGateway[] {
     const { authority, membership } = this.#needs
-    // An earlier release adds a gateway again without deleting its entry.
-    const former = [...this.#former.values()].filter(({ nodeId }) => !this.#gateways.has(nodeId))
-    return former.map((gateway) => ({
+    return [...this.#former.values()].map((gateway) => ({
       ...gateway,
       hasRejoined: membership.get(gateway.nodeId)?.status === 'alive' && !authority.isRevoked(gateway.nodeId),
     }))

@@ -20,7 +20,7 @@ export type TaskCalls = {
   drop: { request: { filter: TaskFilter }; answer: { changed: number } }
   list: { request: TaskPage & { filter: TaskFilter }; answer: ListedTasks }
   read: { request: { selection: TaskSelection; afterId: number }; answer: SealedTask[] }
-  /** Records the origins of some tasks. @returns the next tasks that lack one, because a release before 3.20 has stored them */
+  /** Records the origins of some tasks. @returns the next tasks that lack one */
   label: { request: { labels: readonly { id: number; origin: string }[] }; answer: SealedTask[] }
   stats: { request: { nowMs: number; limit: number }; answer: StoreStats }
   close: { request: null; answer: null }

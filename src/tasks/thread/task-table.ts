@@ -1,24 +1,11 @@
 import { DatabaseSync } from 'node:sqlite'
-import { DATABASE_BUSY_MS, prepareDatabase, useSchema } from '../../base/services/prepare-database.ts'
+import { DATABASE_BUSY_MS, prepareDatabase } from '../../base/services/prepare-database.ts'
 import type { TaskState } from '../contract/task-list.ts'
 import type { OriginCount, QueueStats, TaskFacts, TaskFilter } from '../task.ts'
 import { READ_BYTES, READ_MAX } from '../task-store.ts'
+import { addOrigins, createTable } from './schema-steps.ts'
 import type { SealedTask, TaskCalls } from './task-messages.ts'
 
-const SCHEMA_VERSION = 1
-const SCHEMA = `
-CREATE TABLE tasks (
-  id INTEGER PRIMARY KEY AUTOINCREMENT, state TEXT NOT NULL, method TEXT NOT NULL, attempts INTEGER NOT NULL,
-  added INTEGER NOT NULL, due INTEGER NOT NULL, reason TEXT NOT NULL, sealed BLOB NOT NULL
-) STRICT;
-CREATE INDEX tasks_due ON tasks (state, due);
-PRAGMA user_version = ${SCHEMA_VERSION};
-`
-/** This index is not part of the versioned schema, so that earlier releases can still open the file. */
-const METHOD_INDEX = 'CREATE INDEX IF NOT EXISTS tasks_method ON tasks (state, method, due, id, attempts)'
-/** Neither is this column. An earlier release leaves it empty. */
-const ORIGIN_COLUMN = 'ALTER TABLE tasks ADD COLUMN origin TEXT'
-const ORIGIN_INDEX = 'CREATE INDEX IF NOT EXISTS tasks_origin ON tasks (origin)'
 const WHOLE_TASK = 'id, state, method, attempts, added AS addedMs, due AS dueMs, reason, sealed'
 const SERVICE_OF_METHOD = "substr(method, 1, instr(method || '/', '/') - 1)"
 const PAGE_BYTES = 4_096
@@ -35,13 +22,7 @@ export class TaskTable {
         PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA cache_size = -1024; PRAGMA wal_autocheckpoint = 500;
         PRAGMA journal_size_limit = 4194304;
       `)
-      useSchema(db, SCHEMA_VERSION, SCHEMA)
-      try {
-        db.exec(METHOD_INDEX)
-      } catch {
-        // Ignore the error, because stored tasks must still run when the disk is full. Queries are merely slower without the index, and the
-        // node tries to create it again at the next start.
-      }
+      createTable(db)
       db.exec(`PRAGMA max_page_count = ${Math.floor(bytesMax / PAGE_BYTES)}`)
     })
   }
@@ -83,9 +64,7 @@ export class TaskTable {
   #requireOrigins(): void {
     if (this.#hasOrigins) return
 
-    const column = this.#db.prepare("SELECT 1 FROM pragma_table_info('tasks') WHERE name = 'origin'").get()
-    if (!column) this.#db.exec(ORIGIN_COLUMN)
-    this.#db.exec(ORIGIN_INDEX)
+    addOrigins(this.#db)
     this.#hasOrigins = true
   }
 

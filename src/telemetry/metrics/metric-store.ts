@@ -105,7 +105,6 @@ class MetricStore implements Component {
     const valuesPerRow = histories.kind.fields.count
     try {
       await this.#inThread(async (thread) => {
-        while (!(await thread.ask('importFiles', { subject, valuesPerRow })).isDone);
         for (const { ring, rowMs, keptMs } of RINGS) {
           for (let fromMs = nowMs - keptMs; ; ) {
             const columns = await thread.ask('read', { subject, ring, fromMs, nowMs })

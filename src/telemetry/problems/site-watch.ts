@@ -278,10 +278,7 @@ export class SiteWatch implements Component {
 }
 
 function failedTrialOf(revisions: readonly TrialRevision[], host: string, route: string): TrialRevision | undefined {
-  // Before 3.20, only the title named the route.
-  return revisions.find(
-    ({ failure }) => failure?.host === host && (failure.route === route || failure.title.startsWith(`${route} is `)),
-  )
+  return revisions.find(({ failure }) => failure?.host === host && failure.route === route)
 }
 
 /** A route that fails a trial comes first, and then one that may have got worse with a change. */

@@ -74,7 +74,6 @@ function metricHandlers(): Handlers<MetricCalls> {
       table = new MetricTable(request)
       return null
     },
-    importFiles: (request) => table.importFiles(request),
     read: (request) => table.read(request),
     write: (request) => table.write(request),
     clear: (request) => table.clear(request),

@@ -21,7 +21,7 @@ type BlockShare = Share & { block: number }
 export type LineCondition = [sql: string, ...values: SQLInputValue[]]
 
 /**
- * Counts how much of the log each service holds. The counts are derived from the lines, in steps, so a file that an older release has written
+ * Counts how much of the log each service holds. The counts are derived from the lines, in steps, so a file without them
  * needs no migration. Call the methods that write within a transaction.
  */
 export class LineShares {
@@ -89,16 +89,9 @@ export class LineShares {
        WHERE l.id BETWEEN ? AND ? AND +l.node = ? AND coalesce(${SERVICE_OF_LINE}, '') = ? ORDER BY id LIMIT ?)`,
     ).get(first, first + BLOCK_LINES - 1, node, service, linesMax) as { ids: string; last: number | null }
     if (last !== null) return { condition: ['l.id IN (SELECT value FROM json_each(?))', ids], last }
-    // An older release has deleted them.
+    // Otherwise the caller would pick this share forever.
     this.#subtract(oldest)
     return undefined
-  }
-
-  /** Drops the counts of blocks that an older release has emptied, which would make a quiet service look large. */
-  dropEmptied(): void {
-    this.#db.exec(
-      `DELETE FROM shares WHERE block < (SELECT min(id) FROM lines WHERE node = shares.node) / ${BLOCK_LINES}`,
-    )
   }
 
   /** The statement's last parameter is the highest cursor to include. */

@@ -24,7 +24,7 @@ CREATE INDEX lines_serious ON lines (id) WHERE level >= ${SERIOUS_RANK};
 PRAGMA user_version = ${SCHEMA_VERSION};
 `
 
-/** Added in release 3.14. Earlier releases ignore these tables, and can still use the file. */
+/** Derived from the lines, so it can be added to any file. */
 export const SHARES_SCHEMA = `
 CREATE TABLE IF NOT EXISTS shares (
   node INTEGER NOT NULL, service TEXT NOT NULL, block INTEGER NOT NULL, lines INTEGER NOT NULL, bytes INTEGER NOT NULL,
@@ -42,7 +42,6 @@ END`
 /** Whether `traceLineKindOf` is defined for a line. */
 export const IS_TRACE_LINE = "(logger GLOB '*.$span' OR logger GLOB '*.$trace')"
 
-/** Added in release 3.20. Earlier releases maintain this index without using it. */
 export const TRACES_SCHEMA = `CREATE INDEX IF NOT EXISTS lines_of_traces ON lines (logger) WHERE ${IS_TRACE_LINE}`
 
 /** Estimated bytes that each row needs in addition to its strings. This covers numbers, page entries and index entries. */

@@ -22,7 +22,7 @@ const LOGGERS_MAX = 1_000
 const REMOVE_LINES = 2_000
 /** Number of lines deleted per step when a user clears the log. The step is larger because the user is waiting. */
 const CLEAR_LINES = 10_000
-/** Number of lines from an older release that are counted per step. */
+/** Number of uncounted lines that one step adds to the shares. */
 const COUNT_LINES = 10_000
 
 interface NodeState {
@@ -65,7 +65,6 @@ export class LineWriter {
       `)
       useSchema(db, SCHEMA_VERSION, LINES_SCHEMA)
       shares = new LineShares(db)
-      shares.dropEmptied()
     })
     this.#shares = shares
     this.#prepare = cachedStatements(this.#db)
@@ -120,7 +119,7 @@ export class LineWriter {
     return excess ? { removed: [...old.removed, ...this.#remove(excess)], isDone: false } : old
   }
 
-  /** Deletes one chunk of the oldest lines received before the given time, and counts a chunk of those that an older release has stored. */
+  /** Deletes one chunk of the oldest lines received before the given time, and adds a chunk of any uncounted lines to the shares. */
   #removeOld(beforeMs: number): LineCounts & { isDone: boolean } {
     const isCounted = this.#transaction(() => {
       this.#db.exec('DELETE FROM minutes WHERE last < (SELECT min(id) FROM lines)')

@@ -16,8 +16,6 @@ export interface MetricColumns {
 export type MetricCalls = {
   /** If `isDamaged` is set, the existing file is moved aside first. */
   open: { request: { directory: string; isDamaged: boolean }; answer: null }
-  /** Imports the next chunk of the files written by release 3.0.0. */
-  importFiles: { request: { subject: MetricSubject; valuesPerRow: number }; answer: { isDone: boolean } }
   /**
    * Returns complete periods from `fromMs` onwards, oldest first; an empty result marks the end. Also deletes rows dated in the future, which
    * were written while the clock was ahead.

@@ -4,7 +4,6 @@ import { DatabaseSync } from 'node:sqlite'
 import { DATABASE_BUSY_MS, prepareDatabase, useSchema } from '../../../base/services/prepare-database.ts'
 import type { PersistedRing } from '../metric-history.ts'
 import type { MetricCalls, MetricColumns, MetricSubject } from './metric-messages.ts'
-import { MetricFileReader } from './metric-files.ts'
 
 const SCHEMA_VERSION = 1
 const TABLES = [
@@ -20,13 +19,12 @@ const TABLES = [
 
 /**
  * Rows are appended at the end of each table and deleted from the start, so pages stay full. Times are Unix seconds, and `samples` holds
- * 32-bit floats in field order. `imported` records how much of each legacy file has been imported. Older releases ignore unknown tables, so
- * adding a table needs no new schema version.
+ * 32-bit floats in field order. Missing tables are added on opening, so a new table needs no new schema version.
  */
-const TABLES_SCHEMA = `
-${TABLES.map((table) => `CREATE TABLE IF NOT EXISTS ${table} (time INTEGER NOT NULL, name TEXT NOT NULL, samples BLOB NOT NULL, PRIMARY KEY (time, name)) STRICT, WITHOUT ROWID;`).join('\n')}
-CREATE TABLE IF NOT EXISTS imported (file TEXT PRIMARY KEY, bytes INTEGER NOT NULL) STRICT, WITHOUT ROWID;
-`
+const TABLES_SCHEMA = TABLES.map(
+  (table) =>
+    `CREATE TABLE IF NOT EXISTS ${table} (time INTEGER NOT NULL, name TEXT NOT NULL, samples BLOB NOT NULL, PRIMARY KEY (time, name)) STRICT, WITHOUT ROWID;`,
+).join('\n')
 
 /**
  * Approximate limit on the number of rows per response, so that the event loop can process a response in a millisecond or two. The rows of one
@@ -48,11 +46,9 @@ interface PeriodRow {
 /** The metrics database. It is synced to disk only at checkpoints, so a power cut can lose the last few minutes of data. */
 export class MetricTable {
   readonly #db: DatabaseSync
-  readonly #directory: string
 
   /** @throws SQLite errors */
   constructor({ directory, isDamaged }: MetricCalls['open']['request']) {
-    this.#directory = directory
     mkdirSync(directory, { recursive: true, mode: 0o700 })
     const path = join(directory, 'metrics.db')
     if (isDamaged) quarantine(path)
@@ -64,21 +60,8 @@ export class MetricTable {
         PRAGMA journal_size_limit = 4194304;
       `)
       useSchema(db, SCHEMA_VERSION, `${TABLES_SCHEMA} PRAGMA user_version = ${SCHEMA_VERSION};`)
-      // A file from an earlier release may lack some tables.
       db.exec(TABLES_SCHEMA)
     })
-  }
-
-  importFiles({ subject, valuesPerRow }: MetricCalls['importFiles']['request']): { isDone: boolean } {
-    const known = this.#db.prepare('SELECT bytes FROM imported WHERE file = ?')
-    const reader = new MetricFileReader(this.#directory, subject, valuesPerRow)
-    const part = reader.next((file) => (known.get(file)?.['bytes'] as number | undefined) ?? 0)
-    if (!part) return { isDone: true }
-    this.#transact(() => {
-      this.#insert(subject, part.ring, part.rows)
-      this.#db.prepare('INSERT OR REPLACE INTO imported VALUES (?, ?)').run(part.file, part.bytes)
-    })
-    return { isDone: false }
   }
 
   read({ subject, ring, fromMs, nowMs }: MetricCalls['read']['request']): MetricColumns {

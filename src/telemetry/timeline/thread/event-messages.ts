@@ -48,7 +48,6 @@ export interface EventRow {
   title: string
   detail: string
   trace: string
-  /** Empty for events stored by release 3.0.0. */
-  type: EventType | ''
+  type: EventType
   cause: EventCause | ''
 }

@@ -1,25 +1,10 @@
 import { DatabaseSync, type SQLInputValue } from 'node:sqlite'
-import { DATABASE_BUSY_MS, numberFrom, prepareDatabase, useSchema } from '../../../base/services/prepare-database.ts'
+import { DATABASE_BUSY_MS, numberFrom, prepareDatabase } from '../../../base/services/prepare-database.ts'
 import { EVENT_KINDS, type NewTimelineEvent, type TimelineEvent, type TimelineFilter } from '../../contract/timeline.ts'
-import { typeOfUntypedEvent } from '../../problems/older-releases.ts'
 import type { EventCalls, EventRow } from './event-messages.ts'
+import { applySchemaSteps } from './schema-steps.ts'
 import { ProjectIndex } from '../../../base/services/project-index.ts'
 import { excessEvents } from '../excess-events.ts'
-
-const SCHEMA_VERSION = 1
-const SCHEMA = `
-CREATE TABLE events (
-  id INTEGER PRIMARY KEY AUTOINCREMENT, time INTEGER NOT NULL, kind TEXT NOT NULL, severity TEXT NOT NULL,
-  node TEXT NOT NULL, service TEXT NOT NULL, title TEXT NOT NULL, detail TEXT NOT NULL, trace TEXT NOT NULL
-) STRICT;
-CREATE INDEX events_by_time ON events (time, id);
-CREATE INDEX events_of_kind ON events (kind, id);
-CREATE TABLE states (key TEXT PRIMARY KEY, state TEXT NOT NULL, used INTEGER NOT NULL) STRICT, WITHOUT ROWID;
-PRAGMA user_version = ${SCHEMA_VERSION};
-`
-
-/** Columns added after release 3.0.0. That release can still read and write the table. */
-const ADDED_COLUMNS = ['type', 'cause']
 
 /** Maximum number of events per kind, so that a flood of one kind cannot evict other kinds. Each kind takes up to about 12 MB. */
 const EVENTS_PER_KIND_MAX = 20_000
@@ -41,16 +26,7 @@ export class EventTable {
         PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA cache_size = -1024;
         PRAGMA wal_autocheckpoint = 500; PRAGMA journal_size_limit = 4194304; PRAGMA temp_store = MEMORY;
       `)
-      useSchema(db, SCHEMA_VERSION, SCHEMA)
-      const columns = new Set(
-        db
-          .prepare('PRAGMA table_info(events)')
-          .all()
-          .map(({ name }) => name),
-      )
-      for (const name of ADDED_COLUMNS) {
-        if (!columns.has(name)) db.exec(`ALTER TABLE events ADD COLUMN ${name} TEXT NOT NULL DEFAULT ''`)
-      }
+      applySchemaSteps(db)
     })
   }
 
@@ -140,7 +116,7 @@ function eventOf(row: EventRow): TimelineEvent {
   return {
     id,
     timeMs: time,
-    type: type === '' ? typeOfUntypedEvent(row) : type,
+    type,
     kind,
     severity,
     title,

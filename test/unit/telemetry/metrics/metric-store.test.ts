@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { appendFileSync, cpSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
 import { test, type TestContext } from 'node:test'
@@ -21,7 +21,6 @@ import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { RecordingLogger } from '../../../support/recording-logger.ts'
 
 const THREADS = storeThreads(new URL('../../../../src/telemetry/logs/thread/main.ts', import.meta.url))
-const OLD_FILES = join(import.meta.dirname, 'files-of-3.0.0')
 const MINUTE_MS = 60_000
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
@@ -169,7 +168,7 @@ test('restores the call history of services', async (t) => {
   const shop = { status: 'running', version: '1.0.0', wanted: 1, running: 1, healthy: 1, restarts: 0 }
   const first = await open()
   for (let minute = 0; minute < 90; minute++) {
-    const calls = minute % 2 === 0 ? { calls: 8, errors: 2, durations: [[10, 8] as [number, number]] } : undefined
+    const calls = minute % 2 === 0 ? { calls: 8, errors: 2, durations: [], fine_durations: [160, 8] } : undefined
     const services = { shop: { ...shop, ...(calls ?? { calls: 0, errors: 0, durations: [] }) } }
     const told = { sent_at: clock.wallMs(), seconds: 4, metrics: machineMetrics(), called_by: {} }
     first.metrics.report('c1', { ...told, worker_id: 'c1', services })
@@ -181,7 +180,7 @@ test('restores the call history of services', async (t) => {
   assert.deepEqual(
     before?.slice(0, 2).map(({ calls_per_s: calls, p99_ms: high }) => [calls, high]),
     [
-      [2, 9.9],
+      [2, 10.2],
       [0, null],
     ],
   )
@@ -218,51 +217,6 @@ test('adds the usage tables to an older database, and preserves its rows', async
     usage.map(({ restarts, memory_bytes: memory, cpu_percent: percent }) => [restarts, memory, percent]),
     [0, 1, 2, 3, 4].map((restarts) => (restarts % 2 === 0 ? [restarts, 2 ** 26, 30] : [restarts, null, null])),
   )
-})
-
-test('imports the histories of release 3.0.0 once, and leaves its files unchanged', async (t) => {
-  const { clock, directory, log, open } = machine(t, [])
-  cpSync(OLD_FILES, directory, { recursive: true })
-  const minutes = readdirSync(OLD_FILES).find((name) => name.startsWith('minutes')) as string
-  const firstMs = Date.parse('2026-02-02T02:40:00Z')
-  await clock.run(firstMs + 150 * MINUTE_MS - clock.wallMs())
-  const first = await open()
-  const points = (await first.metrics.history('c1', '6h', 1_000)) ?? []
-  assert.deepEqual(
-    cpu(points),
-    Array.from({ length: 150 }, (_, minute) => [new Date(firstMs + minute * MINUTE_MS).toISOString(), minute % 97]),
-  )
-  assert.equal((await first.metrics.history('c1', '30d', 1_000))?.length, 4)
-  const calls = (await first.metrics.serviceHistory('shop', '6h', 1_000)) ?? []
-  assert.deepEqual([calls.length, calls[0]?.calls_per_s, calls[1]?.p99_ms], [150, 2, null])
-  assert.deepEqual(readFileSync(join(directory, minutes)), readFileSync(join(OLD_FILES, minutes)))
-  await first.metrics.clear()
-  await first.store.stop()
-  const second = await open()
-  assert.deepEqual([...second.metrics.nodeHistories.all()], [])
-  assert.equal(await second.metrics.history('c1', '6h', 1_000), undefined, 'cleared history is not imported again')
-  assert.deepEqual(log.messages, [])
-})
-
-test('skips the torn end of a legacy file, and imports rows that 3.0.0 added after a rollback', async (t) => {
-  const { clock, directory, log, open } = machine(t, [])
-  cpSync(OLD_FILES, directory, { recursive: true })
-  const path = join(directory, readdirSync(OLD_FILES).find((name) => name.startsWith('minutes')) as string)
-  const whole = readFileSync(path)
-  const recordBytes = whole.readUInt32BE(0) + 8
-  writeFileSync(path, whole.subarray(0, 100 * recordBytes + 20))
-  await clock.run(Date.parse('2026-02-02T05:10:00Z') - clock.wallMs())
-  const count = async () => {
-    const { metrics, store } = await open()
-    const points = await metrics.history('c1', '6h', 1_000)
-    await store.stop()
-    return points?.length
-  }
-  assert.equal(await count(), 100)
-  writeFileSync(path, whole.subarray(0, 100 * recordBytes))
-  appendFileSync(path, whole.subarray(100 * recordBytes))
-  assert.equal(await count(), 150)
-  assert.deepEqual(log.messages, [])
 })
 
 test('logs a disk failure once, keeps the graphs intact, and writes when the disk recovers', async (t) => {

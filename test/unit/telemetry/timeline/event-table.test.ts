@@ -19,37 +19,35 @@ PRAGMA user_version = 1;
 const RELEASED_INSERT =
   'INSERT INTO events (time, kind, severity, node, service, title, detail, trace) VALUES (?, ?, ?, ?, ?, ?, ?, ?)'
 
-test('infers event types for a timeline from release 3.0.0, which can still write to it', (t) => {
-  const directory = temporaryDirectory(t, 'p2p-events-')
-  const path = join(directory, 'events.db')
-  const written = (title: string): void => {
-    const released = new DatabaseSync(path)
-    released.prepare(RELEASED_INSERT).run(1, 'health', 'warning', 'w1', 'web', title, '', '')
-    released.close()
-  }
+test('converts the timeline of release 3.0.0, whose wording gives the types and causes', (t) => {
+  const path = join(temporaryDirectory(t, 'p2p-events-'), 'events.db')
+  const ended = 'web ended and is started again on w1'
+  const stored = [
+    ['health', ended, 'it uses 757.6 MiB; limits.memoryMb in manifest.json is 128', 'service-ended', 'out-of-memory'],
+    ['health', ended, 'it has 303 processes; limits.processes in manifest.json is 40', 'service-ended', 'limit'],
+    ['health', ended, 'its health check (http) failed: it answered 500', 'service-ended', 'health-check'],
+    ['health', 'web was given up on w1', 'it ended with exit code 1: ENOSPC', 'service-given-up', 'disk'],
+    ['health', ended, 'it was ended by SIGKILL', 'service-ended', 'exit'],
+    ['health', 'web 1.0.0 fails on w1', '', 'service-failing', undefined],
+    ['member', 'w1 does not answer any more', 'health check', 'node-dead', undefined],
+    ['deploy', 'web 1.0.0 is deployed', '', 'deployed', undefined],
+  ] as const
   const released = new DatabaseSync(path)
   released.exec(RELEASED_SCHEMA)
+  for (const [kind, title, detail] of stored)
+    released.prepare(RELEASED_INSERT).run(1, kind, 'warning', 'w1', 'web', title, detail, '')
   released.close()
-  written('web ended and is started again on w1')
 
-  for (let opened = 0; opened < 2; opened++) {
-    const table = new EventTable(path)
-    const event = { timeMs: 2, kind: 'health', severity: 'error', title: 'web was given up on w1' } as const
-    table.commit({ events: [{ ...event, type: 'service-given-up', cause: 'limit' }], states: [] })
-    table.close()
-    written('web 1.0.0 fails on w1')
-  }
+  const first = new EventTable(path)
+  const event = { timeMs: 2, kind: 'health', severity: 'error', title: ended, detail: 'health check' } as const
+  first.commit({ events: [{ ...event, type: 'service-given-up', cause: 'limit' }], states: [] })
+  first.close()
+
   const table = new EventTable(path)
   t.after(() => table.close())
   const { events } = table.after({ filter: {}, after: 0, limit: 10 })
   assert.deepEqual(
     events.map(({ type, cause }) => [type, cause]),
-    [
-      ['service-ended', undefined],
-      ['service-given-up', 'limit'],
-      ['service-failing', undefined],
-      ['service-given-up', 'limit'],
-      ['service-failing', undefined],
-    ],
+    [...stored.map((each) => each.slice(3)), ['service-given-up', 'limit']],
   )
 })

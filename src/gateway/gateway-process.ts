@@ -246,11 +246,14 @@ export class GatewayProcess {
         log.info('Gateway is accepting external requests', { http: ports[0], https: ports[1] })
       } else if (report.type === 'closed') free()
       else if (report.type === 'traffic') {
-        this.clients.add(report.clients ?? [])
+        // The shim keeps a process of any age until its successor is ready. The last reports of one below the version floor are dropped.
+        if (!report.misses) return
+
+        this.clients.add(report.clients)
         // Open waits are compared from one report to the next, so they must come from one process.
-        if (this.#running === running) this.routes.addWaits(report.waits ?? [])
+        if (this.#running === running) this.routes.addWaits(report.waits)
         this.#traffic.add(report, this.#running === running)
-        this.routes.add(report.routes ?? [], report.misses)
+        this.routes.add(report.routes, report.misses)
       } else {
         if (isCrashMessage(report.message)) reportCrash('gateway', report.fields)
         log.child(report.logger)[LEVELS[report.level]](report.message, report.fields)

@@ -30,7 +30,7 @@ export function isWorthKeeping(misses: RouteMisses, earlier: readonly RouteTable
   if (resource || isUnfollowed) return true
 
   const counts = earlier.flatMap((table) => table.get(route) ?? [])
-  const { successes = 0, durations } = sumOf(counts.map((traffic) => [route, traffic]))
+  const { successes, durations } = sumOf(counts.map((traffic) => [route, traffic]))
 
   // Clients leave a long poll too, but that has always been slow.
   const prompt = durations.slice(0, PROMPT_BUCKETS).reduce((sum, count) => sum + count)

@@ -48,7 +48,7 @@ export class RouteTable {
   add(counts: RouteCounts): void {
     for (const [route, traffic] of counts) {
       this.#add(route, traffic)
-      this.successes += traffic.successes ?? 0
+      this.successes += traffic.successes
     }
   }
 
@@ -115,13 +115,12 @@ export class RouteTable {
 
 function addTo(
   sum: RouteTraffic,
-  { requests, failures, successes = 0, clientErrors, durationMsTotal, durations }: RouteTraffic,
+  { requests, failures, successes, clientErrors, durationMsTotal, durations }: RouteTraffic,
 ): RouteTraffic {
   sum.requests += requests
   sum.failures += failures
-  sum.successes = (sum.successes ?? 0) + successes
-  sum.clientErrors =
-    sum.clientErrors === undefined || clientErrors === undefined ? undefined : sum.clientErrors + clientErrors
+  sum.successes += successes
+  sum.clientErrors += clientErrors
   sum.durationMsTotal += durationMsTotal
   sum.durations.forEach((count, at) => (sum.durations[at] = count + (durations[at] ?? 0)))
   return sum

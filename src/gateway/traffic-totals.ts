@@ -2,6 +2,8 @@ import { addHistogram } from '../base/duration-histogram.ts'
 import type { GatewayProcessMessage } from './contract/gateway-settings.ts'
 import { type GatewayTraffic, type HostTraffic, type CurrentTraffic, noTraffic } from './contract/host-traffic.ts'
 
+type TrafficReport = Extract<GatewayProcessMessage, { type: 'traffic' }>
+
 /** Accumulates the gateway process's traffic reports since the node started. Only current hosts are retained. */
 export class TrafficTotals implements GatewayTraffic {
   readonly hosts = new Map<string, CurrentTraffic>()
@@ -15,7 +17,7 @@ export class TrafficTotals implements GatewayTraffic {
   }
 
   /** @param isCurrent whether the report is from the current process; gauges from a process that is shutting down are ignored */
-  add({ connections, hosts }: Extract<GatewayProcessMessage, { type: 'traffic' }>, isCurrent: boolean): void {
+  add({ connections, hosts }: Pick<TrafficReport, 'connections' | 'hosts'>, isCurrent: boolean): void {
     if (isCurrent) this.connections = connections
     for (const [host, counted] of hosts) {
       const total = this.hosts.get(host) ?? { ...noTraffic(), open: 0 }
@@ -41,7 +43,7 @@ function sumOf(a: HostTraffic, b: HostTraffic): HostTraffic {
     requests: both(a.requests, b.requests),
     failures: a.failures + b.failures,
     durations: both(a.durations, b.durations),
-    fineDurations: addHistogram([...(a.fineDurations ?? [])], b.fineDurations),
+    fineDurations: addHistogram([...a.fineDurations], b.fineDurations),
     durationMsTotal: a.durationMsTotal + b.durationMsTotal,
     receivedBytes: a.receivedBytes + b.receivedBytes,
     sentBytes: a.sentBytes + b.sentBytes,

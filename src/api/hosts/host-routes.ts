@@ -12,9 +12,8 @@ import type {
   HostChange,
 } from '../../gateway/contract/gateway-admin.ts'
 import { formatHost, HostTable, isAddressRange, isDashboard, parseHost } from '../../gateway/index.ts'
-import { RESPONSE_BOUNDS_MS } from '../../gateway/contract/host-traffic.ts'
 import { ROUTE_RANGES_MS } from '../../gateway/contract/route-traffic.ts'
-import { quantileMs } from '../../telemetry/index.ts'
+import { percentileMs } from '../../base/duration-histogram.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
@@ -101,17 +100,13 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       const host = formatHost(parseHost(params.host))
       if (!admin.hosts().some((each) => formatHost(each) === host)) throw unknown(`Host ${host} not found`, host, [])
       const { routes, spanMs, missing } = await admin.routes(host, ROUTE_RANGES_MS[query.range])
-      const rows = routes.map(([route, { requests, failures, clientErrors, durations, fineDurations }]) => ({
+      const rows = routes.map(([route, { requests, failures, clientErrors, fineDurations = [] }]) => ({
         route,
         requests,
         requests_per_s: requests / Math.max(1, spanMs / 1_000),
         errors: failures,
-        ...(clientErrors !== undefined && { client_errors: clientErrors }),
-        p95_ms: quantileMs(
-          new Map(RESPONSE_BOUNDS_MS.map((bound, at) => [bound, durations[at] ?? 0])),
-          0.95,
-          fineDurations,
-        ),
+        client_errors: clientErrors,
+        p95_ms: percentileMs(fineDurations, 0.95) ?? null,
       }))
       return {
         routes: rows.sort((a, b) => b.requests - a.requests),

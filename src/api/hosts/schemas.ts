@@ -168,10 +168,7 @@ export const HOST_ROUTES = z.object({
       requests: z.number(),
       requests_per_s: z.number(),
       errors: z.number(),
-      client_errors: z
-        .number()
-        .optional()
-        .register(SCHEMA_DOCS, { description: 'Responses with a 4xx status. Absent if a gateway is older than 3.20' }),
+      client_errors: z.number().register(SCHEMA_DOCS, { description: 'Responses with a 4xx status' }),
       p95_ms: z
         .number()
         .nullable()
@@ -179,7 +176,7 @@ export const HOST_ROUTES = z.object({
     }),
   ),
   span_ms: z.number().register(SCHEMA_DOCS, { description: 'The period that was counted' }),
-  missing_gateways: z.array(z.string()).register(SCHEMA_DOCS, { description: 'Offline or older than 3.11' }),
+  missing_gateways: z.array(z.string()).register(SCHEMA_DOCS, { description: 'Those that did not respond' }),
 })
 
 export const DOMAIN_GRANT = z

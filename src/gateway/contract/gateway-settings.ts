@@ -82,15 +82,15 @@ export type GatewayProcessMessage =
   | { type: 'closed' }
   | { type: 'question'; id: number; method: keyof GatewayCalls; params: object; coordinator: NodeId }
   | { type: 'log'; logger: string; level: LogLevel; message: string; fields: LogFields }
-  /** Traffic since the last report, by host. A process of a release before 3.11 sends no `routes`. */
+  /** Traffic since the last report, by host. */
   | {
       type: 'traffic'
       connections: number
       hosts: [host: string, traffic: CurrentTraffic][]
-      waits?: [host: string, waits: HostWaits][]
-      routes?: [host: string, routes: RouteCounts][]
-      misses?: [host: string, misses: RouteMisses[]][]
-      clients?: [host: string, clients: HostClients][]
+      waits: [host: string, waits: HostWaits][]
+      routes: [host: string, routes: RouteCounts][]
+      misses: [host: string, misses: RouteMisses[]][]
+      clients: [host: string, clients: HostClients][]
     }
 
 /** Tells a gateway process that it inherits a second pair of listening sockets. */

@@ -4,7 +4,7 @@ import type { SlowRoute } from './slow-routes.ts'
 /** Classes of status codes, by their first digit. */
 export const STATUS_CLASSES = ['1xx', '2xx', '3xx', '4xx', '5xx'] as const
 
-/** Upper bounds of the time-to-first-byte histogram that Prometheus, OpenTelemetry and older releases get. */
+/** Upper bounds of the time-to-first-byte histogram that Prometheus and OpenTelemetry get. */
 export const RESPONSE_BOUNDS_MS: readonly number[] = [
   1,
   5,
@@ -30,8 +30,8 @@ export interface HostTraffic {
   failures: number
   /** Histogram of the time to first byte. The buckets are defined by {@link RESPONSE_BOUNDS_MS}. */
   durations: number[]
-  /** The same times, for percentiles. Absent before 3.19. */
-  fineDurations?: DurationHistogram
+  /** The same times, for percentiles. */
+  fineDurations: DurationHistogram
   durationMsTotal: number
   /** Bytes of request bodies and WebSocket data. */
   receivedBytes: number
@@ -64,6 +64,7 @@ export function noTraffic(): HostTraffic {
     requests: STATUS_CLASSES.map(() => 0),
     failures: 0,
     durations: RESPONSE_BOUNDS_MS.map(() => 0),
+    fineDurations: [],
     durationMsTotal: 0,
     receivedBytes: 0,
     sentBytes: 0,

@@ -5,16 +5,16 @@ import { RESPONSE_BOUNDS_MS } from './host-traffic.ts'
 export interface RouteTraffic {
   requests: number
   failures: number
-  /** Complete responses with a status below 400. Absent before 3.16. */
-  successes?: number
-  /** Responses with a 4xx status that are not failures. Absent before 3.20, and in any sum that includes such counts. */
-  clientErrors?: number | undefined
+  /** Complete responses with a status below 400. */
+  successes: number
+  /** Responses with a 4xx status that are not failures. */
+  clientErrors: number
   durationMsTotal: number
   /** Histogram of the time to first byte. The buckets are defined by {@link RESPONSE_BOUNDS_MS}. */
   durations: number[]
-  /** The same times, for percentiles. Absent before 3.19. */
+  /** The same times, for percentiles. A table that needs none leaves it out. */
   fineDurations?: DurationHistogram | undefined
-  /** Who got the failures, by IPv4 address or IPv6 prefix. It may be incomplete, and is absent before 3.16. */
+  /** Who got the failures, by IPv4 address or IPv6 prefix. It may be incomplete. */
   failedClients?: [client: string, failures: number][] | undefined
 }
 

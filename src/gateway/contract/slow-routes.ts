@@ -14,7 +14,7 @@ export const SLOW_ROUTE = z.object({
   usual_ms: describe(AMOUNT, 'The median wait before the slowdown'),
   lasted_ms: AMOUNT,
   since_normal_ms: describe(AMOUNT, 'The time since its last prompt responses before the slowdown'),
-  since_slow_ms: describe(AMOUNT.optional(), 'The time since a slow request last waited; absent before 3.19.1'),
+  since_slow_ms: describe(AMOUNT, 'The time since a slow request last waited'),
   watched_ms: describe(AMOUNT, 'The time since the gateway first saw the route'),
   requests: describe(AMOUNT, 'Requests since the slowdown began'),
   slow_requests: AMOUNT,

@@ -15,10 +15,12 @@ const COUNT = z.number().min(0)
 const TRAFFIC = z.object({
   requests: COUNT.min(1),
   failures: COUNT,
-  clientErrors: COUNT.optional(),
+  successes: COUNT,
+  // A node of 3.20 omits it for a day after its own upgrade.
+  clientErrors: COUNT.default(0),
   durationMsTotal: COUNT,
   durations: z.array(COUNT),
-  fineDurations: z.array(COUNT).refine(isDurationHistogram).optional(),
+  fineDurations: z.array(COUNT).refine(isDurationHistogram),
 })
 const RESPONSE = z.object({ spanMs: COUNT, routes: z.array(z.tuple([z.string().max(255), TRAFFIC])).max(ROUTES_MAX) })
 const SLOT = z.object({

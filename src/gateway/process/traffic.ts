@@ -202,7 +202,7 @@ export class Traffic {
     add(traffic.requests, Math.min(4, Math.max(0, Math.floor(status / 100) - 1)))
     const bucket = RESPONSE_BOUNDS_MS.findIndex((upToMs) => durationMs <= upToMs)
     add(traffic.durations, bucket)
-    addDuration((traffic.fineDurations ??= []), durationMs)
+    addDuration(traffic.fineDurations, durationMs)
     if (hasFailed) traffic.failures++
     traffic.durationMsTotal += durationMs
     traffic.receivedBytes += receivedBytes
@@ -211,8 +211,8 @@ export class Traffic {
     const route = this.routes.of(host, visit.route, status, service)
     route.requests++
     if (hasFailed) route.failures++
-    else if (status >= 400 && status < 500) route.clientErrors = (route.clientErrors ?? 0) + 1
-    if (status < 400 && !hasFailed) route.successes = (route.successes ?? 0) + 1
+    else if (status >= 400 && status < 500) route.clientErrors++
+    if (status < 400 && !hasFailed) route.successes++
     else if (isMiss(visit, status, durationMs)) this.#misses.add(host, request, status, client)
     if (nodeId !== undefined && !visit.isBucket) this.#followUps.ended(visit, request, status, this.#clock.nowMs())
     // One client can overload an app, so timeouts and the gateway's refusals are attributed to nobody.

@@ -21,7 +21,6 @@ export interface AlertMessage {
     title: string
     detail: string
     remedy?: string | undefined
-    /** Absent in messages that an older release has queued. */
     parts?: ProblemParts | undefined
     node_id?: string | undefined
     service?: string | undefined

@@ -6,11 +6,11 @@ import type { EventSeverity } from '../contract/timeline.ts'
 export interface Condition {
   /** An ID of the form `<rule>/<subject>`. It stays the same for as long as the problem lasts. */
   id: string
-  /** Absent in alerts stored by older releases. */
+  /** Absent if it was not recorded. */
   cause?: ProblemCause | undefined
   severity: EventSeverity
   title: string
-  /** The title without the name of the service or node. Absent in alerts stored by older releases. */
+  /** The title without the name of the service or node. */
   brief?: string | undefined
   detail: string
   nodeId?: NodeId | undefined
@@ -18,7 +18,6 @@ export interface Condition {
   /** The host that clients cannot reach. */
   host?: string | undefined
   remedy?: string | undefined
-  /** Absent in alerts stored by older releases. */
   parts?: ProblemParts | undefined
   effects?: readonly Effect[] | undefined
   /** When the problem began, if known. The delay before the alert fires is measured from this time, not from when the problem was detected. */

@@ -12,7 +12,6 @@ import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
 import { limitRefusal, type LimitUse } from '../../base/cluster/limit-use.ts'
 
 const KEY = 'alerts/targets'
-/** A leader of 3.13 does not read this key. It would send every alert to these targets. */
 export const PROJECT_TARGETS_KEY = 'alerts/project-targets'
 const TARGETS_MAX = { cluster: 16, project: 4 }
 const TARGET_BYTES = 1_000

@@ -18,7 +18,7 @@ const ALERT = z
       z.string(),
       'The rule that raised the alert, such as `node`, `service` or `disk`. It is the part of `id` before the first `/`',
     ),
-    cause: describe(PROBLEM_CAUSE.optional(), 'Absent in alerts that an older release stored'),
+    cause: describe(PROBLEM_CAUSE.optional(), 'Absent if it was not recorded'),
     state: z.enum(ALERT_STATES),
     severity: z.enum(EVENT_SEVERITIES),
     title: z.string(),

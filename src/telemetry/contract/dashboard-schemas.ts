@@ -189,11 +189,11 @@ const CALLS_REPORT = {
   errors: z.int().min(0),
   durations: describe(
     z.array(z.tuple([z.number().min(0).nullable(), z.int().min(0)])).max(64),
-    'Histogram of durations. Each pair holds the upper bound of a bucket in milliseconds (null if unbounded) and the count for that bucket alone',
+    'Histogram of durations. Each pair holds the upper bound of a bucket in milliseconds (null if unbounded) and the count for that bucket alone. Only a coordinator of 3.20 reads it',
   ),
   fine_durations: describe(
     z.array(z.number()).refine(isDurationHistogram).optional().catch(undefined),
-    'The same durations as a flat list of pairs of a bucket and its count. Bucket N is centred on 0.01 × 2^(N/16) ms. Absent before 3.19',
+    'The same durations as a flat list of pairs of a bucket and its count. Bucket N is centred on 0.01 × 2^(N/16) ms',
   ),
 }
 
@@ -228,7 +228,7 @@ const SERVICE_REPORT = z.object({
       .max(MEASURED_METHODS_MAX)
       .optional()
       .catch(undefined),
-    'The same calls and errors by method, for the methods that were called. Absent before 3.20',
+    'The same calls and errors by method, for the methods that were called',
   ),
 })
 export type ServiceReport = z.infer<typeof SERVICE_REPORT>
@@ -285,7 +285,7 @@ export const NODE_REPORT = z.object({
     z.array(QUEUE_REPORT).max(512).optional().catch(undefined),
     'Absent until the node has counted its tasks',
   ),
-  task_holdings: describe(TASK_HOLDINGS.optional().catch(undefined), 'Sent with `tasks`, since release 3.20.0'),
+  task_holdings: describe(TASK_HOLDINGS.optional().catch(undefined), 'Sent with `tasks`'),
   no_sandbox: describe(
     z
       .object({ is_installed: z.boolean(), reason: text(500), remedy: text(500), programs: z.int().min(0) })

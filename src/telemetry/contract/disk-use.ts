@@ -44,7 +44,6 @@ export const DISK_USE = z.object({
   contents: z
     .array(DISK_CONTENT)
     .max(DISK_PARTS_MAX)
-    .optional()
-    .describe('What fills the file system of the state directory, largest first. Absent before 3.19'),
+    .describe('What fills the file system of the state directory, largest first'),
 })
 export type DiskUse = z.infer<typeof DISK_USE>

@@ -9,7 +9,6 @@ const FIRST_COMMAND = /\bp2p [a-z].*?\.(?= [A-Z])/s
 interface Described {
   detail: string
   remedy?: string | undefined
-  /** Absent if an older release has reported or stored the problem. */
   parts?: ProblemParts | undefined
 }
 
@@ -18,6 +17,7 @@ export interface LabelledPart {
   lines: string[]
 }
 
+/** Text that was not written in parts, such as that of a test alert, is split here. */
 export function partsOf({ detail, remedy = '', parts }: Described): ProblemParts {
   return parts ?? { symptom: detail, evidence: [], ...stepsOf(remedy) }
 }
@@ -51,18 +51,13 @@ export function labelledParts(parts: ProblemParts): LabelledPart[] {
   return all.filter(({ lines }) => lines.length > 0)
 }
 
-export function partsOfAnswer({ parts, cause, remedy = '' }: WhyAnswer): ProblemParts {
-  return parts ?? { ...(cause && { reason: cause.text }), evidence: [], ...stepsOf(remedy) }
+export function partsOfAnswer({ parts, remedy = '' }: WhyAnswer): ProblemParts {
+  return parts ?? { evidence: [], ...stepsOf(remedy) }
 }
 
 /** Returns the problems that neither the answers' causes nor another problem explain. */
 export function otherProblems(answers: readonly WhyAnswer[]): Problem[] {
-  // An older release does not say which problem it has explained.
-  const explained = ({ parts, problem_id: id, cause }: WhyAnswer, problem: Problem): boolean =>
-    parts ? problem.id === id : problem.cause === cause?.code
-
-  const all = new Map(answers.flatMap(({ problems = [] }) => problems).map((problem) => [problem.id, problem]))
-  return [...all.values()].filter(
-    (problem) => problem.caused_by === undefined && !answers.some((answer) => explained(answer, problem)),
-  )
+  const explained = new Set(answers.map((answer) => answer.problem_id))
+  const all = new Map(answers.flatMap(({ problems }) => problems).map((problem) => [problem.id, problem]))
+  return [...all.values()].filter((problem) => problem.caused_by === undefined && !explained.has(problem.id))
 }

@@ -89,7 +89,7 @@ export const PROBLEM_PARTS = z
   })
   .register(SCHEMA_DOCS, {
     id: 'ProblemParts',
-    description: 'The text of `detail` and `remedy`, in parts. Absent before release 3.20.0',
+    description: 'The text of `detail` and `remedy`, in parts',
   })
 export type ProblemParts = z.infer<typeof PROBLEM_PARTS>
 

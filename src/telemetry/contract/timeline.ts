@@ -45,7 +45,7 @@ export type EventType =
   | 'alert-acknowledged'
   | 'person-acted'
 
-/** Why a service exited. Events are copied to other coordinators, so only the causes that release 3.0.0 can explain are stored. */
+/** Why a service exited. Events are copied to other coordinators, so only the causes that 3.20 can explain are stored. */
 export const EVENT_CAUSES = ['out-of-memory', 'limit', 'health-check', 'hung', 'disk', 'certificate', 'exit'] as const
 export type EventCause = (typeof EVENT_CAUSES)[number]
 

@@ -22,10 +22,7 @@ export const WHY_ANSWER = z
     cause: describe(
       z
         .object({
-          code: describe(
-            PROBLEM_CAUSE.optional(),
-            'The cause code, as in the status and the alerts. Absent in release 3.0.0',
-          ),
+          code: describe(PROBLEM_CAUSE, 'The cause code, as in the status and the alerts'),
           what: describe(
             z.enum([
               'out-of-memory',
@@ -56,9 +53,9 @@ export const WHY_ANSWER = z
         .optional(),
       'The most likely cause; absent if there is no current or recent problem',
     ),
-    parts: describe(PROBLEM_PARTS.optional(), 'The cause and the remedy, in parts'),
+    parts: describe(PROBLEM_PARTS.optional(), 'The cause and the remedy, in parts. Present if there is a cause'),
     problem_id: describe(z.string().optional(), 'The one of `problems` that `cause` explains'),
-    problems: describe(z.array(PROBLEM).optional(), 'Its current problems, worst first. Absent in release 3.0.0'),
+    problems: describe(z.array(PROBLEM), 'Its current problems, worst first'),
     before: describe(z.array(TIMELINE_EVENT), 'Events leading up to the cause, newest first'),
     logs: describe(
       z.array(

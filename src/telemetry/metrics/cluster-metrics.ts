@@ -344,7 +344,6 @@ class ReportedMetrics implements ClusterMetrics {
       const {
         calls: _calls,
         errors: _errors,
-        durations: _durations,
         fine_durations: _fine,
         cpu_limit_percent: _limit,
         next_start_in_ms: waitMs,

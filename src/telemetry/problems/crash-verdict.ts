@@ -63,7 +63,7 @@ export function judgeCrashes(all: readonly Crash[], circumstances: CrashCircumst
     if (!isNewAndRepeated(repeated, earlier.length - ofRollout.length, changes.slice(index))) continue
 
     const previous = changes[index - 1]
-    const isUntested = previous && change.startedAtMs - previous.startedAtMs < (first.ranMs ?? 0)
+    const isUntested = previous && change.startedAtMs - previous.startedAtMs < first.ranMs
     return { change, crashes: repeated, alternative: isUntested ? previous : undefined }
   }
   return undefined
@@ -89,7 +89,7 @@ function hasCrashedThroughout(crashes: readonly Crash[], later: readonly RecentC
 function suggestsOutage(crashes: readonly Crash[]): boolean {
   if (crashes.some(({ cause }) => cause === 'dependency')) return true
 
-  const uptimesMs = crashes.filter(({ instance }) => instance === crashes[0]?.instance).map(({ ranMs = 0 }) => ranMs)
+  const uptimesMs = crashes.filter(({ instance }) => instance === crashes[0]?.instance).map(({ ranMs }) => ranMs)
   const worked = uptimesMs.findLastIndex((ranMs) => ranMs >= WORKED.msMin)
   const later = uptimesMs.slice(worked + 1)
   return later.length > 0 && later.every((ranMs) => (uptimesMs[worked] ?? 0) > WORKED.factor * ranMs)
@@ -129,7 +129,7 @@ function repeatCount(crashes: readonly Crash[], changes: readonly RecentChange[]
 
 /** Whether every run, including the first, crashed equally long after its start. */
 function hasSameUptimes(crashes: readonly Crash[]): boolean {
-  const uptimesMs = crashes.map(({ ranMs = 0 }) => ranMs)
+  const uptimesMs = crashes.map(({ ranMs }) => ranMs)
   const shortestMs = Math.min(...uptimesMs)
   if (crashes.length < CRASHES_MIN || shortestMs < SAME_UPTIME.msMin) return false
 

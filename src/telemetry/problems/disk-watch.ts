@@ -71,7 +71,7 @@ export class DiskWatch {
     survey.endedMs = Infinity
     survey.title = undefined
     try {
-      const { contents = [] } = DISK_USE.parse(await this.#needs.diskUseOf(nodeId))
+      const { contents } = DISK_USE.parse(await this.#needs.diskUseOf(nodeId))
       const isComplete = await this.#addTables(contents, survey.contents)
       survey.contents = contents.sort((a, b) => b.bytes - a.bytes)
       if (isComplete) survey.title = title

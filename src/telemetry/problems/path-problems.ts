@@ -12,7 +12,7 @@ export function pathProblems(members: readonly Member[]): Finding[] {
       .filter(({ nodeId }) => isAlive.has(nodeId))
       .map((path) => ({ from, ...path, command: `p2p ping ${path.nodeId} --from ${from}` })),
   )
-  // A missing or relayed channel affects both ends, and a node of an earlier release reports nothing.
+  // A missing or relayed channel affects both ends, even if only one has reported it.
   const mirrored = reports
     .filter(({ state }) => state !== 'inbound')
     .map((report) => ({ ...report, from: report.nodeId, nodeId: report.from }))

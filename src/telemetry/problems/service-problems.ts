@@ -3,7 +3,6 @@ import type { Finding } from '../contract/problem.ts'
 import { RECENT_MINUTES, type RequestCounts } from '../metrics/recent-requests.ts'
 import type { ServiceSums } from '../metrics/service-sums.ts'
 import type { DeployedService } from '../timeline/deployment-events.ts'
-import { causeOfOldReason } from './older-releases.ts'
 import { spanText } from './wording.ts'
 
 /** A service's state across all live nodes. Instances that are starting for the first time are a problem only if they exit or time out. */
@@ -35,7 +34,7 @@ function instanceProblems({ name, wanted, running, healthy, starting, failing }:
     return [
       {
         ...about,
-        cause: cause ?? (reason === undefined ? 'unknown' : (causeOfOldReason(reason) ?? 'exit')),
+        cause: cause ?? (reason === undefined ? 'unknown' : 'exit'),
         title: `Service ${name} is failing on ${nodeId}${failing.length > 1 ? ` and ${failing.length - 1} more` : ''}`,
         brief: 'is failing',
         detail: reason ?? 'It reported a failure without a reason.',
@@ -83,7 +82,7 @@ export function withExplanation(missing: Finding, status: DeployedService | unde
     }
   }
   if (leaseProblem !== undefined) return { ...missing, cause: 'lease', detail: `On ${leaseProblem}` }
-  const cause = reason === undefined ? undefined : (status?.cause ?? causeOfOldReason(reason) ?? 'start-failed')
+  const cause = reason === undefined ? undefined : (status?.cause ?? 'start-failed')
   const explained = {
     ...missing,
     detail: data?.problem?.text ?? reason ?? missing.detail,

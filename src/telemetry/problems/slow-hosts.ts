@@ -158,7 +158,7 @@ export class SlowHosts {
       finding: { ...slowProblem(subject, { routes, evidence, cause, change, onTrial }), sinceMs: state.sinceMs },
       routes: routes.map((each) => each.route),
       hasCause: cause !== undefined,
-      lastSlowMs: nowMs - Math.min(...reported.map(({ since_slow_ms: sinceSlowMs = 0 }) => sinceSlowMs)),
+      lastSlowMs: nowMs - Math.min(...reported.map((route) => route.since_slow_ms)),
     }
   }
 }

@@ -97,6 +97,6 @@ function crashesSince(crashes: readonly Crash[], { startedAtMs }: Period, nowMs:
   const last = crashes.at(-1)
   if (!last || crashes.length < CRASHES_MIN || crashes.some(({ timeMs }) => timeMs < startedAtMs)) return []
 
-  const isOver = nowMs - last.timeMs > QUIET_MS + (last.ranMs ?? 0)
+  const isOver = nowMs - last.timeMs > QUIET_MS + last.ranMs
   return isOver || last.cause === 'dependency' ? [] : crashes
 }

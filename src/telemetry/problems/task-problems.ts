@@ -16,8 +16,7 @@ export class TaskProblems {
   #queues = new Map<NodeId, readonly QueueReport[]>()
 
   /**
-   * @param reported each node's task queues. An entry is undefined if the node has not counted its tasks yet, or runs a release that does not
-   * report tasks.
+   * @param reported each node's task queues. An entry is undefined if the node has not counted its tasks yet.
    * @param drained the drained nodes. When such a node leaves, its last task count is remembered, because no other alert reports the absence
    * of a drained node.
    */

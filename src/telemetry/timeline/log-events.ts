@@ -1,11 +1,9 @@
 import type { LogLine } from '../contract/log-line.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { type FailureCause, knownCause } from '../../base/services/failure-cause.ts'
-import { isPlannedExit } from '../../base/services/planned-exit.ts'
 import { EVENT_CAUSES, type NewTimelineEvent } from '../contract/timeline.ts'
 import type { ServiceExitFields } from '../../runtime/index.ts'
 import type { EventRecorder } from './event-store.ts'
-import { causeOfOldReason, isOldCrash, SERVICE_EXIT_MESSAGES } from '../problems/older-releases.ts'
 
 /** Names of the loggers that a node uses to report on its services. Services themselves cannot log under these names. */
 const SUPERVISION = new Set(['Services', 'DeployAgent'])
@@ -36,8 +34,7 @@ export interface ServiceExit {
   crash?: {
     /** Unique in the cluster. */
     instance: string
-    /** Unknown for nodes before 3.16. */
-    ranMs: number | undefined
+    ranMs: number
     /** Whether it will not be restarted. */
     isFinal: boolean
   }
@@ -47,26 +44,23 @@ export interface ServiceExit {
 export function serviceExitOf(line: LogLine): ServiceExit | undefined {
   if (!SUPERVISION.has(line.logger)) return undefined
   const fields = JSON.parse(line.fieldsJson) as Partial<Record<keyof ServiceExitFields, unknown>>
-  const { instance, reason, cause, ran_ms: ranMs, is_crash: isCrash = isOldCrash(String(reason)) } = fields
-  const outcome = fields.event === 'service-ended' ? fields.outcome : SERVICE_EXIT_MESSAGES.get(line.message)
-  const event = OUTCOMES.get(outcome)
+  const { outcome, instance, reason, cause, ran_ms: ranMs, is_crash: isCrash } = fields
+  const event = fields.event === 'service-ended' && OUTCOMES.get(outcome)
   if (!event || typeof instance !== 'string') return undefined
 
-  // Nodes before 3.20 also report planned exits.
   const isClean = isCrash !== true && String(reason).includes('exited with code 0')
-  if (isClean && outcome === 'restarting' && typeof ranMs === 'number' && isPlannedExit(ranMs)) return undefined
   return {
     service: instance.split('#')[0] as string,
     hasEnded: outcome !== 'stopping' && outcome !== 'memory-shortage',
     isMemoryShortage: outcome === 'memory-shortage',
     event,
-    cause: knownCause(cause) ?? causeOfOldReason(String(reason)) ?? 'exit',
+    cause: knownCause(cause) ?? 'exit',
     reason: typeof reason === 'string' ? reason : undefined,
     ...(isClean && { isClean }),
     ...(isCrash === true && {
       crash: {
         instance: `${line.nodeId}/${instance}`,
-        ranMs: typeof ranMs === 'number' ? ranMs : undefined,
+        ranMs: typeof ranMs === 'number' ? ranMs : 0,
         isFinal: outcome === 'given-up',
       },
     }),

@@ -50,7 +50,7 @@ export async function askNodes<Answer>(needs: AskNodesNeeds, question: Question<
   await Promise.all(membership.members().filter(isOnline).map(ask))
 
   const notes = [
-    ...noteOn(without, 'No calls are recorded on NODES, because of an older release or keep_traces: false.'),
+    ...noteOn(without, 'No calls are recorded on NODES, because of keep_traces: false.'),
     ...noteOn(silent, 'NODES did not respond, so recent calls there may be missing.'),
   ]
   return { answers, notes }

@@ -39,8 +39,6 @@ const LISTED_ERRORS_MAX = 5
 const MARKS_PER_TRACE = 5
 /** A log line usually reaches the store within this time. */
 const SETTLE_MS = 600
-/** An older gateway does not say when a request began, and logs it up to this long after its end. */
-const OLDER_GATEWAY_DELAY_MS = 100
 
 /** Reads traces for one reader: the kept ones from the log store, and recent ones from the nodes' memory. */
 export class ClusterTraces {
@@ -200,8 +198,7 @@ function placedRequestOf({
   const request = logger === REQUESTS_LOGGER ? requestOfLine(level, message, tryParseJson(fieldsJson)) : undefined
   if (!request) return []
 
-  const estimateMs = timeMs - request.ms - OLDER_GATEWAY_DELAY_MS
-  const startMs = request.start_ms === undefined ? estimateMs : request.start_ms + clockOffsetMs
+  const startMs = request.start_ms === undefined ? timeMs - request.ms : request.start_ms + clockOffsetMs
   return [{ ...request, nodeId, startMs: Math.max(0, startMs) }]
 }
 

@@ -4,7 +4,7 @@ import { safeErrorText, TIME_MS } from './span.ts'
 
 export const REQUESTS_LOGGER = 'Requests'
 
-/** Gateways before release 3.20.0 log neither the span nor its start. */
+/** The span and its start are absent if they were not recorded, as for a request without a trace. */
 const FIELDS = z.object({
   status: z.int(),
   ms: TIME_MS,

@@ -113,7 +113,7 @@ function parentOf(step: TreeStep, named: readonly TreeStep[], requests: readonly
   const parent = named.find((candidate) => candidate.kind !== 'request' && mayLeadTo(candidate, step))
   if (parent) return parent
 
-  // A program with its own tracing names a span that is unknown here, and an older gateway logs none.
+  // A program with its own tracing names a span that is unknown here.
   const ofCaller = (candidates: readonly TreeStep[]): TreeStep[] =>
     candidates.filter(({ service }) => service === step.caller)
   const known = ofCaller(named)

@@ -86,7 +86,7 @@ function namedService({ service, method }: Record<string, unknown>): string {
   return typeof name === 'string' ? (name.split('/', 1)[0] as string) : ''
 }
 
-/** Programs, inline services and older releases log no span ID. Their lines are placed by time. */
+/** Programs and inline services log no span ID. Their lines are placed by time. */
 function writerOf(
   { nodeId, timeMs, traceId, level }: LogLine,
   spanId: unknown,

@@ -415,6 +415,7 @@ const WHY_PAYMENTS = {
   state: 'down',
   summary: 'payments: 0 of 1 instances are healthy, 1 is not healthy (on worker-oslo-1).',
   cause: {
+    code: 'exit',
     what: 'exit',
     text: `On worker-oslo-1: ${REFUSED}`,
     instance: { node_id: 'worker-oslo-1', reason: REFUSED },
@@ -833,7 +834,11 @@ const WHY_HOST: WhyAnswer = {
   name: 'pay.harbour.example',
   state: 'down',
   summary: 'pay.harbour.example is not responding.',
-  cause: { what: 'exit', text: 'payments: 0 of 2 instances are healthy. Connection refused by 10.20.0.40:5432.' },
+  cause: {
+    code: 'exit',
+    what: 'exit',
+    text: 'payments: 0 of 2 instances are healthy. Connection refused by 10.20.0.40:5432.',
+  },
   before: [],
   logs: [
     {

@@ -1,13 +1,11 @@
 import type { ContainerTrial } from '../../../base/services/container-trial.ts'
-import { codeOf, messageOf } from '../../../base/errors.ts'
+import { messageOf } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import { stepsOf } from '../../contract/problem-parts.ts'
 import type { WhyAnswer } from '../../contract/why-schemas.ts'
 import { categoryOf } from '../../problems/causes.ts'
 import { sentence } from '../../problems/wording.ts'
 import type { ServiceWhyFacts } from './why-facts.ts'
-
-const EARLIER_RELEASE = 'it runs an earlier release'
 
 export interface ContainerTrialNeeds {
   /** Has a node run its test container. */
@@ -35,7 +33,7 @@ export async function withContainerTrial(
     try {
       return { ...(await checkFirewall(nodeId)), nodeId }
     } catch (error) {
-      return { nodeId, failure: codeOf(error) === 'P2P_RPC_METHOD_NOT_FOUND' ? EARLIER_RELEASE : messageOf(error) }
+      return { nodeId, failure: messageOf(error) }
     }
   }
   const alive = nodes.filter(({ status }) => status === 'alive')
@@ -93,7 +91,9 @@ function uncheckedFirewall({ nodeId, failure }: NodeTrial): string[] {
 
 function uncheckedSignals({ nodeId, failure, signals }: NodeTrial): string[] {
   if (signals?.state === 'delivered') return []
-  return [`Signals in the containers of ${nodeId} were not checked: ${failure ?? signals?.reason ?? EARLIER_RELEASE}`]
+  return [
+    `Signals in the containers of ${nodeId} were not checked: ${failure ?? signals?.reason ?? 'it reported no result'}`,
+  ]
 }
 
 function deniedSignals({ nodeId, signals }: NodeTrial): string[] {

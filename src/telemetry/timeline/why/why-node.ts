@@ -5,7 +5,6 @@ import { causeOfOutput } from '../../../base/services/failure-cause.ts'
 import type { Problem } from '../../contract/problem.ts'
 import type { WhyAnswer } from '../../contract/why-schemas.ts'
 import { categoryOf } from '../../problems/causes.ts'
-import { causeOfOldReason } from '../../problems/older-releases.ts'
 import { spanText } from '../../problems/wording.ts'
 import { answerOf, type WhyCause, causeOfProblem, type Diagnosis, titlesOf } from './why-answer.ts'
 import type { NodeWhyFacts } from './why-facts.ts'
@@ -119,7 +118,7 @@ function diagnoseAlive(facts: NodeWhyFacts, problems: readonly Problem[]): Diagn
   if (ill) {
     const { service, reason = 'it reported a failure without a reason' } = ill
     const cause = {
-      code: ill.cause ?? causeOfOldReason(reason) ?? 'exit',
+      code: ill.cause ?? 'exit',
       text: `${service}: ${reason}`,
       sinceMs: events.find((event) => event.service === service && event.severity !== 'info')?.timeMs,
       remedy: `Diagnose the service: p2p why ${service}`,

@@ -6,7 +6,6 @@ import type { TimelineEvent } from '../../contract/timeline.ts'
 import type { WhyAnswer } from '../../contract/why-schemas.ts'
 import { isDatabaseStrain, remedyOf } from '../../problems/causes.ts'
 import { errorTextOf, haveStopped, isErrorLine } from '../../problems/logged-errors.ts'
-import { causeOfOldReason } from '../../problems/older-releases.ts'
 import { mainProblem } from '../../problems/problem-list.ts'
 import { spanText } from '../../problems/wording.ts'
 import { displayName } from '../deployment-events.ts'
@@ -405,5 +404,5 @@ function causeOfEvent({ kind, type, title, detail, timeMs, cause, nodeId }: Time
   if (type === 'lease-lost') return { ...about, code: 'lease' }
   if (kind === 'deploy') return { ...about, code: 'deploy' }
   const instance = nodeId !== undefined && detail ? { node_id: nodeId, reason: detail } : undefined
-  return { ...about, code: cause ?? causeOfOldReason(detail ?? '') ?? 'exit', instance }
+  return { ...about, code: cause ?? 'exit', instance }
 }

@@ -40,6 +40,6 @@ export function stubTimeline(stored: readonly TimelineEvent[] = []) {
 export const stubWhy: WhySource = {
   why: async (kind, name) =>
     name === 'inventory' || name === 'worker-1'
-      ? { kind, name, state: 'well', summary: `${name} is well.`, before: [], logs: [] }
+      ? { kind, name, state: 'well', summary: `${name} is well.`, problems: [], before: [], logs: [] }
       : undefined,
 }

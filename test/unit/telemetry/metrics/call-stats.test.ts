@@ -2,25 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ServiceState } from '../../../../src/runtime/index.ts'
 import type { MethodMetrics, ServiceDescription } from '../../../../src/service/index.ts'
-import {
-  addCalls,
-  callStats,
-  emptySums,
-  compactService,
-  quantileMs,
-} from '../../../../src/telemetry/metrics/call-stats.ts'
+import { addCalls, callStats, emptySums, compactService } from '../../../../src/telemetry/metrics/call-stats.ts'
 import { ServiceMeter } from '../../../../src/telemetry/metrics/measuring/service-meter.ts'
 
 const buckets = (...counts: number[]): Map<number, number> =>
   new Map([1, 10, 100, Number.POSITIVE_INFINITY].map((bound, index) => [bound, counts[index] ?? 0]))
-
-test('interpolates a quantile linearly within its bucket', () => {
-  assert.equal(quantileMs(buckets(), 0.5), null)
-  assert.equal(quantileMs(buckets(0, 100), 0.5), 5.5)
-  assert.equal(quantileMs(buckets(50, 50), 0.5), 1)
-  assert.equal(quantileMs(buckets(0, 0, 100), 0.99), 99.1)
-  assert.equal(quantileMs(buckets(0, 0, 0, 3), 0.5), 100, 'the unbounded bucket returns its lower bound')
-})
 
 const method = (service: string, calls: number, errors: number, counts: number[]): MethodMetrics => ({
   service,
@@ -67,7 +53,7 @@ test('reports the calls since the previous report, even after a counter reset', 
 
 test('aggregates statistics from several nodes', () => {
   const sums = emptySums()
-  const told = (calls: number, errors: number, durations: [number | null, number][]) =>
+  const told = (calls: number, errors: number, fine: number[]) =>
     compactService({
       status: 'running',
       version: '1',
@@ -77,19 +63,12 @@ test('aggregates statistics from several nodes', () => {
       restarts: 0,
       calls,
       errors,
-      durations,
+      durations: [],
+      fine_durations: fine,
     })
-  const first: [number | null, number][] = [
-    [1, 8],
-    [null, 0],
-  ]
-  const second: [number | null, number][] = [
-    [1, 0],
-    [null, 2],
-  ]
-  addCalls(sums, told(8, 2, first), 4)
-  addCalls(sums, told(2, 0, second), 1)
-  assert.deepEqual(callStats(sums), { calls_per_s: 4, error_ratio: 0.2, p50_ms: 0.63, p99_ms: 1 })
+  addCalls(sums, told(8, 2, [96, 8]), 4)
+  addCalls(sums, told(2, 0, [160, 2]), 1)
+  assert.deepEqual(callStats(sums), { calls_per_s: 4, error_ratio: 0.2, p50_ms: 0.64, p99_ms: 10.2 })
 })
 
 test("reports a service's processes, and no desired instances if a user stopped it", () => {

@@ -31,11 +31,10 @@ function start(more: Partial<ReturnType<RoutingView['hosts']>[number]> = {}) {
 
 /** Builds a gateway report with the given number of 20 ms requests. */
 function told(calls: number, errors = 0, host = 'shop.example'): GatewayReport {
-  const durations: [number, number][] = [
-    [10, 0],
-    [30, calls],
-  ]
-  return { connections: 1, hosts: { [host]: { calls, errors, durations } } }
+  return {
+    connections: 1,
+    hosts: { [host]: { calls, errors, durations: [], fine_durations: calls > 0 ? [176, calls] : [] } },
+  }
 }
 
 test('sums requests by host across all gateways, and ignores unconfigured hosts', async () => {
@@ -52,8 +51,8 @@ test('sums requests by host across all gateways, and ignores unconfigured hosts'
     state: 'well',
     requests_per_s: 3,
     error_ratio: 0.25,
-    p50_ms: 20,
-    p99_ms: 29.8,
+    p50_ms: 20.5,
+    p99_ms: 20.5,
   })
   assert.equal((await hosts.history('shop.example', '15m', 10))[0]?.errors_per_s, 0.75)
   hosts.report('edge-1', told(8, 0, 'made-up.example'), 4)

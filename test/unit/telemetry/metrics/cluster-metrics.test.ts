@@ -37,10 +37,8 @@ const SHOP = {
   restarts: 0,
   calls: 8,
   errors: 2,
-  durations: [
-    [1, 0],
-    [10, 8],
-  ] as [number, number][],
+  durations: [],
+  fine_durations: [144, 7, 160, 1],
 }
 
 function startCluster(wanted?: () => Map<string, number>) {
@@ -79,8 +77,8 @@ test('returns node reports with the field names of version 2', () => {
     restarts: 0,
     calls_per_s: 2,
     error_ratio: 0.25,
-    p50_ms: 5.5,
-    p99_ms: 9.91,
+    p50_ms: 5.12,
+    p99_ms: 10.2,
   })
   assert.deepEqual(
     [stats.active_workers, stats.total_updates, stats.total_services, stats.active_services],
@@ -134,7 +132,7 @@ test("samples a service's calls across all nodes when the coordinator records it
   metrics.report('c1', report('c1'))
   const timestamp = new Date(Math.floor(clock.wallMs() / 1_000) * 1_000).toISOString()
   assert.deepEqual(await metrics.serviceHistory('shop', '15m', 10), [
-    { timestamp, calls_per_s: 4, errors_per_s: 1, p50_ms: 5.5, p99_ms: 9.91 },
+    { timestamp, calls_per_s: 4, errors_per_s: 1, p50_ms: 5.12, p99_ms: 10.2 },
   ])
   clock.advance(20_000)
   metrics.report('c1', report('c1'))

@@ -53,7 +53,7 @@ function startGateway(): { history: RouteHistory; serve: (samples: number[]) => 
       clock.advance(durationMs)
       response.end().emit('close')
     }
-    totals.add({ type: 'traffic', connections: 0, hosts: [...traffic.take()] }, true)
+    totals.add({ connections: 0, hosts: [...traffic.take()] }, true)
     history.add(traffic.routes.take())
     return meter.take()?.hosts[HOST] as HostReport
   }
@@ -99,11 +99,14 @@ test("the percentiles of a service's calls are within 3 % of the exact ones", ()
   fc.assert(property)
 })
 
-test('the requests of an older gateway, or with a damaged histogram, still count in their wide buckets', () => {
+test('a damaged histogram is left out of the percentiles, and its report still counts', () => {
   const fast = startGateway().serve([20])
   const slow = startGateway().serve([12_000])
   assertPercentile(statsOf(fast, slow).p99_ms, [12_000], 0.99)
 
-  for (const fine of [undefined, [9, 1, 3, 1], [9], [1e9, 1]])
-    assert.equal(statsOf(fast, { ...slow, fine_durations: fine }).p99_ms, 29_600)
+  for (const fine of [[9, 1, 3, 1], [9], [1e9, 1]]) {
+    const stats = statsOf(fast, { ...slow, fine_durations: fine })
+    assertPercentile(stats.p99_ms, [20], 0.99)
+    assert.equal(stats.calls_per_s, 0.4)
+  }
 })

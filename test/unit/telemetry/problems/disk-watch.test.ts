@@ -62,7 +62,7 @@ test('a database whose files are unreadable is a suspect until its server confir
   assert.equal(world.scans, 2)
 })
 
-test('a table with an unusual name gets a placeholder in the command, and an older node no explanation', async () => {
+test('a table with an unusual name gets a placeholder in the command, and an invalid response no explanation', async () => {
   const { remedy = '' } = await watch(IN_CONTAINER, `"customer's orders"`).explained()
   assert.match(remedy, /'TRUNCATE TABLE_NAME'/)
   assert.deepEqual(await watch(undefined).explained(), FULL)

@@ -163,15 +163,14 @@ test("a page whose API has moved, one client's views, and a rollback raise no pr
   assert.equal(await viewPages([], 5, { kind: 'rollback', rollbackTo: 1 }), '')
 })
 
-test('the leader merges the misses of its gateways, and leaves out an older gateway', async () => {
+test('the leader merges the misses of its gateways, and leaves out one whose response is invalid', async () => {
   const series = (toMs: number) => ({
     route: 'GET /',
     status: 404,
     slots: [{ fromMs: -9, toMs, requests: 4, failures: 4 }],
   })
-  const ask = async (id: string) =>
-    id === 'old' ? { routes: [], streaks: [] } : { misses: [series(id === 'a' ? -1 : -2)] }
-  const merged = await collectMisses(['a', 'b', 'old'], ask, () => 100)
+  const ask = async (id: string) => (id === 'bad' ? {} : { misses: [series(id === 'a' ? -1 : -2)] })
+  const merged = await collectMisses(['a', 'b', 'bad'], ask, () => 100)
   assert.deepEqual(
     merged.map(({ slots }) => slots.map(({ toMs }) => toMs)),
     [[98, 99]],

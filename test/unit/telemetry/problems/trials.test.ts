@@ -137,7 +137,6 @@ test('no revision is blamed for an outage, for exits that are not crashes, or fo
 
   const killed = await afterChange()
   await crashEvery20s(killed, 4, { is_crash: false })
-  await crashEvery20s(killed, 4, { is_crash: undefined, reason: 'killed by SIGKILL' })
 
   const late = await afterChange()
   await late.run(600)

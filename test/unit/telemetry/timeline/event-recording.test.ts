@@ -326,11 +326,12 @@ test('records each step of a CA rotation and the skipped nodes', () => {
 
 test("records a service exit with its node's reason, and ignores the service's own lines", () => {
   const told = new Remembering()
-  const fieldsJson = JSON.stringify({ instance: 'hello#1', reason: 'it ended with exit code 1: boom' })
-  assert.ok(recordServiceExit(told, line('A service ended and is started again', { logger: 'Services', fieldsJson })))
-  assert.ok(recordServiceExit(told, line('A service is not started again', { logger: 'Services', fieldsJson })))
-  assert.equal(recordServiceExit(told, line('A service is not started again', { logger: 'hello', fieldsJson })), false)
-  assert.equal(recordServiceExit(told, line('A service is not started again', { logger: 'Services' })), false)
+  const fields = { event: 'service-ended', instance: 'hello#1', reason: 'it ended with exit code 1: boom' }
+  for (const outcome of ['restarting', 'given-up']) {
+    const fieldsJson = JSON.stringify({ ...fields, outcome })
+    assert.ok(recordServiceExit(told, line('Service exited', { logger: 'Services', fieldsJson })))
+  }
+  assert.equal(recordServiceExit(told, line('Service exited', { logger: 'Services' })), false)
   const ended = {
     event: 'service-ended',
     outcome: 'restarting',

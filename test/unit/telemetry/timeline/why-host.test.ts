@@ -19,6 +19,7 @@ const SERVICE: WhyAnswer = {
   name: 'shop',
   state: 'well',
   summary: 'shop: 1 of 1 run.',
+  problems: [],
   before: [],
   logs: [],
 }

@@ -3,7 +3,6 @@ import { describe, test } from 'node:test'
 import type { LogLine } from '../../../../src/telemetry/contract/log-line.ts'
 import type { TimelineEvent } from '../../../../src/telemetry/contract/timeline.ts'
 import { memberProblems } from '../../../../src/telemetry/problems/node-problems.ts'
-import { typeOfUntypedEvent } from '../../../../src/telemetry/problems/older-releases.ts'
 import type { NodeWhyFacts, ServiceWhyFacts } from '../../../../src/telemetry/timeline/why/why-facts.ts'
 import { whyNode } from '../../../../src/telemetry/timeline/why/why-node.ts'
 import { whyService } from '../../../../src/telemetry/timeline/why/why-service.ts'
@@ -15,14 +14,29 @@ import { deployed, listOf, member } from '../problems/support.ts'
 const NOW = Date.UTC(2026, 0, 2, 12)
 const MINUTE = 60_000
 
-/** Builds an event whose type is inferred from its title, as for release 3.0.0. */
+/** Lets the examples name an event by its title alone. */
+const TYPES: [title: RegExp, type: TimelineEvent['type']][] = [
+  [/does not answer/, 'node-dead'],
+  [/was revoked/, 'certificate-revoked'],
+  [/ended and is started again/, 'service-ended'],
+  [/was given up/, 'service-given-up'],
+  [/is ended by its node/, 'service-ending'],
+  [/is healthy again/, 'service-healthy'],
+  [/now runs P2P Core/, 'program-changed'],
+  [/P2P Core/, 'upgrade-failed'],
+  [/is deployed/, 'deployed'],
+  [/ada deployed/, 'deploy-started'],
+  [/ada stopped/, 'service-stopped'],
+  [/taken back|deployment .* failed/, 'deploy-failed'],
+]
+
 function event(minutesAgo: number, title: string, more: Partial<TimelineEvent> = {}): TimelineEvent {
   const timeMs = NOW - minutesAgo * MINUTE
   const given = { kind: 'health', severity: 'error', ...more } as const
   return {
     id: 10_000 - Math.round(minutesAgo * 10),
     timeMs,
-    type: typeOfUntypedEvent({ ...given, title }),
+    type: TYPES.find(([pattern]) => pattern.test(title))?.[1] ?? 'service-failing',
     title,
     service: 'hello',
     nodeId: 'w1',
@@ -151,8 +165,17 @@ describe('why a service', () => {
       service({
         running: 0,
         healthy: 0,
-        failing: [{ nodeId: 'w1', reason: 'it ran out of memory: limits.memoryMb in manifest.json is 64' }],
-        events: [event(1, 'hello was given up on w1', { detail: 'it ran out of memory' }), DEPLOYED],
+        failing: [
+          {
+            nodeId: 'w1',
+            reason: 'it ran out of memory: limits.memoryMb in manifest.json is 64',
+            cause: 'out-of-memory',
+          },
+        ],
+        events: [
+          event(1, 'hello was given up on w1', { detail: 'it ran out of memory', cause: 'out-of-memory' }),
+          DEPLOYED,
+        ],
       }),
     )
     assert.equal(answer.state, 'down')
@@ -173,28 +196,6 @@ describe('why a service', () => {
       ['hello was given up on w1', 'ada deployed hello 1.1.0'],
     )
   })
-
-  for (const [reason, what] of [
-    ['its health check (http) failed: it answered 500', 'health-check'],
-    ['it ended with exit code 3: Error: no such table', 'exit'],
-    ['it was ended by SIGKILL', 'exit'],
-    ['exited with code 3: Error: no such table', 'exit'],
-    ['killed by SIGKILL', 'exit'],
-    ['stopped by a user', 'stopped'],
-    ['it uses 757.6 MiB; limits.memoryMb in manifest.json is 128', 'out-of-memory'],
-    ['it has 303 processes; limits.processes in manifest.json is 40', 'limit'],
-    ['it ended with exit code 1: ENOSPC: no space left on device', 'disk'],
-    ['FATAL ERROR: Reached heap limit Allocation failed - JavaScript heap out of memory', 'out-of-memory'],
-    ['connect failed: certificate has expired', 'certificate'],
-    ['something nobody thought of', 'exit'],
-  ] as const) {
-    test(`fails on an older node with "${reason}": ${what}`, () => {
-      const answer = whyService(service({ healthy: 1, failing: [{ nodeId: 'w2', reason }] }))
-      assert.equal(answer.state, 'degraded')
-      assert.equal(answer.cause?.what, what)
-      assert.ok(answer.remedy)
-    })
-  }
 
   test('trusts the reported cause code, whatever the reason says', () => {
     const failing = [{ nodeId: 'w2', reason: 'health check module not found', cause: 'exit' as const }]
@@ -221,7 +222,12 @@ describe('why a service', () => {
         running: 1,
         healthy: 1,
         failing: [{ nodeId: 'w1', reason: undefined }],
-        events: [event(1, 'hello was given up on w1', { detail: 'its health check (ping) failed: no answer' })],
+        events: [
+          event(1, 'hello was given up on w1', {
+            detail: 'its health check (ping) failed: no answer',
+            cause: 'health-check',
+          }),
+        ],
       }),
     )
     assert.equal(answer.cause?.what, 'health-check')
@@ -257,7 +263,11 @@ describe('why a service', () => {
 
   test('blames no deploy that was rolled back before the problem began', () => {
     const rolledBack = event(2.5, 'hello 1.1.0 was rolled back', { kind: 'deploy', type: 'deploy-failed' })
-    const events = [event(1, 'hello was given up on w1', { detail: 'it ran out of memory' }), rolledBack, DEPLOYED]
+    const events = [
+      event(1, 'hello was given up on w1', { detail: 'it ran out of memory', cause: 'out-of-memory' }),
+      rolledBack,
+      DEPLOYED,
+    ]
     const failing = [{ nodeId: 'w1', reason: 'it ran out of memory' }]
     assert.doesNotMatch(whyService(service({ running: 0, healthy: 0, failing, events })).summary, /The problem began/)
   })
@@ -290,7 +300,7 @@ describe('why a service', () => {
         nodes: [{ nodeId: 'w1', status: 'dead' }],
         failing: [{ nodeId: 'w2', reason: undefined }],
         events: [
-          event(1, 'hello 1.1.0 fails on w2', { detail: 'its health check (ping) failed' }),
+          event(1, 'hello 1.1.0 fails on w2', { detail: 'its health check (ping) failed', cause: 'health-check' }),
           event(500, 'w1 does not answer any more', { kind: 'member', service: undefined }),
         ],
       }),
@@ -358,8 +368,15 @@ describe('why a service', () => {
   })
 
   test('suggests starting it on the node where a user stopped it, not adding capacity', () => {
-    const problems = ['w2: a person stopped it there: p2p start shop --node w2']
-    const deployment = { version: '1.1.0', isStopped: false, by: 'person:ada', problems, change: undefined }
+    const problems = ['w2: stopped by a user: run p2p start shop --node w2']
+    const deployment = {
+      version: '1.1.0',
+      isStopped: false,
+      by: 'person:ada',
+      problems,
+      cause: 'stopped' as const,
+      change: undefined,
+    }
     const answer = whyService(service({ running: 1, healthy: 1, wanted: 2, deployment }))
     assert.equal(answer.cause?.what, 'stopped')
     assert.match(answer.remedy ?? '', /^To start it again: p2p start/)
@@ -480,7 +497,7 @@ describe('why a service', () => {
     const stop = event(2.1, 'ada stopped db', { kind: 'deploy', severity: 'info', service: 'db' })
     const facts = {
       healthy: 0,
-      failing: [{ nodeId: 'w1', reason: detail }],
+      failing: [{ nodeId: 'w1', reason: detail, cause: 'dependency' as const }],
       events: [
         ended(1),
         ended(2),
@@ -639,7 +656,9 @@ describe('why a node', () => {
   })
 
   test('names its failing service', () => {
-    const answer = whyNode(node({ failing: [{ service: 'hello', reason: 'it ran out of memory' }] }))
+    const answer = whyNode(
+      node({ failing: [{ service: 'hello', reason: 'it ran out of memory', cause: 'out-of-memory' }] }),
+    )
     assert.deepEqual(
       [answer.state, answer.cause?.what, answer.remedy],
       ['degraded', 'out-of-memory', 'Diagnose the service: p2p why hello'],

@@ -26,9 +26,8 @@ export function limitRegions(): Regions {
 
 function tableOf(limits: Record<string, Limit>): string {
   const rows = Object.values(limits).map((limit) => {
-    const { noun, max, olderMax, note = '', remedy } = limit
-    const older = olderMax === undefined ? '' : ` (${amountText(limit, olderMax)} with older nodes)`
-    return [capitalised(noun), amountText(limit, max) + older, note, remedy.replace(/p2p .*/, '`$&`')]
+    const { noun, max, note = '', remedy } = limit
+    return [capitalised(noun), amountText(limit, max), note, remedy.replace(/p2p .*/, '`$&`')]
   })
   return table(['What', 'Limit', 'Notes', 'Remedy'], rows)
 }

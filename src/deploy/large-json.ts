@@ -15,8 +15,8 @@ export async function decompress(bytes: Uint8Array): Promise<string> {
 }
 
 /**
- * Returns the writes that replace a value in one transaction. One that fits is stored under its key, where releases
- * before 3.19 find it. A larger one is compressed, and stored in parts below that key.
+ * Returns the writes that replace a value in one transaction. One that fits is stored under its key.
+ * A larger one is compressed, and stored in parts below that key.
  * @param value undefined deletes it
  */
 export async function largeJsonWrites(store: ControlStore, key: string, value: unknown): Promise<StoreWrite[]> {
@@ -38,7 +38,6 @@ export async function largeJsonWrites(store: ControlStore, key: string, value: u
 }
 
 export async function readLargeJson<T>(store: ControlStore, key: string): Promise<T | undefined> {
-  // If both forms exist, an earlier release has written the plain one since.
   const plain = await getJson<T>(store, key)
   if (plain !== undefined) return plain
 

@@ -80,7 +80,7 @@ export interface Grant {
   projects?: string[] | undefined
   /** Further projects that a member may only view. `*` stands for the whole cluster. */
   views?: string[] | undefined
-  /** Those of an operator's `projects` that they own. A node of 3.13 ignores this field, and so sees an operator. */
+  /** Those of an operator's `projects` that they own. */
   owns?: string[] | undefined
   /** Set for a member who may create projects, and then owns them. */
   creates?: true | undefined
@@ -98,7 +98,7 @@ export type ReadonlyGrant = { [Key in keyof Grant]: Readonly<Grant[Key]> }
 
 /** Copies the grant out of a user, a session or a caller. */
 export function grantOf({ role, projects, views, owns, creates }: Grant): Grant {
-  // A leader of 3.13 keeps `owns` when it changes the role or the projects, and so does a sign-in with a lower role.
+  // A sign-in with a lower role keeps `owns`.
   const mayOwn = role === 'operator' && projects !== undefined
   const owned = mayOwn ? (owns ?? []).filter((project) => projects.includes(project)) : []
   return {

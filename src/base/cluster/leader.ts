@@ -4,7 +4,7 @@ import { isOnline, type Member, type Membership, type NodeRecord } from './membe
 type MemberList = Pick<Membership, 'members'>
 
 /**
- * Rank of a coordinator that publishes no term: a single coordinator, or one of an earlier release. It outranks standbys (0) but no elected
+ * Rank of a coordinator that publishes no term, because it is the only one. It outranks standbys (0) but no elected
  * leader (1 and up).
  */
 const UNELECTED_RANK = 0.5

@@ -8,8 +8,6 @@ export interface Limit {
   /** What is counted, in the plural. */
   noun: string
   isBytes?: true
-  /** The limit while a node that it concerns runs a release before 3.19. */
-  olderMax?: number
   /** Further facts for the manual. */
   note?: string
   remedy: string
@@ -45,7 +43,6 @@ export const CLUSTER_LIMITS = {
   },
   hosts: {
     max: 2_000,
-    olderMax: 1_000,
     noun: 'hosts',
     note: 'Each path and redirect counts',
     remedy: 'Remove an unused host: p2p hosts remove HOST',
@@ -122,11 +119,6 @@ export const NODE_LIMITS = {
 
 /** Metrics also cover the built-in services. */
 export const MEASURED_SERVICES_MAX = CLUSTER_LIMITS.services.max + 48
-
-/** Returns the limit that applies until every node concerned has been upgraded. */
-export function olderLimit(limit: Limit): Limit {
-  return { ...limit, max: limit.olderMax ?? limit.max, remedy: `p2p upgrade raises this limit. ${limit.remedy}` }
-}
 
 /** The methods of one service whose calls a trial compares. */
 export const MEASURED_METHODS_MAX = 64

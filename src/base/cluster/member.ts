@@ -99,11 +99,6 @@ export const NODE_FEATURES = {
 } as const
 export type NodeFeature = keyof typeof NODE_FEATURES
 
-/** Whether a node has the limits of 3.19 for its own plan and that of its gateway. */
-export function takesLargePlans(record: Pick<NodeRecord, 'features'> | undefined): boolean {
-  return record?.features?.includes('largePlans') ?? false
-}
-
 /** The label of a node with a container engine. Its value is the engine's platform, such as `linux/amd64`. */
 export const ENGINE_LABEL = 'engine'
 
@@ -163,9 +158,9 @@ export interface NodeRecord {
   services: ServiceRecord[]
   /** Services that the node has stopped for a while, as for a backup. Requests wait longer for them. */
   paused?: string[] | undefined
-  /** Those of the paused services that are being updated. Absent before 4.0. */
+  /** Those of the paused services that are being updated. Absent on 3.20. */
   updating?: string[] | undefined
-  /** Services that other nodes have paused, and whose clients on this node have finished their requests. Absent before 3.14. */
+  /** Services that other nodes have paused, and whose clients on this node have finished their requests. */
   acknowledgedPauses?: string[] | undefined
   /** Set by a node that leaves only to restart its process. Its programs and containers keep running. */
   isRestarting?: true
@@ -174,15 +169,15 @@ export interface NodeRecord {
   hasMoreServices?: true
   labels: Record<string, string>
   capacity: { cpus: number; memoryBytes: number }
-  /** Such as `linux-x64`. Absent in records of earlier releases, as is `runtimes`. */
+  /** Such as `linux-x64`. */
   platform?: string | undefined
-  /** The version of Node.js that the node and its gateway run on. Absent before 3.20. */
+  /** The version of Node.js that the node and its gateway run on. */
   nodejs?: string | undefined
   /** The version of the machine's own Node.js, if `nodejs` is another one that an upgrade delivered. */
   installedNodejs?: string | undefined
   /** The versions of `node`, `python`, `php`, `ruby` and `go` that the node had when it started, or `unknown`. */
   runtimes?: Record<string, string> | undefined
-  /** Set if the node runs programs and builds without a sandbox. Releases before 4.0 do not say. */
+  /** Set if the node runs programs and builds without a sandbox. A node of 3.20 does not say. */
   lacksSandbox?: true | undefined
   /** The database servers that were installed when the node started, such as `postgres:17.2`. */
   servers?: string[] | undefined

@@ -7,7 +7,7 @@ const HOST_PROBLEMS = {
   crash: 'gateway crashed',
 } as const
 
-/** A slow host is identified by `cause`, because older clients would not recognise a new value of `what`. */
+/** The API reports a slow host as one whose requests fail, with the cause `slow`. */
 export function hostProblemText({
   what,
   cause,

@@ -31,9 +31,9 @@ export interface Site {
   service: string
   /** Some of its hostnames, which an HTTP health check sends. */
   hostnames: readonly string[]
-  /** The hosts whose pages are checked. A leader before 3.13 omits them. */
+  /** The hosts whose pages are checked. */
   hosts?: readonly SiteHost[]
-  /** The hosts of its project. A leader before 3.16 omits them, and a visit then ends with its first request. */
+  /** The hosts of its project. Without them, a visit ends with its first request. */
   routes?: readonly SiteRoute[]
   /** The process generation that is being rolled out, which gets no visitors until its pages work. */
   candidate?: number
@@ -42,8 +42,6 @@ export interface Site {
   changing?: readonly string[]
   /** The pages that work in the previous version, for a node that does not run that version. */
   states?: PageStates
-  /** Their statuses by URL, from and for nodes before 3.16. */
-  baseline?: Readonly<Record<string, number>>
   /** The hosts that the candidate takes from other services, and the pages that worked there. */
   takenOver?: { hosts: readonly string[]; states: PageStates }
   /** The pages that worked before the candidate's release command, and what to say if it has broken both versions. */
@@ -101,7 +99,6 @@ export interface NodePageReport extends PageReport {
   generation: number
   /** Set until the first results are known. */
   isChecking?: true | undefined
-  /** Like `rechecks`, absent before 3.16. */
   states?: PageStates | undefined
   /** How often the node has discarded its results to check again. */
   rechecks?: number | undefined

@@ -51,7 +51,7 @@ export interface TaskDatabase {
 
 /** A project as the signed plan describes it to the nodes that run its services. */
 export interface ProjectScope extends ServiceScope {
-  /** Tells it apart from a deleted project of the same name. Empty if an earlier release has created it. */
+  /** Tells it apart from a deleted project of the same name. Empty if the project was created without one. */
   id: string
   /** Includes removed ones, whose tasks may still wait. */
   services: readonly string[]

@@ -1,6 +1,6 @@
 import { formatBytes } from '../../base/binary/bytes.ts'
 import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
-import { codeOf, DeployError } from '../../base/errors.ts'
+import { DeployError } from '../../base/errors.ts'
 import { ownValue } from '../../base/json/own-value.ts'
 import type { Random } from '../../base/random.ts'
 import { plural } from '../../base/text/plural.ts'
@@ -114,10 +114,7 @@ export class VolumeImports implements VolumeImporting {
       throw refusal(bucket, `${source}, which has the volume, is offline. Start it`)
 
     const reader = await untilServing(this.#needs, bucket, [source], signal)
-    const offer = await this.#call(source, 'offer_volume', { ...files, reader }, signal).catch((error: unknown) => {
-      if (codeOf(error) !== 'P2P_RPC_METHOD_NOT_FOUND') throw error
-      throw refusal(bucket, `${source}, which has the volume, runs an earlier release. Run p2p upgrade`)
-    })
+    const offer = await this.#call(source, 'offer_volume', { ...files, reader }, signal)
     const { ticket } = IMPORT_TASK.pick({ ticket: true }).parse(offer)
 
     const prefix = request.prefix ? request.prefix.replace(/\/?$/, '/') : ''

@@ -20,8 +20,6 @@ export type DataEntry =
 export interface WalkOptions {
   /** Whether a program is writing to the directory, in which case entries may disappear. */
   isInUse?: boolean
-  /** Lists each name of a hard-linked file as a separate file. */
-  splitsHardLinks?: boolean
   /** Limits the walk to these paths, which must include their directories. */
   only?: ReadonlySet<BytePath> | undefined
   /** Decides whether to skip an entry and everything below it. Returns a description of the entry if it must be skipped. */
@@ -61,7 +59,7 @@ export async function* dataEntries(
       } else if (stats.isFile()) {
         const inode = `${stats.dev}:${stats.ino}`
         const target = firstNames.get(inode)
-        if (target === undefined && stats.nlink > 1n && !options.splitsHardLinks) firstNames.set(inode, path)
+        if (target === undefined && stats.nlink > 1n) firstNames.set(inode, path)
         const sizeBytes = Number(stats.size)
         const storedBytes = Math.min(sizeBytes, Number(stats.blocks) * BLOCK_BYTES)
         yield target === undefined
@@ -78,7 +76,7 @@ export function attributesOf({ mode, mtimeNs }: BigIntStats): { mode: number; mo
   return { mode: portableMode(Number(mode)), modifiedMs: Number(mtimeNs / 1_000n) / 1_000 }
 }
 
-/** Lists a directory, sorted by decoded name to match the order used by earlier releases. */
+/** Lists a directory, sorted by decoded name. A transfer resumes by counting entries, so the order must never change. */
 export async function namesIn(directory: Buffer | string): Promise<BytePath[]> {
   const names = (await readdir(directory, 'latin1')).map((name) => ({ name, text: bytesOf(name).toString() }))
   return names

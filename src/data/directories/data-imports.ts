@@ -17,8 +17,8 @@ const UNPACKED_COMPLETE = `${ARRIVING}-complete-import`
 /** Name of the unused directory that an unpacked archive becomes, until a restore swaps it in. */
 const STAGED = `${REPLACED}-staged`
 /**
- * Name of the marker file that commits an import. It names the directory with the new data; earlier releases leave it empty for `UNPACKED`. It is next to
- * the data directory, where the service cannot create it.
+ * Name of the marker file that commits an import. It names the directory with the new data. If it is empty, as after a crash, that is `UNPACKED`.
+ * It is next to the data directory, where the service cannot create it.
  */
 const IMPORTING = 'data-importing'
 

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 
-/** Format version of the `read_files` stream. A stream without a version comes from an earlier release and encodes paths as UTF-8 strings. */
+/** Format version of the `read_files` stream. It is the stream's first item. */
 export const FORMAT = 2
 
 /** The receiver's progress: the number of complete entries, and the bytes received of the next file. */

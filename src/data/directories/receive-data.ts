@@ -5,16 +5,7 @@ import type { z } from 'zod'
 import { DeployError } from '../../base/errors.ts'
 import { runChild } from '../../platform/os/index.ts'
 import { BlockWriter, writeAll } from './chunks.ts'
-import {
-  type BytePath,
-  bytePathOf,
-  bytesOf,
-  type DataEntry,
-  dataEntries,
-  fileError,
-  pathIn,
-  quote,
-} from './data-entries.ts'
+import { type BytePath, bytesOf, type DataEntry, dataEntries, fileError, pathIn, quote } from './data-entries.ts'
 import { DATA_ITEM, type DataPosition, type SentEntry } from './data-stream.ts'
 
 /** The disk starts writing after this much, which leaves little for the final sync. */
@@ -57,7 +48,6 @@ export class DataReceiver {
   #entries = 0
   #storedBytes = 0
   #position = 0
-  #isLegacy = true
   /** The partially received file, if any. */
   #partial: BytePath | undefined
   #file: OpenFile | undefined
@@ -124,12 +114,11 @@ export class DataReceiver {
 
   /** @returns whether the transfer is complete */
   async #take(item: z.infer<typeof DATA_ITEM>): Promise<boolean> {
-    if ('keepalive' in item) return false
-    if ('format' in item) this.#isLegacy = false
-    else if ('hole' in item) this.#skip(item.hole)
+    if ('keepalive' in item || 'format' in item) return false
+    if ('hole' in item) this.#skip(item.hole)
     else if ('sha256' in item) await this.#finish(item.sha256)
     else if (this.#file) throw invalid(`${quote(this.#current)} ended without a digest`)
-    else if ('entry' in item) await this.#begin(this.#isLegacy ? withBytePaths(item.entry) : item.entry)
+    else if ('entry' in item) await this.#begin(item.entry)
     else if ('close' in item) await this.#closeDirectory(item.close)
     else if (item.entries === this.#entries) return true
     else throw invalid(`received ${this.#entries} of ${item.entries} entries`)
@@ -289,10 +278,6 @@ export async function syncFileSystem(path: string): Promise<void> {
 /** Converts a time for `utimes`, which treats a negative number as "now" and truncates to microseconds. */
 function timeOf(ms: number): Date | number {
   return ms < 0 ? new Date(ms) : (ms + 0.000_5) / 1_000
-}
-
-function withBytePaths(entry: SentEntry): SentEntry {
-  return { ...entry, path: bytePathOf(entry.path), ...('target' in entry && { target: bytePathOf(entry.target) }) }
 }
 
 function invalid(reason: string): DeployError {

@@ -1,12 +1,8 @@
-import { isUtf8 } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import { type FileHandle, open, stat } from 'node:fs/promises'
-import { DeployError } from '../../base/errors.ts'
 import { CHUNK_BYTES_MAX } from '../../bundles/index.ts'
 import {
   attributesOf,
-  type BytePath,
-  bytesOf,
   type DataEntry,
   dataEntries,
   fileError,
@@ -24,30 +20,25 @@ const ZEROS = Buffer.alloc(SPARSE_READ_BYTES)
 /** Number of entries or reads after which a keepalive is sent if there was nothing else to send. This stops the stream from timing out. */
 const KEEPALIVE_STEPS = 256
 export const SET_ID_BITS = 0o6000
-const LEGACY_NOTE =
-  'The new node runs an earlier release, so hard links, holes in sparse files and directory timestamps were not preserved'
 
 export interface SendOptions extends Pick<WalkOptions, 'skips' | 'only'> {
-  /** Whether the receiver runs an earlier release, which requires UTF-8 names and does not support hard links, holes or directory times. */
-  isLegacy?: boolean
   /** Called with a description of each item that is not copied. */
   onNote?: (note: string) => void
 }
 
 /**
  * Streams a directory from the given position. The directory must not be modified meanwhile.
- * @throws {DeployError} P2P_DEPLOY_INVALID if a file cannot be read or the receiver does not support its name
+ * @throws {DeployError} P2P_DEPLOY_INVALID if a file cannot be read
  */
 export async function* sentData(
   root: string,
   position: DataPosition,
-  { isLegacy = false, onNote, ...walk }: SendOptions = {},
+  { onNote, ...walk }: SendOptions = {},
 ): AsyncGenerator<DataItem, void, undefined> {
-  if (isLegacy) onNote?.(LEGACY_NOTE)
-  else yield { format: FORMAT }
+  yield { format: FORMAT }
   const directories = [{ path: '', ...attributesOf(await stat(root, { bigint: true })) }]
   let entries = 0
-  for await (const entry of dataEntries(root, { ...walk, splitsHardLinks: isLegacy })) {
+  for await (const entry of dataEntries(root, walk)) {
     if (entry.kind === 'skipped') {
       onNote?.(`Not copied: ${entry.what} ${quote(entry.path)}`)
       continue
@@ -57,16 +48,16 @@ export async function* sentData(
       onNote?.(`Not copied: setuid or setgid bit of ${quote(entry.path)}`)
     const offset = entries === position.entries ? position.offset : 0
     if (entries++ < position.entries) {
-      if (!isLegacy && entries % KEEPALIVE_STEPS === 0) yield {}
+      if (entries % KEEPALIVE_STEPS === 0) yield {}
       continue
     }
-    const sent = isLegacy ? legacyEntry(entry) : sentEntry(entry)
+    const sent = sentEntry(entry)
     yield { entry: sent }
     if (sent.kind !== 'file') continue
     let file: FileHandle | undefined
     try {
       file = await open(pathIn(root, entry.path))
-      yield* sent.isSparse ? sparseContent(file) : content(file, offset, isLegacy)
+      yield* sent.isSparse ? sparseContent(file) : content(file, offset)
     } catch (error) {
       throw fileError('read', entry.path, error)
     } finally {
@@ -75,8 +66,7 @@ export async function* sentData(
   }
   // Finalise directories last, children before parents: writing into a directory changes its modification time, and its final mode may forbid
   // writing.
-  if (!isLegacy)
-    for (const { path, mode, modifiedMs } of directories.reverse()) yield { close: { path, mode, modifiedMs } }
+  for (const { path, mode, modifiedMs } of directories.reverse()) yield { close: { path, mode, modifiedMs } }
   yield { entries }
 }
 
@@ -88,18 +78,7 @@ export function sentEntry(entry: CopiedEntry): SentEntry {
   return { ...file, ...(storedBytes + BLOCK_BYTES <= file.sizeBytes && { isSparse: true }) }
 }
 
-function legacyEntry(entry: CopiedEntry): SentEntry {
-  const text = (name: BytePath, isRefused = false): string => {
-    if (!isRefused && isUtf8(bytesOf(name))) return bytesOf(name).toString()
-    const message = `The new node runs an earlier release, which cannot store ${quote(entry.path)}. Run p2p upgrade first`
-    throw new DeployError('P2P_DEPLOY_INVALID', message)
-  }
-  const path = text(entry.path, entry.path.startsWith('..'))
-  if ('target' in entry) return { ...entry, path, target: text(entry.target) }
-  return { ...entry, path, mode: entry.mode & 0o777 }
-}
-
-async function* content(file: FileHandle, offset: number, isLegacy: boolean): AsyncGenerator<DataItem> {
+async function* content(file: FileHandle, offset: number): AsyncGenerator<DataItem> {
   const hash = createHash('sha256')
   const chunks = file.createReadStream({ highWaterMark: CHUNK_BYTES_MAX, autoClose: false }) as AsyncIterable<Buffer>
   let at = 0
@@ -108,7 +87,7 @@ async function* content(file: FileHandle, offset: number, isLegacy: boolean): As
     // Bytes that the receiver already has are still read, because the digest covers the entire file.
     hash.update(chunk)
     if (at + chunk.length > offset) yield chunk.subarray(Math.max(0, offset - at))
-    else if (!isLegacy && ++reads % KEEPALIVE_STEPS === 0) yield {}
+    else if (++reads % KEEPALIVE_STEPS === 0) yield {}
     at += chunk.length
   }
   yield { sha256: hash.digest('hex') }

@@ -5,7 +5,7 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 
 const OFFSET = z.number().nonnegative()
 const POSITION = z.object({
-  /** For a server without timelines: the run of a primary that the offset belongs to. Nodes before 3.12 omit it. */
+  /** For a server without timelines: the run of a primary that the offset belongs to. */
   history: OFFSET.optional(),
   timeline: OFFSET,
   offset: OFFSET,

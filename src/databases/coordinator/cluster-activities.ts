@@ -1,4 +1,4 @@
-import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
+import { DeployError, messageOf } from '../../base/errors.ts'
 import { toCamelCase } from '../../base/json/field-names.ts'
 import type { ArtifactStore } from '../../bundles/index.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
@@ -87,9 +87,12 @@ export class ClusterActivities implements DatabaseActivities {
     try {
       return await needs.calls.call(`deploy_agent/${method}`, { service_name: service, ...params }, context, nodeId)
     } catch (error) {
-      const isOlder = codeOf(error) === 'P2P_RPC_METHOD_NOT_FOUND'
-      const reason = isOlder ? 'The node runs an earlier release. Run p2p upgrade' : messageOf(error)
-      throw new DeployError('P2P_DEPLOY_REFUSED', `${service} on ${nodeId}: ${reason}`, { service }, { cause: error })
+      throw new DeployError(
+        'P2P_DEPLOY_REFUSED',
+        `${service} on ${nodeId}: ${messageOf(error)}`,
+        { service },
+        { cause: error },
+      )
     }
   }
 }

@@ -145,7 +145,7 @@ function unchecked(service: string, nodeId: NodeId, reason: string): Finding {
     severity: 'info',
     title: `The collations of ${service} on ${nodeId} could not be checked`,
     detail: reason,
-    remedy: `If ${nodeId} runs an earlier release, upgrade it. Otherwise see p2p logs ${service}`,
+    remedy: `See p2p logs ${service}`,
   }
 }
 

@@ -13,7 +13,6 @@ import { randomSecret } from '../../deploy/coordinator/projects/generated-secret
 import { cancelSteps } from '../../deploy/coordinator/undo/revert-steps.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import { callDatabase, type DatabaseCallNeeds } from './database-calls.ts'
-import type { Membership } from '../../base/cluster/member.ts'
 import { serverOf } from '../engines/engines.ts'
 
 /*
@@ -33,7 +32,6 @@ const PASSWORD_CHARACTERS = 40
 export interface RotationNeeds extends DatabaseCallNeeds {
   secrets: SecretStore
   reconciler: Pick<Reconciler, 'inTurn'>
-  membership: Pick<Membership, 'get'>
 }
 
 /** @param usersOf returns the services that receive a secret */

@@ -40,7 +40,6 @@ export function migrationInActivity(
   // Maintenance and other migrations are not visitors.
   const visitors = clients.filter((each) => !own.includes(each) && !each.changesSchema && each.wait !== 'Lock:advisory')
   const queued = visitors.filter(({ blockedBy }) => own.some(({ pid }) => blockedBy.includes(pid)))
-  // A node before 3.20 reports only the age of the statement.
   const waiter = own.find(({ blockedBy, stateMs, lockMs = stateMs }) => blockedBy.length > 0 && lockMs >= WAIT_MS_MAX)
 
   return {

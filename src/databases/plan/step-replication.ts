@@ -237,7 +237,6 @@ function promote(
     .filter((standby) => standby !== winner)
     .map((standby) => (isBehind(standby) ? { ...standby, ticket: revision } : renewed(standby)))
   const isRedundant = kind !== 'forced' && replication.isLossless === true
-  // Before 3.12, a node reuses the data of Redis without comparing anything.
   const reuse = isRedundant || kind === 'switchover' ? { dataId: old.dataId, upTo: position, isRedundant } : undefined
   return {
     ...next,

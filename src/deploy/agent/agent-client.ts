@@ -1,4 +1,4 @@
-import { codeOf, messageOf } from '../../base/errors.ts'
+import { messageOf } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
 import { leaderOf } from '../../base/cluster/leader.ts'
 import type { Logger } from '../../base/logging/log.ts'
@@ -46,12 +46,7 @@ export class AgentClient {
   ): Promise<AsyncIterable<unknown>> {
     const context = contextOfNode(this.#needs, this.#needs.identity, AGENT_SERVICE, DATA_IDLE_MS_MAX, signal)
     const params = { service_name: service, entries, offset, ...(ahead.length > 0 && { ahead }) }
-    const read = (method: string) =>
-      this.#needs.calls.call(method, params, context, from) as Promise<AsyncIterable<unknown>>
-    return read('deploy_agent/read_files').catch((error: unknown) => {
-      if (codeOf(error) !== 'P2P_RPC_METHOD_NOT_FOUND') throw error
-      return read('deploy_agent/read_data')
-    })
+    return (await this.#needs.calls.call('deploy_agent/read_files', params, context, from)) as AsyncIterable<unknown>
   }
 
   readAhead(service: string, from: NodeId, signal: AbortSignal): Promise<AsyncIterable<unknown>> {

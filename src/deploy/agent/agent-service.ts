@@ -91,24 +91,6 @@ const NAMED = z.strictObject({ service_name: z.string().refine(isServiceName) })
  * services.
  */
 export function createAgentService(needs: AgentServiceNeeds, options: { softwareVersion: string }): ServiceDefinition {
-  const readMethod = (name: 'read_files' | 'read_data') =>
-    method({
-      description: `Streams the data of a service that is being moved, starting at a given position; called by the target node${name === 'read_data' ? ' if that node runs an earlier release' : ''}`,
-      public: true,
-      requiredRole: 'admin',
-      stream: true,
-      timeoutMs: CONTROL_TIMEOUT_MS,
-      params: z.strictObject({
-        ...NAMED.shape,
-        entries: z.int().min(0),
-        offset: z.int().min(0),
-        ahead: z.array(NAMED.shape.service_name).max(256).optional(),
-      }),
-      handler({ service_name: directory, ...request }, { caller, signal }) {
-        requireService(caller, `deploy_agent/${name}`, 'deploy_agent')
-        return needs.send({ ...request, directory, to: caller.nodeId, isLegacy: name === 'read_data' }, signal)
-      },
-    })
   const transferMethod = (direction: DataDirection) =>
     method({
       description: `Stops a service, ${direction}s its data as a tar archive and starts it again, or ${direction}s a database's dump`,
@@ -286,8 +268,24 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
           return needs.sendAhead({ directory, to: caller.nodeId })
         },
       }),
-      read_files: readMethod('read_files'),
-      read_data: readMethod('read_data'),
+      read_files: method({
+        description:
+          'Streams the data of a service that is being moved, starting at a given position; called by the target node',
+        public: true,
+        requiredRole: 'admin',
+        stream: true,
+        timeoutMs: CONTROL_TIMEOUT_MS,
+        params: z.strictObject({
+          ...NAMED.shape,
+          entries: z.int().min(0),
+          offset: z.int().min(0),
+          ahead: z.array(NAMED.shape.service_name).max(256).optional(),
+        }),
+        handler({ service_name: directory, ...request }, { caller, signal }) {
+          requireService(caller, 'deploy_agent/read_files', 'deploy_agent')
+          return needs.send({ ...request, directory, to: caller.nodeId }, signal)
+        },
+      }),
       export_data: transferMethod('export'),
       import_data: transferMethod('import'),
       get_plan: method({

@@ -39,8 +39,8 @@ const UPLOADS = 'agent/upload/'
 export class AgentState {
   readonly #store: ControlStore
   #plan: SignedPlan | undefined
-  /** Secrets by name and version. `key` is the name of the secret's entry in the vault. */
-  readonly #secrets = new Map<string, { key: string; value: string }>()
+  /** By {@link idOf}. */
+  readonly #secrets = new Map<string, string>()
   readonly #artifacts = new Map<string, ArtifactDigest[]>()
   readonly #runs = new Map<string, LocalJobRun>()
   readonly #arrived = new Map<string, string>()
@@ -54,11 +54,7 @@ export class AgentState {
 
   async load(): Promise<void> {
     this.#plan = await readLargeJson<SignedPlan>(this.#store, PLAN)
-    for (const [id, { version, value }] of await this.#entries<StoredSecret>(SECRETS)) {
-      // Earlier releases stored a single value per secret, keyed by name only.
-      const [name = ''] = id.split('@')
-      this.#secrets.set(idOf({ name, version }), { key: keyOf(SECRETS, id), value })
-    }
+    for (const [id, { value }] of await this.#entries<StoredSecret>(SECRETS)) this.#secrets.set(id, value)
     for (const [name, digests] of await this.#entries<ArtifactDigest[]>(ARTIFACTS)) this.#artifacts.set(name, digests)
     for (const [name, run] of await this.#entries<LocalJobRun>(RUNS)) this.#runs.set(name, run)
     for (const [name, move] of await this.#entries<string>(ARRIVED)) this.#arrived.set(name, move)
@@ -79,26 +75,25 @@ export class AgentState {
   async savePlan(plan: SignedPlan, secrets: readonly SecretVersion[]): Promise<void> {
     const operations = await largeJsonWrites(this.#store, PLAN, plan)
     const needed = new Set(secrets.map(idOf))
-    const gone = [...this.#secrets].filter(([id]) => !needed.has(id))
+    const gone = [...this.#secrets.keys()].filter((id) => !needed.has(id))
     await transactSteps(this.#store, [
       { operations, onDurable: () => (this.#plan = plan) },
-      ...gone.map(([id, { key }]) => ({
-        operations: [{ type: 'delete' as const, key }],
+      ...gone.map((id) => ({
+        operations: [{ type: 'delete' as const, key: keyOf(SECRETS, id) }],
         onDurable: () => this.#secrets.delete(id),
       })),
     ])
   }
 
   secret(requested: SecretVersion): string | undefined {
-    return this.#secrets.get(idOf(requested))?.value
+    return this.#secrets.get(idOf(requested))
   }
 
   async saveSecret(secret: SecretVersion, value: string): Promise<void> {
     const id = idOf(secret)
-    const key = keyOf(SECRETS, id)
     const retained: StoredSecret = { version: secret.version, value }
-    await this.#commit({ type: 'put', key, value: jsonValue(retained) })
-    this.#secrets.set(id, { key, value })
+    await this.#commit({ type: 'put', key: keyOf(SECRETS, id), value: jsonValue(retained) })
+    this.#secrets.set(id, value)
   }
 
   /** Returns each service's current artifact and, for rollbacks, its previous artifact. */

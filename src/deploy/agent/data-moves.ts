@@ -21,10 +21,9 @@ const AHEAD_BYTES_MIN = 4 * 1024 * 1024
 /** A first pass cannot be resumed. If the connection breaks this often, the data is copied in one pass, which can. */
 const AHEAD_ATTEMPTS_MAX = 2
 
-/** A request for a service's data. `isLegacy` is set if the requesting node runs an earlier release. */
+/** A request for a service's data. */
 export interface DataRequest extends DataPosition {
   to: NodeId
-  isLegacy: boolean
   directory: string
   /** The service's directories whose first pass the requesting node has. */
   ahead?: readonly string[] | undefined
@@ -216,12 +215,12 @@ export class DataMoves {
   }
 
   async *#sent(service: string, move: DataMove, request: DataRequest, signal: AbortSignal): AsyncGenerator<MoveItem> {
-    const { isLegacy, directory, entries, offset } = request
+    const { directory, entries, offset } = request
     while (this.#stateOf(service, move) !== 'aside') {
       if (this.#requested.get(service) !== move.id)
         throw new DeployError('P2P_DEPLOY_REFUSED', 'The move was cancelled')
       await this.#nextChange(signal)
-      if (!isLegacy) yield {}
+      yield {}
     }
     const notes: string[] = []
     let count = 0
@@ -231,7 +230,7 @@ export class DataMoves {
       this.#update(service, move, { notes })
     }
     try {
-      yield* this.#needs.data.send(directory, move, { entries, offset }, { isLegacy, onNote })
+      yield* this.#needs.data.send(directory, move, { entries, offset }, { onNote })
     } catch (error) {
       if (isPermanent(error)) this.#failed(service, move, error)
       throw error
@@ -325,8 +324,7 @@ export class DataMoves {
       return true
     } catch (error) {
       if (signal.aborted || codeOf(error) === 'P2P_DEPLOY_REFUSED') throw error
-      const isFinal = isPermanent(error) || codeOf(error) === 'P2P_RPC_METHOD_NOT_FOUND'
-      attempts.left = isFinal ? 0 : attempts.left - 1
+      attempts.left = isPermanent(error) ? 0 : attempts.left - 1
       if (attempts.left > 0) throw error
       log.info('The service stays stopped until all of its data is copied', { service, reason: messageOf(error) })
       return false

@@ -9,7 +9,7 @@ export function applyScopes({ scopes }: Messaging, host: ServiceHost, plan: Node
   const planned = plan?.scopes ?? []
   const deployments = plan?.assignments.map(({ deployment }) => deployment) ?? []
 
-  // A leader before 3.20 sends no scopes, and its previews must stay confined.
+  // A stored plan may have no scopes. It is signed, so no migration can add them, and its previews must stay confined.
   const previews = deployments.flatMap(({ project, callsOnly: services }): ProjectScope | [] => {
     if (project === undefined || !services || planned.some((scope) => scope.project === project)) return []
     return { project, id: '', isPreview: true, isConfined: true, services, keys: {} }

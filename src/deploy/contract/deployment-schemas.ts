@@ -63,7 +63,7 @@ const UPDATE = z.discriminatedUnion('kind', [
   z.strictObject({ kind: z.literal('all-at-once') }),
 ])
 
-/** Separate from `update`, whose unknown fields a coordinator of an earlier release would reject. */
+/** Separate from `update`, because it also applies if that is not given. */
 const GROWS_BATCHES = describe(
   z.boolean().optional(),
   'Whether the batches double as nodes become healthy, up to a quarter of the instances. The default, unless `update` is given',
@@ -540,7 +540,7 @@ export const DEPLOY_PLAN = z
       z
         .array(z.object({ code: z.enum(['SPLITS_DATA', 'EMPTY_VOLUMES', 'PUBLISHES_BUCKET']), message: z.string() }))
         .optional(),
-      'What a user should agree to first. `SPLITS_DATA` and `PUBLISHES_BUCKET` are also warnings; `EMPTY_VOLUMES` is also a refusal, until `empty_volumes` is set. Absent before 3.5',
+      'What a user should agree to first. `SPLITS_DATA` and `PUBLISHES_BUCKET` are also warnings; `EMPTY_VOLUMES` is also a refusal, until `empty_volumes` is set',
     ),
     warnings: z.array(z.string()),
     notes: describe(

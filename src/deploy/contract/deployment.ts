@@ -50,11 +50,11 @@ export interface Deployment extends Omit<Internal<typeof schemas.DEPLOYMENT>, 'e
   hasUnnamedVolumes?: true
   /** Set for a service of a project whose manifest uses its data directory. */
   usesDataDirectory?: true
-  /** Set for a service of a preview: the preview's services. A node before 3.20 has no scopes, and lets it call only these. */
+  /** Set for a service of a preview: the preview's services. */
   callsOnly?: readonly string[]
   /** Set for a service that was first built by 3.17 or later. A program can then write to its folder. */
   hasProductionDefaults?: true
-  /** The value of `NODE_ENV` for its processes, unless the service sets one. An earlier node ignores this. */
+  /** The value of `NODE_ENV` for its processes, unless the service sets one. */
   nodeEnv?: 'production'
   /** Lets a backup stop the service briefly, if it finds a database among the service's files. */
   stopsForBackups?: true
@@ -182,7 +182,7 @@ export interface DeploymentStatus extends Internal<typeof schemas.DEPLOYMENT_STA
   leasedTo?: NodeId
   /** What its instances have written outside their volumes. The API shows it as a problem. */
   outsideData?: OutsideData[]
-  /** The code for the first of `problems`. Absent if an older node reported that problem. Not part of the API. */
+  /** The code for the first of `problems`. Not part of the API. */
   cause?: FailureCause
 }
 

@@ -19,7 +19,7 @@ const METHOD_NAME = /^[A-Za-z][\w-]{0,62}$/
 /** Maximum number of a report's unreadable parts that are listed by name. */
 const UNREADABLE_NAMED_MAX = 8
 
-/** Human-readable text. It is truncated because earlier releases send longer strings. */
+/** Human-readable text. It is truncated, so that a long text does not make its part of the report unreadable. */
 const TEXT = z.string().transform(cutReason)
 /** Ports by name. The names come from a manifest, which is limited to 64 KiB. */
 const PORTS = z.record(z.string().max(63), z.number().int().min(1).max(65_535))
@@ -64,7 +64,7 @@ const RELEASE = z.object({
   ),
 })
 
-/** A node's progress in a move. Earlier releases report none of the optional fields. */
+/** A node's progress in a move. */
 const MOVE = z.object({
   id: z.string().max(64),
   /** `aside`: the old copy is staged. `here`: the data is in place on this node. `dropped`: the old copy has been deleted. */
@@ -132,8 +132,6 @@ const ASSIGNMENT = z.object({
   callers: optional(CALLERS),
   /** The methods with `on` that its running instances have. */
   eventMethods: optional(z.array(z.object({ pattern: z.string().max(128), method: z.string().max(128) })).max(512)),
-  /** Sent only by nodes of 3.20, and not read. */
-  productionCalls: optional(z.array(z.string().max(128)).max(64)),
 })
 
 const LEASE = z.object({
@@ -150,23 +148,23 @@ const LEASE = z.object({
 
 const REPORT = z.object({
   nodeId: z.string().max(63),
-  /** ID assigned to the node's disk at setup; absent in reports from earlier releases. */
+  /** ID assigned to the node's disk at setup. Absent until the agent has read it. */
   installation: optional(z.string().min(1).max(64)),
   /** Revision of the node's current plan. */
   revision: COUNT,
   assignments: z.array(ASSIGNMENT),
   // A list with an unreadable entry is dropped whole, because a missing entry would count as proof that a lease has expired.
-  /** Leases that could still let a process run because of this node. Absent in reports from earlier releases, which cannot run singletons. */
+  /** Leases that could still let a process run because of this node. */
   leases: optional(z.array(LEASE).max(4 * ASSIGNMENTS_MAX)),
   /** Set while renewals that the node granted before it restarted may still be valid. These are missing from `leases`. */
   isJustStarted: z.boolean().optional().catch(true),
-  /** Data that the node holds without using it, and that no command has set aside, including that of stopped services. Absent in earlier releases. */
+  /** Data that the node holds without using it, and that no command has set aside, including that of stopped services. */
   unusedData: optional(
     z
       .array(z.object({ service: z.string().max(63), kind: z.enum(['left-behind', 'unfinished-move']) }))
       .max(UNUSED_DATA_MAX),
   ),
-  /** Data that instances have written outside their volumes. Absent in earlier releases. */
+  /** Data that instances have written outside their volumes. */
   written: optional(z.array(WRITTEN_DATA).max(4 * ASSIGNMENTS_MAX)),
   /** Human-readable descriptions of the parts of this report that the coordinator ignored because it could not parse them. */
   unreadable: z.array(z.string()).exactOptional(),

@@ -37,7 +37,7 @@ export interface ProjectLimits {
   has(project: string): boolean
   /** @throws {DeployError} P2P_DEPLOY_INVALID for a preview */
   status(project: string): Promise<LimitsStatus>
-  /** Stops nothing. @throws {DeployError} like `status`; P2P_DEPLOY_REFUSED if a coordinator runs an earlier release */
+  /** Stops nothing. @throws {DeployError} like `status` */
   change(project: string, change: LimitsChange, by: string): Promise<LimitsStatus>
   excesses(): Excess[]
 }

@@ -182,7 +182,6 @@ export const PROJECT_PLAN = z
         .optional(),
       'The backup schedules that change, by data directory. Without `settings`, the schedule ends',
     ),
-    is_skipped: describe(z.boolean().optional(), 'Only for a push before 3.16: it changes nothing of the project'),
     restored: describe(
       z.array(z.string()).optional(),
       'Only for a rollback: a sentence for each replaced secret value, withdrawn secret and withdrawn access that would come back',
@@ -230,7 +229,7 @@ export const REVISION = z
     cancelled_by: OPERATION.shape.cancelled_by,
     failures: describe(
       z.array(z.object({ service: z.string().optional(), message: z.string() })).optional(),
-      'Why its deploy failed. Before 3.7, this was kept only for the latest deploy',
+      'Why its deploy failed, if that was recorded',
     ),
     undo: PROJECT_REQUEST.shape.undo,
     on_trial_until_ms: describe(z.number().optional(), 'Set during the ten minutes after its deploy has succeeded'),

@@ -14,7 +14,7 @@ export const FAILED_TRIAL = z
     at_ms: z.number(),
     service: z.string(),
     host: describe(z.string().optional(), 'Set if a route failed'),
-    route: describe(z.string().optional(), 'That route, such as `POST /checkout`. Absent before 3.20'),
+    route: describe(z.string().optional(), 'That route, such as `POST /checkout`, if it was recorded'),
     method: describe(z.string().optional(), 'Set if the calls or tasks of a method failed'),
     is_logged: describe(z.literal(true).optional(), "Set if errors have replaced a worker's other log lines"),
     title: describe(z.string(), 'What failed. It quotes nothing that the app has logged'),

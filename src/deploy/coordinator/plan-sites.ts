@@ -1,7 +1,7 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { WEB_PORT } from '../../base/services/open-ports.ts'
 import { isUsable, type PageStates } from '../../base/services/page-state.ts'
-import { isWorking, type Site } from '../../base/services/pages.ts'
+import type { Site } from '../../base/services/pages.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import type { ListedHost } from '../contract/host-steps.ts'
 import type { Assignment, PlanReport } from '../model.ts'
@@ -177,12 +177,10 @@ function reportedPages({ service, nodes, rollout }: ServicePlan, reports: SiteSo
     .flatMap(({ nodeId }) => reports.get(nodeId)?.assignments.find((each) => each.service === service)?.pages ?? [])
     .concat(rollout.stopFirst?.pages ?? [])
     .filter(({ generation }) => generation !== rollout.toProcess)
-  const results = previous.flatMap((pages) => pages.results)
   const states = previous.flatMap((pages) => Object.entries(pages.states ?? {}))
   return {
     // A page counts as working if it works on any node.
     states: Object.fromEntries([...states, ...states.filter(([, each]) => isUsable(each))]),
-    baseline: Object.fromEntries(results.flatMap(({ url, status }) => (isWorking(status) ? [[url, status]] : []))),
   }
 }
 

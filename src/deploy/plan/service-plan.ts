@@ -84,7 +84,7 @@ export interface PlacedInstances {
 
 /** A node that holds the service's data. */
 export interface DataPlace extends PlacedInstances {
-  /** The installation ID that the node had when it last held the data. Unknown for nodes that run earlier releases. */
+  /** The installation ID that the node had when it last held the data. Unknown until the node has reported it. */
   installation?: string
   /** Set if the node was reinstalled and lost the data. The service waits there until a user intervenes. */
   isLost?: true

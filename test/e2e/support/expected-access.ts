@@ -618,7 +618,6 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['deploy_agent/read_ahead', NAMED],
       ['deploy_agent/read_build', { id: 'x', digest: DIGEST, offset: 0 }],
       ['deploy_agent/run_build', { job: BUILD_JOB, known_lines: 0 }],
-      ['deploy_agent/read_data', { ...NAMED, entries: 0, offset: 0 }],
       ['deploy_agent/read_files', { ...NAMED, entries: 0, offset: 0 }],
       ['deploy_agent/read_upload', { upload: '00000000-0000-4000-8000-000000000000' }],
       ['deploy_agent/offer_volume', { directory: 'x', folder: 'x', reader: 'x' }],

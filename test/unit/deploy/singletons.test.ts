@@ -21,17 +21,6 @@ test('rejects manifest settings that contradict "singleton"', () => {
   }
 })
 
-test('refuses a singleton on a node of an earlier release, and names the node', async (t) => {
-  const cluster = new Cluster()
-  t.after(() => cluster.stop())
-  await cluster.startCoordinator()
-  cluster.members.outdated.add('w1')
-  await cluster.startWorker('w1')
-  const artifact = cluster.upload('mailer', '1.0.0', { manifest: { singleton: true } })
-  const request = { service: 'mailer', artifact, placement: { labels: { role: 'worker' } } }
-  await assert.rejects(cluster.orchestrator.deploy(request, 'person:ada'), /w1 runs an earlier release .* singletons/)
-})
-
 test('raises an alert only for a stray instance that left data behind', () => {
   const strays = [
     { nodeId: 'w1', sinceMs: 1, untilMs: 2, hasData: true as const },

@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import { groupCommit } from '../../../base/async/group-commit.ts'
 import type { NodeId, NodeIdentity } from '../../../base/cluster/identity.ts'
-import { codeOf, messageOf } from '../../../base/errors.ts'
+import { messageOf } from '../../../base/errors.ts'
 import type { Random } from '../../../base/random.ts'
 import type { Clock } from '../../../base/time.ts'
 import { type Caller, contextOfNode, method, requireService, type ServiceDefinition } from '../../../service/index.ts'
@@ -73,8 +73,6 @@ export class CopySyncs {
     try {
       await calls.call(`${AGENT}/sync_bucket`, { service_name: this.#service, ...params }, context, nodeId)
     } catch (error) {
-      // A node before 3.20 cannot sync, and uploads must go on while a cluster is upgraded.
-      if (codeOf(error) === 'P2P_RPC_METHOD_NOT_FOUND') return
       throw new Error(`${nodeId}: ${messageOf(error)}`, { cause: error })
     }
   }

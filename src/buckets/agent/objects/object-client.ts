@@ -29,7 +29,7 @@ export interface BucketObject {
   sizeBytes: number
   /** The sizes of a multipart upload's parts, which determine its ETag. */
   parts?: number[] | undefined
-  /** When its upload began, or when a multipart upload was completed if the node knows. Backups before 3.20 lack this, and a server cannot be told it. */
+  /** When its upload began, or when a multipart upload was completed if the node knows. A backup may lack this, and a server cannot be told it. */
   modifiedMs?: number | undefined
   content: S3Content
 }

@@ -10,9 +10,9 @@ export interface LogPiece {
   start: number
   end: number
   time: string
-  /** Identifies the server's history up to `end`. Absent before 3.6. */
+  /** Identifies the server's history up to `end`. A stored piece may lack it. */
   mark?: string | undefined
-  /** The timeline on which it ends, and the position at which that began. Absent before 3.12. */
+  /** The timeline on which it ends, and the position at which that began. A stored piece may lack them. */
   timeline?: number | undefined
   fork?: number | undefined
 }

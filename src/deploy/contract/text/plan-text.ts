@@ -32,7 +32,7 @@ export function projectChangesText(
   const plans = services.map((plan) =>
     isBrief && plan.from_version === undefined ? { ...plan, changes: [], nodes: [] } : plan,
   )
-  // A coordinator before 3.16 sends no comparison.
+  // The stored plan of a push may have no comparison.
   if (!comparison) return plans.map((plan) => planText(plan, style)).join('')
 
   const details = plans.flatMap((plan) => {
@@ -58,7 +58,7 @@ export function comparisonText(rows: ShownRow[] | undefined, style: TextStyle, w
   return [...table, ...remarks].map((line) => `${line}\n`).join('')
 }
 
-/** Drops the sentences that head a comparison. The coordinator repeats them elsewhere for older clients. */
+/** Drops the sentences that head a comparison. The API also lists them among its warnings and consequences. */
 export function notTakenBack(sentences: readonly string[], rows: readonly ShownRow[] = []): string[] {
   const shown = takenBack(rows)
   return sentences.filter((text) => !shown.includes(text))

@@ -60,9 +60,9 @@ export class SiteVisits {
     return plan && deploymentOf(plan).check
   }
 
-  /** Lists the nodes that check a service's pages, and can be asked to do it again. */
+  /** Lists the nodes that check a service's pages. */
   checkingNodes(service: string): NodeId[] {
-    return this.#nodesOf(service).filter((nodeId) => this.#reportOf(nodeId, service)?.pages?.rechecks !== undefined)
+    return this.#nodesOf(service).filter((nodeId) => this.#reportOf(nodeId, service)?.pages !== undefined)
   }
 
   /** Visits pages at whichever service answers them now. @returns the states of those that work */

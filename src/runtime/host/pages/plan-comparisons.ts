@@ -97,8 +97,7 @@ async function compare(
   return { running: { ...running, pages: working }, previous, brokenInBoth }
 }
 
-/** Returns a page's state on the nodes that run the previous version. Before 3.16, they report only its status. */
+/** Returns a page's state on the nodes that run the previous version. */
 function reportedState(site: CheckedSite | undefined, page: Page): PageState | undefined {
-  const status = site?.baseline?.[page.url]
-  return site?.states?.[pageKey(page)] ?? (status === undefined ? undefined : { status })
+  return site?.states?.[pageKey(page)]
 }

@@ -90,7 +90,6 @@ const WORKER_METHODS: ReadonlySet<string> = new Set([
   'artifacts/read',
   'artifacts/segments',
   'deploy_agent/read_ahead',
-  'deploy_agent/read_data',
   'deploy_agent/read_files',
   'deploy_agent/read_upload',
   'deploy_agent/read_volume',

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import {
   chmodSync,
   existsSync,
-  linkSync,
   lstatSync,
   mkdirSync,
   readdirSync,
@@ -156,22 +155,6 @@ test('does not resume from the leftovers of another move', async (t) => {
     () => {},
   )
   assert.deepEqual([tree(to.directory), readdirSync(dirname(to.directory))], [{ a: 'a', b: 'b' }, ['data']])
-})
-
-test('sends an earlier release only items that it supports, or names the unsupported file', async (t) => {
-  const from = node(t)
-  from.write('a/Müller')
-  linkSync(join(from.directory, 'a/Müller'), join(from.directory, 'b'))
-  await from.data.setAside('wiki', MOVE)
-  const send = () =>
-    Readable.from(from.data.send('wiki', MOVE, { entries: 0, offset: 0 }, { isLegacy: true })).toArray()
-  const items = (await send()).filter((item) => !(item instanceof Uint8Array))
-  assert.deepEqual(
-    items.map((item) => (item.entry ? `${item.entry.kind} ${item.entry.path}` : Object.keys(item).join())),
-    ['directory a', 'file a/Müller', 'sha256', 'file b', 'sha256', 'entries'],
-  )
-  writeFileSync(Buffer.from(`${from.directory}-moving-7/M\xfcller`, 'latin1'), '')
-  await assert.rejects(send(), /cannot store "M\\xfcller"\. Run p2p upgrade first/)
 })
 
 test('rejects a hard link to a file outside the directory', async (t) => {

@@ -48,44 +48,36 @@ test('warns when two instances of a stateful program would share a data director
   assert.match(await warnings(4), /2 instances of redis on w\d would share one data directory.*--per-node 1/)
 })
 
-describe('the plan size limit of an older node', () => {
-  beforeEach(async () => {
-    await cluster.killWorker('w1')
-    cluster.members.outdated.add('w1')
-    await cluster.startWorker('w1')
-  })
-
-  const large = (kilobytes = 42) => ({ config: { text: 'x'.repeat(kilobytes * 1_024) } })
+describe('the plan size limit of a node', () => {
+  const LARGE_MAX = 41
+  const large = (kilobytes = 60) => ({ config: { text: 'x'.repeat(kilobytes * 1_024) } })
   const on = (nodeId: string) => ({ placement: { labels: { node: nodeId } } })
   const tooMuch = (nodeId: string) => (error: unknown) => {
     assert.equal(codeOf(error), 'P2P_DEPLOY_REFUSED')
-    assert.match(
-      messageOf(error),
-      new RegExp(`${nodeId} (would have|lacks room).* limit is 400.0 KiB.*p2p upgrade raises`),
-    )
+    assert.match(messageOf(error), new RegExp(`${nodeId} (would have|lacks room).* limit is 2.5 MiB`))
     return true
   }
 
   test('rejects a deployment that would exceed it on any node, without affecting others', async () => {
-    for (let i = 1; i <= 9; i++) await deployed(`large${i}`, '1.0.0', { ...large(), ...on('w1'), count: 1 })
+    for (let i = 1; i <= LARGE_MAX; i++) await deployed(`large${i}`, '1.0.0', { ...large(), ...on('w1'), count: 1 })
     const { orchestrator } = cluster
-    const request = { service: 'tenth', artifact: cluster.upload('tenth', '1.0.0'), ...large(), ...on('w1') }
-    assert.match((await orchestrator.plan(request)).refusals[0]?.message ?? '', /limit is 400.0 KiB/)
+    const request = { service: 'extra', artifact: cluster.upload('extra', '1.0.0'), ...large(), ...on('w1') }
+    assert.match((await orchestrator.plan(request)).refusals[0]?.message ?? '', /limit is 2.5 MiB/)
     await assert.rejects(orchestrator.deploy(request, ADA), tooMuch('w1'))
-    await deployed('tenth', '1.0.0', { ...large(), ...on('w2') })
-    await assert.rejects(orchestrator.deploy({ service: 'tenth', ...on('w1') }, ADA), tooMuch('w1'))
+    await deployed('extra', '1.0.0', { ...large(), ...on('w2') })
+    await assert.rejects(orchestrator.deploy({ service: 'extra', ...on('w1') }, ADA), tooMuch('w1'))
 
     await orchestrator.restart('large1', ADA)
     assert.equal(await cluster.ended('large1'), 'succeeded')
     await deployed('large1', '1.1.0', large(1))
-    await orchestrator.deploy({ service: 'tenth', ...on('w1') }, ADA)
-    assert.equal(await cluster.ended('tenth'), 'succeeded')
+    await orchestrator.deploy({ service: 'extra', ...on('w1') }, ADA)
+    assert.equal(await cluster.ended('extra'), 'succeeded')
     await assert.rejects(orchestrator.rollback('large1', ADA), tooMuch('w1'))
     assert.equal(orchestrator.get('large1').rollout?.state, 'succeeded')
   })
 
   test('also applies to scaling and draining', async () => {
-    for (let i = 1; i <= 9; i++) await deployed(`large${i}`, '1.0.0', { ...large(), ...on('w1') })
+    for (let i = 1; i <= LARGE_MAX; i++) await deployed(`large${i}`, '1.0.0', { ...large(), ...on('w1') })
     await deployed('other', '1.0.0', { ...large(), placement: { labels: { role: 'worker' } }, count: 1 })
     const { orchestrator } = cluster
     const [holder = ''] = Object.keys(cluster.running('other'))

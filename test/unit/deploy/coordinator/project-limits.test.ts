@@ -166,11 +166,3 @@ test('data over the disk limit stays, and so do deploys that add no place for mo
   assert.ok(existsSync(join(directory, 'orders')))
   assert.equal(shop.limits.excesses()[0]?.title, 'The project shop is over its disk limit')
 })
-
-test('a limit is refused while a coordinator of an earlier release could take over', async (t) => {
-  const shop = await limited(t, { cpus: 1 })
-  shop.cluster.members.outdated.add('c2')
-  shop.cluster.members.set('c2', 'coordinator')
-  await assert.rejects(shop.limits.change('shop', { cpus: 2 }, 'ada'), /c2 runs an earlier release.*Run p2p upgrade/)
-  assert.deepEqual((await shop.limits.change('shop', { cpus: null }, 'ada')).limits, {})
-})

@@ -47,10 +47,15 @@ test('warns when a second instance or service would write to the same folder', a
   assert.match(await remarks(request({}, 'copy')), /^db on w1 can also write to \/srv\/pg/)
 })
 
-test('warns about a node whose release would start the new version first', async (t) => {
+test('warns about a node of 3.20, which would start the new version of a site with a volume first', async (t) => {
   const { request, remarks } = await start(t, { isOutdated: true })
-  assert.match(await remarks(request()), /w1 runs an earlier release.*set the update order to stop-first/)
-  assert.doesNotMatch(await remarks(request({ update: { order: 'stop-first' } })), /earlier release/)
+  const site = { ports: { http: 0 }, web: { port: 'http' }, permissions: { net: true } }
+  const withVolume = (fields: object) =>
+    remarks({ ...request({ ...site, ...fields }), project: 'shop', volumes: { data: 'data' } })
+
+  assert.doesNotMatch(await remarks(request()), /earlier release/)
+  assert.match(await withVolume({}), /w1 runs an earlier release.*set the update order to stop-first/)
+  assert.doesNotMatch(await withVolume({ update: { order: 'stop-first' } }), /earlier release/)
 })
 
 test('warns when a container with data gets another hostname', async (t) => {

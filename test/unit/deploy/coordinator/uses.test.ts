@@ -11,14 +11,13 @@ const NET = { net: true, childProcess: false, read: [], write: [] }
 const DB = { ports: { sql: 0 } }
 const APP = { uses: { db: 'db:sql' }, env: { URL: 'tcp://{uses:db}' }, ports: { http: 0 } }
 
-/** `db` runs on w1 with data. The node `old` runs an earlier release. */
+/** `db` runs on w1 with data. */
 async function start(t: TestContext) {
   const cluster = new Cluster()
   t.after(() => cluster.stop())
   cluster.onHost = (_nodeId, host) => host.data.add('db')
-  cluster.members.outdated.add('old')
   await cluster.startCoordinator()
-  for (const nodeId of ['w1', 'w2', 'w3', 'old']) await cluster.startWorker(nodeId)
+  for (const nodeId of ['w1', 'w2', 'w3']) await cluster.startWorker(nodeId)
   let patch = 0
   const request = (service: string, node: string, fields: object, more: Partial<DeployRequest> = {}): DeployRequest => {
     const manifest = parseManifest({ exec: { command: 'run' }, permissions: { net: true }, ...fields })
@@ -58,12 +57,11 @@ test('gives a permit to both ends only, keeps it without a coordinator, and with
   assert.deepEqual(['w1', 'w2', 'w3'].map(permits), [undefined, undefined, undefined])
 })
 
-test('follows a move of the target without restarting its user, and keeps the target off earlier releases', async (t) => {
+test('follows a move of the target without restarting its user', async (t) => {
   const { cluster, deploy, permits } = await start(t)
   await cluster.orchestrator.deploy({ service: 'db', placement: { labels: { role: 'worker' } } }, ADA)
   await cluster.ended('db')
   await deploy('app', 'w2', APP)
-  await assert.rejects(cluster.orchestrator.move('db', { to: 'old' }, ADA), /old runs an earlier release/)
   buildTree(cluster.dataOf('w1', 'db'), [])
   await cluster.orchestrator.move('db', { to: 'w3' }, ADA)
   while (cluster.orchestrator.get('db').move) await cluster.pass(2_000)
@@ -93,15 +91,12 @@ test('lets a request override the manifest until it is unset, and rolls that bac
 
 test('refuses uses that cannot work', async (t) => {
   const { deploy, refusals } = await start(t)
-  await deploy('legacy', 'old', DB)
   await deploy('app', 'w2', APP)
   const using = (target: string) => refusals('web', 'w2', {}, { uses: { db: target } })
   assert.match(await using('mysql:sql'), /uses.db: service mysql is not deployed/)
   assert.match(await using('db:pg'), /db has no port named pg. Its ports are named: sql/)
-  assert.match(await using('legacy:sql'), /old runs an earlier release that does not support uses/)
   assert.match(await using('web:http'), /cycle: web → web/)
   assert.match(await refusals('db', 'w1', { ...DB, uses: { back: 'app:http' } }), /cycle: app → db → app/)
-  assert.match(await refusals('web', 'old', APP), /old runs an earlier release/)
   assert.match(await refusals('web', 'w2', { uses: APP.uses, permissions: {} }), /requires network access/)
   assert.match(
     await refusals('web', 'w2', APP, { env: { A: '{uses:cache.port}' } }),

@@ -187,17 +187,18 @@ for (const [action, withdraw] of Object.entries(WITHDRAWALS)) {
   })
 }
 
-test('keeps variables away from nodes of an earlier release', async (t) => {
+test('keeps a service with closed ports away from nodes of 3.20', async (t) => {
   const { cluster, deploy, plan } = await started(t, ['w1'])
   const artifact = cluster.upload(service, '1.0.0')
-  const tooOld = /w1 runs an earlier release that does not support environment variables/
-  assert.match((await plan({ artifact, placement, env: { A: '1' } })).refusals[0]?.message ?? '', tooOld)
+  const closed = cluster.upload(service, '1.1.0', { manifest: { publish: false } })
+  const tooOld = /w1 runs an earlier release that does not support the key "publish"/
+  assert.match((await plan({ artifact: closed, placement })).refusals[0]?.message ?? '', tooOld)
   await deploy({ artifact, placement })
   await cluster.startWorker('w2')
-  await assert.rejects(deploy({ env: { A: '1' }, force: true }), tooOld)
+  await assert.rejects(deploy({ artifact: closed, force: true }), tooOld)
   await cluster.orchestrator.remove(service, 'ada')
-  await deploy({ artifact, placement, count: 2, env: { A: '1' } })
-  assert.deepEqual(cluster.running(service), { w2: '2 × 1.0.0' })
+  await deploy({ artifact: closed, placement, count: 2 })
+  assert.deepEqual(cluster.running(service), { w2: '2 × 1.1.0' })
 })
 
 test('opens a stored bundle whose manifest used "env" for something else', () => {

@@ -290,17 +290,6 @@ test('adopts the volumes of a Compose project of release 3.0 in place, also afte
   )
 })
 
-test('refuses to share a volume on a node of an earlier release, which still runs the volumes that it knows', async () => {
-  await using world = await start()
-  const { cluster } = world
-  await world.deploy('db', { volumes: ['data'], placement: { labels: { node: 'w1' } } })
-  assert.deepEqual(cluster.orchestrator.get('db').deployment.requires, ['containers'])
-  cluster.members.outdated.add('w1')
-  cluster.members.set('w1', 'worker')
-  const refusal = /w1 runs an earlier release that does not support shared.* volumes: run p2p upgrade/
-  await assert.rejects(world.begin('backup', { volumes: ['data'], isProgram: true }), refusal)
-})
-
 test('a data directory with volumes of a project is never shared with a service outside it', async () => {
   await using world = await start()
   const { orchestrator } = world.cluster

@@ -4,7 +4,6 @@
  *   node --conditions=source bench/node-check.ts [--nodes 200] [--projects 64] [--rounds 7]
  */
 import { parseArgs } from 'node:util'
-import { NODE_FEATURES } from '../src/base/cluster/member.ts'
 import type { ArtifactFacts } from '../src/bundles/index.ts'
 import type { Deployment } from '../src/deploy/contract/deployment.ts'
 import { ClusterCheck } from '../src/machines/coordinator/cluster-check.ts'
@@ -36,10 +35,9 @@ function project(index: number, webCount: number): Deployment[] {
 }
 
 export async function benchNodeCheck(options: { nodes: number; projects: number; rounds: number }, webCount: number) {
-  const features = Object.keys(NODE_FEATURES)
   const nodes = Array.from(
     { length: options.nodes },
-    (_, i): PlanNode => ({ ...node(`n${i}`), features, role: i < 3 ? 'coordinator' : 'worker' }),
+    (_, i): PlanNode => ({ ...node(`n${i}`), role: i < 3 ? 'coordinator' : 'worker' }),
   )
   const deployments = Array.from({ length: options.projects }, (_, i) => project(i, webCount)).flat()
   const { services } = place({ deployments, nodes, placed: [] })

@@ -1,5 +1,5 @@
 import type { NodeSigner, NodeVerifier } from '../base/secrets/credentials.ts'
-import { NODE_FEATURES } from '../base/cluster/member.ts'
+import { PUBLISHED_FEATURES } from '../base/cluster/member.ts'
 import type { Component } from '../base/component.ts'
 import type { NodeIdentity } from '../base/cluster/identity.ts'
 import { VERSION } from '../base/version.ts'
@@ -173,7 +173,7 @@ export async function joinCluster(
       record: {
         addresses: addresses(),
         labels: nodeLabels(config),
-        features: Object.keys(NODE_FEATURES),
+        features: PUBLISHED_FEATURES,
         ...certificateRecord(trust),
         // A coordinator without a term claims to lead.
         ...(identity.role === 'coordinator' && (!control.term || control.term.group) && { term: 0 }),

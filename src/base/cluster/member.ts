@@ -44,60 +44,67 @@ export const REVOKED_SERIALS_MAX = 300
 /** Maximum number of service accounts in a coordinator's gossip record. This many accounts take up 7 KiB of the record's 32 KiB. */
 export const LISTED_ACCOUNTS_MAX = 50
 
-/** Features that this release supports and that some earlier release does not, with their descriptions for messages. */
+/** The features that 3.20 lacks, with their descriptions for messages. */
 export const NODE_FEATURES = {
-  appProbes: 'asking an app for its settings',
-  backupResume: 'resuming a backup after a lost connection',
-  bucketHistory: 'backing up the changes to a bucket, and restoring it to a time',
-  buckets: 'the key "bucket"',
-  buildKit: 'building a Dockerfile with secrets',
-  builds: 'builds',
   closedPorts: 'the key "publish"',
-  containerOptions: 'the container options that Compose files use',
-  containers: 'containers',
-  databaseCopies: 'the key "copies"',
-  databases: 'the key "database"',
-  env: 'environment variables',
-  hostname: "a container's hostname or domainname",
-  imageBuilds: 'building a Dockerfile',
-  imageVariables: "recognising a database by its image's variables",
-  interimBackups: 'backing up a volume whenever it has changed',
-  keptPaths: 'the key "keep" and p2p data keep',
-  largePlans: 'the plans of a large cluster',
-  logTimelines: 'continuing a continuous backup on a new primary',
-  mergedFiles: 'merging the files of several instances',
-  name: '--name',
-  pageChecks: 'the key "check"',
-  physicalBackups: 'physical and continuous backups of PostgreSQL',
-  portVariables: 'container.portVariables (used by Compose files)',
-  previews: 'previews',
-  programCalls: 'the URL of a service, for programs to call it',
-  programFolders: "volumes and scratch folders in a program's folder or home",
-  projectLimits: 'the limits of projects',
-  projectVariables: 'project variables',
-  proxyProtocol: 'the PROXY protocol',
-  pythonServices: 'Python services',
-  rateLimits: 'rate limits and denied addresses',
-  release: 'release commands',
-  scopes: 'confining a project, keys as names of services, and the key "tasks"',
   secretVariables: 'rolling back to a version from before a variable became a secret',
   separateBackups: 'backups of a service with separate files on several nodes',
-  servedVolumes: 'serving files from a volume',
-  sharedCaches: 'a build cache that several projects use',
-  singleton: 'singletons',
-  stagedRestore: 'preparing a restore while the service runs',
   stopFirstOnVolume: 'stopping a web service with a volume before its replacement starts',
-  stopFirstOnWrite: 'stopping a service with a write= grant before its replacement starts',
-  twoPasswords: 'changing the password of MySQL or MariaDB without changing the login',
-  updates: 'p2p update',
-  urlSecrets: 'percent-encoding a secret with {secret:NAME|url}',
-  uses: 'uses',
-  volumes: 'shared, read-only or seeded volumes',
-  writableFolder: 'writing to the folder of a program',
-  writableMounts: 'writable copies of mounted files',
-  zstdLayers: 'builds that are compressed with zstd',
 } as const
 export type NodeFeature = keyof typeof NODE_FEATURES
+
+/** Only 3.20 reads these. It takes services off a node whose record lacks one that they need. */
+const FEATURES_FOR_3_20 = [
+  'appProbes',
+  'backupResume',
+  'bucketHistory',
+  'buckets',
+  'buildKit',
+  'builds',
+  'containerOptions',
+  'containers',
+  'databaseCopies',
+  'databases',
+  'env',
+  'hostname',
+  'imageBuilds',
+  'imageVariables',
+  'interimBackups',
+  'keptPaths',
+  'largePlans',
+  'logTimelines',
+  'mergedFiles',
+  'name',
+  'pageChecks',
+  'physicalBackups',
+  'portVariables',
+  'previews',
+  'programCalls',
+  'programFolders',
+  'projectLimits',
+  'projectVariables',
+  'proxyProtocol',
+  'pythonServices',
+  'rateLimits',
+  'release',
+  'scopes',
+  'servedVolumes',
+  'sharedCaches',
+  'singleton',
+  'stagedRestore',
+  'stopFirstOnWrite',
+  'twoPasswords',
+  'updates',
+  'urlSecrets',
+  'uses',
+  'volumes',
+  'writableFolder',
+  'writableMounts',
+  'zstdLayers',
+]
+
+/** What a node lists in its record. */
+export const PUBLISHED_FEATURES = [...Object.keys(NODE_FEATURES), ...FEATURES_FOR_3_20]
 
 /** The label of a node with a container engine. Its value is the engine's platform, such as `linux/amd64`. */
 export const ENGINE_LABEL = 'engine'
@@ -141,7 +148,7 @@ export interface NodeRecord {
   recordVersion: number
   /** The node's P2P Core version. */
   softwareVersion: string
-  /** The keys of the node's {@link NODE_FEATURES}. Absent in records of earlier releases. */
+  /** The {@link PUBLISHED_FEATURES} of the node's release. */
   features?: string[]
   /** Every `host:port` (IPv6 in brackets) at which the node can be dialled, best first. */
   addresses: string[]

@@ -74,7 +74,7 @@ export type Requirement =
   | 'builds'
   /** Python 3.9 or later. */
   | 'pythonServices'
-  /** Only 3.20 reads this, in `p2p why`. */
+  /** Tunnels to the services that it uses. */
   | 'uses'
   | Extract<NodeFeature, 'closedPorts' | 'secretVariables'>
 

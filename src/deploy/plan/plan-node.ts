@@ -83,7 +83,7 @@ export function outdatedText(node: PlanNode, { requires }: Needs): string | unde
 }
 
 function missingFeatures({ features }: PlanNode, requires: readonly string[]): NodeFeature[] {
-  return requires.filter((each): each is NodeFeature => each in NODE_FEATURES && !features?.includes(each))
+  return requires.filter((each): each is NodeFeature => Object.hasOwn(NODE_FEATURES, each) && !features?.includes(each))
 }
 
 function pythonText({ nodeId, platform, runtimes, isUnseen }: PlanNode): string | undefined {

@@ -1,7 +1,6 @@
 import { RpcError } from '../../../src/base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../../src/base/cluster/identity.ts'
 import { silentLogger } from '../../../src/base/logging/log.ts'
-import { NODE_FEATURES } from '../../../src/base/cluster/member.ts'
 import type { Clock } from '../../../src/base/time.ts'
 import type { DeployRequest } from '../../../src/deploy/contract/deployment.ts'
 import { createDeployCoordinator, type DeployCoordinator } from '../../../src/node/coordinator/deploy-coordinator.ts'
@@ -150,7 +149,6 @@ export class SingletonCluster {
 
   async boot(nodeId: NodeId): Promise<void> {
     this.sim.boot(nodeId)
-    this.sim.gossip(nodeId).update({ features: Object.keys(NODE_FEATURES) })
     const machine = this.#machine(nodeId)
     const { store, rate } = machine
     const { identity, host } = this.sim.network.nodeOf(nodeId)

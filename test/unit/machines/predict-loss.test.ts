@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { benchNodeCheck } from '../../../bench/node-check.ts'
-import { NODE_FEATURES } from '../../../src/base/cluster/member.ts'
 import type { Deployment } from '../../../src/deploy/contract/deployment.ts'
 import { describeLoss } from '../../../src/machines/coordinator/describe-loss.ts'
 import { storesData } from '../../../src/deploy/plan/data-affinity.ts'
@@ -20,9 +19,7 @@ const DEAD = { status: 'dead', awayForMs: 60_000 } as const
 
 /** The coordinators a, b and c. */
 function three(changes: Record<string, Partial<PlanNode>> = {}): PlanNode[] {
-  return ['a', 'b', 'c'].map((id) =>
-    node(id, { role: 'coordinator', features: Object.keys(NODE_FEATURES), ...changes[id] }),
-  )
+  return ['a', 'b', 'c'].map((id) => node(id, { role: 'coordinator', ...changes[id] }))
 }
 
 /** @param at one letter for the node of each instance */

@@ -123,7 +123,6 @@ test('explains that a node has no engine, or one for another platform', () => {
     nodeId,
     labels,
     role: 'worker',
-    features: ['containers'],
     capacity: { cpus: 1, memoryBytes: 2 ** 30 },
     status: 'alive',
     awayForMs: 0,

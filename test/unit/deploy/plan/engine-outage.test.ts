@@ -5,7 +5,6 @@ import { releaseNode } from '../../../../src/deploy/plan/command-node.ts'
 import { place, type PlanNode } from '../../../../src/deploy/plan/index.ts'
 import { Cluster, deployment, node, nodes } from './fixture.ts'
 
-const FEATURES = { features: ['containers'] }
 const STOPPED = { engineOutage: { forMs: 0, haveContainersExited: true } }
 const HANGING = { engineOutage: { forMs: 0, haveContainersExited: false } }
 const BACK = { engineOutage: undefined }
@@ -14,8 +13,8 @@ const container = (fields: Partial<Deployment> = {}): Deployment => deployment({
 
 /** Returns a cluster of two nodes, in which the service runs on n1. */
 function onFirstNode(first: Deployment): Cluster {
-  const cluster = new Cluster(nodes(1, FEATURES), first).run(8)
-  cluster.nodes.set('n2', node('n2', FEATURES))
+  const cluster = new Cluster(nodes(1), first).run(8)
+  cluster.nodes.set('n2', node('n2'))
   return cluster
 }
 
@@ -81,7 +80,7 @@ test('a rollout waits for an engine that has just stopped, and succeeds on anoth
 })
 
 test('new instances and release commands avoid an engine that has just stopped', () => {
-  const list = [node('n1', { ...FEATURES, ...STOPPED }), node('n2', FEATURES)]
+  const list = [node('n1', { ...STOPPED }), node('n2')]
   const cluster = new Cluster(list, container({ count: 2 }))
   assert.equal(cluster.run(1).counts, 'n2:2')
   assert.deepEqual(releaseNode(cluster.plan, ['n1', 'n2'], list), { nodeId: 'n2' })
@@ -90,7 +89,6 @@ test('new instances and release commands avoid an engine that has just stopped',
 
 test('the containers of a network move together or not at all', () => {
   const lost = (haveContainersExited: boolean) => ({
-    ...FEATURES,
     engineOutage: { forMs: 30_000, haveContainersExited },
   })
   const homes = (list: PlanNode[], fields: Partial<Deployment> = {}, data?: 'there') =>
@@ -104,7 +102,7 @@ test('the containers of a network move together or not at all', () => {
     }).services.flatMap((service) => [...service.nodes.keys()])
   const stopped = node('n1', lost(true))
   const hanging = node('n1', lost(false))
-  const free = node('n2', FEATURES)
+  const free = node('n2')
   assert.deepEqual(homes([stopped, free]), ['n2', 'n2'])
   assert.deepEqual(homes([stopped, free], {}, 'there'), ['n1', 'n1'])
   assert.deepEqual(homes([hanging, free], { isSingleton: true }), ['n1', 'n1'])

@@ -364,7 +364,7 @@ test('places the requested number of instances in the benchmark', () => {
 test('places a new service beside the database that it uses, unless spreading, room or its present place say otherwise', () => {
   const db = deployment({ service: 'db', usesDataDirectory: true, reserve: { cpus: 0, memoryMb: 512 } })
   const uses = { db: 'db:sql' }
-  const all = nodes(3).map((each) => ({ ...each, features: ['uses'], capacity: { cpus: 2, memoryBytes: GIB } }))
+  const all = nodes(3).map((each) => ({ ...each, capacity: { cpus: 2, memoryBytes: GIB } }))
   for (const { nodeId } of all) {
     const beside = (fields: Partial<Deployment>, placed: Placed = []) =>
       counts(

@@ -7,14 +7,13 @@ const DEPLOYMENT = { placement: { labels: {} }, requires: ['pythonServices' as c
 function nodeWith(facts: Partial<PlanNode>): PlanNode {
   const capacity = { cpus: 1, memoryBytes: 2 ** 30 }
   const state = { status: 'alive', awayForMs: 0, isDraining: false } as const
-  return { nodeId: 'a', role: 'worker', labels: {}, capacity, features: ['pythonServices'], ...state, ...facts }
+  return { nodeId: 'a', role: 'worker', labels: {}, capacity, ...state, ...facts }
 }
 
 test('a Python service needs a node with this release and Python 3.9 or later', () => {
   for (const python of ['3.9', '3.14', 'unknown']) assert.ok(isEligible(nodeWith({ runtimes: { python } }), DEPLOYMENT))
 
   const unsuitable: [Partial<PlanNode>, RegExp][] = [
-    [{ runtimes: { python: '3.12' }, features: [] }, /earlier release .* Python services\. Run p2p upgrade/],
     [{ runtimes: {} }, /has no python3\. Install/],
     [{ runtimes: { python: '3.8' } }, /has only Python 3\.8\. Install/],
     [{ runtimes: { python: '3.12' }, platform: 'win32-x64' }, /runs Windows/],

@@ -255,7 +255,6 @@ export class Simulation {
         status,
         awayForMs,
         isDraining,
-        features: ['containers'],
         ...(status !== 'dead' && { engineOutage }),
       })
     })

@@ -8,6 +8,6 @@ export type SignalTrial =
 export interface ContainerTrial {
   /** Set if it cannot connect to the node. */
   block?: FirewallBlock | undefined
-  /** Nodes of earlier releases do not try this. */
+  /** Absent if the container did not run. */
   signals?: SignalTrial | undefined
 }

@@ -39,9 +39,7 @@ export function moveProgress(status: Status, node: string): MoveProgress {
 
 /** Whether the data has arrived, and the service is healthy on the node or deliberately stopped. */
 function hasArrived({ deployment, instances, wanted, group, move }: Status, node: string): boolean {
-  // Coordinators on earlier releases report no phase, and treat the move of a stopped service as unfinished until the service is started.
-  if (move?.state === 'copying' && move.to === node)
-    return move.phase === undefined && deployment.isStopped && move.copiedBytes >= move.sizeBytes
+  if (move?.state === 'copying' && move.to === node) return false
   return (
     deployment.isStopped ||
     deployment.job !== undefined ||

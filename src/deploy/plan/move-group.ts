@@ -37,7 +37,7 @@ export function beginGroupMove({
   data,
 }: GroupMove): ServicePlan[] | { refusal: string } {
   const group = groupPlans(service, plans)
-  // A group is apart if release 3.0 has moved one of its members.
+  // A member whose data is already on the target stays there.
   const isElsewhere = (plan: ServicePlan): boolean => usesDataOn(plan, to) && !usesDataOn(plan, from)
   const members = (group ?? plans).filter((plan) => plan.service === service || (group && !isElsewhere(plan)))
   const names = members.map((plan) => plan.service)

@@ -8,7 +8,7 @@ import type { GatewayPlan } from '../../../src/gateway/contract/gateway-admin.ts
 import { decodePlan, encodePlan } from '../../../src/gateway/plan-message.ts'
 import { openVault, world } from '../storage/support.ts'
 
-test('the vault holds the largest plan, and a small one stays readable for earlier releases', async (t) => {
+test('the vault holds the largest plan, and a small one is stored as plain JSON', async (t) => {
   const vault = await openVault(world())
   t.after(() => vault.stop())
   const { store } = vault

@@ -10,7 +10,7 @@ import {
 
 /** A test-controlled view of cluster membership. */
 export class StubMembers implements Membership {
-  /** Nodes that run an earlier release, which publishes no features. */
+  /** Nodes that run 3.20, and so lack the features of this release. */
   readonly outdated = new Set<NodeId>()
   readonly #members = new Map<NodeId, Member>()
   readonly #listeners = new Set<(event: MemberEvent) => void>()

@@ -16,7 +16,7 @@ export async function writeMarkOf(
   const admin = new GarageAdmin(serverPort(host, spec.name, 'admin'), adminTokenOf(spec), signal)
   const counters = (await admin.metrics()).match(OBJECT_METRIC)
 
-  // A server that was built without metrics, or that 3.19 has started, may always have changed.
+  // A server that was built or started without metrics may always have changed.
   if (!counters) return randomUUID()
 
   // The counters begin again with each process.

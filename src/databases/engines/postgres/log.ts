@@ -125,7 +125,7 @@ async function storePiece(
   const { start, isLong } = nextPiece(log, stored)
   const names = files.split(' ').slice(start / segmentBytes - Math.floor(log.slot / segmentBytes))
   const input = [Buffer.from(names.join(' '))]
-  // A node that returns to 3.11 stores no history. So no later piece may contain a new primary's first: it claims one byte more, and the slot advances.
+  // No later piece may displace a new primary's first: it claims one byte more, and the slot advances.
   const isFirst = stored !== undefined && stored <= fork
   const tags = { chain, start: isFirst ? start - 1 : start, end, time, mark, timeline, fork }
   const file = { host: service, file: FILE, tags }

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, test } from 'node:test'
-import { jsonValue } from '../../../../src/base/store/control-store.ts'
 import { DeployError } from '../../../../src/base/errors.ts'
 import type { Principal } from '../../../../src/base/cluster/identity.ts'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
@@ -277,20 +276,6 @@ describe('secrets', () => {
     node.coordinatorFailure = new Error('nobody there')
     await node.start()
     assert.deepEqual(secrets(), [{ password: 'first' }, { password: 'second' }])
-  })
-
-  test('stored by name only by an earlier release are loaded and deleted normally', async () => {
-    const operations = [
-      { type: 'put' as const, key: 'agent/secrets/shop%2Fdb', value: jsonValue({ version: 2, value: 'kept' }) },
-    ]
-    await node.vault.store.transact({ operations })
-    await node.kill()
-    await node.start()
-    node.coordinatorFailure = new Error('nobody there')
-    await node.take({ revision: 1, assignments: [assignment(web)] })
-    assert.deepEqual(node.host.specs.get('web')?.secrets, { password: 'kept' })
-    await node.take({ revision: 2, assignments: [] })
-    assert.deepEqual(await node.vault.store.range('agent/secrets/'), [])
   })
 
   test("prevent the service from starting if the coordinator's response omits them", async () => {

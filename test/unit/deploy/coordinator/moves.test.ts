@@ -296,18 +296,6 @@ test('refuses to move a shared directory onto itself', async () => {
   assert.deepEqual(readdirSync(share), ['ledger'])
 })
 
-test('uses the legacy method for a source running an earlier release', async () => {
-  await using world = await start()
-  const { cluster, from, to, status } = world
-  cluster.onCall = async (method) => {
-    if (method.endsWith('/read_files')) throw new RpcError('P2P_RPC_METHOD_NOT_FOUND', 'no such method')
-  }
-  writeFileSync(join(cluster.dataOf(from, 'db'), 'Müller'), '')
-  await world.move()
-  await world.until(() => status().move === undefined)
-  assert.ok(existsSync(join(cluster.dataOf(to, 'db'), 'Müller')))
-})
-
 test('temporarily assigns a stopped service to the node with its data to run a command', async () => {
   await using world = await start()
   const { cluster, from, to } = world

@@ -32,9 +32,9 @@ try {
   } else if (task === 'pack') {
     const { packOutput } = await import('./pack-output.ts')
     const settings = JSON.parse(await text(process.stdin)) as SourceSettings
-    const { withdrawOuterFiles } = await import('./watch-outer-files.ts')
+    const { removeRepositoryFiles } = await import('./track-repository-reads.ts')
     const [output = '', compression] = rest
-    const used = withdrawOuterFiles(directory)
+    const used = removeRepositoryFiles(directory)
     const root = join(directory, 'app', settings.outer?.within ?? '')
     for (const note of await packOutput(root, settings, output, compression === 'zstd'))
       process.stdout.write(`${BUILD_NOTE_PREFIX}${note}\n`)

@@ -23,7 +23,7 @@ import type { CommandSettings } from './toolchain.ts'
 import { innerTarget } from './links.ts'
 import { type BuildSourceFiles, findSource, siblingNotes, slashed } from './source-files.ts'
 import { excludedPaths, type RepositoryFiles, selectRepositoryFiles } from './select-repository-files.ts'
-import type { OuterSettings } from './watch-outer-files.ts'
+import type { RepositoryLayout } from './track-repository-reads.ts'
 import { pinProblem, runtimePins, runtimesOf } from '../detect/runtime-pins.ts'
 import { wantedNode } from './runtimes.ts'
 import { readPackageJson } from '../packing/installed-packages.ts'
@@ -44,7 +44,7 @@ export interface SourceSettings {
   /** Targets by path, because a bundle cannot hold links. */
   links: Record<string, string>
   /** Set if the bundle has the rest of the repository too. */
-  outer?: OuterSettings | undefined
+  outer?: RepositoryLayout | undefined
 }
 
 interface SourceOptions extends PackOptions {

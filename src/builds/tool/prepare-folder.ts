@@ -9,7 +9,7 @@ import { has, text } from '../detect/project.ts'
 import { staysInside } from './links.ts'
 import type { SourceSettings } from './pack-source.ts'
 import { checkRuntimes, provideNode } from './runtimes.ts'
-import { placeOuterFiles } from './watch-outer-files.ts'
+import { placeRepositoryFiles } from './track-repository-reads.ts'
 import { messageOf } from '../../base/errors.ts'
 import { BUILD_NOTE_PREFIX, SOURCE_SETTINGS_PATH } from '../../bundles/contract/build.ts'
 
@@ -89,6 +89,6 @@ export async function prepareFolder(
   await removeFolder(join(work, 'previous'))
 
   const paths = files.map(({ path }) => path)
-  placeOuterFiles(work, folder, paths, outer)
+  placeRepositoryFiles(work, folder, paths, outer)
   return keeps
 }

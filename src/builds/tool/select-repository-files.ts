@@ -20,7 +20,7 @@ import { repositoryOf } from '../workspaces/repository.ts'
 import { findSiblings } from '../workspaces/siblings.ts'
 import { innerTarget } from './links.ts'
 import { referencedEntries } from './referenced-entries.ts'
-import type { OuterSettings } from './watch-outer-files.ts'
+import type { RepositoryLayout } from './track-repository-reads.ts'
 import { type BuildSourceFiles, findSource, isPackageOf, LOCK_FILES, slashed, workspaceOf } from './source-files.ts'
 
 /** With the source's own files. It is well within the limits of a bundle, even if nothing can be compressed. */
@@ -33,7 +33,7 @@ export interface RepositoryFiles {
   top: string
   files: PackedFile[]
   /** Absent if there are no files. */
-  settings?: OuterSettings
+  settings?: RepositoryLayout
   notes: string[]
 }
 
@@ -89,7 +89,7 @@ async function listEntries(
   top: string,
   folder: string,
   excluded: readonly string[],
-): Promise<{ entries: Entry[]; links: OuterSettings['links']; withheld: string[] }> {
+): Promise<{ entries: Entry[]; links: RepositoryLayout['links']; withheld: string[] }> {
   const inner = findSiblings(folder, workspaceOf(folder)).needed.map((path) => slashed(relative(top, path)))
   const repository = await findSource(folder, top)
   const { paths, folder: within } = repository
@@ -100,7 +100,7 @@ async function listEntries(
   const ofIgnoreFiles = await withheldByIgnoreFiles(repository)
 
   const entries = new Map<string, Entry>()
-  const links: OuterSettings['links'] = {}
+  const links: RepositoryLayout['links'] = {}
   const withheld: string[] = []
   for (const onDisk of paths) {
     const entry = entryOf(onDisk, inner)?.normalize('NFC')

@@ -16,7 +16,7 @@ import { hasSameRepositoryInputs, usedHashes } from '../../../src/builds/coordin
 import { packSource } from '../../../src/builds/tool/pack-source.ts'
 import { prepareFolder } from '../../../src/builds/tool/prepare-folder.ts'
 import { readSourceBundle } from '../../../src/builds/tool/read-source.ts'
-import { withdrawOuterFiles } from '../../../src/builds/tool/watch-outer-files.ts'
+import { removeRepositoryFiles } from '../../../src/builds/tool/track-repository-reads.ts'
 import { placeInRepository } from '../../../src/bundles/contract/repository-files.ts'
 import { NO_PERMISSIONS } from '../../../src/bundles/permissions.ts'
 import { factsOf } from '../../../src/bundles/store/artifact-facts.ts'
@@ -59,7 +59,7 @@ async function repositoryWith(t: TestContext, files: Files) {
     await prepareFolder(work, { ...options, content: createReadStream(bundle) }, 'none', false, outer?.within)
 
     const output = execSync(command, { cwd: join(work, 'app/apps/web'), encoding: 'utf8' })
-    const used = withdrawOuterFiles(work)
+    const used = removeRepositoryFiles(work)
     const left = readdirSync(join(work, 'app'), { recursive: true, withFileTypes: true }).filter(
       (each) => !each.isDirectory(),
     )

@@ -1,6 +1,11 @@
 /*
- * Puts the rest of a repository around a build, and later finds which parts the build has used. Access times show that
- * for every tool, without tracing. These functions block, so only the build tool calls them.
+ * Finds out which files outside a service's folder its build has used, so that a change to any other file needs no new build.
+ * bundles/contract/repository-files.ts explains the terms "repository file", "entry" and "input".
+ *
+ * Before the build, `placeRepositoryFiles` puts the files where they are in the repository, and sets their access times to zero.
+ * After the build, `removeRepositoryFiles` sees which of those times have changed. That works for every build tool, without tracing.
+ *
+ * These functions block, so only the build tool calls them.
  */
 import {
   constants,
@@ -29,20 +34,23 @@ import {
 import { staysInside } from './links.ts'
 import { referencedEntries } from './referenced-entries.ts'
 
-const RECORD_NAME = 'outer.json'
+/** The two functions run in different processes, and share this file. */
+const RECORD_NAME = 'watched-files.json'
 
 /** What the build tool needs in order to restore the rest of a repository. */
-export interface OuterSettings {
+export interface RepositoryLayout {
   /** The source's root within the repository. */
   within: string
   /** Targets by path in the repository. */
   links: Record<string, string>
-  /** The units that the service's own files name, or that tools look for by themselves. */
+  /** The entries that the service's own files mention, or that tools look for by themselves. */
   expected: string[]
 }
 
-interface WatchedEntry {
-  unit: string
+/** A repository file or folder, with its times before the build. */
+interface WatchedFile {
+  /** The entry that it belongs to. */
+  entry: string
   path: string
   isFolder: boolean
   ctimeMs: number
@@ -50,104 +58,105 @@ interface WatchedEntry {
 }
 
 interface WatchRecord {
-  entries: WatchedEntry[]
+  files: WatchedFile[]
   links: string[]
-  /** The folders that contain the units. */
+  /** The folders that contain the entries. */
   parents: string[]
   expected: string[]
-  /** For each unit, the units that its files name. */
-  named: [string, string[]][]
-  showsReads: boolean
-  /** Set once the build has ended. */
+  /** For each entry, the other entries that its files mention. */
+  references: [string, string[]][]
+  /** Whether the file system updates access times. If not, every entry counts as used. */
+  recordsReads: boolean
+  /** The inputs that the build has used. Set once it has ended. */
   used?: string[]
 }
 
 /**
- * Moves the outer files of an unpacked source to their places in `work/app`. Call it directly before the build.
+ * Moves the repository files of an unpacked source to their places in `work/app`. Call it directly before the build.
  * @param folder the service's folder within the source
  * @param paths all files of the source bundle
  */
-export function placeOuterFiles(
+export function placeRepositoryFiles(
   work: string,
   folder: string,
   paths: readonly string[],
-  outer: OuterSettings | undefined,
+  layout: RepositoryLayout | undefined,
 ): void {
   rmSync(join(work, RECORD_NAME), { force: true })
-  if (!outer) return
+  if (!layout) return
 
   const top = join(work, 'app')
-  const root = join(top, outer.within)
+  const root = join(top, layout.within)
   const files = paths.flatMap((inBundle) => {
     const place = placeInRepository(inBundle)
-    return place ? { unit: place.entry, path: place.path, inBundle } : []
+    return place ? { ...place, inBundle } : []
   })
-  const byUnit = Map.groupBy(files, ({ unit }) => unit)
-  const units = [...byUnit.keys()]
-  const named = Array.from(byUnit, ([unit, own]): [string, string[]] => [
-    unit,
+  const filesByEntry = Map.groupBy(files, ({ entry }) => entry)
+  const entries = [...filesByEntry.keys()]
+  const references = Array.from(filesByEntry, ([entry, own]): [string, string[]] => [
+    entry,
     referencedEntries(
-      units,
+      entries,
       own.map(({ inBundle }) => join(root, inBundle)),
     ),
   ])
 
-  const unitsByFolder = new Map<string, string>()
-  for (const { unit, path, inBundle } of files) {
+  const entryByFolder = new Map<string, string>()
+  for (const { entry, path, inBundle } of files) {
     const target = join(top, INNER_FOLDER.parse(path))
     mkdirSync(dirname(target), { recursive: true })
     renameSync(join(root, inBundle), target)
-    for (let at = path; at !== unit; at = posix.dirname(at)) unitsByFolder.set(posix.dirname(at), unit)
+    for (let at = path; at !== entry; at = posix.dirname(at)) entryByFolder.set(posix.dirname(at), entry)
   }
   rmSync(join(root, REPOSITORY_FOLDER), { recursive: true, force: true })
 
-  const links = Object.entries(outer.links).filter(([path, target]) => staysInside(INNER_FOLDER.parse(path), target))
+  const links = Object.entries(layout.links).filter(([path, target]) => staysInside(INNER_FOLDER.parse(path), target))
   for (const [path, target] of links) {
     mkdirSync(dirname(join(top, path)), { recursive: true })
     symlinkSync(target, join(top, path))
   }
 
-  const folders = Array.from(unitsByFolder, ([path, unit]) => ({ path, unit }))
-  const entries = [...files, ...folders].map(({ unit, path }): WatchedEntry => {
+  const folders = Array.from(entryByFolder, ([path, entry]) => ({ path, entry }))
+  const watched = [...files, ...folders].map(({ entry, path }): WatchedFile => {
     const stats = markUnread(join(top, path))
-    return { unit, path, isFolder: stats.isDirectory(), ctimeMs: stats.ctimeMs, mtimeMs: stats.mtimeMs }
+    return { entry, path, isFolder: stats.isDirectory(), ctimeMs: stats.ctimeMs, mtimeMs: stats.mtimeMs }
   })
 
-  const parents = [...new Set([...units, posix.join(outer.within, folder)].flatMap(parentsOf))]
+  const parents = [...new Set([...entries, posix.join(layout.within, folder)].flatMap(parentsOf))]
   for (const path of parents) markUnread(join(top, path))
 
   const record: WatchRecord = {
-    entries,
+    files: watched,
     links: links.map(([path]) => path),
     parents,
-    expected: outer.expected,
-    named,
-    showsReads: showsReads(work),
+    expected: layout.expected,
+    references,
+    recordsReads: recordsReads(work),
   }
   writeFileSync(join(work, RECORD_NAME), JSON.stringify(record))
-  if (!record.showsReads)
+  if (!record.recordsReads)
     process.stdout.write(
       `${BUILD_NOTE_PREFIX}Any change in the repository will repeat this build, because the node's file system does not record all reads\n`,
     )
 }
 
 /**
- * Deletes the outer files after a build, so that none is packed. It can be repeated.
- * @returns the parts that the build has used, or undefined if it had no outer files
+ * Deletes the repository files after a build, so that none is packed. It can be repeated.
+ * @returns the inputs that the build has used, or undefined if it had no repository files
  */
-export function withdrawOuterFiles(work: string): string[] | undefined {
+export function removeRepositoryFiles(work: string): string[] | undefined {
   const file = join(work, RECORD_NAME)
   if (!existsSync(file)) return undefined
 
   const top = join(work, 'app')
   const record = JSON.parse(readFileSync(file, 'utf8')) as WatchRecord
-  record.used ??= usedParts(top, record)
+  record.used ??= usedInputs(top, record)
   writeFileSync(file, JSON.stringify(record))
 
   for (const path of record.links) if (statsOf(join(top, path))?.isSymbolicLink()) rmSync(join(top, path))
 
   // What the build has written there is its output. Children come before their folders.
-  for (const { path, isFolder, mtimeMs } of record.entries.toSorted((a, b) => b.path.length - a.path.length)) {
+  for (const { path, isFolder, mtimeMs } of record.files.toSorted((a, b) => b.path.length - a.path.length)) {
     const absolute = join(top, path)
     const stats = statsOf(absolute)
     if (!isFolder && stats?.mtimeMs === mtimeMs) rmSync(absolute)
@@ -156,21 +165,22 @@ export function withdrawOuterFiles(work: string): string[] | undefined {
   return record.used
 }
 
-function usedParts(top: string, { entries, parents, expected, named, showsReads: isReliable }: WatchRecord): string[] {
+function usedInputs(top: string, { files, parents, expected, references, recordsReads }: WatchRecord): string[] {
   const used = new Set<string>()
-  for (const { unit, path, isFolder, ctimeMs } of entries) {
+  for (const { entry, path, isFolder, ctimeMs } of files) {
     const stats = statsOf(join(top, path))
     // Moving or linking a file does not read it, but sets its change time.
     const isChanged = stats?.ctimeMs !== ctimeMs
-    if (isChanged || !isReliable) used.add(unit)
-    else if (stats.atimeMs !== 0) used.add(isFolder ? fileListInput(unit) : unit)
+    if (isChanged || !recordsReads) used.add(entry)
+    else if (stats.atimeMs !== 0) used.add(isFolder ? fileListInput(entry) : entry)
   }
 
-  // An outer file may also name a unit that does not exist yet.
-  const read = named.filter(([unit]) => used.has(unit))
+  // A file that was read may mention an entry that does not exist yet, so a new entry must cause a new build.
+  const read = references.filter(([entry]) => used.has(entry))
   if (read.length > 0 || parents.some((path) => statsOf(join(top, path))?.atimeMs !== 0)) used.add(ENTRY_LIST_INPUT)
 
-  for (const unit of [...expected, ...read.flatMap(([, others]) => others)]) used.add(fileListInput(unit))
+  // A tool may have looked for a file in a mentioned entry without finding it, which leaves no access time.
+  for (const entry of [...expected, ...read.flatMap(([, others]) => others)]) used.add(fileListInput(entry))
   return [...used].sort()
 }
 
@@ -185,20 +195,20 @@ function markUnread(path: string): Stats {
   return lstatSync(path)
 }
 
-/** It does not with `noatime`, or where a copy shares the blocks of the original, as on Btrfs and XFS. */
-function showsReads(work: string): boolean {
-  const file = join(work, 'tmp/read-trial')
+/** Whether every read changes the access time. That is not so with `noatime`, or where a copy shares the blocks of the original, as on Btrfs and XFS. */
+function recordsReads(work: string): boolean {
+  const file = join(work, 'tmp/read-probe')
   const copy = `${file}-copy`
-  writeFileSync(file, 'trial')
+  writeFileSync(file, 'probe')
 
   const reads = [() => readFileSync(file), () => copyFileSync(file, copy, constants.COPYFILE_FICLONE)]
-  const areShown = reads.every((read) => {
+  const areRecorded = reads.every((read) => {
     markUnread(file)
     read()
     return lstatSync(file).atimeMs !== 0
   })
   for (const path of [file, copy]) rmSync(path, { force: true })
-  return areShown
+  return areRecorded
 }
 
 /** The build may have replaced a folder with a file. */

@@ -3,6 +3,7 @@ import { promisify } from 'node:util'
 import { formatBytes, utf8 } from '../base/binary/bytes.ts'
 import { type ControlStore, put } from '../base/store/control-store.ts'
 import { StorageError } from '../base/errors.ts'
+import { isRecord } from '../base/json/parse-json.ts'
 import { checkPassword } from './key-derivation.ts'
 
 const SALT_BYTES = 32
@@ -102,10 +103,6 @@ function parse(json: Uint8Array): unknown {
   } catch {
     throw notAnArchive('its content is not JSON')
   }
-}
-
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 function notAnArchive(what: string): StorageError {

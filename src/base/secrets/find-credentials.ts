@@ -30,7 +30,10 @@ const CREDENTIALS = [
   /\b(?:hooks\.slack\.com\/services|discord(?:app)?\.com\/api\/webhooks|hooks\.zapier\.com\/hooks|hook\.\w+\.make\.com|webhook\.office\.com|hc-ping\.com)\/(\S+)/g,
 ]
 
-/** @param name a variable, or the path of a setting such as `database.password` */
+/**
+ * Widens {@link looksLikeSecret} with guesses. A wrong guess here only hides a value, whereas there it stores a setting as a secret.
+ * @param name a variable, or the path of a setting such as `database.password`
+ */
 export function mayHoldCredential(name: string, value: string): boolean {
   return looksLikeSecret(name, value) || credentialsIn(variableOf(name), withReferences(value).trim()).length > 0
 }

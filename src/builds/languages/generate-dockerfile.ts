@@ -11,6 +11,7 @@ import { python } from './python.ts'
 import { ruby } from './ruby.ts'
 import { fixedPort, inContainer, startLine } from './start-line.ts'
 import { APP_PORT, type Template, TemplateApp, type TemplateSettings } from './template.ts'
+import { firstNames } from '../../base/text/first-names.ts'
 
 interface GeneratedDockerfile {
   text: string
@@ -84,8 +85,7 @@ function contextNotes(context: GeneratedContext): string[] {
   const { withheld } = context
   if (withheld.length === 0) return siblingNotes(context)
 
-  const more = withheld.length > NAMES_SHOWN_MAX ? ` and ${withheld.length - NAMES_SHOWN_MAX} more` : ''
-  const names = withheld.slice(0, NAMES_SHOWN_MAX).join(', ') + more
+  const names = firstNames(withheld, NAMES_SHOWN_MAX)
   return [
     ...siblingNotes(context),
     `The build does not get ${names}, which .dockerignore lists and which may be private`,

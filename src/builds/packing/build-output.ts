@@ -5,8 +5,9 @@ import { wordsOf } from './ignored-files.ts'
 import { readPackageJson } from './installed-packages.ts'
 import type { PackedFile } from '../../bundles/archive/packed-file.ts'
 import { has, statsOf, text } from '../detect/project.ts'
-import { type BuildFinding, isOwnFile, type LocalBuild, someOf, textsOf } from './local-build.ts'
+import { type BuildFinding, isOwnFile, type LocalBuild, textsOf } from './local-build.ts'
 import { isPublicName } from '../../base/text/variables.ts'
+import { firstNames } from '../../base/text/first-names.ts'
 
 const OUTPUT_FOLDERS = ['dist', 'build', 'out', '_site', '.next', '.output', 'target', 'public/build']
 const NOT_SOURCE =
@@ -95,7 +96,7 @@ function staleFindings({ root, command, files, sources }: Output): BuildFinding[
   )
   const changed = sources.filter((path) => (statsOf(root, path)?.mtimeMs ?? 0) > builtMs + TOLERANCE_MS)
   if (changed.length === 0) return []
-  const problem = `the build is older than ${someOf(changed)}, so the deploy may lack the latest changes`
+  const problem = `the build is older than ${firstNames(changed)}, so the deploy may lack the latest changes`
   return [{ problem, fix: `run "${command}" and deploy again` }]
 }
 
@@ -132,7 +133,7 @@ async function variableFindings({ variables, environment }: LocalBuild, output: 
   })
   if (differing.length === 0) return []
   const listed = differing.map((name) => (local.has(name) ? `${name} (from ${local.get(name)?.origin})` : name))
-  const problem = `the build has this machine's value of ${someOf(listed)}, not the service's. Such a variable is fixed when the app is built`
+  const problem = `the build has this machine's value of ${firstNames(listed)}, not the service's. Such a variable is fixed when the app is built`
   return [{ problem, fix: `run "${command}" with the service's values` }]
 }
 

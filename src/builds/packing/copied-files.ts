@@ -4,7 +4,7 @@ import { cp, lstat, readdir } from 'node:fs/promises'
 import { join, posix, relative } from 'node:path'
 import { isAtOrBelow } from '../../base/system/is-within.ts'
 import { instructionsOf } from '../dockerfile/syntax.ts'
-import { mayHoldCredentials, slashed } from '../tool/source-files.ts'
+import { isPrivateFile, slashed } from '../tool/source-files.ts'
 import { contextRules } from './build-context.ts'
 import { git, isInCheckout } from './git.ts'
 
@@ -46,14 +46,14 @@ export async function privateContextFiles(
 
       if (entry.name === '.git') found.push(path)
       else if (entry.isDirectory()) await search(path)
-      else if (mayHoldCredentials(root, path) && !EXAMPLE_FILE.test(path)) found.push(path)
+      else if (isPrivateFile(root, path) && !EXAMPLE_FILE.test(path)) found.push(path)
     }
   }
   await search('')
 
   const names = sources.map((source) => source.replace(/\*$/, ''))
   const isNamed = (path: string): boolean =>
-    names.some((name) => isAtOrBelow(name, path) || (isAtOrBelow(path, name) && mayHoldCredentials(root, name)))
+    names.some((name) => isAtOrBelow(name, path) || (isAtOrBelow(path, name) && isPrivateFile(root, name)))
   const copied = found.filter((path) => !isIgnored(path) && copiesPath(sources, path) && !isNamed(path))
   if (copied.length === 0 || !isInCheckout(root)) return copied
 

@@ -1,4 +1,5 @@
 import { messageOf } from '../../base/errors.ts'
+import { firstNames } from '../../base/text/first-names.ts'
 import { git, isInCheckout } from './git.ts'
 
 /** Folders of dependencies and build output. Everything inside them counts too. */
@@ -53,8 +54,7 @@ export function ignoredNotes({ failure }: IgnoredFiles, packed: readonly string[
   if (failure !== undefined)
     return [`Warning: any files that git ignores are packed, because git cannot list them: ${failure}`]
   if (packed.length === 0) return []
-  const more = packed.length > NAMES_SHOWN_MAX ? ` and ${packed.length - NAMES_SHOWN_MAX} more` : ''
   return [
-    `Warning: git ignores ${packed.slice(0, NAMES_SHOWN_MAX).join(', ')}${more}, which will be copied to every node that runs the service. Exclude a file with "files": ["!${packed[0]}"] in manifest.json, or confirm it with "files": [".", "${packed[0]}"]`,
+    `Warning: git ignores ${firstNames(packed, NAMES_SHOWN_MAX)}, which will be copied to every node that runs the service. Exclude a file with "files": ["!${packed[0]}"] in manifest.json, or confirm it with "files": [".", "${packed[0]}"]`,
   ]
 }

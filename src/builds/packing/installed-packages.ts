@@ -1,5 +1,6 @@
 import { readdirSync, readFileSync, realpathSync, statSync } from 'node:fs'
 import { basename, dirname, join, sep } from 'node:path'
+import { isRecord } from '../../base/json/parse-json.ts'
 
 /** The SDK package, which the node provides to services at run time. `exec` programs must bundle their own copy. */
 export const SDK_PACKAGE = 'p2p-core'
@@ -117,20 +118,16 @@ function usableValue(field: string, value: unknown): unknown {
   if (field === 'bin' && isText(value)) return value
 
   if (field === 'workspaces') {
-    const patterns: unknown = isTable(value) ? value['packages'] : value
+    const patterns: unknown = isRecord(value) ? value['packages'] : value
     return Array.isArray(patterns) ? patterns.filter(isText) : undefined
   }
 
   if (!TABLE_FIELDS.includes(field)) return value ?? undefined
-  return isTable(value) ? Object.fromEntries(Object.entries(value).filter(([, each]) => isText(each))) : undefined
+  return isRecord(value) ? Object.fromEntries(Object.entries(value).filter(([, each]) => isText(each))) : undefined
 }
 
 function isText(value: unknown): value is string {
   return typeof value === 'string'
-}
-
-function isTable(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 /** Returns the names of the runtime dependencies in package.json. */

@@ -36,13 +36,7 @@ export interface BuildFinding {
   remainsWithBuild?: boolean
 }
 
-const NAMES_SHOWN_MAX = 5
 const TEXT_BYTES_MAX = 16 * 1_024 * 1_024
-
-export function someOf(names: readonly string[]): string {
-  const more = names.length > NAMES_SHOWN_MAX ? ` and ${names.length - NAMES_SHOWN_MAX} more` : ''
-  return names.slice(0, NAMES_SHOWN_MAX).join(', ') + more
-}
 
 /** Whether a program's commands start Node.js. Other apps have a package.json only to build their assets. */
 export function runsNode({ folder, manifest }: LocalBuild): boolean {

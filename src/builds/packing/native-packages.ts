@@ -1,8 +1,9 @@
 import { dirname } from 'node:path'
 import { platformOf } from '../../base/system/native-platform.ts'
+import { firstNames } from '../../base/text/first-names.ts'
 import { readPackageJson } from './installed-packages.ts'
 import { firstPart } from '../../bundles/archive/packed-file.ts'
-import { type BuildFinding, importedPackages, type LocalBuild, runsNode, someOf } from './local-build.ts'
+import { type BuildFinding, importedPackages, type LocalBuild, runsNode } from './local-build.ts'
 
 /** Packages that need their native code only to build an app, or that fall back to JavaScript. */
 const WORKS_WITHOUT =
@@ -61,23 +62,16 @@ export async function nativeFindings(build: LocalBuild): Promise<BuildFinding[]>
       ({ platform }) =>
         platform !== undefined && !platforms.some((each) => platform === each || platform.startsWith(`${each}-`)),
     )
+    if (unfit.length === 0) continue
+
     const [{ platform = '' } = {}] = unfit
-    if (unfit.length === 0) {
-      const unknown = nodes.flatMap(({ nodeId, platform: own }) => (own === undefined ? nodeId : []))
-      if (unknown.length > 0)
-        findings.push({
-          problem: `${code}, and the platform of ${someOf(unknown)} is unknown`,
-          fix: 'check that it matches',
-        })
-      continue
-    }
     const [os, cpu] = platform.split('-')
     const install =
       name === extension?.path
         ? `install its package for ${platform}`
         : `install it for that platform ("npm install --os=${os} --cpu=${cpu}" if it has prebuilt binaries)`
     findings.push({
-      problem: `${code}, but ${someOf(unfit.map(({ nodeId, platform: own }) => `${nodeId} is ${own}`))}`,
+      problem: `${code}, but ${firstNames(unfit.map(({ nodeId, platform: own }) => `${nodeId} is ${own}`))}`,
       fix: unfit.length < nodes.length ? 'use a label to place the service on matching nodes' : install,
       isFatal: unfit.length === nodes.length && !mayBeHelper(name) && (await isNeeded(name)),
       isUsual: mayBeHelper(name) || name === 'fsevents',

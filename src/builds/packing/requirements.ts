@@ -1,7 +1,8 @@
 import { tryParseJson } from '../../base/json/parse-json.ts'
+import { firstNames } from '../../base/text/first-names.ts'
 import { findPackage, readPackageJson } from './installed-packages.ts'
 import { has, text } from '../detect/project.ts'
-import { type BuildFinding, importedPackages, type LocalBuild, runsNode, someOf } from './local-build.ts'
+import { type BuildFinding, importedPackages, type LocalBuild, runsNode } from './local-build.ts'
 
 /** Finds packages that a program needs and that are not in its bundle. None is fatal, because the nodes may have them. */
 export async function requirementFindings(build: LocalBuild): Promise<BuildFinding[]> {
@@ -10,7 +11,11 @@ export async function requirementFindings(build: LocalBuild): Promise<BuildFindi
   const findings: BuildFinding[] = []
   const add = (file: string, missing: readonly string[], fix: string, isUsual = false): void => {
     if (missing.length > 0)
-      findings.push({ problem: `${file} needs packages that are not in the bundle: ${someOf(missing)}`, fix, isUsual })
+      findings.push({
+        problem: `${file} needs packages that are not in the bundle: ${firstNames(missing)}`,
+        fix,
+        isUsual,
+      })
   }
   const packs = (pattern: RegExp): boolean => files.some(({ path }) => pattern.test(path))
   if (runsNode(build)) {

@@ -1,7 +1,8 @@
 import { intersects, validRange } from 'semver'
 import { type Build, PIN_CHARACTERS_MAX } from '../contract/build.ts'
 import { type Runtime, runtimePins, RUNTIMES, runtimesOf } from '../detect/runtime-pins.ts'
-import { type BuildFinding, type LocalBuild, runsNode, someOf } from './local-build.ts'
+import { type BuildFinding, type LocalBuild, runsNode } from './local-build.ts'
+import { firstNames } from '../../base/text/first-names.ts'
 
 type Target = Pick<LocalBuild, 'folder' | 'nodes' | 'variables'>
 
@@ -37,7 +38,7 @@ export async function sourceRuntimeFindings(target: Target): Promise<BuildFindin
     // Only the node that builds needs a compiler.
     if (lacking.length > 0 && (runtime !== 'go' || lacking.length === nodes.length))
       findings.push({
-        problem: `the app needs ${RUNTIMES[runtime].title}, which ${someOf(lacking)} did not report at startup`,
+        problem: `the app needs ${RUNTIMES[runtime].title}, which ${firstNames(lacking)} did not report at startup`,
         fix: 'install it there, choose other nodes with "label", or run the app as a container on nodes with Docker',
         remainsWithBuild: true,
       })
@@ -66,7 +67,7 @@ async function versionFindings(target: Target, runtime: Runtime): Promise<BuildF
       return version === null || intersects(range, version) ? [] : `${nodeId} has ${installed?.[runtime]}`
     })
     if (others.length === 0) continue
-    const problem = `${file} asks for ${RUNTIMES[runtime].title} ${shown}, but ${someOf(others)}`
+    const problem = `${file} asks for ${RUNTIMES[runtime].title} ${shown}, but ${firstNames(others)}`
     return [
       { problem, fix: `install that version on the nodes, or correct ${file}`, remainsWithBuild: runtime !== 'node' },
     ]

@@ -6,6 +6,7 @@ import { formatBytes } from '../../base/binary/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
 import { isCredentialName } from '../../base/secrets/credential-name.ts'
 import { isAtOrBelow, isWithin } from '../../base/system/is-within.ts'
+import { firstNames } from '../../base/text/first-names.ts'
 import { BUNDLE_LIMITS } from '../../bundles/archive/bundle-limits.ts'
 import { checkNames, nameFault } from '../../bundles/archive/entry-name.ts'
 import { fileOnDisk, type PackedFile, readable } from '../../bundles/archive/packed-file.ts'
@@ -65,7 +66,8 @@ export async function selectRepositoryFiles(
     const { entries, links, withheld } = await listEntries(top, join(source.root, source.folder), excluded)
     const { taken, notes } = await fitEntries(entries, own)
     const files = taken.flatMap((entry) => entry.files)
-    if (withheld.length > 0) notes.push(`The build does not get ${namesText(withheld)}, which may be private`)
+    if (withheld.length > 0)
+      notes.push(`The build does not get ${firstNames(withheld, NAMES_SHOWN_MAX)}, which may be private`)
     if (files.length === 0) return { ...none, notes }
 
     const named = referencedEntries(
@@ -206,16 +208,13 @@ async function fitEntries(entries: Entry[], own: readonly PackedFile[]): Promise
 
   if (tooLarge.length > 0) {
     const limits = `${formatBytes(SOURCE_LIMITS.bytesMax)}, ${SOURCE_LIMITS.countMax} files or ${REPOSITORY_ENTRIES_MAX} other folders`
-    notes.push(`Warning: the build does not get ${namesText(tooLarge)}, because its source would exceed ${limits}`)
+    notes.push(
+      `Warning: the build does not get ${firstNames(tooLarge, NAMES_SHOWN_MAX)}, because its source would exceed ${limits}`,
+    )
   }
   return { taken, notes }
 }
 
 function bytesOf(files: readonly PackedFile[]): number {
   return files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
-}
-
-function namesText(names: readonly string[]): string {
-  const more = names.length > NAMES_SHOWN_MAX ? ` and ${names.length - NAMES_SHOWN_MAX} more` : ''
-  return names.slice(0, NAMES_SHOWN_MAX).join(', ') + more
 }

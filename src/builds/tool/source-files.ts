@@ -64,7 +64,7 @@ export async function sourceWithSiblings(
     if (names.includes('node_modules') || (!isCommitted && LOCAL_FOLDER.test(path))) return false
     const stats = lstatSync(join(root, path), { throwIfNoEntry: false })
     if (!stats?.isFile() && !stats?.isSymbolicLink()) return false
-    const isPrivate = mayHoldCredentials(root, path) && !(isCommitted && /^\.env(\.|$)/.test(name))
+    const isPrivate = isPrivateFile(root, path) && !(isCommitted && /^\.env(\.|$)/.test(name))
     if (isPrivate) leftOut.push(path)
     return !isPrivate
   }
@@ -79,7 +79,7 @@ export async function sourceWithSiblings(
 }
 
 /** @param path within `root` */
-export function mayHoldCredentials(root: string, path: string): boolean {
+export function isPrivateFile(root: string, path: string): boolean {
   return SETTINGS.test(posix.basename(path))
     ? LITERAL_TOKEN.test(text(root, path))
     : path.split('/').some(isCredentialName)

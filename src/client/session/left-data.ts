@@ -2,6 +2,7 @@ import { DATA_LIST_MS_MAX } from '../../data/contract/unused-data.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../terminal/style.ts'
 import type { Session } from './connect.ts'
+import { firstNames } from '../../base/text/first-names.ts'
 
 const NAMED_MAX = 5
 /** The coordinator's own time limit must pass first, so that it can name the nodes that have not answered. */
@@ -25,8 +26,7 @@ export async function warnOfUnusedData(cli: CliContext, session: Session, node: 
   ]
   if (names.length === 0) return
 
-  const more = names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : ''
   warn(
-    `${node} still has unused data of ${names.slice(0, NAMED_MAX).join(', ')}${more}, which may be the only copy. It does not move, and is lost if you erase or remove that machine. To list it, run: p2p data`,
+    `${node} still has unused data of ${firstNames(names, NAMED_MAX)}, which may be the only copy. It does not move, and is lost if you erase or remove that machine. To list it, run: p2p data`,
   )
 }

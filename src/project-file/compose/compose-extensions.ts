@@ -33,16 +33,21 @@ const KEYS = z.object({
   services: z.record(z.string(), z.looseObject(SERVICE_KEYS)).default({}),
 })
 
-export interface ComposeExtensions {
+/** The keys of one service that only go into its deploy request. */
+export interface RequestExtensions {
+  login?: UserRole | 'none' | undefined
+  sticky?: boolean | undefined
+  clientRules?: ClientRulesBody
+  check?: boolean | string[] | undefined
+  startEmpty?: string[] | undefined
+}
+
+interface ComposeExtensions {
   /** The maps are keyed by Compose service. */
   backups: Map<string, ChosenBackups | false>
   hosts: Map<string, string[]>
-  logins: Map<string, UserRole | 'none'>
-  sticky: Map<string, boolean>
-  clientRules: Map<string, ClientRulesBody>
-  checks: Map<string, boolean | string[]>
   oldKeys: Map<string, string>
-  startEmpty: Map<string, string[]>
+  requests: Map<string, RequestExtensions>
   /** What each environment shares with production, by the environment's name. */
   shared: Map<string, string[]>
   problems: string[]
@@ -63,12 +68,8 @@ export function composeExtensions(project: string, yaml = '{}', isPreview = fals
   const found: ComposeExtensions = {
     backups: new Map(),
     hosts: new Map(),
-    logins: new Map(),
-    sticky: new Map(),
-    clientRules: new Map(),
-    checks: new Map(),
     oldKeys: new Map(),
-    startEmpty: new Map(),
+    requests: new Map(),
     shared: new Map(Object.entries(data?.[SHARED] ?? {}).map(([name, names]) => [name, [names].flat()])),
     problems,
   }
@@ -78,14 +79,16 @@ export function composeExtensions(project: string, yaml = '{}', isPreview = fals
     else if (settings !== undefined) found.backups.set(key, settings)
     const hosts = service[isPreview ? 'x-p2p-preview-hosts' : 'x-p2p-hosts']
     if (hosts) found.hosts.set(key, hosts)
-    if (service['x-p2p-login']) found.logins.set(key, service['x-p2p-login'])
-    if (service['x-p2p-sticky'] !== undefined) found.sticky.set(key, service['x-p2p-sticky'])
-    const rules = clientRulesBody(service['x-p2p-rate-limit'], service['x-p2p-deny'])
-    if (rules.rate_limit ?? rules.deny) found.clientRules.set(key, rules)
-    const check = service['x-p2p-check']
-    if (check !== undefined) found.checks.set(key, typeof check === 'string' ? [check] : check)
     if (service['x-p2p-old-key']) found.oldKeys.set(key, service['x-p2p-old-key'])
-    if (service['x-p2p-start-empty']) found.startEmpty.set(key, service['x-p2p-start-empty'])
+
+    const check = service['x-p2p-check']
+    found.requests.set(key, {
+      login: service['x-p2p-login'],
+      sticky: service['x-p2p-sticky'],
+      clientRules: clientRulesBody(service['x-p2p-rate-limit'], service['x-p2p-deny']),
+      check: typeof check === 'string' ? [check] : check,
+      startEmpty: service['x-p2p-start-empty'],
+    })
     for (const name of Object.keys(service).filter((each) => each.startsWith(PREFIX) && !(each in SERVICE_KEYS)))
       problems.push(`services.${key}.${name}: unknown key; use ${Object.keys(SERVICE_KEYS).join(', ')}`)
   }

@@ -19,12 +19,11 @@ import { loginBody } from '../service/host-login.ts'
 import { previewNameFrom, withPreviewName } from '../project/preview.ts'
 import { type ProjectFlags, refuseServiceFlags } from '../project/project-flags.ts'
 import type { ProjectFileService, Project } from '../project/project.ts'
-import { type ComposeExtensions, composeExtensions } from './compose-extensions.ts'
+import { composeExtensions, type RequestExtensions } from './compose-extensions.ts'
 import { type ComposeProject, placeInFiles, readComposeFile, refusal } from './compose-file.ts'
 import { type ProjectService, projectServices } from './compose-services.ts'
 import { deployedServices } from './deployed-services.ts'
 import { asMountError, CREDENTIAL_FIX } from './mount-advice.ts'
-import type { ClientRulesBody } from '../project/client-keys.ts'
 
 /** A database may initialise its volume at the first start, and Compose itself would wait indefinitely. */
 const DEADLINE_MS_MIN = 120_000
@@ -56,19 +55,9 @@ export async function readComposeProject(
   const environmentOf =
     flags.environment !== undefined && name.endsWith(suffix) ? name.slice(0, -suffix.length) : undefined
   const folder = dirname(resolve(cli.workingDirectory, file))
-  const {
-    backups,
-    hosts: written,
-    logins,
-    sticky,
-    clientRules,
-    checks,
-    oldKeys,
-    startEmpty,
-    shared,
-    problems,
-  } = composeExtensions(project.name, project.yaml, preview !== undefined)
-  project.problems.push(...problems)
+  const extensions = composeExtensions(project.name, project.yaml, preview !== undefined)
+  const { backups, oldKeys, requests, shared } = extensions
+  project.problems.push(...extensions.problems)
   const environment = preview ? PREVIEW_ENVIRONMENT : flags.environment
   const isCopy = environment !== undefined && !isProductionName(environment)
   const origins = isCopy ? await composeOrigins(cli, [file, ...others], environment) : undefined
@@ -83,19 +72,19 @@ export async function readComposeProject(
     ({ platform = flags.platform }) => flags.platform !== undefined && platform !== flags.platform,
   )
   if (other) throw refusal(file, [`services.${other.key}.platform: it contradicts --platform; remove one of them`])
-  const listed = [...hostsOf(file, services, written, flags.host ?? [])]
+  const listed = [...hostsOf(file, services, extensions.hosts, flags.host ?? [])]
   const hosts = new Map(preview ? withPreviewName(listed, preview.name) : listed)
-  checkLogins(file, logins, hosts, flags)
+  checkLogins(file, requests, hosts, flags)
   if (preview && hosts.size === 0)
     cli.stderr.write('warning: The file gives the preview no host. Add "x-p2p-preview-hosts" to a service\n')
-  for (const key of preview ? [] : sticky.keys())
-    if (!hosts.get(key)?.length)
-      cli.stderr.write(`warning: "x-p2p-sticky" has no effect until ${plain(key)} has "x-p2p-hosts"\n`)
-  for (const key of preview ? [] : clientRules.keys())
-    if (!hosts.get(key)?.length)
-      cli.stderr.write(
-        `warning: "x-p2p-rate-limit" and "x-p2p-deny" have no effect until ${plain(key)} has "x-p2p-hosts"\n`,
-      )
+  for (const [key, { sticky, clientRules }] of preview ? [] : requests) {
+    if (hosts.get(key)?.length) continue
+
+    const until = `no effect until ${plain(key)} has "x-p2p-hosts"`
+    if (sticky !== undefined) cli.stderr.write(`warning: "x-p2p-sticky" has ${until}\n`)
+    if (clientRules?.rate_limit ?? clientRules?.deny)
+      cli.stderr.write(`warning: "x-p2p-rate-limit" and "x-p2p-deny" have ${until}\n`)
+  }
   const inherited = origins && !preview ? leaveOutProductionHosts(cli, { services, hosts, origins, flags }) : []
   const placeOf = (path: readonly string[]): string => placeInFiles(cli, [file, ...others], path)
   return {
@@ -112,19 +101,9 @@ export async function readComposeProject(
       await reportInheritedHosts(cli, session, inherited)
 
       const deployed = (await deployedServices(session, project.name)).map(({ deployment }) => deployment)
+      const context = { placeOf, folder, flags, requested, deployed }
       return services.map((service) => ({
-        ...memberOf(service, {
-          placeOf,
-          folder,
-          flags,
-          requested: { ...requested, ...(checks.has(service.key) && { check: checks.get(service.key) }) },
-          deployed,
-          startEmpty,
-          hosts: hosts.get(service.key) ?? [],
-          login: logins.get(service.key) ?? flags.login,
-          sticky: sticky.get(service.key),
-          clientRules: clientRules.get(service.key),
-        }),
+        ...memberOf(service, hosts.get(service.key) ?? [], requests.get(service.key) ?? {}, context),
         backup: backups.get(service.key),
       }))
     },
@@ -175,12 +154,14 @@ function leaveOutProductionHosts(
 /** Refuses an `x-p2p-login` that would have no effect. A preview may lack the hosts that production has. */
 function checkLogins(
   file: string,
-  logins: ComposeExtensions['logins'],
+  requests: ReadonlyMap<string, RequestExtensions>,
   hosts: ReadonlyMap<string, readonly string[]>,
   flags: ProjectFlags,
 ): void {
   const problems: string[] = []
-  for (const [key, login] of logins) {
+  for (const [key, { login }] of requests) {
+    if (login === undefined) continue
+
     const place = `services.${key}.x-p2p-login`
     if (flags.login !== undefined && flags.login !== login)
       problems.push(`${place}: it contradicts --login ${flags.login}; change the key, and omit the flag`)
@@ -208,16 +189,13 @@ interface MemberContext {
   requested: ApiDeployRequest
   /** The project's current services. */
   deployed: readonly ApiDeployment[]
-  hosts: readonly string[]
-  login: ProjectFlags['login']
-  sticky: boolean | undefined
-  clientRules: ClientRulesBody | undefined
-  startEmpty: ReadonlyMap<string, string[]>
 }
 
 function memberOf(
   service: ProjectService,
-  { placeOf, folder, flags, requested, deployed, hosts, login, sticky, clientRules, startEmpty }: MemberContext,
+  hosts: readonly string[],
+  { login, sticky, clientRules, check, startEmpty }: RequestExtensions,
+  { placeOf, folder, flags, requested, deployed }: MemberContext,
 ): ProjectFileService {
   const { name, manifest, texts, platform = flags.platform } = service
   const current = deployed.find((deployment) => deployment.service === name)
@@ -247,6 +225,7 @@ function memberOf(
         ...(!current && deployed.some(({ granted }) => granted.net) && { granted: grantedOf(['net']) }),
         ...(current?.check !== undefined && { check: true }),
         ...requested,
+        ...(check !== undefined && { check }),
         ...service.request,
         artifact: bundle.digest,
         placement: { labels },
@@ -256,11 +235,11 @@ function memberOf(
         service: name,
         request,
         ...(bundle.build && { build: bundle.build }),
-        start_empty: startEmpty.get(service.key),
+        start_empty: startEmpty,
         secret_values: Object.entries(service.secrets).map(([own, value]) => ({ name: `${name}/${own}`, value })),
         hosts: hosts.map((host) => ({
           host,
-          ...loginBody(login),
+          ...loginBody(login ?? flags.login),
           ...(sticky !== undefined && { sticky }),
           ...clientRules,
         })),

@@ -11,11 +11,13 @@ import { imageSource } from '../../builds/dockerfile/image-source.ts'
 import type { ContainerProgram } from '../../service/index.ts'
 import type { CliContext } from '../../client/context.ts'
 import { relativeTime } from '../../base/text/relative-time.ts'
+import { specOf } from '../service/deploy-flags.ts'
+import { matchingNodes } from '../service/matching-nodes.ts'
 import { plain } from '../../client/terminal/style.ts'
 import { allDeployments } from '../../client/session/all-services.ts'
 import type { Session } from '../../client/session/connect.ts'
 import { currentDeployment, type PackFlags } from '../service/check-options.ts'
-import { type DeployedImages, findDeployedImage, listDeployedImages } from './deployed-image.ts'
+import { type DeployedImages, findDeployedImage } from './deployed-image.ts'
 import type { ObtainedImage } from './image-request.ts'
 import { layerSender } from './layer-sender.ts'
 import { buildsOnNode } from './choose-builder.ts'
@@ -170,8 +172,10 @@ function deployedImages(
   service: string,
   current: { project?: string | undefined } | undefined,
 ): Promise<DeployedImages> {
-  if (!shared || (current && current.project !== shared.project)) return listDeployedImages(session, { service })
-  return (shared.deployed ??= listDeployedImages(session, { project: shared.project }))
+  const list = async (query: { service: string } | { project: string }): Promise<DeployedImages> =>
+    (await session.call('GET /api/images', { query })).images
+  if (!shared || (current && current.project !== shared.project)) return list({ service })
+  return (shared.deployed ??= list({ project: shared.project }))
 }
 
 /** @throws {CliError} P2P_DEPLOY_REFUSED if no node can run the image; P2P_CLI_USAGE if the nodes differ */
@@ -181,12 +185,8 @@ async function platformOf(
   { [ENGINE_LABEL]: current, ...retained }: Readonly<Record<string, string>>,
 ): Promise<string> {
   const { nodes } = await session.call('GET /cluster/nodes')
-  const required = flags.label ?? Object.entries(retained).map((pair) => pair.join('='))
   const withEngine = nodes.filter(({ metadata, status }) => ENGINE_LABEL in metadata.labels && status !== 'left')
-  const suitable = withEngine.filter(({ metadata, role, node_id: node }) => {
-    const labels = Object.entries({ ...metadata.labels, role, node }).map((pair) => pair.join('='))
-    return required.every((label) => labels.includes(label))
-  })
+  const suitable = matchingNodes(withEngine, specOf(flags).label ?? retained)
   // If the labels match no node, the plan explains that.
   const found = [
     ...new Set(

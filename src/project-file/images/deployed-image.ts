@@ -1,16 +1,8 @@
 import { parseImageConfig } from '../../bundles/index.ts'
-import type { Session } from '../../client/session/connect.ts'
 import { parseImageReference, withoutVariant } from '../../builds/registry/image-reference.ts'
 import type { DeployedImage } from './image-request.ts'
 
 export type DeployedImages = readonly { service: string; name: string; config: string }[]
-
-export async function listDeployedImages(
-  session: Session,
-  query: { service: string } | { project: string },
-): Promise<DeployedImages> {
-  return (await session.call('GET /api/images', { query })).images
-}
 
 /** Finds what a name means to a service: its own image, or else that of another service of its project. */
 export function findDeployedImage(

@@ -1,6 +1,7 @@
 import { realpath } from 'node:fs/promises'
 import { messageOf } from '../../base/errors.ts'
 import { ENGINE_LABEL } from '../../base/cluster/member.ts'
+import { matchingNodes } from '../service/matching-nodes.ts'
 import { generatedForm } from '../../builds/languages/generated-form.ts'
 import { installedRuntimePins } from '../../builds/packing/runtime-versions.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
@@ -123,17 +124,12 @@ async function clusterFacts({ session, labels, build, siblings }: BuiltService, 
   const { artifacts = [] } = deployed ? await session.call('GET /api/artifacts') : {}
   const artifact = artifacts.find(({ digest }) => digest === deployed?.artifact)
   const isContainer = artifact ? artifact.container !== undefined : ENGINE_LABEL in (deployed?.placement.labels ?? {})
-  const matching = (required: object) =>
-    nodes.filter(({ node_id: node, role, status, metadata }) => {
-      const own: Record<string, string> = { ...metadata.labels, role, node }
-      return status !== 'left' && Object.entries(required).every(([key, value]) => own[key] === String(value))
-    })
   const hasEngine = [labels, build.label ?? labels].every((each) =>
-    matching(each).some(({ metadata }) => ENGINE_LABEL in metadata.labels),
+    matchingNodes(nodes, each).some(({ metadata }) => ENGINE_LABEL in metadata.labels),
   )
   return {
     deployedAs: deployed && (isContainer ? 'container' : 'program'),
     hasEngine,
-    runtimes: matching(labels).flatMap(({ metadata }) => Object.keys(metadata.runtimes ?? {})),
+    runtimes: matchingNodes(nodes, labels).flatMap(({ metadata }) => Object.keys(metadata.runtimes ?? {})),
   }
 }

@@ -3,6 +3,7 @@ import type { z } from 'zod'
 import { isProductionName } from '../../base/services/environments.ts'
 import { didYouMean } from '../../base/text/did-you-mean.ts'
 import { CliError, messageOf } from '../../base/errors.ts'
+import { isRecord } from '../../base/json/parse-json.ts'
 import { DataFile } from '../../config/index.ts'
 import { manifestIssueText } from '../../service/index.ts'
 import { PROJECT_FILE, type ProjectFile, SERVICE, type ServiceKeys, SHARED_KEY } from './service-keys.ts'
@@ -52,11 +53,11 @@ export function parseProjectFile(text: string, file: string, environment?: strin
   } catch (error) {
     throw fileError([messageOf(error)])
   }
-  if (!isMapping(data.value))
+  if (!isRecord(data.value))
     throw fileError([`${file}:1:1: expected "name" and "services"; create a file with p2p init --from .`])
   const { environments = {}, ...base } = asWritten(data, data.value, []) as Mapping
   const at = (path: Path): string => data.nearestPlace(path)
-  if (!isMapping(environments)) throw fileError([`${at(['environments'])}: environments: must be a map of names`])
+  if (!isRecord(environments)) throw fileError([`${at(['environments'])}: environments: must be a map of names`])
   if (environment !== undefined && !Object.hasOwn(environments, environment)) {
     const known = Object.keys(environments)
     const meant = didYouMean(environment, known)
@@ -74,7 +75,7 @@ export function parseProjectFile(text: string, file: string, environment?: strin
       (beneath === undefined ? undefined : data.placeOf(['environments', beneath, ...path])) ??
       data.placeOf(path) ??
       (path.length > 0 ? placeOf(path.slice(0, -1)) : at(path))
-    if (!isMapping(own))
+    if (!isRecord(own))
       return { value: base, placeOf, problems: [`${placeOf([])}: ${prefix.join('.')}: must be a map`] }
     const renamed = name !== undefined && typeof base['name'] === 'string' && { name: `${base['name']}-${name}` }
     const value = merged({ ...base, ...renamed }, own)
@@ -119,7 +120,7 @@ export function parseProjectFile(text: string, file: string, environment?: strin
 }
 
 function valueAt(value: unknown, path: Path): unknown {
-  return path.reduce((inner, key) => (isMapping(inner) && Object.hasOwn(inner, key) ? inner[key] : undefined), value)
+  return path.reduce((inner, key) => (isRecord(inner) && Object.hasOwn(inner, key) ? inner[key] : undefined), value)
 }
 
 /** Whether a path names a service's variable that the top-level `env` can set. */
@@ -130,7 +131,7 @@ function isProjectVariable({ services }: ProjectFile, [section, key = '', map, n
 
 /** `shared` describes an environment, and overrides nothing. */
 function withoutShared(environment: unknown): unknown {
-  if (!isMapping(environment)) return environment
+  if (!isRecord(environment)) return environment
 
   const { shared: _shared, ...overrides } = environment
   return overrides
@@ -150,7 +151,7 @@ function ignoredOverrides(data: DataFile, environment: string): string[] {
   const file = data.value as Mapping
   const own = (file['environments'] as Mapping)[environment]
   const pathOf = (key: string): Path => ['environments', environment, key]
-  return Object.keys(isMapping(own) ? own : {})
+  return Object.keys(isRecord(own) ? own : {})
     .filter((key) => key.startsWith('x-') && Object.hasOwn(file, key) && !data.isAliased(pathOf(key)))
     .map(
       (key) =>
@@ -188,10 +189,6 @@ export function fileError(lines: readonly string[]): CliError {
   return new CliError('P2P_CLI_USAGE', lines.join('\n'))
 }
 
-function isMapping(value: unknown): value is Mapping {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
-}
-
 /** Drops `x-` keys, accepts `timeZone` for `time-zone`, and takes variables and labels as they are written: `False` does not become `false`. */
 function asWritten(data: DataFile, value: unknown, path: Path): unknown {
   const own = path[0] === 'environments' ? path.slice(2) : path
@@ -205,7 +202,7 @@ function asWritten(data: DataFile, value: unknown, path: Path): unknown {
   ) {
     return typeof value === 'number' || typeof value === 'boolean' ? (data.sourceOf(path) ?? String(value)) : value
   }
-  if (!isMapping(value) || (own.length > 3 && !isInBuildEnv)) return value
+  if (!isRecord(value) || (own.length > 3 && !isInBuildEnv)) return value
   const isService = isInService && own.length === 2
   const hasKeys = isService || (own.length === 0 && path.length !== 1)
   const entries = Object.entries(value).filter(([key]) => !(hasKeys && key.startsWith('x-')))
@@ -220,8 +217,8 @@ function asWritten(data: DataFile, value: unknown, path: Path): unknown {
 function stacked(lower: Mapping, upper: Mapping): Mapping {
   const entries = Object.entries(upper).map(([key, after]) => {
     const before = Object.hasOwn(lower, key) ? lower[key] : undefined
-    if (!isMapping(after)) return [key, after]
-    return [key, before === null ? null : stacked(isMapping(before) ? before : {}, after)]
+    if (!isRecord(after)) return [key, after]
+    return [key, before === null ? null : stacked(isRecord(before) ? before : {}, after)]
   })
   return { ...lower, ...Object.fromEntries(entries) }
 }
@@ -233,7 +230,7 @@ function merged(base: Mapping, over: Mapping): Mapping {
       if (!Object.hasOwn(over, key)) return [key, base[key]]
       const before = base[key]
       const after = over[key]
-      return [key, isMapping(after) ? merged(isMapping(before) ? before : {}, after) : after]
+      return [key, isRecord(after) ? merged(isRecord(before) ? before : {}, after) : after]
     }),
   )
 }

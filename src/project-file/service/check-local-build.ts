@@ -1,4 +1,5 @@
 import { DeployError } from '../../base/errors.ts'
+import { matchingNodes } from './matching-nodes.ts'
 import type { BuildFinding, TargetNode } from '../../builds/packing/local-build.ts'
 import { inspectLocalBuild, inspectSource } from '../../builds/packing/inspect-build.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
@@ -57,9 +58,5 @@ function withAdvice({ problem, fix, remainsWithBuild }: BuildFinding, isInProjec
 
 async function eligibleNodes(session: Session, settings: LocalBuildSettings): Promise<TargetNode[]> {
   const [{ nodes }, required] = await Promise.all([session.call('GET /cluster/nodes'), settings.labels()])
-  return nodes.flatMap(({ node_id: node, role, status, metadata: { labels, platform, runtimes } }) => {
-    const own: Record<string, string> = { ...labels, role, node }
-    const isEligible = status !== 'left' && Object.entries(required).every(([name, value]) => own[name] === value)
-    return isEligible ? { nodeId: node, platform, runtimes } : []
-  })
+  return matchingNodes(nodes, required).map(({ node_id: nodeId, metadata }) => ({ ...metadata, nodeId }))
 }

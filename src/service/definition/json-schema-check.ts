@@ -1,5 +1,5 @@
 import { ownValue } from '../../base/json/own-value.ts'
-import { recordOf } from '../../base/json/parse-json.ts'
+import { isRecord, recordOf } from '../../base/json/parse-json.ts'
 import { cutText } from '../../base/text/cut-text.ts'
 import type { Schema, SchemaIssue } from '../sdk/schema.ts'
 import type { JsonSchema } from './descriptor.ts'
@@ -74,7 +74,7 @@ class SchemaCheck {
     if (depth > DEPTH_MAX) throw new TooComplex()
     if (provided === false) return [issue('is not allowed')]
 
-    const schema = isObject(provided) ? provided : ANYTHING
+    const schema = isRecord(provided) ? provided : ANYTHING
     const { $ref, anyOf = schema['oneOf'], type } = schema
     if (typeof $ref === 'string') {
       this.#spend($ref.length / STEPS_PER_VALUE)
@@ -90,7 +90,7 @@ class SchemaCheck {
     const choices = 'const' in schema ? [schema['const']] : schema['enum']
     if (Array.isArray(choices)) return this.#choice(choices, value)
     if (Array.isArray(value)) return this.#items(schema, value, depth + 1)
-    if (isObject(value)) return this.#members(schema, value, depth + 1)
+    if (isRecord(value)) return this.#members(schema, value, depth + 1)
 
     const mayBeRounded = typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER
     return mayBeRounded && this.#isExact && !types?.includes('number') ? [issue(ROUNDED)] : VALID
@@ -199,10 +199,6 @@ function typeOf(value: unknown): string {
 
 function hasType(value: unknown, type: unknown): boolean {
   return type === 'integer' ? Number.isInteger(value) : type === typeOf(value)
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 function sizeOf(value: unknown): number {

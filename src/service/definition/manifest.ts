@@ -19,6 +19,7 @@ import { decodeText } from '../../base/text/text-encoding.ts'
 import { DAY_MS } from '../../base/time.ts'
 import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base/services/uses.ts'
 import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/text/variables.ts'
+import { firstNames } from '../../base/text/first-names.ts'
 import type { Permissions } from '../contract/permissions.ts'
 import { checkCombinations } from './check-combinations.ts'
 import type { ReportIssue } from './check-container.ts'
@@ -499,8 +500,7 @@ export function manifestNotes(manifest: Manifest): string[] {
     if (fix === undefined) others.push(`"${key}"`)
     return fixes.map(([path, each]) => noEffect(path, `use ${each}`))
   })
-  const more = others.length > UNKNOWN_KEYS_SHOWN_MAX ? ` and ${others.length - UNKNOWN_KEYS_SHOWN_MAX} more` : ''
-  const listed = `${others.slice(0, UNKNOWN_KEYS_SHOWN_MAX).join(', ')}${more}`
+  const listed = firstNames(others, UNKNOWN_KEYS_SHOWN_MAX)
   const { instances = 1 } = manifest
   return [
     ...advised,

@@ -1,5 +1,6 @@
 import type { Member } from '../../base/cluster/member.ts'
 import { nodejsFlaw } from '../../base/system/node-version.ts'
+import { firstNames } from '../../base/text/first-names.ts'
 import type { Finding } from '../contract/problem.ts'
 
 const NAMES_SHOWN_MAX = 5
@@ -13,8 +14,7 @@ export function nodejsAdvisories(members: readonly Member[]): Finding[] {
     if (!flaw) return []
 
     const names = records.map(({ nodeId }) => nodeId).sort()
-    const more = names.length > NAMES_SHOWN_MAX ? ` and ${names.length - NAMES_SHOWN_MAX} more` : ''
-    const subject = `${names.slice(0, NAMES_SHOWN_MAX).join(', ')}${more} ${names.length === 1 ? 'runs' : 'run'}`
+    const subject = `${firstNames(names, NAMES_SHOWN_MAX)} ${names.length === 1 ? 'runs' : 'run'}`
     return [
       {
         id: `nodejs/${version}`,

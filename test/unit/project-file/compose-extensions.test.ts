@@ -41,26 +41,32 @@ test('a preview gets only its own hosts, and an unknown key of ours is refused',
   const problemOf = (keys: string) => composeExtensions('shop', `services: { web: { ${keys} } }`).problems.join()
   assert.match(problemOf('x-p2p-host: shop.example'), /^services\.web\.x-p2p-host: unknown key; use .*x-p2p-hosts/)
   assert.match(problemOf('x-p2p-sticky: maybe'), /^services\.web\.x-p2p-sticky: /)
-  const { sticky } = composeExtensions(
+  const { requests } = composeExtensions(
     'shop',
     'services: { a: { x-p2p-sticky: true }, b: { x-p2p-sticky: "false" }, c: {} }',
   )
-  assert.deepEqual(Object.fromEntries(sticky), { a: true, b: false })
+  assert.deepEqual(
+    Array.from(requests.values(), ({ sticky }) => sticky),
+    [true, false, undefined],
+  )
   assert.match(problemOf('x-p2p-hosts: [1]'), /^services\.web\.x-p2p-hosts\.0: /)
 })
 
 test('reads the keys for renames', () => {
   const yaml = 'services: { main: { x-p2p-old-key: db, x-p2p-start-empty: media } }'
-  const { oldKeys, startEmpty } = composeExtensions('shop', yaml)
-  assert.deepEqual([oldKeys.get('main'), startEmpty.get('main')], ['db', ['media']])
+  const { oldKeys, requests } = composeExtensions('shop', yaml)
+  assert.deepEqual([oldKeys.get('main'), requests.get('main')?.startEmpty], ['db', ['media']])
 })
 
 test('reads a login, and lists the valid roles for a wrong one', () => {
-  const { logins } = composeExtensions(
+  const { requests } = composeExtensions(
     'shop',
     'services: { a: { x-p2p-login: admin }, b: { x-p2p-login: none }, c: {} }',
   )
-  assert.deepEqual(Object.fromEntries(logins), { a: 'admin', b: 'none' })
+  assert.deepEqual(
+    Array.from(requests.values(), ({ login }) => login),
+    ['admin', 'none', undefined],
+  )
 
   const { problems } = composeExtensions('shop', 'services: { web: { x-p2p-login: true } }')
   assert.match(problems.join(), /^services\.web\.x-p2p-login: .*operator.*none/)

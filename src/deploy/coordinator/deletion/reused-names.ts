@@ -1,4 +1,5 @@
 import { isoTime } from '../../../base/time.ts'
+import { firstNames } from '../../../base/text/first-names.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import type { ProjectFeature } from '../projects/project-features.ts'
 import type { DeletedProjects } from './deleted-projects.ts'
@@ -81,6 +82,5 @@ function afterDeletion(needs: ReusedNameNeeds, project: string): string[] {
 
 function listed(kind: string, names: readonly string[]): string[] {
   if (names.length === 0) return []
-  const more = names.length > LISTED_MAX ? ` and ${names.length - LISTED_MAX} more` : ''
-  return [`${kind} ${names.slice(0, LISTED_MAX).join(', ')}${more}`]
+  return [`${kind} ${firstNames(names, LISTED_MAX)}`]
 }

@@ -67,7 +67,10 @@ export function databaseNamedBy(value = ''): string | undefined {
   return url && DATABASE_SCHEME.test(url.scheme) ? url.place : undefined
 }
 
-/** Whether a variable names a database with a schema by an address of its own, and not through one of the service's uses. */
+/**
+ * Whether a variable names a database with a schema by an address of its own, and not through one of the service's uses.
+ * It finds what a migration can change. So unlike the rule for what a preview may inherit, it counts SQLite files, and not caches or queues.
+ */
 export function isExternalDatabase(name: string, value = ''): boolean {
   const place = databaseNamedBy(value) ?? (DATABASE_HOST.test(name) ? value : '')
   return place !== '' && !place.includes('{uses:')

@@ -11,6 +11,7 @@ import {
 import type { Peers } from '../../../base/cluster/peer.ts'
 import { type Random, randomInt } from '../../../base/random.ts'
 import type { Clock, Timer } from '../../../base/time.ts'
+import { firstNames } from '../../../base/text/first-names.ts'
 import type { ServiceDescription, ServiceDirectory } from '../../definition/descriptor.ts'
 import { type CallRequest, type CallTarget, parseMethodName, type PeerRpc } from '../../../rpc/index.ts'
 import { CircuitBreaker } from './circuit-breaker.ts'
@@ -425,6 +426,5 @@ function noInstance(message: string, method: string): RpcError {
 
 function shown(names: readonly string[]): string {
   if (names.length === 0) return 'none'
-  const more = names.length > NODES_SHOWN_MAX ? ` and ${names.length - NODES_SHOWN_MAX} more` : ''
-  return `${names.slice(0, NODES_SHOWN_MAX).join(', ')}${more}`
+  return firstNames(names, NODES_SHOWN_MAX)
 }

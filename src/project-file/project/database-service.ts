@@ -7,7 +7,7 @@ import {
   type DatabaseVersion,
   databaseTitle,
 } from '../../base/services/databases.ts'
-import { CliError, codeOf, messageOf } from '../../base/errors.ts'
+import { codeOf, messageOf } from '../../base/errors.ts'
 import { toSnakeCase } from '../../base/json/field-names.ts'
 import type { AutoCopies } from '../../databases/contract/database-schemas.ts'
 import { conflictingSetting } from '../../databases/engines/replication.ts'
@@ -165,11 +165,6 @@ export function singleCopyText(reason: string): string {
 export function requiredForm({ image, container }: ResolvedKeys): DatabaseForm | undefined {
   if (container === false) return 'program'
   return (image ?? container) ? 'container' : undefined
-}
-
-export function outdatedCoordinator(feature: string): CliError {
-  const message = `The coordinator runs an earlier release, which does not support ${feature}. Run p2p upgrade first`
-  return new CliError('P2P_DEPLOY_REFUSED', message)
 }
 
 /** Returns the keys that run a database with its manifest. The user's own keys win, and `container` is merged. */

@@ -26,8 +26,7 @@ export interface Project {
   environment?: ApiProjectRequest['environment']
   /** The name in the cluster of the database that holds its tasks. */
   tasks?: string | undefined
-  /** @param hasOldCoordinator whether the coordinator predates projects, which only a Compose file can cope with */
-  members(session: Session, hasOldCoordinator?: boolean): Promise<ProjectFileService[]>
+  members(session: Session): Promise<ProjectFileService[]>
 }
 
 /** One service of a project. */

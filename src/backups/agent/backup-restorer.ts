@@ -148,7 +148,7 @@ export class BackupRestorer {
     const volumes = spec.manifest.container
       ? foldersIn(directory, spec, volumesBesideDatabase(spec))
       : await entriesBeside(dataDirectoryOf(stateDirectory, directory), task.server?.path)
-    // Before 3.5, a database was also dumped for a directory that has only its other volumes.
+    // A repository may hold a database's dump even for a directory that has only its other volumes.
     const keepsAll = format === 'dump' || !holdsDatabase(directory, spec, spec)
     const keepsFiles = (keepsAll || volumes.length > 0) && (await data.has(directory))
     return this.#withWorkspace(restore, async (workspace) => {

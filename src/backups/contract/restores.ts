@@ -90,9 +90,6 @@ export const REPAIR_PLAN = z.object({
       backup_directory: describe(z.string().optional(), 'Set if its backups are in a directory of the machines'),
     }),
   ),
-  lost_backups: describe(
-    z.array(NAME).optional(),
-    'The data whose backups these nodes stored. Absent before release 3.20',
-  ),
+  lost_backups: describe(z.array(NAME), 'The data whose backups these nodes stored'),
 })
 export type RepairPlan = z.infer<typeof REPAIR_PLAN>

@@ -19,7 +19,7 @@ export async function chooseMethod(
   const { tasks, artifacts } = needs
   const { name, deployment, nodes } = directory
   const wanted = { kind: settings.logical ? 'logical' : 'physical' } as const
-  const format = formatOf(directory, { settings, method: wanted }, artifacts)
+  const format = formatOf(directory, { settings }, artifacts)
   const nodeId = needs.reachableNode(directory)
   if (engineOfFormat(format) === undefined || !nodes.includes(nodeId)) return wanted
   const { trial = {} } = await needs.withService(nodeId, deployment.service, operation.signal, () =>

@@ -88,10 +88,10 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   server?: { artifact: string; majorVersion: number }
   /** Set while the directory has always been empty. */
   isEmpty?: boolean
-  /** How a database is read, and why if that is not the best way. Absent for schedules from before 3.5, which keep their dumps. */
+  /** How a database is read, and why if that is not the best way. Absent until a schedule has been set. */
   method?: { kind: 'physical' | 'logical' | 'files'; reason?: string | undefined } | undefined
   log?: LogRecord | undefined
-  /** Set for buckets, and for files that are copied while their services run. Some schedules from before 4.0 lack it. */
+  /** Only for buckets, and for files that are read while their services run. */
   interim?: InterimRecord | undefined
   /** Set if the last backup has copied the files of a database while that was running, and why its services did not stop. */
   unstopped?: { database: string; cause: 'not-allowed' | 'no-room' } | undefined
@@ -290,9 +290,9 @@ export class BackupRecords {
   }
 }
 
-/** A backup that an earlier leader began has failed. A leader before 3.6 may have made later ones without clearing `begunMs`. */
+/** A backup that an earlier leader began has failed. */
 function withInterruption({ begunMs, ...record }: BackupRecord): BackupRecord {
-  if (begunMs === undefined || Date.parse(record.backups[0]?.time ?? '') > begunMs) return record
+  if (begunMs === undefined) return record
   const reason = 'It was interrupted, because the coordinator stopped or another one took over'
   return { ...record, failure: { time: isoTime(begunMs), reason } }
 }

@@ -51,7 +51,7 @@ export class BackupRelocations {
       this.#needs.operations.startUnattended(name, { type: 'relocate' }, SCHEDULE)
       void this.#needs.operations.settled(name).then(() => this.#needs.startDue())
     }
-    // Releases before 3.10 did not record it.
+    // The leader may not have heard from the node when the repository was recorded.
     for (const [name, { location, installation: known }] of onNodes) {
       const installation = this.#needs.stores.installationAt(location)
       if (known === undefined && installation !== undefined && this.#needs.operations.running(name) === 0)

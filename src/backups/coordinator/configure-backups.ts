@@ -153,8 +153,6 @@ function recordUpdateFor(change: SettingsChange, clock: Clock): Partial<BackupRe
     warning: undefined,
   }
 
-  if (settings.live) update.interim = { ...before.interim }
-
   const hasSameTimes =
     before.settings?.cron === settings.cron && before.settings?.['time-zone'] === settings['time-zone']
   if (!before.isScheduled || !hasSameTimes) {

@@ -268,7 +268,7 @@ export class ContinuousBackups {
     result: TaskResult,
   ): Promise<void> {
     const { log_spans: spans, log_ends: found, is_log_missing: isMissing = false } = result
-    if (!found) return
+    if (!spans || !found) return
     const progress = this.#progressOf(name)
     const { chain: current } = this.#needs.records.all.get(name)?.log ?? {}
     // The ends come first, because they decide which backups still have a log.
@@ -288,7 +288,7 @@ export class ContinuousBackups {
       const known = this.#ends(name)[chain]
       const time = found[chain]
       const expected = time === undefined ? before[chain]?.changed : latest(time, before[chain]?.changed)
-      if (!spans || !known || expected === undefined) continue
+      if (!known || expected === undefined) continue
       const own = spans.filter((span) => span.chain === chain)
       const reach = reachOf(bases, own, expected)
       hasNewHole ||= Object.keys(reach).some((id) => known.reach?.[id] === undefined)

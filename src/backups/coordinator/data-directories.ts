@@ -88,9 +88,8 @@ export function formatOf(
   if (!directory || settings?.files || settings?.live || method?.kind === 'files') return 'files'
   const { isStopped, count } = directory.deployment
   const database = isStopped || count === 0 ? undefined : engineIn(directory, artifacts)
-  return database?.physical && (method?.kind === 'physical' || !settings)
-    ? database.physical.format
-    : (database?.name ?? 'files')
+  const isLogical = method ? method.kind === 'logical' : settings?.logical
+  return database?.physical && !isLogical ? database.physical.format : (database?.name ?? 'files')
 }
 
 /** Lists the variables with a database's accounts whose values differ between two services. */

@@ -249,7 +249,7 @@ export class DefaultBackups {
       isDefault: true,
       isPending: true,
       isDeclined: undefined,
-      interim: settings.live ? { ...records.all.get(name)?.interim } : undefined,
+      ...(!settings.live && { interim: undefined }),
       sinceMs: clock.wallMs(),
       attemptedMs: undefined,
       failure: undefined,

@@ -77,11 +77,9 @@ export class InterimBackups {
   /** Returns when a directory was last checked. For a bucket, any backup counts too. */
   #lastMs(name: string): number {
     const { needs, facts, records } = this.#parts
-    const { sinceMs = 0, backups = [], interim } = records.all.get(name) ?? {}
+    const { sinceMs = 0, backups = [] } = records.all.get(name) ?? {}
     if (!facts.directories().get(name)?.deployment.bucket) return this.#checkedMs.get(name) ?? sinceMs
 
-    // A schedule from before 3.20 begins its first interval now, so that an upgrade does not set off a backup of every bucket.
-    if (!interim && !this.#checkedMs.has(name)) this.#checkedMs.set(name, needs.clock.wallMs())
     const backupMs = backups[0] ? Date.parse(backups[0].time) : 0
     return Math.max(this.#checkedMs.get(name) ?? sinceMs, backupMs > needs.clock.wallMs() ? 0 : backupMs)
   }

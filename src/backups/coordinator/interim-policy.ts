@@ -16,9 +16,8 @@ const ENTRIES_MAX = 20_000
 const BYTES_MAX = { ownDisk: 512 * 2 ** 20, remote: 16 * 2 ** 20 }
 
 export function wantsInterimBackups(record: BackupRecord, { deployment, hasData }: DataDirectory): boolean {
-  const { isScheduled, interim, settings } = record
-  if (deployment.bucket) return isScheduled === true
-  return isScheduled === true && hasData && interim !== undefined && settings?.live === true
+  if (!record.isScheduled) return false
+  return deployment.bucket !== undefined || (hasData && record.settings?.live === true)
 }
 
 /** Says how often a volume is backed up. */

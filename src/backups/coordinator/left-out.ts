@@ -36,15 +36,12 @@ export function unmountedDataWarnings({ job, env }: Deployment, service: PackedS
 
 /** Says how a directory could be backed up in a better way. */
 export function adviceFor(name: string, format: BackupFormat, record: BackupRecord): string | undefined {
-  const { method, isFromFile, settings, interim } = record
+  const { method, settings, interim } = record
   if (format === 'objects') return undefined
-  if (settings?.live && interim?.obstacle !== undefined) return intervalText(name, interim.obstacle)
-  if (settings?.live && interim) return `${interimText(name, settings)}. ${liveBackupText(name)}`
-  if (record.isDefault && settings?.live) return liveBackupText(name)
-  if (method?.reason !== undefined) return fallbackText(name, method)
-  if (method || physicalBackupsOf(format) || !engineOfFormat(format)?.physical) return undefined
-  const how = isFromFile ? 'add "logical: false" to its backup keys' : 'run p2p backups set again'
-  return `${name} is backed up as a dump. A physical backup restores faster and more reliably: ${how}`
+  if (!settings?.live) return method?.reason === undefined ? undefined : fallbackText(name, method)
+
+  if (interim?.obstacle !== undefined) return intervalText(name, interim.obstacle)
+  return `${interimText(name, settings)}. ${liveBackupText(name)}`
 }
 
 /** Says what the default backup of a volume cannot promise. */

@@ -21,7 +21,10 @@ export interface RepairFacts {
 }
 
 /** Lists the data that lost nodes had and their successors lack, the databases first, and says where each comes back from. */
-export function planRepair({ plans, directories, reports }: RepairFacts, request: RepairRequest): RepairPlan {
+export function planRepair(
+  { plans, directories, reports }: RepairFacts,
+  request: RepairRequest,
+): Pick<RepairPlan, 'directories'> {
   const repairs = directories
     // The own directory of a service with volumes is usually empty.
     .filter(

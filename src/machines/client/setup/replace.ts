@@ -107,7 +107,7 @@ export async function planReplacement(
   }
 }
 
-function lostBackupLines({ lost_backups: names = [], request }: DataRepair): string[] {
+function lostBackupLines({ lost_backups: names, request }: DataRepair): string[] {
   if (names.length === 0) return []
 
   const loss = `The backups of ${plain(names.join(', '))} on ${request.nodes.join(', ')} are lost, so the times that only they covered cannot be restored`

@@ -5,10 +5,16 @@ import { Migrations } from '../migrations.ts'
 import { endUnfinishedUpgrade } from './0010-unfinished-upgrade.ts'
 import { formerGateways } from './0061-former-gateways.ts'
 import { failedRoutes } from './0062-failed-routes.ts'
+import { backupSchedules } from './0075-backup-schedules.ts'
 
 /** Converts the cluster's entries to today's formats. A new leader calls this before any component reads the store. */
 export async function migrateClusterFormats(needs: { clock: Clock; log: Logger; store: ControlStore }): Promise<void> {
   const migrations = new Migrations(needs)
   await migrations.load()
-  await migrations.run([endUnfinishedUpgrade(needs), formerGateways(needs.store), failedRoutes(needs.store)])
+  await migrations.run([
+    endUnfinishedUpgrade(needs),
+    formerGateways(needs.store),
+    failedRoutes(needs.store),
+    backupSchedules(needs.store),
+  ])
 }

@@ -507,7 +507,7 @@ export function stubOperations(
     moveProblem: async () => undefined,
     routeAfter: async () => OPERATION,
     restorePoints: () => [],
-    planRepair: () => ({ directories: [] }),
+    planRepair: () => ({ directories: [], lost_backups: [] }),
     planRestore: () => ({ backups: {}, services: [], consequences: [], summary: '', warnings: [] }),
     restore: async () => OPERATION,
     previewKeep: async () => ({ notes: [], warnings: [] }),

@@ -51,6 +51,7 @@ async function start() {
   const tasks = {
     run: async (nodeId: 'a', task: BackupTask) => perform(nodeId, task),
     access: (name: string) => ({ name }),
+    supports: () => true,
   }
   const needs = { clock: { wallMs: () => world.nowMs }, log: { warning: assert.fail }, recovery: {}, records, tasks }
   const servingNodes = () => world.serving

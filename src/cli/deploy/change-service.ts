@@ -1,5 +1,6 @@
 import type { ApiDeploymentStatus, ApiRollout } from '../../api/types.ts'
 import type { CliContext } from '../../client/context.ts'
+import { unlessInterrupted } from '../../client/interruption.ts'
 import type { FlagsOf, withChange } from '../../client/options.ts'
 import { type OutputFormat, show } from '../../client/terminal/show.ts'
 import { plain, styler } from '../../client/terminal/style.ts'
@@ -59,23 +60,16 @@ export async function stopService(
   let status = await session.call('POST /api/deployments/{service}/stop', { params: { service } })
   if (flags.detach) cli.stderr.write(`Stopping: ${service} on all nodes. ${undo}\n`)
   else {
-    const interruption = cli.interruption()
-    const { signal } = interruption
-    try {
-      // Also wait for instances that are still shutting down, because they may be writing files.
-      const isEnough = ({ instances }: ApiDeploymentStatus): boolean => !instances.some(({ state }) => isActive(state))
-      status = await watchUntil(cli, session, 'GET /api/deployments/{service}', {
-        params: { service },
-        signal,
-        isEnough,
-      })
-    } catch (error) {
-      if (!signal.aborted) throw error
+    // Also wait for instances that are still shutting down, because they may be writing files.
+    const isEnough = ({ instances }: ApiDeploymentStatus): boolean => !instances.some(({ state }) => isActive(state))
+    const stopped = await unlessInterrupted(cli, (signal) =>
+      watchUntil(cli, session, 'GET /api/deployments/{service}', { params: { service }, signal, isEnough }),
+    )
+    if (!stopped) {
       cli.stderr.write(`The operation continues in the background. Check progress: p2p services ${service}\n`)
       return INTERRUPTED
-    } finally {
-      interruption.dispose()
     }
+    status = stopped
     cli.stderr.write(`Stopped: ${service} on all nodes. ${undo}\n`)
     cli.stderr.write(warningLines([status.rollout], styler(cli.stderr, cli.environment)))
   }

@@ -4,6 +4,7 @@ import { toCamelCase } from '../../base/json/field-names.ts'
 import { moveProgress } from '../../deploy/contract/move-progress.ts'
 import { confirm } from '../../client/confirm.ts'
 import type { CliContext } from '../../client/context.ts'
+import { unlessInterrupted } from '../../client/interruption.ts'
 import { plain } from '../../client/terminal/style.ts'
 import type { Session } from '../../client/session/connect.ts'
 import { watchUntil } from '../../client/session/follow/watch-until.ts'
@@ -25,38 +26,29 @@ export async function moveService(
   flags: MoveFlags,
 ): Promise<ApiDeploymentStatus | undefined> {
   const print = (text: string): void => void cli.stderr.write(`${plain(text)}\n`)
-  let status = await requestMove(cli, node, flags, (body) =>
+  const started = await requestMove(cli, node, flags, (body) =>
     session.call('POST /api/deployments/{service}/move', { params: { service }, body }),
   )
-  for (const warning of status.warnings ?? []) print(warning)
+  for (const warning of started.warnings ?? []) print(warning)
   const progressHint = `Check progress: p2p services ${service}`
-  if (flags.detach) print(`Moving ${service} to ${node}. ${progressHint}`)
-  else {
-    const interruption = cli.interruption()
-    const { signal } = interruption
-    let lastPrinted = ''
-    const isEnough = (now: ApiDeploymentStatus): boolean => {
-      const { state, text } = moveProgress(toCamelCase(now), node)
-      if (text !== lastPrinted) print(text)
-      lastPrinted = text
-      return state !== 'running'
-    }
-    try {
-      if (!isEnough(status))
-        status = await watchUntil(cli, session, 'GET /api/deployments/{service}', {
-          params: { service },
-          signal,
-          isEnough,
-        })
-    } catch (error) {
-      if (!signal.aborted) throw error
-      print(`The operation continues in the background. ${progressHint}`)
-      return undefined
-    } finally {
-      interruption.dispose()
-    }
+  if (flags.detach) {
+    print(`Moving ${service} to ${node}. ${progressHint}`)
+    return started
   }
-  if (!flags.detach && status.last_move?.to === node) for (const note of status.last_move.notes ?? []) print(note)
+
+  let lastPrinted = ''
+  const isEnough = (now: ApiDeploymentStatus): boolean => {
+    const { state, text } = moveProgress(toCamelCase(now), node)
+    if (text !== lastPrinted) print(text)
+    lastPrinted = text
+    return state !== 'running'
+  }
+  const watch = (signal: AbortSignal) =>
+    watchUntil(cli, session, 'GET /api/deployments/{service}', { params: { service }, signal, isEnough })
+  const status = isEnough(started) ? started : await unlessInterrupted(cli, watch)
+
+  if (!status) print(`The operation continues in the background. ${progressHint}`)
+  if (status?.last_move?.to === node) for (const note of status.last_move.notes ?? []) print(note)
   return status
 }
 

@@ -1,10 +1,9 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
 import { codeOf, ERROR_CODES, messageOf } from '../../../base/errors.ts'
 import { toSnakeCase } from '../../../base/json/field-names.ts'
 import type { CliContext } from '../../../client/context.ts'
+import { createTemporaryFolder } from '../../../client/temporary-folder.ts'
+import { withInterruption } from '../../../client/interruption.ts'
 import { type ActionWrapper, type FlagsOf, INTENDED_HELP, withConnection, withOutput } from '../../../client/options.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { PREPARATION_MS_MAX } from '../../../client/session/deployment-path.ts'
@@ -125,11 +124,10 @@ async function pullImages(
   { cli, session, pulled }: Run,
   items: readonly ApiOutdatedItem[],
 ): Promise<PulledImage[] | undefined> {
-  const temporary = await mkdtemp(join(tmpdir(), 'p2p-update-'))
-  const interruption = cli.interruption()
-  const { signal } = interruption
+  using folder = createTemporaryFolder('p2p-update-')
+  const temporary = folder.path
 
-  const pull = async (name: string, platform: string): Promise<PulledImage | undefined> => {
+  const pull = async (name: string, platform: string, signal: AbortSignal): Promise<PulledImage | undefined> => {
     try {
       return { name, ...(await pullIntoCluster({ cli, session, temporary, signal }, name, platform)) }
     } catch (error) {
@@ -138,21 +136,18 @@ async function pullImages(
     }
   }
 
-  try {
+  return await withInterruption(cli, async (signal) => {
     const images = new Set<PulledImage | undefined>()
     for (const { name, pull_for: platform } of items) {
       if (platform === undefined) continue
 
       const key = `${name} ${platform}`
-      if (!pulled.has(key)) pulled.set(key, await pull(name, platform))
+      if (!pulled.has(key)) pulled.set(key, await pull(name, platform, signal))
       if (signal.aborted) return undefined
       images.add(pulled.get(key))
     }
     return [...images].filter((image) => image !== undefined)
-  } finally {
-    interruption.dispose()
-    await rm(temporary, { recursive: true, force: true })
-  }
+  })
 }
 
 /** Whether the item's image should have been pulled, but was not. */

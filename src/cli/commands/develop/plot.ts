@@ -5,6 +5,7 @@ import { formatBytes } from '../../../base/binary/bytes.ts'
 import { CliError } from '../../../base/errors.ts'
 import { loadConfig } from '../../../config/index.ts'
 import type { CliContext } from '../../../client/context.ts'
+import { withInterruption } from '../../../client/interruption.ts'
 import { type ActionWrapper, type FlagsOf, optionSet, withOutput } from '../../../client/options.ts'
 import { facts, type OutputFormat, show } from '../../../client/terminal/show.ts'
 import type { PlotFileFacts } from '../../../client/storage-tools.ts'
@@ -33,24 +34,16 @@ const generatePlotCommand = (command: Command) =>
 async function generatePlot(cli: CliContext, flags: FlagsOf<typeof generatePlotCommand>): Promise<void> {
   const path = plotPath(cli, flags)
   const tools = (await cli.loadNodeRunner()).createStorageTools()
-  const interruption = cli.interruption()
-  let shown = ''
   const processors = cpus()
   cli.stderr.write(`CPU: ${processors.length} × ${processors[0]?.model.trim() || 'unknown model'}\n`)
-  try {
-    const plot = await tools.generatePlot(
-      path,
-      (fraction, text) => {
-        const line = `${text} ${Math.floor(fraction * 10) * 10} %`
-        if (line !== shown) cli.stderr.write(`${line}\n`)
-        shown = line
-      },
-      interruption.signal,
-    )
-    await showFacts(cli, flags.output, plot)
-  } finally {
-    interruption.dispose()
+  let shown = ''
+  const onProgress = (fraction: number, text: string): void => {
+    const line = `${text} ${Math.floor(fraction * 10) * 10} %`
+    if (line !== shown) cli.stderr.write(`${line}\n`)
+    shown = line
   }
+  const plot = await withInterruption(cli, (signal) => tools.generatePlot(path, onProgress, signal))
+  await showFacts(cli, flags.output, plot)
   cli.stderr.write(
     'Back up the key file to another machine. The vault cannot be unlocked without this file or the recovery key.\n',
   )

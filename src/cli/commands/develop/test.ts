@@ -8,6 +8,7 @@ import { pythonDirectory } from '../../../platform/release-files.ts'
 import { requireFolder } from '../../../project-file/service/service-folder.ts'
 import { linkPackage } from '../../develop/link-package.ts'
 import type { CliContext } from '../../../client/context.ts'
+import { withInterruption } from '../../../client/interruption.ts'
 import { type ActionWrapper, type FlagsOf, inspectOption } from '../../../client/options.ts'
 
 /** Exit code used when the test runner is killed by a signal. */
@@ -84,13 +85,8 @@ async function testPython(cli: CliContext, folder: string, flags: FlagsOf<typeof
 
 async function exitCodeOf(cli: CliContext, child: Child): Promise<number> {
   // The test runner receives Ctrl-C too, so wait for the runner to exit before this process does.
-  const interruption = cli.interruption()
-  try {
-    const { code } = await child.exited
-    return code ?? KILLED_BY_SIGNAL
-  } finally {
-    interruption.dispose()
-  }
+  const { code } = await withInterruption(cli, () => child.exited)
+  return code ?? KILLED_BY_SIGNAL
 }
 
 /** Source code that the debugger shows when it first pauses. At that point the test files are loaded, so the user can set breakpoints. */

@@ -1,6 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
+import { unlessInterrupted } from '../../../client/interruption.ts'
 import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
@@ -55,17 +56,9 @@ async function drain(cli: CliContext, node: string, flags: FlagsOf<typeof drainC
     cli.stderr.write(`${plain(result.message ?? '')}\n`)
     return 1
   }
-  const interruption = cli.interruption()
-  let tasks: NodeTaskList
-  try {
-    // Count the tasks last, because a service can keep queueing tasks until it has stopped.
-    tasks = await waitForTasks(cli, session, { node, signal: interruption.signal })
-  } catch (error) {
-    if (!interruption.signal.aborted) throw error
-    return INTERRUPTED
-  } finally {
-    interruption.dispose()
-  }
+  // Count the tasks last, because a service can keep queueing tasks until it has stopped.
+  const tasks = await unlessInterrupted(cli, (signal) => waitForTasks(cli, session, { node, signal }))
+  if (!tasks) return INTERRUPTED
   const held = heldTasksText(tasks)
   if (result.state === 'succeeded' && !flags.keepData) await warnOfUnusedData(cli, session, node)
   if (flags.keepData && result.state === 'succeeded' && result.message) cli.stderr.write(`${plain(result.message)}\n`)

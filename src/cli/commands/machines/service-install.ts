@@ -5,6 +5,7 @@ import { messageOf } from '../../../base/errors.ts'
 import { loadConfig, type NodeConfig } from '../../../config/index.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
+import { withInterruption } from '../../../client/interruption.ts'
 import {
   installLauncher,
   installProfile,
@@ -300,17 +301,10 @@ function handOver({ user, handOver: items }: InstallPlan): MachineUser {
 
 async function firstStart(cli: CliContext, plan: InstallPlan): Promise<'ready' | 'pending'> {
   cli.stderr.write('Starting the node once to check that it works\n')
-  const interruption = cli.interruption()
-  try {
-    const { environment } = cli
-    return await startOnce(plan, {
-      environment,
-      signal: interruption.signal,
-      onEvent: (event) => announce(cli, event),
-    })
-  } finally {
-    interruption.dispose()
-  }
+  const { environment } = cli
+  return withInterruption(cli, (signal) =>
+    startOnce(plan, { environment, signal, onEvent: (event) => announce(cli, event) }),
+  )
 }
 
 /** Waits until the node responds, fails or times out. @returns the exit code */

@@ -21,6 +21,7 @@ import { confirmDowntime, dataOn, keptOn } from '../../deploy/confirm-downtime.t
 import { packThenUpload } from '../../../project-file/service/pack-and-upload.ts'
 import { announceWork } from '../../deploy/running-work.ts'
 import type { CliContext } from '../../../client/context.ts'
+import { unlessInterrupted } from '../../../client/interruption.ts'
 import {
   type ActionWrapper,
   collect,
@@ -108,7 +109,8 @@ async function upgrade(cli: CliContext, file: string | undefined, flags: Flags):
   // Suppress the usual notice that the CLI is outdated, because this command prints a similar notice when it finishes.
   const session = await connect(cli, flags, async () => {})
   using temporary = createTemporaryFolder('p2p-upgrade-')
-  const target = await readTarget(cli, { tarball, nodejs: flags.nodejs, directory: temporary.path })
+  const given = { tarball, nodejs: flags.nodejs, directory: temporary.path }
+  const target = await unlessInterrupted(cli, (signal) => readTarget(cli, given, signal))
   return target ? await upgradeTo(cli, session, { ...target, file }, flags) : INTERRUPTED
 }
 
@@ -117,25 +119,16 @@ interface Target {
   nodejs: NodejsChoice | undefined
 }
 
-/** @returns undefined if interrupted */
 async function readTarget(
   cli: CliContext,
   given: { tarball: string | undefined; nodejs: string[] | undefined; directory: string },
-): Promise<Target | undefined> {
-  const interruption = cli.interruption()
-  const { signal } = interruption
-  try {
-    const release = given.tarball === undefined ? await ownRelease() : await readRelease(given.tarball, signal)
-    if (given.nodejs === undefined) return { release, nodejs: undefined }
+  signal: AbortSignal,
+): Promise<Target> {
+  const release = given.tarball === undefined ? await ownRelease() : await readRelease(given.tarball, signal)
+  if (given.nodejs === undefined) return { release, nodejs: undefined }
 
-    const { chooseNodejs } = await cli.load(() => import('./upgrade-nodejs.ts'))
-    return { release, nodejs: await chooseNodejs(cli, given.nodejs, given.directory, signal) }
-  } catch (error) {
-    if (signal.aborted) return undefined
-    throw error
-  } finally {
-    interruption.dispose()
-  }
+  const { chooseNodejs } = await cli.load(() => import('./upgrade-nodejs.ts'))
+  return { release, nodejs: await chooseNodejs(cli, given.nodejs, given.directory, signal) }
 }
 
 async function upgradeTo(

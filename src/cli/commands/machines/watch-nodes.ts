@@ -1,6 +1,7 @@
 import type { ApiClusterNode, ApiClusterNodes, ApiMemberEvent } from '../../../api/types.ts'
 import { CliError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
+import { withInterruption } from '../../../client/interruption.ts'
 import { createLiveText } from '../../../client/terminal/live-text.ts'
 import { nodeColumns, nodeStatus, nodeStyle } from '../../output/node-table.ts'
 import { table } from '../../../client/terminal/show.ts'
@@ -22,9 +23,7 @@ interface View {
 export async function watchNodes(cli: CliContext, flags: ListFlags): Promise<void> {
   const view = viewFor(cli, flags)
   const session = await connect(cli, flags)
-  const interruption = cli.interruption()
-  try {
-    const { signal } = interruption
+  await withInterruption(cli, async (signal) => {
     const events = followEvents(session, '/cluster/events', { signal, pause: cli.pause, onLost: view.lost })
     for await (const { event, id, data } of events) {
       const index = Number(id)
@@ -33,9 +32,7 @@ export async function watchNodes(cli: CliContext, flags: ListFlags): Promise<voi
       else if (event === 'member') view.change(index, JSON.parse(data) as ApiMemberEvent)
       else if (event === 'heartbeat') view.heartbeat()
     }
-  } finally {
-    interruption.dispose()
-  }
+  })
 }
 
 function viewFor(cli: CliContext, { output: format, all }: ListFlags): View {

@@ -6,6 +6,7 @@ import { ALL_CHECKS, APPROVER_TEXTS, awaitsChecks, checksText, pushWord } from '
 import { commitText } from '../../../deploy/contract/source.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
+import { unlessInterrupted } from '../../../client/interruption.ts'
 import { type ActionWrapper, collect, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { buildLogText } from '../../../deploy/contract/text/build-log.ts'
 import { show, showRows } from '../../../client/terminal/show.ts'
@@ -411,11 +412,9 @@ async function printLog(
   name: string,
   { branch, follow }: { branch?: string; follow?: true },
 ): Promise<number> {
-  const interruption = cli.interruption()
-  const { signal } = interruption
   let printed = 0
   let shown = ''
-  try {
+  const exitCode = await unlessInterrupted(cli, async (signal) => {
     for (;;) {
       const { push, log } = await session.call('GET /api/repos/{name}/log', {
         params: { name },
@@ -432,12 +431,8 @@ async function printLog(
       if (push.state === 'failed') return 1
       await cli.pause(FOLLOW_MS, signal)
     }
-  } catch (error) {
-    if (signal.aborted) return INTERRUPTED
-    throw error
-  } finally {
-    interruption.dispose()
-  }
+  })
+  return exitCode ?? INTERRUPTED
 }
 
 const removeCommand = (command: Command) =>

@@ -1,5 +1,6 @@
 import type { ApiOperation } from '../../../api/types.ts'
 import type { CliContext, Output } from '../../context.ts'
+import { unlessInterrupted } from '../../interruption.ts'
 import { type OutputFormat, show } from '../../terminal/show.ts'
 import { plain, styler } from '../../terminal/style.ts'
 import type { Session } from '../connect.ts'
@@ -57,23 +58,18 @@ export async function followOperation(
     return state !== 'running'
   }
   if (isEnough(started)) return started
-  const interruption = cli.interruption()
-  const { signal } = interruption
-  try {
-    const params = { id: String(started.id) }
-    return await watchUntil(lines ? withStderr(lines) : cli, session, 'GET /api/operations/{id}', {
-      params,
-      signal,
-      isEnough,
-    })
-  } catch (error) {
+  const params = { id: String(started.id) }
+  const ended = await unlessInterrupted(cli, (signal) =>
+    watchUntil(lines ? withStderr(lines) : cli, session, 'GET /api/operations/{id}', { params, signal, isEnough }),
+  ).catch((error: unknown) => {
     lines?.finish()
-    if (!signal.aborted) throw error
-    cli.stderr.write(`The operation continues in the background. ${progressHint(started)}\n`)
-    return undefined
-  } finally {
-    interruption.dispose()
-  }
+    throw error
+  })
+  if (ended) return ended
+
+  lines?.finish()
+  cli.stderr.write(`The operation continues in the background. ${progressHint(started)}\n`)
+  return undefined
 }
 
 /**

@@ -1,5 +1,6 @@
 import type { ApiRollout } from '../../../api/types.ts'
 import type { CliContext } from '../../context.ts'
+import { withInterruption } from '../../interruption.ts'
 import { canRedraw, createLiveText } from '../../terminal/live-text.ts'
 import { outcomeText, rolloutText } from '../../../deploy/contract/text/rollout-text.ts'
 import { plain, styler } from '../../terminal/style.ts'
@@ -24,30 +25,22 @@ export interface FollowResult {
 export async function followRollout(cli: CliContext, session: Session, started: ApiRollout): Promise<FollowResult> {
   const style = styler(cli.stderr, cli.environment)
   const view = rolloutView(cli)
-  const interruption = cli.interruption()
+  const { path } = requestFor('GET /api/deployments/{service}/rollout/events', { params: { service: started.service } })
   let rollout = started
-  try {
-    view.show(rollout)
-    const { path } = requestFor('GET /api/deployments/{service}/rollout/events', {
-      params: { service: started.service },
-    })
-    const { signal } = interruption
-    const events = followEvents(session, path, { signal, pause: cli.pause, onLost: view.lost, wasReached: true })
-    if (rollout.state === 'running') {
-      for await (const { event, data } of events) {
-        if (event !== 'rollout') continue
-        const update = JSON.parse(data) as ApiRollout
-        if (update.generation < started.generation) continue
-        // A newer rollout has superseded this one.
-        if (update.generation > started.generation) rollout = { ...rollout, state: 'superseded' }
-        else rollout = update
-        view.show(rollout)
-        if (rollout.state !== 'running') break
-      }
+  view.show(rollout)
+  await withInterruption(cli, async (signal) => {
+    if (rollout.state !== 'running') return
+    const options = { signal, pause: cli.pause, onLost: view.lost, wasReached: true }
+    for await (const { event, data } of followEvents(session, path, options)) {
+      if (event !== 'rollout') continue
+      const update = JSON.parse(data) as ApiRollout
+      if (update.generation < started.generation) continue
+      // A newer rollout has superseded this one.
+      rollout = update.generation > started.generation ? { ...rollout, state: 'superseded' } : update
+      view.show(rollout)
+      if (rollout.state !== 'running') break
     }
-  } finally {
-    interruption.dispose()
-  }
+  })
   cli.stderr.write(`${outcomeText(rollout, style)}\n${warningLines([rollout], style)}`)
   if (rollout.state === 'succeeded') cli.stderr.write(pageLines([rollout], style))
   if (rollout.state === 'failed' || rollout.state === 'rolled-back') {

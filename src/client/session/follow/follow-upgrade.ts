@@ -1,6 +1,7 @@
 import type { ApiRollout } from '../../../api/types.ts'
 import { messageOf, P2PError } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
+import { withInterruption } from '../../interruption.ts'
 import { outcomeText } from '../../../deploy/contract/text/rollout-text.ts'
 import { styler } from '../../terminal/style.ts'
 import { callMethod } from '../call-method.ts'
@@ -13,8 +14,6 @@ const RETRY_MS = 2_000
 /** Shows an upgrade's progress until it finishes or the user interrupts. Interrupting does not cancel the upgrade. */
 export async function followUpgrade(cli: CliContext, session: Session, started: ApiRollout): Promise<FollowResult> {
   const view = rolloutView(cli)
-  const interruption = cli.interruption()
-  const { signal } = interruption
   let rollout = started
   const onStatus = (item: unknown): void => {
     const update = item as ApiRollout
@@ -23,7 +22,7 @@ export async function followUpgrade(cli: CliContext, session: Session, started: 
     rollout = update.generation > started.generation ? { ...rollout, state: 'superseded' } : update
     view.show(rollout)
   }
-  try {
+  await withInterruption(cli, async (signal) => {
     view.show(rollout)
     while (rollout.state === 'running' && !signal.aborted) {
       try {
@@ -39,9 +38,7 @@ export async function followUpgrade(cli: CliContext, session: Session, started: 
       }
       if (rollout.state === 'running') await cli.pause(RETRY_MS, signal).catch(() => {})
     }
-  } finally {
-    interruption.dispose()
-  }
+  })
   cli.stderr.write(`${outcomeText(rollout, styler(cli.stderr, cli.environment))}\n`)
   if (rollout.state !== 'running') return { rollout, exitCode: rollout.state === 'succeeded' ? 0 : 1 }
   cli.stderr.write(

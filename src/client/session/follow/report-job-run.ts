@@ -1,6 +1,7 @@
 import type { ApiDeploymentStatus } from '../../../api/types.ts'
 import { codeOf } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
+import { unlessInterrupted } from '../../interruption.ts'
 import { type OutputFormat, show } from '../../terminal/show.ts'
 import { plain } from '../../terminal/style.ts'
 import type { Session } from '../connect.ts'
@@ -45,8 +46,6 @@ export async function followJobRun(
 ): Promise<{ status?: ApiDeploymentStatus; exitCode: number }> {
   const { service, depends_on: dependsOn } = started.deployment
   const print = (text: string): void => void cli.stderr.write(`${plain(text)}\n`)
-  const interruption = cli.interruption()
-  const { signal } = interruption
   const printed = new Set<string>()
   const printOnce = (id: string, text: string): void => {
     if (!printed.has(id)) print(text)
@@ -63,30 +62,25 @@ export async function followJobRun(
     const hasNoPlace = runs.length === 0 && !isWaiting && now.problems.length > 0 && dependsOn.length === 0
     return hasNoPlace || now.deployment.is_stopped || (hasEnded(runs) && !isRetried)
   }
-  try {
-    const status = await watchUntil(cli, session, 'GET /api/deployments/{service}', {
-      params: { service },
-      signal,
-      isEnough,
-    })
-    const runs = runsSince(started, status)
-    if (status.deployment.is_stopped && !hasEnded(runs)) {
-      print(`${service} was stopped, so its run has no result. To run it again: p2p start ${service}`)
-      return { status, exitCode: 1 }
-    }
-    if (runs.length === 0) {
-      print(`${service} will start when a node is available. Check the result: p2p jobs`)
-      return { status, exitCode: 1 }
-    }
-    if (output === 'table') await showLastLines(cli, session, started)
-    return { status, exitCode: exitCodeOf(runs) }
-  } catch (error) {
-    if (!signal.aborted) throw error
+  const status = await unlessInterrupted(cli, (signal) =>
+    watchUntil(cli, session, 'GET /api/deployments/{service}', { params: { service }, signal, isEnough }),
+  )
+  if (!status) {
     print('The job continues in the background. Check the result: p2p jobs')
     return { exitCode: INTERRUPTED }
-  } finally {
-    interruption.dispose()
   }
+
+  const runs = runsSince(started, status)
+  if (status.deployment.is_stopped && !hasEnded(runs)) {
+    print(`${service} was stopped, so its run has no result. To run it again: p2p start ${service}`)
+    return { status, exitCode: 1 }
+  }
+  if (runs.length === 0) {
+    print(`${service} will start when a node is available. Check the result: p2p jobs`)
+    return { status, exitCode: 1 }
+  }
+  if (output === 'table') await showLastLines(cli, session, started)
+  return { status, exitCode: exitCodeOf(runs) }
 }
 
 async function showLastLines(cli: CliContext, session: Session, { deployment }: ApiDeploymentStatus): Promise<void> {

@@ -16,12 +16,7 @@ const SAVED_POLLS_MAX = 6
 const RETRY_MS = 2_000
 
 type WatchedRoute =
-  | 'GET /api/deployments'
-  | 'GET /api/deployments/{service}'
-  | 'GET /api/projects/{project}'
-  | 'GET /api/operations/{id}'
-  | 'GET /api/previews'
-  | 'GET /api/backups/{name}'
+  'GET /api/deployments/{service}' | 'GET /api/operations/{id}' | 'GET /api/previews' | 'GET /api/backups/{name}'
 
 /**
  * Polls `route`, as a long poll if it has `X-P2P-Index`, until `isEnough` returns true. Retries if the coordinator is unreachable or restarts, since the
@@ -39,7 +34,7 @@ export async function watchUntil<Route extends WatchedRoute>(
   }: ApiCallOptions<Route> & { signal: AbortSignal; isEnough: (response: ApiResult<Route>) => boolean },
 ): Promise<ApiResult<Route>> {
   let index: string | undefined
-  const intervalMs = route.startsWith('GET /api/deployments') ? PAUSE_MS : OPERATION_PAUSE_MS
+  const intervalMs = route === 'GET /api/deployments/{service}' ? PAUSE_MS : OPERATION_PAUSE_MS
   let creditMs = 0
   let lastReason: string | undefined
   const ask = (): Promise<ApiResult<Route>> =>

@@ -5,7 +5,6 @@
  */
 import type { z } from 'zod'
 import type {
-  COUNT,
   DEPLOY_PLAN,
   DEPLOY_REQUEST,
   DEPLOYMENT_STATUS,
@@ -13,7 +12,7 @@ import type {
   ROLLOUT,
 } from '../deploy/contract/deployment-schemas.ts'
 import type { ALERTS, SILENCE } from '../telemetry/contract/alert-schemas.ts'
-import type { EVENT_PAGE, TIMELINE_EVENT } from '../telemetry/contract/timeline-schemas.ts'
+import type { TIMELINE_EVENT } from '../telemetry/contract/timeline-schemas.ts'
 import type * as certificates from '../pki/contract/api-schemas.ts'
 import type * as cluster from './cluster/schemas.ts'
 import type * as coordinators from './coordinators/schemas.ts'
@@ -77,7 +76,6 @@ type WithSchemas<T> = {
 }
 
 export type ApiService = z.infer<typeof services.SERVICE>
-export type ApiServices = z.infer<typeof services.SERVICES>
 export type ApiServiceInstance = NonNullable<ApiService['runtime']>['instances'][number]
 export type ApiMethodDetails = WithSchemas<z.infer<typeof services.METHOD_DETAILS>>
 export type ApiServiceDetails = ApiService & {
@@ -85,9 +83,7 @@ export type ApiServiceDetails = ApiService & {
   private_method_details?: ApiMethodDetails[]
 }
 
-export type ApiDeployments = z.infer<typeof deployments.DEPLOYMENTS>
 export type ApiDeploymentStatus = z.infer<typeof DEPLOYMENT_STATUS>
-export type ApiDeploymentHistory = z.infer<typeof deployments.DEPLOYMENT_HISTORY>
 export type ApiDeploymentHistoryEntry = z.infer<typeof HISTORY_ENTRY>
 export type ApiDeployRequest = z.input<typeof DEPLOY_REQUEST>
 export type ApiDeployPlan = z.infer<typeof DEPLOY_PLAN>
@@ -100,57 +96,32 @@ export type ApiOperation = z.infer<typeof OPERATION>
 export type ApiRevision = z.infer<typeof projects.REVISION>
 export type ApiProjectPlan = z.infer<typeof projects.PROJECT_PLAN>
 export type ApiProjectRequest = z.input<typeof projects.PROJECT_REQUEST>
-export type ApiInstanceCount = z.infer<typeof COUNT>
 export type ApiRollout = z.infer<typeof ROLLOUT>
-export type ApiLatestRollout = z.infer<typeof deployments.LATEST_ROLLOUT>
-export type ApiArtifacts = z.infer<typeof artifacts.ARTIFACTS>
 export type ApiUpload = z.infer<typeof artifacts.UPLOAD>
 export type ApiGateway = z.infer<typeof hosts.GATEWAY>
 export type ApiGateways = z.infer<typeof hosts.GATEWAYS>
 export type ApiHost = z.infer<typeof hosts.HOST>
-export type ApiHosts = z.infer<typeof hosts.HOSTS>
 export type ApiHostFindings = z.infer<typeof hosts.HOST_FINDINGS>
-export type ApiCustomCertificate = z.infer<typeof hosts.CUSTOM_CERTIFICATE>
-export type ApiCustomCertificates = z.infer<typeof hosts.CUSTOM_CERTIFICATES>
-/** Response of `POST /auth/hosts`. */
-export type ApiHostVisit = z.infer<typeof hosts.HOST_SIGN_IN>
-export type ApiSecret = z.infer<typeof deployments.SECRET>
-export type ApiSecrets = z.infer<typeof deployments.SECRETS>
 export type ApiRecovery = z.infer<typeof deployments.RECOVERY>
 
 /** CA certificates, which a new client verifies against a fingerprint. */
 export type ApiTrust = z.infer<typeof certificates.TRUST>
 export type ApiCa = z.infer<typeof certificates.CA>
-export type ApiLatestCaRotation = z.infer<typeof certificates.LATEST_CA_ROTATION>
 export type ApiPendingNode = z.infer<typeof certificates.PENDING_NODE>
-export type ApiPendingNodes = z.infer<typeof certificates.PENDING_NODES>
-export type ApiRevokedCertificates = z.infer<typeof certificates.REVOKED_CERTIFICATES>
-export type ApiBannedNodes = z.infer<typeof certificates.BANNED_NODES>
-export type ApiJoinTokens = z.infer<typeof certificates.JOIN_TOKENS>
 export type ApiCreatedJoinToken = z.infer<typeof certificates.CREATED_JOIN_TOKEN>
-export type ApiAcmeCredentials = z.infer<typeof certificates.ACME_CREDENTIALS>
-export type ApiCreatedAcmeCredential = z.infer<typeof certificates.CREATED_ACME_CREDENTIAL>
 
 export type ApiAccount = z.infer<typeof people.ACCOUNT>
-export type ApiSession = z.infer<typeof people.SESSION>
 export type ApiAccessToken = z.infer<typeof people.ACCESS_TOKEN>
-export type ApiLoginLink = z.infer<typeof people.LOGIN_LINK>
 export type ApiSignInMethods = z.infer<typeof people.SIGN_IN_METHODS>
-export type ApiTotpSecret = z.infer<typeof people.TOTP_SECRET>
-export type ApiRecoveryCodes = z.infer<typeof people.RECOVERY_CODES>
 export type ApiUser = z.infer<typeof USER>
 export type ApiUsers = z.infer<typeof people.USERS>
 export type ApiInvitedUser = z.infer<typeof people.INVITED_USER>
-/** The user that an invitation is for. */
-export type ApiInvitee = z.infer<typeof people.INVITEE>
 
 export type ApiLogs = z.infer<typeof logs.LOGS>
 export type ApiLogLine = ApiLogs['logs'][number]
 export type ApiTimelineEvent = z.infer<typeof TIMELINE_EVENT>
-export type ApiTimelinePage = z.infer<typeof EVENT_PAGE>
 export type ApiAuditRecords = z.infer<typeof timeline.AUDIT_RECORDS>
 export type ApiAuditRecord = ApiAuditRecords['records'][number]
-export type ApiAuditVerdict = z.infer<typeof timeline.AUDIT_VERDICT>
 export type ApiAlerts = z.infer<typeof ALERTS>
 export type ApiAlert = ApiAlerts['alerts'][number]
 export type ApiSilence = z.infer<typeof SILENCE>

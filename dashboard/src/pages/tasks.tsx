@@ -21,7 +21,6 @@ const ROWS_MAX = 200
 /** Every node is asked, so large clusters are polled less often to stay within the rate limit. */
 const POLL_MS_PER_NODE = 500
 const POLL_MS_MIN = 5_000
-const METHOD_NOT_FOUND = -32_601
 
 /** Lists the waiting and dead-lettered tasks of all nodes. Operators can retry or drop them. */
 export function TasksPage() {
@@ -89,8 +88,6 @@ async function readTasks({ node_id: node, status }: ApiLiveNode): Promise<NodeTa
   if (status === 'dead') return { node, unknown: 'the node is not responding' }
   try {
     const { result, error } = await callMethod<TaskList>(node, 'system/list_tasks', { limit: PER_NODE_MAX })
-    // A release without this method has no tasks.
-    if (error?.code === METHOD_NOT_FOUND) return { node, waiting: 0, aside: 0, tasks: [] }
     return result ? { node, ...result } : { node, unknown: error?.message ?? 'no result' }
   } catch (error) {
     return { node, unknown: messageOf(error) }

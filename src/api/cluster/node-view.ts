@@ -8,7 +8,7 @@ import { parseHostPort } from '../../transport/index.ts'
 import type { InstanceFacts, ServiceState } from '../../runtime/index.ts'
 import { methodDetails, type ServiceDescription } from '../../service/index.ts'
 
-/** The names that the API uses for member states (from the SWIM gossip protocol). `suspected` is kept for compatibility with P2P Core 2. */
+/** The names that the API uses for member states (from the SWIM gossip protocol). */
 export const STATUS_NAMES = {
   alive: 'alive',
   suspect: 'suspected',

@@ -58,13 +58,12 @@ export const CLUSTER_NODE = z
       cpus: z.int(),
       memory_bytes: z.number(),
       labels: z.record(z.string(), z.string()),
-      platform: z.string().optional().register(SCHEMA_DOCS, { description: 'Such as `linux-x64`. Absent before 3.6' }),
+      platform: z.string().optional().register(SCHEMA_DOCS, { description: 'Such as `linux-x64`' }),
       servers: z.array(z.string()).optional().register(SCHEMA_DOCS, {
-        description:
-          'The servers that were installed when the node started, such as `postgres:17.2`. Absent before 3.18',
+        description: 'The servers that were installed when the node started, such as `postgres:17.2`',
       }),
       nodejs: z.string().optional().register(SCHEMA_DOCS, {
-        description: 'The version of Node.js that the node and its gateway run on. Absent before 3.20',
+        description: 'The version of Node.js that the node and its gateway run on',
       }),
       runtimes: z.record(z.string(), z.string()).optional().register(SCHEMA_DOCS, {
         description:

@@ -46,9 +46,9 @@ export function registerSecretRoutes(app: App, needs: RouteNeeds): void {
       body: SET_SECRET_BODY,
       response: responses({ 200: SECRET }),
     },
-    handler: async ({ params: { name }, body: { value, mode }, caller, rights }) => {
+    handler: async ({ params: { name }, body: { value }, caller, rights }) => {
       requireSettable(needs, rights, secrets().list([name]), [name])
-      return toSnakeCase(await secrets().set(name, value, principalLabel(caller), mode))
+      return toSnakeCase(await secrets().set(name, value, principalLabel(caller)))
     },
   })
 

@@ -14,8 +14,8 @@ interface DescribedService {
     params: JsonSchema | null
     result: JsonSchema | null
     required_role: UserRole
-    timeout_ms?: number
-    cache_ttl_ms?: number
+    timeout_ms: number
+    cache_ttl_ms: number
   }[]
 }
 
@@ -46,10 +46,17 @@ export async function clusterMethods(
   return methods.filter(({ isPublic }) => isPublic)
 }
 
-const UNDESCRIBED = { description: '', params: null, result: null, required_role: 'operator' } as const
+const UNDESCRIBED = {
+  description: '',
+  params: null,
+  result: null,
+  required_role: 'operator',
+  timeout_ms: 30_000,
+  cache_ttl_ms: 0,
+} as const
 
 function descriptorOf(service: string, method: DescribedService['method_details'][number]): MethodDescriptor {
-  const { name, description, params, result, required_role, timeout_ms = 30_000, cache_ttl_ms = 0 } = method
+  const { name, description, params, result, required_role, timeout_ms, cache_ttl_ms } = method
   return {
     service,
     name,

@@ -13,7 +13,7 @@ const METRICS_TARGETS = z.array(
 
 const PROMETHEUS_TYPE = 'text/plain; version=0.0.4; charset=utf-8'
 
-/** Routes that serve this node's metrics (as Prometheus text or legacy JSON) and that let Prometheus discover the other nodes. */
+/** Routes that serve this node's metrics (as Prometheus text or JSON) and that let Prometheus discover the other nodes. */
 export function registerMetricsRoute(app: App, needs: RouteNeeds): void {
   let registry: Promise<Registry> | undefined
 

@@ -127,18 +127,13 @@ export async function streamCommand(
     traceId: request.id,
     deadlineMs: needs.clock.nowMs() + IDLE_MS_MAX,
   }
-  const events = await needs.services
-    .call('deploy_agent/run_command', { service_name: service, ...command }, context, nodeId)
-    .catch((error: unknown) => {
-      if (codeOf(error) !== 'P2P_RPC_METHOD_NOT_FOUND') throw error
-      const message = `Node ${nodeId} runs an earlier release, which cannot run commands. Run p2p upgrade first`
-      throw new RpcError('P2P_RPC_METHOD_NOT_FOUND', message, { node: nodeId })
-    })
-  const lines = linesOf(
-    withRefusal(events as AsyncIterable<CommandEvent>, nodeId, release !== undefined),
+  const events = await needs.services.call(
+    'deploy_agent/run_command',
+    { service_name: service, ...command },
+    context,
     nodeId,
-    release,
   )
+  const lines = linesOf(withRefusal(events as AsyncIterable<CommandEvent>), nodeId, release)
   return reply
     .header('content-type', 'application/x-ndjson')
     .header('x-p2p-node', nodeId)
@@ -153,11 +148,7 @@ export function recordedCommand(words: readonly string[], service: string, secre
 }
 
 /** Reports a failure to start the command as command output, because the response has already begun. */
-async function* withRefusal(
-  events: AsyncIterable<CommandEvent>,
-  node: NodeId,
-  isIdle: boolean,
-): AsyncGenerator<CommandEvent> {
+async function* withRefusal(events: AsyncIterable<CommandEvent>): AsyncGenerator<CommandEvent> {
   let hasOutput = false
   try {
     for await (const part of events) {
@@ -167,11 +158,7 @@ async function* withRefusal(
   } catch (error) {
     const code = codeOf(error) ?? ''
     if (hasOutput || !/^P2P_(SERVICE_(NOT_FOUND|START_FAILED|LOAD_FAILED)|DEPLOY_|ARTIFACT_)/.test(code)) throw error
-    const reason =
-      isIdle && code === 'P2P_SERVICE_NOT_FOUND'
-        ? `Node ${node} runs an earlier release, which cannot run commands for a stopped service. Run p2p upgrade first`
-        : messageOf(error)
-    yield { stderr: Buffer.from(`p2p: ${reason}\n`).toString('base64') }
+    yield { stderr: Buffer.from(`p2p: ${messageOf(error)}\n`).toString('base64') }
     const isMissing = error instanceof P2PError && error.details['reason'] === 'command-not-found'
     yield { exit_code: isMissing ? NOT_FOUND : NOT_STARTED }
   }

@@ -7,7 +7,7 @@ export function PlanView({ plan, warnings = [] }: { plan: ApiProjectPlan; warnin
   const ofServices = plan.services.flatMap(({ service, warnings }) =>
     warnings.map((text) => (text.includes(service) ? text : `${service}: ${text}`)),
   )
-  // A proposal that was stored before 3.16 has no comparison.
+  // A proposal's comparison may not have been recorded.
   const rows =
     plan.comparison ??
     plan.services.flatMap(({ service, changes }) =>

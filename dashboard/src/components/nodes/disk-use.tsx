@@ -26,7 +26,7 @@ const NAMES: Record<string, string> = {
 }
 const SHOWN_MAX = 8
 
-/** A node's disk usage, largest first. Renders nothing for older nodes, which do not report it. */
+/** A node's disk usage, largest first. Renders nothing if the node does not report it. */
 export function DiskUseSection({ nodeId }: { nodeId: string }) {
   const query = useQuery({
     queryKey: ['disk-use', nodeId],

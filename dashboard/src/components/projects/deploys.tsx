@@ -105,7 +105,7 @@ function useOperationOf({ revision }: DeployRow) {
 function Title({ row: { revision, push } }: { row: DeployRow }) {
   const { repository } = useOpenProject().project
   const { reason, file = 'the project', based_on: basedOn, source = push } = revision ?? {}
-  // Revisions from before 3.16 have no kind.
+  // A revision's kind may not have been recorded.
   const kind = revision?.kind ?? (basedOn === undefined ? 'deploy' : 'variables')
   const title = KIND_TITLES[kind]
   if (title) return `${title}: ${escapeInvisible(reason ?? 'changed')}`

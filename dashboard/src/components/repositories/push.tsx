@@ -65,7 +65,7 @@ export function PushLogButton({ name, push }: RepositoryPush) {
   )
 }
 
-/** Keeps the log out of the way of a comparison. A failed push has none, and nor has one of an earlier release. */
+/** Keeps the log out of the way of a comparison. A failed push has none. */
 export function PushLogDetails({ name, push }: RepositoryPush) {
   const [isOpen, setOpen] = useState(false)
   if (!push.comparison) return <PushLog name={name} push={push} />

@@ -22,14 +22,12 @@ export function Methods({ service }: { service: string }) {
   const target = owners.includes(selected) ? selected : ''
   const details = useQuery({
     queryKey: ['methods', service, owners[0]],
-    queryFn: ({ signal }) => {
-      const namesOnly = nodes.find((node) => node.node_id === owners[0])?.services[service]?.methods ?? []
-      return describeService(
+    queryFn: ({ signal }) =>
+      describeService(
         service,
-        { owners, namesOnly, isHere: connectedNode !== undefined && owners.includes(connectedNode) },
+        { owners, isHere: connectedNode !== undefined && owners.includes(connectedNode) },
         signal,
-      )
-    },
+      ),
   })
   const methods = details.data?.method_details ?? []
   const method = methods.find(({ name }) => name === chosen) ?? methods[0]
@@ -83,7 +81,7 @@ function acceptsCalls({ services }: ApiLiveNode, service: string): boolean {
 /** Fetches the method schemas of a service from the connected node, or from a node that runs the service. */
 async function describeService(
   service: string,
-  { owners, namesOnly, isHere }: { owners: string[]; namesOnly: string[]; isHere: boolean },
+  { owners, isHere }: { owners: string[]; isHere: boolean },
   signal: AbortSignal,
 ): Promise<{ method_details: CallableMethod[] }> {
   const [owner] = owners
@@ -94,13 +92,5 @@ async function describeService(
     { name: service },
   )
   if (result) return result
-  // Older nodes do not return schemas. Take the method names from the node's gossip record and accept parameters as JSON.
-  const method_details = namesOnly.map((name) => ({
-    name: name.startsWith(`${service}/`) ? name.slice(service.length + 1) : name,
-    description: '',
-    params: {},
-    required_role: 'viewer' as const,
-  }))
-  if (method_details.length > 0) return { method_details }
   throw new ApiError(200, 'RPC', refusal?.message ?? `${owner} did not return the methods of ${service}`)
 }

@@ -213,20 +213,13 @@ async function warnOfTasks(cli: CliContext, session: Session, id: string): Promi
 async function warnOfLosses(cli: CliContext, session: Session, id: string): Promise<void> {
   const { directories = [] } = (await session.call('GET /api/backups').catch(() => undefined)) ?? {}
   const { coordinators = [] } = (await session.call('GET /api/coordinators').catch(() => undefined)) ?? {}
-  const { deployments = [] } = (await session.call('GET /api/deployments').catch(() => undefined)) ?? {}
   const repair = await session.call('POST /api/repairs/plan', { body: { nodes: [id] } }).catch(() => undefined)
-  const standbyAdvice = (name: string): string | undefined => {
-    if (repair) return repair.directories.find((each) => each.name === name)?.advice
-    const { replication } = deployments.find(({ deployment }) => deployment.service === name) ?? {}
-    const hasStandby = replication?.copies.some(({ role }) => role === 'standby')
-    return hasStandby ? `A standby may have newer data than any backup. See: p2p db status ${name}` : undefined
-  }
   const warnings = directories.flatMap(({ name, node_id: nodeId, has_data: hasData, cover, restore_node: target }) => {
     if (nodeId !== id || !hasData)
       return cover?.node_id === id
         ? `${id} stores the backups of ${name}, which are lost with it. See: p2p backups`
         : []
-    const advice = standbyAdvice(name)
+    const advice = repair?.directories.find((each) => each.name === name)?.advice
     if (advice !== undefined) return `${id} has the primary of ${name}. ${advice}`
     if (cover && cover.state !== 'elsewhere') return `${id} has the only copy of ${name}, which has no backup elsewhere`
     return `${id} has the data of ${name}${cover ? `. Restore it with: p2p backups restore ${name} --node ${target ?? 'NODE'}` : ''}`

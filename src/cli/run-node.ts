@@ -1,6 +1,6 @@
 import { fstatSync } from 'node:fs'
 import { isAbsolute, join } from 'node:path'
-import { CliError } from '../base/errors.ts'
+import { usageError } from '../base/errors.ts'
 import { VERSION } from '../base/version.ts'
 import { loadConfig, secretsFrom } from '../config/index.ts'
 import type { NodeEvent } from '../node/index.ts'
@@ -19,8 +19,7 @@ import { chooseUnlock, warnOfArgument } from './unlock.ts'
 /** `p2p --config FILE`: runs a node until it is stopped. */
 export async function run(cli: CliContext, flags: RunFlags): Promise<number> {
   if (flags.config === undefined) {
-    throw new CliError(
-      'P2P_CLI_USAGE',
+    throw usageError(
       'No command specified. Run "p2p --help" to list commands, "p2p --config FILE" to start a node, or "p2p local" to start a test cluster',
     )
   }

@@ -1,5 +1,5 @@
 import { closeSync, existsSync, readSync } from 'node:fs'
-import { CliError, messageOf } from '../base/errors.ts'
+import { CliError, messageOf, usageError } from '../base/errors.ts'
 import { secretsFrom } from '../config/index.ts'
 import type { Unlock } from '../node/index.ts'
 import type { CliContext } from '../client/context.ts'
@@ -21,7 +21,7 @@ export async function chooseUnlock(cli: CliContext, flags: UnlockFlags, storageP
     flags.manualPassword && '--manual-password',
     flags.usePlotAuth && '--use-plot-auth',
   ].filter((name) => typeof name === 'string')
-  if (provided.length > 1) throw new CliError('P2P_CLI_USAGE', `${provided.join(' and ')} cannot be used together`)
+  if (provided.length > 1) throw usageError(`${provided.join(' and ')} cannot be used together`)
 
   if (flags.password !== undefined) {
     warnOfArgument(cli, '--password', 'P2P_PASSWORD, --password-fd N or --manual-password')
@@ -68,6 +68,6 @@ function readDescriptor(descriptor: number): string {
   }
   const text = buffer.toString('utf8', 0, length).split(/\r?\n/)[0] as string
   buffer.fill(0)
-  if (text === '') throw new CliError('P2P_CLI_USAGE', `The password read from --password-fd ${descriptor} is empty`)
+  if (text === '') throw usageError(`The password read from --password-fd ${descriptor} is empty`)
   return text
 }

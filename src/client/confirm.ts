@@ -1,5 +1,5 @@
 import { Writable } from 'node:stream'
-import { CliError } from '../base/errors.ts'
+import { usageError } from '../base/errors.ts'
 import type { CliContext } from './context.ts'
 
 /**
@@ -8,9 +8,9 @@ import type { CliContext } from './context.ts'
  * @throws {CliError} P2P_CLI_USAGE if the user declines or there is no terminal
  */
 export async function confirm(cli: CliContext, question: string, flag: string): Promise<void> {
-  if (!cli.input.isTTY) throw new CliError('P2P_CLI_USAGE', `${question} Cannot prompt without a terminal; use ${flag}`)
+  if (!cli.input.isTTY) throw usageError(`${question} Cannot prompt without a terminal; use ${flag}`)
   const answer = await askText(cli, `${question} [y/N] `)
-  if (!/^y(es)?$/i.test(answer.trim())) throw new CliError('P2P_CLI_USAGE', 'Aborted')
+  if (!/^y(es)?$/i.test(answer.trim())) throw usageError('Aborted')
 }
 
 /** Reads one line from the terminal. It is empty at the end of the input. */

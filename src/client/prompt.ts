@@ -1,4 +1,4 @@
-import { CliError } from '../base/errors.ts'
+import { CliError, usageError } from '../base/errors.ts'
 import type { CliContext } from './context.ts'
 
 const LENGTH_MAX = 1_024
@@ -10,10 +10,7 @@ const LENGTH_MAX = 1_024
 export async function askSecret(cli: CliContext, question: string): Promise<string> {
   const { input, stderr } = cli
   if (!input.isTTY || !input.setRawMode) {
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      'Cannot prompt for a password without a terminal. Use --password-fd N or P2P_PASSWORD',
-    )
+    throw usageError('Cannot prompt for a password without a terminal. Use --password-fd N or P2P_PASSWORD')
   }
   stderr.write(`${question}: `)
   input.setRawMode(true)
@@ -33,7 +30,7 @@ export async function askSecret(cli: CliContext, question: string): Promise<stri
 export async function askNewSecret(cli: CliContext, question: string): Promise<string> {
   const first = await askSecret(cli, question)
   if ((await askSecret(cli, `${question} (again)`)) === first) return first
-  throw new CliError('P2P_CLI_USAGE', 'The passwords do not match; nothing was changed')
+  throw usageError('The passwords do not match; nothing was changed')
 }
 
 /** Reads characters until Enter. In raw mode we have to handle Backspace ourselves. */

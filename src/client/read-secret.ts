@@ -1,5 +1,5 @@
 import { createReadStream } from 'node:fs'
-import { CliError, codeOf, messageOf } from '../base/errors.ts'
+import { codeOf, messageOf, usageError } from '../base/errors.ts'
 import { decodeUtf8 } from '../base/text/text-encoding.ts'
 import type { CliContext } from './context.ts'
 import { withoutFinalNewline } from '../base/text/variables.ts'
@@ -29,7 +29,7 @@ export async function readExactSecret(
       const bytes = Buffer.from(chunk)
       length += bytes.length
       if (length > SECRET_BYTES_MAX) {
-        throw new CliError('P2P_CLI_USAGE', `The value is longer than ${SECRET_BYTES_MAX} bytes`)
+        throw usageError(`The value is longer than ${SECRET_BYTES_MAX} bytes`)
       }
       chunks.push(bytes)
     }
@@ -39,7 +39,7 @@ export async function readExactSecret(
   } catch (error) {
     if (codeOf(error)) throw error
     const where = descriptor === undefined ? 'stdin' : `${flag} ${descriptor}`
-    throw new CliError('P2P_CLI_USAGE', `Cannot read the value from ${where}: ${messageOf(error)}`)
+    throw usageError(`Cannot read the value from ${where}: ${messageOf(error)}`)
   } finally {
     for (const chunk of chunks) chunk.fill(0)
   }

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
-import { CliError, messageOf } from '../base/errors.ts'
+import { messageOf, usageError } from '../base/errors.ts'
 import { systemCode } from '../base/system/system-errors.ts'
 import { decodeText } from '../base/text/text-encoding.ts'
 import type { CliContext } from './context.ts'
@@ -11,6 +11,6 @@ export async function readTextFile(cli: CliContext, file: string): Promise<strin
     return decodeText(await readFile(resolve(cli.workingDirectory, file)))
   } catch (error) {
     const isMissing = systemCode(error) === 'ENOENT'
-    throw new CliError('P2P_CLI_USAGE', `${file}: ${isMissing ? 'no such file' : messageOf(error)}`)
+    throw usageError(`${file}: ${isMissing ? 'no such file' : messageOf(error)}`)
   }
 }

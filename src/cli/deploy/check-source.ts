@@ -1,5 +1,5 @@
 import type { ApiProject } from '../../api/types.ts'
-import { CliError } from '../../base/errors.ts'
+import { usageError } from '../../base/errors.ts'
 import { withoutPreview } from '../../base/services/project-index.ts'
 import { plural } from '../../base/text/plural.ts'
 import { git } from '../../builds/packing/git.ts'
@@ -113,7 +113,7 @@ async function confirmTakeover(
 ): Promise<void> {
   if (flags.force) cli.stderr.write(`warning: ${text}\n`)
   else if (cli.input.isTTY) await confirm(cli, `${text} Replace ${plain(name)}?`, '--force')
-  else throw new CliError('P2P_CLI_USAGE', `${text} To replace ${plain(name)}, use --force`)
+  else throw usageError(`${text} To replace ${plain(name)}, use --force`)
 }
 
 /** Says that a deploy would undo newer commits. That may be intended, so it goes ahead. */

@@ -1,5 +1,5 @@
 import type { ApiJsonSchema } from '../../api/types.ts'
-import { CliError } from '../../base/errors.ts'
+import { type CliError, usageError } from '../../base/errors.ts'
 import { keepsDigits, parseExactJson } from '../../base/json/exact-number.ts'
 import { describeJsonError } from '../../base/json/json-text.ts'
 
@@ -14,8 +14,7 @@ export function convert(name: string, texts: readonly string[], schema: ApiJsonS
   if (types.has('array') && (others.length > 0 || !first.trimStart().startsWith('['))) {
     return texts.map((text) => convertOne(name, text, schema.items ?? {}))
   }
-  if (others.length > 0)
-    throw new CliError('P2P_CLI_USAGE', `--param ${name} takes one value but was specified ${texts.length} times`)
+  if (others.length > 0) throw usageError(`--param ${name} takes one value but was specified ${texts.length} times`)
   return convertOne(name, first, schema)
 }
 
@@ -35,8 +34,7 @@ function convertOne(name: string, text: string, schema: ApiJsonSchema): unknown 
   if (isNumber && String(Number(text)) !== text && (types.has('string') || types.size === 0)) return text
   if (isNumber && (types.has('number') || (types.has('integer') && /^-?\d+$/.test(text)))) {
     if (/^0[xob]/i.test(text) || keepsDigits(text)) return Number(text)
-    throw new CliError(
-      'P2P_CLI_USAGE',
+    throw usageError(
       `--param ${name}: ${text} cannot be represented exactly as a number. Change the method to accept a string`,
     )
   }
@@ -58,15 +56,12 @@ function jsonOf(name: string, text: string): unknown {
   try {
     return parseExactJson(text)
   } catch (error) {
-    if (error instanceof RangeError) throw new CliError('P2P_CLI_USAGE', `--param ${name}: ${error.message}`)
+    if (error instanceof RangeError) throw usageError(`--param ${name}: ${error.message}`)
     return undefined
   }
 }
 
 function mismatch(name: string, text: string, expected: string): CliError {
   const syntaxError = /^\s*[{[]/.test(text) ? describeJsonError(text) : undefined
-  return new CliError(
-    'P2P_CLI_USAGE',
-    `--param ${name}: expected ${expected}, not "${text}"${syntaxError ? ` (${syntaxError})` : ''}`,
-  )
+  return usageError(`--param ${name}: expected ${expected}, not "${text}"${syntaxError ? ` (${syntaxError})` : ''}`)
 }

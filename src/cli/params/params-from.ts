@@ -1,6 +1,6 @@
 import type { ApiJsonSchema, ApiMethodDetails } from '../../api/types.ts'
 import { didYouMean } from '../../base/text/did-you-mean.ts'
-import { CliError } from '../../base/errors.ts'
+import { usageError } from '../../base/errors.ts'
 import { convert } from './convert.ts'
 
 /**
@@ -16,7 +16,7 @@ export function paramsFrom(
   const provided = new Map<string, string[]>()
   for (const text of texts) {
     const at = text.indexOf('=')
-    if (at < 1) throw new CliError('P2P_CLI_USAGE', `Invalid parameter "${text}": expected name=value`)
+    if (at < 1) throw usageError(`Invalid parameter "${text}": expected name=value`)
     const name = text.slice(0, at)
     if (!Object.hasOwn(properties, name)) refuseUnknown(method, name, schema)
     provided.set(name, [...(provided.get(name) ?? []), text.slice(at + 1)])
@@ -25,10 +25,7 @@ export function paramsFrom(
     (name) => !provided.has(name) && properties[name]?.default === undefined,
   )
   if (missing.length > 0) {
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      `${method} requires ${missing.join(', ')}. List its parameters with "p2p call ${method} --help"`,
-    )
+    throw usageError(`${method} requires ${missing.join(', ')}. List its parameters with "p2p call ${method} --help"`)
   }
   return Object.fromEntries(
     [...provided].map(([name, values]) => [name, convert(name, values, properties[name] ?? {})]),
@@ -43,5 +40,5 @@ function refuseUnknown(method: string, name: string, schema: ApiJsonSchema | nul
   const suggestion = didYouMean(name, names)
   const more =
     suggestion === undefined ? `valid parameters: ${names.join(', ') || 'none'}` : `did you mean ${suggestion}?`
-  throw new CliError('P2P_CLI_USAGE', `${method} has no parameter "${name}"; ${more}`)
+  throw usageError(`${method} has no parameter "${name}"; ${more}`)
 }

@@ -1,5 +1,5 @@
 import type { ApiCallOptions } from '../../api/types.ts'
-import { CliError } from '../../base/errors.ts'
+import { usageError } from '../../base/errors.ts'
 import { isWebhookUrl, WEBHOOK_URL_RULE } from '../../base/net/webhook-url.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../terminal/style.ts'
@@ -11,8 +11,8 @@ const TEST_MS_MAX = 45_000
 /** @param source where the text came from, since an error must not quote it @throws {CliError} P2P_CLI_USAGE */
 export function parseTargetUrl(text: string, source = 'The URL'): string {
   const url = text.trim()
-  if (/\s/.test(url)) throw new CliError('P2P_CLI_USAGE', `${source} must be one line without spaces`)
-  if (!isWebhookUrl(url)) throw new CliError('P2P_CLI_USAGE', `${source} ${WEBHOOK_URL_RULE}`)
+  if (/\s/.test(url)) throw usageError(`${source} must be one line without spaces`)
+  if (!isWebhookUrl(url)) throw usageError(`${source} ${WEBHOOK_URL_RULE}`)
   return url
 }
 

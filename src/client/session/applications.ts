@@ -16,22 +16,22 @@ export interface Application {
 }
 
 /** The part of a status that only the leader has. */
-type ClusterProblems = Pick<
-  ApiNodeStatus,
-  | 'attention'
-  | 'problems'
-  | 'notices'
-  | 'outdated_services'
-  | 'cluster_status'
-  | 'data_without_backup'
-  | 'data_beside_backup'
-  | 'data_reminders'
-  | 'nodes_without_sandbox'
-  | 'nodes_needing_reboot'
-  | 'nodes_needing_docker_update'
-  | 'stale_installations'
-  | 'waiting_nodes'
->
+const LEADER_FIELDS = [
+  'attention',
+  'problems',
+  'notices',
+  'outdated_services',
+  'cluster_status',
+  'data_without_backup',
+  'data_beside_backup',
+  'data_reminders',
+  'nodes_without_sandbox',
+  'nodes_needing_reboot',
+  'nodes_needing_docker_update',
+  'stale_installations',
+  'waiting_nodes',
+] as const
+type ClusterProblems = Pick<ApiNodeStatus, (typeof LEADER_FIELDS)[number]>
 
 /**
  * Asks the leader for every application, worst first. A worker's own view is not used, because it lacks services that run nowhere.
@@ -82,23 +82,8 @@ export async function readApplications(
     ...projects.map((project) => describe(project.name, project.services, project)),
     ...summaries.flatMap(({ service }) => (members.has(service) ? [] : describe(service, [service]))),
   ].toSorted((one, other) => rankOf(one.status) - rankOf(other.status) || one.name.localeCompare(other.name))
-  const { attention, problems, cluster_status, data_without_backup, nodes_without_sandbox, waiting_nodes } = leader
-  return {
-    attention,
-    problems,
-    cluster_status,
-    data_without_backup,
-    notices: leader.notices,
-    outdated_services: leader.outdated_services,
-    data_beside_backup: leader.data_beside_backup,
-    data_reminders: leader.data_reminders,
-    nodes_without_sandbox,
-    nodes_needing_reboot: leader.nodes_needing_reboot,
-    nodes_needing_docker_update: leader.nodes_needing_docker_update,
-    stale_installations: leader.stale_installations,
-    waiting_nodes,
-    applications,
-  }
+  const ofLeader = Object.fromEntries(LEADER_FIELDS.map((field) => [field, leader[field]])) as ClusterProblems
+  return { ...ofLeader, applications }
 }
 
 /** Healthy instances do not make an application well while its site is down or its job fails. */

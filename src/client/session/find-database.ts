@@ -1,5 +1,5 @@
 import type { ApiDeployment, ApiDeploymentStatus } from '../../api/types.ts'
-import { CliError } from '../../base/errors.ts'
+import { usageError } from '../../base/errors.ts'
 import { plain } from '../terminal/style.ts'
 import { allDeployments } from './all-services.ts'
 import type { Session } from './connect.ts'
@@ -51,5 +51,5 @@ function choose<Found extends ApiDeployment>(all: readonly Found[], name: string
     inProject.length > 0
       ? `has several ${key}s. Name one`
       : `is not a service with the key "${key}". ${key === 'bucket' ? 'Buckets' : 'Databases'}`
-  throw new CliError('P2P_CLI_USAGE', plain(`${name} ${problem}: ${listed.join(', ') || 'none'}`))
+  throw usageError(plain(`${name} ${problem}: ${listed.join(', ') || 'none'}`))
 }

@@ -1,6 +1,6 @@
 import type { ApiClusterNode, ApiServiceDetails } from '../../api/types.ts'
 import { didYouMean } from '../../base/text/did-you-mean.ts'
-import { CliError, codeOf } from '../../base/errors.ts'
+import { type CliError, codeOf, usageError } from '../../base/errors.ts'
 import { formatAddress } from '../../config/address.ts'
 import { findDeployment } from './all-services.ts'
 import { callMethod } from './call-method.ts'
@@ -99,10 +99,10 @@ async function runsNowhere(session: Session, name: string, nodes: readonly ApiCl
     const why = deployed.deployment.is_stopped
       ? `It is stopped. Start it with: p2p start ${name}`
       : `For the cause, run: p2p why ${name}`
-    return new CliError('P2P_CLI_USAGE', `Service "${name}" is not running on any node. ${why}`)
+    return usageError(`Service "${name}" is not running on any node. ${why}`)
   }
   const known = new Set(nodes.flatMap((node) => Object.keys(node.services)))
   const suggestion = didYouMean(name, known)
   const more = suggestion === undefined ? 'list services with "p2p services"' : `did you mean ${suggestion}?`
-  return new CliError('P2P_CLI_USAGE', `Service "${name}" not found; ${more}`)
+  return usageError(`Service "${name}" not found; ${more}`)
 }

@@ -1,4 +1,4 @@
-import { CliError } from '../../base/errors.ts'
+import { usageError } from '../../base/errors.ts'
 import { parseDuration } from '../../config/duration.ts'
 
 /** A date with an optional time, seconds and zone. A space may replace the `T`. */
@@ -13,8 +13,7 @@ export function parseTime(flag: string, text: string, nowMs: number, sign: -1 | 
   const spanMs = parseDuration(text)
   const moment = new Date(spanMs === undefined ? timeMs(flag, text.trim()) : nowMs + sign * spanMs)
   if (!Number.isNaN(moment.getTime())) return moment.toISOString()
-  throw new CliError(
-    'P2P_CLI_USAGE',
+  throw usageError(
     `Invalid ${flag} "${text}": expected a duration such as 90s, 10m, 2h or 1d, or a time such as 2026-01-02T03:04:05Z`,
   )
 }
@@ -27,8 +26,7 @@ export function parseExactTime(flag: string, text: string, nowMs: number): strin
   if (day === undefined || zone !== undefined || (time !== undefined && local === 0)) return moment
   const offset = `${local > 0 ? '-' : '+'}${new Date(Math.abs(local) * 60_000).toISOString().slice(11, 16)}`
   const example = `${day}T${time ?? '12:00'}`
-  throw new CliError(
-    'P2P_CLI_USAGE',
+  throw usageError(
     `${flag} "${text}" is ambiguous. Write ${example}Z for UTC, or ${example}${offset} for the time of this machine`,
   )
 }
@@ -45,7 +43,7 @@ export function parseRange(
   const until = flags.until === undefined ? undefined : parseTime('--until', flags.until, nowMs)
   if (since !== undefined && until !== undefined && since >= until) {
     const message = `--since ${flags.since} (${since}) is not before --until ${flags.until} (${until})`
-    throw new CliError('P2P_CLI_USAGE', message)
+    throw usageError(message)
   }
   return { since, until }
 }
@@ -55,7 +53,7 @@ function timeMs(flag: string, text: string): number {
   const [, day, time = '00:00', zone = 'Z'] = TIME.exec(text) ?? []
   if (day === undefined) return NaN
   if (new Date(day).toJSON()?.slice(0, 10) !== day)
-    throw new CliError('P2P_CLI_USAGE', `Invalid ${flag} "${text}": the date ${day} does not exist`)
+    throw usageError(`Invalid ${flag} "${text}": the date ${day} does not exist`)
   const offset = /^(z|utc)$/i.test(zone) ? 'Z' : `${zone.slice(0, 3)}:${zone.length > 3 ? zone.slice(-2) : '00'}`
   return Date.parse(`${day}T${time}${offset}`)
 }

@@ -1,6 +1,6 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import type { ApiAccount } from '../../../api/types.ts'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, wholeNumber, withConnection, withOutput } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
@@ -50,11 +50,7 @@ const setUpTotpCommand = (command: Command) =>
 async function setUpTotp(cli: CliContext, flags: FlagsOf<typeof setUpTotpCommand>): Promise<void> {
   const session = await connect(cli, flags)
   const { name, has_code: hasCode } = await accountOfUser(session)
-  if (hasCode)
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      `${name} already has a second factor. Turn it off in the dashboard settings first`,
-    )
+  if (hasCode) throw usageError(`${name} already has a second factor. Turn it off in the dashboard settings first`)
   const password = await userPassword(cli, `Password for ${name}`, { descriptor: flags.passwordFd, isNew: false })
   const started = await session.call('POST /auth/totp', { body: { password } })
   const { renderUnicodeCompact } = await import('uqr')
@@ -72,10 +68,7 @@ async function setUpTotp(cli: CliContext, flags: FlagsOf<typeof setUpTotpCommand
 async function accountOfUser(session: Session): Promise<ApiAccount> {
   const account = await session.call('GET /auth/account')
   if (account.is_user) return account
-  throw new CliError(
-    'P2P_CLI_USAGE',
-    'The operator credential cannot have a second factor. Sign in as a user: p2p login --name NAME',
-  )
+  throw usageError('The operator credential cannot have a second factor. Sign in as a user: p2p login --name NAME')
 }
 
 /** Renders a QR code in light colours on a dark background, whatever the terminal's theme, so that cameras can scan it. */

@@ -1,7 +1,7 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import type { ApiInvitedUser, ApiUser, ApiUsers } from '../../../api/types.ts'
 import { GRANTED_ROLES, type GrantedRole, grantText, SERVICE_ACCOUNT_RIGHTS } from '../../../base/cluster/identity.ts'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import {
@@ -155,14 +155,10 @@ const addUserCommand = (command: Command) =>
 /** `p2p users add NAME` */
 async function addUser(cli: CliContext, name: string, flags: FlagsOf<typeof addUserCommand>): Promise<void> {
   const { role, program, service: services, project: projects } = flags
-  if (services && program !== 'deploy') throw new CliError('P2P_CLI_USAGE', '--service requires --program deploy')
-  if (flags.view && program)
-    throw new CliError('P2P_CLI_USAGE', '--view is for users, so it cannot be used with --program')
+  if (services && program !== 'deploy') throw usageError('--service requires --program deploy')
+  if (flags.view && program) throw usageError('--view is for users, so it cannot be used with --program')
   if (projects && program && !['deploy', 'previews', 'agent'].includes(program))
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      '--project requires --role, --program deploy, --program previews or --program agent',
-    )
+    throw usageError('--project requires --role, --program deploy, --program previews or --program agent')
   const session = await connect(cli, flags)
   if (projects && (program === undefined ? role !== 'viewer' : program === 'deploy'))
     await warnOfConfinement(cli, session, projects)
@@ -243,8 +239,7 @@ async function removeUser(cli: CliContext, name: string, flags: FlagsOf<typeof r
 }
 
 function membershipOf({ project: projects, view: views, allowNew, createProjects }: FlagsOf<typeof withProjects>) {
-  if (!projects && (views ?? allowNew))
-    throw new CliError('P2P_CLI_USAGE', `${views ? '--view' : '--allow-new'} requires --project`)
+  if (!projects && (views ?? allowNew)) throw usageError(`${views ? '--view' : '--allow-new'} requires --project`)
   return {
     ...(projects && { projects: [...new Set(projects)] }),
     ...(views && { views: [...new Set(views)] }),

@@ -1,6 +1,6 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { ApiChangedCoordinators, ApiCoordinators } from '../../../api/types.ts'
-import { CliError, codeOf, type ErrorCode, P2PError } from '../../../base/errors.ts'
+import { codeOf, type ErrorCode, P2PError, usageError } from '../../../base/errors.ts'
 import { isNodeId } from '../../../base/cluster/identity.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -102,10 +102,7 @@ const addCommand = (command: Command) =>
 async function addCoordinators(cli: CliContext, nodes: string[], flags: FlagsOf<typeof addCommand>): Promise<void> {
   const voters = flags.voter ?? []
   if (nodes.length + voters.length === 0) {
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      'No node was given. Name the workers to promote: p2p coordinators add worker-1 worker-2',
-    )
+    throw usageError('No node was given. Name the workers to promote: p2p coordinators add worker-1 worker-2')
   }
   checkNames([...nodes, ...voters])
   const session = await connect(cli, flags)
@@ -148,10 +145,10 @@ function checkNames(nodes: readonly string[]): void {
   for (const [index, nodeId] of nodes.entries()) {
     if (!isNodeId(nodeId)) {
       const message = `"${plain(nodeId)}" is not a node ID. Use the names that "p2p nodes" lists, separated by spaces`
-      throw new CliError('P2P_CLI_USAGE', message)
+      throw usageError(message)
     }
     if (nodes.indexOf(nodeId) < index) {
-      throw new CliError('P2P_CLI_USAGE', `${nodeId} is named twice. Name each node once`)
+      throw usageError(`${nodeId} is named twice. Name each node once`)
     }
   }
 }

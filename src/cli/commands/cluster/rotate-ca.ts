@@ -1,6 +1,6 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { CaRotation } from '../../../api/types.ts'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
@@ -36,7 +36,7 @@ const rotateCaCommand = (command: Command) =>
 /** `p2p ca rotate --root | --issuing` */
 async function rotateCa(cli: CliContext, flags: FlagsOf<typeof rotateCaCommand>): Promise<void> {
   if (flags.root === flags.issuing) {
-    throw new CliError('P2P_CLI_USAGE', 'Specify either --root (which includes the issuing CA) or --issuing')
+    throw usageError('Specify either --root (which includes the issuing CA) or --issuing')
   }
   const kind = flags.root ? 'root' : 'issuing'
   if (!flags.yes) await confirm(cli, `Every node will get a new certificate from a new ${kind} CA. Continue?`, '--yes')

@@ -2,7 +2,7 @@ import { stat } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { type Command, Option } from '@commander-js/extra-typings'
 import { formatBytes } from '../../../base/binary/bytes.ts'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { loadConfig, type NodeConfig } from '../../../config/index.ts'
 import type { Unlock } from '../../../node/index.ts'
 import { confirm } from '../../../client/confirm.ts'
@@ -197,7 +197,7 @@ async function restoreStorage(
   const credentials = { file: undefined, secretName: undefined }
   const backup =
     file === undefined ? configured : { places: [{ kind: 'folder', name: file, path } as const], credentials }
-  if (!backup) throw new CliError('P2P_CLI_USAGE', 'No backup locations are configured. Specify a backup FILE')
+  if (!backup) throw usageError('No backup locations are configured. Specify a backup FILE')
   const { entries, found } = await tools.restoreNewest(access, backup, flags.cluster)
   cli.stderr.write(`Restored ${access.storagePath} from ${found.name} in ${found.from}: ${entries} entries\n`)
   for (const place of found.unasked) cli.stderr.write(`A newer backup may exist in ${place}\n`)
@@ -235,8 +235,7 @@ async function rekeyStorage(cli: CliContext, flags: RekeyFlags): Promise<void> {
   const requested = [flags.newPlot !== undefined, flags.newPassword === true, flags.newRecoveryKey === true].filter(
     Boolean,
   ).length
-  if (requested !== 1)
-    throw new CliError('P2P_CLI_USAGE', 'Specify exactly one of --new-plot FILE, --new-password or --new-recovery-key')
+  if (requested !== 1) throw usageError('Specify exactly one of --new-plot FILE, --new-password or --new-recovery-key')
   const { tools, access } = await open(cli, flags)
   const recoveryKey = await tools.rekey(access, await newKey(cli, flags))
   if (recoveryKey !== undefined) {
@@ -274,7 +273,7 @@ const importArchiveCommand = (command: Command) =>
 /** `p2p storage import ARCHIVE` */
 async function importArchive(cli: CliContext, archive: string, flags: ImportFlags): Promise<void> {
   if (flags.archivePlot !== undefined && flags.archivePassword) {
-    throw new CliError('P2P_CLI_USAGE', '--archive-plot and --archive-password cannot be used together')
+    throw usageError('--archive-plot and --archive-password cannot be used together')
   }
   const { tools, access } = await open(cli, flags)
   const source = {

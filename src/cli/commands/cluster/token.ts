@@ -1,6 +1,6 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import { JOIN_TOKEN } from '../../../base/services/bounds.ts'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import {
   addressForOthers,
   addressHint,
@@ -39,10 +39,7 @@ const createTokenCommand = (command: Command) =>
 async function createToken(cli: CliContext, flags: FlagsOf<typeof createTokenCommand>): Promise<void> {
   const ttlMs = parseDuration(flags.ttl)
   if (ttlMs === undefined || ttlMs < JOIN_TOKEN.ttlSMin * 1_000 || ttlMs > JOIN_TOKEN.ttlSMax * 1_000)
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      `Invalid --ttl "${flags.ttl}": expected a duration from 1m to ${JOIN_TOKEN.ttlSMax / 86_400}d`,
-    )
+    throw usageError(`Invalid --ttl "${flags.ttl}": expected a duration from 1m to ${JOIN_TOKEN.ttlSMax / 86_400}d`)
   const session = await connect(cli, flags)
   const body = { role: flags.role, uses: flags.uses, ttl_s: ttlMs / 1_000 }
   const created = await session.call('POST /api/tokens', { body })

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { isForceable } from '../../../deploy/contract/deployment.ts'
 import { applyDeploy, checkHosts, setHosts } from '../../deploy/apply-deploy.ts'
 import { askGrants } from '../../deploy/ask-grants.ts'
@@ -81,7 +81,7 @@ Examples:
 /** `p2p deploy DIR|FILE` */
 async function deploy(cli: CliContext, target: string | undefined, flags: Flags): Promise<number> {
   if (flags.login !== undefined && !flags.host) {
-    throw new CliError('P2P_CLI_USAGE', '--login requires --host')
+    throw usageError('--login requires --host')
   }
   const project = await readProject(cli, target, flags)
   if (flags.skipRehearsal) cli.stderr.write(project?.rehearses ? SKIPPED_REHEARSAL : NO_REHEARSAL)

@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { requestPlan } from '../../deploy/request-plan.ts'
 import {
@@ -143,7 +143,7 @@ async function change(
   flags: FlagsOf<typeof setCommand>,
 ): Promise<number> {
   const env = await variablesOf(cli, variables)
-  if (!env) throw new CliError('P2P_CLI_USAGE', 'No variables given. Specify NAME=value or --env-file')
+  if (!env) throw usageError('No variables given. Specify NAME=value or --env-file')
   const session = await connect(cli, flags)
   if (flags.create || (await findVariables(session, service, flags)))
     return changeProjectVariables(

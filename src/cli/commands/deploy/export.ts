@@ -1,7 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import { stringify } from 'yaml'
 import type { ApiDeployment } from '../../../api/types.ts'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { parseUse } from '../../../base/services/uses.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { exportedKeys } from '../../../project-file/project/exported-keys.ts'
@@ -34,8 +34,7 @@ async function exportFile(cli: CliContext, names: string[], flags: FlagsOf<typeo
   const deployments = await deploymentsNamed(session, names)
   const [owner, other] = new Set(deployments.flatMap(({ project }) => project ?? []))
   if (other !== undefined)
-    throw new CliError(
-      'P2P_CLI_USAGE',
+    throw usageError(
       `A file describes one project, but these services belong to ${owner} and ${other}. Export each separately`,
     )
   const project = owner ?? (deployments[0] as ApiDeployment).service
@@ -68,7 +67,7 @@ async function exportFile(cli: CliContext, names: string[], flags: FlagsOf<typeo
     const { artifact } = await session.call('GET /api/artifacts/{digest}', { params: { digest } })
     const recorded = definitions.find((each) => each.service === service)
     if (!recorded && artifact?.container?.network === owner && owner !== undefined)
-      throw new CliError('P2P_CLI_USAGE', `${service} was deployed from a Compose file, which already describes it`)
+      throw usageError(`${service} was deployed from a Compose file, which already describes it`)
     const { image, port } = artifact?.container ?? {}
     const guessed =
       image === undefined
@@ -113,6 +112,6 @@ async function deploymentsNamed(session: Session, names: readonly string[]): Pro
     })
     for (const deployment of some) found.set(deployment.service, deployment)
   }
-  if (found.size === 0) throw new CliError('P2P_CLI_USAGE', `${names.join(', ')} has no services to export`)
+  if (found.size === 0) throw usageError(`${names.join(', ')} has no services to export`)
   return [...found.values()]
 }

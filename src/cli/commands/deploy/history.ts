@@ -3,7 +3,7 @@ import type { ApiDeploymentHistoryEntry, ApiOperation, ApiProject, ApiRevision }
 import { versionText } from '../../../deploy/contract/deployment.ts'
 import { commitText } from '../../../deploy/contract/source.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { actorName } from '../../../base/text/actor-name.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
@@ -56,7 +56,7 @@ async function history(cli: CliContext, service: string, flags: FlagsOf<typeof h
     async service() {
       if (flags.by !== 'revision') return showHistory(cli, session, service, [service], flags)
       await session.call('GET /api/deployments/{service}', { params: { service } })
-      throw new CliError('P2P_CLI_USAGE', `${service} is a service, and only projects have revisions. Omit --by`)
+      throw usageError(`${service} is a service, and only projects have revisions. Omit --by`)
     },
     project: (project) => (flags.follow ? followLatest : showRevisions)(cli, session, project, flags),
   })
@@ -69,10 +69,7 @@ async function showBuilds(
   flags: FlagsOf<typeof historyCommand>,
 ): Promise<number> {
   if (!/^[1-9]\d*$/.test(params.revision))
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      `--build takes the number of a revision. List them with: p2p history ${params.project}`,
-    )
+    throw usageError(`--build takes the number of a revision. List them with: p2p history ${params.project}`)
   const { builds } = await session.call('GET /api/projects/{project}/revisions/{revision}/builds', { params })
   const texts = builds.map(({ service, state, message, log }) => {
     const result = state === 'reused' ? 'an earlier revision had built the same' : (message ?? state)

@@ -1,7 +1,7 @@
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import { type Command, Option } from '@commander-js/extra-typings'
-import { CliError, usageError } from '../../../base/errors.ts'
+import { type CliError, usageError } from '../../../base/errors.ts'
 import { parseDefaultDomain } from '../../../base/net/default-host.ts'
 import { isServiceName, nearServiceName } from '../../../base/services/service-name.ts'
 import { pythonDirectory } from '../../../platform/release-files.ts'
@@ -85,10 +85,7 @@ async function init(cli: CliContext, name: string | undefined, flags: InitFlags)
       flags,
     )
   if (name === undefined) {
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      'Missing argument: specify a name for a new service, or --from FOLDER for an existing application',
-    )
+    throw usageError('Missing argument: specify a name for a new service, or --from FOLDER for an existing application')
   }
   const folder = resolve(cli.workingDirectory, flags.directory ?? name)
   refuseUsed(folder, flags.directory ?? name)
@@ -170,20 +167,18 @@ function fillTemplate(text: string, name: string): string {
 /** @throws {CliError} P2P_CLI_USAGE if the target is a file or a non-empty directory */
 function refuseUsed(folder: string, shown: string): void {
   const found = statSync(folder, { throwIfNoEntry: false })
-  if (found && !found.isDirectory())
-    throw new CliError('P2P_CLI_USAGE', `${shown} is a file; choose another --directory`)
+  if (found && !found.isDirectory()) throw usageError(`${shown} is a file; choose another --directory`)
   if (found && readdirSync(folder).length > 0) {
-    throw new CliError('P2P_CLI_USAGE', `${shown} is not empty; nothing was changed. Choose another --directory`)
+    throw usageError(`${shown} is not empty; nothing was changed. Choose another --directory`)
   }
   const parent = statSync(dirname(folder), { throwIfNoEntry: false })
-  if (parent && !parent.isDirectory()) throw new CliError('P2P_CLI_USAGE', `${dirname(folder)} is not a directory`)
+  if (parent && !parent.isDirectory()) throw usageError(`${dirname(folder)} is not a directory`)
 }
 
 function badName(name: string): CliError {
   const near = nearServiceName(name)
   const suggestion = near === undefined ? '' : `. Try ${near}`
-  return new CliError(
-    'P2P_CLI_USAGE',
+  return usageError(
     `Invalid service name "${name}": use 1 to 63 letters, digits, "_" or "-", starting with a letter${suggestion}`,
   )
 }

@@ -1,6 +1,6 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { ApiDeploymentStatus } from '../../../api/types.ts'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { strayInstanceText } from '../../../base/services/stray-instance.ts'
 import { reportStart } from '../../deploy/change-service.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -87,10 +87,7 @@ async function runJob(cli: CliContext, service: string, flags: FlagsOf<typeof ru
   const session = await connect(cli, flags)
   const { deployment } = await session.call('GET /api/deployments/{service}', { params: { service } })
   if (!deployment.job) {
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      `${service} is a long-running service, not a job. Start it with: p2p start ${service}`,
-    )
+    throw usageError(`${service} is a long-running service, not a job. Start it with: p2p start ${service}`)
   }
   return reportStart(
     cli,

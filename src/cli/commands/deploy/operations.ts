@@ -1,6 +1,6 @@
 import { Argument, type Command } from '@commander-js/extra-typings'
 import type { ApiOperation } from '../../../api/types.ts'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, wholeNumber, withConnection, withOutput } from '../../../client/options.ts'
@@ -45,7 +45,7 @@ async function operations(
   id: number | undefined,
   flags: FlagsOf<typeof operationsCommand>,
 ): Promise<number> {
-  if (id === undefined && flags.follow) throw new CliError('P2P_CLI_USAGE', '--follow needs an ID from p2p operations')
+  if (id === undefined && flags.follow) throw usageError('--follow needs an ID from p2p operations')
   const session = await connect(cli, flags)
   if (id === undefined) {
     await showRows(

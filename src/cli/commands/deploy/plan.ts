@@ -1,6 +1,6 @@
 import { resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { refuseContainerFlags } from '../../../project-file/service/check-options.ts'
 import { checkSource } from '../../deploy/check-source.ts'
 import { wantsEmptyVolumes } from '../../deploy/confirm-plan.ts'
@@ -63,7 +63,7 @@ async function plan(
   const isPath = isFolder(cli, target)
   // Service names cannot contain these characters, so the user meant a folder.
   if (!isPath && /[./\\]/.test(target)) requireFolder(cli, target)
-  if (!isPath && flags.name !== undefined) throw new CliError('P2P_CLI_USAGE', '--name requires a folder')
+  if (!isPath && flags.name !== undefined) throw usageError('--name requires a folder')
   if (!isPath) refuseContainerFlags(flags, 'no folder or image is given')
   const session = await connect(cli, flags)
   const bundle = isPath ? await packAndUpload(cli, session, resolve(cli.workingDirectory, target), flags) : undefined

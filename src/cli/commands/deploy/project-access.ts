@@ -1,6 +1,6 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import type { SnakeCased } from '../../../base/json/field-names.ts'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { GRANT_ALL } from '../../../base/services/scope.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
@@ -43,10 +43,8 @@ export async function allow(
   flags: FlagsOf<typeof allowCommand>,
 ): Promise<void> {
   const isForAll = flags.all ?? flags.none
-  if (isForAll && names.length > 0)
-    throw new CliError('P2P_CLI_USAGE', '--all and --none take no names. Remove the names or the flag')
-  if (flags.remove && names.length === 0)
-    throw new CliError('P2P_CLI_USAGE', '--remove needs a name. To withdraw all grants, use --none')
+  if (isForAll && names.length > 0) throw usageError('--all and --none take no names. Remove the names or the flag')
+  if (flags.remove && names.length === 0) throw usageError('--remove needs a name. To withdraw all grants, use --none')
 
   const session = await connect(cli, flags)
   const params = { project }

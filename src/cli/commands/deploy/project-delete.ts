@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import { CliError } from '../../../base/errors.ts'
+import { CliError, usageError } from '../../../base/errors.ts'
 import { askText, confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type FlagsOf, withConnection } from '../../../client/options.ts'
@@ -35,7 +35,7 @@ export async function deleteProject(
   let deletesData = flags.deleteData === true
   if (!flags.yes && plan.data.length > 0 && cli.input.isTTY) {
     const typed = await askText(cli, `To delete ${project} and its data for good, type its name: `)
-    if (typed.trim() !== project) throw new CliError('P2P_CLI_USAGE', 'Aborted')
+    if (typed.trim() !== project) throw usageError('Aborted')
     deletesData = true
   } else if (!flags.yes) {
     await confirm(cli, `Delete ${project} for good?`, plan.data.length > 0 ? '--yes --delete-data' : '--yes')

@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { isMaskable, MASKED_CHARACTERS_MIN } from '../../../base/secrets/secret-forms.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { readEnvFile } from '../../../project-file/service/env-file.ts'
@@ -79,8 +79,7 @@ async function valuesOf(
   isForCompose: boolean,
   say: (line: string) => void,
 ): Promise<Map<string, string>> {
-  if (isForCompose && file === '-')
-    throw new CliError('P2P_CLI_USAGE', '--compose needs a file. Name one, such as .env')
+  if (isForCompose && file === '-') throw usageError('--compose needs a file. Name one, such as .env')
   const place = file === '-' ? 'stdin' : file
   const variables = parseEnvFile(await readEnvFile(cli, file === '-' ? undefined : file, place), place)
   const byName = Map.groupBy(variables, (variable) => variable.name)
@@ -101,5 +100,5 @@ async function valuesOf(
     else values.set(name, value)
   }
   if (values.size > 0) return values
-  throw new CliError('P2P_CLI_USAGE', `${place} contains no variable with a value; nothing was changed`)
+  throw usageError(`${place} contains no variable with a value; nothing was changed`)
 }

@@ -1,5 +1,5 @@
 import { type Command, Option } from '@commander-js/extra-typings'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { isMaskable, MASKED_CHARACTERS_MIN } from '../../../base/secrets/secret-forms.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -108,12 +108,11 @@ export async function secretValueOf(
   keepsNewline = false,
 ): Promise<string> {
   const isTyped = descriptor === undefined && cli.input.isTTY
-  if (isTyped && keepsNewline)
-    throw new CliError('P2P_CLI_USAGE', '--keep-newline applies only to piped input. Append: < FILE')
+  if (isTyped && keepsNewline) throw usageError('--keep-newline applies only to piped input. Append: < FILE')
 
   const exact = isTyped ? await askSecret(cli, 'Secret value') : await readExactSecret(cli, descriptor, '--value-fd')
   const value = withoutFinalNewline(exact)
-  if (value === '') throw new CliError('P2P_CLI_USAGE', 'The value is empty; nothing was changed')
+  if (value === '') throw usageError('The value is empty; nothing was changed')
   if (keepsNewline) return exact
 
   if (value !== exact && value.includes('\n'))

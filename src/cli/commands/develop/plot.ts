@@ -2,7 +2,7 @@ import { cpus } from 'node:os'
 import { resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
 import { formatBytes } from '../../../base/binary/bytes.ts'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { loadConfig } from '../../../config/index.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { withInterruption } from '../../../client/interruption.ts'
@@ -70,8 +70,7 @@ function showFacts(cli: CliContext, output: OutputFormat, plot: PlotFileFacts): 
 }
 
 function plotPath(cli: CliContext, { config, file }: PlotFlags): string {
-  if (config !== undefined && file !== undefined)
-    throw new CliError('P2P_CLI_USAGE', '--config and --file cannot be used together')
+  if (config !== undefined && file !== undefined) throw usageError('--config and --file cannot be used together')
   if (config !== undefined) return loadConfig({ file: config, workingDirectory: cli.workingDirectory }).plotFile
   return resolve(cli.workingDirectory, file ?? 'dist/services/plot')
 }

@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'
 import { connect } from '../../../client/session/connect.ts'
@@ -46,7 +46,7 @@ Examples:
 async function writeTypes(cli: CliContext, names: string[], flags: FlagsOf<typeof writeTypesCommand>): Promise<number> {
   const project = findLocalProject(cli, cli.workingDirectory, flags.environment)
   if (!project && flags.environment !== undefined)
-    throw new CliError('P2P_CLI_USAGE', "--environment requires a p2p.yaml. Run the command in the project's folder")
+    throw usageError("--environment requires a p2p.yaml. Run the command in the project's folder")
 
   const session = await connect(cli, flags)
   const { services, missingKeys } = await typedServices(session, names, project)
@@ -58,7 +58,7 @@ async function writeTypes(cli: CliContext, names: string[], flags: FlagsOf<typeo
   const generate = flags.fetch ? fetchClient : clientTypes
   const text = generate(services)
   if (flags.file === undefined) {
-    if (flags.check === true) throw new CliError('P2P_CLI_USAGE', '--check requires --file')
+    if (flags.check === true) throw usageError('--check requires --file')
     cli.output.write(text)
     return 0
   }

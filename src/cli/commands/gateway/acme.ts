@@ -1,6 +1,6 @@
 import type { Command } from '@commander-js/extra-typings'
 import { ACME_CREDENTIAL } from '../../../base/services/bounds.ts'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { parseDuration } from '../../../config/index.ts'
 import type { CliContext } from '../../../client/context.ts'
 import {
@@ -55,7 +55,7 @@ async function createAcmeCredential(
   const ttlMs = parseDuration(flags.ttl)
   if (ttlMs === undefined || ttlMs < ACME_CREDENTIAL.ttlSMin * 1_000 || ttlMs > ACME_CREDENTIAL.ttlSMax * 1_000) {
     const longest = `${ACME_CREDENTIAL.ttlSMax / 86_400}d`
-    throw new CliError('P2P_CLI_USAGE', `Invalid --ttl "${flags.ttl}": expected a duration from 1m to ${longest}`)
+    throw usageError(`Invalid --ttl "${flags.ttl}": expected a duration from 1m to ${longest}`)
   }
   const session = await connect(cli, flags)
   const body = { label, names: flags.name ?? [], uses: flags.uses, ttl_s: ttlMs / 1_000 }

@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings'
 import type { ApiHost } from '../../../api/types.ts'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { hostProblemText } from '../../../base/net/host-problems.ts'
 import { durationOf } from '../../../project-file/service/deploy-flags.ts'
 import { loginBody, loginOption } from '../../../project-file/service/host-login.ts'
@@ -223,12 +223,12 @@ async function setHost(cli: CliContext, name: string, flags: FlagsOf<typeof setH
     grpc: flags.grpc,
   }
   if (flags.password === false && flags.passwordFd !== undefined) {
-    throw new CliError('P2P_CLI_USAGE', '--no-password and --password-fd cannot be used together')
+    throw usageError('--no-password and --password-fd cannot be used together')
   }
   const isPasswordSet = flags.password !== undefined || flags.passwordFd !== undefined
   const isNothingSet = Object.values(changes).every((each) => each === undefined) && !isPasswordSet
   if (isNothingSet || (service !== undefined && redirect !== undefined)) {
-    throw new CliError('P2P_CLI_USAGE', 'Specify either --service NAME or --redirect URL')
+    throw usageError('Specify either --service NAME or --redirect URL')
   }
   const session = await connect(cli, flags)
   const password = isPasswordSet ? await passwordOf(cli, flags) : undefined
@@ -251,7 +251,7 @@ function timeoutOf(text: string | undefined): number | null | undefined {
   if (text === 'default') return null
   const timeoutMs = durationOf('--timeout', text)
   if (timeoutMs === undefined || (timeoutMs >= 1_000 && timeoutMs <= 3_600_000)) return timeoutMs
-  throw new CliError('P2P_CLI_USAGE', `--timeout ${text} is out of range: use 1s to 1h, or "default" for 1m`)
+  throw usageError(`--timeout ${text} is out of range: use 1s to 1h, or "default" for 1m`)
 }
 
 function parseHeader(text: string): { name: string; value: string } {
@@ -269,7 +269,7 @@ async function passwordOf(
   const provided = isTyped
     ? await askNewSecret(cli, 'Site password')
     : await readSecretFrom(cli, passwordFd, '--password-fd')
-  if (provided === '') throw new CliError('P2P_CLI_USAGE', 'The password is empty; nothing was changed')
+  if (provided === '') throw usageError('The password is empty; nothing was changed')
   return provided
 }
 

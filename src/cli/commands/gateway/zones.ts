@@ -1,5 +1,5 @@
 import { type Command, Option } from '@commander-js/extra-typings'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import type { Zone, ZonePlan, ZoneSettings } from '../../../gateway/contract/zones.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -107,8 +107,7 @@ const addCommand = (command: Command) =>
 
 /** `p2p zones add ZONE`. @returns 1 if the provider does not take the hosts' records */
 async function addZone(cli: CliContext, name: string, flags: FlagsOf<typeof addCommand>): Promise<number> {
-  if (flags.apiUrl !== undefined && !flags.cloudflare)
-    throw new CliError('P2P_CLI_USAGE', '--api-url needs --cloudflare')
+  if (flags.apiUrl !== undefined && !flags.cloudflare) throw usageError('--api-url needs --cloudflare')
   const body: ZoneSettings = {
     provider: (['cloudflare', 'rfc2136', 'script'] as const).find((each) => flags[each] !== undefined) ?? 'none',
     endpoint: flags.rfc2136 ?? flags.script ?? flags.apiUrl,

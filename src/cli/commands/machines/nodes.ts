@@ -1,6 +1,6 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { ApiPendingNode } from '../../../api/types.ts'
-import { CliError } from '../../../base/errors.ts'
+import { type CliError, usageError } from '../../../base/errors.ts'
 import { plural } from '../../../base/text/plural.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -107,8 +107,7 @@ async function approveNode(cli: CliContext, id: string, flags: FlagsOf<typeof ap
   )
   if (!node) throw nothingToApprove(id, waiting)
   if (others.length > 0) {
-    throw new CliError(
-      'P2P_CLI_USAGE',
+    throw usageError(
       `Several pending requests match ${id}. Select one with --fingerprint ${waiting.map((each) => each.fingerprint).join(' | ')}`,
     )
   }
@@ -128,10 +127,8 @@ async function approveNode(cli: CliContext, id: string, flags: FlagsOf<typeof ap
 
 function nothingToApprove(id: string, waiting: readonly ApiPendingNode[]): CliError {
   const [found] = waiting
-  if (!found)
-    return new CliError('P2P_CLI_USAGE', `No pending node matches ${id}. List pending nodes with "p2p nodes pending"`)
-  return new CliError(
-    'P2P_CLI_USAGE',
+  if (!found) return usageError(`No pending node matches ${id}. List pending nodes with "p2p nodes pending"`)
+  return usageError(
     `Fingerprint mismatch: the pending request for ${id} has key ${found.fingerprint}. Nothing was approved`,
   )
 }
@@ -140,7 +137,7 @@ function nothingToApprove(id: string, waiting: readonly ApiPendingNode[]): CliEr
 function normalFingerprint(text: string): string {
   const digits = text.toLowerCase().replace(/[\s:]/g, '')
   if (/^[0-9a-f]+$/.test(digits) && digits.length >= FINGERPRINT_DIGITS_MIN && digits.length <= 64) return digits
-  throw new CliError('P2P_CLI_USAGE', `--fingerprint must be ${FINGERPRINT_DIGITS_MIN} to 64 hexadecimal digits`)
+  throw usageError(`--fingerprint must be ${FINGERPRINT_DIGITS_MIN} to 64 hexadecimal digits`)
 }
 
 const rejectNodeCommand = (command: Command) =>
@@ -290,7 +287,7 @@ async function banNode(cli: CliContext, id: string, flags: FlagsOf<typeof banNod
 function fullFingerprint(text: string): string {
   const digits = normalFingerprint(text)
   if (digits.length === 64) return digits
-  throw new CliError('P2P_CLI_USAGE', '--fingerprint must be the full key fingerprint (64 hexadecimal digits)')
+  throw usageError('--fingerprint must be the full key fingerprint (64 hexadecimal digits)')
 }
 
 const unbanNodeCommand = (command: Command) => withConnection(command.command('unban <id>').description('Lift a ban'))

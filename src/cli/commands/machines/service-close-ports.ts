@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import { CliError } from '../../../base/errors.ts'
+import { CliError, usageError } from '../../../base/errors.ts'
 import { CLOSE_PORTS_COMMAND } from '../../../base/services/open-ports.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { installPortsUnit, PORTS_UNIT_FILE } from '../../../machines/client/system-service/ports-unit.ts'
@@ -16,7 +16,7 @@ export const closePortsCommand = (command: Command) =>
 export async function closePorts(cli: CliContext): Promise<void> {
   if (cli.platform !== 'linux') {
     const message = 'Only Linux has the firewall that closes ports. Make each app listen on the address in HOST instead'
-    throw new CliError('P2P_CLI_USAGE', message)
+    throw usageError(message)
   }
   requireRoot(cli, ['close-ports'])
 

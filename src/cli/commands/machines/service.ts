@@ -1,6 +1,6 @@
 import { existsSync, rmSync } from 'node:fs'
 import type { Command } from '@commander-js/extra-typings'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { loadConfig } from '../../../config/index.ts'
 import { publishedNodeState } from '../../../runtime/index.ts'
 import { confirm } from '../../../client/confirm.ts'
@@ -106,10 +106,9 @@ const reloadServiceCommand = (command: Command) =>
 async function reloadService(cli: CliContext, flags: FlagsOf<typeof reloadServiceCommand>): Promise<void> {
   const { workingDirectory, environment, platform } = cli
   if (platform !== 'linux')
-    throw new CliError('P2P_CLI_USAGE', 'Only a node on Linux can reload. Restart the node, which stops its services')
+    throw usageError('Only a node on Linux can reload. Restart the node, which stops its services')
   const file = flags.config ?? managerOf(cli).state()?.configurationFile
-  if (file === undefined)
-    throw new CliError('P2P_CLI_USAGE', "No system service is installed. Name the node's config file with --config")
+  if (file === undefined) throw usageError("No system service is installed. Name the node's config file with --config")
   if (flags.config === undefined) requireRoot(cli, ['reload'])
   const { stateDirectory } = loadConfig({ file, workingDirectory, environment })
   await (await cli.loadNodeRunner()).requestReload(stateDirectory)
@@ -197,7 +196,7 @@ function dataOf({ environment }: CliContext, configurationFile: string | undefin
   const { stateDirectory, plotFile, homeDirectory } = loadConfig({ file: configurationFile, environment })
   if (`${homeDirectory}/`.startsWith(`${stateDirectory}/`)) {
     const message = `The state directory ${stateDirectory} also contains other files, such as ${configurationFile}. Delete the node's data manually`
-    throw new CliError('P2P_CLI_USAGE', message)
+    throw usageError(message)
   }
   return [stateDirectory, plotFile]
 }

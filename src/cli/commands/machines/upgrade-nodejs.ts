@@ -1,6 +1,6 @@
 import { createReadStream, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import type { Architecture } from '../../../base/system/architecture.ts'
 import { fileOnDisk, generatedFile, type PackedFile } from '../../../bundles/index.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -111,8 +111,4 @@ async function fromArchives(
 function packed({ architecture, file }: NodejsBinary): PackedFile {
   // Windows has no mode that could be copied.
   return { ...fileOnDisk(bundledNodejsPath(architecture), file, statSync(file)), isExecutable: true }
-}
-
-function usageError(message: string): CliError {
-  return new CliError('P2P_CLI_USAGE', message)
 }

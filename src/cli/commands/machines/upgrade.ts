@@ -4,7 +4,7 @@ import { gte } from 'semver'
 import type { Command } from '@commander-js/extra-typings'
 import type { ApiClusterNode, ApiRollout } from '../../../api/types.ts'
 import { DEPLOYED_SERVICE } from '../../../base/services/bounds.ts'
-import { CliError } from '../../../base/errors.ts'
+import { CliError, usageError } from '../../../base/errors.ts'
 import type { SnakeCased } from '../../../base/json/field-names.ts'
 import { VERSION } from '../../../base/version.ts'
 import {
@@ -91,20 +91,14 @@ Examples:
 /** `p2p upgrade [FILE.tgz] [--nodejs VERSION]` */
 async function upgrade(cli: CliContext, file: string | undefined, flags: Flags): Promise<number> {
   if (file === undefined && flags.nodejs === undefined)
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      'Nothing to upgrade to. Specify the p2p-core tarball created by "npm pack", or --nodejs VERSION',
-    )
+    throw usageError('Nothing to upgrade to. Specify the p2p-core tarball created by "npm pack", or --nodejs VERSION')
 
   const tarball = file === undefined ? undefined : resolve(cli.workingDirectory, file)
   if (tarball !== undefined && statSync(tarball, { throwIfNoEntry: false })?.isFile() !== true)
-    throw new CliError('P2P_CLI_USAGE', `File "${file}" not found. Specify the p2p-core tarball created by "npm pack"`)
+    throw usageError(`File "${file}" not found. Specify the p2p-core tarball created by "npm pack"`)
 
   if (file !== undefined && NODEJS_ARCHIVE.test(basename(file)))
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      `"${file}" is an archive of Node.js, not of P2P Core. Put --nodejs before each such archive`,
-    )
+    throw usageError(`"${file}" is an archive of Node.js, not of P2P Core. Put --nodejs before each such archive`)
 
   // Suppress the usual notice that the CLI is outdated, because this command prints a similar notice when it finishes.
   const session = await connect(cli, flags, async () => {})

@@ -1,5 +1,5 @@
 import type { ApiClusterNode, ApiClusterNodes, ApiMemberEvent } from '../../../api/types.ts'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { withInterruption } from '../../../client/interruption.ts'
 import { createLiveText } from '../../../client/terminal/live-text.ts'
@@ -38,7 +38,7 @@ export async function watchNodes(cli: CliContext, flags: ListFlags): Promise<voi
 function viewFor(cli: CliContext, { output: format, all }: ListFlags): View {
   if (format === 'json') return jsonView(cli)
   if (format === 'yaml') {
-    throw new CliError('P2P_CLI_USAGE', '--watch does not support YAML. Omit --output or use --output json')
+    throw usageError('--watch does not support YAML. Omit --output or use --output json')
   }
   return cli.output.isTTY && cli.environment.TERM !== 'dumb' ? tableView(cli, all === true) : lineView(cli)
 }

@@ -1,6 +1,6 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import type { ApiAlert, ApiSilence } from '../../../api/types.ts'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { TARGET_FORMATS, TARGET_SEVERITIES } from '../../../telemetry/contract/alert-targets.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
@@ -130,7 +130,7 @@ async function silenceAlerts(
     return
   }
   if (id === undefined && flags.rule === undefined && flags.node === undefined && flags.service === undefined) {
-    throw new CliError('P2P_CLI_USAGE', 'Nothing to silence. Specify an alert ID, --rule, --node or --service')
+    throw usageError('Nothing to silence. Specify an alert ID, --rule, --node or --service')
   }
   const when = timesOf(flags, cli.wallMs())
   const session = await connect(cli, flags)
@@ -228,8 +228,7 @@ async function removeTarget(cli: CliContext, name: string, flags: FlagsOf<typeof
 }
 
 function refuseUrl(name: string | undefined, fix: string): void {
-  if (name?.includes('://'))
-    throw new CliError('P2P_CLI_USAGE', `The argument is the target's name, because its URL is a secret. ${fix}`)
+  if (name?.includes('://')) throw usageError(`The argument is the target's name, because its URL is a secret. ${fix}`)
 }
 
 const testAlertsCommand = (command: Command) =>

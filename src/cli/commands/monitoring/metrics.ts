@@ -1,7 +1,7 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import type { HistoryPoint, ServicePoint } from '../../../api/types.ts'
 import { formatBytes } from '../../../base/binary/bytes.ts'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { spans, sparkline } from '../../output/graph.ts'
@@ -91,10 +91,7 @@ async function metrics(
 ): Promise<void> {
   const { service, host: name, range, output } = flags
   if ([node, service, name].filter((each) => each !== undefined).length !== 1) {
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      'Specify exactly one of NODE, --service NAME or --host HOST, such as: p2p metrics worker-1',
-    )
+    throw usageError('Specify exactly one of NODE, --service NAME or --host HOST, such as: p2p metrics worker-1')
   }
   const session = await connect(cli, flags)
   const query = { range, points: POINTS }

@@ -167,17 +167,18 @@ function noticeLines({ notices = [] }: ApiNodeStatus): [string, string][] {
   const others = notices.filter((notice) => !isAdvisory(notice))
   const groups = Map.groupBy(others, ({ cause }) => (cause === 'repository' ? 'Push' : 'Preview'))
   return [...groups].flatMap(([label, all]) => {
-    const lines = all
-      .slice(0, PROBLEMS_SHOWN)
-      .map(({ id, title, detail, subject }) =>
-        label === 'Push' ? `${id.split('/')[1]}: ${detail}` : `${title}: p2p why ${subject.name}`,
-      )
-    const more = all.length - lines.length
-    return [...lines, ...(more > 0 ? [`and ${more} more: p2p status -o json`] : [])].map((line): [string, string] => [
-      label,
-      plain(line),
-    ])
+    const lines = all.map(({ id, title, detail, subject }) =>
+      label === 'Push' ? `${id.split('/')[1]}: ${detail}` : `${title}: p2p why ${subject.name}`,
+    )
+    return firstLines(label, lines, 'p2p status -o json')
   })
+}
+
+/** @param command shows the lines that are left out */
+function firstLines(label: string, lines: readonly string[], command: string): [string, string][] {
+  const more = lines.length - PROBLEMS_SHOWN
+  const shown = [...lines.slice(0, PROBLEMS_SHOWN), ...(more > 0 ? [`and ${more} more: ${command}`] : [])]
+  return shown.map((line) => [label, plain(line)])
 }
 
 /** Lists the protection that data lacks, each with its fix. */
@@ -186,10 +187,7 @@ function dataLines({ data_reminders: reminders = [] }: ApiNodeStatus): [string, 
   const lines = reminders
     .filter(({ severity }) => severity === 'info')
     .map(({ title, remedy }) => `${title}. ${remedy}`)
-
-  const more = lines.length - PROBLEMS_SHOWN
-  const shown = [...lines.slice(0, PROBLEMS_SHOWN), ...(more > 0 ? [`and ${more} more: p2p data check`] : [])]
-  return shown.map((line) => ['Service data', plain(line)])
+  return firstLines('Service data', lines, 'p2p data check')
 }
 
 function withoutSandboxText({ nodes_without_sandbox: names }: ApiNodeStatus): string | undefined {
@@ -210,9 +208,8 @@ function dockerUpdateText({ nodes_needing_docker_update: names }: ApiNodeStatus)
 
 /** Lists what is stale, each with its fix. */
 function installationLines({ stale_installations: stale = [] }: ApiNodeStatus): [string, string][] {
-  const lines = stale.slice(0, PROBLEMS_SHOWN).map(({ title, remedy }) => plain(`${title}. ${remedy}`))
-  const more = stale.length - lines.length
-  return [...lines, ...(more > 0 ? [`and ${more} more: p2p status -o json`] : [])].map((line) => ['Installation', line])
+  const lines = stale.map(({ title, remedy }) => `${title}. ${remedy}`)
+  return firstLines('Installation', lines, 'p2p status -o json')
 }
 
 function firstNames(names: readonly string[]): string {
@@ -277,8 +274,7 @@ function withoutBundles({
   by_hand: byHand,
 }: NonNullable<ApiNodeStatus['backup']>): string | undefined {
   if (names.length === 0 || (places.length === 0 && byHand === undefined)) return undefined
-  const shown = names.slice(0, 5).map(plain).join(', ')
-  return `does not include the bundles of ${shown}${names.length > 5 ? ` and ${names.length - 5} more` : ''}, which no other node runs. Redeploy them after a restore`
+  return `does not include the bundles of ${firstNames(names)}, which no other node runs. Redeploy them after a restore`
 }
 
 function refusalText({ certificate: { refused } }: ApiNodeStatus): string | undefined {

@@ -4,7 +4,7 @@ import { buffer } from 'node:stream/consumers'
 import { createGzip } from 'node:zlib'
 import { type Command, Option } from '@commander-js/extra-typings'
 import { formatBytes } from '../../../base/binary/bytes.ts'
-import { CliError, messageOf } from '../../../base/errors.ts'
+import { messageOf, usageError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, wholeNumber, withConnection } from '../../../client/options.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -49,7 +49,7 @@ async function supportBundle(
     // The bundle holds sensitive cluster details, so only its owner may read it. Never overwrite an existing file.
     writeFileSync(path, bytes, { mode: 0o600, flag: 'wx' })
   } catch (error) {
-    throw new CliError('P2P_CLI_USAGE', `Cannot write ${path}: ${messageOf(error)}. Choose another path with --file`)
+    throw usageError(`Cannot write ${path}: ${messageOf(error)}. Choose another path with --file`)
   }
   await (await cli.loadNodeRunner()).keepOutOfRepository(path)
   for (const { name, why } of parts.missing) cli.stderr.write(`Skipped ${plain(name)}: ${plain(why)}\n`)

@@ -1,5 +1,5 @@
 import { type Command, Option } from '@commander-js/extra-typings'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
 import {
   type ActionWrapper,
@@ -62,7 +62,7 @@ async function trace(cli: CliContext, id: string | undefined, flags: TraceFlags)
   if (id === undefined) return list(cli, await connect(cli, flags), flags)
 
   const filter = (['project', 'service', 'reason', 'limit'] as const).find((name) => flags[name] !== undefined)
-  if (filter) throw new CliError('P2P_CLI_USAGE', `--${filter} applies only to the list. Omit it, or omit the trace ID`)
+  if (filter) throw usageError(`--${filter} applies only to the list. Omit it, or omit the trace ID`)
 
   const session = await connect(cli, flags)
   const found = await session.call('GET /api/traces/{id}', { params: { id } })

@@ -1,6 +1,6 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import type { ApiResult } from '../../../api/types.ts'
-import { CliError, usageError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { ALL_CHECKS, APPROVER_TEXTS, awaitsChecks, checksText, pushWord } from '../../../pushes/contract/push-text.ts'
 import { commitText } from '../../../deploy/contract/source.ts'
@@ -213,7 +213,7 @@ async function readToken(cli: CliContext): Promise<string> {
   const token = cli.input.isTTY
     ? await askSecret(cli, 'Access token')
     : await readSecretFrom(cli, undefined, '--value-fd')
-  if (token === '') throw new CliError('P2P_CLI_USAGE', '--token reads the token from stdin, which is empty')
+  if (token === '') throw usageError('--token reads the token from stdin, which is empty')
   return token.trim()
 }
 

@@ -1,7 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { ApiMethodDetails } from '../../../api/types.ts'
 import { didYouMean } from '../../../base/text/did-you-mean.ts'
-import { CliError, messageOf } from '../../../base/errors.ts'
+import { CliError, messageOf, usageError } from '../../../base/errors.ts'
 import { parseExactJson } from '../../../base/json/exact-number.ts'
 import { describeJsonError } from '../../../base/json/json-text.ts'
 import { parseDuration } from '../../../config/duration.ts'
@@ -67,10 +67,10 @@ async function call(cli: CliContext, typed: string, flags: CallFlags): Promise<v
   const [written, method, ...rest] = typed.split('/')
   if (!written || !method || rest.length > 0) {
     const suggestion = /^[\w-]+[.: ][\w-]+$/.test(typed) ? typed.replace(/[.: ]/, '/') : 'system/get_system_info'
-    throw new CliError('P2P_CLI_USAGE', `Invalid method "${typed}": expected SERVICE/METHOD, such as ${suggestion}`)
+    throw usageError(`Invalid method "${typed}": expected SERVICE/METHOD, such as ${suggestion}`)
   }
   if (flags.param && flags.params !== undefined) {
-    throw new CliError('P2P_CLI_USAGE', '--param and --params cannot be used together')
+    throw usageError('--param and --params cannot be used together')
   }
   const timeoutMs = timeoutOf(flags.timeout)
   const session = await connect(cli, flags)
@@ -104,14 +104,14 @@ async function itemWriter(cli: CliContext, format: OutputFormat): Promise<(item:
 /** Decodes a binary result, which is sent as base64. */
 function bytesOf(method: string, value: unknown): Uint8Array {
   if (typeof value === 'string' && /^[A-Za-z0-9+/]*={0,2}$/.test(value)) return Buffer.from(value, 'base64')
-  throw new CliError('P2P_CLI_USAGE', `${method} did not return binary data. Call it without --bytes`)
+  throw usageError(`${method} did not return binary data. Call it without --bytes`)
 }
 
 function timeoutOf(text: string | undefined): number | undefined {
   if (text === undefined) return undefined
   const timeoutMs = parseDuration(text)
   if (timeoutMs !== undefined && timeoutMs >= 1_000 && timeoutMs <= TIMEOUT_MS_MAX) return timeoutMs
-  throw new CliError('P2P_CLI_USAGE', `Invalid --timeout "${text}": expected a duration from 1s to 10m`)
+  throw usageError(`Invalid --timeout "${text}": expected a duration from 1s to 10m`)
 }
 
 function parseParams(text: string | undefined): unknown {
@@ -128,7 +128,7 @@ function parseParams(text: string | undefined): unknown {
     )
   }
   if (typeof params === 'object' && params !== null) return params
-  throw new CliError('P2P_CLI_USAGE', '--params must be a JSON object or array')
+  throw usageError('--params must be a JSON object or array')
 }
 
 async function describe(
@@ -145,5 +145,5 @@ async function describe(
   const more =
     suggestion === undefined ? `available methods: ${names.join(', ') || 'none'}` : `did you mean ${suggestion}?`
   const hint = 'Users can call only methods that have "public: true", or public=True in Python'
-  throw new CliError('P2P_CLI_USAGE', `Service ${service} has no method "${method}"; ${more}\n${hint}`)
+  throw usageError(`Service ${service} has no method "${method}"; ${more}\n${hint}`)
 }

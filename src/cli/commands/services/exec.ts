@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { parseDuration } from '../../../config/duration.ts'
 import { COMMAND_SECONDS_MAX } from '../../../deploy/contract/service-command.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -39,13 +39,10 @@ async function exec(cli: CliContext, service: string, command: string[], flags: 
   const timeoutMs = flags.timeout === undefined ? undefined : parseDuration(flags.timeout)
   const isInRange = timeoutMs !== undefined && timeoutMs >= 1_000 && timeoutMs <= COMMAND_SECONDS_MAX * 1_000
   if (flags.timeout !== undefined && !isInRange) {
-    throw new CliError('P2P_CLI_USAGE', `Invalid --timeout "${flags.timeout}": expected a duration from 1s to 24h`)
+    throw usageError(`Invalid --timeout "${flags.timeout}": expected a duration from 1s to 24h`)
   }
   if (flags.terminal && (!cli.input.isTTY || !cli.input.setRawMode)) {
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      '--terminal requires stdin to be a terminal. Omit --terminal to pipe input to the command',
-    )
+    throw usageError('--terminal requires stdin to be a terminal. Omit --terminal to pipe input to the command')
   }
   const session = await connect(cli, flags)
   const attach = attachment(cli, flags)

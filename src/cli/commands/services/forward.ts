@@ -3,7 +3,7 @@ import { type AddressInfo, createServer, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Command } from '@commander-js/extra-typings'
 import { connectForward, PORT_FORWARD_PROTOCOL, forwardConnection } from '../../../api/index.ts'
-import { CliError, messageOf, P2PError } from '../../../base/errors.ts'
+import { messageOf, P2PError, usageError } from '../../../base/errors.ts'
 import { systemCode } from '../../../base/system/system-errors.ts'
 import { systemClock } from '../../../node/index.ts'
 import { reset } from '../../../runtime/index.ts'
@@ -38,7 +38,7 @@ Examples:
 async function forward(cli: CliContext, target: string, flags: FlagsOf<typeof forwardCommand>): Promise<void> {
   const [, service, port] = /^([\w-]{1,63}):([\w.-]{1,63})$/.exec(target) ?? []
   if (port === undefined)
-    throw new CliError('P2P_CLI_USAGE', `Invalid target "${plain(target)}": expected SERVICE:PORT, such as shop-db:sql`)
+    throw usageError(`Invalid target "${plain(target)}": expected SERVICE:PORT, such as shop-db:sql`)
   const session = await connect(cli, flags)
   const interruption = cli.interruption()
   const { signal } = interruption
@@ -77,10 +77,7 @@ async function forward(cli: CliContext, target: string, flags: FlagsOf<typeof fo
   try {
     await tunnels.connect()
     await once(server.listen(flags.port ?? 0, LOOPBACK), 'listening').catch((error: unknown) => {
-      throw new CliError(
-        'P2P_CLI_USAGE',
-        `Cannot listen on port ${flags.port} (${systemCode(error)}). Choose another with --port`,
-      )
+      throw usageError(`Cannot listen on port ${flags.port} (${systemCode(error)}). Choose another with --port`)
     })
     cli.output.write(`${LOOPBACK}:${(server.address() as AddressInfo).port}\n`)
     cli.stderr.write(`Forwarding that address to ${plain(target)}. Press Ctrl-C to stop\n`)

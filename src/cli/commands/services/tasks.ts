@@ -1,6 +1,6 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import type { ApiClusterNode } from '../../../api/types.ts'
-import { CliError, messageOf } from '../../../base/errors.ts'
+import { CliError, messageOf, usageError } from '../../../base/errors.ts'
 import { plural } from '../../../base/text/plural.ts'
 import type { TaskList } from '../../../node/index.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -73,10 +73,7 @@ const listTasksCommand = (command: Command) =>
 async function listTasks(cli: CliContext, flags: FlagsOf<typeof listTasksCommand>): Promise<void> {
   const { cursor, limit = LIMIT_DEFAULT } = flags
   if (cursor !== undefined && (flags.node === undefined || !/^(aside|waiting):\d{1,15}(:[\w-]+)?$/.test(cursor))) {
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      'Invalid --cursor: use the --node and --cursor values printed after the previous page',
-    )
+    throw usageError('Invalid --cursor: use the --node and --cursor values printed after the previous page')
   }
   const filter = filterOf(flags)
   const query = { ...filter, cursor, limit: flags.count ? 1 : limit }
@@ -166,10 +163,10 @@ type Filter = Pick<TaskQuery, 'state' | 'method'>
 /** @throws {CliError} P2P_CLI_USAGE */
 function filterOf({ state, service, method }: FilterFlags): Filter {
   if (method !== undefined && !/^[^/]+\/[^/]+$/.test(method)) {
-    throw new CliError('P2P_CLI_USAGE', `Invalid --method "${method}": expected SERVICE/METHOD, such as mail/send`)
+    throw usageError(`Invalid --method "${method}": expected SERVICE/METHOD, such as mail/send`)
   }
   if (service !== undefined && !/^[^/]+$/.test(service)) {
-    throw new CliError('P2P_CLI_USAGE', `Invalid --service "${service}": expected a service name, such as mail`)
+    throw usageError(`Invalid --service "${service}": expected a service name, such as mail`)
   }
   return { state: state === 'dead-lettered' ? 'aside' : state, method: method ?? service }
 }
@@ -179,7 +176,7 @@ async function selectNodes(session: Session, name: string | undefined): Promise<
   const { nodes } = await session.call('GET /cluster/nodes')
   const selected = nodes.filter(({ node_id: id }) => name === undefined || id === name)
   if (name === undefined || selected.length > 0) return selected
-  throw new CliError('P2P_CLI_USAGE', `Unknown node "${name}". List nodes with "p2p nodes"`)
+  throw usageError(`Unknown node "${name}". List nodes with "p2p nodes"`)
 }
 
 type ChangeFlags = FlagsOf<typeof retryTasksCommand>
@@ -217,24 +214,15 @@ async function change(
   { method, done }: { method: string; done: string },
 ): Promise<void> {
   if ((task === undefined) !== (flags.all === true)) {
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      'Specify either a task ID from "p2p tasks", or --all for all dead-lettered tasks',
-    )
+    throw usageError('Specify either a task ID from "p2p tasks", or --all for all dead-lettered tasks')
   }
   const [, store, number] = /^(.+):(\d+)$/.exec(task ?? '') ?? []
   if (task !== undefined && store === undefined) {
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      `Invalid task ID "${task}": expected NODE:NUMBER or DATABASE:NUMBER, such as worker-1:17`,
-    )
+    throw usageError(`Invalid task ID "${task}": expected NODE:NUMBER or DATABASE:NUMBER, such as worker-1:17`)
   }
   const filter = filterOf(flags)
   if (task !== undefined && (filter.state ?? filter.method ?? flags.node) !== undefined) {
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      '--node, --state, --service and --method require --all and cannot be used with a task ID',
-    )
+    throw usageError('--node, --state, --service and --method require --all and cannot be used with a task ID')
   }
   const session = await connect(cli, flags)
   const ask = async (node: string, params: object): Promise<number> => {
@@ -252,7 +240,7 @@ async function change(
     ? await ask(holder.node, { number: Number(number), database: holder.database })
     : await changeAll(cli, await selectNodes(session, flags.node), (target) => ask(target, filter))
   if (changed === 0 && task !== undefined) {
-    throw new CliError('P2P_CLI_USAGE', `Task ${task} not found. It may have completed or been dropped`)
+    throw usageError(`Task ${task} not found. It may have completed or been dropped`)
   }
   cli.stderr.write(`${plural(changed, 'task')} ${done}\n`)
 }
@@ -266,8 +254,7 @@ async function holderOf(session: Session, store: string): Promise<{ node: string
   const lists = await Promise.all(online.map(({ node_id: id }) => readTasks(session, id, { limit: 1 })))
   const found = lists.find((list) => !('unknown' in list) && list.databases?.some(({ service }) => service === store))
   if (found) return { node: found.node, database: store }
-  throw new CliError(
-    'P2P_CLI_USAGE',
+  throw usageError(
     `${store} is neither a node nor a database whose tasks an online node runs. List the tasks with "p2p tasks"`,
   )
 }

@@ -1,4 +1,4 @@
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
 import type { OutputFormat } from '../../terminal/show.ts'
 import { plain } from '../../terminal/style.ts'
@@ -27,7 +27,7 @@ export interface FollowedList<T> {
 /** @throws {CliError} P2P_CLI_USAGE if `--follow` is combined with `--until` or YAML output */
 export function checkFollow(flags: { follow?: true; until?: string; output: OutputFormat }): void {
   if (!flags.follow || (flags.until === undefined && flags.output !== 'yaml')) return
-  throw new CliError('P2P_CLI_USAGE', '--follow cannot be used with --until or --output yaml')
+  throw usageError('--follow cannot be used with --until or --output yaml')
 }
 
 /**

@@ -1,6 +1,6 @@
 import { globSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { CliError, messageOf } from '../../../base/errors.ts'
+import { CliError, messageOf, usageError } from '../../../base/errors.ts'
 import { systemCode } from '../../../base/system/system-errors.ts'
 import type { CliContext } from '../../context.ts'
 import { commandLine } from '../../run-tool.ts'
@@ -61,7 +61,7 @@ async function chooseRunning(cli: CliContext, paths: readonly string[]): Promise
   }
 
   const commands = paths.map((path) => `\n  ${commandLine(['p2p', 'login', '--credential-file', path])}`)
-  throw new CliError('P2P_CLI_USAGE', `Found several coordinators in this directory. Choose one:${commands.join('')}`)
+  throw usageError(`Found several coordinators in this directory. Choose one:${commands.join('')}`)
 }
 
 async function stateOf(path: string): Promise<CoordinatorState> {

@@ -1,4 +1,4 @@
-import { CliError, codeOf, messageOf, PkiError } from '../../../base/errors.ts'
+import { CliError, codeOf, messageOf, PkiError, usageError } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
 import { checkedUrl } from '../checked-url.ts'
 import { LeaderFinder } from '../leader-finder.ts'
@@ -37,10 +37,7 @@ export async function environmentLogin(
     throw new CliError('P2P_CLI_NOT_LOGGED_IN', `Cannot sign in from the environment:${lines.join('')}`)
   }
   if (!isServiceAccountToken(token)) {
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      `P2P_TOKEN is not a service account token. ${fix ?? `Set it to ${SOURCES.P2P_TOKEN}`}`,
-    )
+    throw usageError(`P2P_TOKEN is not a service account token. ${fix ?? `Set it to ${SOURCES.P2P_TOKEN}`}`)
   }
 
   const urls = isChosen ? [url] : [url, ...fallbackUrls(cli)]

@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { CliError, messageOf } from '../../../base/errors.ts'
+import { CliError, messageOf, usageError } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
 
 /** Login to one cluster, as `p2p login` stores it. */
@@ -58,7 +58,7 @@ export interface ProfileFiles {
  */
 export function profileFiles(cli: CliContext, profile: string): ProfileFiles {
   if (!PROFILE_NAME.test(profile)) {
-    throw new CliError('P2P_CLI_USAGE', `Invalid profile name "${profile}": use up to 32 letters, digits, "-" or "_"`)
+    throw usageError(`Invalid profile name "${profile}": use up to 32 letters, digits, "-" or "_"`)
   }
   const { XDG_CONFIG_HOME, APPDATA } = cli.environment
   const base = cli.platform === 'win32' && APPDATA ? APPDATA : XDG_CONFIG_HOME || join(cli.homeDirectory, '.config')

@@ -1,4 +1,4 @@
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
 import { askNewSecret, askSecret } from '../../prompt.ts'
 import { readSecretFrom } from '../../read-secret.ts'
@@ -17,7 +17,7 @@ export async function userPassword(
   { descriptor, isNew }: { descriptor: number | undefined; isNew: boolean },
 ): Promise<string> {
   const password = await readPassword(cli, question, { descriptor, isNew })
-  if (password === '') throw new CliError('P2P_CLI_USAGE', 'The password is empty')
+  if (password === '') throw usageError('The password is empty')
   return password
 }
 
@@ -30,10 +30,7 @@ async function readPassword(
   const provided = cli.environment[VARIABLE]
   if (provided !== undefined) return provided
   if (!cli.input.isTTY) {
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      `Cannot prompt for a password without a terminal. Use --password-fd N or ${VARIABLE}`,
-    )
+    throw usageError(`Cannot prompt for a password without a terminal. Use --password-fd N or ${VARIABLE}`)
   }
   return (isNew ? askNewSecret : askSecret)(cli, question)
 }

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { request } from 'node:https'
 import { isAbsolute, join } from 'node:path'
 import type { ApiTrust } from '../../../api/types.ts'
-import { CliError, codeOf, messageOf, PkiError } from '../../../base/errors.ts'
+import { CliError, codeOf, messageOf, PkiError, usageError } from '../../../base/errors.ts'
 import { decodeText } from '../../../base/text/text-encoding.ts'
 import type { CliContext } from '../../context.ts'
 import { askSecret } from '../../prompt.ts'
@@ -88,7 +88,7 @@ export async function coordinatorOf(
   { caFile, fingerprint, profile }: Pick<NameFlags, 'caFile' | 'fingerprint'> & { profile: string },
 ): Promise<SignInTarget> {
   if (caFile !== undefined || fingerprint !== undefined) {
-    if (url === undefined) throw new CliError('P2P_CLI_USAGE', "Specify the coordinator's URL, as https://HOST:PORT")
+    if (url === undefined) throw usageError("Specify the coordinator's URL, as https://HOST:PORT")
     return {
       url,
       caCertificate: caFile === undefined ? await rootOf(url, fingerprint as string) : readRoot(cli, caFile),
@@ -111,11 +111,11 @@ export async function coordinatorOf(
 
 function readRoot(cli: CliContext, file: string): string {
   const path = isAbsolute(file) ? file : join(cli.workingDirectory, file)
-  if (!existsSync(path)) throw new CliError('P2P_CLI_USAGE', `File ${file} not found`)
+  if (!existsSync(path)) throw usageError(`File ${file} not found`)
   try {
     return new X509Certificate(decodeText(readFileSync(path))).toString()
   } catch (error) {
-    throw new CliError('P2P_CLI_USAGE', `${file} is not a PEM certificate: ${messageOf(error)}`)
+    throw usageError(`${file} is not a PEM certificate: ${messageOf(error)}`)
   }
 }
 
@@ -130,7 +130,7 @@ export async function rootOf(
 ): Promise<string> {
   const expected = normalFingerprint(fingerprint)
   if (!/^[\da-f]{64}$/.test(expected)) {
-    throw new CliError('P2P_CLI_USAGE', `Invalid ${label}: expected 64 hexadecimal digits, as shown by "p2p ca show"`)
+    throw usageError(`Invalid ${label}: expected 64 hexadecimal digits, as shown by "p2p ca show"`)
   }
   const root = rootIn(await fetchUnverified(new URL('/internal/ca-cert', url), signal), url)
   if (root.fingerprint === expected) return root.pem

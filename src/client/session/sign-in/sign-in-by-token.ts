@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { CliError, messageOf } from '../../../base/errors.ts'
+import { messageOf, usageError } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
 import { LeaderFinder } from '../leader-finder.ts'
 import type { Login } from './login-file.ts'
@@ -54,11 +54,10 @@ function readToken(cli: CliContext, file: string): string {
   try {
     text = readFileSync(resolve(cli.workingDirectory, file), 'utf8').trim()
   } catch (error) {
-    throw new CliError('P2P_CLI_USAGE', `Cannot read --token-file ${file}: ${messageOf(error)}`)
+    throw usageError(`Cannot read --token-file ${file}: ${messageOf(error)}`)
   }
   if (isServiceAccountToken(text)) return text
-  throw new CliError(
-    'P2P_CLI_USAGE',
+  throw usageError(
     `${file} does not contain a service account token. An admin can create one with: p2p users add NAME --program viewer`,
   )
 }

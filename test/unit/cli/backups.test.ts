@@ -24,7 +24,6 @@ async function shop(t: TestContext) {
   node.answers['POST /auth/token'] = { body: { access_token: 't', expires_in: 43_200, role: 'admin' } }
   node.answers['GET /api/backups'] = { body: { directories } }
   node.answers['GET /api/backups/shop-db'] = { body: { ...directories[0], backups: [BACKUP], group: [] } }
-  node.answers['POST /api/backups/shop-db/scan'] = operation('scan', 'succeeded')
   writeOperatorFile(user, node.url, authority)
   return { user, node }
 }
@@ -46,18 +45,6 @@ test('p2p backups set changes no directory of a project if one of them cannot be
   )
 })
 
-test('p2p backups restore names the receiver, and does not deny a restore that happened', async (t) => {
-  const { user, node } = await shop(t)
-  const lastLine = async (more: object): Promise<string | undefined> => {
-    node.answers['POST /api/backups/shop-db/restore'] = operation('restore', 'failed', more)
-    const { code, stderr } = await user.run('backups', 'restore', 'shop-db', '--into', 'shop-wiki', '--yes')
-    assert.equal(code, 1)
-    return stderr.split('\n').at(-2)
-  }
-  assert.equal(await lastLine({ message: 'No room' }), 'Cannot restore shop-db into shop-wiki. No room')
-  assert.equal(await lastLine({ message: 'It was restored', data: 'restored' }), 'shop-wiki: It was restored')
-})
-
 test('p2p backups default prints the command for each database that it does not change', async (t) => {
   const { user, node } = await shop(t)
   const settings = { to: '/my nas', keep: 3 }
@@ -73,10 +60,11 @@ test('p2p backups default prints the command for each database that it does not 
 
 test('p2p backups set sends only the settings that it names', async (t) => {
   const { user, node } = await shop(t)
-  node.answers['PUT /api/backups/shop-db'] = operation('set', 'succeeded')
+  node.answers['PUT /api/backups'] = { body: { operations: [operation('set', 'succeeded').body] } }
   const sent = async (...flags: string[]): Promise<unknown> => {
     assert.equal((await user.run('backups', 'set', 'shop-db', ...flags)).code, 0)
-    return node.requests.findLast(({ method }) => method === 'PUT')?.body
+    const { body } = node.requests.findLast(({ method }) => method === 'PUT') ?? {}
+    return (body as { set: unknown }).set
   }
   assert.deepEqual(await sent('--keep', '3'), { settings: { keep: 3 } })
   assert.deepEqual(await sent('--no-continuous', '--no-live'), { settings: { continuous: false, live: false } })

@@ -1090,20 +1090,6 @@ suite('a CLI that is older than the cluster', () => {
   })
 })
 
-test('p2p exec falls back for an older node, and fails if input must be forwarded', async (t) => {
-  const { user, node } = await cluster(t)
-  await user.run('login')
-  const refusal = problem('P2P_HTTP_BODY_INVALID', 400, { detail: 'Unrecognized key: "attach"' })
-  const body = '{"stdout":"b25l"}\n{"exit_code":0}\n'
-  node.answers['POST /services/shop/exec'] = (request) =>
-    'attach' in (request.body as object) ? refusal : { headers: { 'content-type': 'application/x-ndjson' }, body }
-  assert.deepEqual(await user.run('exec', 'shop', '--', 'ls'), { code: 0, output: 'one', stderr: '' })
-  user.piped = 'create table books'
-  const { code, stderr } = await user.run('exec', 'shop', '--', 'psql')
-  assert.equal(code, 2)
-  assert.match(stderr, /Cannot forward input: an older release .* Upgrade that node with p2p upgrade/)
-})
-
 test('blames an older release only if the node reports one, and prints a validation error once', async (t) => {
   const { user, node } = await cluster(t)
   await user.run('login')

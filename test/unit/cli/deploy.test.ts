@@ -179,30 +179,12 @@ suite('p2p deploy', () => {
     assert.deepEqual([code, stderr.includes('hunter2')], [2, false])
   })
 
-  for (const [what, manifest, flags] of [
-    ['the release command in a manifest', '{"release":"migrate"}', []],
-    ['--uses', '{}', ['--uses', 'db=postgres:sql']],
-  ] as const) {
-    test(`names a coordinator that does not support ${what}`, async (t) => {
-      const { user, node } = await shop(t)
-      replaceShop(user, { ...NODE_APP, 'manifest.json': manifest })
-      node.answers['POST /api/deployments/shop/plan'] = ({ body }) =>
-        ['env', 'uses'].some((key) => key in (body as object)) ? problem('P2P_HTTP_BODY_INVALID', 400) : { body: PLAN }
-      node.answers['GET /api/deployments/shop/env'] = problem('P2P_HTTP_NOT_FOUND', 404)
-      node.answers['GET /cluster/nodes'] = {
-        body: { nodes: [{ node_id: 'c1', role: 'coordinator', status: 'alive' }] },
-      }
-      const { code, stderr } = await user.run('deploy', 'shop', ...flags)
-      assert.equal(code, 1)
-      assert.match(stderr, /Coordinator c1 runs an earlier release/)
-    })
-  }
-
   test('asks before a deploy changes both the host and the secrets of a service', async (t) => {
     const { user, node } = await shop(t)
     const deployment = { service: 'shop', secrets: { DB: 'shop/db' } }
     node.answers['GET /api/deployments/shop'] = { body: { deployment } }
     node.answers['GET /api/hosts'] = { body: { hosts: [{ host: 'shop.example', service: 'shop' }] } }
+    node.answers['POST /api/hosts/staging.example/plan'] = { status: 204 }
     user.typed = ['n\n']
     const { code, stderr } = await user.run('deploy', 'shop', '--host', 'staging.example', '--secret', 'DB=staging/db')
     assert.match(stderr, /shop already serves shop\.example, which would also get the new DB.*--name shop-staging/)
@@ -678,39 +660,6 @@ suite('service changes', () => {
     user.typed = ['n\n']
     assert.equal((await user.run('rollback', 'shop')).code, 2)
     assert.equal(asked(node, route).length, 1)
-    node.answers['GET /api/deployments/shop/rollback'] = problem('P2P_HTTP_METHOD_NOT_ALLOWED', 405)
-    assert.match((await user.run('rollback', 'shop')).stderr, /cannot preview a rollback[^]*Done/)
-    assert.deepEqual(asked(node, route)[1]?.body, {})
-  })
-
-  test('the rollback of a project checks every service first, and names what it cannot bring back', async (t) => {
-    const { user, node } = await shop(t)
-    const services = ['db', 'shop']
-    const steps = services.map((service) => ({ service, state: 'succeeded', from: 1 }))
-    const deploy = { state: 'succeeded', steps, pruned: ['old'] }
-    const unknown = problem('P2P_DEPLOY_UNKNOWN_SERVICE', 404)
-    const previewOf = (service: string, more = {}) => ({
-      body: { ...ROLLBACK, service, target: { generation: 1 }, ...more },
-    })
-    Object.assign(node.answers, {
-      'GET /api/deployments/app': unknown,
-      'GET /api/deployments/app/rollback': unknown,
-      'GET /api/projects/app': { body: { name: 'app', services, deploy } },
-      'GET /api/deployments': { body: { deployments: services.map((service) => ({ deployment: { service } })) } },
-      'GET /api/deployments/shop/rollback': previewOf('shop'),
-      'GET /api/deployments/db/rollback': previewOf('db', { refusals: [{ message: 'its bundle is gone' }] }),
-      'POST /api/deployments/shop/rollback': { status: 202, body: ROLLOUT },
-      'POST /api/deployments/db/rollback': { status: 202, body: ROLLOUT },
-    })
-    const sent = () => node.requests.filter(({ method, path }) => method === 'POST' && path.endsWith('/rollback'))
-    assert.match((await user.run('rollback', 'app')).stderr, /nothing was changed:\s+db: its bundle is gone/)
-    assert.deepEqual(sent(), [])
-    node.answers['GET /api/deployments/db/rollback'] = previewOf('db')
-    assert.match((await user.run('rollback', 'app')).stderr, /does not bring back old[^]*Done/)
-    assert.deepEqual(
-      sent().map(({ path, body }) => [path.split('/')[3], body]),
-      ['shop', 'db'].map((service) => [service, { generation: 1, fingerprint: 'f' }]),
-    )
   })
 
   test('scale, rollback, start and restart send the request and follow the rollout', async (t) => {
@@ -739,23 +688,17 @@ suite('service changes', () => {
 
   test('scale prompts first if the service has data', async (t) => {
     const { user, node } = await shop(t)
-    const deployed = status('shop', { data: { node_ids: ['w1'] } }, { count: 1 })
-    node.answers['GET /api/deployments/shop'] = { body: deployed }
     node.answers['POST /api/deployments/shop/scale'] = { status: 202, body: ROLLOUT }
     const plan = { service: 'shop', changes: [{ path: 'count', from: '1', to: '2' }] }
-    // A coordinator before 3.5 lists no confirmations.
-    node.answers['POST /api/deployments/shop/plan'] = { body: plan }
-    user.typed = ['n\n']
-    const { code, stderr } = await user.run('scale', 'shop', '2')
-    assert.equal(code, 2)
-    assert.match(stderr, /^shop has data on w1\. Instances on other nodes start without that data/)
-    assert.equal(asked(node, 'POST /api/deployments/shop/scale').length, 0)
-    user.typed = []
-    assert.equal((await user.run('scale', 'shop', '2', '--yes')).code, 0)
     const confirmations = [{ code: 'SPLITS_DATA', message: 'It splits' }]
     node.answers['POST /api/deployments/shop/plan'] = { body: { ...plan, confirmations } }
     user.typed = ['n\n']
-    assert.match((await user.run('scale', 'shop', '2')).stderr, /^It splits\. Continue\?/)
+    const { code, stderr } = await user.run('scale', 'shop', '2')
+    assert.equal(code, 2)
+    assert.match(stderr, /^It splits\. Continue\?/)
+    assert.equal(asked(node, 'POST /api/deployments/shop/scale').length, 0)
+    user.typed = []
+    assert.equal((await user.run('scale', 'shop', '2', '--yes')).code, 0)
     node.answers['POST /api/deployments/shop/plan'] = { body: { ...plan, confirmations: [] } }
     assert.equal((await user.run('scale', 'shop', '2')).code, 0)
   })
@@ -806,6 +749,17 @@ suite('service changes', () => {
     assert.match((await user.run('remove', 'shop')).stderr, /use --yes/)
     const { code, stderr } = await user.run('remove', 'shop', '--yes')
     assert.deepEqual([code, stderr], [0, 'Removed: shop. Its data stays on w1, w2\n'])
+  })
+
+  test("history --follow shows how a project's last deploy ended, even if its operation has expired", async (t) => {
+    const { user, node } = await shop(t)
+    const steps = [{ service: 'blog-web', state: 'failed', reason: 'it crashed' }]
+    const deploy = { number: 2, state: 'failed', by: 'ada', at_ms: NOW_MS, steps }
+    node.answers['GET /api/deployments/blog/rollout'] = problem('P2P_DEPLOY_UNKNOWN_SERVICE', 404)
+    node.answers['GET /api/projects/blog'] = { body: { name: 'blog', services: ['blog-web'], deploy } }
+    const { code, stderr } = await user.run('history', 'blog', '--follow')
+    assert.equal(code, 1)
+    assert.match(stderr, /it crashed[^]*Not deployed: blog-web/)
   })
 
   test('history lists each generation, and --follow follows the latest rollout', async (t) => {
@@ -867,22 +821,7 @@ function status(service: string, more: object = {}, deployment: object = {}) {
 }
 
 suite('p2p drain', () => {
-  test('moves a group that its data ties to the node', async (t) => {
-    const { user, node } = await shop(t)
-    node.answers['POST /api/nodes/w1/drain'] = { body: {} }
-    node.answers['POST /rpc'] = { body: { result: { waiting: 0, aside: 0, tasks: [] } } }
-    const group = ['db', 'web']
-    const data = { node_ids: ['w1'], problem: { node_id: 'w1', text: '', remedy: '', move_to: 'w2' } }
-    let deployments = group.map((service) => status(service, { group, data, stays: ['w1'] }))
-    node.answers['GET /api/deployments'] = () => ({ body: { deployments } })
-    node.answers['POST /api/deployments/db/move'] = () => {
-      deployments = []
-      return { status: 202, body: status('db', { group }) }
-    }
-    const { code, stderr } = await user.run('drain', 'w1')
-    assert.equal(code, 0, stderr)
-    assert.match(stderr, /Moving db, web to w2, with the data\nMoved: db, web are on w2\nDrained: w1/)
-  })
+  const DRAIN = { id: 5, kind: 'drain', subject: 'w1', state: 'running', steps: [] }
 
   test('asks before it drains the only gateway', async (t) => {
     const { user, node } = await shop(t)
@@ -896,89 +835,47 @@ suite('p2p drain', () => {
     assert.equal(drains, 1)
   })
 
-  test('waits until nothing is running on the node', async (t) => {
+  test('follows the operation through a restart of the coordinator, and reports how it ended', async (t) => {
     const { user, node } = await shop(t)
-    node.answers['POST /api/nodes/w1/drain'] = { body: {} }
+    node.answers['POST /api/nodes/w1/drain'] = { body: { operation: DRAIN } }
     node.answers['POST /rpc'] = { body: { result: { waiting: 0, aside: 0, tasks: [] } } }
     const answers = [
-      {
-        body: { deployments: [status('shop', { problems: ['no other node has disk=ssd'] })] },
-        headers: { 'x-p2p-index': '7' },
-      },
-      { body: { deployments: [status('shop', { instances: [] })] }, headers: { 'x-p2p-index': '8' } },
+      { body: DRAIN, headers: { 'x-p2p-index': '7' } },
+      problem('P2P_STORAGE_CLOSED', 503),
+      { body: { ...DRAIN, state: 'succeeded' } },
+      { body: { ...DRAIN, state: 'failed', message: 'Not empty: db remains on w1' } },
     ]
-    node.answers['GET /api/deployments'] = () => answers.shift() as StubAnswer
-    const { code, stderr } = await user.run('drain', 'w1')
-    assert.equal(code, 0)
-    assert.equal(
-      stderr,
-      'Still running: shop (no other node has disk=ssd)\nDrained: w1 can be shut down. To undo: p2p undrain w1\n',
+    node.answers['GET /api/operations/5'] = () => answers.shift() as StubAnswer
+    const drained = await user.run('drain', 'w1')
+    assert.deepEqual(
+      [drained.code, drained.stderr],
+      [0, 'refused with P2P_STORAGE_CLOSED; retrying\nDrained: w1 can be shut down. To undo: p2p undrain w1\n'],
     )
-    assert.equal(node.requests.at(-3)?.path, '/api/deployments?index=7&wait=25s')
-  })
-
-  test('stops waiting and gives the reason when the remaining services cannot move', async (t) => {
-    const { user, node } = await shop(t)
-    node.answers['POST /api/nodes/w1/drain'] = { body: {} }
-    node.answers['POST /rpc'] = { body: { result: { waiting: 0, aside: 0, tasks: [] } } }
-    const pinned = status('db', { problems: ['its data is there'], stays: ['w1'] })
-    const restarting = problem('P2P_STORAGE_CLOSED', 503)
-    const answers = [
-      { body: { deployments: [status('shop'), pinned] } },
-      restarting,
-      { body: { deployments: [pinned] } },
-    ]
-    node.answers['GET /api/deployments'] = () => answers.shift() as StubAnswer
-    const { code, stderr } = await user.run('drain', 'w1')
-    assert.equal(code, 1)
-    assert.match(stderr, /^refused with P2P_STORAGE_CLOSED; retrying$/m)
-    assert.match(
-      stderr,
-      /^Still running: db \(its data is there\)\nNot empty: db remains on w1\. To undo: p2p undrain w1/m,
-    )
+    assert.equal(asked(node, 'GET /api/operations/5').at(-1)?.path, '/api/operations/5?index=7&wait=25s')
+    const failed = await user.run('drain', 'w1')
+    assert.deepEqual([failed.code, failed.stderr], [1, 'Not empty: db remains on w1. To undo: p2p undrain w1\n'])
   })
 
   test('--detach and Ctrl-C do not wait', async (t) => {
     const { user, node } = await shop(t)
-    node.answers['POST /api/nodes/w1/drain'] = { body: {} }
+    node.answers['POST /api/nodes/w1/drain'] = { body: { operation: DRAIN } }
     node.answers['POST /api/nodes/w1/undrain'] = { body: {} }
     assert.equal((await user.run('drain', 'w1', '--detach')).code, 0)
-    assert.equal(asked(node, 'GET /api/deployments').length, 0)
+    assert.equal(asked(node, 'GET /api/operations/5').length, 0)
     assert.equal((await user.run('undrain', 'w1')).code, 0)
-    node.answers['GET /api/deployments'] = () => {
+    node.answers['GET /api/operations/5'] = () => {
       user.stop.abort(new Error('received SIGINT'))
       return { hangs: true }
     }
     const { code, stderr } = await user.run('drain', 'w1')
     assert.equal(code, 130)
-    assert.match(stderr, /continues in the background.*p2p services\n$/)
+    assert.match(stderr, /continues in the background.*p2p operations 5 --follow\n$/)
   })
 })
 
 suite('p2p move', () => {
   const way = (copied: number, more: object = {}) => ({
     move: { id: '1', from: 'w1', to: 'w2', state: 'copying', size_bytes: 2_048, copied_bytes: copied, ...more },
-  })
-
-  test('moves each group of a project once, and leaves what is not tied to a node', async (t) => {
-    const { user, node } = await shop(t)
-    const together = { group: ['blog-db', 'blog-web'], data: { node_ids: ['w1'] } }
-    const deployments = [
-      ...together.group.map((service) => status(service, together, { project: 'blog' })),
-      status('blog-api', {}, { project: 'blog' }),
-      status('wiki', { data: together.data }),
-    ]
-    node.answers['POST /api/deployments/blog/move'] = problem('P2P_DEPLOY_UNKNOWN_SERVICE', 404)
-    node.answers['GET /api/deployments'] = { body: { deployments } }
-    node.answers['GET /api/deployments/blog'] = problem('P2P_DEPLOY_UNKNOWN_SERVICE', 404)
-    node.answers['GET /api/projects/blog'] = { body: { name: 'blog', services: [...together.group, 'blog-api'] } }
-    node.answers['POST /api/deployments/blog-db/move'] = { status: 202, body: status('blog-db', together) }
-    const { code, stderr } = await user.run('move', 'blog', 'w2')
-    assert.equal(code, 0, stderr)
-    assert.equal(
-      stderr,
-      'Moved: blog-db, blog-web are on w2\nblog-api stays where it is, because it is not tied to one node\n',
-    )
   })
 
   test('shows copy progress until the service is running with its data', async (t) => {
@@ -1334,18 +1231,11 @@ suite('the source of a deploy', () => {
     return setup
   }
 
-  test('is sent, and left out for a coordinator that rejects it', async (t) => {
+  test('is sent', async (t) => {
     const { user, node } = await named(t)
     assert.equal((await user.run('deploy', 'shop')).code, 0)
-    const rejected = problem('P2P_HTTP_BODY_INVALID', 400, { detail: 'body: Unrecognized key: "source"' })
-    for (const route of ['POST /api/deployments/shop/plan', 'PUT /api/deployments/shop']) {
-      const accepted = node.answers[route] as StubAnswer
-      node.answers[route] = ({ body }) => ((body as ApiDeployRequest).source ? rejected : accepted)
-    }
-    assert.equal((await user.run('deploy', 'shop')).code, 0)
-    const sent = node.requests.filter(({ method, path }) => `${method} ${path}` === 'PUT /api/deployments/shop')
-    const sources = sent.map(({ body }) => (body as ApiDeployRequest).source)
-    assert.deepEqual(sources, [{ package: 'blog' }, { package: 'blog' }, undefined])
+    const { source } = (asked(node, 'PUT /api/deployments/shop')[0]?.body ?? {}) as ApiDeployRequest
+    assert.deepEqual(source, { package: 'blog' })
   })
 
   test("keeps another application's service from being replaced without a question", async (t) => {
@@ -1385,11 +1275,17 @@ suite('the source of a deploy', () => {
   })
 })
 
-test('a failed first deploy routes its free hosts, and names those that it does not route', async (t) => {
+test('a failed deploy names the hosts that the coordinator has routed, and those that it has not', async (t) => {
   const { user, node } = await shop(t)
   node.answers['GET /api/hosts'] = { body: { hosts: [{ host: 'blog.example', service: 'blog' }] } }
-  node.answers['PUT /api/hosts'] = ({ body }) => ({ body })
+  for (const host of ['shop.example', 'blog.example%2Fshop'])
+    node.answers[`POST /api/hosts/${host}/plan`] = { status: 204 }
   for (const from of [undefined, '1.2.0']) {
+    const steps = [
+      { host: 'shop.example', state: from ? 'skipped' : 'succeeded' },
+      { host: 'blog.example/shop', state: 'skipped' },
+    ]
+    node.answers['POST /api/deployments/shop/hosts'] = { body: { id: 1, state: 'failed', steps } }
     const rollout = { ...ROLLOUT, from_version: from }
     node.answers['PUT /api/deployments/shop'] = { status: 202, body: rollout }
     node.answers['GET /api/deployments/shop/rollout/events'] = events({
@@ -1402,9 +1298,4 @@ test('a failed first deploy routes its free hosts, and names those that it does 
     assert.match(stderr, from ? /shop\.example was not routed/ : /shop\.example is routed to shop/)
     assert.match(stderr, /blog\.example\/shop was not routed/)
   }
-  const routed = node.requests.filter(({ method, path }) => `${method} ${path}` === 'PUT /api/hosts')
-  assert.deepEqual(
-    routed.map(({ body }) => body),
-    [{ host: 'shop.example', service: 'shop' }],
-  )
 })

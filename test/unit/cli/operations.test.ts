@@ -40,13 +40,12 @@ test('p2p operations cancel says what runs afterwards', async (t) => {
   assert.match(stderr, /^Cancelled by bob. shop runs revision 1$/m)
 })
 
-test('p2p operations cancel fails if it is too late, if undoing fails, or if the coordinator is too old', async (t) => {
+test('p2p operations cancel fails if it is too late, or if undoing fails', async (t) => {
   const succeeded = { ...RUNNING, state: 'succeeded', message: 'shop runs revision 2' }
   const stuck = { ...CANCELLED, steps: [{ title: 'Undo', state: 'failed', is_undo: true }] }
   for (const [after, expected] of [
     [succeeded, /had already ended \(succeeded\): shop runs revision 2/],
     [stuck, /Cancelled by bob/],
-    [undefined, /earlier release.*p2p upgrade/],
   ] as const) {
     const { code, stderr } = await cancel(t, RUNNING, after)
     assert.equal(code, 1, stderr)

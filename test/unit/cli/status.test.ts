@@ -120,12 +120,6 @@ test('an application with healthy instances is not healthy while its site is dow
   assert.deepEqual([statuses['blog'], statuses['shop'], statuses['mail']], ['failing', 'degraded', 'failing'])
 })
 
-test('a coordinator without projects lists each service', async (t) => {
-  const { node, json } = await cluster(t)
-  delete node.answers['GET /api/projects']
-  assert.ok((await json()).applications?.some(({ name }) => name === 'shop-web'))
-})
-
 test("a standby's status includes the leader's view of the cluster", async (t) => {
   const { node, json } = await cluster(t)
   const standby = await stubNode(t, authority)

@@ -101,7 +101,7 @@ export async function stubNode(t: TestContext, authority: TestAuthority): Promis
         headers = {},
         hangs,
       } = found === undefined
-        ? problem('P2P_HTTP_NOT_FOUND', 404)
+        ? defaultAnswer(key.split('?')[0] as string)
         : typeof found === 'function'
           ? await found(request)
           : found
@@ -119,6 +119,14 @@ export async function stubNode(t: TestContext, authority: TestAuthority): Promis
   stub.port = (server.address() as AddressInfo).port
   stub.url = `https://127.0.0.1:${stub.port}`
   return stub
+}
+
+/** Responds like a coordinator on which nothing is deployed, to the requests that many commands make in passing. */
+function defaultAnswer(route: string): StubAnswer {
+  if (route === 'GET /api/deployments') return { body: { deployments: [] } }
+  if (route === 'GET /api/operations') return { body: { operations: [] } }
+  if (/^GET \/api\/deployments\/[^/]+$/.test(route)) return problem('P2P_DEPLOY_UNKNOWN_SERVICE', 404)
+  return problem('P2P_HTTP_NOT_FOUND', 404)
 }
 
 /** Problem details as a node sends them. */

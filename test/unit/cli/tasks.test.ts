@@ -13,7 +13,7 @@ const TASK = {
   reason: 'the mail server is away',
 }
 
-/** w1 holds one task, w2 runs a release without tasks, and w3 is dead. */
+/** w1 holds one task, w2 none, and w3 is dead. */
 async function cluster(t: TestContext) {
   const authority = await testAuthority()
   const user = fakeUser(t)
@@ -25,11 +25,9 @@ async function cluster(t: TestContext) {
   node.answers['GET /cluster/nodes'] = { body: { nodes } }
   node.answers['POST /rpc'] = (request) => {
     const { method } = request.body as { method: string }
-    if (request.path.endsWith('w2')) {
-      const error = { code: -32601, message: 'none', data: { code: 'P2P_RPC_METHOD_NOT_FOUND' } }
-      return { body: { jsonrpc: '2.0', id: 1, error } }
-    }
-    const result = method === 'system/list_tasks' ? { waiting: 0, aside: 1, tasks: [TASK] } : { changed: 1 }
+    const tasks = request.path.endsWith('w2') ? [] : [TASK]
+    const result =
+      method === 'system/list_tasks' ? { waiting: 0, aside: tasks.length, tasks } : { changed: tasks.length }
     return { body: { jsonrpc: '2.0', id: 1, result } }
   }
   writeOperatorFile(user, node.url, authority)
@@ -111,20 +109,9 @@ test('passes filters and cursors to the node, and explains how to continue a tru
   ])
 })
 
-test('filters locally for a release without filters, and reports a truncated list', async (t) => {
-  const { user, respond } = await cluster(t)
-  const tasks = [TASK, { ...TASK, task: 'w1:18', method: 'mail/send' }]
-  respond((params) => (Object.keys(params).length > 0 ? 'P2P_RPC_INVALID_PARAMS' : { waiting: 9, aside: 2, tasks }))
-  const { output, stderr } = await user.run('tasks', '--node', 'w1', '--service', 'invoices', '-o', 'json')
-  assert.deepEqual(JSON.parse(output), [TASK])
-  assert.match(stderr, /upgrade it to see all/)
-  assert.match((await user.run('tasks', '--count')).output, /^w1 +9 +2 /m)
-})
-
 test('p2p drain reports a node as drained only if it is known to hold no tasks', async (t) => {
   const { user, node, respond } = await cluster(t)
-  node.answers['POST /api/nodes/w1/drain'] = { body: {} }
-  node.answers['GET /api/deployments'] = { body: { deployments: [] } }
+  node.answers['POST /api/nodes/w1/drain'] = { body: { operation: { id: 1, state: 'succeeded', steps: [] } } }
   for (const [answer, reason] of [
     [{ waiting: 3, aside: 0, tasks: [] }, /w1 holds 3 waiting tasks[^]*retry --all --node w1 --state waiting\n/],
     [{ waiting: 0, aside: 1, tasks: [] }, /w1 holds 1 dead-lettered task[^]*drop --all --node w1\n/],

@@ -110,14 +110,6 @@ test('prepares and releases a stopped service on a node, and shows the error if 
   assert.deepEqual(deployments.done.slice(0, 2), [['prepareCommand', 'shop', undefined], ['release']])
 })
 
-test('names a node that is too old to run commands, and suggests the fix', async () => {
-  const call = () => Promise.reject(new RpcError('P2P_RPC_METHOD_NOT_FOUND', 'Service deploy_agent has no method'))
-  await using node = await startStubNode({ services: { call } as never })
-  const options = { ...jsonBody({ command: ['ls'], node: 'worker-1' }), token: await node.tokenFor('operator') }
-  const answer = await node.ask('/services/inventory/exec', options)
-  assert.match(answer.json().detail, /^Node worker-1 runs an earlier release.*p2p upgrade/)
-})
-
 test('rejects an invalid request before running anything', async () => {
   await using world = await start()
   for (const body of [{ command: [] }, { command: 'ls' }, { timeout_seconds: 0 }, { node: 'a b' }, { shell: true }]) {

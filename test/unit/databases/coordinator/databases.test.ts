@@ -174,8 +174,7 @@ test("no route sets or deletes the login of a database's apps, and the refusal n
       { name: 'shop/KEY', value: 'other' },
       { name, value: 'other' },
     ]
-    for (const mode of ['rollout', 'store', 'compare'] as const)
-      await assert.rejects(secrets.set(name, 'other', 'ada', mode), refusal)
+    await assert.rejects(secrets.set(name, 'other', 'ada'), refusal)
     await assert.rejects(secrets.setAll(secretValues, 'ada'), refusal)
     await assert.rejects(secrets.delete(name, 'ada'), /is used by/)
 

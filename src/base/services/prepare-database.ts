@@ -1,5 +1,6 @@
 /** The subset of a `node:sqlite` database that is used here. */
 interface Database {
+  readonly isTransaction: boolean
   exec(sql: string): void
   prepare(sql: string): { get(): unknown }
   close(): void
@@ -15,6 +16,24 @@ export function prepareDatabase<Opened extends Database>(db: Opened, prepare: (d
     return db
   } catch (error) {
     db.close()
+    throw error
+  }
+}
+
+/** Commits what `work` has written, or rolls it back and rethrows. `DEFERRED` locks only the files that are written to. */
+export function inTransaction<Result>(
+  db: Database,
+  work: () => Result,
+  mode: 'IMMEDIATE' | 'DEFERRED' = 'IMMEDIATE',
+): Result {
+  db.exec(`BEGIN ${mode}`)
+  try {
+    const result = work()
+    db.exec('COMMIT')
+    return result
+  } catch (error) {
+    // After some failures, SQLite has already rolled back.
+    if (db.isTransaction) db.exec('ROLLBACK')
     throw error
   }
 }

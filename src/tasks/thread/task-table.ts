@@ -1,5 +1,5 @@
 import { DatabaseSync } from 'node:sqlite'
-import { DATABASE_BUSY_MS, prepareDatabase } from '../../base/services/prepare-database.ts'
+import { DATABASE_BUSY_MS, inTransaction, prepareDatabase } from '../../base/services/prepare-database.ts'
 import type { TaskState } from '../contract/task-list.ts'
 import type { OriginCount, QueueStats, TaskFacts, TaskFilter } from '../task.ts'
 import { READ_BYTES, READ_MAX } from '../task-store.ts'
@@ -32,7 +32,7 @@ export class TaskTable {
     const insert = this.#db.prepare(
       'INSERT INTO tasks (state, method, origin, attempts, added, due, reason, sealed) VALUES (?, ?, ?, ?, ?, ?, ?, ?)',
     )
-    const [first] = this.#inTransaction(() =>
+    const [first] = inTransaction(this.#db, () =>
       tasks.map(({ state, method, origin, attempts, addedMs, dueMs, reason, sealed }) =>
         insert.run(state, method, origin, attempts, Math.round(addedMs), Math.round(dueMs), reason, sealed),
       ),
@@ -53,7 +53,7 @@ export class TaskTable {
   label({ labels }: TaskCalls['label']['request']): TaskCalls['label']['answer'] {
     this.#requireOrigins()
     const update = this.#db.prepare('UPDATE tasks SET origin = ? WHERE id = ?')
-    if (labels.length > 0) this.#inTransaction(() => labels.map(({ id, origin }) => update.run(origin, id)))
+    if (labels.length > 0) inTransaction(this.#db, () => labels.map(({ id, origin }) => update.run(origin, id)))
 
     return firstBytes(
       this.#db.prepare(`SELECT ${WHOLE_TASK} FROM tasks WHERE origin IS NULL LIMIT ${READ_MAX}`).iterate(),
@@ -66,19 +66,6 @@ export class TaskTable {
 
     addOrigins(this.#db)
     this.#hasOrigins = true
-  }
-
-  #inTransaction<Result>(work: () => Result): Result {
-    this.#db.exec('BEGIN IMMEDIATE')
-    try {
-      const result = work()
-      this.#db.exec('COMMIT')
-      return result
-    } catch (error) {
-      // SQLite rolls back automatically after some errors.
-      if (this.#db.isTransaction) this.#db.exec('ROLLBACK')
-      throw error
-    }
   }
 
   due({ nowMs, limit, limitPerMethod, running, paused }: TaskCalls['due']['request']): TaskCalls['due']['answer'] {

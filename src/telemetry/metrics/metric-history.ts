@@ -1,6 +1,6 @@
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../base/time.ts'
 import type { HistoryRange } from '../contract/machine-metrics.ts'
-import { type MetricFields, type MetricRow, MetricRing, type MetricValues, rowBytes } from './metric-ring.ts'
+import { type MetricFields, type MetricRow, MetricRing, type MetricValues } from './metric-ring.ts'
 
 /** Defines which values a history stores and how they are converted to API points. */
 export interface MetricKind<Point> {
@@ -24,11 +24,6 @@ export const OWN_SAMPLES: FinestRing = { periodMs: SECOND_MS, rowsMax: 120 }
 
 /** Reports that a coordinator receives: one every four seconds for fifteen minutes. */
 export const REPORTS: FinestRing = { periodMs: SECOND_MS, rowsMax: 225 }
-
-/** Returns the size in bytes of a full history on a coordinator. A history is full after 30 days, and a new one needs about 2 % of this size. */
-export function historyBytesMax(fields: MetricFields): number {
-  return (REPORTS.rowsMax + MINUTES_MAX + HOURS_MAX) * rowBytes(fields)
-}
 
 const RANGES: Readonly<Record<HistoryRange, { ms: number; ring: 'finest' | 'minutes' | 'hours' }>> = {
   '15m': { ms: 15 * MINUTE_MS, ring: 'finest' },

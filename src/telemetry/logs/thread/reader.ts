@@ -1,6 +1,11 @@
 import { DatabaseSync, type SQLInputValue } from 'node:sqlite'
 import type { NodeId } from '../../../base/cluster/identity.ts'
-import { DATABASE_BUSY_MS, numberFrom, prepareDatabase } from '../../../base/services/prepare-database.ts'
+import {
+  DATABASE_BUSY_MS,
+  inTransaction,
+  numberFrom,
+  prepareDatabase,
+} from '../../../base/services/prepare-database.ts'
 import { MINUTE_MS } from '../../../base/time.ts'
 import {
   type LogFilter,
@@ -320,15 +325,8 @@ export class LineReader {
   }
 
   #transaction(work: () => void): void {
-    // Do not use BEGIN IMMEDIATE, because that would also block the writer thread.
-    this.#db.exec('BEGIN')
-    try {
-      work()
-      this.#db.exec('COMMIT')
-    } catch (error) {
-      if (this.#db.isTransaction) this.#db.exec('ROLLBACK')
-      throw error
-    }
+    // An immediate transaction would also block the writer thread.
+    inTransaction(this.#db, work, 'DEFERRED')
   }
 }
 

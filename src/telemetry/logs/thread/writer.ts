@@ -2,6 +2,7 @@ import { DatabaseSync, type StatementSync } from 'node:sqlite'
 import {
   cachedStatements,
   DATABASE_BUSY_MS,
+  inTransaction,
   numberFrom,
   prepareDatabase,
   useSchema,
@@ -244,14 +245,9 @@ export class LineWriter {
   /** Runs `work` in a transaction, joining the current one if there is one. Reloads the cached node state after a failure. */
   #transaction<T>(work: () => T): T {
     if (this.#db.isTransaction) return work()
-    this.#db.exec('BEGIN IMMEDIATE')
     try {
-      const result = work()
-      this.#db.exec('COMMIT')
-      return result
+      return inTransaction(this.#db, work)
     } catch (error) {
-      // After some failures, SQLite has already rolled back.
-      if (this.#db.isTransaction) this.#db.exec('ROLLBACK')
       this.#load()
       throw error
     }

@@ -1,7 +1,7 @@
 import { closeSync, existsSync, mkdirSync, openSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
-import { DATABASE_BUSY_MS, prepareDatabase, useSchema } from '../../../base/services/prepare-database.ts'
+import { DATABASE_BUSY_MS, inTransaction, prepareDatabase, useSchema } from '../../../base/services/prepare-database.ts'
 import type { PersistedRing } from '../metric-history.ts'
 import type { MetricCalls, MetricColumns, MetricSubject } from './metric-messages.ts'
 
@@ -90,7 +90,7 @@ export class MetricTable {
   }
 
   write({ subject, ring, rows, keepFromMs }: MetricCalls['write']['request']): null {
-    this.#transact(() => {
+    inTransaction(this.#db, () => {
       this.#insert(subject, ring, rows)
       this.#db.prepare(`DELETE FROM ${tableOf(subject, ring)} WHERE time < ?`).run(secondsOf(keepFromMs))
     })
@@ -98,7 +98,7 @@ export class MetricTable {
   }
 
   clear({ subject, names }: MetricCalls['clear']['request']): null {
-    this.#transact(() => {
+    inTransaction(this.#db, () => {
       for (const ring of ['hours', 'minutes'] as const) {
         const table = tableOf(subject, ring)
         if (names) for (const name of names) this.#db.prepare(`DELETE FROM ${table} WHERE name = ?`).run(name)
@@ -119,18 +119,6 @@ export class MetricTable {
       const samples = new Uint8Array(values.buffer, values.byteOffset + index * rowBytes, rowBytes)
       insert.run(secondsOf(timesMs[index] as number), name, samples)
     })
-  }
-
-  #transact(work: () => void): void {
-    this.#db.exec('BEGIN IMMEDIATE')
-    try {
-      work()
-      this.#db.exec('COMMIT')
-    } catch (error) {
-      // After some failures, SQLite has already rolled back.
-      if (this.#db.isTransaction) this.#db.exec('ROLLBACK')
-      throw error
-    }
   }
 }
 

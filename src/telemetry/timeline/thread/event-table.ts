@@ -1,5 +1,10 @@
 import { DatabaseSync, type SQLInputValue } from 'node:sqlite'
-import { DATABASE_BUSY_MS, numberFrom, prepareDatabase } from '../../../base/services/prepare-database.ts'
+import {
+  DATABASE_BUSY_MS,
+  inTransaction,
+  numberFrom,
+  prepareDatabase,
+} from '../../../base/services/prepare-database.ts'
 import { EVENT_KINDS, type NewTimelineEvent, type TimelineEvent, type TimelineFilter } from '../../contract/timeline.ts'
 import type { EventCalls, EventRow } from './event-messages.ts'
 import { applySchemaSteps } from './schema-steps.ts'
@@ -39,8 +44,7 @@ export class EventTable {
   }
 
   commit({ events, states, projects = new Map() }: EventCalls['commit']['request']): EventCalls['commit']['answer'] {
-    this.#db.exec('BEGIN IMMEDIATE')
-    try {
+    return inTransaction(this.#db, () => {
       const insert = this.#db.prepare(
         'INSERT INTO events (time, kind, severity, node, service, title, detail, trace, type, cause) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)',
       )
@@ -49,13 +53,8 @@ export class EventTable {
       const remember = this.#db.prepare('INSERT OR REPLACE INTO states VALUES (?, ?, ?)')
       for (const [key, state] of states) remember.run(key, state, latest)
       if (this.#commits++ % TRIM_EVERY === 0) this.#trim(new ProjectIndex(projects))
-      this.#db.exec('COMMIT')
       return { latest }
-    } catch (error) {
-      // After some failures, SQLite has already rolled back.
-      if (this.#db.isTransaction) this.#db.exec('ROLLBACK')
-      throw error
-    }
+    })
   }
 
   query({ filter, limit, before }: EventCalls['query']['request']): EventCalls['query']['answer'] {

@@ -2,12 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CALLS } from '../../../../src/telemetry/metrics/call-values.ts'
 import { MACHINE } from '../../../../src/telemetry/metrics/machine-values.ts'
-import {
-  historyBytesMax,
-  MetricHistory,
-  OWN_SAMPLES,
-  REPORTS,
-} from '../../../../src/telemetry/metrics/metric-history.ts'
+import { MetricHistory, OWN_SAMPLES, REPORTS } from '../../../../src/telemetry/metrics/metric-history.ts'
 import { MetricRing, rowBytes } from '../../../../src/telemetry/metrics/metric-ring.ts'
 
 /** Sample values that differ only in load and lag. */
@@ -95,9 +90,7 @@ test('downsamples to means, but preserves the maximum delay', () => {
 test('uses at most 77 kB per node after 30 days', () => {
   const history = new MetricHistory(MACHINE, REPORTS)
   for (let atMs = START_MS; atMs < START_MS + 31 * DAY_MS; atMs += 30_000) history.add(atMs, values(1))
-  assert.equal(history.bytes, historyBytesMax(MACHINE.fields))
   assert.equal(history.bytes, 76_320)
-  assert.equal(historyBytesMax(CALLS.fields), 47_700, 'and a service')
 })
 
 test('stores no durations for idle periods, and does not dilute adjacent durations', () => {

@@ -12,7 +12,7 @@ import type { WhyAnswer, WhyOptions, WhySource } from '../../contract/why-schema
 import type { Problem, ProblemList, ProblemSource } from '../../contract/problem.ts'
 import type { DeployedService } from '../deployment-events.ts'
 import type { ServiceWhyFacts } from './why-facts.ts'
-import { type ContainerTrialNeeds, withContainerTrial } from './why-container-trial.ts'
+import { type ContainerProbeNeeds, withContainerProbe } from './why-container-probe.ts'
 import { whyHost } from './why-host.ts'
 import { whyNode } from './why-node.ts'
 import { whyService } from './why-service.ts'
@@ -37,7 +37,7 @@ export interface WhyDeployments {
   }[]
 }
 
-export interface ClusterWhyNeeds extends ContainerTrialNeeds {
+export interface ClusterWhyNeeds extends ContainerProbeNeeds {
   clock: Clock
   membership: Membership
   metrics: Pick<DashboardSource, 'services' | 'metrics' | 'hosts'>
@@ -144,7 +144,7 @@ async function serviceAnswer(
   const features = deployed?.deployment.requires ?? []
   if (!mayProbe || !features.includes('containers')) return answer
 
-  return withContainerTrial(needs, answer, { nodes, connectsToNode: features.includes('uses') })
+  return withContainerProbe(needs, answer, { nodes, connectsToNode: features.includes('uses') })
 }
 
 /** Returns the reason why a rollout is waiting, either as a whole or on one of its nodes. */

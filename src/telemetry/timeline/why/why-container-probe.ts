@@ -7,20 +7,20 @@ import { categoryOf } from '../../problems/causes.ts'
 import { sentence } from '../../problems/wording.ts'
 import type { ServiceWhyFacts } from './why-facts.ts'
 
-export interface ContainerTrialNeeds {
+export interface ContainerProbeNeeds {
   /** Has a node run its test container. */
   checkFirewall?: ((nodeId: NodeId) => Promise<ContainerTrial>) | undefined
 }
 
 /** `failure` says why the container did not run. */
-type NodeTrial = ContainerTrial & { nodeId: NodeId; failure?: string }
+type NodeProbe = ContainerTrial & { nodeId: NodeId; failure?: string }
 
 /**
  * Runs a test container on the nodes of a container service. A firewall in the way of its uses becomes the cause, because it explains the
  * symptoms. So do denied signals, if the service is unhealthy.
  */
-export async function withContainerTrial(
-  { checkFirewall }: ContainerTrialNeeds,
+export async function withContainerProbe(
+  { checkFirewall }: ContainerProbeNeeds,
   answer: WhyAnswer,
   { nodes, connectsToNode }: { nodes: ServiceWhyFacts['nodes']; connectsToNode: boolean },
 ): Promise<WhyAnswer> {
@@ -29,7 +29,7 @@ export async function withContainerTrial(
   const isUnhealthy = answer.state !== 'well'
   if (!connectsToNode && !isUnhealthy) return answer
 
-  const tryNode = async (nodeId: NodeId): Promise<NodeTrial> => {
+  const probeNode = async (nodeId: NodeId): Promise<NodeProbe> => {
     try {
       return { ...(await checkFirewall(nodeId)), nodeId }
     } catch (error) {
@@ -37,22 +37,22 @@ export async function withContainerTrial(
     }
   }
   const alive = nodes.filter(({ status }) => status === 'alive')
-  const trials = await Promise.all(alive.map(({ nodeId }) => tryNode(nodeId)))
+  const probes = await Promise.all(alive.map(({ nodeId }) => probeNode(nodeId)))
 
-  const blocked = connectsToNode ? withFirewallCause(answer, trials) : undefined
-  const denied = isUnhealthy ? withSignalCause(answer, trials) : undefined
+  const blocked = connectsToNode ? withFirewallCause(answer, probes) : undefined
+  const denied = isUnhealthy ? withSignalCause(answer, probes) : undefined
   const explained = denied ?? blocked
   if (explained) return explained
 
   const notes = [
-    ...(connectsToNode ? trials.flatMap(uncheckedFirewall) : []),
-    ...trials.flatMap(isUnhealthy ? uncheckedSignals : deniedSignals),
+    ...(connectsToNode ? probes.flatMap(uncheckedFirewall) : []),
+    ...probes.flatMap(isUnhealthy ? uncheckedSignals : deniedSignals),
   ]
   return { ...answer, summary: [answer.summary, ...notes.map(sentence)].join(' ') }
 }
 
-function withFirewallCause(answer: WhyAnswer, trials: readonly NodeTrial[]): WhyAnswer | undefined {
-  const blocks = trials.flatMap(({ nodeId, block }) => (block ? { ...block, nodeId } : []))
+function withFirewallCause(answer: WhyAnswer, probes: readonly NodeProbe[]): WhyAnswer | undefined {
+  const blocks = probes.flatMap(({ nodeId, block }) => (block ? { ...block, nodeId } : []))
   const [first] = blocks
   if (!first) return undefined
 
@@ -65,8 +65,8 @@ function withFirewallCause(answer: WhyAnswer, trials: readonly NodeTrial[]): Why
 }
 
 /** Not every image needs signals, so the cause that was found before stays in the text. */
-function withSignalCause(answer: WhyAnswer, trials: readonly NodeTrial[]): WhyAnswer | undefined {
-  const denials = trials.flatMap(({ nodeId, signals }) => (signals?.state === 'denied' ? { ...signals, nodeId } : []))
+function withSignalCause(answer: WhyAnswer, probes: readonly NodeProbe[]): WhyAnswer | undefined {
+  const denials = probes.flatMap(({ nodeId, signals }) => (signals?.state === 'denied' ? { ...signals, nodeId } : []))
   const [first] = denials
   if (!first) return undefined
 
@@ -85,18 +85,18 @@ function withCause(
   return { ...answer, cause, remedy, parts: { reason: cause.text, evidence: [], ...stepsOf(remedy) } }
 }
 
-function uncheckedFirewall({ nodeId, failure }: NodeTrial): string[] {
+function uncheckedFirewall({ nodeId, failure }: NodeProbe): string[] {
   return failure === undefined ? [] : [`The firewall of ${nodeId} was not checked: ${failure}`]
 }
 
-function uncheckedSignals({ nodeId, failure, signals }: NodeTrial): string[] {
+function uncheckedSignals({ nodeId, failure, signals }: NodeProbe): string[] {
   if (signals?.state === 'delivered') return []
   return [
     `Signals in the containers of ${nodeId} were not checked: ${failure ?? signals?.reason ?? 'it reported no result'}`,
   ]
 }
 
-function deniedSignals({ nodeId, signals }: NodeTrial): string[] {
+function deniedSignals({ nodeId, signals }: NodeProbe): string[] {
   return signals?.state === 'denied' ? [`On ${nodeId}, ${signals.reason}. To fix that, ${signals.remedy}`] : []
 }
 

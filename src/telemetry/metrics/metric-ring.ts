@@ -18,7 +18,7 @@ export interface MetricRow {
 }
 
 /** Returns the size of a row in bytes. A row holds a timestamp plus 32 bits for each value. */
-function rowBytes({ count }: MetricFields): number {
+export function rowBytes({ count }: MetricFields): number {
   return 4 + 4 * count
 }
 

@@ -839,6 +839,7 @@ const WHY_HOST: WhyAnswer = {
     what: 'exit',
     text: 'payments: 0 of 2 instances are healthy. Connection refused by 10.20.0.40:5432.',
   },
+  problems: [],
   before: [],
   logs: [
     {

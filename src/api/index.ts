@@ -1,5 +1,5 @@
 export { createAuthenticator } from './auth/authenticator.ts'
-export { acmeRouteOf, serveAcme } from './certificates/serve-acme.ts'
+export { serveAcme } from './certificates/serve-acme.ts'
 export { createHttpApi } from './http-api.ts'
 export type { HttpApiNeeds } from './http-needs.ts'
 export type { MachineInstaller, ReleaseDownload } from './install/machine-installer.ts'

@@ -1,3 +1,4 @@
+import { getJson } from '../base/store/control-store.ts'
 import { join } from 'node:path'
 import type { AuditFeed, AuditReader, AuditTrail } from '../base/logging/audit.ts'
 import type { NodeRole } from '../base/cluster/identity.ts'
@@ -13,11 +14,11 @@ import {
   type UnlockKey,
   type Vault,
 } from '../storage/index.ts'
-import { loadStoredRole, ETCD_MEMBERSHIP_KEY, type StoredRole } from './control/stored-role.ts'
+import { ETCD_MEMBERSHIP_KEY, ROLE_KEY, type StoredRole } from './control/stored-role.ts'
 import type { ComponentStack } from './lifecycle.ts'
 import { migrateNodeFormats } from './migrations/local/node-formats.ts'
 import type { NodeOptions } from './options.ts'
-import { identityOptions, rootKeyEntryOf } from './trust/identity-options.ts'
+import { rootKeyEntryOf } from './trust/identity-options.ts'
 import { endPackageScope, hideStateFromGit } from './trust/state-files.ts'
 import { saveSettings } from './backup/saved-settings.ts'
 
@@ -47,7 +48,7 @@ export async function openStorage(stack: ComponentStack, options: NodeOptions): 
   // The shim then sends exactly the output whose lines the previous process did not store.
   await logSpool.start((position) => options.shim?.send('commit', { position }))
   await options.shim?.load()
-  const storedRole = await loadStoredRole(vault.store, identityOptions(config).entries)
+  const storedRole = await getJson<StoredRole>(vault.store, ROLE_KEY)
   // A full disk must not stop the node.
   await saveSettings(vault.store, config).catch((error: unknown) => log.warning('Failed to save settings', { error }))
   await endPackageScope(files, config.stateDirectory).catch((error: unknown) =>

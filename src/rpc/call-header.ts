@@ -133,51 +133,12 @@ const SPAN_ID = /^[0-9a-f]{16}$/
 const NAME_LENGTH_MAX = 256
 const KNOWN_USER_ROLES: readonly unknown[] = USER_ROLES
 
-/** Cache of serialised callers. Every call has a caller, but the same few callers recur. */
-const callerLabels = new WeakMap<Principal, string>()
-
-function callerText(caller: Principal): string {
-  const known = callerLabels.get(caller)
-  if (known !== undefined) return known
-  const text = JSON.stringify(caller)
-  callerLabels.set(caller, text)
-  return text
-}
-
-/** @returns the fields other than `timeout_ms` and `trace_id`, each preceded by a comma */
-export function formatCallHeader({
-  spanId,
-  isOwnSpan,
-  isSampled,
-  hops,
-  service,
-  person,
-  caller,
-  subject,
-  relayedBy,
-  target,
-  retries,
-}: Omit<CallHeader, 'timeoutMs' | 'traceId'>): string {
-  let text = ''
-  if (spanId !== undefined) text += `,"span_id":"${spanId}"`
-  if (isOwnSpan) text += ',"own_span":true'
-  if (isSampled !== undefined) text += `,"sampled":${isSampled}`
-  if (hops !== undefined && hops > 0) text += `,"hops":${hops}`
-  if (service !== undefined) text += `,"service":${quote(service)}`
-  if (person !== undefined) text += `,"person":${JSON.stringify(person)}`
-  if (caller !== undefined) text += `,"caller":${callerText(caller)}`
-  if (subject !== undefined) text += `,"subject":${JSON.stringify(subject)}`
-  if (relayedBy !== undefined) text += `,"relayed_by":${quote(relayedBy)}`
-  if (target !== undefined) text += `,"target":${quote(target)}`
-  if (retries !== undefined) text += `,"retries":${retries}`
-  return text
-}
-
-const PLAIN = /^[\w./$-]*$/
-
-/** Equivalent to JSON.stringify, but faster for nearly all names. */
-export function quote(name: string): string {
-  return PLAIN.test(name) ? `"${name}"` : JSON.stringify(name)
+/** Returns the `context` of a request or a heading, for JSON.stringify. */
+export function callHeaderFields(header: CallHeader): object {
+  const { timeoutMs, traceId, spanId, isOwnSpan, isSampled, hops, relayedBy } = header
+  const { service, person, caller, subject, target, retries } = header
+  const trace = { trace_id: traceId, span_id: spanId, own_span: isOwnSpan, sampled: isSampled, hops: hops || undefined }
+  return { timeout_ms: timeoutMs, ...trace, service, person, caller, subject, relayed_by: relayedBy, target, retries }
 }
 
 /** @returns undefined when the value is not a valid header */

@@ -1,7 +1,7 @@
 import { isSameSubject, type Principal } from '../base/cluster/identity.ts'
 import { recordOf, tryParseJson } from '../base/json/parse-json.ts'
 import { type HeaderEntry, HEADING, HEADING_HEADER_BYTES, type SharedHeader } from './compact-message.ts'
-import { parseCallHeader, quote, formatCallHeader } from './call-header.ts'
+import { callHeaderFields, parseCallHeader } from './call-header.ts'
 
 /** Maximum number of headings (the method and context that requests share) in each direction of a connection. */
 export const HEADINGS_MAX = 1_024
@@ -61,7 +61,10 @@ function oldest(ofMethod: SentHeading[]): number {
 
 /** @returns JSON */
 export function headingText(method: string, context: SharedHeader): string {
-  return `{"method":${quote(method)},"context":{"timeout_ms":1,"trace_id":"${NO_TRACE}"${formatCallHeader(commonOf(context))}}}`
+  return JSON.stringify({
+    method,
+    context: callHeaderFields({ ...commonOf(context), timeoutMs: 1, traceId: NO_TRACE }),
+  })
 }
 
 /** @returns undefined if the message is not a valid heading */

@@ -1,13 +1,13 @@
+import { tryParseJson } from '../base/json/parse-json.ts'
 import { RawJson } from './raw-json.ts'
 import { type HeaderEntry, HEADING, readRequest, readResult, REQUEST, RESULT } from './compact-message.ts'
 import { readHeading } from './header-table.ts'
 import {
   type CallHeader,
-  formatCallHeader,
+  callHeaderFields,
   isCallId,
   type OutgoingHeader,
   parseCallHeader,
-  quote,
   TIMEOUT_MS_MAX,
 } from './call-header.ts'
 import { BINARY_HEADER_BYTES, BYTES_ITEM, JSON_ITEM, RawItem } from './raw-item.ts'
@@ -63,8 +63,8 @@ export function requestMessage(
   timeoutMs: number,
   context: OutgoingHeader,
 ): Buffer {
-  const waitMs = wholeMs(timeoutMs)
-  const header = `{"jsonrpc":"2.0","id":${id},"method":${quote(method)},"context":{"timeout_ms":${waitMs},"trace_id":"${context.traceId}"${formatCallHeader(context)}}}`
+  const fields = callHeaderFields({ ...context, timeoutMs: wholeMs(timeoutMs) })
+  const header = JSON.stringify({ jsonrpc: '2.0', id, method, context: fields })
   return Buffer.from(paramsText === undefined ? header : `${header}\n${paramsText}`)
 }
 
@@ -173,70 +173,11 @@ function parseBinary(message: Buffer): RpcMessage {
   }
 }
 
-/*
- * Headers in P2P Core's own format are matched with a regular expression, at half the cost of JSON.parse. Any other format is fully parsed.
- * Both paths give the same result.
- */
-
-const RESULT_BEGIN = '{"jsonrpc":"2.0","id":'
-const DIGITS = /^\d{1,14}$/
-const REQUEST_LINE =
-  /^\{"jsonrpc":"2\.0","id":(\d{1,14}),"method":"([\w./$-]{1,128})","context":\{"timeout_ms":(\d{1,8}),"trace_id":"([0-9a-f]{32})"(?:,"span_id":"([0-9a-f]{16})")?(.*)\}\}$/
-
 function parseText(text: string): RpcMessage {
   const feed = text.indexOf('\n')
-  const body = feed === -1 ? undefined : new RawJson(text.slice(feed + 1))
-  const header = feed === -1 ? text : text.slice(0, feed)
-  if (body && header.startsWith(RESULT_BEGIN)) {
-    const digits = header.slice(RESULT_BEGIN.length, -1)
-    if (DIGITS.test(digits) && header.endsWith('}')) return { kind: 'result', id: Number(digits), result: body }
-  }
-  return parseRequest(header, body) ?? parseHeader(header, body)
-}
-
-function parseRequest(header: string, params: RawJson | undefined): RpcMessage | undefined {
-  const match = REQUEST_LINE.exec(header)
-  if (!match) return undefined
-  const [, id, method, timeoutMs, traceId, spanId, restText] = match as string[]
-  const rest = parseRest(restText as string)
-  if (!rest || timeoutMs === '0') return undefined
-  const context: CallHeader = {
-    ...rest,
-    timeoutMs: Math.min(Number(timeoutMs), TIMEOUT_MS_MAX),
-    traceId: traceId as string,
-  }
-  if (spanId !== undefined) context.spanId = spanId
-  return { kind: 'request', id: Number(id), method: method as string, params, context }
-}
-
-/** Cache of parsed header suffixes (the part after the timeout and IDs). Most requests use one of only a few distinct suffixes. */
-const sharedHeaders = new Map<string, Omit<CallHeader, 'timeoutMs' | 'traceId'>>()
-const RESTS_MAX = 256
-const REST_LENGTH_MAX = 512
-
-function parseRest(text: string): Omit<CallHeader, 'timeoutMs' | 'traceId'> | undefined {
-  const known = sharedHeaders.get(text)
-  if (known || text.length > REST_LENGTH_MAX) return known
-  let rest: CallHeader | undefined
-  try {
-    rest = parseCallHeader(JSON.parse(`{"timeout_ms":1,"trace_id":"${'0'.repeat(32)}"${text}}`))
-  } catch {
-    return undefined
-  }
-  if (!rest) return undefined
-  if (sharedHeaders.size >= RESTS_MAX) sharedHeaders.clear()
-  sharedHeaders.set(text, rest)
-  return rest
-}
-
-function parseHeader(text: string, body: RawJson | undefined): RpcMessage {
-  let header: unknown
-  try {
-    header = JSON.parse(text)
-  } catch {
-    return invalid('invalid JSON')
-  }
-  return headerMessage(header as Record<string, unknown>, body)
+  const header = tryParseJson(feed === -1 ? text : text.slice(0, feed))
+  if (header === undefined) return invalid('invalid JSON')
+  return headerMessage(header as Record<string, unknown>, feed === -1 ? undefined : new RawJson(text.slice(feed + 1)))
 }
 
 function headerMessage(header: Record<string, unknown>, body: RawJson | undefined): RpcMessage {

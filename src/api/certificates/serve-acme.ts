@@ -26,7 +26,7 @@ const NOT_FOUND: AcmeResult = {
 }
 
 /** Returns the route of a POST request's path and the values of its parameters, as the audit log records them. */
-export function acmeRouteOf(path: string): { route: string; target: string } | undefined {
+function acmeRouteOf(path: string): { route: string; target: string } | undefined {
   for (const { route, pattern } of ROUTES) {
     const match = pattern.exec(path)
     if (match) return { route, target: match.slice(1).join(' ') }

@@ -153,7 +153,7 @@ export class Control {
     const { term, stack } = running
     if (!running.authority) {
       const { migrateClusterFormats } = await whileLoading(() => import('../migrations/cluster/stored-formats.ts'))
-      await migrateClusterFormats({ clock, log: this.#options.log, store: term.store })
+      await migrateClusterFormats({ ...this.#options, clock, store: term.store })
 
       const { startAuthority } = await whileLoading(() => import('../trust/authority.ts'))
       running.authority = await startAuthority(stack, term, this.#storage, this.#options)

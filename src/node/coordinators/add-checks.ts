@@ -1,7 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { NodeRecord } from '../../base/cluster/member.ts'
 import { versionProblem } from '../../storage/etcd/index.ts'
 import type { CandidateReadiness } from './actions.ts'
 import { type Group, isPresent, refusal, requireControl } from './group.ts'
@@ -48,11 +47,10 @@ export async function checkAddition(group: Group, store: SharedStoreKind, additi
   if (joiners.length === 0) return []
   const entering = roster.length === 0 ? withEntries([entry(self, false)], joiners) : joiners
   const remaining = roster.filter(({ nodeId, state }) => state === 'active' && !entryOf(entering, nodeId))
-  const usable = entering.filter(({ nodeId }) => isPresent(group, nodeId) && isCapable(gossip.get(nodeId)?.record))
+  const usable = entering.filter(({ nodeId }) => isPresent(group, nodeId))
 
   const problems = [
     ...joiners.flatMap((joiner) => joinerProblem(group, joiner) ?? []),
-    ...releaseProblems(group),
     ...sizeProblems(store, [...remaining, ...entering]),
     ...placementProblems(group, joiners),
   ]
@@ -69,10 +67,6 @@ export async function checkAddition(group: Group, store: SharedStoreKind, additi
   }
 }
 
-function isCapable(record: NodeRecord | undefined): boolean {
-  return record?.services.some(({ name, methods }) => name === 'system' && methods.includes('coordinate')) ?? false
-}
-
 function joinerProblem(group: Group, { nodeId, isVoter }: RosterEntry): string | undefined {
   const existing = entryOf(group.leadership?.roster ?? [], nodeId)
   if (!group.node.gossip.get(nodeId)) return `${nodeId} is not a node of this cluster. List the nodes with: p2p nodes`
@@ -83,16 +77,6 @@ function joinerProblem(group: Group, { nodeId, isVoter }: RosterEntry): string |
     return `${nodeId} is a coordinator. To make it a voter, remove it first`
   }
   return undefined
-}
-
-/** A node of an earlier release would obey a deposed leader, whatever its own role. */
-function releaseProblems(group: Group): string[] {
-  return group.node.gossip
-    .members()
-    .filter(({ record }) => isPresent(group, record.nodeId) && !isCapable(record))
-    .map(
-      ({ record }) => `${record.nodeId} runs an earlier release, which supports only one coordinator. Run: p2p upgrade`,
-    )
 }
 
 function sizeProblems(store: SharedStoreKind, members: Roster): string[] {

@@ -1,7 +1,6 @@
 import { z } from 'zod'
-import { acmeRouteOf } from '../../api/index.ts'
 import { coordinatorOnly } from '../../base/cluster/coordinator-only.ts'
-import { codeOf, messageOf, RpcError } from '../../base/errors.ts'
+import { messageOf, RpcError } from '../../base/errors.ts'
 import type { NodeIdentity } from '../../base/cluster/identity.ts'
 import { leaderOf } from '../../base/cluster/leader.ts'
 import type { Membership, NodeRecord } from '../../base/cluster/member.ts'
@@ -10,8 +9,6 @@ import { parseHostPort } from '../../transport/index.ts'
 import type { SendAction } from './actions.ts'
 
 const FORWARD_MS = 30_000
-/** How a leader of an earlier release rejects the action. */
-const UNSUPPORTED: ReadonlySet<unknown> = new Set(['P2P_RPC_INVALID_PARAMS', 'P2P_RPC_METHOD_NOT_FOUND'])
 
 const TEXT = z.string().max(2_048)
 const CALL = z.discriminatedUnion('kind', [
@@ -30,28 +27,18 @@ const CALL = z.discriminatedUnion('kind', [
 
 /**
  * Passes an ACME request to the leader. A redirect would not work: clients store the directory URL, and sign the URL of each request.
- * @throws {RpcError} P2P_CLUSTER_NO_LEADER; P2P_HTTP_COORDINATOR_ONLY if the leader's release accepts no forwarded requests
+ * @throws {RpcError} P2P_CLUSTER_NO_LEADER
  */
 export async function forwardAcme(membership: Membership, ask: SendAction, call: AcmeCall): Promise<AcmeResult> {
   const self = membership.self().record
   const leader = leaderOf(membership)?.record
   if (!leader || leader.nodeId === self.nodeId) throw coordinatorOnly(membership, 'issue certificates')
-  const forwarded =
-    call.kind === 'post'
-      ? {
-          ...call,
-          // A leader of release 3.2 requires these fields. Later releases ignore them.
-          ...acmeRouteOf(call.path),
-          // The leader validates challenges, so a loopback address means its machine.
-          isSameHost: call.isSameHost && hostOf(leader) === hostOf(self),
-        }
-      : call
+
+  // The leader validates challenges, so a loopback address means its machine.
+  const forwarded = call.kind === 'post' && hostOf(leader) !== hostOf(self) ? { ...call, isSameHost: false } : call
   try {
     return await ask(leader.nodeId, 'acme', forwarded, FORWARD_MS)
   } catch (error) {
-    if (UNSUPPORTED.has(codeOf(error))) {
-      throw coordinatorOnly(membership, 'issue certificates')
-    }
     const message = `The leader, ${leader.nodeId}, did not complete the request: ${messageOf(error)}. Try again`
     throw new RpcError('P2P_CLUSTER_NO_LEADER', message, { retry_after_s: 5 })
   }

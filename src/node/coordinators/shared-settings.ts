@@ -9,7 +9,7 @@ export type SettingDigests = Record<string, string>
 /** Secrets from the environment count. Files count only by their presence, because their paths differ between machines. */
 export function settingDigests({
   acme,
-  // Releases before 3.10 lack this field, and must compute the same digest.
+  // A coordinator of 3.20 leaves this field out, and must compute the same digest.
   alerts: { webhookSecret: _webhookSecret, ...alerts },
   backup,
   oidc,

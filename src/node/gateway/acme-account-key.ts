@@ -3,8 +3,6 @@ import { generateAccountKey } from '../../pki/coordinator/index.ts'
 
 /** Account keys by directory URL. */
 const ACCOUNT_KEYS = 'gateway/acme-accounts'
-/** The single account key stored by earlier releases. On the first start after an upgrade, it becomes the key of the configured ACME directory. */
-const LEGACY_ACCOUNT_KEY = 'gateway/acme-account'
 
 type AccountKeys = Record<string, string>
 
@@ -13,7 +11,7 @@ export async function loadAccountKey(store: ControlStore, directory: string): Pr
   const keys = await getJson<AccountKeys>(store, ACCOUNT_KEYS)
   const known = keys?.[directory]
   if (known !== undefined) return known
-  const key = (keys ? undefined : await getJson<string>(store, LEGACY_ACCOUNT_KEY)) ?? (await generateAccountKey())
+  const key = await generateAccountKey()
   await put(store, ACCOUNT_KEYS, jsonValue({ ...keys, [directory]: key }))
   return key
 }

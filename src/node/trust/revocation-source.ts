@@ -1,5 +1,4 @@
 import { type ControlStore, getJson, jsonValue, parseJsonValue } from '../../base/store/control-store.ts'
-import { codeOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
@@ -79,13 +78,7 @@ export function createRevocationSource(needs: {
         .filter(([serial]) => !named.has(serial))
       for (let from = 0; from < forgotten.length; from += RECALLED_MAX) {
         const some = forgotten.slice(from, from + RECALLED_MAX)
-        try {
-          await ask('recall_revocations', { records: some.map(([, record]) => record) }, coordinator, signal)
-        } catch (error) {
-          // The coordinator runs an earlier release.
-          if (codeOf(error) === 'P2P_RPC_METHOD_NOT_FOUND') return
-          throw error
-        }
+        await ask('recall_revocations', { records: some.map(([, record]) => record) }, coordinator, signal)
         // Delete the local copies. The coordinator republishes every revocation whose certificate has not expired yet.
         await writing.run(() => deleteRecords(some.map(([serial]) => serial)))
       }

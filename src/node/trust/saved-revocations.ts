@@ -1,5 +1,5 @@
 import type { Component } from '../../base/component.ts'
-import { type ControlStore, getJson, jsonValue } from '../../base/store/control-store.ts'
+import { type ControlStore, jsonValue, parseJsonValue } from '../../base/store/control-store.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { transactSteps } from '../../base/store/transact-steps.ts'
@@ -7,17 +7,12 @@ import type { MemberRevocations } from '../../network/index.ts'
 
 /** Serials are grouped into pages by their first two digits, so that adding a serial rewrites only one small page. */
 const PAGES = 'certs/revoked/'
-/** The single list stored by version 3.0. */
-const FORMER_KEY = 'certs/revoked'
 const RETRY_MS = 5_000
-
-const decoder = new TextDecoder()
 
 /** Loads the revoked serials that this worker saved before it last exited. */
 export async function loadRevocations(store: ControlStore): Promise<string[]> {
   const pages = await store.range(PAGES)
-  const former = (await getJson<string[]>(store, FORMER_KEY)) ?? []
-  return [...former, ...pages.flatMap(({ value }) => JSON.parse(decoder.decode(value)) as string[])]
+  return pages.flatMap(({ value }) => parseJsonValue(value) as string[])
 }
 
 export interface RevocationSaverNeeds {

@@ -55,7 +55,7 @@ interface RetiredIssuing extends CaMaterial {
 interface StoredEarlier {
   issuing: RetiredIssuing[]
   succession: RootSuccession[]
-  /** Final CRLs of previous roots, whose keys have been deleted. Absent in data stored by earlier versions. */
+  /** Final CRLs of previous roots, whose keys have been deleted. Absent if there are none. */
   rootLists?: FinalCrl[]
 }
 

@@ -40,7 +40,7 @@ interface StoredToken extends JoinTokenFacts {
   mac_key: string
   /** Set while the token and its redemption records are being deleted. The token no longer admits nodes. */
   is_revoked?: true
-  /** Hex SHA-256 of the token's {@link downloadCredential}. Absent for tokens created by version 3.0. */
+  /** Hex SHA-256 of the token's {@link downloadCredential}. A token without it cannot download the installer. */
   download_hash?: string
 }
 

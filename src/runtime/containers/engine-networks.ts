@@ -138,7 +138,7 @@ export class EngineNetworks {
       if (stable) this.#addressesOf(name, stable.subnet).take(container, `${service}#${slot}`, stable.address)
   }
 
-  /** Stores the addresses of adopted containers, which an earlier release has not stored. */
+  /** Stores the current addresses, including those of adopted containers. */
   storeAddresses(): Promise<void> {
     return this.#changes.run(() => this.#addressFile.write(this.#addresses))
   }

@@ -97,6 +97,6 @@ export const INSPECTED_DATA = z.object({
   sets: z.array(WRITTEN_DATA),
   /** How much the running instances can set aside. */
   availableBytes: z.number(),
-  /** How much can be copied to volumes. Absent before 3.20. */
-  freeBytes: z.number().optional(),
+  /** How much can be copied to volumes. */
+  freeBytes: z.number(),
 })

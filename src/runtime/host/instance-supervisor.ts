@@ -30,7 +30,7 @@ import {
 } from '../supervision/instance-machine.ts'
 import type { RestartRule } from '../supervision/restart-policy.ts'
 import type { ServiceExitFields, ServiceExitOutcome } from '../supervision/service-exit-report.ts'
-import { type KeptRun, outlivesNode, type RunRecord, specToRecord } from '../shim/run-record.ts'
+import { type KeptRun, outlivesNode, type RunRecord } from '../shim/run-record.ts'
 import type { ShimClient } from '../shim/shim-client.ts'
 import { RunHangs } from './hangs/run-hangs.ts'
 import { HealthLoop } from './health-loop.ts'
@@ -366,7 +366,7 @@ export class InstanceSupervisor {
     this.#spec = spec
     this.#order = { ...this.#order, spec }
     this.#times.startTimeoutMs = startLimitOf(this.#order)
-    this.#kept?.note({ spec: specToRecord(spec) })
+    this.#kept?.note({ spec })
   }
 
   /**
@@ -539,7 +539,7 @@ export class InstanceSupervisor {
       kind: 'service',
       instance: this.id,
       slot: this.slot,
-      spec: specToRecord(spec),
+      spec,
       secrets: Object.values(spec.secrets),
       startedAtMs: this.#needs.clock.wallMs(),
       ports: {},

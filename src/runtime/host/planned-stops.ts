@@ -8,10 +8,7 @@ import { neededBy } from './pool-order.ts'
 
 /** How long a service keeps running for the requests that its clients are still handling. */
 const CLIENT_DRAIN_MS_MAX = 10_000
-/**
- * Time for other nodes to learn of a pause by gossip. Until then, their records may still acknowledge an earlier pause. Nodes before 3.14
- * acknowledge nothing, so their requests get only this long.
- */
+/** Time for other nodes to learn of a pause by gossip. Until then, their records may still acknowledge an earlier pause. */
 const NOTICE_MS = 1_000
 const ACKNOWLEDGEMENT_POLL_MS = 50
 
@@ -216,7 +213,7 @@ export class PlannedStops {
     const endMs = clock.nowMs() + CLIENT_DRAIN_MS_MAX
     const isPending = (id: NodeId): boolean => {
       const member = membership.get(id)
-      return id !== nodeId && isOnline(member) && member?.record.acknowledgedPauses?.includes(service) === false
+      return id !== nodeId && isOnline(member) && !member?.record.acknowledgedPauses?.includes(service)
     }
     await delay(clock, NOTICE_MS)
     while (clock.nowMs() < endMs && this.#down.has(service) && this.#needs.clientNodes(service).some(isPending))

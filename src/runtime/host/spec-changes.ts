@@ -32,6 +32,6 @@ function contentOf(spec: ServiceSpec): object {
   // The folder identifies the bundle, and thus the image.
   const { image: _image, instances: _instances, generation: _generation, earlierFolder: _earlier, ...content } = spec
   // Dependencies and the deadline only concern starts and stops, so changing them needs no restart.
-  // Neither does `nodeEnv`, which a node before 4.0 has left out of the specs that it recorded.
+  // Neither does `nodeEnv`, which a node of 3.20 has left out of the specs that it recorded.
   return { ...content, dependsOn: undefined, deadlineMs: undefined, nodeEnv: undefined }
 }

@@ -45,11 +45,6 @@ export interface ContainerRecord {
 
 export type KeptRun = ShimRun<RunRecord>
 
-/** Returns the spec for a record. An earlier release restarts a run whose spec has a field that it does not know, and the plan repeats the deadline. */
-export function specToRecord({ deadlineMs: _deadlineMs, ...spec }: ServiceSpec): ServiceSpec {
-  return spec
-}
-
 /**
  * Whether a service's runs continue without the node process. A TypeScript service is reachable only through its node, a local service folder
  * is read again at each start, and only a node can renew a singleton's lease.

@@ -14,7 +14,7 @@ export interface ServiceExitFields {
   /** Instance ID: `<service>#<n>`. */
   instance: string
   reason: string | undefined
-  /** How long the process ran. Absent before 3.16, as is the next field. */
+  /** How long the process ran. Absent if it did not start, as is the next field. */
   ran_ms?: number
   /** False if it exited with code 0, was killed from outside, or its machine had no memory left. */
   is_crash?: boolean

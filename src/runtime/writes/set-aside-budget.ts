@@ -19,7 +19,7 @@ const CRASH_LOOP = { runs: 3, runMsMax: MINUTE_MS }
 
 export interface BudgetedSet extends WrittenData {
   shippedBytes?: number | undefined
-  /** A hash of the paths and contents of its recognised data. Absent in sets of earlier releases. */
+  /** A hash of the paths and contents of its recognised data. A set without it equals no other. */
   digest?: string | undefined
   others?: OtherFiles | undefined
 }

@@ -21,7 +21,7 @@ const PROCESS = z.object({ pid: z.int().min(1), startTicks: z.number() })
 const STATUS = z.object({
   node: PROCESS,
   shim: PROCESS.optional(),
-  /** The version of Node.js that the node process runs on. Absent before 3.20. */
+  /** The version of Node.js that the node process runs on. Absent if the node is below the version floor, which a reload may still replace. */
   nodejs: z.string().optional(),
   /** Why the last request was refused. `count` tells one refusal from the next. */
   refusal: z.object({ count: z.int(), reason: z.string() }).optional(),

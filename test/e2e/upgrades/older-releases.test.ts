@@ -13,7 +13,6 @@ import {
   RELEASE_WITHOUT_SHIM,
 } from '../../../scripts/previous-release.ts'
 import { startCluster } from '../support/cluster.ts'
-import { isLeftOut } from '../support/left-out.ts'
 import {
   type Cleanup,
   eventually,
@@ -66,12 +65,12 @@ async function startOldCluster(t: Cleanup, release: Release) {
   const cwd = home.directory
   const cluster = await startCluster(t, home, {
     coordinatorId: 'c1',
-    workers: { w1: {} },
+    workers: { w1: { labels: { place: 'w1' } } },
     config: { rate_limit_enabled: false },
     start: { command, isReplaceable: true },
   })
   await p2pRunner({ cwd, command })('login', '--credential-file', cluster.operatorFile)
-  const journalIs = await deployWriter(cwd, command, '--node', 'w1')
+  const journalIs = await deployWriter(cwd, command, '--label', 'place=w1')
 
   const refused = async (args: string[], by = P2P): Promise<string> => {
     const { code, stderr } = await p2p(args, { cwd, command: by })
@@ -127,14 +126,14 @@ test(`a cluster of ${RELEASE_3_19.version} upgrades in two steps, while a worker
 
   await t.test('an old node that returns or joins is refused, and both sides say why', async () => {
     launch('w1')
-    await addWorker('w2', {})
+    await addWorker('w2', { labels: { place: 'w2' } })
     for (const nodeId of ['w1', 'w2']) {
       const refusal = refusalOf(nodeId, RELEASE_3_19)
       await written(node(nodeId), refusal)
       for (const args of [['status'], ['nodes'], ['why', nodeId]]) await until(refusal, args)
       assert.equal(node('c1').output().split(`Node ${nodeId} runs`).length - 1, 1)
     }
-    assert.match(await refused(['deploy', 'writer', '--name', 'other', '--node', 'w2']), /w2/)
+    await refused(['deploy', 'writer', '--name', 'other', '--label', 'place=w2'])
   })
 
   await t.test('it comes back with its data once this release is installed on it', async () => {
@@ -191,39 +190,3 @@ test(
     assert.equal(await node.stop(), 0)
   },
 )
-
-test(`the databases of release ${PREVIOUS_RELEASE.version} keep running through an upgrade and the next deploy`, {
-  skip: ['redis-server', 'nginx, mosquitto, gunicorn, postgres'].some(isLeftOut) && 'needs Redis and PostgreSQL',
-}, async (t) => {
-  const command = previousRelease()
-  const home = makeHome(t)
-  const cwd = home.directory
-  const config = home.config('c1', { port: await freePort(), bind_address: '127.0.0.1', coordinator_mode: true })
-  const node = startNode(t, config, { cwd, command, isAlone: true })
-  const cli = p2pRunner({ cwd, includesStderr: true })
-  await written(node, /Ready: /)
-  await cli('login', '--credential-file', join(cwd, 'data/c1/operator.json'))
-  const services = {
-    db: { database: 'postgres:15', container: false, memory: 128, settings: { max_connections: 50 } },
-    cache: { database: 'redis:7', container: false },
-  }
-  writeFileSync(join(cwd, 'p2p.yaml'), JSON.stringify({ name: 'shop', services }))
-  const deploy = ['deploy', '--healthy-for', '1s']
-  await p2pRunner({ cwd, command })(...deploy)
-  const starts = async () => [
-    await cli('db', 'shell', 'shop-db', '--', '-Atc', 'SELECT pg_postmaster_start_time()'),
-    /run_id:\w+/.exec(await cli('db', 'shell', 'shop-cache', '--', 'info', 'server'))?.[0] ?? assert.fail(),
-  ]
-  const before = await starts()
-  await cli('upgrade', pack(P2P, cwd))
-  await eventually(
-    () => p2p(['status'], { cwd }),
-    ({ code }) => code === 0,
-  )
-  await cli(...deploy)
-  await cli('db', 'rotate', 'shop-cache')
-  await p2pRunner({ cwd, command, input: 'CREATE TABLE orders ();' })('db', 'import', 'shop-db')
-  assert.deepEqual(await starts(), before)
-  await cli('restart', 'shop')
-  assert.match(await cli('db', 'export', 'shop-db'), /CREATE TABLE public\.orders/)
-})

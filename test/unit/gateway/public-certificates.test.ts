@@ -255,15 +255,14 @@ test('no order is placed before Retry-After has passed', async (t) => {
   )
 })
 
-test('uses one account key per directory, and gives the legacy key to the first directory', async () => {
+test('uses one account key per directory', async () => {
   const store = new MemoryStore()
-  await put(store, 'gateway/acme-account', jsonValue('old key'))
-  assert.equal(await loadAccountKey(store, STAGING), 'old key')
+  const staging = await loadAccountKey(store, STAGING)
   const production = await loadAccountKey(store, PRODUCTION)
   assert.match(production, /BEGIN PRIVATE KEY/)
-  assert.equal(await loadAccountKey(store, STAGING), 'old key')
+  assert.equal(await loadAccountKey(store, STAGING), staging)
   await deleteAccountKey(store, STAGING)
-  assert.notEqual(await loadAccountKey(store, STAGING), 'old key')
+  assert.notEqual(await loadAccountKey(store, STAGING), staging)
   assert.equal(await loadAccountKey(store, PRODUCTION), production)
 })
 

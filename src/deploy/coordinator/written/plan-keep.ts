@@ -20,7 +20,7 @@ const CHOICES_MAX = 4
 /** See `INSPECTED_DATA`. */
 export interface NodeRoom {
   availableBytes: number
-  freeBytes?: number | undefined
+  freeBytes: number
 }
 
 export interface KeepPlan {
@@ -85,8 +85,7 @@ export function requireRoom(sets: readonly OutsideData[], room: ReadonlyMap<Node
 
   // Files are first set aside on that node, or fetched to it, and then copied to the volumes.
   const arriving = sets.filter(({ nodeId, endedMs }) => nodeId !== target || endedMs === undefined)
-  const { availableBytes, freeBytes = availableBytes } = room.get(target) ?? {}
-  requireBytes(target, bytesOf(arriving) + bytesOf(sets), freeBytes)
+  requireBytes(target, bytesOf(arriving) + bytesOf(sets), room.get(target)?.freeBytes)
 }
 
 function bytesOf(sets: readonly OutsideData[]): number {

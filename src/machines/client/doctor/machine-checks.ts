@@ -46,7 +46,7 @@ export function checkConfinement(platform: NodeJS.Platform, tools: SystemTools):
     return [
       ok(
         check,
-        'enforced by bubblewrap. Since 3.1.0, a program sees only system directories, its installation, its folder, its data and its grants',
+        'enforced by bubblewrap. A program sees only system directories, its installation, its folder, its data and its grants',
       ),
     ]
   }

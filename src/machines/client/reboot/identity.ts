@@ -14,7 +14,7 @@ export function identityProblem(
 ): string | undefined {
   const { destination, identity, settings, configText, running, isEnabled } = machine
   const byHand = `Run "p2p drain ${nodeId} --keep-data", and reboot it yourself`
-  if (!bootId) return `${nodeId} cannot prove which machine it runs on, which needs Linux and release 3.10. ${byHand}`
+  if (!bootId) return `${nodeId} cannot prove which machine it runs on, which needs Linux. ${byHand}`
   if (!identity.includes(bootId) || (settings?.['node_id'] ?? nodeId) !== nodeId)
     return `${destination} is not the machine of ${nodeId}. Name the right one with --ssh ${nodeId}=USER@HOST`
   if (bootId === ownBootId) return `${nodeId} runs on this computer. Run the command on another one`

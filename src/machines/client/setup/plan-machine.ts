@@ -143,7 +143,7 @@ function configKeys(
   const labels = plan.succession?.labels ?? {}
   if (isNewNode && Object.keys(labels).length > 0) keys['labels'] = labels
 
-  // Earlier releases refuse `public_address`.
+  // The installed release reads the file too, and may be too old to know `public_address`.
   const hasCurrentProgram = plan.installsProgram || machine.installedVersion === VERSION
   const runsThisRelease = isNewNode || (layout.isClusterCurrent && hasCurrentProgram)
   if (runsThisRelease) Object.assign(keys, addressSettings(machine, layout.machines))

@@ -77,7 +77,7 @@ export function planSetup(
     .map(({ node_id: id }) => plain(id))
   const others = ids.filter((_, index) => machines[index] !== lead)
   const isClusterCurrent = view?.version === VERSION
-  // With several coordinators, one of the two may be the leader. Earlier releases cannot back up to a node.
+  // With several coordinators, one of the two may be the leader.
   const mayChange = absent.length === 0 && (!lead.hasVault || isClusterCurrent)
   const shared = sharedSettings(lead, request, mayChange ? others.slice(0, reached > 1 ? 2 : 1) : [])
 

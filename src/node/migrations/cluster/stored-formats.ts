@@ -1,18 +1,26 @@
 import type { Logger } from '../../../base/logging/log.ts'
 import type { ControlStore } from '../../../base/store/control-store.ts'
 import type { Clock } from '../../../base/time.ts'
+import type { NodeConfig } from '../../../config/index.ts'
 import { Migrations } from '../migrations.ts'
 import { endUnfinishedUpgrade } from './0010-unfinished-upgrade.ts'
+import { acmeAccountKey } from './0012-acme-account-key.ts'
 import { formerGateways } from './0061-former-gateways.ts'
 import { failedRoutes } from './0062-failed-routes.ts'
 import { backupSchedules } from './0075-backup-schedules.ts'
 
 /** Converts the cluster's entries to today's formats. A new leader calls this before any component reads the store. */
-export async function migrateClusterFormats(needs: { clock: Clock; log: Logger; store: ControlStore }): Promise<void> {
+export async function migrateClusterFormats(needs: {
+  clock: Clock
+  log: Logger
+  store: ControlStore
+  config: NodeConfig
+}): Promise<void> {
   const migrations = new Migrations(needs)
   await migrations.load()
   await migrations.run([
     endUnfinishedUpgrade(needs),
+    acmeAccountKey(needs.store, needs.config.acme?.directory),
     formerGateways(needs.store),
     failedRoutes(needs.store),
     backupSchedules(needs.store),

@@ -3,6 +3,7 @@ import type { ControlStore } from '../../../base/store/control-store.ts'
 import type { Clock } from '../../../base/time.ts'
 import type { NodeConfig } from '../../../config/index.ts'
 import { Migrations } from '../migrations.ts'
+import { revocationPages } from './0011-revocation-pages.ts'
 import { metricFiles } from './0060-metric-files.ts'
 
 export interface NodeFormatNeeds {
@@ -17,5 +18,5 @@ export interface NodeFormatNeeds {
 export async function migrateNodeFormats(needs: NodeFormatNeeds): Promise<void> {
   const migrations = new Migrations(needs, { prefix: 'node-migrations/' })
   await migrations.load()
-  await migrations.run([metricFiles(needs, needs.config.stateDirectory)])
+  await migrations.run([revocationPages(needs.store), metricFiles(needs, needs.config.stateDirectory)])
 }

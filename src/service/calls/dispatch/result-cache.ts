@@ -43,7 +43,7 @@ export const EVERYONE: ResultOwner = { caller: ANONYMOUS }
 
 /**
  * Returns the cache key for a call. The key includes the node ID, because the same method may return different results on another node.
- * Omitted parameters are equivalent to `{}`. Nodes before 4.0, which may use the same Redis server, leave out the owner. Their keys
+ * Omitted parameters are equivalent to `{}`. Nodes of 3.20, which may use the same Redis server, leave out the owner. Their keys
  * have `?` in place of `#`, so their results are never read.
  * @param method its name in the cluster, which differs in each project and environment
  * @param epoch see {@link ResultsEpoch}

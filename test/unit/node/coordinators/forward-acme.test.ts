@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { serveAcme } from '../../../../src/api/index.ts'
 import type { AuditAction, AuditTrail } from '../../../../src/base/logging/audit.ts'
-import { RpcError } from '../../../../src/base/errors.ts'
 import type { NodeRole } from '../../../../src/base/cluster/identity.ts'
 import type { SendAction } from '../../../../src/node/coordinators/actions.ts'
 import { forwardAcme, forwardedCall } from '../../../../src/node/coordinators/forward-acme.ts'
@@ -62,12 +61,8 @@ test("a challenge may target loopback only if the client is on the leader's mach
   )
 })
 
-test('names a leader of an earlier release, and asks for a retry if the leader fails', async () => {
+test('asks for a retry if the leader fails', async () => {
   const failing = (reason: Error) => forwardAcme(standbyOfB(), () => Promise.reject(reason), POST)
-  await assert.rejects(failing(new RpcError('P2P_RPC_INVALID_PARAMS', 'Unknown action "acme"')), {
-    code: 'P2P_HTTP_COORDINATOR_ONLY',
-    message: /b\.test:8001/,
-  })
   await assert.rejects(failing(new Error('the channel closed')), { code: 'P2P_CLUSTER_NO_LEADER' })
 })
 
@@ -90,12 +85,4 @@ test('the leader audits the path that it serves, whatever route the forwarding n
   ])
     assert.equal((await forward(path)).status, 404, path)
   assert.equal(acme.posted.length, 1)
-})
-
-test('sends the route and target that a leader of release 3.2 requires', async () => {
-  const sent: unknown[] = []
-  const ask = (async (_nodeId: string, _action: string, params: unknown) => void sent.push(params)) as SendAction
-  const call = { ...POST, path: '/acme/authorization/o1/0', isSameHost: false }
-  await forwardAcme(standbyOfB(), ask, call)
-  assert.deepEqual(sent, [{ ...call, route: '/acme/authorization/{id}/{index}', target: 'o1 0' }])
 })

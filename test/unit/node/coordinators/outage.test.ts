@@ -20,7 +20,7 @@ function members(statuses: Record<string, OutageWitness['status']>): OutageWitne
 
 test('one survivor reports a missing leader', () => {
   assert.equal(reporterAmong(members({ a: undefined, b: READY, c: READY })), 'b')
-  assert.equal(reporterAmong(members({ a: {}, b: READY })), 'b', 'an earlier release sends no such alert')
+  assert.equal(reporterAmong(members({ a: {}, b: READY })), 'b', 'a node without alert targets sends none')
   assert.equal(reporterAmong(members({ a: READY, b: { leaderAlert: 'firing' } })), 'b')
   assert.equal(reporterAmong(members({ v: READY, w: {} })), undefined, 'a voter leaves it to a coordinator')
   assert.equal(reporterAmong(members({ a: undefined, b: undefined, v: READY })), 'v')

@@ -144,10 +144,9 @@ for (const [outcome, record, status, waitMs] of [
   ['dies', { acknowledgedPauses: [] }, 'dead', 100],
   ['has used up the time', { acknowledgedPauses: [] }, 'alive', 5_000],
 ] as const) {
-  test(`a paused service waits until the node of a client ${outcome}, but not for an earlier release`, async () => {
-    const { clock, stops, gossip } = world({ db: {} }, ['n2', 'earlier'])
+  test(`a paused service waits until the node of a client ${outcome}`, async () => {
+    const { clock, stops, gossip } = world({ db: {} }, ['n2'])
     gossip('n2', { acknowledgedPauses: [] })
-    gossip('earlier', {})
     stops.begin('db')
     const isDrainedAfter = (ms: number): Promise<unknown> => {
       clock.advance(ms)

@@ -33,7 +33,7 @@ export {
   programOf,
   RESTART_DEFAULT,
 } from './definition/manifest.ts'
-export { CONTAINER_OPTIONS, type NetworkSegment, privilegesOf } from './definition/container-options.ts'
+export { type NetworkSegment, privilegesOf } from './definition/container-options.ts'
 export { type ContainerImage, type ImageProgram, type ContainerProgram, hostnameOf } from './definition/container.ts'
 export { oneWriterReason, stopFirstReason, writtenVolumes } from './definition/update-order.ts'
 export {

@@ -22,7 +22,7 @@ import { caWarnings, trustingCa } from './download-settings.ts'
 import type { CommandSettings } from './toolchain.ts'
 import { innerTarget } from './links.ts'
 import { type BuildSourceFiles, findSource, siblingNotes, slashed } from './source-files.ts'
-import { excludedPaths, type RepositoryFiles, selectRepositoryFiles } from './select-repository-files.ts'
+import { excludedPaths, type RepositorySelection, selectRepositoryFiles } from './select-repository-files.ts'
 import type { RepositoryLayout } from './track-repository-reads.ts'
 import { pinProblem, runtimePins, runtimesOf } from '../detect/runtime-pins.ts'
 import { wantedNode } from './runtimes.ts'
@@ -174,7 +174,7 @@ async function repositoryFilesOf(
   own: readonly PackedFile[],
   { omitsRepository, reserved = [], excluded = [] }: SourceOptions,
   { install, command, env = {} }: CommandSettings,
-): Promise<RepositoryFiles> {
+): Promise<RepositorySelection> {
   if (omitsRepository) return { top: source.root, files: [], notes: [] }
 
   const ofVariables = reserved.filter(({ hasVariables }) => hasVariables).map(({ path }) => path)

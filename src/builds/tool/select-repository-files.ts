@@ -29,7 +29,7 @@ const SOURCE_LIMITS = { bytesMax: BUNDLE_LIMITS.bundleBytesMax / 2, countMax: 20
 const NAMES_SHOWN_MAX = 8
 const WORKSPACE_FILES = [...LOCK_FILES, 'pnpm-workspace.yaml', '.yarnrc.yml', 'go.work', 'go.work.sum']
 
-export interface RepositoryFiles {
+export interface RepositorySelection {
   /** The real path of the repository. */
   top: string
   files: PackedFile[]
@@ -56,7 +56,7 @@ interface Entry {
 export async function selectRepositoryFiles(
   source: BuildSourceFiles,
   { own, texts, excluded }: RepositoryRequest,
-): Promise<RepositoryFiles> {
+): Promise<RepositorySelection> {
   const none = { top: source.root, files: [], notes: [] }
   const top = repositoryOf(source.root)
   // Some users keep their home directory in git, for the sake of a few settings.

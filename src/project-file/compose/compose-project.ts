@@ -8,6 +8,7 @@ import { missingGrants, NO_PERMISSIONS } from '../../bundles/index.ts'
 import { packContainer } from '../../builds/packing/pack-container.ts'
 import { PREVIEW_ENVIRONMENT, previewProjectOf } from '../../pushes/contract/previews.ts'
 import type { CliContext } from '../../client/context.ts'
+import type { Session } from '../../client/session/connect.ts'
 import { plain } from '../../client/terminal/style.ts'
 import { composeInheritanceProblems } from '../inheritance/compose-inheritance.ts'
 import { type ComposeOrigins, composeOrigins } from '../inheritance/compose-origins.ts'
@@ -22,7 +23,6 @@ import type { ProjectFileService, Project } from '../project/project.ts'
 import { composeExtensions, type RequestExtensions } from './compose-extensions.ts'
 import { type ComposeProject, placeInFiles, readComposeFile, refusal } from './compose-file.ts'
 import { type ProjectService, projectServices } from './compose-services.ts'
-import { deployedServices } from './deployed-services.ts'
 import { asMountError, CREDENTIAL_FIX } from './mount-advice.ts'
 
 /** A database may initialise its volume at the first start, and Compose itself would wait indefinitely. */
@@ -100,7 +100,7 @@ export async function readComposeProject(
     async members(session) {
       await reportInheritedHosts(cli, session, inherited)
 
-      const deployed = (await deployedServices(session, project.name)).map(({ deployment }) => deployment)
+      const deployed = await deployedServices(session, project.name)
       const context = { placeOf, folder, flags, requested, deployed }
       return services.map((service) => ({
         ...memberOf(service, hosts.get(service.key) ?? [], requests.get(service.key) ?? {}, context),
@@ -108,6 +108,18 @@ export async function readComposeProject(
       }))
     },
   }
+}
+
+/** Returns a project's deployments, and the containers without a project that are in its network, because the deploy adopts them. */
+async function deployedServices(session: Session, project: string): Promise<ApiDeployment[]> {
+  const [{ artifacts }, { deployments }] = await Promise.all([
+    session.call('GET /api/artifacts'),
+    session.call('GET /api/deployments'),
+  ])
+  const inNetwork = artifacts.filter(({ container }) => container?.network === project).map(({ digest }) => digest)
+  return deployments
+    .map(({ deployment }) => deployment)
+    .filter((each) => (each.project === undefined ? inNetwork.includes(each.artifact) : each.project === project))
 }
 
 /** @throws {CliError} P2P_CLI_USAGE */

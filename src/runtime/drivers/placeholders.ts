@@ -48,11 +48,6 @@ export function expandPlaceholders(text: string, values: Placeholders, where: st
   return expandUses(expandVolumes(expanded, values), values.uses, where)
 }
 
-/** Whether a manifest, or a part of one, has a placeholder that percent-encodes a secret. */
-export function encodesSecrets(manifest: object): boolean {
-  return /\{secret:[\w.-]+\|url\}/.test(JSON.stringify(manifest))
-}
-
 /** Expands only `{volume:…}`, and only for the service's volumes, because a service without any may use that text for something else. */
 export function expandVolumes(text: string, { volumes = {} }: Pick<Placeholders, 'volumes'>): string {
   return text.replace(/\{volume:([\w.-]+)\}/g, (match, name: string) => ownValue(volumes, name) ?? match)

@@ -278,7 +278,7 @@ test('a default deadline grows with the start timeout, and a custom one is kept'
   const deadlineAfter = async (deadlineMs: number) => {
     const deployment = { service: 'shop-db', project: 'shop', deadline_ms: deadlineMs, placement: {} }
     const call = async () => ({ artifacts: [], nodes: [], deployments: [{ deployment, instances: [] }] })
-    const [db] = await project.members({ call } as never, false)
+    const [db] = await project.members({ call } as never)
     const upload = async () => ({ manifest: { startTimeoutMs: 600_000 } })
     return (await db?.prepare({ upload } as never))?.request.deadline_ms
   }

@@ -369,15 +369,9 @@ describe('why a service', () => {
 
   test('suggests starting it on the node where a user stopped it, not adding capacity', () => {
     const problems = ['w2: stopped by a user: run p2p start shop --node w2']
-    const deployment = {
-      version: '1.1.0',
-      isStopped: false,
-      by: 'person:ada',
-      problems,
-      cause: 'stopped' as const,
-      change: undefined,
-    }
-    const answer = whyService(service({ running: 1, healthy: 1, wanted: 2, deployment }))
+    const deployment = { version: '1.1.0', isStopped: false, by: 'person:ada', problems, change: undefined }
+    const status = { problems, cause: 'stopped' as const }
+    const answer = whyService(service({ running: 1, healthy: 1, wanted: 2, deployment, status }))
     assert.equal(answer.cause?.what, 'stopped')
     assert.match(answer.remedy ?? '', /^To start it again: p2p start/)
   })

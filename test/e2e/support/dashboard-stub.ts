@@ -28,7 +28,7 @@ export interface StubOptions {
   hasSocket: boolean
   /** If false, there are no session routes, and an operator credential is exchanged for a token. */
   hasSessions: boolean
-  /** If false, alerts and events are not pushed, as on an older node. */
+  /** If false, alerts and events are not pushed, so the page has to poll. */
   pushes: boolean
   role: 'viewer' | 'operator' | 'admin'
   /** Log lines that exist when the page opens. */

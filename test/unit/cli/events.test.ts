@@ -90,6 +90,8 @@ const ANSWER = {
   state: 'down',
   summary: 'No member of the cluster has reached w1 for 5 minutes.',
   cause: { what: 'disk', text: 'Its last word: the disk failed.', since: '2026-01-02T03:04:05.000Z' },
+  parts: { reason: 'Its last word: the disk failed.', evidence: [], next_step: 'Make room.' },
+  problems: [],
   before: [event(1, 'w1 joined as worker', { kind: 'member' })],
   logs: [
     {
@@ -148,7 +150,7 @@ test("why explains a project's shared cause once, before its healthy services", 
   const project = { name: 'shop', services: ['shop-report', 'shop-db', 'shop-web'], hosts: [] }
   node.answers['GET /api/projects/shop'] = { body: project }
   node.answers['GET /api/status'] = { body: {} }
-  const healthy = { ...ANSWER, state: 'well', summary: 'The job has run.', cause: undefined }
+  const healthy = { ...ANSWER, state: 'well', summary: 'The job has run.', cause: undefined, parts: undefined }
   node.answers['GET /api/why/service/shop-report'] = { body: healthy }
   node.answers['GET /api/why/service/shop-db'] = { body: { ...ANSWER, summary: 'The database is down.', logs: [] } }
   node.answers['GET /api/why/service/shop-web'] = { body: { ...ANSWER, summary: 'The site is down.' } }

@@ -45,7 +45,7 @@ test('a comparison replaces the fields, and no warning repeats what is taken bac
   ])
 })
 
-test('the plan of an older coordinator shows its fields', () => {
+test('a stored plan without a comparison shows its fields', () => {
   assert.match(
     projectChangesText({ services: [WEB] }, style),
     /~ artifact {2}9f8e7d -> 0a1b2c\nwarning: The fix is lost/,

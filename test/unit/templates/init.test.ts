@@ -85,22 +85,3 @@ test('p2p init writes the versions of databases that the cluster can run, or the
   node.answers['GET /api/database-versions'] = { body: { versions: { postgres: '15', redis: '7' } } }
   assert.match(await init(), /postgres:15.*redis:7.*shop\.own\.example/s)
 })
-
-test('p2p init adds the login that an older coordinator leaves out', async (t) => {
-  const authority = await testAuthority()
-  const user = fakeUser(t)
-  const node = await stubNode(t, authority)
-  const text = 'services:\n  web:\n    restart: "no"\n    x-p2p-hosts:\n      - news.example\n'
-  writeOperatorFile(user, node.url, authority)
-  Object.assign(node.answers, {
-    'POST /auth/token': { body: { access_token: 't', token_type: 'bearer', expires_in: 43_200, role: 'admin' } },
-    'GET /health': { body: {} },
-    'GET /api/hosts': { body: { hosts: [] } },
-    'POST /api/templates/render': { body: { files: [{ path: 'compose.yaml', text }], secrets: {}, passwords: [] } },
-  })
-  await user.run('login')
-
-  const { stderr } = await user.run('init', 'news', '--template', 'catalogue/ghost', '--host', 'news.example')
-  assert.match(stderr, /x-p2p-login: none.*may be public/s)
-  assert.equal(readFileSync(join(user.folder, 'news/compose.yaml'), 'utf8'), `${text}    x-p2p-login: operator\n`)
-})

@@ -2,7 +2,7 @@ import { join } from 'node:path'
 
 /** Holds a runtime that a build has installed for the service, relative to its folder. */
 export const RUNTIME_PROGRAMS = '.p2p/bin'
-/** A virtual environment, or before 3.17 a plain folder of packages. */
+/** A virtual environment. In an old bundle, it is a plain folder of packages. */
 export const PYTHON_PACKAGES = '.p2p/python'
 /** The node sets this variable to 1 for a new service that we build. A generated container asks for that by setting 0. */
 export const PRODUCTION_DEFAULTS = 'P2P_PRODUCTION_DEFAULTS'

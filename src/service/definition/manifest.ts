@@ -130,7 +130,6 @@ const PERMISSIONS = z.strictObject({
   net: z.boolean().default(false),
   /** Allows child processes, worker threads and native add-ons in a TypeScript service. A program does not need it. */
   childProcess: z.boolean().default(false),
-  // This field has no default value, because earlier releases reject any manifest that contains the field.
   /** Allows a [TypeScript service](docs/guides/services.md) to set the subject of a call, which identifies the end user. */
   subject: z.boolean().optional(),
   /**
@@ -273,7 +272,7 @@ const MANIFEST = z
      * default depends on the framework.
      */
     scratch: SCRATCH.optional(),
-    /** The default of `scratch`. A node of an earlier release may ignore it. @hidden Set by detection. */
+    /** The default of `scratch`. @hidden Set by detection. */
     detectedScratch: SCRATCH.optional(),
     /** `name` is the database within the server, and `port` the name of its port. @hidden Set from `database` in `p2p.yaml`. */
     managedDatabase: z

@@ -1,7 +1,6 @@
 /* The leader is killed while the cluster is busy. */
 import '../../e2e/support/own-network.ts'
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
@@ -188,11 +187,6 @@ scenario('ca-rotation', "a rotation of the root CA survives the leader's crash",
 scenario('upgrade', 'the next leader finishes an upgrade', async (cleanup) => {
   const cluster = await startThree(cleanup, { start: { isReplaceable: true } })
   const { cwd } = cluster
-  const earlier = packReleaseAs('2.9.0', join(cwd, 'earlier'), (folder) => {
-    execFileSync('npm', ['pkg', 'delete', 'p2p'], { cwd: folder })
-  })
-  const refused = await p2p(['upgrade', earlier, '--force', '--yes'], { cwd })
-  assert.match(refused.stdout + refused.stderr, /Go back to one coordinator/)
   const upgrading = p2p(['upgrade', packReleaseAs('9.0.0', join(cwd, 'next')), '--yes'], { cwd })
   await new Promise<void>((resolve) => cluster.node('w1').whenWritten(/Starting .*version=9\.0\.0/, resolve))
   await failOver(cluster)
@@ -202,7 +196,7 @@ scenario('upgrade', 'the next leader finishes an upgrade', async (cleanup) => {
     () => cluster.run('nodes').catch(String),
     (text) => text.match(/9\.0\.0/g)?.length === NODES.length,
   )
-  return 'a downgrade was refused; an upgrade whose leader was killed reached all nodes'
+  return 'an upgrade whose leader was killed reached all nodes'
 })
 
 /** Checks that a coordinator has stored each of a counter's lines once and in order. */

@@ -165,7 +165,7 @@ describe('a peer that has not sent a greeting', () => {
 
   test('receives JSON and may respond in JSON', async () => {
     const pair = echoing()
-    // Behave like the previous release: drop unknown messages and never send a greeting.
+    // Drop unknown messages and never send a greeting.
     pair.nearChannel.held = []
     const calls = [call(pair, 'x/y', { n: 1 }), call(pair, 'x/z', { n: 2 })]
     const [first, ...requests] = pair.nearChannel.sent

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { finished, Readable } from 'node:stream'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { z } from 'zod'
-import { codeOf, DeployError, messageOf, RpcError } from '../../base/errors.ts'
+import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
 import { type NodeId, principalLabel } from '../../base/cluster/identity.ts'
 import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { UNUSED_DATA_ID, UNUSED_DATA_LIST, VOLUMES } from '../../data/contract/unused-data.ts'
@@ -101,18 +101,8 @@ export async function streamTransfer(
       ? ({ kind: 'person', name: request.caller.name, role: 'admin' } as const)
       : request.caller
   const context = { caller, traceId: request.id, deadlineMs: clock.nowMs() + IDLE_MS_MAX }
-  const events = await services
-    .call(
-      `deploy_agent/${direction}_data`,
-      { service_name: service, ...(volume !== undefined && { volume }), ...(dump && { dump }) },
-      context,
-      nodeId,
-    )
-    .catch((error: unknown) => {
-      if (codeOf(error) !== (dump ? 'P2P_RPC_INVALID_PARAMS' : 'P2P_RPC_METHOD_NOT_FOUND')) throw error
-      const message = `Node ${nodeId} runs an earlier release, which cannot ${direction} ${dump ? 'a dump safely' : 'data'}. Run p2p upgrade first`
-      throw new RpcError('P2P_RPC_METHOD_NOT_FOUND', message, { node: nodeId })
-    })
+  const params = { service_name: service, ...(volume !== undefined && { volume }), ...(dump && { dump }) }
+  const events = await services.call(`deploy_agent/${direction}_data`, params, context, nodeId)
   const interrupt = (run: string): Promise<unknown> =>
     services.call(
       'deploy_agent/give_command_input',

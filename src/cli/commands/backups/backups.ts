@@ -237,7 +237,7 @@ async function set(cli: CliContext, name: string, flags: FlagsOf<typeof setComma
   }
   const names = directories.map((each) => each.name)
   const started = await session.call('PUT /api/backups', { body: { names, set: body } })
-  const results = await followAll(cli, session, names, started)
+  const results = await followAll(cli, session, started)
   const failed = results.filter(({ state }) => state === 'failed').map((each) => each.name)
   if (failed.length > 0) {
     if (failed.length < results.length)
@@ -295,7 +295,7 @@ function startNow(action: 'run' | 'verify') {
     const directories = await select(session, name, (each) => (action === 'run' ? each.settings : each.last_good))
     const names = directories.map((each) => each.name)
     const started = await session.call('POST /api/backups', { body: { names, action } })
-    const results = await followAll(cli, session, names, started)
+    const results = await followAll(cli, session, started)
     await show(cli, flags.output, results, () => '')
     const states = results.map(({ state }) => state)
     if (!states.includes('succeeded') || states.includes('failed')) return 1
@@ -362,13 +362,10 @@ async function select(
 async function followAll(
   cli: CliContext,
   session: Session,
-  names: readonly string[],
   { operations }: ApiResult<'POST /api/backups'>,
 ): Promise<(BackupOperation & { name: string })[]> {
   const results = []
-  for (const [index, name] of names.entries()) {
-    const operation = operations[index] as BackupOperation
+  for (const { name, ...operation } of operations)
     results.push({ name, ...(await followBackup(cli, session, name, operation)) })
-  }
   return results
 }

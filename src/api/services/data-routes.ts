@@ -56,7 +56,7 @@ export function registerDataRoutes(app: App, needs: RouteNeeds): void {
       schema: {
         operationId: `${direction}Data`,
         summary: DOCS[direction].summary,
-        description: `The response has the format of \`POST /services/{name}/exec\`. ${DOCS[direction].detail}. \`exit_code\` is 0 on success, 1 if nothing was changed, and 2 if the transfer succeeded but the service is not running.`,
+        description: `The response has the format of \`POST /services/{name}/exec\`. ${DOCS[direction].detail}. \`exit_code\` is 0 on success, 1 if nothing was changed, 2 if the transfer succeeded but the service is not running, and 3 if it is unknown which data the service has.`,
         tags: ['deployments'],
         params: z.object({ service: SERVICE_NAME }),
         body: TRANSFER_DATA_BODY,

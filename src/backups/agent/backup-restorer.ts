@@ -1,12 +1,13 @@
 import { hash } from 'node:crypto'
 import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { messageOf } from '../../base/errors.ts'
+import { messageOf, UnknownOutcome } from '../../base/errors.ts'
 import { runsProgram } from '../../base/services/service-name.ts'
 import { dataDirectoryOf, type ServiceSpec, systemTools, volumesFileOf } from '../../runtime/index.ts'
-import type { BackupFormat, RestoreEffect } from '../contract/service-backups.ts'
+import type { BackupFormat } from '../contract/service-backups.ts'
 import { isOfDisk } from '../../data/directories/data-names.ts'
 import type { DataImport } from '../../data/directories/data-imports.ts'
+import { replaceData } from '../../data/directories/replace-data.ts'
 import type { ServiceData } from '../../data/directories/service-data.ts'
 import type { DumpRestore } from '../../databases/agent/node-databases.ts'
 import type { RecoveryInput } from '../../databases/engines/engine.ts'
@@ -89,43 +90,22 @@ export class BackupRestorer {
     }
   }
 
-  /**
-   * Also replaces the data, for an import and for leaders before 3.5.
-   * @param onEffect reports whether the live data has been replaced, for the message of a later failure
-   * @returns notes for the user
-   */
-  async restore(restore: Restore, onEffect: (effect: RestoreEffect | undefined) => void): Promise<string[]> {
+  /** Replaces a database's data with an imported dump. @returns notes for the user @throws see {@link replaceData} */
+  async restoreDump({ spec, format, read, signal, ...options }: DumpRestore): Promise<string[]> {
+    const restore = { ...restoreOfFile(spec, format, read, signal), ...options }
     const { directory } = restore.task
+    const whileStopped = (work: () => Promise<void>, undo: () => Promise<void>) =>
+      this.#needs.whileStopped(directory, work, undo)
+
     const incoming = await this.#beginImport(restore)
-    let previous: string | undefined
-    const undo = async (): Promise<void> => {
-      onEffect('unknown')
-      await incoming.undo()
-      onEffect(undefined)
-    }
-    const replace = async (unpack: () => Promise<void>, needsStop: boolean): Promise<string | undefined> => {
-      if (!needsStop) await unpack()
-      const commit = async (): Promise<void> => {
-        if (needsStop) await unpack()
-        restore.signal.throwIfAborted()
-        onEffect('unknown')
-        previous = await incoming.commit()
-        onEffect('restored')
-      }
-      return this.#needs.whileStopped(directory, commit, undo)
-    }
-    const failure = await this.#unpack(restore, incoming, replace).finally(() => incoming.discard())
-    if (failure !== undefined) throw new Error(`The service is not running. ${failure}`)
+    const { previous, failure } = await this.#unpack(restore, incoming, (unpack, needsStop) =>
+      replaceData(incoming, { unpack, needsStop, whileStopped, signal }),
+    ).finally(() => incoming.discard())
+
+    if (failure !== undefined) throw new UnknownOutcome(`The service is not running. ${failure}`)
     return previous === undefined
       ? []
       : [`The previous data is kept. To restore or delete it, see: p2p data ${directory}`]
-  }
-
-  restoreDump(
-    { spec, format, read, signal, ...options }: DumpRestore,
-    onEffect: (effect: RestoreEffect | undefined) => void,
-  ): Promise<string[]> {
-    return this.restore({ ...restoreOfFile(spec, format, read, signal), ...options }, onEffect)
   }
 
   async #beginImport({ task: { directory }, spec }: Restore): Promise<DataImport> {

@@ -195,9 +195,6 @@ export type ServiceBackup = z.infer<typeof SERVICE_BACKUP>
 export const BACKUP_PHASE = z.enum(['waiting', 'opening', 'storing', 'checking', 'pruning', 'restoring', 'starting'])
 export type BackupPhase = z.infer<typeof BACKUP_PHASE>
 
-const RESTORE_EFFECT = z.enum(['restored', 'unknown'])
-export type RestoreEffect = z.infer<typeof RESTORE_EFFECT>
-
 export const BACKUP_OPERATION = z
   .object({
     id: z.string(),
@@ -208,7 +205,7 @@ export const BACKUP_OPERATION = z
     total_bytes: z.number().optional(),
     check_ms: describe(z.number().optional(), 'How long it took to read a new backup back'),
     data: describe(
-      RESTORE_EFFECT.optional(),
+      z.enum(['restored', 'unknown']).optional(),
       'Set once a restore has replaced data, or may have, even if it then fails',
     ),
     message: describe(z.string().optional(), 'The result, or the cause of the failure'),

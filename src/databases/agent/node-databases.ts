@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.ts'
 import { messageOf, UnknownOutcome } from '../../base/errors.ts'
 import { abortAfter, HOUR_MS, isoTime } from '../../base/time.ts'
 import { type ServiceSpec, systemTools } from '../../runtime/index.ts'
-import type { BackupFormat, RestoreEffect } from '../../backups/contract/service-backups.ts'
+import type { BackupFormat } from '../../backups/contract/service-backups.ts'
 import type { DatabaseDumps, DumpImport } from '../../deploy/agent/agent-features.ts'
 import type { DatabaseCall } from '../contract/database-schemas.ts'
 import { outputOf, runScript, type ScriptRunner } from '../engines/service-script.ts'
@@ -27,8 +27,8 @@ export interface DumpRestore {
 }
 
 interface DumpRestorer {
-  /** @param onEffect reports whether the live data has been replaced. @returns notes for the user */
-  restoreDump(dump: DumpRestore, onEffect: (effect: RestoreEffect | undefined) => void): Promise<string[]>
+  /** @returns notes for the user @throws {UnknownOutcome}, or any other error if nothing has changed */
+  restoreDump(dump: DumpRestore): Promise<string[]>
 }
 
 interface NodeDatabasesNeeds extends TemporaryServerNeeds {
@@ -163,12 +163,7 @@ export class NodeDatabases implements DatabaseDumps {
       if (this.#portOf(spec) !== undefined) await requireConsent(session, request)
     }
     const restore = { spec, format: engineOfKind(server.kind).name, read: () => dump.bytes, isIsolated, check, signal }
-    let mayHaveChanged = false
-    const notes = await restorer
-      .restoreDump(restore, (effect) => (mayHaveChanged = effect !== undefined))
-      .catch((error: unknown) => {
-        throw mayHaveChanged ? new UnknownOutcome(messageOf(error), { cause: error }) : error
-      })
+    const notes = await restorer.restoreDump(restore)
     for (const line of [`Imported the dump into ${spec.name}`, ...notes]) say(line)
   }
 

@@ -7,7 +7,7 @@ import type { Logger } from '../../base/logging/log.ts'
 import type { Clock } from '../../base/time.ts'
 import type { HostCommand, ServiceHost } from '../../runtime/index.ts'
 import { type DataDirection, type ServiceCommand, TRANSFER_EXIT } from '../contract/service-command.ts'
-import type { ServiceData } from '../../data/index.ts'
+import { replaceData, type ServiceData } from '../../data/index.ts'
 import { joinChunks } from '../../bundles/index.ts'
 import type { DatabaseDumps } from './agent-features.ts'
 import type { DataUsers } from './data-users.ts'
@@ -106,7 +106,9 @@ export class DataTransfers {
       this.#needs.log.warning(`Data ${direction} failed`, { service, ...(!dump && { reason }) })
       transfer.say(reason)
       if (!(error instanceof UnknownOutcome)) return TRANSFER_EXIT.failed
-      transfer.say(`Once ${service} is healthy, it has either all of its previous data or all of the dump. Check which`)
+      transfer.say(
+        `Once ${service} is healthy, it has either all of its previous data or all of the import. Check which`,
+      )
       return TRANSFER_EXIT.unknown
     })
     this.#active.set(service, { cancel, done })
@@ -175,26 +177,22 @@ export class DataTransfers {
   async #import({ service, directory, signal, say }: Transfer, input: PassThrough): Promise<number> {
     const { clock, data, users, log } = this.#needs
     const incoming = await data.beginImport(directory)
-    const unpack = (): Promise<void> => incoming.unpack(this.#chunks(input, signal), clock.wallMs())
-    try {
-      if (!incoming.needsStop) await unpack()
-      signal.throwIfAborted()
-      this.#needs.requireIdle(service, directory)
-      let previous: string | undefined
-      const replace = async (): Promise<void> => {
-        if (incoming.needsStop) await unpack()
-        previous = await incoming.commit()
-      }
-      const failure = await users.whileStopped(directory, replace, () => incoming.undo())
-      log.info('Data imported', { service })
-      if (previous !== undefined)
-        say(`The previous data is kept on the node in ${previous}. To restore or delete it, see: p2p data ${directory}`)
-      if (failure === undefined) return TRANSFER_EXIT.done
-      say(`The data was imported, but the service is still not running. ${failure}`)
-      return TRANSFER_EXIT.notRunning
-    } finally {
-      await incoming.discard()
-    }
+    const { previous, failure } = await replaceData(incoming, {
+      unpack: () => incoming.unpack(this.#chunks(input, signal), clock.wallMs()),
+      needsStop: incoming.needsStop,
+      whileStopped: async (work, undo) => {
+        this.#needs.requireIdle(service, directory)
+        return users.whileStopped(directory, work, undo)
+      },
+      signal,
+    }).finally(() => incoming.discard())
+
+    log.info('Data imported', { service })
+    if (previous !== undefined)
+      say(`The previous data is kept on the node in ${previous}. To restore or delete it, see: p2p data ${directory}`)
+    if (failure === undefined) return TRANSFER_EXIT.done
+    say(`The data was imported, but the service is still not running. ${failure}`)
+    return TRANSFER_EXIT.notRunning
   }
 
   async *#chunks(input: PassThrough, signal: AbortSignal, limitMs?: number): AsyncGenerator<Uint8Array> {

@@ -1,22 +1,18 @@
 import type { Command } from '@commander-js/extra-typings'
-import { formatBytes } from '../../../base/binary/bytes.ts'
 import { CliError, codeOf, DeployError, messageOf } from '../../../base/errors.ts'
-import { type CommandEvent, type DataDirection, TRANSFER_EXIT } from '../../../deploy/contract/service-command.ts'
+import { type DataDirection, TRANSFER_EXIT } from '../../../deploy/contract/service-command.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext, Input } from '../../../client/context.ts'
-import { createArchiveFile, openArchiveFile } from '../../../project-file/service/archive-file.ts'
 import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { INTERRUPTED } from '../../../client/session/follow/follow-rollout.ts'
-import { sendInput } from '../services/command-input.ts'
+import { followCommand, type StreamOptions } from '../services/follow-command.ts'
+import { exportToFile, openImportFile } from './transfer-files.ts'
 import { registerUnusedData } from './unused-data.ts'
 import { registerUpgrade } from './data-upgrade.ts'
 import { registerCheck } from './data-check.ts'
 import { registerKeep } from './data-keep.ts'
-
-/** Idle timeout. The node sends a heartbeat every few seconds. */
-const IDLE_MS_MAX = 60_000
 
 type DataFlags = FlagsOf<typeof exportCommand>
 
@@ -71,41 +67,30 @@ async function exportData(cli: CliContext, service: string, path: string, flags:
       `${plain(service)} will be stopped until the export has finished${sharingText(deployment)}. Continue?`,
       '--yes',
     )
-  const file = await createArchiveFile(cli, path)
-  try {
-    const code = await transfer(cli, session, { service, direction: 'export', flags, onOutput: file.write })
-    if (code === INTERRUPTED) return code
-    const sizeBytes = await file.finish()
-    cli.stderr.write(
-      `Exported ${formatBytes(sizeBytes)} from ${plain(service)}${path === '-' ? '' : ` to ${plain(path)}`}\n`,
-    )
-    return code
-  } finally {
-    await file.discard()
-  }
+  return exportToFile(cli, service, path, async (onOutput) => {
+    const exitCode = await transfer(cli, session, { service, direction: 'export', flags, onOutput })
+    return { exitCode, isComplete: exitCode !== INTERRUPTED }
+  })
 }
 
 /** `p2p data import SERVICE FILE` */
 async function importData(cli: CliContext, service: string, path: string, flags: DataFlags): Promise<number> {
-  const { input, close } = await openArchiveFile(cli, path)
-  try {
-    const session = await connect(cli, flags)
-    const { deployment } = await session.call('GET /api/deployments/{service}', { params: { service } })
-    if (!flags.yes) {
-      const restart = deployment.is_stopped ? '' : ', and the service will be stopped briefly'
-      await confirm(
-        cli,
-        `All data of ${plain(service)} will be replaced${restart}${sharingText(deployment)}. Continue?`,
-        '--yes',
-      )
-    }
-    const code = await transfer(cli, session, { service, direction: 'import', flags, input })
-    const next = deployment.is_stopped ? `. Start it with: p2p start ${plain(service)}` : ''
-    if (code === 0) cli.stderr.write(`Imported the data of ${plain(service)}${next}\n`)
-    return code
-  } finally {
-    close()
+  using file = await openImportFile(cli, path, `Pack it first: tar -cf data.tar -C ${path} .`)
+  const session = await connect(cli, flags)
+  const { deployment } = await session.call('GET /api/deployments/{service}', { params: { service } })
+  if (!flags.yes) {
+    const restart = deployment.is_stopped ? '' : ', and the service will be stopped briefly'
+    await confirm(
+      cli,
+      `All data of ${plain(service)} will be replaced${restart}${sharingText(deployment)}. Continue?`,
+      '--yes',
+    )
   }
+
+  const code = await transfer(cli, session, { service, direction: 'import', flags, input: file.input })
+  const next = deployment.is_stopped ? `. Start it with: p2p start ${plain(service)}` : ''
+  if (code === 0) cli.stderr.write(`Imported the data of ${plain(service)}${next}\n`)
+  return code
 }
 
 function sharingText({ volumes }: { volumes?: object | undefined }): string {
@@ -127,62 +112,36 @@ interface TransferRequest {
  */
 async function transfer(cli: CliContext, session: Session, request: TransferRequest): Promise<number> {
   const { service, direction, flags, input, onOutput } = request
-  const interruption = cli.interruption()
-  const leaving = new AbortController()
   const unknown =
     direction === 'import'
       ? `${service} has either all of its previous data or all of the imported data. Run the import again to be sure`
       : 'The export is incomplete'
-  let messages = ''
-  let exitCode: number | undefined
-  let inputFailure: unknown
-  const onLine = async (line: string): Promise<void> => {
-    const { run, node, stdout, stderr, exit_code: code } = JSON.parse(line) as CommandEvent
-    if (input && run !== undefined && node !== undefined) {
-      // If sending fails, the node reports why: it has either refused the archive or stopped waiting for it.
-      sendInput({ input, pause: cli.pause }, session, { service, run, node }, leaving.signal).catch(
-        (error: unknown) => {
-          if (!isRunOver(error)) inputFailure = error
-        },
-      )
-    }
-    if (stdout !== undefined) await onOutput?.(Buffer.from(stdout, 'base64'))
-    if (stderr !== undefined) messages += Buffer.from(stderr, 'base64').toString()
-    exitCode = code ?? exitCode
-  }
-  try {
-    await session.call(`POST /api/deployments/{service}/data/${direction}`, {
+  const messages: Uint8Array[] = []
+  const stderr = { write: (bytes: Uint8Array) => messages.push(bytes) }
+  const lines = (): string[] => Buffer.concat(messages).toString().split('\n').filter(Boolean).map(plain)
+  const send = (options: StreamOptions) =>
+    session.call(`POST /api/deployments/{service}/data/${direction}`, {
+      ...options,
       params: { service },
       body: { node: flags.node, volume: flags.volume },
-      headers: { accept: 'application/x-ndjson, application/json, application/problem+json' },
-      timeoutMs: IDLE_MS_MAX,
-      signal: interruption.signal,
-      onLine,
     })
-  } catch (error) {
-    if (interruption.signal.aborted) {
-      cli.stderr.write(`Interrupted. ${plain(unknown)}\n`)
-      return INTERRUPTED
-    }
-    if (codeOf(error) !== 'P2P_CLI_UNREACHABLE') throw error
-    messages += messageOf(error)
-  } finally {
-    leaving.abort()
-    interruption.dispose()
-  }
-  const lines = messages.split('\n').filter(Boolean).map(plain)
-  if (exitCode === undefined) {
-    const causes = lines.slice(-1).map((line) => line.replace(/\.$/, ''))
-    throw new CliError('P2P_CLI_UNREACHABLE', [...causes, unknown].join('. '))
-  }
-  if (exitCode === TRANSFER_EXIT.failed) {
-    const cause = inputFailure === undefined ? lines.at(-1) : messageOf(inputFailure)
-    throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot ${direction} the data of ${service}. ${cause}`)
-  }
-  for (const line of lines) cli.stderr.write(`${line}\n`)
-  return exitCode === TRANSFER_EXIT.done ? 0 : 1
-}
 
-function isRunOver(error: unknown): boolean {
-  return codeOf(error) === 'P2P_SERVICE_NOT_FOUND'
+  const streams = { input, onOutput, stderr, leavesAtOnce: true } as const
+  const exitCode = await followCommand(cli, session, service, input && { input: true }, send, streams).catch(
+    (error: unknown) => {
+      if (codeOf(error) !== 'P2P_CLI_UNREACHABLE') throw error
+      const causes = [...lines().slice(-1), messageOf(error)].map((text) => text.replace(/\.$/, ''))
+      throw new CliError('P2P_CLI_UNREACHABLE', [...causes, unknown].join('. '))
+    },
+  )
+
+  if (exitCode === TRANSFER_EXIT.failed)
+    throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot ${direction} the data of ${service}. ${lines().at(-1)}`)
+  if (exitCode === INTERRUPTED) {
+    cli.stderr.write(`Interrupted. ${plain(unknown)}\n`)
+    return INTERRUPTED
+  }
+
+  for (const line of lines()) cli.stderr.write(`${line}\n`)
+  return exitCode === TRANSFER_EXIT.done ? 0 : 1
 }

@@ -1,19 +1,13 @@
-import { createReadStream } from 'node:fs'
-import { open } from 'node:fs/promises'
-import { resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
-import { formatBytes } from '../../../base/binary/bytes.ts'
-import { CliError, messageOf } from '../../../base/errors.ts'
-import { INPUT_PART_BYTES_MAX } from '../../../deploy/contract/service-command.ts'
 import { confirm } from '../../../client/confirm.ts'
-import type { CliContext, Input } from '../../../client/context.ts'
-import { createArchiveFile } from '../../../project-file/service/archive-file.ts'
+import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, countOption, type FlagsOf, withConnection } from '../../../client/options.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { DATABASE_ARGUMENT, findDatabase } from '../../../client/session/find-database.ts'
 import { reportOperation } from '../../../client/session/follow/follow-operation.ts'
-import { attachment, followCommand } from '../services/follow-command.ts'
+import { exportToFile, openImportFile } from '../data/transfer-files.ts'
+import { attachment, followCommand, type StreamOptions } from '../services/follow-command.ts'
 import { registerCopies } from './db-copies.ts'
 import { registerStatus } from './db-status.ts'
 
@@ -123,11 +117,10 @@ const WRITES_DURING_IMPORT =
 async function importDump(
   cli: CliContext,
   name: string,
-  file: string,
+  path: string,
   flags: FlagsOf<typeof importCommand>,
 ): Promise<number> {
-  if (file === '-' && cli.input.isTTY)
-    throw new CliError('P2P_CLI_USAGE', `Name the dump, or pipe it in: p2p db import ${plain(name)} FILE`)
+  using file = await openImportFile(cli, path, 'Make a dump that is one file')
   const session = await connect(cli, flags)
   const { service, project } = await findDatabase(session, name)
   if (await holdsTasks(session, service, project))
@@ -141,11 +134,9 @@ async function importDump(
     replace = true
   } else if (replace) cli.stderr.write(`${WRITES_DURING_IMPORT}\n`)
 
-  const input = file === '-' ? cli.input : await openDump(cli, file)
-  const reader: CliContext = Object.create(cli, { input: { value: input } })
-  const exitCode = await followCommand(reader, session, service, { input: true }, (options) =>
-    session.call('POST /api/databases/{service}/import', { ...options, params, body: { replace } }),
-  )
+  const send = (options: StreamOptions) =>
+    session.call('POST /api/databases/{service}/import', { ...options, params, body: { replace } })
+  const exitCode = await followCommand(cli, session, service, { input: true }, send, { input: file.input })
   return exitCode === 0 || exitCode === 130 ? exitCode : 1
 }
 
@@ -162,24 +153,12 @@ async function exportDump(
     cli.stderr.write(`An export of ${plain(service)} does not include its tasks. A backup does\n`)
 
   const request = { params: { service }, body: { database: flags.database } }
-  const file = await createArchiveFile(cli, path)
-  try {
-    const exitCode = await followCommand(
-      cli,
-      session,
-      service,
-      undefined,
-      (options) => session.call('POST /api/databases/{service}/export', { ...options, ...request }),
-      file.write,
-    )
-    if (exitCode === 0)
-      cli.stderr.write(
-        `Exported ${formatBytes(await file.finish())} from ${plain(service)}${path === '-' ? '' : ` to ${plain(path)}`}\n`,
-      )
-    return exitCode
-  } finally {
-    await file.discard()
-  }
+  const send = (options: StreamOptions) =>
+    session.call('POST /api/databases/{service}/export', { ...options, ...request })
+  return exportToFile(cli, service, path, async (onOutput) => {
+    const exitCode = await followCommand(cli, session, service, undefined, send, { onOutput })
+    return { exitCode, isComplete: exitCode === 0 }
+  })
 }
 
 async function holdsTasks(session: Session, service: string, project: string | undefined): Promise<boolean> {
@@ -187,18 +166,6 @@ async function holdsTasks(session: Session, service: string, project: string | u
 
   const { tasks } = await session.call('GET /api/projects/{project}', { params: { project } })
   return tasks === service
-}
-
-async function openDump(cli: CliContext, file: string): Promise<Input> {
-  try {
-    const handle = await open(resolve(cli.workingDirectory, file))
-    if (!(await handle.stat()).isDirectory())
-      return createReadStream('', { fd: handle, highWaterMark: INPUT_PART_BYTES_MAX })
-    await handle.close()
-    throw new Error('it is a directory. Make a dump that is one file')
-  } catch (error) {
-    throw new CliError('P2P_CLI_USAGE', `Cannot read ${plain(file)}: ${messageOf(error)}`, {}, { cause: error })
-  }
 }
 
 /** `p2p db rotate NAME` */

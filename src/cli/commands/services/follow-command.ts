@@ -1,6 +1,6 @@
 import { CliError } from '../../../base/errors.ts'
 import { COMMAND_SIGNALS, type CommandEvent, type ServiceCommand } from '../../../deploy/contract/service-command.ts'
-import type { CliContext, Output } from '../../../client/context.ts'
+import type { CliContext, Input, Output } from '../../../client/context.ts'
 import type { Session } from '../../../client/session/connect.ts'
 import { type RemoteCommand, sendInput, sendSignal } from './command-input.ts'
 
@@ -9,11 +9,20 @@ const IDLE_MS_MAX = 60_000
 /** Size to use if the terminal reports no size, or 0 as it does under `script` and `ssh -tt`. */
 const TERMINAL = { columns: 80, rows: 24 }
 
-interface StreamOptions {
+export interface StreamOptions {
   headers: Record<string, string>
   timeoutMs: number
   signal: AbortSignal
   onLine: (line: string) => Promise<void>
+}
+
+/** What a command is connected to, if that is not this process. */
+interface CommandStreams {
+  input?: Input | undefined
+  onOutput?: ((bytes: Uint8Array) => Promise<void>) | undefined
+  stderr?: Output
+  /** Makes an interruption close the connection, instead of sending a signal and waiting for the exit. */
+  leavesAtOnce?: true
 }
 
 /**
@@ -37,8 +46,9 @@ export async function followCommand(
   service: string,
   attach: ServiceCommand['attach'],
   send: (options: StreamOptions) => Promise<unknown>,
-  onOutput = (bytes: Uint8Array): Promise<void> => writeOutput(cli.output, bytes),
+  streams: CommandStreams = {},
 ): Promise<number> {
+  const { input = cli.input, onOutput = (bytes) => writeOutput(cli.output, bytes), stderr = cli.stderr } = streams
   const interruption = cli.interruption()
   const leaving = new AbortController()
   const sending = new AbortController()
@@ -53,7 +63,7 @@ export async function followCommand(
   }
   const onInterruption = (): void => {
     const name = COMMAND_SIGNALS.find((each) => String(interruption.signal.reason).includes(each)) ?? 'SIGTERM'
-    if (remote) sendSignal(session, remote, name).catch(fail)
+    if (remote && !streams.leavesAtOnce) sendSignal(session, remote, name).catch(fail)
     else leaving.abort(interruption.signal.reason)
   }
   interruption.signal.addEventListener('abort', onInterruption, { once: true })
@@ -62,10 +72,10 @@ export async function followCommand(
     if (update.run !== undefined && update.node !== undefined) {
       remote = { service, run: update.run, node: update.node }
       if (attach?.terminal) cli.input.setRawMode?.(true)
-      if (attach?.input) sendInput(cli, session, remote, sending.signal).catch(fail)
+      if (attach?.input) sendInput({ input, pause: cli.pause }, session, remote, sending.signal).catch(fail)
     }
     if (update.stdout !== undefined) await onOutput(Buffer.from(update.stdout, 'base64'))
-    if (update.stderr !== undefined) await writeOutput(cli.stderr, Buffer.from(update.stderr, 'base64'))
+    if (update.stderr !== undefined) await writeOutput(stderr, Buffer.from(update.stderr, 'base64'))
     exitCode = update.exit_code ?? exitCode
   }
   try {
@@ -93,7 +103,7 @@ export async function followCommand(
 }
 
 /** Writes output, and waits for the stream to drain if the reader is slow. */
-async function writeOutput(output: Output, bytes: Uint8Array): Promise<void> {
+export async function writeOutput(output: Output, bytes: Uint8Array): Promise<void> {
   const hasRoom = output.write(bytes)
   if (hasRoom === false && output.once) await new Promise<void>((resolve) => output.once?.('drain', resolve))
 }

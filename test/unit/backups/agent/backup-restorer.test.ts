@@ -3,11 +3,9 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { Readable } from 'node:stream'
 import { type TestContext, test } from 'node:test'
-import {
-  BackupRestorer,
-  type BackupRestorerNeeds,
-  type Restore,
-} from '../../../../src/backups/agent/backup-restorer.ts'
+import { BackupRestorer, type BackupRestorerNeeds } from '../../../../src/backups/agent/backup-restorer.ts'
+import { UnknownOutcome } from '../../../../src/base/errors.ts'
+import type { DumpRestore } from '../../../../src/databases/agent/node-databases.ts'
 import { createServiceData } from '../../../../src/data/directories/service-data.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'
 import { dataDirectoryOf, type HostCommand, type ServiceSpec } from '../../../../src/runtime/index.ts'
@@ -43,11 +41,11 @@ function service(t: TestContext, afterSwap: (undo: () => Promise<void>) => Promi
       requireBackup: async () => {},
       read: () => Readable.from([]),
       signal: new AbortController().signal,
-    } as unknown as Restore
-    let effect: string | undefined
-    const said = await restorer.restore(restore, (each) => (effect = each)).then(String, String)
+    } as unknown as DumpRestore
+    const result: unknown = await restorer.restoreDump(restore).catch((error: unknown) => error)
+    const outcome = result instanceof UnknownOutcome ? 'unknown' : result instanceof Error ? 'unchanged' : 'restored'
     assert.deepEqual(readdirSync(dirname(dirname(directoryOf('db')))), ['db'])
-    return { said, state: [readFileSync(note, 'utf8'), effect] }
+    return { said: String(result), state: [readFileSync(note, 'utf8'), outcome] }
   }
 }
 
@@ -55,14 +53,16 @@ test('loads a dump without write grants, unless the user allows them', async (t)
   const restore = service(t, async () => undefined)
   const refused = await restore(false)
   assert.match(refused.said, /exited with code 1.*--without-isolation/)
-  assert.deepEqual(refused.state, ['live', undefined])
+  assert.deepEqual(refused.state, ['live', 'unchanged'])
   assert.deepEqual((await restore(true)).state, ['loaded', 'restored'])
 })
 
 test('reports what has become of the data if the service does not start', async (t) => {
   const kept = await service(t, async () => 'It crashed')(true)
   assert.match(kept.said, /not running\. It crashed/)
-  assert.deepEqual(kept.state, ['loaded', 'restored'])
+  assert.deepEqual(kept.state, ['loaded', 'unknown'])
   const undone = await service(t, (undo) => undo().then(() => Promise.reject(new Error('It crashed'))))(true)
-  assert.deepEqual(undone.state, ['live', undefined])
+  assert.deepEqual(undone.state, ['live', 'unchanged'])
+  const stuck = await service(t, () => Promise.reject(new Error('The disk is full')))(true)
+  assert.deepEqual(stuck.state, ['loaded', 'unknown'])
 })

@@ -3,14 +3,20 @@ import { open, realpath, rename, rm, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
-import { CliError, messageOf } from '../../base/errors.ts'
-import type { CliContext, Input } from '../../client/context.ts'
+import { formatBytes } from '../../../base/binary/bytes.ts'
+import { CliError, messageOf } from '../../../base/errors.ts'
+import type { CliContext, Input } from '../../../client/context.ts'
+import { plain } from '../../../client/terminal/style.ts'
+import { INPUT_PART_BYTES_MAX } from '../../../deploy/contract/service-command.ts'
+import { writeOutput } from '../services/follow-command.ts'
+
+/* The files of the commands that export and import data, whether as an archive or as a dump. The name `-` is standard output or input. */
 
 /** Output is compressed and written in pieces of this size. Concatenated gzip members are one valid gzip file (RFC 1952 section 2.2). */
 const PIECE_BYTES = 4 * 1024 * 1024
 
 /** The destination of an export. A file appears under its name only once it is complete and on disk. */
-export interface ArchiveFile {
+interface ExportFile {
   write: (bytes: Uint8Array) => Promise<void>
   /** @returns the number of bytes written */
   finish(): Promise<number>
@@ -18,8 +24,28 @@ export interface ArchiveFile {
   discard(): Promise<void>
 }
 
-/** @param name a path, or `-` for standard output @throws {CliError} P2P_CLI_USAGE if it cannot be written */
-export async function createArchiveFile(cli: CliContext, name: string): Promise<ArchiveFile> {
+/**
+ * Saves what `run` writes, unless the export is incomplete.
+ * @throws {CliError} P2P_CLI_USAGE if the file cannot be written
+ */
+export async function exportToFile(
+  cli: CliContext,
+  service: string,
+  name: string,
+  run: (write: ExportFile['write']) => Promise<{ exitCode: number; isComplete: boolean }>,
+): Promise<number> {
+  const file = await createFile(cli, name)
+  try {
+    const { exitCode, isComplete } = await run(file.write)
+    const place = name === '-' ? '' : ` to ${plain(name)}`
+    if (isComplete) cli.stderr.write(`Exported ${formatBytes(await file.finish())} from ${plain(service)}${place}\n`)
+    return exitCode
+  } finally {
+    await file.discard()
+  }
+}
+
+async function createFile(cli: CliContext, name: string): Promise<ExportFile> {
   if (name === '-') return standardOutput(cli)
   const throwFailure = (error: unknown): never => {
     throw new CliError('P2P_CLI_USAGE', `Cannot write ${name}: ${messageOf(error)}`)
@@ -62,31 +88,37 @@ export async function createArchiveFile(cli: CliContext, name: string): Promise<
   }
 }
 
-/** @param name a path, or `-` for standard input @throws {CliError} P2P_CLI_USAGE if it cannot be read */
-export async function openArchiveFile(cli: CliContext, name: string): Promise<{ input: Input; close: () => void }> {
+/**
+ * @param ifDirectory says how to make one file of a directory
+ * @throws {CliError} P2P_CLI_USAGE if the file cannot be read
+ */
+export async function openImportFile(
+  cli: CliContext,
+  name: string,
+  ifDirectory: string,
+): Promise<{ input: Input } & Disposable> {
   if (name === '-') {
     if (cli.input.isTTY)
-      throw new CliError('P2P_CLI_USAGE', 'Standard input is a terminal. Pipe in an archive, or specify a file')
-    return { input: cli.input, close: () => {} }
+      throw new CliError('P2P_CLI_USAGE', 'Standard input is a terminal. Pipe the data in, or name a file')
+    return { input: cli.input, [Symbol.dispose]() {} }
   }
   const path = resolve(cli.workingDirectory, name)
   try {
-    if ((await stat(path)).isDirectory())
-      throw new Error(`it is a directory. Pack it first: tar -cf data.tar -C ${name} .`)
-    const input = (await open(path)).createReadStream({ highWaterMark: 512 * 1024 })
-    return { input, close: () => input.destroy() }
+    if ((await stat(path)).isDirectory()) throw new Error(`it is a directory. ${ifDirectory}`)
+    const input = (await open(path)).createReadStream({ highWaterMark: INPUT_PART_BYTES_MAX })
+    return { input, [Symbol.dispose]: () => void input.destroy() }
   } catch (error) {
-    throw new CliError('P2P_CLI_USAGE', `Cannot read ${name}: ${messageOf(error)}`)
+    throw new CliError('P2P_CLI_USAGE', `Cannot read ${plain(name)}: ${messageOf(error)}`, {}, { cause: error })
   }
 }
 
-function standardOutput({ output }: CliContext): ArchiveFile {
+function standardOutput({ output }: CliContext): ExportFile {
   if (output.isTTY) throw new CliError('P2P_CLI_USAGE', 'Standard output is a terminal. Redirect it, or specify a file')
   let sizeBytes = 0
   return {
-    async write(bytes) {
+    write(bytes) {
       sizeBytes += bytes.length
-      if (output.write(bytes) === false && output.once) await new Promise<void>((done) => output.once?.('drain', done))
+      return writeOutput(output, bytes)
     },
     finish: async () => sizeBytes,
     discard: async () => {},

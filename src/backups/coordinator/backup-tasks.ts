@@ -2,10 +2,11 @@ import { z } from 'zod'
 import { toHex } from '../../base/binary/bytes.ts'
 import { codeOf, messageOf } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
-import { isOnline, type Membership, type NodeFeature } from '../../base/cluster/member.ts'
+import type { Membership, NodeFeature } from '../../base/cluster/member.ts'
 import type { Random } from '../../base/random.ts'
 import { type Clock, delay } from '../../base/time.ts'
 import { type Caller, contextOfNode } from '../../service/index.ts'
+import { parseCredentials, requireOnline, requireSecret } from '../contract/destinations.ts'
 import { type BackupSettings, destinationOf } from '../contract/service-backups.ts'
 import {
   type BackupTask,
@@ -48,22 +49,15 @@ export class BackupTasks {
   }
 
   secret(name: string): string {
-    const value = this.#needs.secretValue(name)
-    if (value === undefined) throw new Error(`Secret ${name} does not exist. Set it with: p2p secrets set ${name}`)
-    return value
+    return requireSecret(this.#needs, name)
   }
 
-  /** The credentials are read for each task, so a changed secret applies immediately. Of an AWS file, the section `default` counts. */
+  /** The credentials are read for each task, so a changed secret applies immediately. */
   access(name: string, { to, credentials: secret }: BackupSettings, password: string): RepositoryAccess {
-    const credentials: Record<string, string> = {}
-    if (secret === undefined) return { name, to, password, credentials }
-    let section = 'default'
-    for (const line of this.secret(secret).split('\n')) {
-      section = /^\s*\[(.+)\]\s*$/.exec(line)?.[1] ?? section
-      const [, key = '', , value = ''] = /^\s*(?:export )?(\w+)\s*=\s*(["']?)(.*?)\2\s*$/.exec(line) ?? []
-      if (section === 'default' && CREDENTIAL.test(key.toUpperCase())) credentials[key.toUpperCase()] = value
-    }
-    if (Object.keys(credentials).length > 0) return { name, to, password, credentials }
+    if (secret === undefined) return { name, to, password, credentials: {} }
+
+    const known = Object.entries(parseCredentials(this.secret(secret))).filter(([key]) => CREDENTIAL.test(key))
+    if (known.length > 0) return { name, to, password, credentials: Object.fromEntries(known) }
     throw new Error(
       `Secret ${secret} has no credentials. Write lines such as AWS_ACCESS_KEY_ID=… and AWS_SECRET_ACCESS_KEY=…`,
     )
@@ -101,7 +95,7 @@ export class BackupTasks {
   ): ReturnType<BackupTasks['run']> {
     const destination = repository && destinationOf(repository.to)
     if (!repository || destination?.kind !== 'node') return this.#follow(nodeId, task, operation)
-    this.#requireOnline(destination.nodeId)
+    requireOnline(this.#needs.membership, destination.nodeId)
     const ended = new AbortController()
     const signal = AbortSignal.any([operation.signal, ended.signal])
     const grant = { name: repository.name, node: nodeId, access: accessFor(task) }
@@ -123,7 +117,7 @@ export class BackupTasks {
   async #follow(nodeId: NodeId, task: BackupTask, operation: BackupWork): Promise<TaskResult> {
     const { status } = operation
     const isUpkeep = status.phase === 'pruning'
-    this.#requireOnline(nodeId)
+    requireOnline(this.#needs.membership, nodeId)
     const id = isResumable(task) ? toHex(this.#needs.random.bytes(TASK_ID_BYTES)) : undefined
     const resume: AgentCall | undefined = id === undefined ? undefined : ['resume_backup_task', { id }]
     for await (const item of this.#stream(nodeId, ['run_backup_task', { task, id }], resume, operation)) {
@@ -139,12 +133,6 @@ export class BackupTasks {
       if (!isUpkeep) Object.assign(status, event)
     }
     throw new Error(`Node ${nodeId} ended the task without a result`)
-  }
-
-  #requireOnline(nodeId: NodeId): void {
-    const status = this.#needs.membership.get(nodeId)?.status
-    if (!isOnline({ status }))
-      throw new Error(`Node ${nodeId} is ${status ? 'offline' : 'unknown'}. Check it with: p2p nodes`)
   }
 
   supports(nodeId: NodeId, feature: NodeFeature): boolean {
@@ -175,7 +163,7 @@ export class BackupTasks {
         const mayReturn =
           heardMs !== undefined && clock.nowMs() - heardMs < RESUME_MS_MAX && membership.get(nodeId)?.status !== 'left'
         if (!resume || !mayReturn || !isConnectionFailure(error) || operation.delaysRecovery()) {
-          this.#requireOnline(nodeId)
+          requireOnline(membership, nodeId)
           throw new Error(`The call to ${nodeId} failed: ${messageOf(error)}`, { cause: error })
         }
       }

@@ -1,9 +1,10 @@
 import { messageOf } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
-import { isOnline, type Membership } from '../../base/cluster/member.ts'
+import type { Membership } from '../../base/cluster/member.ts'
 import { onOtherMachines } from '../../base/cluster/other-machines.ts'
 import type { Random } from '../../base/random.ts'
 import { type Clock, HOUR_MS } from '../../base/time.ts'
+import { requireOnline } from '../../backups/contract/destinations.ts'
 import { VAULT_RESPONSE } from '../../backups/contract/hosted-vaults.ts'
 import { type Caller, contextOfNode } from '../../service/index.ts'
 import type { AskNode } from './open-place.ts'
@@ -43,16 +44,11 @@ export function nodeChooser(
 /** Returns the function with which the leader reaches a `node:NAME` destination on behalf of the backup process. */
 export function nodeAsker(needs: NodeDestinationNeeds): (signal: AbortSignal) => AskNode {
   const { identity, membership, calls } = needs
-  const problemOf = (nodeId: NodeId): string | undefined => {
-    const member = membership.get(nodeId)
-    if (nodeId === identity.nodeId && !needs.hasOtherCoordinators)
-      return `${nodeId} is the only coordinator, so a backup there would be lost with it. Choose another node`
-    if (!isOnline(member)) return `Node ${nodeId} is ${member ? 'offline' : 'unknown'}. Check it with: p2p nodes`
-    return undefined
-  }
   return (signal) => async (nodeId, request) => {
-    const problem = problemOf(nodeId)
-    if (problem !== undefined) throw new Error(problem)
+    if (nodeId === identity.nodeId && !needs.hasOtherCoordinators)
+      throw new Error(`${nodeId} is the only coordinator, so a backup there would be lost with it. Choose another node`)
+    requireOnline(membership, nodeId)
+
     const context = contextOfNode(needs, identity, 'orchestrator', CALL_MS_MAX, signal)
     try {
       return VAULT_RESPONSE.parse(

@@ -112,7 +112,7 @@ export class BackupMaker {
     const all = [...(location ? [{ location, installation, backups }] : []), ...former]
     const known = all.flatMap((each) => each.backups)
     const settings = { ...before.settings, to: `node:${store}` }
-    const nodeId = this.#needs.reachableNode(directory)
+    const nodeId = this.#needs.facts.reachableNode(directory)
     const access = tasks.access(name, settings, before.password)
     const opened = await openRepository(this.#needs, nodeId, access, 'create', { ...before, backups: known }, operation)
     if (hasChains(opened))
@@ -215,7 +215,7 @@ export class BackupMaker {
   async #backUp(directory: DataDirectory, run: BackupRun, operation: BackupWork): Promise<string> {
     const { records, tasks, leader } = this.#needs
     const { name, writer, plan, deployment } = directory
-    const nodeId = deployment.bucket ? await this.#needs.bucketReader(directory, operation.signal) : writer
+    const nodeId = deployment.bucket ? await this.#needs.facts.bucketReader(directory, operation.signal) : writer
     const { settings, password } = this.#record(name)
     if (nodeId === undefined) return this.#skipEmpty(name, operation)
 
@@ -327,7 +327,7 @@ export class BackupMaker {
     const wantsInterim = wantsInterimBackups(this.#record(name), directory)
     if (directory.deployment.bucket && wantsInterim)
       return {
-        fingerprint: await surveyBucket(tasks, directory, this.#needs.servingNodes(directory), operation),
+        fingerprint: await surveyBucket(tasks, directory, this.#needs.facts.servingNodes(directory), operation),
         isLive,
       }
     if (format !== 'files' || !isLive) return { isLive }
@@ -405,7 +405,7 @@ export class BackupMaker {
     }
     if (hasLog) details.log = { chain: this.#record(name).log?.chain, next: toHex(random.bytes(CHAIN_BYTES)) }
 
-    return this.#needs.withService(nodeId, service, operation.signal, () =>
+    return this.#needs.facts.withService(nodeId, service, operation.signal, () =>
       tasks.run(nodeId, { action: 'backup', repository, time: isoTime(clock.wallMs()), ...details }, operation),
     )
   }
@@ -419,7 +419,7 @@ export class BackupMaker {
   ): Promise<void> {
     const { name, deployment } = directory
     const newest: ServiceBackup = { ...backup, restore_point: point }
-    const majorVersion = format === 'files' ? this.#needs.majorVersionOf(directory) : undefined
+    const majorVersion = format === 'files' ? this.#needs.facts.majorVersionOf(directory) : undefined
     if (majorVersion !== undefined) newest.major_version = majorVersion
 
     const backups = [newest, ...before.backups].slice(0, BACKUPS_MAX)

@@ -20,9 +20,9 @@ export async function chooseMethod(
   const { name, deployment, nodes } = directory
   const wanted = { kind: settings.logical ? 'logical' : 'physical' } as const
   const format = formatOf(directory, { settings }, artifacts)
-  const nodeId = needs.reachableNode(directory)
+  const nodeId = needs.facts.reachableNode(directory)
   if (engineOfFormat(format) === undefined || !nodes.includes(nodeId)) return wanted
-  const { trial = {} } = await needs.withService(nodeId, deployment.service, operation.signal, () =>
+  const { trial = {} } = await needs.facts.withService(nodeId, deployment.service, operation.signal, () =>
     tasks.run(nodeId, { action: 'try', service: deployment.service }, operation),
   )
   const { no_dump: noDump, no_copy: noCopy, is_unknown: isUnknown } = trial

@@ -36,7 +36,7 @@ export class BackupRestores {
     const { nodeId, backup } = part
     const task = { action: 'stage', ...this.source(part), ...options } as const
     operation.status.total_bytes = backup.size_bytes
-    const { copy, notes = [] } = await this.#needs.withService(nodeId, task.service, operation.signal, () =>
+    const { copy, notes = [] } = await this.#needs.facts.withService(nodeId, task.service, operation.signal, () =>
       this.#needs.tasks.run(nodeId, task, operation),
     )
     operation.status.notes.push(...notes)
@@ -53,8 +53,11 @@ export class BackupRestores {
     let isInterrupted = false
     try {
       const task = { action: 'verify', ...this.source(part), may_start: record.settings.verify !== 'read' } as const
-      const { notes = [] } = await this.#needs.withService(nodeId, target.deployment.service, operation.signal, () =>
-        tasks.run(nodeId, task, { ...operation, onNodeStop: () => (isInterrupted = true) }),
+      const { notes = [] } = await this.#needs.facts.withService(
+        nodeId,
+        target.deployment.service,
+        operation.signal,
+        () => tasks.run(nodeId, task, { ...operation, onNodeStop: () => (isInterrupted = true) }),
       )
       await save(true, notes[0] ?? '')
       return `Backup ${backup.id} of ${name} passed its test restore. ${notes[0]}`

@@ -18,16 +18,8 @@ const BUSY_MAX = 2
 
 /** Starts the backups and test restores that are due, and opens the repositories that they need. */
 export function backupSchedule(parts: BackupParts) {
-  const { needs, facts, records, stores, operations, continuous, defaults, lost } = parts
-  const relocations = new BackupRelocations({
-    ...needs,
-    ...parts,
-    preferred: () => defaults.settings?.to,
-    directories: () => facts.directories(),
-    needsRepository: (each) => facts.isUnavailable(each) || lost.isLost(each) || facts.isRestoring(each.name),
-    isFullyBusy,
-    startDue,
-  })
+  const { needs, facts, records, stores, operations, continuous, lost } = parts
+  const relocations = new BackupRelocations(parts)
   const interim = new InterimBackups(parts, isFullyBusy)
   const automaticDefault = new AutomaticDefault(parts)
   let following: Promise<void> | undefined
@@ -54,7 +46,8 @@ export function backupSchedule(parts: BackupParts) {
         startForNewNodes()
         interim.startDue()
         following ??= follow().finally(() => (following = undefined))
-        Promise.all([relocations.check(), lost.observe(() => facts.directories())]).catch((error: unknown) =>
+        const relocating = relocations.check({ isFullyBusy, startDue })
+        Promise.all([relocating, lost.observe(() => facts.directories())]).catch((error: unknown) =>
           log.warning('Failed to check the destinations of backups', { reason: messageOf(error) }),
         )
       }),

@@ -32,14 +32,7 @@ export function createClusterBackups(needs: ClusterBackupsNeeds) {
   const lost = new LostData({ ...needs, records, isOnline: (nodeId): boolean => facts.isOnline(nodeId) })
   const base = { ...needs, leader, records, tasks, stores, continuousBackups: (): ContinuousBackups => continuous }
   const facts = new DirectoryFacts({ ...base, lost })
-  const shared = {
-    ...base,
-    reachableNode: facts.reachableNode.bind(facts),
-    servingNodes: facts.servingNodes.bind(facts),
-    bucketReader: facts.bucketReader.bind(facts),
-    withService: facts.withService.bind(facts),
-    majorVersionOf: facts.majorVersionOf.bind(facts),
-  }
+  const shared = { ...base, facts }
   const defaults = new DefaultBackups(shared)
   const maker = new BackupMaker(shared)
   const restores = new BackupRestores(shared)

@@ -65,7 +65,7 @@ export async function configureBackups(
 
   const password = keySecret === undefined ? before.password : tasks.secret(keySecret).trim()
   const access = tasks.access(name, settings, password)
-  const nodeId = needs.reachableNode(directory)
+  const nodeId = needs.facts.reachableNode(directory)
   const isDeferred = defersRepository(directory, request, before)
   const ifMissing = actionIfMissing(access, request, before)
 

@@ -178,6 +178,7 @@ export class DirectoryFacts {
     throw refusal(name, `${problem}. ${advice ?? `See: p2p why ${directory.plan.service}`}`)
   }
 
+  /** Waits for a node that can read a bucket's objects. */
   bucketReader(directory: DataDirectory, signal: AbortSignal): Promise<NodeId> {
     return untilServing(this.#needs, directory.plan.service, this.#onlineCopies(directory), signal)
   }
@@ -337,6 +338,7 @@ export class DirectoryFacts {
     return this.restoresOf(name).some(({ state }) => state === 'running')
   }
 
+  /** Makes sure that a node's plan has a service meanwhile, even if the service is stopped or runs elsewhere. */
   async withService<T>(nodeId: NodeId, service: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
     const { clock, reconciler } = this.#needs
     const takeBack = reconciler.lend(nodeId, service)

@@ -32,27 +32,26 @@ export function restorePoints(byName: BackupsByName): RestorePoint[] {
 
 /**
  * Chooses a backup for each directory: that of the restore point, or else one whose log reaches its time, or else the nearest.
- * @param id a restore point or one of its backups. Without one, each directory gets its newest backup
+ * @param id a restore point or one of its backups
  * @returns undefined if the ID is unknown
  */
 export function chooseBackups(
   byName: BackupsByName,
-  id: string | undefined,
+  id: string,
   logs: ReadonlyMap<string, Recoverable>,
 ): Map<string, ChosenBackup> | undefined {
   const isNamed = (each: { id: string }): boolean => each.id === id
   const point = restorePoints(byName).find((each) => isNamed(each) || each.backups.some(isNamed))
-  if (id !== undefined && !point) return undefined
-  const distance = ({ time }: ServiceBackup): number =>
-    point ? Math.abs(Date.parse(time) - Date.parse(point.time)) : 0
+  if (!point) return undefined
+  const distance = ({ time }: ServiceBackup): number => Math.abs(Date.parse(time) - Date.parse(point.time))
   const chosen = [...byName].flatMap(([name, backups]): [string, ChosenBackup][] => {
-    const own = backups.find(isNamed) ?? point?.backups.find((backup) => backup.name === name)
+    const own = backups.find(isNamed) ?? point.backups.find((backup) => backup.name === name)
     const log = logs.get(name)
-    const base = point && log && !own ? baseFor(log, point.time) : undefined
-    if (point && base) return [[name, { backup: base, isGuess: false, until: point.time }]]
+    const base = log && !own ? baseFor(log, point.time) : undefined
+    if (base) return [[name, { backup: base, isGuess: false, until: point.time }]]
 
     const backup = own ?? backups.toSorted((a, b) => distance(a) - distance(b))[0]
-    return backup ? [[name, { backup, isGuess: point !== undefined && !own }]] : []
+    return backup ? [[name, { backup, isGuess: !own }]] : []
   })
   return new Map(chosen)
 }

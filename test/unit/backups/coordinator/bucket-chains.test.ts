@@ -57,7 +57,11 @@ async function start() {
   const servingNodes = () => world.serving
   const withService = (_node: string, _service: string, _signal: unknown, work: () => unknown) => work()
   const bucketReader = async () => 'a'
-  const maker = new BackupMaker({ ...needs, artifacts: new Map(), servingNodes, withService, bucketReader } as never)
+  const maker = new BackupMaker({
+    ...needs,
+    artifacts: new Map(),
+    facts: { servingNodes, withService, bucketReader },
+  } as never)
 
   let running: Promise<unknown> | undefined
   const backUp = (run: BackupRun) =>

@@ -21,10 +21,10 @@ import { checkTestRestore } from './restore-check.ts'
 import { TemporaryServer, type TemporaryServerNeeds } from '../../databases/engines/temporary-server.ts'
 import { loadObjects, type ObjectSources, testObjects } from './object-backups.ts'
 
-const COPY_PREFIX = 'p2p-restore-'
+const TEMPORARY_PREFIX = 'p2p-restore-'
 const INIT_SCRIPTS = '/docker-entrypoint-initdb.d'
 const WITHOUT_ISOLATION = 'restore with --without-isolation'
-const COPY_NAME = /^p2p-restore-[\da-f]{12}(?:-data|-rest|-dump|-old)?$/
+const TEMPORARY_NAME = /^p2p-restore-[\da-f]{12}(?:-data|-rest|-dump|-old)?$/
 
 export interface BackupRestorerNeeds extends TemporaryServerNeeds {
   data: ServiceData
@@ -71,7 +71,7 @@ export class BackupRestorer {
 
   /** Deletes the data of temporary servers that a crash left behind. */
   async discardLeftovers(): Promise<void> {
-    for (const name of await this.#needs.data.services()) if (COPY_NAME.test(name)) await this.#discard(name)
+    for (const name of await this.#needs.data.services()) if (TEMPORARY_NAME.test(name)) await this.#discard(name)
   }
 
   /**
@@ -311,7 +311,7 @@ function withSources(restore: Restore): Restore & ObjectSources {
 
 /** Names the temporary server for a data directory. A node deletes whatever begins like this when it starts. */
 export function temporaryNameOf(directory: string): string {
-  return COPY_PREFIX + hash('sha256', directory).slice(0, 12)
+  return TEMPORARY_PREFIX + hash('sha256', directory).slice(0, 12)
 }
 
 /** Returns the folders that a data directory has for some of a container's volumes. */

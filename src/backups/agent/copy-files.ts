@@ -45,7 +45,7 @@ export async function copyFiles(needs: CopyFilesNeeds, task: TaskOf<'backup'>, b
   }
   const useOnePass = (error: unknown): undefined => {
     signal.throwIfAborted()
-    log.info('The backup cannot use a temporary copy of the files', { directory, reason: messageOf(error) })
+    log.info('The backup cannot use a snapshot of the files', { directory, reason: messageOf(error) })
   }
   const copyStopped = (to: WriteChunk): Promise<void> =>
     whileStopped(() => writeInBlocks(data.archive(directory, onNote, { buffer: Buffer.allocUnsafe(BLOCK_BYTES) }), to))
@@ -54,9 +54,7 @@ export async function copyFiles(needs: CopyFilesNeeds, task: TaskOf<'backup'>, b
     const spool = await Spool.open(dataDirectoryOf(needs.stateDirectory, directory)).catch(() => undefined)
     await (spool ? spool.pass(copyStopped, write) : copyStopped(write))
     if (!spool || spool.wasFull)
-      notes.push(
-        'The service had to wait for the destination, because its disk has no room for a temporary copy of the data',
-      )
+      notes.push('The service had to wait for the destination, because its disk has no room to buffer the data')
   }
   await using snapshot = await needs.exclusively(task, () => data.live.snapshot(directory, signal).catch(useOnePass))
   // A job may have started during the first pass.

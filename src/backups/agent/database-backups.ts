@@ -17,7 +17,7 @@ import { listens } from '../../databases/engines/temporary-server.ts'
 const DUMP_SILENCE_MS_MAX = HOUR_MS
 /** sqlite3 ends its output like this if the database is locked, and still exits with 0. */
 const FAILED_SQLITE_DUMP = 'ROLLBACK; -- due to errors\n'
-const TRIAL = { pauseMs: 2_000, msMax: 60_000, refusals: 2 }
+const SIGN_IN = { pauseMs: 2_000, msMax: 60_000, refusals: 2 }
 /** Other errors may only mean that the server is still starting. */
 const REFUSED =
   /access denied|auth\w* failed|unable to authenticate|requires authentication|no password supplied|NOAUTH|WRONGPASS|role ".*" does not exist|not found|did not name .*PONG/i
@@ -61,8 +61,8 @@ export class DatabaseBackups {
   async try(signal: AbortSignal): Promise<NonNullable<TaskResult['trial']>> {
     const { clock } = this.#needs
     const { manifest } = this.#spec
-    const untilMs = clock.nowMs() + TRIAL.msMax
-    for (let refusals = 0; ; await delay(clock, TRIAL.pauseMs, signal)) {
+    const untilMs = clock.nowMs() + SIGN_IN.msMax
+    for (let refusals = 0; ; await delay(clock, SIGN_IN.pauseMs, signal)) {
       const pid = this.#instance()?.pid
       try {
         if (manifest.container && (pid === undefined || !(await listens(pid, manifest))))
@@ -72,7 +72,7 @@ export class DatabaseBackups {
       } catch (error) {
         signal.throwIfAborted()
         const reason = cutReason(messageOf(error))
-        if (REFUSED.test(reason) && ++refusals >= TRIAL.refusals) return { no_dump: reason }
+        if (REFUSED.test(reason) && ++refusals >= SIGN_IN.refusals) return { no_dump: reason }
         if (clock.nowMs() > untilMs) return { no_dump: reason, is_unknown: true }
       }
     }

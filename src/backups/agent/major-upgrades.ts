@@ -64,15 +64,15 @@ export class MajorUpgrades {
         rows: await rowsIn(server),
         notes: await upgrade.dump(server.run, { spec, tools: tools?.run }, { output, signal }),
       })).finally(() => file.close())
-      const check = async (copy: TemporaryServer): Promise<void> => {
-        const found = new Set(await rowsIn(copy))
+      const check = async (server: TemporaryServer): Promise<void> => {
+        const found = new Set(await rowsIn(server))
         const differing = rows.find((line) => !found.has(line))
         if (differing !== undefined) throw new Error(`The new database lacks rows. The old one has ${differing}`)
-        await upgrade.finish(copy.run, spec, signal)
+        await upgrade.finish(server.run, spec, signal)
       }
-      const copy = await this.#restorer.stage({ ...restoreOfFile(spec, engine.name, read, signal), check }, true)
+      const key = await this.#restorer.stage({ ...restoreOfFile(spec, engine.name, read, signal), check }, true)
       this.#oldVersions.delete(spec.name)
-      return { copy, notes: [`All ${rows.length} tables have the same number of rows as before`, ...notes] }
+      return { copy: key, notes: [`All ${rows.length} tables have the same number of rows as before`, ...notes] }
     } finally {
       await rm(folder, { recursive: true, force: true })
     }

@@ -155,7 +155,7 @@ const TASK_RESULT = z.object({
   copy: BACKUP_ID.optional(),
   /** Why the new snapshot could not be read back. */
   unreadable: TEXT.optional(),
-  /** Why the database cannot be dumped, or not copied physically. `is_unknown` is set if it did not respond. */
+  /** The result of `try`: why the database cannot be dumped, or allows no physical backup. `is_unknown` is set if it did not respond. */
   trial: z
     .object({
       no_dump: TEXT.optional(),

@@ -346,7 +346,7 @@ export class BackupMaker {
       if (isInterim) throw error
 
       operation.status.notes.push(
-        `It is unknown whether ${name} holds a database, so its services stop for a consistent copy. ${messageOf(error)}`,
+        `It is unknown whether ${name} holds a database, so its services stop for a consistent backup. ${messageOf(error)}`,
       )
       return { isLive: false }
     }
@@ -373,7 +373,7 @@ export class BackupMaker {
 
     if (unstopped) status.notes.push(`Warning: ${Object.values(unstoppedText(name, unstopped)).join('. ')}`)
     else if (database !== undefined)
-      status.notes.push(`${name} holds files of ${database}, so its services stopped briefly for a consistent copy`)
+      status.notes.push(`${name} holds files of ${database}, so its services stopped briefly for a consistent backup`)
   }
 
   /** `hasLog` says whether the server must keep its write-ahead log from this backup on */

@@ -22,17 +22,17 @@ export async function chooseMethod(
   const format = formatOf(directory, { settings }, artifacts)
   const nodeId = needs.facts.reachableNode(directory)
   if (engineOfFormat(format) === undefined || !nodes.includes(nodeId)) return wanted
-  const { trial = {} } = await needs.facts.withService(nodeId, deployment.service, operation.signal, () =>
+  const { trial: check = {} } = await needs.facts.withService(nodeId, deployment.service, operation.signal, () =>
     tasks.run(nodeId, { action: 'try', service: deployment.service }, operation),
   )
-  const { no_dump: noDump, no_copy: noCopy, is_unknown: isUnknown } = trial
+  const { no_dump: noDump, no_copy: noPhysical, is_unknown: isUnknown } = check
   if (isUnknown) {
     operation.status.notes.push(`Warning: ${name} did not respond, so its backups may fail. ${noDump}`)
     return wanted
   }
-  const reason = noDump ?? (physicalBackupsOf(format) ? noCopy : undefined)
+  const reason = noDump ?? (physicalBackupsOf(format) ? noPhysical : undefined)
   if (reason === undefined && physicalBackupsOf(format))
-    operation.status.notes.push(...unloggedNotes(name, trial).map((text) => `Warning: ${text}`))
+    operation.status.notes.push(...unloggedNotes(name, check).map((text) => `Warning: ${text}`))
   if (reason === undefined) return wanted
   return { kind: noDump === undefined ? 'logical' : 'files', reason }
 }

@@ -58,7 +58,7 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   /** Newest first. */
   backups: ServiceBackup[]
   /**
-   * The backups that a removed service or another cluster made. They may be the last copy of other data than the directory has now, so they are
+   * The backups that a removed service or another cluster made. They may be all that is left of other data than the directory has now, so they are
    * not pruned until one of them has been restored into it.
    */
   inherited?: string[] | undefined

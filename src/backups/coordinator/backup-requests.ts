@@ -234,7 +234,7 @@ export function backupRequests(parts: BackupParts, open: (name: string) => void)
       await context.waitFor(operations.settled(name))
       if (continuous.needsPhysicalBackup(directory))
         warnings.push(
-          `Warning: the release command cannot be undone, because ${name} could not be copied. See: p2p backups ${name}`,
+          `Warning: the release command cannot be undone, because ${name} could not be backed up. See: p2p backups ${name}`,
         )
     }
     return warnings

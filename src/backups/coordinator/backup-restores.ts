@@ -36,11 +36,11 @@ export class BackupRestores {
     const { nodeId, backup } = part
     const task = { action: 'stage', ...this.source(part), ...options } as const
     operation.status.total_bytes = backup.size_bytes
-    const { copy, notes = [] } = await this.#needs.facts.withService(nodeId, task.service, operation.signal, () =>
+    const { copy: key, notes = [] } = await this.#needs.facts.withService(nodeId, task.service, operation.signal, () =>
       this.#needs.tasks.run(nodeId, task, operation),
     )
     operation.status.notes.push(...notes)
-    return copy === undefined ? undefined : `${nodeId}-${copy}`
+    return key === undefined ? undefined : `${nodeId}-${key}`
   }
 
   /** Records the outcome, unless this node stops leading or the testing node stops. The test is then still due. */

@@ -72,9 +72,9 @@ export async function stageBucket(parts: BackupParts, part: BucketPart, work: Ba
   if (!backup) throw noObjectsAt(name, until)
 
   const staged = { ...part, backup, record: facts.configured(name), replay: { until }, around: around.read }
-  const copy = await restores.stage(staged, options, work)
-  if (copy !== undefined) notes.push(...lackNotes(name, around.read), ...gapText(name, until, around, timeline))
-  return copy
+  const stagedId = await restores.stage(staged, options, work)
+  if (stagedId !== undefined) notes.push(...lackNotes(name, around.read), ...gapText(name, until, around, timeline))
+  return stagedId
 }
 
 /** Call it when a directory has got other data. */

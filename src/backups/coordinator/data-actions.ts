@@ -3,7 +3,7 @@ import type { BackupSettings, ChosenBackups } from '../contract/service-backups.
 import type { BucketLayout } from '../../buckets/contract/layout.ts'
 import type { DataPlace } from '../../deploy/plan/service-plan.ts'
 
-/* The stored form of the steps that schedule backups and replace data. */
+/* The stored form of the steps that schedule backups and replace data. The stored names `copy` and `earlierCopies` hold IDs of unused data. */
 
 declare module '../../deploy/coordinator/operations/operation.ts' {
   interface FeatureActions {

@@ -201,20 +201,20 @@ async function onNode<T>(
 async function swap(needs: DataStepNeeds, step: Step<'swap'>, context: StepContext<'swap'>): Promise<StepResult> {
   const { backups, copies } = needs
   const { directory, nodeId, backup } = step
-  let copy =
+  let stagedId =
     step.copy ??
     stepsOf(context.operation(), 'stage', 'convert').findLast(
       (each) => each.directory === directory && each.nodeId === nodeId,
     )?.copy
   const notes: string[] = []
-  if (copy === undefined && backup) {
+  if (stagedId === undefined && backup) {
     const staged = await backups.stage({ directory, nodeId, backup }, true, context)
     if ('state' in staged) return staged
     await context.save({ copy: staged.copy, backup: staged.backup })
-    copy = staged.copy
+    stagedId = staged.copy
     notes.push(...staged.notes)
   }
-  const id = copy as string
+  const id = stagedId as string
   let mayHaveSwapped = step.hasBegun === true
   if (!mayHaveSwapped) {
     const earlier = await onNode(needs, nodeId, context, () => copies.setAsideOn(nodeId, directory))

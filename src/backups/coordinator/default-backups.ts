@@ -56,7 +56,7 @@ interface PlannedDeploy {
   preview: DeployPlan
 }
 
-interface Trial {
+interface DestinationCheck {
   nodeId: NodeId
   notes?: string[]
   problem?: string
@@ -144,7 +144,7 @@ export class DefaultBackups {
    */
   async check(settings: DefaultSettings): Promise<string[]> {
     const { clock, membership, tasks, leader } = this.#needs
-    const tryFrom = async (nodeId: NodeId, signal: AbortSignal): Promise<Trial> => {
+    const tryFrom = async (nodeId: NodeId, signal: AbortSignal): Promise<DestinationCheck> => {
       const work = newBackupWork('set', '', signal)
       try {
         const repository = tasks.access(CHECKED_NAME, settings, CHECKED_NAME)
@@ -276,7 +276,7 @@ export class DefaultBackups {
     return directory.hasData || dataKindOf(directory, artifacts).kind !== 'files'
   }
 
-  /** Returns the settings with which a new repository is created. One that exists stays where it is, because it may hold the only copy. */
+  /** Returns the settings with which a new repository is created. One that exists stays where it is, because it may hold all that is left of the data. */
   async placed(directory: DataDirectory, nodeId: NodeId, work: BackupWork): Promise<BackupSettings> {
     const { records, tasks } = this.#needs
     const { name } = directory

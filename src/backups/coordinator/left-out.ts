@@ -58,7 +58,7 @@ export function unstoppedText(
   const command = `p2p backups set ${name} --no-live`
   const fix =
     cause === 'no-room'
-      ? `A brief stop needs a temporary copy, and so free disk space of twice the size of ${name}. Free up space on its node, or let its services stop for as long as a backup takes: ${command}`
+      ? `A brief stop needs a snapshot, and so free disk space of twice the size of ${name}. Free up space on its node, or let its services stop for as long as a backup takes: ${command}`
       : `Its services stop briefly for each backup once you deploy a new version of them. To allow that now, run: ${command}`
   return { text, fix }
 }
@@ -97,12 +97,14 @@ export function leftOutOf(
 /** Says what a database's own tools never read, and a restore therefore takes away. A program's files beside PGDATA outlast a physical backup. */
 export function omissionsOf(name: string, service: PackedService | undefined, format: BackupFormat): string[] {
   const database = engineOfFormat(format)
-  const isCopy = physicalBackupsOf(format) !== undefined
-  if (database === undefined || !service || (isCopy && !service.manifest.container)) return []
+  const isPhysical = physicalBackupsOf(format) !== undefined
+  if (database === undefined || !service || (isPhysical && !service.manifest.container)) return []
   const paths = Object.keys(service.manifest.container?.volumes ?? {}).filter((path) => isDatabasePath(service, path))
   const place = paths.join(' and ') || 'its data directory'
   const { omits } = database.dumps
-  const lacking = isCopy ? `files in ${place} outside PGDATA` : `${omits ? `${omits} and ` : ''}other files in ${place}`
+  const lacking = isPhysical
+    ? `files in ${place} outside PGDATA`
+    : `${omits ? `${omits} and ` : ''}other files in ${place}`
   return [`A backup leaves out ${lacking}. After a restore of ${name}, those are only in the previous data`]
 }
 

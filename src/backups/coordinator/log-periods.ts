@@ -45,11 +45,11 @@ export function retainedChains(
   ends: Readonly<Record<string, LogEnd>>,
   nowMs: number,
 ): { chain: string; bases: ServiceBackup[] }[] {
-  const all = [...Map.groupBy(backups, ({ server }) => server?.chain)].flatMap(([chain, copies]) => {
+  const all = [...Map.groupBy(backups, ({ server }) => server?.chain)].flatMap(([chain, physical]) => {
     if (chain === undefined) return []
-    const toMs = Date.parse(latest(completedAt(copies[0] as ServiceBackup), ends[chain]?.checked))
-    const last = copies.findIndex((copy) => Date.parse(completedAt(copy)) <= toMs - PERIOD_MS)
-    return { chain, toMs, bases: last < 0 ? copies : copies.slice(0, last + 1) }
+    const toMs = Date.parse(latest(completedAt(physical[0] as ServiceBackup), ends[chain]?.checked))
+    const last = physical.findIndex((backup) => Date.parse(completedAt(backup)) <= toMs - PERIOD_MS)
+    return { chain, toMs, bases: last < 0 ? physical : physical.slice(0, last + 1) }
   })
   return all.filter(
     ({ toMs, bases }, index) =>

@@ -56,9 +56,9 @@ export function recoverable({ record, ends, receiver, nowMs, openUntil }: Recove
     for (const [id, time] of Object.entries(readable)) if (isAfter(reach[id] ?? checked ?? time, time)) reach[id] = time
     const stored = chain === current ? (openUntil ?? checked) : checked
     const byEnd = Map.groupBy(bases.filter(isUsable), (base) => latest(completedAt(base), reach[base.id] ?? stored))
-    return [...byEnd].map(([to, copies]): LogPeriod => {
-      const oldest = copies.at(-1) as ServiceBackup
-      return { chain, from: completedAt(oldest), to, changed: reach[oldest.id] ?? changed, bases: copies }
+    return [...byEnd].map(([to, group]): LogPeriod => {
+      const oldest = group.at(-1) as ServiceBackup
+      return { chain, from: completedAt(oldest), to, changed: reach[oldest.id] ?? changed, bases: group }
     })
   })
   periods.sort((a, b) => Date.parse(b.to) - Date.parse(a.to))

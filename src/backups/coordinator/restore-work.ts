@@ -54,7 +54,7 @@ export function restoreWork(parts: BackupParts) {
   ): Promise<{ copy: string | undefined; backup: BackupSource; notes: string[] } | StepResult> {
     const { name, id, withoutIsolation, isLatest } = source
     let { until } = source
-    let copy: string | undefined
+    let stagedId: string | undefined
     let notes: string[] = []
     const failure = await runStep(name, directory, context, async (operation) => {
       notes = operation.status.notes
@@ -63,8 +63,8 @@ export function restoreWork(parts: BackupParts) {
       if (!backup) throw new Error(`Backup ${id} of ${name} has been pruned`)
       if (backup.format === 'objects') {
         const receiver = { target: facts.directory(directory), nodeId }
-        copy = await stageBucket(parts, { name, backup, until, isHeld, ...receiver }, operation)
-        return `The objects ${copy === undefined ? 'wait for their services to stop' : 'are staged'}`
+        stagedId = await stageBucket(parts, { name, backup, until, isHeld, ...receiver }, operation)
+        return `The objects ${stagedId === undefined ? 'wait for their services to stop' : 'are staged'}`
       }
 
       if (until !== undefined) await continuous.flush(facts.directories().get(name), operation.signal)
@@ -74,12 +74,12 @@ export function restoreWork(parts: BackupParts) {
         until === undefined ? until : replayFor(name, facts.recoverable(name, target), backup, until, isLatest)
       until = replay?.until
       const part = { name, record, backup, target, nodeId, replay }
-      copy = await continuous.replaying(name, backup.server?.chain, operation, (work) =>
+      stagedId = await continuous.replaying(name, backup.server?.chain, operation, (work) =>
         restores.stage(part, { is_held: isHeld, without_isolation: withoutIsolation }, work),
       )
-      return `Backup ${id} ${copy === undefined ? 'waits for its services to stop' : 'is staged'}`
+      return `Backup ${id} ${stagedId === undefined ? 'waits for its services to stop' : 'is staged'}`
     })
-    return failure ?? { copy, backup: { ...source, until }, notes }
+    return failure ?? { copy: stagedId, backup: { ...source, until }, notes }
   }
 
   /** @throws {DeployError} P2P_DEPLOY_REFUSED */

@@ -22,7 +22,7 @@ export interface DumpRestore {
   read: () => AsyncIterable<Uint8Array>
   isIsolated: boolean
   /** Runs in the temporary server after the load. */
-  check: (copy: TemporaryServer) => Promise<void>
+  check: (server: TemporaryServer) => Promise<void>
   signal: AbortSignal
 }
 
@@ -155,10 +155,10 @@ export class NodeDatabases implements DatabaseDumps {
     assert(restorer, 'a node that runs a server can restore it')
     // Without a network of its own, the temporary server starts only after the real server has stopped.
     const isIsolated = spec.kind === 'container' || (await systemTools()).unshareNet !== undefined
-    const check = async (copy: TemporaryServer): Promise<void> => {
-      await copy.start(true, signal)
-      await copy.whileRunning(
-        copy.run({ title: 'Reading the dump', line: withLibrary(spec.manifest, 'await_data'), signal }),
+    const check = async (temporary: TemporaryServer): Promise<void> => {
+      await temporary.start(true, signal)
+      await temporary.whileRunning(
+        temporary.run({ title: 'Reading the dump', line: withLibrary(spec.manifest, 'await_data'), signal }),
       )
       if (this.#portOf(spec) !== undefined) await requireConsent(session, request)
     }

@@ -12,7 +12,7 @@ const SECRET_BYTES = 32
 
 /** Input of the backup process. Sent over IPC because it contains secrets. */
 export interface BackupJob {
-  /** Path of a local copy of the vault. */
+  /** Path of a snapshot of the vault. */
   file: string
   unlock: UnlockKey
   rootKeyEntry: string
@@ -23,7 +23,7 @@ export interface BackupJob {
   /** For each destination, the name of a backup that this one supersedes. */
   replaces?: Record<string, string | undefined>
   places: readonly BackupTarget[]
-  /** Set if the key file must not open this backup, because the node that stores it may have joined with a copy of that file. */
+  /** Set if the key file must not open this backup, because the node that stores it may have joined with that file. */
   excludesKeyFile?: boolean
 }
 
@@ -45,7 +45,7 @@ export interface NodeQuestion {
 }
 export type NodeAnswer = { id: number } & ({ response: VaultResponse } | { failure: string })
 
-/** Writes the copy to all destinations in parallel, so that a hung destination does not block the others. */
+/** Writes the snapshot to all destinations in parallel, so that a hung destination does not block the others. */
 export async function runBackupJob(
   requested: BackupJob,
   onResult: (result: DestinationResult) => void,
@@ -75,7 +75,7 @@ export async function runBackupJob(
   )
 }
 
-/** Gives the local copy a random secret in place of the key file's. Only this job's test restore ever knows that secret. */
+/** Gives the snapshot a random secret in place of the key file's. Only this job's test restore ever knows that secret. */
 async function withoutKeyFile(job: BackupJob): Promise<BackupJob> {
   const { slots } = await verifyVault(systemFiles, job.file, job.unlock)
   if (!slots.includes('plot')) return job

@@ -11,7 +11,7 @@ import type { AskNode } from './open-place.ts'
  */
 export type RunBackup = (job: BackupJob, signal: AbortSignal) => Promise<DestinationResult[]>
 
-/** Time limit for writing and test-restoring all copies. It restarts whenever a transfer to or from a bucket or a node makes progress. */
+/** Time limit for writing and test-restoring the backup at all destinations. It restarts whenever a transfer to or from a bucket or a node makes progress. */
 const PROCESS_MS_MAX = 15 * 60_000
 
 /**

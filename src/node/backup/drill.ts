@@ -29,7 +29,7 @@ export interface DrillReport {
   usesEtcd?: true
 }
 
-/** Names of the vault entries in which the drill stores its test certificate. They are written only to the restored copy. */
+/** Names of the vault entries in which the drill stores its test certificate. They are written only to the restored vault. */
 const ENTRIES = { certificate: 'drill/certificate', key: 'drill/key', trust: 'drill/trust' }
 
 /**

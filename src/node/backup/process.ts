@@ -9,7 +9,7 @@ import {
 import type { AskNode } from './open-place.ts'
 
 /*
- * Entry point of the process that writes a backup to its destinations and test-restores each copy. A hung network disk can block a process
+ * Entry point of the process that writes a backup to its destinations and test-restores it from each. A hung network disk can block a process
  * indefinitely, so the coordinator does not do this itself.
  */
 

@@ -78,7 +78,7 @@ const PERIODS_MAX = 3
 
 /**
  * Backs up the vault periodically, and soon after essential changes. The vault is first copied to the local disk, so that commits never wait for the network. A separate process
- * then writes that copy to the destinations and verifies it.
+ * then writes that snapshot to the destinations and verifies it.
  */
 export function createScheduledBackups(
   needs: ScheduledBackupsNeeds,

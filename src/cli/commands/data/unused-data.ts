@@ -19,8 +19,8 @@ const MARGIN_MS = 10_000
 
 /** Adds the parts of `p2p data` that manage unused data. */
 export function registerUnusedData(command: Command, wrap: ActionWrapper): void {
-  listCommand(command).action(wrap(listCopies))
-  restoreCommand(command).action(wrap(restoreCopy))
+  listCommand(command).action(wrap(listUnused))
+  restoreCommand(command).action(wrap(restoreUnused))
   deleteCommand(command).action(wrap(deleteUnused))
 }
 
@@ -49,7 +49,7 @@ function unusedDataOf(session: Session, service: string | undefined) {
 }
 
 /** `p2p data [SERVICE]` */
-async function listCopies(
+async function listUnused(
   cli: CliContext,
   service: string | undefined,
   flags: FlagsOf<typeof listCommand>,
@@ -81,7 +81,7 @@ async function listCopies(
 }
 
 /** `p2p data restore SERVICE ID` */
-async function restoreCopy(
+async function restoreUnused(
   cli: CliContext,
   service: string,
   id: string,
@@ -126,7 +126,7 @@ async function deleteSetAside(
   const { copies, silent_nodes: silent } = await unusedDataOf(session, service)
   for (const { node_id: node, reason } of silent) cli.stderr.write(plain(`warning: skipping ${node}: ${reason}`) + '\n')
 
-  const sets = copies.filter((copy) => copy.service === service && copy.written !== undefined)
+  const sets = copies.filter((unused) => unused.service === service && unused.written !== undefined)
   if (sets.length === 0)
     throw new DeployError('P2P_DEPLOY_REFUSED', `${service} has no files that are set aside`, { service })
 

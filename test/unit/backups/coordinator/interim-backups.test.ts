@@ -200,7 +200,7 @@ test('a backup stops no service until a deploy has announced that, and a live co
 
   repository.lacksRoom = true
   await backUp()
-  assert.match(risk()?.fix ?? '', /needs a temporary copy/)
+  assert.match(risk()?.fix ?? '', /needs a snapshot/)
 })
 
 test('a survey recognises a database by its files, but not SQLite or uploads', async (t) => {

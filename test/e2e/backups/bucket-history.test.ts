@@ -154,7 +154,7 @@ for (const [part, program] of Object.entries({ garage: GARAGE, 'old garage': OLD
     await restore('restored', backups)
     assert.deepEqual(await contentsOf(host, 'restored'), await contentsOf(host, 'live'))
 
-    // Neither a retention policy nor an earlier release sees the interim backups.
+    // A retention policy does not see the interim backups.
     assert.deepEqual(
       (await repository.listExpired(1)).backups.map(({ id }) => id),
       [backups.at(-1)?.id],

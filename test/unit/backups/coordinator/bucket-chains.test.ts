@@ -198,7 +198,7 @@ test('a restore to a time reads from the backup after it back to the start of th
   assert.equal(read(27), '30,25,20')
   assert.equal(read(40), '50,30,25,20', 'a backup that was running may have later versions')
   assert.equal(read(60), '50,30')
-  assert.equal(read(5), '20,0,10', 'a backup of 3.19 only fills the gaps')
+  assert.equal(read(5), '20,0,10', 'a backup without times only fills the gaps')
   assert.equal(read(27, [28]), '25,20', 'restored objects have new times')
 })
 

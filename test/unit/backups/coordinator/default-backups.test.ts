@@ -172,7 +172,7 @@ test("a file's schedule makes its first backup as soon as there are files, while
   assert.deepEqual([settings, made.length], [{ to: '/own', live: true, verify: 'read' }, 1])
 })
 
-test("a file's schedule from an earlier release becomes continuous at anyone's next deploy", async (t) => {
+test("a file's schedule from 3.20 becomes continuous at anyone's next deploy", async (t) => {
   const { cluster, backups, deployProject } = await start(t)
   await deployProject(true, { 'shop-db': { to: '/own' } }, 'postgres')
   const key = 'deploy/service-backups/shop-db'

@@ -1,3 +1,4 @@
+import { withoutUndefined } from '../../base/json/without-undefined.ts'
 import type { ChosenBackups } from './service-backups.ts'
 
 /** Each of these chooses how the data is read, so they exclude each other. */
@@ -10,11 +11,6 @@ export function overrideSettings(base: ChosenBackups, own: ChosenBackups): Chose
   if (own.to !== undefined && own.to !== base.to) kept.credentials = undefined
 
   return withoutUndefined({ ...kept, ...withoutUndefined(own) })
-}
-
-/** Settings are compared with stored ones, which have no undefined values. */
-export function withoutUndefined<Settings extends ChosenBackups>(settings: Settings): Settings {
-  return Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== undefined)) as Settings
 }
 
 /** Returns the settings of a directory: its owner's, or else those of the first user with settings. Only the owner's dump command applies to it. */

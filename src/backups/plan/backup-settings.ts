@@ -1,6 +1,7 @@
 /* Turns the settings that a user has chosen into those of a schedule. Each key changes only its own setting. See ADR 114. */
 import type { BackupSettings, ChosenBackups } from '../contract/service-backups.ts'
-import { overrideSettings, withoutUndefined } from '../contract/shared-backups.ts'
+import { withoutUndefined } from '../../base/json/without-undefined.ts'
+import { overrideSettings } from '../contract/shared-backups.ts'
 import type { DataKind } from './backup-advice.ts'
 
 /** What is known of a directory's schedule. */

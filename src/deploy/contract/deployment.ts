@@ -89,7 +89,6 @@ export function secretNamesOf({ secrets, inherited }: Pick<Deployment, 'secrets'
 export type UpdateStrategy = Deployment['update']
 export type PlacementRule = Deployment['placement']
 export type JobRule = NonNullable<Deployment['job']>
-export type ReleaseCommand = NonNullable<Deployment['release']>
 
 /** A deployment as viewers may see it: with the names of its environment variables instead of their values. */
 export type VisibleDeployment = Omit<Deployment, 'env' | 'inherited'> & { envNames?: readonly string[] }

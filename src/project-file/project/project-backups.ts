@@ -1,6 +1,7 @@
 import { z } from 'zod'
 import { backupSettingsProblem, CHOSEN_BACKUPS, type ChosenBackups } from '../../backups/contract/service-backups.ts'
-import { overrideSettings, withoutUndefined } from '../../backups/contract/shared-backups.ts'
+import { withoutUndefined } from '../../base/json/without-undefined.ts'
+import { overrideSettings } from '../../backups/contract/shared-backups.ts'
 
 /** The `backup` of a whole project. */
 export const PROJECT_BACKUP = CHOSEN_BACKUPS.omit({ dump: true, load: true })

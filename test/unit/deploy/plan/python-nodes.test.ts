@@ -10,7 +10,7 @@ function nodeWith(facts: Partial<PlanNode>): PlanNode {
   return { nodeId: 'a', role: 'worker', labels: {}, capacity, ...state, ...facts }
 }
 
-test('a Python service needs a node with this release and Python 3.9 or later', () => {
+test('a Python service needs a node with Python 3.9 or later', () => {
   for (const python of ['3.9', '3.14', 'unknown']) assert.ok(isEligible(nodeWith({ runtimes: { python } }), DEPLOYMENT))
 
   const unsuitable: [Partial<PlanNode>, RegExp][] = [
@@ -23,4 +23,13 @@ test('a Python service needs a node with this release and Python 3.9 or later', 
     assert.ok(!isEligible(node, DEPLOYMENT))
     assert.match(`${outdatedText(node, DEPLOYMENT)}. ${outdatedRemedy([node], DEPLOYMENT)}`, text)
   }
+})
+
+test('a node that has not been seen yet is not said to lack Python', () => {
+  assert.equal(outdatedText(nodeWith({ status: 'dead', isUnseen: true }), DEPLOYMENT), undefined)
+})
+
+test('the further requirements that 3.20 stores keep a service off no node', () => {
+  const stored = JSON.parse('{ "placement": { "labels": {} }, "requires": ["containers", "env", "scopes"] }')
+  assert.ok(isEligible(nodeWith({ features: [] }), stored))
 })

@@ -1,7 +1,8 @@
 import { createHash } from 'node:crypto'
-import { get } from 'node:http'
+import { once } from 'node:events'
+import { get, type IncomingMessage } from 'node:http'
 import { toBase64Url } from '../base/binary/bytes.ts'
-import { canonicalAddress } from './address.ts'
+import { readStart } from '../platform/os/index.ts'
 
 /** Default port of the challenge server. A node falls back to another port if this one is in use. */
 export const CHALLENGE_PORT = 8802
@@ -34,36 +35,19 @@ export function keyAuthorization(challenge: string, publicKeyDer: Uint8Array): s
 }
 
 /** Fetches the response with one GET over plain HTTP/1.1. Does not follow redirects, and reads at most 128 bytes. */
-export const fetchChallenge: FetchChallenge = (target, signal) =>
-  new Promise((resolve, reject) => {
-    const request = get({
-      host: target.address,
-      port: target.port,
-      path: CHALLENGE_PATH + target.challenge,
-      headers: { connection: 'close', host: hostHeader(target) },
-      agent: false,
-      maxHeaderSize: 4_096,
-      signal,
-    })
-    request.on('error', reject)
-    request.on('response', (response) => {
-      const fail = (reason: string): void => {
-        reject(new Error(reason))
-        request.destroy()
-      }
-      if (response.statusCode !== 200) return fail(`it responded with status ${response.statusCode}`)
-      let body = ''
-      response.setEncoding('latin1')
-      response.on('data', (text: string) => {
-        body += text
-        if (body.length > CHALLENGE_RESPONSE_BYTES_MAX)
-          fail(`its response is longer than ${CHALLENGE_RESPONSE_BYTES_MAX} bytes`)
-      })
-      response.on('end', () => resolve(body))
-      response.on('error', reject)
-    })
-  })
+export const fetchChallenge: FetchChallenge = async ({ address, port, challenge }, signal) => {
+  const path = CHALLENGE_PATH + challenge
+  const request = get({ host: address, port, path, agent: false, maxHeaderSize: 4_096, signal })
+  // Once the response has begun, it reports any error too.
+  request.on('error', () => {})
+  try {
+    const [response] = (await once(request, 'response')) as [IncomingMessage]
+    if (response.statusCode !== 200) throw new Error(`it responded with status ${response.statusCode}`)
 
-function hostHeader({ address, port }: ChallengeTarget): string {
-  return canonicalAddress(address)?.includes(':') ? `[${address}]:${port}` : `${address}:${port}`
+    const { bytes, isCut } = await readStart(response, CHALLENGE_RESPONSE_BYTES_MAX)
+    if (isCut) throw new Error(`its response is longer than ${CHALLENGE_RESPONSE_BYTES_MAX} bytes`)
+    return bytes.toString('latin1')
+  } finally {
+    request.destroy()
+  }
 }

@@ -1,5 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { buildConnector, Dispatcher } from 'undici'
+import { readStart } from './os/read-start.ts'
 
 export interface HttpRequest {
   method?: 'GET' | 'HEAD' | 'POST'
@@ -51,16 +52,8 @@ export async function httpRequest(url: string | URL, options: HttpRequest): Prom
 
   try {
     const response = await request(url, { method, headers, body, signal, dispatcher })
-    const chunks: Buffer[] = []
-    let bytes = 0
-    for await (const chunk of response.body as AsyncIterable<Buffer>) {
-      chunks.push(chunk)
-      bytes += chunk.length
-      if (bytes > bytesMax) break
-    }
-
-    const text = Buffer.concat(chunks).toString('utf8', 0, bytesMax)
-    return { status: response.statusCode, headers: response.headers, text, isCut: bytes > bytesMax }
+    const { bytes, isCut } = await readStart(response.body, bytesMax)
+    return { status: response.statusCode, headers: response.headers, text: bytes.toString(), isCut }
   } catch (error) {
     options.signal?.throwIfAborted()
     throw limit?.aborted ? Object.assign(new Error('request timed out'), { code: 'ETIMEDOUT' }) : error

@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import { z } from 'zod'
 import { cutReason } from '../../base/text/cut-text.ts'
+import { readStart } from '../../platform/os/index.ts'
 
 const RESPONSE_BYTES_MAX = 4 * 2 ** 20
 const TIMEOUT_MS = 20_000
@@ -114,11 +115,8 @@ export class GarageAdmin {
     outgoing.end(JSON.stringify(body))
     const [response] = (await once(outgoing, 'response')) as [IncomingMessage]
 
-    let text = ''
-    for await (const chunk of response.setEncoding('utf8')) {
-      text += chunk
-      if (text.length > RESPONSE_BYTES_MAX) throw new Error(`Garage's response to ${path} is too large`)
-    }
-    return { status: response.statusCode ?? 0, text }
+    const { bytes, isCut } = await readStart(response, RESPONSE_BYTES_MAX)
+    if (isCut) throw new Error(`Garage's response to ${path} is too large`)
+    return { status: response.statusCode ?? 0, text: bytes.toString() }
   }
 }

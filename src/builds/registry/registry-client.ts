@@ -11,6 +11,7 @@ import { retryAfterMsOf } from '../../base/net/retry-after.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
 import { VERSION } from '../../base/version.ts'
 import { plain } from '../../base/text/plain.ts'
+import { readStart } from '../../platform/os/index.ts'
 import { DIGEST, DOCKER_HUB, type ImageReference, pullFailed } from './image-reference.ts'
 import { loginCommand, loginSource, type RegistryLogin, registryLogin } from './registry-login.ts'
 import type { RegistryContext } from './registry-context.ts'
@@ -341,15 +342,9 @@ export class RegistryClient {
   }
 
   async #document(response: Response): Promise<Buffer> {
-    const chunks: Buffer[] = []
-    let sizeBytes = 0
-    for await (const chunk of this.#chunks(response)) {
-      sizeBytes += chunk.byteLength
-      if (sizeBytes > DOCUMENT_BYTES_MAX)
-        throw this.#failure(`${this.#reference.host} has sent too large a response. Check that it is a registry`)
-      chunks.push(chunk)
-    }
-    return Buffer.concat(chunks)
+    const { bytes, isCut } = await readStart(this.#chunks(response), DOCUMENT_BYTES_MAX)
+    if (!isCut) return bytes
+    throw this.#failure(`${this.#reference.host} has sent too large a response. Check that it is a registry`)
   }
 
   async *#chunks({ body }: Response): AsyncGenerator<Buffer> {

@@ -79,7 +79,7 @@ function usableLocks(root: string): string[] {
     const packages =
       file.endsWith('.json') && (settingOf(root, file, 'packages') as Record<string, { version?: string }>)
     const isLocked = ([name, range]: [string, string]): boolean => {
-      if (!packages) return new RegExp(`[\\s"']${name.replaceAll(/\W/g, '\\$&')}["'@:]`).test(content)
+      if (!packages) return new RegExp(`[\\s"']${RegExp.escape(name)}["'@:]`).test(content)
       const entry = packages[`node_modules/${name}`]
       return entry !== undefined && (entry.version === undefined || satisfies(entry.version, range))
     }

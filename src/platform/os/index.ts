@@ -5,6 +5,7 @@ export { isExecutableFile, portableMode, restrictToOwner } from './file-access.t
 export { ignoreWriteErrors } from './ignore-write-errors.ts'
 export { createLineReader } from './line-reader.ts'
 export { closeGracefully, connectLocally, firstOf, LOCALHOST } from './local-connection.ts'
+export { readStart } from './read-start.ts'
 export {
   asWorkload,
   OOM_SCORE_MAX,

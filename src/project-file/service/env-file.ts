@@ -2,6 +2,7 @@ import { createReadStream } from 'node:fs'
 import { resolve } from 'node:path'
 import { CliError, messageOf } from '../../base/errors.ts'
 import { ENV_FILE_BYTES_MAX } from '../../base/text/env-file.ts'
+import { readStart } from '../../platform/os/index.ts'
 import type { CliContext } from '../../client/context.ts'
 import { SpecError } from './spec-keys.ts'
 
@@ -10,17 +11,10 @@ import { SpecError } from './spec-keys.ts'
  * @param described names it if it cannot be read
  */
 export async function readEnvFile(cli: CliContext, file: string | undefined, described: string): Promise<Uint8Array> {
-  const chunks: Buffer[] = []
-  let length = 0
-  try {
-    for await (const chunk of file === undefined ? cli.input : createReadStream(resolve(cli.workingDirectory, file))) {
-      chunks.push(Buffer.from(chunk))
-      length += chunks.at(-1)?.length ?? 0
-      if (length > ENV_FILE_BYTES_MAX) break
-    }
-  } catch (error) {
+  const source = file === undefined ? cli.input : createReadStream(resolve(cli.workingDirectory, file))
+  const { bytes, isCut } = await readStart(source, ENV_FILE_BYTES_MAX).catch((error: unknown) => {
     throw new SpecError('env-file', `Cannot read ${described}: ${messageOf(error)}`, { cause: error })
-  }
-  if (length <= ENV_FILE_BYTES_MAX) return Buffer.concat(chunks)
+  })
+  if (!isCut) return bytes
   throw new CliError('P2P_CLI_USAGE', `${file ?? described} is larger than 1 MiB, so it is probably not an env file`)
 }

@@ -44,7 +44,7 @@ export function wordsMatcher(search: string | undefined): (message: string, fiel
 export function substringMatcher(part: string | undefined): (text: string) => boolean {
   if (part === undefined || part === '') return () => true
   // A regular expression is seven times faster than lower-casing every string.
-  const pattern = new RegExp(part.replace(/[\\^$.*+?()[\]{}|/]/g, '\\$&'), 'iu')
+  const pattern = new RegExp(RegExp.escape(part), 'iu')
   return (text) => pattern.test(text)
 }
 

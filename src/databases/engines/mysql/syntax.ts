@@ -26,7 +26,7 @@ const DEFINER = new RegExp(
 /** Splits SQL as the client does. The pieces add up to the input. */
 export async function* mysqlPieces(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<DumpPiece> {
   const reader = new DumpReader(bytes)
-  const tokensFor = (end: string): RegExp => new RegExp(`${end.replace(/\W/g, '\\$&')}|['"\`]|${COMMENT}`, 'g')
+  const tokensFor = (end: string): RegExp => new RegExp(`${RegExp.escape(end)}|['"\`]|${COMMENT}`, 'g')
   const pastComment = async (opener: string): Promise<boolean> =>
     (await reader.past(opener === '/*' ? /\*\//g : /\n/g)) !== undefined || opener !== '/*'
   let delimiter = ';'

@@ -4,6 +4,7 @@ import { tryParseJson } from '../../../base/json/parse-json.ts'
 import { messageOf } from '../../../base/errors.ts'
 import { retryAfterMsOf } from '../../../base/net/retry-after.ts'
 import { type Clock, MINUTE_MS } from '../../../base/time.ts'
+import { readStart } from '../../../platform/os/index.ts'
 import { isAddressRange } from '../../address-ranges.ts'
 import {
   type DnsProvider,
@@ -193,11 +194,6 @@ export class Cloudflare implements DnsProvider {
 
 /** Returns undefined for anything but JSON, such as an error page. */
 async function jsonOf({ body }: Response): Promise<unknown> {
-  const chunks: Uint8Array[] = []
-  let bytes = 0
-  for await (const chunk of (body ?? []) as AsyncIterable<Uint8Array>) {
-    if ((bytes += chunk.length) > RESPONSE_BYTES_MAX) return undefined
-    chunks.push(chunk)
-  }
-  return tryParseJson(Buffer.concat(chunks).toString())
+  const { bytes, isCut } = await readStart(body ?? [], RESPONSE_BYTES_MAX)
+  return isCut ? undefined : tryParseJson(bytes.toString())
 }

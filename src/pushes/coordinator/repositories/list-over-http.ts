@@ -2,6 +2,7 @@
  * Asks a server for its branches with one request of git's protocol version 2 (gitprotocol-v2, command `ls-refs`). Starting git and a TLS
  * connection for every poll would cost the leader many times as much. Anything unusual is left to git, which also explains the failures.
  */
+import { readStart } from '../../../platform/os/index.ts'
 import { userOf, withoutUser } from './repository-url.ts'
 
 const FLUSH = '0000'
@@ -29,14 +30,8 @@ export async function listOverHttp(
       redirect: 'error',
       signal,
     })
-    const chunks: Uint8Array[] = []
-    let bytes = 0
-    for await (const chunk of response.body ?? []) {
-      bytes += chunk.length
-      if (bytes > bytesMax) return undefined
-      chunks.push(chunk)
-    }
-    return response.ok ? linesIn(Buffer.concat(chunks)) : undefined
+    const { bytes, isCut } = await readStart(response.body ?? [], bytesMax)
+    return response.ok && !isCut ? linesIn(bytes) : undefined
   } catch {
     return undefined
   }

@@ -1,4 +1,5 @@
-import { isIPv4, isIPv6, SocketAddress } from 'node:net'
+import { isIPv4, isIPv6 } from 'node:net'
+import { ipv6Groups } from '../base/net/ipv6-groups.ts'
 import { FAILED_CLIENTS_MAX, type RouteTraffic } from './contract/route-traffic.ts'
 
 /** A subscriber may be assigned a whole /48 (RFC 6177), so a longer prefix would let one client pass for many. */
@@ -13,11 +14,7 @@ export function clientNetwork(address: string): string | undefined {
 
 /** Returns the first groups of a valid IPv6 address, however it is spelled. */
 export function ipv6Prefix(address: string, groups: number): string {
-  const [head = [], tail = []] = new SocketAddress({ address: address.replace(/%.*/, ''), family: 'ipv6' }).address
-    .split('::')
-    .map((part) => part.split(':').filter(Boolean))
-  const zeros = Array.from({ length: 8 - head.length - tail.length }, () => '0')
-  return [...head, ...zeros, ...tail].slice(0, groups).join(':')
+  return ipv6Groups(address).slice(0, groups).join(':')
 }
 
 /** Attributes some of a route's failures to a client, unless the route has reached its limit of clients. */

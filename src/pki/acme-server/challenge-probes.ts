@@ -3,6 +3,7 @@ import { Resolver } from 'node:dns/promises'
 import { connect, type TLSSocket } from 'node:tls'
 import { toBase64Url } from '../../base/binary/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
+import { ipv6Digits } from '../../base/net/ipv6-groups.ts'
 import { httpRequest } from '../../platform/http-request.ts'
 import { AcmeProblem } from '../acme/problem.ts'
 import { resolveHost } from '../enrolment/address-proof.ts'
@@ -134,16 +135,7 @@ function serverName(value: string): string {
   const address = canonicalAddress(value)
   if (address === undefined) return value
   if (!address.includes(':')) return `${address.split('.').reverse().join('.')}.in-addr.arpa`
-  return `${ipv6HexDigits(address).split('').reverse().join('.')}.ip6.arpa`
-}
-
-/** The 32 hex digits of an IPv6 address. */
-function ipv6HexDigits(address: string): string {
-  const [head = '', tail] = address.split('::')
-  const groups = (text: string): string[] => (text === '' ? [] : text.split(':').map((group) => group.padStart(4, '0')))
-  const left = groups(head)
-  const right = tail === undefined ? [] : groups(tail)
-  return [...left, ...Array<string>(8 - left.length - right.length).fill('0000'), ...right].join('')
+  return `${ipv6Digits(address).split('').reverse().join('.')}.ip6.arpa`
 }
 
 function hostHeader(value: string, port: number): string {

@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
 import { messageOf, PkiError } from '../../base/errors.ts'
 import { CHALLENGE_PATH } from '../challenge.ts'
@@ -53,7 +54,7 @@ export const listenChallenge: ListenChallenge = async ({ port, address }) => {
 
 async function listenOrElsewhere(server: Server, port: number, address: string | undefined): Promise<void> {
   try {
-    await listen(server, port, address)
+    await once(server.listen({ port, host: address, exclusive: true }), 'listening')
   } catch (error) {
     const code = (error as NodeJS.ErrnoException).code
     if (port !== 0 && (code === 'EADDRINUSE' || code === 'EACCES')) return listenOrElsewhere(server, 0, address)
@@ -64,14 +65,4 @@ async function listenOrElsewhere(server: Server, port: number, address: string |
       { cause: error },
     )
   }
-}
-
-function listen(server: Server, port: number, host: string | undefined): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once('error', reject)
-    server.listen({ port, host, exclusive: true }, () => {
-      server.off('error', reject)
-      resolve()
-    })
-  })
 }

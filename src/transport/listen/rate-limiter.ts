@@ -1,6 +1,7 @@
 import { isIPv4, isIPv6 } from 'node:net'
 import { LRUCache } from 'lru-cache'
 import type { Clock } from '../../base/time.ts'
+import { ipv6Groups } from '../../base/net/ipv6-groups.ts'
 
 export interface RateLimiterNeeds {
   clock: Clock
@@ -72,21 +73,5 @@ export function addressPrefix(address: string): string {
   const mapped = /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i.exec(address)?.[1]
   if (mapped !== undefined && isIPv4(mapped)) return mapped
   const plain = address.split('%', 1)[0] as string
-  return isIPv6(plain) ? `${firstFourGroups(plain)}::/64` : address
-}
-
-function firstFourGroups(address: string): string {
-  const [head = '', tail] = address.split('::')
-  const groups = head === '' ? [] : head.split(':')
-  if (tail !== undefined) {
-    const last = tail === '' ? [] : tail.split(':')
-    // A dotted IPv4 tail stands for two groups.
-    const count = last.length + (tail.includes('.') ? 1 : 0)
-    while (groups.length + count < 8) groups.push('0')
-    groups.push(...last)
-  }
-  return groups
-    .slice(0, 4)
-    .map((group) => Number.parseInt(group, 16).toString(16))
-    .join(':')
+  return isIPv6(plain) ? `${ipv6Groups(plain).slice(0, 4).join(':')}::/64` : address
 }

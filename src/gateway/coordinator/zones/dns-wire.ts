@@ -1,4 +1,5 @@
 /* The DNS wire format (RFC 1035 section 4). dns-packet has neither the class NONE and the empty data of updates, nor the offsets that TSIG needs. */
+import { ipv6Digits } from '../../../base/net/ipv6-groups.ts'
 import { type DnsRecord, normalised, TARGET_TYPES } from './provider.ts'
 
 export const TYPE = {
@@ -60,13 +61,7 @@ export function encodeRecord(name: string, head: { type: number; class: number; 
 export function encodeValue({ type, value }: DnsRecord): Buffer {
   if (type === 'A') return Buffer.from(value.split('.').map(Number))
   if (type === 'TXT') return withLength(Buffer.from(value), 1)
-  if (type !== 'AAAA') return encodeName(value)
-  // A URL writes an embedded IPv4 address in hexadecimal too.
-  const halves = new URL(`http://[${value}]`).hostname.slice(1, -1).split('::')
-  const [start = '', end = ''] = halves.map((half) =>
-    half.replace(/:?(\w+)/g, (_, group: string) => group.padStart(4, '0')),
-  )
-  return Buffer.from(start.padEnd(32 - end.length, '0') + end, 'hex')
+  return type === 'AAAA' ? Buffer.from(ipv6Digits(value), 'hex') : encodeName(value)
 }
 
 /** Returns the records of all sections. @throws {RangeError} if the message is malformed */

@@ -167,7 +167,7 @@ export class UserAdmin {
         const message = `A token for ${rights === 'agent' ? 'an agent' : rights} needs a project. Name one with --project`
         throw new RpcError('P2P_RPC_INVALID_PARAMS', message)
       }
-      // An earlier release knows only `services`, and must find the account limited too.
+      // `services` marks an account as limited, even if it has only projects.
       const limits = { ...(projects && { services: [], projects }), ...(services && { services }) }
       const created = { name, created_at_ms: clock.wallMs(), created_by: by, ...limits }
       const { user, token } = withNewToken({ ...created, role: roleOfServiceAccount(rights) }, rights, random)
@@ -349,10 +349,7 @@ function withNewToken(
   return { user: { ...user, program: { rights, hash: hashOfCredential(token) } }, token }
 }
 
-/**
- * Returns the user role that represents a service account's rights. Services see this role, and so do older releases that do not support
- * service accounts.
- */
+/** Returns the user role that represents a service account's rights. Services see this role. */
 function roleOfServiceAccount(rights: ServiceAccountRights): UserRole {
   return rights === 'operator' ? 'operator' : 'viewer'
 }

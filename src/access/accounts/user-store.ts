@@ -8,8 +8,6 @@ import type { StoredPasskey, StoredUser } from './user.ts'
 
 const PREFIX = 'auth/users/'
 
-type UserRecord = StoredUser & { member?: StoredUser; unlisted?: StoredUser }
-
 /** Stored users. They are loaded once and then cached in memory. */
 export class UserStore {
   readonly #needs: { store: Pick<ControlStore, 'range'>; sessions: Pick<Sessions, 'end' | 'endWithExpired'> }
@@ -23,10 +21,8 @@ export class UserStore {
   }
 
   async load(): Promise<void> {
-    for (const { key, value } of await this.#needs.store.range(PREFIX)) {
-      const stored = parseJsonValue(value) as UserRecord
-      this.#users.set(key.slice(PREFIX.length), stored.unlisted ?? stored.member ?? stored)
-    }
+    for (const { key, value } of await this.#needs.store.range(PREFIX))
+      this.#users.set(key.slice(PREFIX.length), parseJsonValue(value) as StoredUser)
   }
 
   /** Resolves when no change is in progress. */
@@ -93,7 +89,7 @@ export class UserStore {
 
   /** @param commit durably commits the given operation together with the caller's own operations */
   async put<T>(user: StoredUser, commit: (operation: StoreWrite) => Promise<T>): Promise<T> {
-    const result = await commit({ type: 'put', key: PREFIX + user.name, value: jsonValue(recordOf(user)) })
+    const result = await commit({ type: 'put', key: PREFIX + user.name, value: jsonValue(user) })
     this.#users.set(user.name, user)
     this.#listeners.emit(user)
     return result
@@ -106,12 +102,4 @@ export class UserStore {
     this.#users.delete(name)
     if (user) this.#listeners.emit(user)
   }
-}
-
-/** A coordinator of 3.10 would give a member their role for the whole cluster, so it finds only a user who cannot sign in. */
-function recordOf(user: StoredUser): UserRecord {
-  const { name, created_at_ms, created_by, projects, program } = user
-  // A leader before 3.19 would list every service account, and nodes would reject its gossip record.
-  if (user.is_unlisted) return { name, role: 'viewer', created_at_ms, created_by, unlisted: user }
-  return projects && !program ? { name, role: 'viewer', created_at_ms, created_by, member: user } : user
 }

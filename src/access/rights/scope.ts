@@ -86,7 +86,7 @@ export class Scope {
 
   /**
    * Having each of a project's services is enough to update them.
-   * @param current the project's services, including those of a Compose file that 3.0 or 3.1 deployed
+   * @param current the project's services, including the containers without a project in its network
    */
   requireProject(project: string, current: readonly string[]): void {
     if (this.hasProject(project) || (current.length > 0 && current.every(this.hasService))) return

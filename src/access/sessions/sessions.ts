@@ -59,10 +59,8 @@ export class Sessions {
   }
 
   async load(): Promise<void> {
-    for (const { key, value } of await this.#needs.store.range(PREFIX)) {
-      const stored = parseJsonValue(value) as StoredSession & { member?: StoredSession }
-      this.#add(key.slice(PREFIX.length), stored.member ?? stored)
-    }
+    for (const { key, value } of await this.#needs.store.range(PREFIX))
+      this.#add(key.slice(PREFIX.length), parseJsonValue(value) as StoredSession)
   }
 
   /** Returns the IDs of the user's active sessions. */
@@ -259,7 +257,5 @@ export class Sessions {
 }
 
 function sessionPut(id: string, session: StoredSession): StoreWrite {
-  // A coordinator of 3.10 must not refresh a member's session, because its tokens would have no projects.
-  const stored = session.projects ? { ...session, refresh: undefined, spent: [], member: session } : session
-  return { type: 'put', key: PREFIX + id, value: jsonValue(stored) }
+  return { type: 'put', key: PREFIX + id, value: jsonValue(session) }
 }

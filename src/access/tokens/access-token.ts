@@ -13,5 +13,5 @@ export const TOKEN_TTL_S_DEFAULT = 600
 /** Maximum lifetime of an access token, in seconds. It is long enough to use the CLI or curl for a working day. */
 export const TOKEN_TTL_S_MAX = 12 * 3600
 
-/** The `role` claim of a member, whose grant is in the claim `member`. A node of 3.10 rejects it, rather than giving the role for the cluster. */
+/** The `role` claim of a member, whose grant is in the claim `member`. It is no user role, so it cannot be mistaken for one in the whole cluster. */
 export const MEMBER_ROLE = 'member'

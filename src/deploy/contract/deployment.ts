@@ -46,7 +46,7 @@ export interface Deployment extends Omit<Internal<typeof schemas.DEPLOYMENT>, 'e
   ports?: readonly number[]
   /** Set for a container in a project's network: the project's name. Such a network does not span nodes. */
   network?: string
-  /** Set for a Compose service of 3.0 or 3.1, whose manifest alone lists its volumes. */
+  /** Set for a container in a project's network whose manifest alone lists its volumes. */
   hasUnnamedVolumes?: true
   /** Set for a service of a project whose manifest uses its data directory. */
   usesDataDirectory?: true

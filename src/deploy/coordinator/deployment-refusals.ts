@@ -109,13 +109,9 @@ function refusalsOfPush(refusals: readonly Refusal[], approved: readonly string[
 }
 
 /** A service has at most one owner, and only a deploy of that project may replace its code. */
-function ownerRefusals({ request, artifact }: PreparationInput, base: Deployment | undefined): Refusal[] {
+function ownerRefusals({ request }: PreparationInput, base: Deployment | undefined): Refusal[] {
   if (base?.project === undefined || request.project === base.project) return []
-  // The CLI of 3.0 or 3.1 deploys a Compose file without naming the project.
-  const isSameCode =
-    request.artifact === undefined ||
-    request.artifact === base.artifact ||
-    artifact?.manifest.container?.network?.name === base.project
+  const isSameCode = request.artifact === undefined || request.artifact === base.artifact
   if (request.project === undefined && isSameCode) return []
   const message = `${base.service} belongs to the project ${base.project}: deploy that project to change it, or choose another name`
   return [{ code: 'P2P_DEPLOY_REFUSED', message, key: 'name' }]

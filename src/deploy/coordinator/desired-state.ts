@@ -72,13 +72,9 @@ export class DesiredState {
     this.#store = store
   }
 
-  /** @param complete adds what earlier releases did not record in a deployment */
-  async load(complete: (deployment: Deployment) => Deployment): Promise<void> {
-    await this.#read(SERVICES, (_, value) => {
-      const plan = value as ServicePlan
-      this.remember({ ...plan, deployments: plan.deployments.map(complete) })
-      this.#index = undefined
-    })
+  async load(): Promise<void> {
+    await this.#read(SERVICES, (_, plan) => this.remember(plan as ServicePlan))
+    this.#index = undefined
     await this.#read(REMOVED, (name, generation) => this.#removed.set(name, generation as number))
     await this.#read(LEFT, (name, nodeIds) => this.#left.set(name, nodeIds as NodeId[]))
     await this.#read(FORMER_PROJECTS, (name, project) => this.#formerProjects.set(name, project as string))

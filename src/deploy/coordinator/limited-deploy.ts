@@ -89,7 +89,7 @@ function gainedAccess(result: Deployment, { rights, preview, plan, manifestOf }:
     childProcess: true,
   })
   const hasProject = project !== undefined && project === result.project
-  // A container of 3.0 or 3.1 is in its project's network, but does not name the project.
+  // A container may be in its project's network without naming the project.
   const joins = !hasProject && result.project !== undefined && result.project !== (current?.project ?? current?.network)
   const mounted = Object.values(current?.volumes ?? {}).map(({ name }) => name)
   const volumes = Object.values(hasProject ? {} : (result.volumes ?? {})).filter(
@@ -121,7 +121,7 @@ function publicAddresses(manifest: Manifest | undefined): Set<string> {
 function networkAccess(service: string, network: ContainerProgram['network']): Set<string> {
   const { aliases = [], segments = { default: {} }, sharedWith } = network ?? {}
   return new Set([
-    // Compose's own name for the container, which releases before 3.2 did not set.
+    // Compose's own name for the container is no gain.
     ...aliases.filter((alias) => alias !== `${service}-1`).map((alias) => `take the name ${alias}`),
     ...Object.entries<NetworkSegment>(segments).flatMap(([name, { address }]) => [
       `join the segment ${name}`,

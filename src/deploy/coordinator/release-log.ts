@@ -11,15 +11,12 @@ const EVENTS_MAX = 100
 /** Stores which release commands have run on the data of each project, and which restores have taken them back. */
 export class ReleaseLog {
   readonly #store: ControlStore
-  readonly #earlierHistory: (target: OperationTarget) => DataHistory
   readonly #histories = new Map<string, DataHistory>()
   readonly #counts = new Map<string, WriteCounts>()
   readonly #changes = new SerialQueue()
 
-  /** @param earlierHistory reconstructs what happened before 3.16, which kept no such log */
-  constructor(store: ControlStore, earlierHistory: (target: OperationTarget) => DataHistory) {
+  constructor(store: ControlStore) {
     this.#store = store
-    this.#earlierHistory = earlierHistory
   }
 
   async load(): Promise<void> {
@@ -30,10 +27,7 @@ export class ReleaseLog {
   }
 
   historyOf(target: OperationTarget): DataHistory {
-    const stored = this.#histories.get(keyOf(target)) ?? []
-    // An earlier release may also have led in between, during an upgrade.
-    const lastMs = stored.at(-1)?.atMs ?? -Infinity
-    return [...stored, ...this.#earlierHistory(target).filter(({ atMs }) => atMs > lastMs)]
+    return this.#histories.get(keyOf(target)) ?? []
   }
 
   /** Adds an event, unless its operation has already done so under an earlier leader. */

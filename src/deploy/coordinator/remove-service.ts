@@ -1,11 +1,9 @@
 import { DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
-import type { Deployment } from '../contract/deployment.ts'
 import { deploymentOf, usedServices } from '../plan/index.ts'
 import type { RetainedBundles } from './retained-versions.ts'
 import type { DeploymentPreviewNeeds } from './deployment-preview.ts'
-import { earlierRecord } from './volume-checks.ts'
 import { knownPlan, untilReported } from './deployed-services.ts'
 import { recordsAfterRemoval } from '../plan/kept-paths.ts'
 
@@ -43,9 +41,6 @@ export async function removeService(
       const message = `Service ${service} is required by ${names.join(', ')}. Remove ${names.length > 1 ? 'those services' : 'that service'} first`
       throw new DeployError('P2P_DEPLOY_REFUSED', message, { service, needed_by: names })
     }
-    const manifestOf = ({ artifact }: Deployment) => needs.artifacts.get(artifact)?.manifest
-    const earlier = earlierRecord(knownPlan(state, service), { directories: state.directories(), manifestOf })
-    if (earlier) await state.setDirectory(earlier)
     const { database, bucket, secrets } = deploymentOf(knownPlan(state, service))
     const own = state.directories().find(({ directory }) => directory === service)
     if (own && (database ?? own.database ?? bucket ?? own.bucket))

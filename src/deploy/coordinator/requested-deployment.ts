@@ -109,7 +109,7 @@ function withDerivedSettings(
   const placement = withEngineLabel(deployment.placement, artifactBefore, artifact)
   let next: Deployment = { ...deployment, placement }
 
-  // A Compose service of 3.0 or 3.1 keeps its unnamed volumes until a request lists its volumes.
+  // A container keeps its unnamed volumes until a request lists its volumes.
   if (base?.hasUnnamedVolumes && !request.volumes) next.hasUnnamedVolumes = true
 
   const database = databaseOfManifest(manifest)
@@ -118,7 +118,7 @@ function withDerivedSettings(
     next.bucket = { ...manifest.managedBucket, form: manifest.container ? 'container' : 'program' }
 
   next = { ...next, ...releaseSettings(request, keptFrom(request, base), manifest) }
-  next = withNetwork(next, manifest)
+  next = withNetwork(next, base, manifest)
 
   if (next.project !== undefined && usesDataDirectory({ deployment: next, manifest: manifest ?? {} }))
     next.usesDataDirectory = true

@@ -264,12 +264,9 @@ export function rolledBackTo(
   const secretVersions = secretsOfRollback(earlier, current, secrets)
   const isFormerValue = secretsOf(earlier).some((name) => secretVersions[name] !== (secrets.version(name) ?? 0))
   const reason = `rollback to ${named(earlier)}${isFormerValue ? ', with its original secrets' : ''}`
-  // Releases before 3.2 did not record the network in the history.
-  const network = earlier.network === undefined && earlier.volumes === undefined ? current.network : earlier.network
   return {
     ...earlier,
     ...(project !== undefined && { project }),
-    ...(network !== undefined && { network }),
     count,
     placement,
     isStopped,

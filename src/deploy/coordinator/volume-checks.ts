@@ -22,35 +22,20 @@ export interface VolumeContext {
   manifestOf: (deployment: Deployment) => Manifest | undefined
 }
 
-/**
- * Records the project whose containers a container must share a node with. Releases before 3.2 recorded no project, but named a Compose project's
- * network and services after it, and gave them a `node` label.
- */
-export function withNetwork(deployment: Deployment, manifest: Manifest | undefined): Deployment {
-  const { service, project, placement } = deployment
+/** Records the project whose containers a container must share a node with. One without a project stays in the network of `base`. */
+export function withNetwork(
+  deployment: Deployment,
+  base: Deployment | undefined,
+  manifest: Manifest | undefined,
+): Deployment {
+  const { project } = deployment
   const { network, hostNamespaces, mounts = {} } = manifest?.container ?? {}
   const name = network?.name
   // Containers also meet in the node's own network, and in its folders.
   const usesNode =
     hostNamespaces?.includes('network') === true || Object.values(mounts).some((path) => path.startsWith('/'))
-  if (deployment.network !== undefined) return deployment
   if (project !== undefined) return name !== undefined || usesNode ? { ...deployment, network: project } : deployment
-  const isCompose = name !== undefined && placement.labels['node'] !== undefined && service.startsWith(`${name}-`)
-  return isCompose ? { ...deployment, network: name, hasUnnamedVolumes: true } : deployment
-}
-
-/** Describes the data directory of a Compose service that 3.0 or 3.1 deployed, so that its volumes are adopted where they are. */
-export function earlierRecord(
-  plan: ServicePlan,
-  { directories, manifestOf }: Pick<VolumeContext, 'directories' | 'manifestOf'>,
-): DirectoryRecord | undefined {
-  const deployment = deploymentOf(plan)
-  const unnamed = Object.values(manifestOf(deployment)?.container?.volumes ?? {})
-  const { project = deployment.network } = deployment
-  if (!deployment.hasUnnamedVolumes || project === undefined || unnamed.length === 0) return undefined
-  const known = directories.find(({ directory }) => directory === plan.service)
-  const [place] = plan.data ?? []
-  return { directory: plan.service, project, volumes: {}, ...known, unnamed, ...(place && { place }) }
+  return name !== undefined && name === base?.network ? { ...deployment, network: name } : deployment
 }
 
 /** Returns the volumes that a service has after a request. */
@@ -65,11 +50,8 @@ export function volumesFor(
   if (project === undefined || Object.keys(volumes).length === 0) return undefined
   const records = new Map(context.directories.map((record) => [record.directory, record]))
   // The preview of a project includes plans that have not been stored.
-  for (const plan of context.plans) {
-    const earlier = earlierRecord(plan, { ...context, directories: [...records.values()] })
-    if (earlier) records.set(earlier.directory, earlier)
+  for (const plan of context.plans)
     for (const record of changedRecords(plan, (name) => records.get(name))) records.set(record.directory, record)
-  }
   const isContainer = manifest?.container !== undefined
   return resolveVolumes({ service, project, isContainer, volumes }, [...records.values()])
 }
@@ -123,7 +105,7 @@ function isDirectoryTaken(
 
   // A new service without a project may take over the directory only if no other service uses it.
   if (project === undefined) return plans.some((plan) => directoriesOf(deploymentOf(plan)).includes(service))
-  // The volumes of a Compose service that 3.0 or 3.1 deployed are listed under `unnamed`.
+  // Unnamed volumes belong to the record's project too.
   return isOtherProject && record.unnamed !== undefined
 }
 

@@ -14,7 +14,7 @@ export interface DirectoryRecord {
   project: string
   /** The folder of each volume, by the volume's name. */
   volumes: Readonly<Record<string, string>>
-  /** The folders of a Compose service that 3.0 or 3.1 deployed, which knew no volumes of projects. */
+  /** Folders that only a container's manifest lists. A volume that is mounted under such a name adopts the folder. */
   unnamed?: readonly string[]
   /** Set once the database that has written it is removed. */
   database?: Deployment['database']

@@ -1,6 +1,5 @@
 import { hash } from 'node:crypto'
 import { assert } from '../../base/assert.ts'
-import { messageOf } from '../../base/errors.ts'
 import type { Component } from '../../base/component.ts'
 import type { ControlStore } from '../../base/store/control-store.ts'
 import type { NodeSigner, NodeVerifier } from '../../base/secrets/credentials.ts'
@@ -13,7 +12,6 @@ import type { Recovery } from '../../base/cluster/recovery.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { PartialChanges } from '../../deploy/coordinator/projects/partial-changes.ts'
 import type { Caller, ServiceDefinition } from '../../service/index.ts'
-import { fixedPorts } from '../../bundles/index.ts'
 import type { Databases } from '../../databases/contract/database.ts'
 import { type ClusterBackups, createClusterBackups } from '../../backups/coordinator/cluster-backups.ts'
 import { lastOwnBackup } from '../../backups/coordinator/backup-records.ts'
@@ -80,9 +78,7 @@ import { SiteVisits } from '../../deploy/coordinator/pages/site-visits.ts'
 import { planSites, statelessSites, type HostLayout } from '../../deploy/coordinator/plan-sites.ts'
 import { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
 import { createUpdateManagerService } from '../../deploy/coordinator/update-manager-service.ts'
-import { withNetwork } from '../../deploy/coordinator/volume-checks.ts'
 import { buildStep } from '../../builds/coordinator/build-step.ts'
-import { rememberRemovedSecrets } from '../../pushes/coordinator/jobs/removed-secrets.ts'
 import { pushVariables } from '../../pushes/coordinator/jobs/push-variables.ts'
 import { deploymentBackups, projectBackups } from '../../backups/coordinator/backups-in-deploys.ts'
 import { builtBundles } from '../../builds/coordinator/build-results.ts'
@@ -113,6 +109,10 @@ import { noteEventMethods } from '../../deploy/coordinator/scopes/reported-messa
 import { inheritedAccess } from '../migrations/cluster/0001-inherited-access.ts'
 import { SEPARATE_PROJECTS, separateProjects } from '../migrations/cluster/0002-separate-projects.ts'
 import { pushesWithoutSandbox } from '../migrations/cluster/0003-pushes-without-sandbox.ts'
+import { networksInHistory, portsAndNetworks } from '../migrations/cluster/0034-ports-and-networks.ts'
+import { firstRevisions } from '../migrations/cluster/0036-first-revisions.ts'
+import { removedSecrets } from '../migrations/cluster/0037-removed-secrets.ts'
+import { projectScopes } from '../migrations/cluster/0038-project-scopes.ts'
 import { Migrations } from '../migrations/migrations.ts'
 import { type TaskCounts, withWaitingTasks } from '../../deploy/coordinator/scopes/waiting-tasks.ts'
 import type { HeldTasks } from '../../tasks/contract/task-holdings.ts'
@@ -531,7 +531,6 @@ export function createDeployCoordinator(
       hosts.onChange(() => reconciler.requestPass())
       reconciler.requestPass()
       runner.start()
-      void projects.start()
       previews.start()
       limits.start()
     },
@@ -567,11 +566,9 @@ export function createDeployCoordinator(
         {
           orchestrator: { ...entrance, confirmLost: (nodeId, by) => reconciler.confirmLost(nodeId, by) },
           load: async () => {
-            await state.load((deployment) => {
-              const facts = artifacts.get(deployment.artifact)
-              const ports = deployment.ports ?? fixedPorts(facts)
-              return withNetwork(ports.length === 0 ? deployment : { ...deployment, ports }, facts?.manifest)
-            })
+            await migrations.load()
+            await migrations.run([portsAndNetworks(needs), networksInHistory(needs)])
+            await state.load()
             await secretStore.load()
             await records.load()
             confinement.load()
@@ -582,8 +579,10 @@ export function createDeployCoordinator(
             await operationStore.load()
             await callers.load()
             await serviceBackups.load()
-            await migrations.load()
             await migrations.run([
+              firstRevisions(accessNeeds),
+              removedSecrets(variableNeeds),
+              projectScopes(accessNeeds),
               inheritedAccess(accessNeeds),
               separateProjects(accessNeeds),
               pushesWithoutSandbox(needs),
@@ -626,9 +625,6 @@ export function createDeployCoordinator(
       migrations.start()
       reconciler.start()
       serviceBackups.start()
-      await rememberRemovedSecrets(variableNeeds).catch((error: unknown) =>
-        log.warning('Failed to record the secrets of removed variables', { reason: messageOf(error) }),
-      )
       // Wait for the nodes' reports, which reveal whether this coordinator's state is stale. With stale state, the coordinator might remove
       // bundles that the nodes are still running.
       removal = clock.after(OLD_VERSIONS_AFTER_MS, () => void orchestrator.removeOldVersions())

@@ -44,8 +44,8 @@ export const PREVIEW_SETTINGS = z
     is_public: z.boolean(),
     max: z.int(),
     expire_ms: z.number(),
-    instances: describe(z.int().optional(), 'Absent before 3.11, like `memory_mb`'),
-    memory_mb: z.int().optional(),
+    instances: z.int(),
+    memory_mb: z.int(),
     seed: z.string().optional(),
     without_sandbox: z.boolean().optional(),
   })
@@ -59,7 +59,7 @@ export const PREVIEW = z
     branch: describe(z.string().optional(), 'Set if it follows a branch of a connected repository'),
     repository: describe(
       z.string().nullish(),
-      'The repository whose push created it, such as `github.com/team/shop`, or `null` if no push did. May be absent if it was created before 3.15',
+      'The repository whose push created it, such as `github.com/team/shop`, or `null` if no push did. Absent if unknown',
     ),
     state: describe(
       z.enum(['waiting', 'deploying', 'seeding', 'ready', 'failed', 'removing']),

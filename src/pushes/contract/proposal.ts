@@ -30,7 +30,7 @@ export const PROPOSAL = z
       PREVIEW.pick({ name: true, state: true, problem: true, hosts: true, deployed_at_ms: true })
         .extend({
           pages: PAGE_REPORT.shape.results,
-          has_same_code: describe(z.boolean().optional(), 'Absent before 3.16, when the code was not compared'),
+          has_same_code: describe(z.boolean().optional(), 'Absent if the code was not compared'),
         })
         .optional(),
       "The agent's latest preview that has the files and images of the proposal",

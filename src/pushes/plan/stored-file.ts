@@ -6,7 +6,7 @@ import type { FileEdit, ProjectFiles, ProposedFile, StoredFile } from '../contra
 import { isIdle, type Push } from './pushes.ts'
 
 export interface FileRecord extends StoredFile {
-  /** Set until the first approval if the cluster proposed the draft. Absent before 3.17. */
+  /** Set until the first approval if the cluster proposed the draft. */
   setup?: Setup | undefined
   /** Set if the project has no repository. */
   isStandalone?: boolean | undefined
@@ -14,7 +14,7 @@ export interface FileRecord extends StoredFile {
   isPending?: boolean | undefined
   /** Set if the latest edit is meant for the branch's head, instead of the running commit. */
   withHead?: boolean | undefined
-  /** When an edit was last deployed, and its revision if it changed what runs. Absent before 3.16. */
+  /** When an edit was last deployed, and its revision if it changed what runs. */
   changedIn?: { revision?: number | undefined; atMs: number } | undefined
 }
 
@@ -53,7 +53,7 @@ export function withReview(file: FileRecord, files: ProjectFiles | undefined, re
 }
 
 /**
- * Drops the questions that were answered outside the file. Clients before 3.17 read `warnings` and `variables`.
+ * Drops the questions that were answered outside the file. `warnings` and `variables` follow the review, because the API and 3.20's command show them.
  * @param known the names of the project's variables, and of the secrets that the file lists and the project lacks
  */
 export function shownDraft(

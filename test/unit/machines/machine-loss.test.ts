@@ -44,7 +44,7 @@ class Trial {
       this.events.push(JSON.stringify(project))
       // With the default memory limit, previews are too small to compete with production.
       await world.leader.previews.allow(
-        { project: name, hosts: [], isPublic: false, max: 1, expireMs: 86_400_000, memoryMb: MEMORY_MB },
+        { project: name, hosts: [], isPublic: false, max: 1, instances: 1, expireMs: 86_400_000, memoryMb: MEMORY_MB },
         'ada',
       )
       if (project.hasPreview && (await world.deployProject(project, 'cart'))) this.events.push('deployed a preview')

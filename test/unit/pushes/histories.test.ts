@@ -670,7 +670,6 @@ test('a commit that CI skips is skipped without waiting, and turning the setting
   assert.deepEqual([...world.states(), world.last()?.isSkipped], ['succeeded', undefined, 'good-0', true])
 
   await world.push('main', 'good-1')
-  assert.deepEqual(await world.store.range('deploy/repository/'), [], 'a leader of 3.19 would deploy it')
 
   await world.leader().add({ ...SETTINGS, checks: null }, 'ada')
   await world.clock.run(SETTLED_MS)

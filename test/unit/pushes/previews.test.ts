@@ -16,6 +16,8 @@ const SETTINGS: PreviewSettings = {
   hosts: ['*.shop.example'],
   isPublic: false,
   max: 2,
+  instances: 1,
+  memoryMb: 1_024,
   expireMs: HOUR_MS,
 }
 

@@ -84,7 +84,7 @@ export class OperationRunner implements Operations {
     // Without the nodes' reports, a service would look stopped, and a node dead.
     for (const { id } of [...store.runningInBackground(), ...store.running()])
       this.#run(id, () => reconciler.hasHeardFromNodes())
-    // A release without holds may have led meanwhile. A state that is still unconfirmed refuses this, and has its operations cancelled.
+    // A leader may have stopped before it released them. A state that is still unconfirmed refuses this, and has its operations cancelled.
     holds.release(({ operation }) => store.get(operation)?.state !== 'running').catch(() => {})
   }
 

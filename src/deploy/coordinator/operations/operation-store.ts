@@ -8,8 +8,8 @@ import { fromStoredRequest, toStoredRequest } from './stored-rights.ts'
 import type { DeployRequest } from '../../contract/deployment.ts'
 
 const PREFIX = 'deploy/operation/'
-/** A leader of an earlier release could neither run nor list these kinds, so they are stored under prefixes that it does not read. */
-const NEWER_PREFIXES: Partial<Record<OperationKind, string>> = {
+/** These kinds have their own prefixes. 3.20 updates an operation only there, so a copy under another key would become stale. */
+const OWN_PREFIXES: Partial<Record<OperationKind, string>> = {
   'cluster-upgrade': 'deploy/operation-v2/',
   backup: 'deploy/operation-v2/',
   variables: 'deploy/operation-v3/',
@@ -35,8 +35,8 @@ export class OperationStore {
   }
 
   async load(): Promise<void> {
-    // An earlier release may have used the ID of an operation that it could not see. Its own operation then replaces that one.
-    const prefixes = [...new Set(Object.values(NEWER_PREFIXES).toReversed()), PREFIX]
+    // If two operations have the same ID, the one under the later prefix counts.
+    const prefixes = [...new Set(Object.values(OWN_PREFIXES).toReversed()), PREFIX]
     const entries = (await Promise.all(prefixes.map((prefix) => this.#store.range(prefix)))).flat()
     const operations = entries.map(({ value }) => parseJsonValue(value) as StoredOperation)
     for (const operation of operations.sort((a, b) => a.id - b.id))
@@ -122,7 +122,7 @@ export class OperationStore {
 }
 
 function keyOf({ id, kind }: StoredOperation): string {
-  return (NEWER_PREFIXES[kind] ?? PREFIX) + String(id).padStart(10, '0')
+  return (OWN_PREFIXES[kind] ?? PREFIX) + String(id).padStart(10, '0')
 }
 
 function putOf(operation: StoredOperation): StoreWrite {

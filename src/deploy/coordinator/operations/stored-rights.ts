@@ -1,7 +1,7 @@
 import type { DeployRequest } from '../../contract/deployment.ts'
 import { limitsOf } from '../../contract/rights.ts'
 
-/** How the store holds the rights of a request. A leader of 3.10 or earlier must be able to continue an operation, and the reverse. */
+/** How the store holds the rights of a request. 3.20 reads only these fields, and would run any other request as an operator. */
 interface StoredRequest extends DeployRequest {
   isAdmin?: boolean
   limitedTo?: readonly string[]

@@ -17,7 +17,7 @@ import { ownedServices, plansOf, projectTarget } from './project-services.ts'
 import { deploymentIn } from './project-state.ts'
 import { deploySteps, withFirstSteps } from './project-steps.ts'
 import type { Revision } from './project-store.ts'
-import { changesSecrets, isSameRevision, kindOf, runningRevision } from './revisions.ts'
+import { changesSecrets, isSameRevision, runningRevision } from './revisions.ts'
 import { undoModeOf } from '../trials/undo-mode.ts'
 import { requestsBucket } from '../../../base/services/buckets.ts'
 
@@ -73,7 +73,7 @@ export async function beginChange(needs: ChangeNeeds, change: AcceptedChange): P
   const skipsPageCheck = request.skipsCheck || (request.rollback && request.force)
   const operation = {
     ...projectTarget(project),
-    kind: OPERATION_KINDS[kindOf(revision)],
+    kind: OPERATION_KINDS[revision.kind],
     by,
     steps,
     skipsPageCheck,

@@ -16,7 +16,7 @@ import { memberRefusals } from './project-refusals.ts'
 import { rightsFor } from './project-rights.ts'
 import { deploymentIn } from './project-state.ts'
 import type { Revision } from './project-store.ts'
-import { keptVariablesAdvice, kindOf } from './revisions.ts'
+import { keptVariablesAdvice } from './revisions.ts'
 
 /** What the plans of all the services in one request have in common. */
 export interface ProjectPlanning {
@@ -91,7 +91,7 @@ function laterJobOf({ needs, request }: ProjectPlanning, service: string): Deplo
   const current = plan && deploymentOf(plan)
   if (request.kind !== 'file' || current?.job?.kind !== 'once') return undefined
 
-  const deploys = needs.records.revisions(request.project).filter((revision) => kindOf(revision) === 'deploy')
+  const deploys = needs.records.revisions(request.project).filter((revision) => revision.kind === 'deploy')
   const deployedIn = (commit: string | undefined): number =>
     deploys.find(({ source }) => source?.commit === commit)?.number ?? 0
   return deployedIn(current.source?.commit) > deployedIn(request.source?.commit) ? current : undefined

@@ -136,7 +136,7 @@ function refusedUpdateText(needs: RuleNeeds, operation: StoredOperation): string
 
 /** Stores the result of an operation in its revision, if it has one. */
 export async function finishRevision(needs: ResultNeeds, operation: StoredOperation): Promise<Revision | undefined> {
-  const { state, records, features } = needs
+  const { records, features } = needs
   const { subject } = operation
   const planned = records.revisions(subject).find(({ number }) => number === operation.revision)
   if (!planned) return undefined
@@ -153,8 +153,6 @@ export async function finishRevision(needs: ResultNeeds, operation: StoredOperat
   }
   if (records.releaseLog.historyOf(operation).some((event) => event.operation === operation.id))
     revision.hasMigrated = true
-  // A revision that was converted from an earlier release did not know the results of its waiting steps.
-  if (revision.isProvisional) revision.deployments = plansOf(subject, state.plans()).map((plan) => deploymentOf(plan))
   await records.saveRevision(subject, revision)
 
   // Both give services other bundles without changing how they were made.
@@ -208,7 +206,7 @@ export function undoReleaseText(
 
 /** Returns the progress of a deploy in the form of the project's status. */
 export function storedDeployOf({ features }: ResultNeeds, operation: StoredOperation): StoredDeploy {
-  const { revision: number = 0, by, atMs, recovery } = operation
+  const { revision: number = 0, by, atMs } = operation
   const optional = features.flatMap(({ optionalSteps = [] }) => optionalSteps)
   const steps = operation.steps.filter(({ action, isUndo }) => !optional.includes(action) && !isUndo)
   const result = steps.every(({ state }) => state === 'succeeded') ? 'succeeded' : 'failed'
@@ -222,12 +220,11 @@ export function storedDeployOf({ features }: ResultNeeds, operation: StoredOpera
     number,
     by,
     atMs,
-    recovery,
     reason,
     cancelledBy,
     state: operation.state === 'running' ? 'running' : result,
     steps: stepsOf(operation, 'deploy').map(stepOf),
-    last: { routes: [], removedHosts: [], pruned: stepsOf(operation, 'remove').map(({ service }) => service) },
+    last: { pruned: stepsOf(operation, 'remove').map(({ service }) => service) },
   }
 }
 

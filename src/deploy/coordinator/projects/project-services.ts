@@ -24,17 +24,17 @@ export function servicesOf(project: string, plans: readonly ServicePlan[]): stri
   return plansOf(project, plans).map(({ service }) => service)
 }
 
-/** Includes the services of a Compose file that 3.0 or 3.1 deployed, which have only their network in common. */
+/** Includes the containers without a project that have its name and network, because its next deploy adopts them. */
 export function ownedServices(
   { state, artifacts }: Pick<DeploymentPreviewNeeds, 'state' | 'artifacts'>,
   project: string,
 ): string[] {
-  const earlier = unorderedPlansOf(undefined, state.plans()).filter((plan) => {
+  const adopted = unorderedPlansOf(undefined, state.plans()).filter((plan) => {
     const deployment = deploymentOf(plan)
     const network = artifacts.get(deployment.artifact)?.manifest.container?.network?.name
     return network === project && plan.service.startsWith(`${project}-`)
   })
-  return [...servicesOf(project, state.plans()), ...earlier.map(({ service }) => service)]
+  return [...servicesOf(project, state.plans()), ...adopted.map(({ service }) => service)]
 }
 
 /** A cycle keeps the given order. The plan of one of its services refuses it. */

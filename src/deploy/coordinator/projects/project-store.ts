@@ -1,17 +1,17 @@
 import { type ControlStore, jsonValue, type StoreWrite, parseJsonValue } from '../../../base/store/control-store.ts'
 import { SerialQueue } from '../../../base/async/serial-queue.ts'
-import type { Deployment, DeployRequest } from '../../contract/deployment.ts'
+import type { Deployment } from '../../contract/deployment.ts'
 import type { HostRoute, RoutedHost } from '../../contract/host-steps.ts'
 import type { StoredVariable } from '../../contract/project-variables.ts'
 import type {
   ProjectDeploy,
   ProjectRequest,
   ProjectStatus,
+  RevisionKind,
   RevisionStatus,
   ServiceDefinitions,
 } from '../../contract/project.ts'
 import type { Build, RevisionBuild } from '../../../builds/contract/build.ts'
-import { type ReleaseEvent, releaseEventOf } from '../../plan/data-history.ts'
 import type { StoredAccess, StoredEventMethods, StoredScope } from '../scopes/stored-scope.ts'
 import { ReleaseLog } from '../release-log.ts'
 import type { TrialFailure } from '../../contract/trial.ts'
@@ -25,15 +25,10 @@ const REVISIONS_MAX = 20
 /** A series of failed deploys must not push out the revision that runs, nor the one before it. */
 const SUCCESSFUL_MIN = 2
 
-/** A deploy that has ended, in the form that releases before 3.5 read. They also stored a running deploy here. */
+/** A project's last deploy. */
 export interface StoredDeploy extends Omit<ProjectDeploy, 'steps' | 'pruned'> {
-  steps: readonly (Omit<ProjectDeploy['steps'][number], 'rollout'> & {
-    after?: readonly string[]
-    replaces?: readonly string[]
-    request?: DeployRequest
-  })[]
-  recovery: number
-  last: { routes: readonly HostRoute[]; removedHosts: readonly string[]; pruned: readonly string[] }
+  steps: readonly Omit<ProjectDeploy['steps'][number], 'rollout'>[]
+  last: { pruned: readonly string[] }
 }
 
 /** A project's record. Its current services are the deployments that name it. The record outlives a removal, as the volumes do. */
@@ -66,13 +61,13 @@ export interface ProjectRecord extends Pick<ProjectStatus, 'name' | 'hosts' | 'f
 export interface StoredBuild extends RevisionBuild {
   /** Identifies everything that went into it. */
   key: string
-  /** For building it again with other variables. Absent before 3.13. */
+  /** For building it again with other variables. Absent if unknown. */
   settings?: Build
   source: string
   artifact?: string | undefined
   /** Identifies what its commands have read, without the settings with which the output is packed. */
   inputs?: string | undefined
-  /** Builds with the same value share their caches on a node. Absent before 3.17. */
+  /** Builds with the same value share their caches on a node. */
   cache?: string | undefined
   /** What the app has said about its settings. */
   probed?: StoredAnswers
@@ -102,11 +97,12 @@ export interface ReplacedValues {
 
 /** One change of a project, with the whole project as its file specified it then. */
 export interface Revision extends Omit<RevisionStatus, 'services' | 'isRunning' | 'undoRelease' | 'builtServices'> {
+  kind: RevisionKind
   trialFailure?: TrialFailure
-  /** As planned, and once it has ended, those that it has had. Absent before 3.20. */
+  /** As planned, and once it has ended, those that it has had. Absent if unknown. */
   effects?: readonly ChangeEffect[] | undefined
   builds?: readonly StoredBuild[]
-  /** Absent before 3.16, like `kind`. */
+  /** Absent if unknown. */
   replaced?: ReplacedValues
   /** Set for a change of variables or secrets: all the variables afterwards, and the versions of the secrets that it has stored. */
   variables?: { stored: readonly StoredVariable[]; secretVersions: Readonly<Record<string, number>> }
@@ -114,8 +110,6 @@ export interface Revision extends Omit<RevisionStatus, 'services' | 'isRunning' 
   deployments: readonly Deployment[]
   /** Just before its first release command began. */
   releasedAtMs?: number
-  /** Set if `deployments` is only known once the deploy has ended. */
-  isProvisional?: boolean
   /** Services that the file no longer listed, and that stayed or were about to be pruned. */
   unlisted: readonly string[]
   /** See `findEmptyStarts`. */
@@ -137,9 +131,7 @@ export class ProjectStore {
 
   constructor(store: ControlStore) {
     this.#store = store
-    this.releaseLog = new ReleaseLog(store, ({ scope, subject }) =>
-      scope === 'project' ? earlierReleases(this.revisions(subject)) : [],
-    )
+    this.releaseLog = new ReleaseLog(store)
   }
 
   async load(): Promise<void> {
@@ -239,21 +231,6 @@ export class ProjectStore {
 export function goodVersions(revisions: readonly Revision[]): Revision[] {
   const good = revisions.filter(({ state }) => state === 'succeeded')
   return [...Map.groupBy(good, ({ basedOn, number }) => basedOn ?? number).values()].flatMap(([newest]) => newest ?? [])
-}
-
-/** Reconstructs the release commands of the revisions that a release before 3.16 has stored. */
-function earlierReleases(revisions: readonly Revision[]): ReleaseEvent[] {
-  const events: ReleaseEvent[] = []
-  for (const { kind, number, state, releasedAtMs, deployments, changedServices } of revisions.toReversed()) {
-    if (kind !== undefined || releasedAtMs === undefined) continue
-    for (const deployment of deployments) {
-      if (!deployment.release || !changedServices.includes(deployment.service)) continue
-      // Its operation is unknown, and no operation has a negative ID.
-      const event = releaseEventOf(deployment, deployments, -number)
-      events.push({ ...event, atMs: releasedAtMs, hasSucceeded: state === 'succeeded' })
-    }
-  }
-  return events
 }
 
 function keyOf(name: string, { number }: Revision): string {

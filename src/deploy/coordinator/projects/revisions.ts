@@ -1,7 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { ArtifactDigest } from '../../../bundles/contract/artifact.ts'
 import type { Deployment } from '../../contract/deployment.ts'
-import type { RevisionKind } from '../../contract/project.ts'
 import { deploymentOf, diffDeployments, isKeptStopped, type ServicePlan } from '../../plan/index.ts'
 import { isSameApartFromSecretValues } from '../next-deployment.ts'
 import { goodVersions, type Revision, type StoredBuild } from './project-store.ts'
@@ -61,15 +60,8 @@ export function isRefusedAddition(revisions: readonly Revision[], plan: ServiceP
   return good.unlisted.includes(plan.service) || !good.deployments.some(({ service }) => service === plan.service)
 }
 
-export function kindOf({ kind, variables, rollbackTo }: Revision): RevisionKind {
-  if (kind) return kind
-  if (variables) return 'variables'
-  return rollbackTo === undefined ? 'deploy' : 'rollback'
-}
-
 /** Whether it has changed only variables or secrets, which a rollback keeps. */
-export function isValueChange(revision: Revision): boolean {
-  const kind = kindOf(revision)
+export function isValueChange({ kind }: Revision): boolean {
   return kind === 'variables' || kind === 'secrets'
 }
 

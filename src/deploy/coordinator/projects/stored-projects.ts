@@ -1,6 +1,5 @@
-import { DeployError, messageOf } from '../../../base/errors.ts'
+import { DeployError } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logging/log.ts'
-import type { Recovery } from '../../../base/cluster/recovery.ts'
 import { SerialQueue } from '../../../base/async/serial-queue.ts'
 import type { MoveRequest } from '../../contract/deployment.ts'
 import { servicesToMove } from '../../contract/move-progress.ts'
@@ -28,7 +27,6 @@ import type { StoredOrchestratorNeeds } from '../stored-orchestrator.ts'
 import type { ComparisonRow } from '../../contract/comparison.ts'
 import { beginChange, type ChangeNeeds } from './begin-change.ts'
 import type { PartialChanges } from './partial-changes.ts'
-import { convertEarlierDeploy } from './earlier-deploys.ts'
 import { withDatabaseSecrets } from './generated-secrets.ts'
 import { planProject } from './plan-project.ts'
 import { ownedServices, plansOf, projectTarget, servicesOf, stillNeeded } from './project-services.ts'
@@ -36,9 +34,8 @@ import { withResults } from './project-features.ts'
 import { failuresOf, isShownAsDeploy, revisionOf, storedDeployOf } from './project-results.ts'
 import { missingReleases } from './project-state.ts'
 import { controlSteps, moveStepsFor, removalSteps } from './project-steps.ts'
-import type { Revision } from './project-store.ts'
 import { releaseRequest } from './release-request.ts'
-import { buildOfBundle, kindOf, isRefusedAddition, runningRevision } from './revisions.ts'
+import { buildOfBundle, isRefusedAddition, runningRevision } from './revisions.ts'
 import { rollbackRequest } from './rollback-request.ts'
 import type { RevisionBuild } from '../../../builds/contract/build.ts'
 import type { ProjectAccess } from '../../contract/project-access.ts'
@@ -55,7 +52,6 @@ import { updateRequest } from './update-request.ts'
 
 export interface StoredProjectsNeeds extends ChangeNeeds, Pick<StoredOrchestratorNeeds, 'reviewPlan' | 'copies'> {
   log: Logger
-  recovery: Pick<Recovery, 'number'>
   partialChanges: PartialChanges
   limits: ProjectLimits
   visits: Pick<SiteVisits, 'recheck'>
@@ -86,21 +82,6 @@ export class StoredProjects implements Projects {
     this.limits = needs.limits
     this.access = needs.access
     this.trials = projectTrials(needs.records)
-  }
-
-  /** Takes over the deploys of earlier releases. A failure is retried by the project's next deploy. */
-  async start(): Promise<void> {
-    const { records, operations, log } = this.#needs
-    for (const { name } of records.all())
-      await operations
-        .enter(
-          projectTarget(name),
-          () => this.#convert(name),
-          () => true,
-        )
-        .catch((error: unknown) =>
-          log.warning("Failed to convert a project's last deploy", { project: name, reason: messageOf(error) }),
-        )
   }
 
   list(): ProjectStatus[] {
@@ -162,7 +143,7 @@ export class StoredProjects implements Projects {
         ...(undoRelease.length > 0 && { undoRelease }),
         ...(builtServices && { builtServices }),
         number,
-        kind: kindOf(revision),
+        kind: revision.kind,
         undoes: revision.undoes,
         hasMigrated: revision.kind ? revision.hasMigrated : revision.releasedAtMs !== undefined,
         state,
@@ -266,7 +247,6 @@ export class StoredProjects implements Projects {
     const { records, operations } = this.#needs
     const { project } = request
     const target = projectTarget(project)
-    await this.#convert(project)
     const { number: current = 0 } = records.revisions(project)[0] ?? {}
     if ((request.afterRevision ?? current) !== current)
       throw new DeployError(
@@ -344,28 +324,6 @@ export class StoredProjects implements Projects {
       return operations.begin({ ...target, kind, by, steps: await plan() })
     }
     return operations.enter(target, begin, (running) => replaces !== undefined && running.kind === 'deploy')
-  }
-
-  async #convert(project: string): Promise<void> {
-    const { records, operations, recovery, router } = this.#needs
-    const record = records.get(project)
-    const { deploy } = record
-    if (!deploy || deploy.number <= (records.revisions(project)[0]?.number ?? 0)) return
-    const hosts = record.hosts
-      .flatMap((host) => router().find(host) ?? [])
-      .map(({ host, service }) => ({ host, service }))
-    const { revisions, operation } = await convertEarlierDeploy(this.#needs, { ...record, deploy }, hosts)
-    const last = revisions.pop() as Revision
-    for (const revision of revisions) await records.saveRevision(project, revision)
-    if (operation && deploy.recovery === recovery.number)
-      return void (await operations.begin(operation, ...records.prepareRevision(project, last)))
-    const state = operation ? 'failed' : deploy.state
-    const removed = state === 'succeeded' ? deploy.last.removedHosts : []
-    await records.update(project, () => ({
-      hosts: record.hosts.filter((host) => !removed.includes(host)),
-      deploy: { ...deploy, state },
-    }))
-    await records.saveRevision(project, { ...last, state })
   }
 
   #statusOf(project: string): ProjectStatus {

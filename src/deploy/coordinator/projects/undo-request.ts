@@ -9,7 +9,6 @@ import { changedVariables } from './compare-states.ts'
 import type { ProjectNeeds } from './project-needs.ts'
 import { currentState, deploymentIn } from './project-state.ts'
 import type { Revision } from './project-store.ts'
-import { kindOf } from './revisions.ts'
 import { requestFor, rollbackRequest, withCurrentCopies, withSecretsSince } from './rollback-request.ts'
 import { undoVerdict } from '../../contract/undo-verdict.ts'
 import { effectsToUndo } from '../undo/revision-effects.ts'
@@ -42,7 +41,7 @@ export function undoRequest(
 function reversalOf(needs: ProjectNeeds, caller: Caller, undone: Revision): ProjectRequest {
   const { project } = caller
   const { number, replaced = {} } = undone
-  const kind = kindOf(undone)
+  const { kind } = undone
   if (isVersion({ kind })) {
     const previous = needs.records.revisions(project).find((each) => each.number === replaced.revision)
     return rollbackRequest(needs, {
@@ -73,8 +72,8 @@ function reversalOf(needs: ProjectNeeds, caller: Caller, undone: Revision): Proj
 
 /** Whether a later revision has changed the same thing again. */
 export function overwrites(later: Revision, earlier: Revision): boolean {
-  const kind = kindOf(earlier)
-  const isNewVersion = isVersion({ kind: kindOf(later) })
+  const { kind } = earlier
+  const isNewVersion = isVersion(later)
   if (isVersion({ kind })) return isNewVersion
   if (kind === 'service') {
     const isSameService = later.changedServices.some((service) => earlier.changedServices.includes(service))

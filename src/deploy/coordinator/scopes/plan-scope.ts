@@ -5,6 +5,7 @@ import { plural } from '../../../base/text/plural.ts'
 import type { ComparisonRow } from '../../contract/comparison.ts'
 import type { Deployment, DeployPlan } from '../../contract/deployment.ts'
 import { keepsFile, type ProjectRequest } from '../../contract/project.ts'
+import type { DesiredState } from '../desired-state.ts'
 import type { ProjectRecord, ProjectStore } from '../projects/project-store.ts'
 import type { ProjectConfinement } from './confinement.ts'
 import { environmentOf, usualKeyOf } from './project-names.ts'
@@ -16,6 +17,7 @@ const ID_BYTES = 6
 
 export interface ScopePlanningNeeds {
   random: Random
+  state: DesiredState
   records: ProjectStore
   scopes: ProjectScopes
   confinement: Pick<ProjectConfinement, 'hasDeployers' | 'of'>
@@ -57,6 +59,7 @@ export async function planScope(
 
   if (scope && !request.rollback) {
     planned.rows.push(...taskRows(before, scope))
+    planned.refusals.push(...keyRefusals(request, scope, callable))
     planned.refusals.push(...taskRefusals(scope, change))
     planned.warnings.push(...keyWarnings(needs, request, scope, callable), ...taskWarnings(scope, callable))
   }
@@ -81,7 +84,8 @@ function nextScope(needs: ScopePlanningNeeds, request: ProjectRequest, { deploym
   const calls = services.flatMap(({ service, calls: called }) => (called ? [[service, called] as const] : []))
   const former = [...(before?.formerTasks ?? []), ...(before?.tasks === undefined ? [] : [before.tasks])]
   const formerTasks = former.filter((service) => service !== tasks && isKept(service))
-  const yieldedKeys = needs.scopes.yieldedKeysOf(project)
+  // The service that had such a key still runs during the deploy that renames it.
+  const yieldedKeys = needs.scopes.yieldedKeysOf(project).filter((key) => needs.state.plan(`${project}-${key}`))
   return {
     id: knownServices.length === 0 ? toHex(needs.random.bytes(ID_BYTES)) : before?.id,
     ...environmentOf(request),
@@ -131,11 +135,25 @@ async function prunedDatabaseRefusals(
   return refusals
 }
 
+/** A key always means the project's own service, so deploying it would silently redirect the calls that reach the cluster's service now. */
+function keyRefusals(
+  { project, services }: ProjectRequest,
+  { yieldedKeys = [] }: StoredScope,
+  callable: readonly string[],
+): DeployPlan['refusals'] {
+  return services.flatMap(({ service, key = usualKeyOf(project, service) }) => {
+    if (key === undefined || !yieldedKeys.includes(key) || !callable.includes(service)) return []
+
+    const message = `In ${project}, proxy.${key} reaches the cluster's service ${key}, and the key ${key} would redirect it to ${service}. Give the service another key, and add "name: ${service}" so that it keeps its name and data`
+    return { code: 'P2P_DEPLOY_REFUSED', message }
+  })
+}
+
 /** Names each key that is also the name of another service. A confined project is not told of its neighbours. */
 function keyWarnings(
   { scopes, confinement }: ScopePlanningNeeds,
   { project, services, preview }: ProjectRequest,
-  { production, yieldedKeys = [] }: StoredScope,
+  { production }: StoredScope,
   callable: readonly string[],
 ): string[] {
   const { isConfined, grants = [] } = confinement.of(project)
@@ -143,8 +161,6 @@ function keyWarnings(
     if (preview || key === undefined || key === service || !callable.includes(service)) return []
     if (callable.includes(key))
       return `In ${project}, proxy.${key} reaches the service of that name. To reach ${service}, use that name, or give it another key`
-    if (yieldedKeys.includes(key))
-      return `In ${project}, proxy.${key} reaches the cluster's service ${key}, as it did before release 3.20. To reach ${service}, use that name, or give it another key`
 
     const isShadowing = (!isConfined || grants.includes(key)) && scopes.isClusterName(key, { project, production })
     return isShadowing

@@ -1,6 +1,5 @@
 import { isProductionName } from '../../../base/services/environments.ts'
 import type { ProjectRequest } from '../../contract/project.ts'
-import type { ProjectRecord } from '../projects/project-store.ts'
 import type { StoredScope } from './stored-scope.ts'
 
 type Environment = Pick<StoredScope, 'production' | 'environment'>
@@ -15,12 +14,8 @@ export function environmentOf({
   environment,
   source,
 }: Pick<ProjectRequest, 'project' | 'environment' | 'source'>): Environment {
-  // A client before 3.20 says only whose environment it deploys.
+  // A request may say only whose environment it deploys, in its source.
   const production = environment ? environment.of : (source?.environmentOf ?? undefined)
   const name = environment?.name ?? (production && (usualKeyOf(production, project) ?? project))
   return { production, environment: name === undefined || isProductionName(name) ? undefined : name }
-}
-
-export function environmentOfRecord({ name, scope, source }: ProjectRecord): Environment {
-  return scope ?? environmentOf({ project: name, ...(source && { source }) })
 }

@@ -25,7 +25,7 @@ import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
 import { unorderedPlansOf } from '../projects/project-services.ts'
 import type { ProjectStore } from '../projects/project-store.ts'
 import type { ProjectConfinement } from './confinement.ts'
-import { environmentOfRecord, usualKeyOf } from './project-names.ts'
+import { usualKeyOf } from './project-names.ts'
 
 export interface ProjectScopesNeeds {
   state: DesiredState
@@ -116,7 +116,7 @@ export class ProjectScopes {
     if (this.#deploymentsOf(project).some(isPreview))
       return { project, isPreview: true, isConfined: true, isSeparate: true }
 
-    const { production, environment } = environmentOfRecord(records.get(project))
+    const { production, environment } = records.get(project).scope ?? {}
     return {
       project,
       ...(production && { production }),
@@ -179,14 +179,10 @@ export class ProjectScopes {
     return !isRelated && this.makesCalls(deployment)
   }
 
-  /** Returns the keys that reached a service of the cluster before 3.20, and still do. */
+  /** Returns the keys with which the project's running code reaches a service of the cluster. */
   yieldedKeysOf(project: string): string[] {
-    const rule = this.ruleScopeOf(project)
-    const { scope } = this.#needs.records.get(project)
-    if (rule.isPreview) return []
-
-    const earlierKeys = () => this.#deploymentsOf(project).flatMap(({ service }) => usualKeyOf(project, service) ?? [])
-    return (scope ? (scope.yieldedKeys ?? []) : earlierKeys()).filter((key) => this.isClusterName(key, rule))
+    const { yieldedKeys = [], production } = this.#needs.records.get(project).scope ?? {}
+    return yieldedKeys.filter((key) => this.isClusterName(key, { project, ...(production && { production }) }))
   }
 
   #scopeOf(project: string, subscribers: readonly Subscriber[], others: readonly OtherScope[]): ProjectScope {

@@ -1,6 +1,6 @@
 import type { EventMethod } from '../../../base/services/scope.ts'
 
-/** What a project's latest file says about its scope. A rollback keeps it, and a project that only an earlier release has deployed has none. */
+/** What a project's latest file says about its scope. A rollback keeps it. */
 export interface StoredScope {
   /** See `ProjectScope.id`. */
   id?: string | undefined
@@ -8,7 +8,7 @@ export interface StoredScope {
   environment?: string | undefined
   /** The keys of the services that are not named PROJECT-KEY. */
   keys: Readonly<Record<string, string>>
-  /** Keys that keep standing for the cluster's service of that name, as they did before 3.20. */
+  /** Keys that stand for the cluster's service of that name, if there is one, because the running code may rely on that. No file may use them. */
   yieldedKeys?: readonly string[] | undefined
   /** What the source of each service calls. See `WANTED_SERVICE.calls`. */
   calls?: Readonly<Record<string, readonly string[]>> | undefined

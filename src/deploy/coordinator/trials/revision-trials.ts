@@ -1,7 +1,7 @@
 import { keepsFile, type ProjectStatus, type RevisionStatus } from '../../contract/project.ts'
 import { type ProjectTrials, TRIAL_MS, type TrialRevision } from '../../contract/trial.ts'
 import type { ProjectStore, Revision } from '../projects/project-store.ts'
-import { isValueChange, kindOf } from '../projects/revisions.ts'
+import { isValueChange } from '../projects/revisions.ts'
 import { overwrites } from '../projects/undo-request.ts'
 import { undoVerdict } from '../../contract/undo-verdict.ts'
 import { effectsToUndo } from '../undo/revision-effects.ts'
@@ -63,7 +63,7 @@ function trialRevision(project: string, revision: Revision, history: History): T
   return {
     project,
     number,
-    label: keepsFile({ kind: kindOf(revision) }) && reason ? `revision ${number} (${reason})` : `revision ${number}`,
+    label: keepsFile(revision) && reason ? `revision ${number} (${reason})` : `revision ${number}`,
     hasSucceeded: hasSucceeded(revision),
     startedAtMs: atMs,
     endedAtMs: state === 'running' ? Infinity : endedAtMs,

@@ -1,7 +1,7 @@
 import { isVersion } from '../../contract/project.ts'
 import { type ChangeEffect, TAKES_BACK, UNKNOWN_EFFECTS } from '../../contract/undo-verdict.ts'
 import type { Revision } from '../projects/project-store.ts'
-import { hasFailedCode, isValueChange, kindOf } from '../projects/revisions.ts'
+import { hasFailedCode, isValueChange } from '../projects/revisions.ts'
 
 /**
  * Lists the effects that undoing a revision would meet: its own, and those of the other revisions that go with it.
@@ -21,7 +21,7 @@ export function effectsToUndo(revision: Revision, history: readonly Revision[]):
     effects.push({ kind: 'replaces-failure', text: 'replaces code that has failed its trial too' })
 
   // Earlier code also meets the data that other deploys have left, even failed ones. A rollback keeps the values.
-  const version = earlier.find((each) => isVersion({ kind: kindOf(each) })) ?? previous
+  const version = earlier.find(isVersion) ?? previous
   const isMet = (other: Revision): boolean =>
     other.number > revision.number || (other.number > version.number && other.state === 'failed')
   for (const other of history.filter((each) => isMet(each) && !isValueChange(each)))

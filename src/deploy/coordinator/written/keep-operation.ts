@@ -49,7 +49,7 @@ declare module '../operations/operation.ts' {
       nodeId: NodeId
       key: string
       volumes: VolumeFill[]
-      /** The nodes and sets that were inspected, and the sets that are added to `key`. Absent before 3.20. */
+      /** The nodes and sets that were inspected, and the sets that are added to `key`. Without it, only `key` is kept. */
       merge?: { nodeIds: NodeId[]; knownIds: string[]; otherIds: string[] }
       change: DeployRequest
       reversal: DeployRequest

@@ -24,7 +24,7 @@ export function inheritedAccess(needs: InheritedAccessNeeds): Migration {
     async apply() {
       const listed = await getJson<string[]>(store, INHERITED_KEY)
       const hasInherited = ({ name, scope, access, knownServices }: ProjectRecord): boolean => {
-        const hadMembers = listed ? listed.includes(name) : !scope && confinement.hasDeployers(name)
+        const hadMembers = listed ? listed.includes(name) : confinement.hasDeployers(name)
         // A successor with the same name has an ID, and any decision of an admin has stored grants.
         return hadMembers && knownServices.length > 0 && !scope?.id && !access?.grants
       }

@@ -1,7 +1,10 @@
 import type { Membership } from '../../../base/cluster/member.ts'
 import { type ControlStore, jsonValue, parseJsonValue, put } from '../../../base/store/control-store.ts'
 import { isProductionName } from '../../../base/services/environments.ts'
-import { RECORD_PREFIXES, type RepositoryRecord } from '../../../pushes/coordinator/repositories/repository-record.ts'
+import {
+  REPOSITORIES_PREFIX,
+  type RepositoryRecord,
+} from '../../../pushes/coordinator/repositories/repository-record.ts'
 import type { Migration } from '../migrations.ts'
 
 export interface PushesWithoutSandboxNeeds {
@@ -17,12 +20,11 @@ export function pushesWithoutSandbox({ store, membership }: PushesWithoutSandbox
     async apply() {
       if (!membership.members().some(({ record }) => record.lacksSandbox)) return
 
-      for (const prefix of RECORD_PREFIXES)
-        for (const { key, value } of await store.range(prefix)) {
-          const record = parseJsonValue(value) as RepositoryRecord
-          const accepted: RepositoryRecord = { ...record, withoutSandbox: true, isSandboxUnconfirmed: true }
-          if (isProductionName(record.environment ?? 'production')) await put(store, key, jsonValue(accepted))
-        }
+      for (const { key, value } of await store.range(REPOSITORIES_PREFIX)) {
+        const record = parseJsonValue(value) as RepositoryRecord
+        const accepted: RepositoryRecord = { ...record, withoutSandbox: true, isSandboxUnconfirmed: true }
+        if (isProductionName(record.environment ?? 'production')) await put(store, key, jsonValue(accepted))
+      }
     },
   }
 }

@@ -5,6 +5,10 @@ import type { NodeConfig } from '../../../config/index.ts'
 import { Migrations } from '../migrations.ts'
 import { endUnfinishedUpgrade } from './0010-unfinished-upgrade.ts'
 import { acmeAccountKey } from './0012-acme-account-key.ts'
+import { plainUsers } from './0030-plain-users.ts'
+import { oneRepositoryPrefix } from './0031-one-repository-prefix.ts'
+import { previewLimits } from './0032-preview-limits.ts'
+import { revisionKinds } from './0033-revision-kinds.ts'
 import { formerGateways } from './0061-former-gateways.ts'
 import { failedRoutes } from './0062-failed-routes.ts'
 import { backupSchedules } from './0075-backup-schedules.ts'
@@ -20,6 +24,10 @@ export async function migrateClusterFormats(needs: {
   await migrations.load()
   await migrations.run([
     endUnfinishedUpgrade(needs),
+    plainUsers(needs),
+    oneRepositoryPrefix(needs),
+    previewLimits(needs),
+    revisionKinds(needs),
     acmeAccountKey(needs.store, needs.config.acme?.directory),
     formerGateways(needs.store),
     failedRoutes(needs.store),

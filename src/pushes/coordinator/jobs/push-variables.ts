@@ -3,7 +3,6 @@ import { previewPrefixOf } from '../../contract/previews.ts'
 import type { PushVariables } from '../../contract/repository.ts'
 import type { StoredPreviews } from '../previews/stored-previews.ts'
 import { type StoredVariableNeeds, storedVariables } from '../../../deploy/coordinator/variables/stored-variables.ts'
-import { removedSecrets } from './removed-secrets.ts'
 
 /** A database gets no project variables, so it still needs these in the `.env`. */
 const OF_DATABASES = /^(PG|POSTGRES|MYSQL|MARIADB|MONGO_INITDB|REDIS_(PASSWORD|ARGS))/
@@ -16,7 +15,7 @@ interface VariableNeeds extends StoredVariableNeeds {
 export function pushVariables(needs: VariableNeeds, project: string, isPreview: boolean): PushVariables {
   const { secrets, previews } = needs
   const prefix = isPreview ? previewPrefixOf(project) : project
-  const leftOver = Object.keys(removedSecrets(needs, project)).filter((name) => name.startsWith(`${prefix}/`))
+  const leftOver = removedSecrets(needs, project).filter((name) => name.startsWith(`${prefix}/`))
 
   const entries = secrets.facts(`${prefix}/`).flatMap(({ name, version }) => {
     const variable = name.slice(prefix.length + 1)
@@ -35,4 +34,12 @@ export function pushVariables(needs: VariableNeeds, project: string, isPreview: 
     values: Object.fromEntries([...entries, ...plain]),
     ...(stored.length > 0 && { names, inherited, plain: plain.map(([name]) => name) }),
   }
+}
+
+/** Removing a secret variable leaves its secret stored. A push must not hand that to a Compose file, unless someone has set it since. */
+function removedSecrets({ records, secrets }: StoredVariableNeeds, project: string): string[] {
+  const { variables = [], removedSecrets: removed = {}, secrets: ofFile } = records.get(project)
+  const isUsed = (name: string): boolean => ofFile.includes(name) || variables.some(({ secret }) => secret === name)
+  const names = Object.keys(removed).sort()
+  return names.filter((name) => secrets.version(name) === removed[name] && !isUsed(name))
 }

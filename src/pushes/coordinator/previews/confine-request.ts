@@ -1,4 +1,3 @@
-import { PREVIEW_LIMITS } from '../../contract/preview-schemas.ts'
 import { type PreviewSettings, previewPrefixOf } from '../../contract/previews.ts'
 import type { RehearsedHost } from '../../contract/rehearsals.ts'
 import type { ProjectRequest, RequestedService } from '../../../deploy/contract/project.ts'
@@ -19,7 +18,7 @@ export interface ConfinementFacts {
  */
 export function confineRequest(request: ProjectRequest, name: string, facts: ConfinementFacts): ProjectRequest {
   const { settings } = facts
-  const { instances = PREVIEW_LIMITS.instances, memoryMb = PREVIEW_LIMITS.memoryMb } = settings
+  const { instances, memoryMb } = settings
   const isRehearsal = request.preview?.isRehearsal
   const lowered: string[] = []
   const shared = `${previewPrefixOf(settings.project)}/`

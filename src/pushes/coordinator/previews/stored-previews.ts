@@ -428,7 +428,7 @@ export class StoredPreviews implements Previews {
 function creatorOf(current: PreviewRecord | undefined, repository: string | undefined): PreviewRecord['repository'] {
   if (!current) return repository ?? null
   if (current.repository !== undefined) return current.repository
-  // Releases before 3.15 recorded only the branch.
+  // Its creator is unknown, but only a push gives it a branch.
   return current.branch === undefined ? null : repository
 }
 

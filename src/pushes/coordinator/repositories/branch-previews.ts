@@ -8,7 +8,7 @@ export function ownPreview(previews: readonly PreviewStatus[], url: string, push
   const preview = previews.find(({ runsAs }) => runsAs === push.project)
   if (preview?.branch !== push.branch) return undefined
 
-  // Releases before 3.15 did not record the repository, so the branch must do.
+  // Its creator is unknown, so the branch must do.
   if (preview.repository === undefined) return preview
   return isCreatedBy(preview, url) ? preview : undefined
 }

@@ -30,8 +30,7 @@ import { type findForge, isAuthentic } from './forge.ts'
 import {
   branchKey,
   FILES_PREFIX,
-  RECORD_PREFIXES,
-  recordKey,
+  REPOSITORIES_PREFIX,
   type RepositoryRecord,
   standaloneRecord,
 } from './repository-record.ts'
@@ -74,12 +73,8 @@ export class ClusterRepositories implements Repositories, Component {
   }
 
   async start(): Promise<void> {
-    for (const prefix of RECORD_PREFIXES)
-      for (const { value } of await this.#needs.store.range(prefix)) {
-        const record = parseJsonValue(value) as RepositoryRecord
-        // An admin may have connected the project again under an older leader.
-        if (!this.#watchers.has(record.name)) await this.#watch(record, this.#watchers.size * POLL_GAP_MS)
-      }
+    for (const { value } of await this.#needs.store.range(REPOSITORIES_PREFIX))
+      await this.#watch(parseJsonValue(value) as RepositoryRecord, this.#watchers.size * POLL_GAP_MS)
     for (const { key, value } of await this.#needs.store.range(FILES_PREFIX)) {
       const name = key.slice(FILES_PREFIX.length)
       if (this.#watchers.has(name)) continue
@@ -222,7 +217,7 @@ export class ClusterRepositories implements Repositories, Component {
       const watcher = this.#require(name)
       if (watcher.file?.isStandalone && watcher.file.approved && this.#needs.projects.servicesOf(name).length > 0)
         throw refused(`${name} has no repository, and still runs from its stored file. First run: p2p remove ${name}`)
-      await store.transact({ operations: recordDeletions(name) })
+      await store.transact({ operations: [{ type: 'delete', key: REPOSITORIES_PREFIX + name }] })
       this.#watchers.delete(name)
       await watcher.disconnect()
       await this.#releaseFile(name)
@@ -263,9 +258,7 @@ export class ClusterRepositories implements Repositories, Component {
   async #save(record: RepositoryRecord): Promise<RepositoryWatcher> {
     const { store } = this.#needs
     const { name } = record
-    const key = recordKey(record)
-    const others = recordDeletions(name).filter((deletion) => deletion.key !== key)
-    const saved: StoreWrite[] = [{ type: 'put', key, value: jsonValue(record) }, ...others]
+    const saved: StoreWrite[] = [{ type: 'put', key: REPOSITORIES_PREFIX + name, value: jsonValue(record) }]
     const known = this.#watchers.get(name)
     if (!known || known.record.branch === record.branch) {
       await store.transact({ operations: saved })
@@ -496,10 +489,6 @@ export class ClusterRepositories implements Repositories, Component {
 
 function attachedFile(name: string, file: FileRecord): StoreWrite {
   return { type: 'put', key: FILES_PREFIX + name, value: jsonValue({ ...file, isStandalone: undefined }) }
-}
-
-function recordDeletions(name: string): { type: 'delete'; key: string }[] {
-  return RECORD_PREFIXES.map((prefix) => ({ type: 'delete', key: prefix + name }))
 }
 
 function pushDeletions(name: string, branch: string): StoreWrite[] {

@@ -4,13 +4,7 @@ import type { RepositorySettings } from '../../contract/repository.ts'
 import type { Forge } from './forge.ts'
 import type { Remote } from './git-remote.ts'
 
-const REPOSITORIES_PREFIX = 'deploy/repository/'
-/** For those that owners have connected. A leader of 3.13 does not read it, because it would let them reach any address. */
-const EXTERNAL_PREFIX = 'deploy/external-repository/'
-/** For those that wait for checks. A leader of 3.19 does not read it, because it would deploy commits that have failed them. */
-const CHECKED_PREFIX = 'deploy/checked-repository/'
-/** Oldest first. */
-export const RECORD_PREFIXES = [REPOSITORIES_PREFIX, EXTERNAL_PREFIX, CHECKED_PREFIX]
+export const REPOSITORIES_PREFIX = 'deploy/repository/'
 export const FILES_PREFIX = 'deploy/stored-file/'
 
 /** A connected repository. Its credentials are not among the cluster's secrets, because an operator can give any of those to a service. */
@@ -23,11 +17,6 @@ export interface RepositoryRecord extends RepositorySettings, Omit<Remote, 'exte
   isExternal?: true | undefined
   /** Set if an upgrade has set `withoutSandbox`, and no admin has decided yet. */
   isSandboxUnconfirmed?: true | undefined
-}
-
-export function recordKey({ name, checks, isExternal }: RepositoryRecord): string {
-  if (checks) return CHECKED_PREFIX + name
-  return (isExternal ? EXTERNAL_PREFIX : REPOSITORIES_PREFIX) + name
 }
 
 export function remoteOf(record: RepositoryRecord, { external }: { external: ExternalHosts }): Remote {

@@ -22,7 +22,6 @@ import { StubAudit } from '../../api/support/stub-audit.ts'
 import { type Answer, jsonBody, startStubNode, type StubNode } from '../../api/support/stub-node.ts'
 import { Scope } from '../../../../src/access/rights/scope.ts'
 import { CLUSTER_LIMITS } from '../../../../src/base/cluster/limits.ts'
-import { parseJsonValue } from '../../../../src/base/store/control-store.ts'
 import { UnlistedAccounts } from '../../../../src/access/tokens/unlisted-accounts.ts'
 
 const YEAR_MS = 366 * 86_400_000
@@ -339,10 +338,6 @@ test('stores only token hashes, notifies listeners of each change and limits the
   assert.deepEqual(again.admin.list(), admin.list())
   assert.deepEqual(new Set(again.users.serviceAccounts('listed')), new Set(users.serviceAccounts('listed')))
   assert.equal(users.serviceAccounts('listed').length, LISTED_ACCOUNTS_MAX)
-
-  const stored = await store.range('auth/users/')
-  const seenByOlderLeader = stored.filter(({ value }) => 'program' in (parseJsonValue(value) as object))
-  assert.equal(seenByOlderLeader.length, LISTED_ACCOUNTS_MAX)
 })
 
 test('a node fetches the unlisted accounts once for each change, and never uses an outdated copy', async () => {

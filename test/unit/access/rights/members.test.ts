@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decodeJwt } from 'jose'
 import { hideNames } from '../../../../src/access/rights/hide-names.ts'
-import { parseJsonValue } from '../../../../src/base/store/control-store.ts'
 import { type Grant, grantText, isUserRole } from '../../../../src/base/cluster/identity.ts'
 import { PASSWORD, startUserServices } from '../support/start-user-services.ts'
 import { stubProjects, StubSecrets } from '../../api/support/stub-deployments.ts'
@@ -11,7 +10,7 @@ import { UNRECORDED } from '../support/unrecorded.ts'
 
 const GRANT: Grant = { role: 'operator', projects: ['shop-staging'], views: ['shop'] }
 
-test("a member's projects survive a restart and every kind of renewal, and 3.10 finds nothing to sign in with", async () => {
+test("a member's projects survive a restart and every kind of renewal", async () => {
   const { admin, signIn, store, clock } = await startUserServices()
   await admin.add({ name: 'ada', password: PASSWORD, ...GRANT }, 'person:operator')
   const first = await signIn()
@@ -27,10 +26,6 @@ test("a member's projects survive a restart and every kind of renewal, and 3.10 
     const text = token?.access_token as string
     assert.partialDeepStrictEqual((await tokens.read(text)).principal, GRANT)
     assert.equal(isUserRole(decodeJwt(text)['role']), false)
-  }
-  for (const { key, value } of [...(await store.range('auth/users/')), ...(await store.range('auth/sessions/'))]) {
-    const { password, refresh } = parseJsonValue(value) as Record<string, unknown>
-    assert.deepEqual([password, refresh], [undefined, undefined], key)
   }
 })
 

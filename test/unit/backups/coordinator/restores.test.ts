@@ -312,7 +312,15 @@ test('a new preview is seeded once, also across a change of leader, and its rele
     released.push(existsSync(dataOf('db')) ? readdirSync(dataOf('db')).join() : '')
     return { code: 0, signal: null }
   }
-  const settings = { project: 'shop', hosts: [], isPublic: false, max: 2, expireMs: 86_400_000 }
+  const settings = {
+    project: 'shop',
+    hosts: [],
+    isPublic: false,
+    max: 2,
+    instances: 1,
+    memoryMb: 1_024,
+    expireMs: 86_400_000,
+  }
   const deploy = async (name: string): Promise<void> => {
     const project = `shop-preview-${name}`
     const services = ['app', 'db'].map((key) => {

@@ -42,7 +42,15 @@ export class LimitedShop extends Shop {
   }
 
   allowPreviews(): Promise<void> {
-    const settings = { project: 'shop', hosts: [], isPublic: true, max: 2, expireMs: 1e10, instances: 3 }
+    const settings = {
+      project: 'shop',
+      hosts: [],
+      isPublic: true,
+      max: 2,
+      memoryMb: 1_024,
+      expireMs: 1e10,
+      instances: 3,
+    }
     return this.leader.previews.allow(settings, 'ada')
   }
 

@@ -290,7 +290,8 @@ async function restartFromEarlierRelease(cluster: Cluster, deploy: object = {}):
   const [record] = await store.range('deploy/project/shop')
   assert.ok(record)
   const value = parseJsonValue(record.value) as { deploy: object }
-  const later = [...(await store.range('deploy/revision/')), ...(await store.range('deploy/operation/'))]
+  const prefixes = ['deploy/revision/', 'deploy/operation/', 'migrations/']
+  const later = (await Promise.all(prefixes.map((prefix) => store.range(prefix)))).flat()
   const put = {
     type: 'put',
     key: record.key,
@@ -310,15 +311,17 @@ test('the last deploy of an earlier release can be rolled back', async (t) => {
   assert.deepEqual(running(cluster), { db: 1, web: 1 })
 })
 
-test('a deploy that an earlier release has begun is finished', async (t) => {
+test('a deploy that an earlier release has begun fails, and changes nothing more', async (t) => {
   const cluster = await started(t)
   await ended(cluster, deploy(cluster, { web: 1, worker: 1 }))
   const request = { service: 'shop-web', project: 'shop', artifact: cluster.upload('shop-web', '2.0.0') }
   const steps = [{ service: 'shop-web', state: 'waiting', from: 1, after: [], replaces: [], request }]
   const last = { routes: [], removedHosts: [], pruned: ['shop-worker'] }
   await restartFromEarlierRelease(cluster, { number: 2, state: 'running', steps, last })
-  assert.equal((await ended(cluster))?.message, 'shop runs revision 2')
-  assert.deepEqual(running(cluster), { web: 2 })
+  assert.match(cluster.coordinator?.projects.get('shop')?.deploy?.reason ?? '', /upgrade interrupted it/)
+  assert.deepEqual(running(cluster), { web: 1, worker: 1 })
+
+  assert.equal((await ended(cluster, deploy(cluster, { web: 2, worker: 1 })))?.message, 'shop runs revision 3')
 })
 
 const ADA = { by: 'ada', mayRestorePrivileges: true, isForced: false }

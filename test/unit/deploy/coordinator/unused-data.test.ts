@@ -168,7 +168,7 @@ test('lists what an earlier release set aside, and names the nodes that do not a
     db.write(join(cluster.dataOf('w1', 'db'), '..', name), name)
   await cluster.killWorker('w2')
   cluster.onCall = async (method, to) => {
-    if (to === 'w3' && method.endsWith('/list_copies')) throw new RpcError('P2P_RPC_TIMEOUT', 'timed out')
+    if (to === 'w3' && method.endsWith('/list_copies')) throw new RpcError('P2P_RPC_DEADLINE_EXCEEDED', 'timed out')
   }
   assert.deepEqual((await db.listed()).sort(), ['w1 replaced data-replaced', 'w1 unfinished-move data-moving-5'])
   const { silent_nodes: silent } = await db.orchestrator.copies.list('db')

@@ -272,6 +272,10 @@ test('adopts the volumes of a Compose project of release 3.0 in place, also afte
   const { cluster } = world
   await world.deploy('shop-db', { volumes: ['data'], earlierOn: 'w2' })
   await world.deploy('shop-files', { volumes: ['files'], earlierOn: 'w2' })
+  // The next leader migrates them.
+  await cluster.killCoordinator()
+  await cluster.startCoordinator()
+  await world.settle()
   await world.remove('shop-files')
   cluster.host('w2').failures.set('shop-db', new Error('bad image'))
   await world.begin('shop-db', { volumes: ['data'], hasNetwork: true })
@@ -309,6 +313,9 @@ test('a data directory with volumes of a project is never shared with a service 
     /data directory of db, which is not part of shop/,
   )
   await world.deploy('shop-files', { volumes: ['files'], earlierOn: 'w2' })
+  await world.cluster.killCoordinator()
+  await world.cluster.startCoordinator()
+  await world.settle()
   await world.remove('shop-files')
   await assert.rejects(world.begin('shop-files', { project: 'blog' }), /holds volumes of the project shop/)
   await world.deploy('shop-files', { volumes: ['files'], earlierOn: 'w2' })

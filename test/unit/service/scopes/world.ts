@@ -98,7 +98,15 @@ export class World extends Shop {
     if (environment === 'production') return request
     if (environment !== 'preview') return { ...request, environment: { name: environment, of: family } }
 
-    const settings = { project: family, hosts: [], isPublic: true, max: 2, expireMs: 1e10, instances: 3 }
+    const settings = {
+      project: family,
+      hosts: [],
+      isPublic: true,
+      max: 2,
+      memoryMb: 1_024,
+      expireMs: 1e10,
+      instances: 3,
+    }
     await this.cluster.awaited(this.leader.previews.allow(settings, 'ada'))
     return this.leader.previews.confine({ ...request, preview: { project: family, name: 'cart' } })
   }

@@ -4,7 +4,8 @@ import { test, type TestContext } from 'node:test'
 import { jsonValue, parseJsonValue, type StoreWrite } from '../../../../src/base/store/control-store.ts'
 import type { ProjectRequest } from '../../../../src/deploy/contract/project.ts'
 import type { Revision } from '../../../../src/deploy/coordinator/projects/project-store.ts'
-import { commitOf, ModelledShop } from './modelled-shop.ts'
+import { revisionKinds } from '../../../../src/node/migrations/cluster/0033-revision-kinds.ts'
+import { commitOf, ModelledShop } from '../../deploy/coordinator/modelled-shop.ts'
 
 const CALLER = { project: 'shop', rights: 'admin' } as const
 
@@ -36,7 +37,7 @@ async function startShop(t: TestContext): Promise<ModelledShop> {
 }
 
 /** Removes what the earlier releases did not store, and starts a coordinator on the rest. */
-async function upgrade(shop: ModelledShop, edit = (revision: Revision): Revision => revision): Promise<void> {
+async function upgrade(shop: ModelledShop, edit = (revision: Omit<Revision, 'kind'>) => revision): Promise<void> {
   const { store } = shop.cluster.vault
   const histories = await store.range('deploy/data-history/')
   const revisions = await store.range('deploy/revision/')
@@ -50,6 +51,7 @@ async function upgrade(shop: ModelledShop, edit = (revision: Revision): Revision
   }
   await store.transact({ operations })
 
+  await revisionKinds({ store }).apply(new AbortController().signal)
   await shop.cluster.killCoordinator()
   await shop.cluster.startCoordinator()
   await shop.settle()

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger } from '../../../src/base/logging/log.ts'
-import { ProjectStore, type Revision } from '../../../src/deploy/coordinator/projects/project-store.ts'
-import { SecretStore } from '../../../src/deploy/secrets/secret-store.ts'
-import { pushVariables } from '../../../src/pushes/coordinator/jobs/push-variables.ts'
-import { rememberRemovedSecrets } from '../../../src/pushes/coordinator/jobs/removed-secrets.ts'
-import { SimulatedClock } from '../../../src/testing/index.ts'
-import { MemoryStore } from '../../support/memory-store.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
+import { ProjectStore, type Revision } from '../../../../src/deploy/coordinator/projects/project-store.ts'
+import { SecretStore } from '../../../../src/deploy/secrets/secret-store.ts'
+import { pushVariables } from '../../../../src/pushes/coordinator/jobs/push-variables.ts'
+import { removedSecrets } from '../../../../src/node/migrations/cluster/0037-removed-secrets.ts'
+import { SimulatedClock } from '../../../../src/testing/index.ts'
+import { MemoryStore } from '../../../support/memory-store.ts'
 
 test('a push omits the secret of a variable that 3.14 removed, until someone sets it again', async () => {
   const clock = new SimulatedClock()
@@ -26,9 +26,8 @@ test('a push omits the secret of a variable that 3.14 removed, until someone set
   for (const name of ['shop/IMPORTED', 'shop/PAY_KEY']) await secrets.set(name, 'first-value', 'ada')
   await revise(1, ['PAY_KEY'])
   await revise(2, [])
-  assert.deepEqual(pushed(), ['IMPORTED'])
 
-  await rememberRemovedSecrets(needs)
+  await removedSecrets(needs).apply(new AbortController().signal)
   await records.forgetRevisions('shop')
   assert.deepEqual(pushed(), ['IMPORTED'])
 

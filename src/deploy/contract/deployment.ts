@@ -40,7 +40,7 @@ export interface Deployment extends Omit<Internal<typeof schemas.DEPLOYMENT>, 'e
   inherited?: VariableSet | undefined
   /** The uses that were set by requests. They are kept when the bundle changes. */
   usesOverrides?: Uses
-  /** The databases among the targets that it first used with 3.20 or later. An earlier node ignores this. */
+  /** The targets of `uses` that its processes reach as databases, instead of as plain ports. */
   usedDatabases?: UsedDatabases
   /** Fixed ports from the manifest. Only one instance per node can listen on each port. */
   ports?: readonly number[]
@@ -52,7 +52,7 @@ export interface Deployment extends Omit<Internal<typeof schemas.DEPLOYMENT>, 'e
   usesDataDirectory?: true
   /** Set for a service of a preview: the preview's services. */
   callsOnly?: readonly string[]
-  /** Set for a service that was first built by 3.17 or later. A program can then write to its folder. */
+  /** Its processes get P2P_PRODUCTION_DEFAULTS=1, unless the service sets that variable, and a program can write to its folder. */
   hasProductionDefaults?: true
   /** The value of `NODE_ENV` for its processes, unless the service sets one. */
   nodeEnv?: 'production'

@@ -13,7 +13,8 @@ import { brokenUses, useWarnings } from './use-checks.ts'
 import { abandonedVolumes, checkGroup, droppedVolumeWarnings } from './volume-checks.ts'
 import { checkClusterSecrets } from './cluster-secrets.ts'
 import type { Compatibility, Findings, PreparationInput, RequestedChange } from './preparation.ts'
-import { homeNotes, nodeEnvNotes, unlistedPortNotes } from './production-defaults.ts'
+import { homeNotes, nodeEnvNotes, productionDefaultsNotes, unlistedPortNotes } from './production-defaults.ts'
+import { usedDatabaseNotes } from './used-databases.ts'
 import { requestedDeployment } from './requested-deployment.ts'
 import { collectRefusals } from './deployment-refusals.ts'
 import { withKeptMounts } from '../plan/kept-paths.ts'
@@ -196,6 +197,8 @@ function collectWarnings(
     ...findings.planned.warnings,
     ...unusedOptions(request, deployment, artifact?.manifest),
     ...variableWarnings(request, before?.deployment, next),
+    ...productionDefaultsNotes(before?.deployment, deployment, next.manifest),
+    ...usedDatabaseNotes(before?.deployment, deployment),
     ...nodeEnvNotes(before?.deployment, deployment, next.manifest),
     ...unlistedPortNotes(before?.deployment, deployment, next.manifest),
     ...findings.release.warnings,

@@ -5,39 +5,46 @@ import { isBuiltProgram } from './folder-settings.ts'
 const NODE_COMMAND = /\b(node|npm|npx|pnpm|yarn)\b/
 
 /**
- * Gives a service that we build the defaults of 3.17, such as a writable folder and threads. One that has been built
- * since before then never gets them, because its code may rely on what they change.
+ * Adds the defaults with which a deployment's processes start. They change what code does, so they arrive only with a deploy that replaces
+ * the processes, where the plan announces them and a failure is rolled back.
  */
-export function withProductionDefaults(
-  deployment: Deployment,
-  base: Deployment | undefined,
-  { container }: Manifest = {},
-): Deployment {
-  const isNewProgram = isBuiltProgram(deployment) && !isBuiltProgram(base)
-  const isNewContainer = !base && container?.env?.[PRODUCTION_DEFAULTS] !== undefined
-  const hasDefaults = base?.hasProductionDefaults ?? (isNewProgram || isNewContainer)
-  return hasDefaults ? { ...deployment, hasProductionDefaults: true } : deployment
+export function withStartDefaults(next: Deployment, base: Deployment | undefined, manifest: Manifest = {}): Deployment {
+  const keepsProcesses = next.processGeneration === base?.processGeneration
+  const { hasProductionDefaults, nodeEnv, stopsForBackups } = keepsProcesses ? base : defaultsOf(next, manifest)
+  return {
+    ...next,
+    ...(hasProductionDefaults && { hasProductionDefaults }),
+    ...(nodeEnv && { nodeEnv }),
+    ...(stopsForBackups && { stopsForBackups }),
+  }
 }
 
-/**
- * Gives a service `NODE_ENV=production`, without which packages such as Express show stack traces to visitors. Any program may start Node.js,
- * so each gets it, but a container keeps its image's variables.
- *
- * The variable changes what code does, so it arrives only with a deploy that replaces the processes, where a failure is rolled back.
- */
-export function withNodeEnv(deployment: Deployment, base: Deployment | undefined, manifest: Manifest = {}): Deployment {
-  const keepsProcesses = deployment.processGeneration === base?.processGeneration
-  const runsOwnCode =
-    !manifest.container && !manifest.managedDatabase && !manifest.managedBucket && !isWholeSite(manifest)
-  const hasNodeEnv = keepsProcesses ? base.nodeEnv !== undefined : runsOwnCode
-  return hasNodeEnv ? { ...deployment, nodeEnv: 'production' } : deployment
+function defaultsOf(deployment: Deployment, manifest: Manifest): Partial<Deployment> {
+  const { container, managedDatabase, managedBucket } = manifest
+  const isBuilt = isBuiltProgram(deployment) || container?.env?.[PRODUCTION_DEFAULTS] !== undefined
+  // Without NODE_ENV, packages such as Express show stack traces to visitors. Any program may start Node.js, but an image has its own variables.
+  const runsOwnCode = !container && !managedDatabase && !managedBucket && !isWholeSite(manifest)
+  return {
+    ...(isBuilt && { hasProductionDefaults: true }),
+    ...(runsOwnCode && { nodeEnv: 'production' }),
+    ...(!deployment.database && !deployment.bucket && { stopsForBackups: true }),
+  }
 }
 
-/** A backup may stop a service only once a deploy has replaced its processes, because the plan of that deploy announces the stops. */
-export function withBackupStops(deployment: Deployment, base: Deployment | undefined): Deployment {
-  const keepsProcesses = deployment.processGeneration === base?.processGeneration
-  const mayStop = keepsProcesses ? base.stopsForBackups : !deployment.database && !deployment.bucket
-  return mayStop ? { ...deployment, stopsForBackups: true } : deployment
+/** Names the opt-outs when a deploy gives the production defaults to a service that has run without them. */
+export function productionDefaultsNotes(base: Deployment | undefined, next: Deployment, manifest: Manifest): string[] {
+  if (!base || base.hasProductionDefaults || !next.hasProductionDefaults) return []
+
+  const notes = []
+  if (!(PRODUCTION_DEFAULTS in { ...manifest.env, ...next.env, ...next.inherited?.env }))
+    notes.push(
+      `If ${next.service} uses Python or Java, it now gets the defaults for threads, secure cookies and heap size. To run without them, set ${PRODUCTION_DEFAULTS}: "0" under "env"`,
+    )
+  if (isBuiltProgram(next) && manifest.readOnly === undefined && manifest.user === undefined)
+    notes.push(
+      `${next.service} can now write to its folder, which each start resets. To prevent that, set "readOnly: true"`,
+    )
+  return notes
 }
 
 /**

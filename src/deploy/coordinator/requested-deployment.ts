@@ -5,7 +5,7 @@ import { deploymentOf, jobProgress, type ServicePlan } from '../plan/index.ts'
 import { isFromSecret } from './check-variables.ts'
 import { startDefaults, withEngineLabel } from './container-checks.ts'
 import { applyChanges, isSameProcess, keptFrom, nextDeployment, withProcessGeneration } from './next-deployment.ts'
-import { withBackupStops, withNodeEnv, withProductionDefaults } from './production-defaults.ts'
+import { withStartDefaults } from './production-defaults.ts'
 import { releaseSettings } from './release-command.ts'
 import { withRequirements } from './required-features.ts'
 import { usesDataDirectory } from './shared-data.ts'
@@ -22,8 +22,12 @@ export function requestedDeployment(input: PreparationInput, plan: ServicePlan |
   const request = plan ? input.request : withFormerKeptPaths(input.request, input.directories)
   const base = plan && deploymentOf(plan)
   const own = deploymentFor({ ...input, request }, base)
-  const withVariables = withNodeEnv(withProjectVariables(input, plan, own), base, input.artifact?.manifest)
-  return withBackupStops(withVariables, base)
+  const next = withProjectVariables(input, plan, own)
+
+  // Running processes keep the addresses that they were given, so that the databases alone cause no restart.
+  const manifest = input.artifact?.manifest
+  const keepsProcesses = next.processGeneration === base?.processGeneration
+  return withStartDefaults(keepsProcesses ? next : withUsedDatabases(next, undefined, manifest, input), base, manifest)
 }
 
 /** Combines the request, its bundle and the current deployment, `base`, into the next deployment. */
@@ -52,7 +56,7 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
     atMs,
   })
   const complete = withUsedDatabases(withDerivedSettings(deployment, input, base), base, manifest, input)
-  return withProductionDefaults(withRequirements(complete, artifact), base, manifest)
+  return withRequirements(complete, artifact)
 }
 
 /**

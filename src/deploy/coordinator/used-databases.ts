@@ -8,28 +8,41 @@ import type { UseContext } from './use-checks.ts'
 type Targets = Pick<UseContext, 'plans' | 'manifestOf'>
 
 /**
- * Records which of a deployment's uses are databases. A use that `base` has from before 3.20 stays as it is, because the app may have stored
- * its address, and a driver that merely prefers TLS would begin to pay for it.
+ * Records which of a deployment's uses are databases.
+ * @param running its uses stay plain ports if they are now
  */
 export function withUsedDatabases(
   deployment: Deployment,
-  base: Deployment | undefined,
+  running: Deployment | undefined,
   manifest: Manifest = {},
   targets: Targets,
 ): Deployment {
   const program = programOf(manifest)
   const settings = JSON.stringify([program?.args, program?.files, program?.env, manifest.env, deployment.env])
-  const earlier = Object.values(base?.uses ?? {})
+  const earlier = Object.values(running?.uses ?? {})
 
   const databases: Record<string, UsedDatabase> = {}
   for (const [name, target] of Object.entries(deployment.uses ?? {})) {
-    if (earlier.includes(target) && !base?.usedDatabases?.[target]) continue
+    if (earlier.includes(target) && !running?.usedDatabases?.[target]) continue
 
     const database = databases[target] ?? databaseAt(target, targets)
     if (!database) continue
     databases[target] = settings.includes(`{uses:${name}.host}`) ? { ...database, needsUsualPort: true } : database
   }
   return Object.keys(databases).length > 0 ? { ...deployment, usedDatabases: databases } : deployment
+}
+
+/** Warns when a use that was a plain port becomes a database. The app may have stored its address, and a driver that prefers TLS begins to use it. */
+export function usedDatabaseNotes(base: Deployment | undefined, { service, usedDatabases = {} }: Deployment): string[] {
+  const plain = new Set(Object.values(base?.uses ?? {}).filter((target) => !base?.usedDatabases?.[target]))
+  return [...plain].flatMap((target) => {
+    const { needsUsualPort, acceptsTls } = usedDatabases[target] ?? {}
+    const changes = [
+      needsUsualPort && `The address of ${target} may change for ${service}. If the app has stored it, update it there`,
+      acceptsTls && `${service} can now reach ${target} with TLS, which some drivers use automatically`,
+    ]
+    return changes.filter((text) => text !== undefined)
+  })
 }
 
 function databaseAt(target: string, { plans, manifestOf }: Targets): UsedDatabase | undefined {

@@ -17,7 +17,7 @@ const SETS_HEAP = /-Xmx|-XX:Max(HeapSize|RAM)/
 /** Only the command `java` understands these, and the JVM would refuse them in JAVA_TOOL_OPTIONS. */
 const LAUNCHER_OPTION = /(^|\s)(-server|-client|-cp|@\S+|--[\w-]+)(\s|$)/
 
-/** Returns the variables that size the heap of a new Java service that we build, and that give it JAVA_OPTS. */
+/** Returns the variables that size the heap of a Java service that we build, and that give it JAVA_OPTS. */
 export function javaOptions(
   { exec, limits }: Manifest,
   variables: Readonly<Record<string, string>>,

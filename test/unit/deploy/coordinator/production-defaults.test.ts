@@ -3,9 +3,9 @@ import { test } from 'node:test'
 import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
 import {
   nodeEnvNotes,
+  productionDefaultsNotes,
   unlistedPortNotes,
-  withNodeEnv,
-  withProductionDefaults,
+  withStartDefaults,
 } from '../../../../src/deploy/coordinator/production-defaults.ts'
 import { defaultVariables } from '../../../../src/runtime/drivers/service-variables.ts'
 import { isSameDeployment } from '../../../../src/runtime/host/spec-changes.ts'
@@ -17,31 +17,37 @@ const BUILT: [Partial<Deployment>, Manifest][] = [
   [{}, { container: { env: { [PRODUCTION_DEFAULTS]: '0' } } }],
 ]
 
-test('a new service that we build keeps the production defaults, and an older one never gets them', () => {
-  for (const [fields, manifest] of BUILT) {
-    const older = fields as Deployment
-    const after = (base?: Deployment): Deployment => withProductionDefaults(older, base, manifest)
+const running = (processGeneration: number): Deployment => ({ service: 'web', processGeneration }) as Deployment
 
-    assert.equal(after(after()).hasProductionDefaults, true)
-    assert.equal(after(after(older)).hasProductionDefaults, undefined)
+test('a service that we build gets the production defaults with its next processes, and the plan names the opt-outs', () => {
+  for (const [fields, manifest] of BUILT) {
+    const without = { ...running(1), ...fields }
+    const replaced = withStartDefaults({ ...without, processGeneration: 2 }, without, manifest)
+
+    assert.equal(withStartDefaults(without, undefined, manifest).hasProductionDefaults, true)
+    assert.equal(withStartDefaults(without, without, manifest).hasProductionDefaults, undefined)
+    assert.equal(replaced.hasProductionDefaults, true)
+
+    const optedOut = { ...replaced, env: { [PRODUCTION_DEFAULTS]: '0' } }
+    assert.match(productionDefaultsNotes(without, replaced, manifest).join(), /set P2P_PRODUCTION_DEFAULTS: "0"/)
+    assert.deepEqual(productionDefaultsNotes(without, optedOut, { ...manifest, readOnly: true }), [])
+    assert.deepEqual(productionDefaultsNotes(replaced, replaced, manifest), [])
   }
 })
 
-test('a service that we do not build gets no defaults', () => {
-  assert.deepEqual(withProductionDefaults({} as Deployment, undefined, { container: {} }), {})
+test('a service that we do not build gets no production defaults', () => {
+  assert.equal(withStartDefaults(running(1), undefined, { container: {} }).hasProductionDefaults, undefined)
 })
-
-const running = (processGeneration: number): Deployment => ({ service: 'web', processGeneration }) as Deployment
 
 test('NODE_ENV arrives with the first deploy that replaces the processes, which says so, and then stays', () => {
   const older = running(1)
-  const replaced = withNodeEnv(running(2), older)
+  const replaced = withStartDefaults(running(2), older)
 
-  assert.equal(withNodeEnv(running(1), undefined).nodeEnv, 'production')
-  assert.equal(withNodeEnv(running(1), older).nodeEnv, undefined)
+  assert.equal(withStartDefaults(running(1), undefined).nodeEnv, 'production')
+  assert.equal(withStartDefaults(running(1), older).nodeEnv, undefined)
   assert.equal(replaced.nodeEnv, 'production')
-  assert.equal(withNodeEnv(running(2), replaced).nodeEnv, 'production')
-  assert.equal(withNodeEnv(running(2), older, { container: {} }).nodeEnv, undefined)
+  assert.equal(withStartDefaults(running(2), replaced).nodeEnv, 'production')
+  assert.equal(withStartDefaults(running(2), older, { container: {} }).nodeEnv, undefined)
 
   assert.match(nodeEnvNotes(older, replaced, {}).join(), /web now runs with NODE_ENV=production/)
   assert.deepEqual(nodeEnvNotes(replaced, replaced, {}), [])

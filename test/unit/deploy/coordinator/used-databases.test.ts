@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
-import { withUsedDatabases } from '../../../../src/deploy/coordinator/used-databases.ts'
+import { usedDatabaseNotes, withUsedDatabases } from '../../../../src/deploy/coordinator/used-databases.ts'
 import type { ServicePlan } from '../../../../src/deploy/plan/index.ts'
 
 const SERVERS = { pg: 'postgres', maria: 'mariadb', keys: 'valkey', mongo: undefined, site: undefined }
@@ -32,11 +32,14 @@ test('an app that gets only the whole address does not need the usual port', () 
   assert.deepEqual(deployed('pg:sql', '{uses:db}').usedDatabases, { 'pg:sql': { port: 5432, acceptsTls: true } })
 })
 
-test('a use from an earlier release stays as it is, and a later one keeps what it has', () => {
+test('running processes keep a plain port, and the deploy that replaces them warns of the change', () => {
   const older = { uses: { db: 'pg:sql' } } as unknown as Deployment
   const again = (base?: Deployment): Deployment => deployed('pg:sql', '{uses:db.host}', base)
 
   assert.equal(again(again(older)).usedDatabases, undefined)
   assert.deepEqual(again(again()), again())
   assert.ok(deployed('keys:redis', '{uses:db}', older).usedDatabases)
+
+  assert.match(usedDatabaseNotes(older, again()).join(), /address of pg:sql may change.*with TLS/)
+  assert.deepEqual(usedDatabaseNotes(again(), again()), [])
 })

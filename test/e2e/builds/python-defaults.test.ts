@@ -52,7 +52,7 @@ async function python(t: TestContext, args: string, files: Record<string, string
   return stdout + stderr
 }
 
-test('gunicorn gets threads, unless the app has chosen or is an older service', { skip }, async (t) => {
+test('gunicorn gets threads, unless the app has chosen or has opted out', { skip }, async (t) => {
   const threadsWith = async (flags: string, config: string, env = {}): Promise<number> => {
     const files = { 'app.py': 'application = print', 'gunicorn.conf.py': config }
     const printed = await python(t, `-m gunicorn --print-config app ${flags}`.trim(), files, env)

@@ -85,6 +85,8 @@ export async function beginChange(needs: ChangeNeeds, change: AcceptedChange): P
 
   // Otherwise, variables are stored only once the services have accepted them.
   if (variables) await saveVariables(needs, project, variables)
+  // A renamed key needs no step, but the nodes must learn it.
+  reconciler.requestPass()
   return steps.length > 0 ? operations.begin(operation) : undefined
 }
 

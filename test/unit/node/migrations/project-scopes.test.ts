@@ -40,5 +40,6 @@ test("a key that meant the cluster's service still does, and the next deploy mus
 
   await assert.rejects(shop.send(request()), /another key, and add "name: shop-rates"/)
   assert.equal(await shop.ended(await shop.send(request('prices'))), 'succeeded')
+  await cluster.pass(5_000)
   assert.deepEqual(keys(), { prices: 'shop-rates' })
 })

@@ -4,7 +4,7 @@ import { VERSION } from './version.ts'
  * The previous release, which is the oldest whose nodes and commands this release works with, and the oldest that `p2p upgrade` starts from or
  * returns to. Raise it after each release. See docs/internals/upgrade.md#the-version-floor.
  */
-export const VERSION_FLOOR = '3.20.0'
+const VERSION_FLOOR = '3.20.0'
 
 /** The header in which a node reports its version to authenticated clients, and the `p2p` command its own to a node. */
 export const VERSION_HEADER = 'p2p-version'
@@ -29,7 +29,7 @@ export const OLD_NODE_REMEDY = `Stop the node, install ${VERSION} on its machine
 export function oldClusterRefusal(subject: string, version: string): string {
   return (
     `${subject} runs ${version}, but ${VERSION} works only with ${FLOOR_RELEASE} or later. ` +
-    `Upgrade to ${FLOOR_RELEASE} first, with the p2p command of ${FLOOR_RELEASE}. Or stop all nodes, install ${VERSION} and start them, ` +
+    `Upgrade to ${FLOOR_RELEASE} first, with the CLI of ${FLOOR_RELEASE}. Or stop all nodes, install ${VERSION} and start them, ` +
     'which keeps all data. See docs/reference/older-releases.md#from-a-release-before-320'
   )
 }
@@ -40,5 +40,5 @@ export function downgradeRefusal(version: string): string {
 
 /** @param subject names the command and its version */
 export function oldCommandRefusal(subject: string): string {
-  return `${subject}, but this node runs ${VERSION} and works only with ${FLOOR_RELEASE} or later. To update the command: npm install --global p2p-core-${VERSION}.tgz`
+  return `${subject}, but this node runs ${VERSION} and works only with ${FLOOR_RELEASE} or later. To update it: npm install --global p2p-core-${VERSION}.tgz`
 }

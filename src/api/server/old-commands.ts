@@ -15,7 +15,7 @@ const UNKNOWN_REQUEST: readonly ErrorCode[] = [
  */
 export function requireSupportedCommand({ [VERSION_HEADER]: version }: IncomingHttpHeaders): void {
   if (typeof version !== 'string' || !isBelowFloor(version)) return
-  throw new CliError('P2P_CLI_RELEASE_UNSUPPORTED', oldCommandRefusal(`Your p2p command is ${version.slice(0, 64)}`))
+  throw new CliError('P2P_CLI_RELEASE_UNSUPPORTED', oldCommandRefusal(`Your CLI is version ${version.slice(0, 64)}`))
 }
 
 /**
@@ -25,5 +25,5 @@ export function requireSupportedCommand({ [VERSION_HEADER]: version }: IncomingH
 export function oldCommandHint(headers: IncomingHttpHeaders, code: ErrorCode): string {
   const isCommand = headers.accept?.endsWith('application/json, application/problem+json') && !headers['user-agent']
   if (!isCommand || VERSION_HEADER in headers || !UNKNOWN_REQUEST.includes(code)) return ''
-  return `\n${oldCommandRefusal('Your p2p command is 3.20 or older')}`
+  return `\n${oldCommandRefusal('Your CLI may be older than 3.20')}`
 }

@@ -27,8 +27,7 @@ import {
 
 /** Notes its start and a graceful stop. */
 const WRITER = `trap 'echo stop >> "$JOURNAL"; exit' TERM; echo start >> "$JOURNAL"; sleep 86400 & wait`
-const WAY_UP =
-  /works only with 3\.20 or later\. Upgrade to 3\.20 first, with the p2p command of 3\.20\. Or stop all nodes/
+const WAY_UP = /works only with 3\.20 or later\. Upgrade to 3\.20 first, with the CLI of 3\.20\. Or stop all nodes/
 const LINUX_ONLY = { skip: process.platform !== 'linux' && 'only Linux has a shim' }
 
 before(() => installReleases([PREVIOUS_RELEASE, RELEASE_3_19, RELEASE_WITHOUT_SHIM]))

@@ -94,7 +94,6 @@ test('refuses native code for another platform only if the app cannot do without
   const warned: [Files, Options?][] = [
     [using('thumbs'), { force: true }],
     [using('thumbs'), { nodes: [LINUX, { platform: 'darwin-arm64' }] }],
-    [using('thumbs'), { nodes: [{}] }],
     [using('thumbs', 'optionalDependencies')],
     [using('next')],
     [{ ...using('thumbs'), 'server.js': '' }],

@@ -5,14 +5,14 @@ import { environmentOf, usualKeyOf } from '../../../deploy/coordinator/scopes/pr
 import { deploymentOf } from '../../../deploy/plan/index.ts'
 import type { Migration } from '../migrations.ts'
 
-export interface ProjectScopesNeeds {
+export interface FirstScopesNeeds {
   state: DesiredState
   records: ProjectStore
   isPreview: (project: string) => boolean
 }
 
 /** Before 3.20, a project had no scope, and `proxy.KEY` meant the cluster's service of that name. Its running code may still rely on that. */
-export function projectScopes({ state, records, isPreview }: ProjectScopesNeeds): Migration {
+export function projectScopes({ state, records, isPreview }: FirstScopesNeeds): Migration {
   return {
     number: 38,
     title: 'Give each project a scope',

@@ -264,7 +264,7 @@ const lazyChildProcess: Plugin = {
   setup(pluginBuild) {
     pluginBuild.onResolve({ filter: /^node:child_process$/ }, ({ path }) => ({ path, namespace: 'lazy' }))
     pluginBuild.onLoad({ filter: /.*/, namespace: 'lazy' }, ({ path }) => ({
-      contents: ['spawn', 'spawnSync']
+      contents: ['execFile', 'spawn', 'spawnSync']
         .map((name) => `export const ${name} = (...args) => process.getBuiltinModule('${path}').${name}(...args)`)
         .join('\n'),
     }))

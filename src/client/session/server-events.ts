@@ -2,7 +2,6 @@ import type { IncomingMessage } from 'node:http'
 import { request } from 'node:https'
 import { tryParseJson } from '../../base/json/parse-json.ts'
 import { CliError, codeOf } from '../../base/errors.ts'
-import { readStart } from '../../platform/os/index.ts'
 import { type ApiTarget, connectionError, problemError, requestOptions, watchConnection } from './api-client.ts'
 
 /** A server-sent event (HTML standard, section 9.2). Comments are reported as `heartbeat` events. */
@@ -61,7 +60,11 @@ async function opened(
   incoming.setEncoding('utf8')
   const { statusCode = 0, headers } = incoming
   if (statusCode === 200 && headers['content-type']?.startsWith('text/event-stream')) return incoming
-  const text = (await readStart(incoming, REFUSAL_BYTES_MAX)).bytes.toString()
+  let text = ''
+  for await (const chunk of incoming) {
+    text += chunk
+    if (text.length > REFUSAL_BYTES_MAX) break
+  }
   if (statusCode >= 400) throw problemError({ status: statusCode, headers }, tryParseJson(text), `GET ${path}`)
   throw new CliError(
     'P2P_CLI_UNREACHABLE',

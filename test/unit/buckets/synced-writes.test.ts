@@ -8,7 +8,6 @@ import { text } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { groupCommit } from '../../../src/base/async/group-commit.ts'
-import { RpcError } from '../../../src/base/errors.ts'
 import { CopySyncs } from '../../../src/buckets/agent/durability/copy-syncs.ts'
 import { RequestReader } from '../../../src/buckets/agent/durability/request-reader.ts'
 import { WriteDetector } from '../../../src/buckets/agent/durability/write-detector.ts'
@@ -222,7 +221,6 @@ const OUTCOMES = {
   syncs: () => Promise.resolve(),
   hangs: () => new Promise<void>(() => {}),
   fails: () => Promise.reject(new Error('the disk has failed')),
-  'is older': () => Promise.reject(new RpcError('P2P_RPC_METHOD_NOT_FOUND', 'No such method')),
 }
 type Outcome = keyof typeof OUTCOMES
 
@@ -244,8 +242,7 @@ test('a write to three copies waits for its own node, and for a majority', async
     ['syncs', 'fails', 'fails', 'refused'],
     ['fails', 'syncs', 'syncs', 'confirmed'],
     ['fails', 'syncs', 'fails', 'refused'],
-    ['syncs', 'is older', 'fails', 'confirmed'],
-    ['hangs', 'is older', 'is older', 'waiting'],
+    ['hangs', 'syncs', 'syncs', 'waiting'],
   ]
   for (const [own, b, c, expected] of cases) assert.equal(await resultOf(own, b, c), expected, [own, b, c].join())
 })

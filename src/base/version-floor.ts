@@ -40,5 +40,5 @@ export function downgradeRefusal(version: string): string {
 
 /** @param subject names the command and its version */
 export function oldCommandRefusal(subject: string): string {
-  return `${subject}, but this node runs ${VERSION} and works only with ${FLOOR_RELEASE} or later. To update it: npm install --global p2p-core-${VERSION}.tgz`
+  return `${subject}, but this node runs ${VERSION} and works only with ${FLOOR_RELEASE} or later. To update the CLI: npm install --global p2p-core-${VERSION}.tgz`
 }

@@ -141,7 +141,8 @@ test(`a cluster of ${RELEASE_3_19.version} upgrades in two steps, while a worker
       launch(nodeId, {})
     }
     await until(/w1 .*alive.*w2 .*alive/s, ['nodes'])
-    await journalIs('start stop start stop start')
+    // These nodes have no shim, so the writer has also restarted for the refused upgrade, and while its node was refused.
+    await journalIs('start stop start stop start stop start')
     assert.doesNotMatch(await cli('status'), /works only with/)
   })
 })

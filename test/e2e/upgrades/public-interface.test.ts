@@ -1,6 +1,6 @@
 /*
  * The promise that programs keep working (docs/internals/compatibility.md). The same code derives the public interface from the installed
- * previous release and from the installed current one, and nothing may be gone or newly required.
+ * previous release and from the installed current one. Nothing may be newly required, and only what `REMOVED` lists may be gone.
  */
 import assert from 'node:assert/strict'
 import { dirname } from 'node:path'
@@ -34,6 +34,9 @@ const COUNTS_MIN: Record<Kind, number> = {
   'manifest key': 180,
   'error code': 130,
 }
+
+/** What may be gone, each with the reason. Empty this list when the floor rises. */
+const REMOVED: Record<string, string> = {}
 
 async function factsOf(t: Cleanup, command: string): Promise<Facts> {
   const facts = new Facts()
@@ -76,6 +79,8 @@ test(`programs that were written for release ${PREVIOUS_RELEASE.version} keep wo
     assert.ok(count >= countMin, `Found only ${count} facts of the kind "${kind}", instead of at least ${countMin}`)
   }
 
-  const breaks = current.breaksSince(previous)
+  const found = current.breaksSince(previous)
+  const stale = Object.keys(REMOVED).filter((removal) => !found.includes(removal))
+  const breaks = [...found.filter((each) => !(each in REMOVED)), ...stale.map((each) => `No longer true: ${each}`)]
   assert.ok(breaks.length === 0, `Since release ${PREVIOUS_RELEASE.version}:\n${breaks.join('\n')}`)
 })

@@ -1,4 +1,4 @@
-import { DATA_CHANGE_MS_MAX, DATA_LIST_MS_MAX } from '../../data/contract/unused-data.ts'
+import { DATA_CHANGE_MS_MAX, DATA_LIST_MS_MAX } from '../../data/contract/time-limits.ts'
 import type { Session } from '../../client/session/connect.ts'
 import { PREPARATION_MS_MAX } from '../../client/session/deployment-path.ts'
 

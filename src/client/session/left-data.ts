@@ -1,4 +1,4 @@
-import { DATA_LIST_MS_MAX } from '../../data/contract/unused-data.ts'
+import { DATA_LIST_MS_MAX } from '../../data/contract/time-limits.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../terminal/style.ts'
 import type { Session } from './connect.ts'

@@ -65,11 +65,6 @@ export const VOLUMES = z.object({
   silent_nodes: UNUSED_DATA_LIST.shape.silent_nodes,
 })
 
-/** Time limit for restoring or deleting an unused directory, which includes stopping and starting the service. */
-export const DATA_CHANGE_MS_MAX = 600_000
-/** Time limit for listing the unused directories on a node. */
-export const DATA_LIST_MS_MAX = 60_000
-
 /** Manages the data directories that are not in use. Apart from those that expire, nothing else deletes them. */
 export interface UnusedDataAdmin {
   /** Asks every node, so it includes the data of removed services. */

@@ -12,12 +12,8 @@ import {
   requireService,
   requireUser,
 } from '../../service/index.ts'
-import {
-  DATA_CHANGE_MS_MAX,
-  UNUSED_DATA_ID,
-  DATA_LIST_MS_MAX,
-  UNUSED_DIRECTORY,
-} from '../../data/contract/unused-data.ts'
+import { UNUSED_DATA_ID, UNUSED_DIRECTORY } from '../../data/contract/unused-data.ts'
+import { DATA_CHANGE_MS_MAX, DATA_LIST_MS_MAX } from '../../data/contract/time-limits.ts'
 import type { MoveItem, DataSize } from '../../data/index.ts'
 import { SERVICE_NAME } from '../contract/deployment-schemas.ts'
 import { INSTANCE_USAGE } from '../contract/limit-schemas.ts'

@@ -2,13 +2,8 @@ import { z } from 'zod'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'
-import {
-  DATA_CHANGE_MS_MAX,
-  DATA_LIST_MS_MAX,
-  UNUSED_DIRECTORY,
-  type UnusedDataAdmin,
-  type UnusedDirectory,
-} from '../../data/contract/unused-data.ts'
+import { UNUSED_DIRECTORY, type UnusedDataAdmin, type UnusedDirectory } from '../../data/contract/unused-data.ts'
+import { DATA_CHANGE_MS_MAX, DATA_LIST_MS_MAX } from '../../data/contract/time-limits.ts'
 import { contextOfNode } from '../../service/index.ts'
 import { deploymentOf, isContainer, type ServicePlan } from '../plan/index.ts'
 import { directoriesIn } from '../plan/move-group.ts'

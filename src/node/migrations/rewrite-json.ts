@@ -3,6 +3,7 @@ import { type ControlStore, jsonValue, parseJsonValue } from '../../base/store/c
 import { type TransactionStep, transactSteps } from '../../base/store/transact-steps.ts'
 
 /** Stores the result of `convert` for each JSON entry under `prefix`. An entry that `convert` leaves as it is causes no write. */
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- only the migration knows the earlier form
 export async function rewriteJson<Before>(
   store: ControlStore,
   prefix: string,

@@ -1,6 +1,6 @@
 import type { Command } from '@commander-js/extra-typings'
 import { formatBytes } from '../../../base/binary/bytes.ts'
-import { DATA_LIST_MS_MAX } from '../../../data/contract/unused-data.ts'
+import { DATA_LIST_MS_MAX } from '../../../data/contract/time-limits.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'

@@ -1,7 +1,7 @@
 import type { NodeId, NodeIdentity } from '../../../base/cluster/identity.ts'
 import { isOnline } from '../../../base/cluster/member.ts'
 import { DeployError, messageOf } from '../../../base/errors.ts'
-import { DATA_CHANGE_MS_MAX } from '../../../data/contract/unused-data.ts'
+import { DATA_CHANGE_MS_MAX } from '../../../data/contract/time-limits.ts'
 import { contextOfNode } from '../../../service/index.ts'
 import type { TaskErasure } from '../../../tasks/contract/task-transfer.ts'
 import type { HostRouter } from '../../contract/host-steps.ts'

@@ -1,4 +1,6 @@
+import type { BackupFormat } from '../../../backups/contract/service-backups.ts'
 import type { ControlStore } from '../../../base/store/control-store.ts'
+import { engineOfFormat } from '../../../databases/engines/engines.ts'
 import type { Migration } from '../migrations.ts'
 import { rewriteJson } from '../rewrite-json.ts'
 
@@ -6,7 +8,7 @@ interface EarlierRecord {
   settings?: object
   isFromFile?: boolean
   /** Newest first. */
-  backups: { time: string; format: string }[]
+  backups: { time: string; format: BackupFormat }[]
   /** Absent before 3.5, which had no physical backups. */
   method?: { kind: string; reason?: string }
   /** Before 3.6, a later backup did not clear it. */
@@ -29,7 +31,7 @@ export function backupSchedules(store: ControlStore): Migration {
 
 /** A physical backup lacks the rows of unlogged tables, so the dumps end only with a command that can warn about that. */
 function dumpsOf({ backups, isFromFile }: EarlierRecord): EarlierRecord['method'] {
-  if (backups[0]?.format !== 'postgres') return { kind: 'logical' }
+  if (!engineOfFormat(backups[0]?.format ?? 'files')?.physical) return { kind: 'logical' }
 
   const fix = isFromFile ? 'deploy its project again' : 'run p2p backups set with --no-logical'
   return { kind: 'logical', reason: `its schedule is older than physical backups. To get those, ${fix}` }

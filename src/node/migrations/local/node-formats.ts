@@ -3,8 +3,8 @@ import type { ControlStore } from '../../../base/store/control-store.ts'
 import type { Clock } from '../../../base/time.ts'
 import type { NodeConfig } from '../../../config/index.ts'
 import { Migrations } from '../migrations.ts'
-import { revocationPages } from './0011-revocation-pages.ts'
-import { metricFiles } from './0060-metric-files.ts'
+import { revocationPages } from './0001-revocation-pages.ts'
+import { metricFiles } from './0002-metric-files.ts'
 
 export interface NodeFormatNeeds {
   clock: Clock

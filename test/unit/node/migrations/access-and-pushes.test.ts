@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { jsonValue, parseJsonValue, put } from '../../../../src/base/store/control-store.ts'
-import { plainUsers } from '../../../../src/node/migrations/cluster/0030-plain-users.ts'
-import { oneRepositoryPrefix } from '../../../../src/node/migrations/cluster/0031-one-repository-prefix.ts'
-import { previewLimits } from '../../../../src/node/migrations/cluster/0032-preview-limits.ts'
+import { plainUsers } from '../../../../src/node/migrations/cluster/0006-plain-users.ts'
+import { oneRepositoryPrefix } from '../../../../src/node/migrations/cluster/0007-one-repository-prefix.ts'
+import { previewLimits } from '../../../../src/node/migrations/cluster/0008-preview-limits.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
 
 /** Applies the migration twice, and returns all entries. */

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { BackupRecords } from '../../../../src/backups/coordinator/backup-records.ts'
 import { adviceFor } from '../../../../src/backups/coordinator/left-out.ts'
 import { jsonValue, put } from '../../../../src/base/store/control-store.ts'
-import { backupSchedules } from '../../../../src/node/migrations/cluster/0075-backup-schedules.ts'
+import { backupSchedules } from '../../../../src/node/migrations/cluster/0017-backup-schedules.ts'
 import { systemRandom } from '../../../../src/platform/index.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { getJson, jsonValue, put } from '../../../../src/base/store/control-store.ts'
-import { formerGateways } from '../../../../src/node/migrations/cluster/0061-former-gateways.ts'
-import { failedRoutes } from '../../../../src/node/migrations/cluster/0062-failed-routes.ts'
+import { formerGateways } from '../../../../src/node/migrations/cluster/0015-former-gateways.ts'
+import { failedRoutes } from '../../../../src/node/migrations/cluster/0016-failed-routes.ts'
 import { openVault, world } from '../../storage/support.ts'
 
 const { signal } = new AbortController()

@@ -3,7 +3,7 @@ import { cpSync, readdirSync, readFileSync, utimesSync, writeFileSync } from 'no
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { DAY_MS, MINUTE_MS } from '../../../../src/base/time.ts'
-import { metricFiles } from '../../../../src/node/migrations/local/0060-metric-files.ts'
+import { metricFiles } from '../../../../src/node/migrations/local/0002-metric-files.ts'
 import { systemClock } from '../../../../src/platform/index.ts'
 import { MetricTable } from '../../../../src/telemetry/metrics/thread/metric-table.ts'
 import { RecordingLogger } from '../../../support/recording-logger.ts'

@@ -2,7 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { getJson, jsonValue, put } from '../../../../src/base/store/control-store.ts'
 import type { ArtifactFacts } from '../../../../src/bundles/index.ts'
-import { networksInHistory, portsAndNetworks } from '../../../../src/node/migrations/cluster/0034-ports-and-networks.ts'
+import {
+  networksInHistory,
+  portsAndNetworks,
+} from '../../../../src/node/migrations/cluster/0010-0011-ports-and-networks.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
 
 const MANIFEST = { ports: { sql: 5432 }, container: { network: { name: 'shop' }, volumes: { '/data': 'data' } } }

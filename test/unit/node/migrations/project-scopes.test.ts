@@ -31,7 +31,7 @@ test("a key that meant the cluster's service still does, and the next deploy mus
   const { store } = cluster.vault
   const key = 'deploy/project/shop'
   const value = jsonValue({ ...(await getJson<object>(store, key)), scope: undefined })
-  const operations = [{ type: 'put', key, value } as const, { type: 'delete', key: 'migrations/0038' } as const]
+  const operations = [{ type: 'put', key, value } as const, { type: 'delete', key: 'migrations/0014' } as const]
   await cluster.awaited(store.transact({ operations }))
   await cluster.killCoordinator()
   await cluster.startCoordinator()

@@ -4,7 +4,7 @@ import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { ProjectStore, type Revision } from '../../../../src/deploy/coordinator/projects/project-store.ts'
 import { SecretStore } from '../../../../src/deploy/secrets/secret-store.ts'
 import { pushVariables } from '../../../../src/pushes/coordinator/jobs/push-variables.ts'
-import { removedSecrets } from '../../../../src/node/migrations/cluster/0037-removed-secrets.ts'
+import { removedSecrets } from '../../../../src/node/migrations/cluster/0013-removed-secrets.ts'
 import { SimulatedClock } from '../../../../src/testing/index.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
 

@@ -4,7 +4,7 @@ import { test, type TestContext } from 'node:test'
 import { jsonValue, parseJsonValue, type StoreWrite } from '../../../../src/base/store/control-store.ts'
 import type { ProjectRequest } from '../../../../src/deploy/contract/project.ts'
 import type { Revision } from '../../../../src/deploy/coordinator/projects/project-store.ts'
-import { revisionKinds } from '../../../../src/node/migrations/cluster/0033-revision-kinds.ts'
+import { revisionKinds } from '../../../../src/node/migrations/cluster/0009-revision-kinds.ts'
 import { commitOf, ModelledShop } from '../../deploy/coordinator/modelled-shop.ts'
 
 const CALLER = { project: 'shop', rights: 'admin' } as const

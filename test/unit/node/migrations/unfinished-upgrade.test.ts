@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { getJson, jsonValue, put } from '../../../../src/base/store/control-store.ts'
-import { endUnfinishedUpgrade } from '../../../../src/node/migrations/cluster/0010-unfinished-upgrade.ts'
+import { endUnfinishedUpgrade } from '../../../../src/node/migrations/cluster/0004-unfinished-upgrade.ts'
 import { SimulatedClock } from '../../../../src/testing/index.ts'
 import { openVault, world } from '../../storage/support.ts'
 

@@ -17,7 +17,7 @@ export interface BundleNeeds {
 /** Early releases recorded neither the ports nor the network of a deployment, and only the manifest listed the volumes of a Compose service. */
 export function portsAndNetworks(needs: BundleNeeds): Migration {
   return {
-    number: 34,
+    number: 10,
     title: 'Record the ports, networks and unnamed volumes of services',
     // It reads bundles, which a restored coordinator gets only later.
     isRepeated: true,
@@ -36,7 +36,7 @@ export function portsAndNetworks(needs: BundleNeeds): Migration {
 export function networksInHistory(needs: BundleNeeds): Migration {
   const convert = (entry: HistoryEntry): HistoryEntry => ({ ...entry, deployment: completed(needs, entry.deployment) })
   return {
-    number: 35,
+    number: 11,
     title: 'Record the ports and networks in the history of services',
     apply: () => rewriteJson(needs.store, 'deploy/history/', convert),
   }

@@ -10,7 +10,7 @@ interface Wrapper {
 /** Releases up to 3.20 wrap members, their sessions and unlisted service accounts in a record without rights. 3.20 also reads plain ones. */
 export function plainUsers({ store }: { store: ControlStore }): Migration {
   return {
-    number: 30,
+    number: 6,
     title: 'Unwrap the records of users and sessions',
     isRepeated: true,
     async apply() {

@@ -18,7 +18,7 @@ interface EarlierRecord {
 /** Records how each schedule reads its database, and forgets the interruptions that a later backup has made up for. */
 export function backupSchedules(store: ControlStore): Migration {
   return {
-    number: 75,
+    number: 17,
     title: 'Record the method of each backup schedule',
     apply: () =>
       rewriteJson<EarlierRecord>(store, 'deploy/service-backups/', (record) => {

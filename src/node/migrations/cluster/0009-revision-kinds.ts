@@ -11,7 +11,7 @@ type EarlierRevision = Omit<Revision, 'kind'> & Partial<Pick<Revision, 'kind'>>
 /** Before 3.16, a revision had no kind, and only revisions showed which release commands had run. */
 export function revisionKinds({ store }: { store: ControlStore }): Migration {
   return {
-    number: 33,
+    number: 9,
     title: 'Record the kinds and release commands of revisions',
     async apply() {
       const projectOf = ({ key }: { key: string }): string => key.slice(REVISIONS.length, key.lastIndexOf('/'))

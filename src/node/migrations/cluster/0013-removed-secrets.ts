@@ -5,7 +5,7 @@ import type { Migration } from '../migrations.ts'
 /** Before 3.16, only revisions showed that a secret variable was removed, and revisions expire. */
 export function removedSecrets({ records, secrets }: Pick<StoredVariableNeeds, 'records' | 'secrets'>): Migration {
   return {
-    number: 37,
+    number: 13,
     title: 'Record the secrets of removed variables',
     async apply() {
       for (const { name: project, variables = [], secrets: ofFile, removedSecrets: known } of records.all()) {

@@ -4,7 +4,7 @@ import type { Migration } from '../migrations.ts'
 /** Releases up to 3.20 store some repositories under other prefixes. 3.20 reads all three, and prefers the usual one. */
 export function oneRepositoryPrefix({ store }: { store: ControlStore }): Migration {
   return {
-    number: 31,
+    number: 7,
     title: 'Store all connected repositories under one prefix',
     isRepeated: true,
     async apply() {

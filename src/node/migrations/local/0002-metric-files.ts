@@ -39,7 +39,7 @@ export function metricFiles({ clock, log }: { clock: Clock; log: Logger }, state
   }
 
   return {
-    number: 60,
+    number: 2,
     title: 'Move the history of metrics into its database',
     async apply() {
       for (const subject of SUBJECTS)

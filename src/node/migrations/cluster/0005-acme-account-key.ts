@@ -9,5 +9,5 @@ export function acmeAccountKey(store: ControlStore, directory: string | undefine
     await put(store, 'gateway/acme-accounts', jsonValue({ [directory]: key }))
   }
 
-  return { number: 12, title: 'Store the ACME account key under its directory', apply }
+  return { number: 5, title: 'Store the ACME account key under its directory', apply }
 }

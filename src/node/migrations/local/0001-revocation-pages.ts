@@ -19,5 +19,5 @@ export function revocationPages(store: ControlStore): Migration {
     await transactSteps(store, [...steps, { operations: [{ type: 'delete', key: LIST }] }])
   }
 
-  return { number: 11, title: 'Split the list of revoked certificates into pages', apply }
+  return { number: 1, title: 'Split the list of revoked certificates into pages', apply }
 }

@@ -22,7 +22,7 @@ export function endUnfinishedUpgrade({ clock, store }: { clock: Clock; store: Co
       : upgrade
 
   return {
-    number: 10,
+    number: 4,
     title: 'End an unfinished upgrade from or to a release before 3.20',
     apply: () => rewriteJson(store, UPGRADE_KEY, end),
   }

@@ -14,7 +14,7 @@ export interface FirstScopesNeeds {
 /** Before 3.20, a project had no scope, and `proxy.KEY` meant the cluster's service of that name. Its running code may still rely on that. */
 export function projectScopes({ state, records, isPreview }: FirstScopesNeeds): Migration {
   return {
-    number: 38,
+    number: 14,
     title: 'Give each project a scope',
     async apply() {
       const deployed = state.plans().flatMap((plan) => deploymentOf(plan).project ?? [])

@@ -9,7 +9,7 @@ interface StoredRevision {
 
 export function failedRoutes(store: ControlStore): Migration {
   return {
-    number: 62,
+    number: 16,
     title: 'Store the route of each failed trial',
     apply: () =>
       rewriteJson<StoredRevision>(store, 'deploy/revision/', (revision) => {

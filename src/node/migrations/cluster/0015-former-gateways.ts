@@ -6,7 +6,7 @@ const GATEWAYS = 'gateway/nodes/'
 /** A leader that did not know former gateways could add one again, and left its entry behind. */
 export function formerGateways(store: ControlStore): Migration {
   return {
-    number: 61,
+    number: 15,
     title: 'Delete the entries of former gateways that are gateways again',
     async apply() {
       const current = (await store.range(GATEWAYS)).map(({ key }) => `gateway/former/${key.slice(GATEWAYS.length)}`)

@@ -20,7 +20,7 @@ interface EarlierDeploy extends StoredDeploy {
 export function firstRevisions(needs: FirstRevisionsNeeds): Migration {
   const { records } = needs
   return {
-    number: 36,
+    number: 12,
     title: 'Turn the last deploy of each project into revisions',
     async apply() {
       for (const { name, deploy: stored, hosts } of records.all()) {

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { utf8 } from '../../base/binary/bytes.ts'
 import type { Files } from '../../base/files.ts'
+import { replaceFile } from '../../base/write-file.ts'
 
 /**
  * Record of manual backup actions. It is stored next to the vault instead of inside it, because the backup commands may run while the node
@@ -31,14 +32,7 @@ export async function updateBackupNotes(files: Files, vaultPath: string, done: B
   const text = JSON.stringify({ ...readBackupNotes(vaultPath), ...done })
   try {
     if ((await files.facts(vaultPath)) === undefined) return
-    await files.removeTree(`${path}.new`)
-    const file = await files.open(`${path}.new`, 'wx')
-    try {
-      await file.write(0, utf8(text))
-    } finally {
-      await file.close()
-    }
-    await files.rename(`${path}.new`, path)
+    await replaceFile(files, path, utf8(text), { isSynced: false })
   } catch {
     // For example, the disk is read-only.
   }

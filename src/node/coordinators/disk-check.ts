@@ -3,6 +3,7 @@ import { messageOf } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
 import { isDiskFull } from '../../base/system/system-errors.ts'
 import type { Clock } from '../../base/time.ts'
+import { createFile } from '../../base/write-file.ts'
 
 /** A shorter stall is cheaper to wait for than a failover. */
 const STALL_MS = 15_000
@@ -41,11 +42,7 @@ export class DiskCheck {
     const path = join(this.#directory, 'disk-check')
     try {
       await files.removeTree(path)
-      const file = await files.open(path, 'wx')
-      await file
-        .write(0, new Uint8Array(PROBE_BYTES))
-        .then(() => file.sync())
-        .finally(() => file.close())
+      await createFile(files, path, new Uint8Array(PROBE_BYTES))
       this.#failure = undefined
     } catch (error) {
       this.#failure = isDiskFull(error)

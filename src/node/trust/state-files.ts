@@ -4,6 +4,7 @@ import type { Files } from '../../base/files.ts'
 import { systemFiles } from '../../platform/index.ts'
 import { hideFolderFromGit, hideFromGit, hideFromRepository } from '../../storage/index.ts'
 import { formatMachineJoinSecret, type MachineJoinSecret, parseMachineJoinSecret } from '../../pki/index.ts'
+import { replaceFile } from '../../base/write-file.ts'
 
 /** Contents of the operator credential file (`operator.json`). The user who runs a coordinator signs in with this file. */
 export interface OperatorFile {
@@ -110,15 +111,6 @@ async function writePrivately(files: Files, path: string, text: string): Promise
   const existing = await files.readFile(path).catch(() => undefined)
   const isPrivate = (((await files.facts(path))?.mode ?? 0o777) & 0o077) === 0
   if (isPrivate && existing && Buffer.from(existing).equals(utf8(text))) return
-  const temporary = `${path}.new`
-  await files.remove(temporary).catch(() => {})
-  const file = await files.open(temporary, 'wx')
-  try {
-    await file.write(0, utf8(text))
-    await file.sync()
-  } finally {
-    await file.close()
-  }
-  await files.rename(temporary, path)
+  await replaceFile(files, path, utf8(text))
   await files.syncDirectory(dirname(path))
 }

@@ -10,6 +10,7 @@ import { VERSION } from '../../base/version.ts'
 import { messageWithLocation } from '../../service/definition/module-loader.ts'
 import { isModule, readSource, sharedImports, typeScriptPackages } from '../../service/definition/source-imports.ts'
 import { configFor, stopEsbuild, needsTranspiling, transpile } from '../../service/definition/transpile.ts'
+import { replaceFile } from '../../base/write-file.ts'
 
 /** Maximum number of files to transpile. A larger service needs a build step. */
 const MODULES_MAX = 2_000
@@ -109,15 +110,7 @@ export class TranspileCache {
       return false
     }
     await this.#files.makeDirectory(dirname(result))
-    const temporary = `${result}.new`
-    await this.#files.remove(temporary).catch(() => {})
-    const file = await this.#files.open(temporary, 'wx')
-    try {
-      await file.write(0, utf8(code))
-    } finally {
-      await file.close()
-    }
-    await this.#files.rename(temporary, result)
+    await replaceFile(this.#files, result, utf8(code), { isSynced: false })
     return true
   }
 

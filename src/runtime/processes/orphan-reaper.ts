@@ -5,6 +5,7 @@ import type { Files } from '../../base/files.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { runChild } from '../../platform/os/index.ts'
 import { processesWith, statOf } from './linux-processes.ts'
+import { replaceFile } from '../../base/write-file.ts'
 
 /** Environment variable set in every service process. Identifies the node and instance that the process belongs to. */
 export const MARK_VARIABLE = 'P2P_SERVICE_INSTANCE'
@@ -124,14 +125,7 @@ export class OrphanReaper {
     const path = join(this.#directory, FILE)
     try {
       await files.makeDirectory(this.#directory)
-      await files.remove(`${path}.new`).catch(() => {})
-      const file = await files.open(`${path}.new`, 'wx')
-      try {
-        await file.write(0, utf8(text))
-      } finally {
-        await file.close()
-      }
-      await files.rename(`${path}.new`, path)
+      await replaceFile(files, path, utf8(text), { isSynced: false })
     } catch (error) {
       log.warning('Failed to record running processes', { path, reason: messageOf(error) })
     }

@@ -2,6 +2,7 @@ import { join } from 'node:path'
 import { StorageError } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
 import { explainSystemError, systemCode } from '../../base/system/system-errors.ts'
+import { createFile } from '../../base/write-file.ts'
 
 /** A directory or bucket that stores backups. */
 export interface BackupDestination {
@@ -28,13 +29,7 @@ export function directoryDestination(files: Files, folder: string): BackupDestin
     async write(name, bytes) {
       const partial = join(folder, `${name}.partial`)
       await files.removeTree(partial)
-      const file = await files.open(partial, 'wx')
-      try {
-        await file.write(0, bytes)
-        await file.sync()
-      } finally {
-        await file.close()
-      }
+      await createFile(files, partial, bytes)
       await files.rename(partial, join(folder, name))
       await files.syncDirectory(folder)
     },

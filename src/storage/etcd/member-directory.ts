@@ -5,6 +5,7 @@ import type { Files } from '../../base/files.ts'
 import { explainSystemError, systemCode } from '../../base/system/system-errors.ts'
 import { refusalError } from './errors.ts'
 import { compareVersions } from './program.ts'
+import { createFile } from '../../base/write-file.ts'
 
 const SPEC_FILE = 'member.json'
 /** Exists until the member has stored data. Without it, a missing data directory means lost data, and etcd must not start an empty cluster. */
@@ -46,7 +47,8 @@ export async function prepareMember(
   try {
     await files.removeTree(directory)
     await files.makeDirectory(directory)
-    for (const [name, text] of Object.entries(contents)) await writeDurably(files, join(directory, name), text)
+    for (const [name, text] of Object.entries(contents))
+      await createFile(files, join(directory, name), Buffer.from(text))
     await files.syncDirectory(directory)
     await files.syncDirectory(dirname(directory))
   } catch (error) {
@@ -107,15 +109,5 @@ async function readSpec(files: Files, directory: string): Promise<MemberSpec | u
   } catch (error) {
     if (error instanceof SyntaxError || systemCode(error) === 'ENOENT') return undefined
     throw explainSystemError(error, directory)
-  }
-}
-
-async function writeDurably(files: Files, path: string, text: string): Promise<void> {
-  const file = await files.open(path, 'wx')
-  try {
-    await file.write(0, Buffer.from(text))
-    await file.sync()
-  } finally {
-    await file.close()
   }
 }

@@ -1,4 +1,5 @@
 import type { NodeRole } from '../base/cluster/identity.ts'
+import type { JoinStatus } from '../pki/index.ts'
 
 /**
  * A node lifecycle event, which the CLI displays. If the node was started with an IPC channel (by `p2p local` or a test), it sends the event
@@ -11,12 +12,7 @@ export type NodeEvent =
   | { type: 'vault-created'; path: string; recoveryKey: string; isWorker?: true }
   /** The certificate authority was created. */
   | { type: 'ca-created'; fingerprint: string }
-  /** This node is waiting for a user to approve it. `fingerprint` identifies its key. */
-  | { type: 'pending'; nodeId: string; fingerprint: string; coordinator: string }
-  /** The coordinator could not connect back to this node's challenge port, and the node is retrying. Sent on the first failure. */
-  | { type: 'challenge-failed'; port: number; reason: string }
-  /** The coordinator is unreachable and the node is retrying. Sent on the first failure, not on every attempt. */
-  | { type: 'unreachable'; addresses: readonly string[]; reason: string }
+  | JoinStatus
   /** Another member responded for the first time, so the node has joined its cluster. */
   | { type: 'joined'; nodeId: string; met: string }
   /** The node is serving requests on its port. */

@@ -4,7 +4,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { StorageError } from '../../base/errors.ts'
 import { silentLogger } from '../../base/logging/log.ts'
-import { createCertificateAuthority, createCoordinatorCredentials } from '../../pki/coordinator/index.ts'
+import { authoritySource, type CertificateAuthority, createCertificateAuthority } from '../../pki/coordinator/index.ts'
+import { CredentialRenewer } from '../../pki/index.ts'
+import type { ControlStore } from '../../base/store/control-store.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import { createVault, restoreVault, type UnlockKey } from '../../storage/index.ts'
 import { ETCD_MEMBERSHIP_KEY } from '../control/stored-role.ts'
@@ -71,19 +73,11 @@ export async function drillBackup(
   }
 }
 
-type Authority = ReturnType<typeof createCertificateAuthority>
-
-async function certify(
-  stack: ComponentStack,
-  ca: Authority,
-  store: Parameters<typeof createCertificateAuthority>[0]['store'],
-): Promise<void> {
-  const credentials = await stack.start(
-    createCoordinatorCredentials(
-      { store, clock, random, log: silentLogger, ca },
-      { nodeId: 'drill', entries: ENTRIES, dnsNames: () => ['localhost'], ipAddresses: () => [] },
-    ),
-  )
+async function certify(stack: ComponentStack, ca: CertificateAuthority, store: ControlStore): Promise<void> {
+  const names = { dnsNames: () => ['localhost'], ipAddresses: () => [] }
+  const options = { nodeId: 'drill', role: 'coordinator', entries: ENTRIES, ...names } as const
+  const needs = { store, clock, random, log: silentLogger }
+  const credentials = await stack.start(new CredentialRenewer(needs, authoritySource(ca, 'drill'), options))
   const [leaf, issuer] = credentials
     .current()
     .certificateChainPem.split(/(?<=-----END CERTIFICATE-----)/)

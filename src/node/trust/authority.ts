@@ -13,7 +13,7 @@ import {
   Bans,
   CaRotationDriver,
   type CertificateAuthority,
-  createAcmeServer,
+  AcmeServer,
   createCertificateAuthority,
   createChallengeProbes,
   createEnrolment,
@@ -98,7 +98,7 @@ export async function startAuthority(
   )
   const revocationLog = new RevocationLog({ ca, bans })
   const caRotation = new CaRotationDriver({ ...needs, ca, nodeId: config.nodeId })
-  const acme = await stack.start(createAcmeServer({ ...needs, ca, recovery, probes: createChallengeProbes() }))
+  const acme = await stack.start(new AcmeServer({ ...needs, ca, recovery, probes: createChallengeProbes() }))
   const tokenIssuer = await stack.start(createTokenIssuer({ ...needs, recovery }, { cluster: ca.cluster }))
   const people = await stack.start(
     createUserServices({ ...needs, tokens: tokenIssuer, recovery }, { cluster: ca.cluster }),
@@ -112,7 +112,7 @@ export async function startAuthority(
     tokenIssuer,
     people,
     source: authoritySource(ca, config.nodeId),
-    api: { tokenIssuer, people, enrolment, trustAdmin: enrolment, caRotation, acme, acmeAdmin: acme },
+    api: { tokenIssuer, people, enrolment, trustAdmin: enrolment, caRotation, acme, acmeAdmin: acme.admin },
     certify(credentials) {
       // The coordinator's certificate may have been revoked after the backup was made, in which case workers would reject it.
       if (recovery.pendingSinceMs !== undefined) credentials.renewNow()

@@ -1,5 +1,5 @@
 import type { Random } from '../../base/random.ts'
-import type { Acme, AcmeAdmin, AcmeResult, AcmeCredentialFacts, AcmeRequest } from '../contract/acme.ts'
+import type { Acme, AcmeAdmin, AcmeResult, AcmeRequest } from '../contract/acme.ts'
 import { toBase64Url } from '../../base/binary/bytes.ts'
 import type { Component } from '../../base/component.ts'
 import { codeOf, messageOf } from '../../base/errors.ts'
@@ -63,20 +63,16 @@ class ReplayNonces {
   }
 }
 
-/** Creates the coordinator's ACME server. All of its state except the nonces is in the control store. */
-export function createAcmeServer(needs: AcmeServerNeeds): Acme & AcmeAdmin & Component {
-  return new StoredAcmeServer(needs)
-}
-
-class StoredAcmeServer implements Acme, AcmeAdmin, Component {
+/** The coordinator's ACME server. All of its state except the nonces is in the control store. */
+export class AcmeServer implements Acme, Component {
   readonly name = 'acme server'
+  readonly admin: AcmeAdmin
   readonly #context: AcmeContext
   readonly #log: Logger
   readonly #nonces: ReplayNonces
   readonly #accounts: AcmeAccounts
   readonly #orders: AcmeOrders
   readonly #certificates: AcmeCertificates
-  readonly #credentials: AcmeAdmin
   #cleaning: Timer | undefined
 
   constructor(needs: AcmeServerNeeds) {
@@ -93,7 +89,7 @@ class StoredAcmeServer implements Acme, AcmeAdmin, Component {
     this.#accounts = new AcmeAccounts(this.#context)
     this.#orders = new AcmeOrders(this.#context)
     this.#certificates = new AcmeCertificates(this.#context)
-    this.#credentials = createAcmeCredentials(this.#context)
+    this.admin = createAcmeCredentials(this.#context)
   }
 
   async start(): Promise<void> {
@@ -140,18 +136,6 @@ class StoredAcmeServer implements Acme, AcmeAdmin, Component {
     } catch (error) {
       return this.#errorResponse(error, 'renewal-info')
     }
-  }
-
-  createCredential(...options: Parameters<AcmeAdmin['createCredential']>): ReturnType<AcmeAdmin['createCredential']> {
-    return this.#credentials.createCredential(...options)
-  }
-
-  listCredentials(): Promise<AcmeCredentialFacts[]> {
-    return this.#credentials.listCredentials()
-  }
-
-  revokeCredential(kid: string): Promise<void> {
-    return this.#credentials.revokeCredential(kid)
   }
 
   async #handle(request: AcmeRequest, body: unknown, signal: AbortSignal): Promise<AcmeResult> {

@@ -1,52 +1,11 @@
-import type { Component } from '../../base/component.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { CertificateAuthority } from './certificate-authority.ts'
 import type { CertificateSource } from '../credentials/certificate-source.ts'
-import {
-  type CredentialRenewerNeeds,
-  type CredentialRenewerOptions,
-  CredentialRenewer,
-} from '../credentials/credential-renewer.ts'
 import type { RenewableCredentials } from '../credentials/renewable-credentials.ts'
 import { canonicalAddress, isHostName } from '../address.ts'
 
 /** Names and addresses at which a coordinator is always reachable from its own machine. */
 const LOCAL_NAMES = { dnsNames: ['localhost'], ipAddresses: ['127.0.0.1', '::1'] }
-
-export interface CoordinatorCredentialsNeeds extends CredentialRenewerNeeds {
-  ca: CertificateAuthority
-}
-
-/**
- * Creates the coordinator's credentials, which its own CA issues. They are renewed like a worker's credentials, except that the renewal
- * happens in-process and without name validation. If the certificate is revoked, the coordinator issues itself a new one.
- */
-export function createCoordinatorCredentials(
-  needs: CoordinatorCredentialsNeeds,
-  options: Omit<CredentialRenewerOptions, 'role'>,
-): RenewableCredentials & Component {
-  return new CoordinatorCredentials(needs, { ...options, role: 'coordinator' })
-}
-
-class CoordinatorCredentials extends CredentialRenewer {
-  readonly #ca: CertificateAuthority
-  #unsubscribe: (() => void) | undefined
-
-  constructor(needs: CoordinatorCredentialsNeeds, options: CredentialRenewerOptions) {
-    super(needs, authoritySource(needs.ca, options.nodeId), options)
-    this.#ca = needs.ca
-  }
-
-  override async start(signal: AbortSignal): Promise<void> {
-    await super.start(signal)
-    this.#unsubscribe = followAuthority(this.#ca, this)
-  }
-
-  override async stop(): Promise<void> {
-    this.#unsubscribe?.()
-    await super.stop()
-  }
-}
 
 /** Renews a coordinator's certificate when its own CA revokes it or is rotated. @returns a function that stops this */
 export function followAuthority(ca: CertificateAuthority, credentials: RenewableCredentials): () => void {

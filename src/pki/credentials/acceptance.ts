@@ -1,3 +1,5 @@
+import { untilAborted } from '../../base/time.ts'
+
 /** Why the cluster does not accept a node that has a certificate. */
 export interface NodeRefusal {
   reason: string
@@ -37,15 +39,6 @@ export class Acceptance {
 
   /** Resolves once the node is accepted. @throws the error passed to `giveUp`, or the signal's reason */
   async wait(signal: AbortSignal): Promise<void> {
-    const aborted = Promise.withResolvers<never>()
-    const onAbort = (): void => aborted.reject(signal.reason)
-    signal.addEventListener('abort', onAbort, { once: true })
-    if (signal.aborted) onAbort()
-    try {
-      await Promise.race([this.#end?.promise, aborted.promise])
-    } finally {
-      signal.removeEventListener('abort', onAbort)
-      aborted.promise.catch(() => {})
-    }
+    if (this.#end) await untilAborted(this.#end.promise, signal)
   }
 }

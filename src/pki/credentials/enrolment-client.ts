@@ -9,11 +9,11 @@ import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import type { CertificateOutcome, CertificateSource, RequestedCertificate, CurrentTrust } from './certificate-source.ts'
-import { keyAuthorization } from '../challenge.ts'
-import type { ChallengeServer, ListenChallenge } from './challenge-server.ts'
+import { CHALLENGE_PORT, keyAuthorization } from '../challenge.ts'
+import { type ChallengeServer, type ListenChallenge, listenChallenge } from './challenge-server.ts'
 import { CoordinatorSession, type EnrolmentDial } from './coordinator-session.ts'
 import type { MachineJoinSecret } from '../machine-join-secret.ts'
-import { type JoinToken, tokenId, tokenKey } from '../join-token.ts'
+import { type JoinToken, parseJoinToken, tokenId, tokenKey } from '../join-token.ts'
 import { isSameMac, type JoinFacts, joinMac, plotProof } from '../proof.ts'
 import { keyFingerprint, rootFingerprint } from '../x509/certificate-facts.ts'
 import { rootFingerprints, trustableRoots } from '../succession.ts'
@@ -41,20 +41,31 @@ export interface EnrolmentClientNeeds {
   random: Random
   log: Logger
   dial: EnrolmentDial
-  listenChallenge: ListenChallenge
+  /** Listens for the coordinator's challenge. Default: a plain HTTP server. */
+  listenChallenge?: ListenChallenge
 }
 
 export interface EnrolmentClientOptions {
   nodeId: NodeId
   role: NodeRole
+  /** `host:port` of one or more coordinators, tried in this order. */
   coordinatorAddresses: readonly string[]
-  knownCoordinators: () => readonly string[]
-  token: JoinToken | undefined
-  plotJoinKey: Uint8Array | undefined
-  hostJoinSecret: (() => Promise<MachineJoinSecret | undefined>) | undefined
-  challengePort: number
-  challengeAddress: string | undefined
-  onWaiting: ((waiting: JoinStatus) => void) | undefined
+  /** Returns coordinator addresses that the node has discovered, which are tried after the configured ones. Called on each attempt. */
+  knownCoordinators?: () => readonly string[]
+  /** `token` is the join token as the user pasted it, in the form `P2P1-…`. */
+  join?: { token?: string }
+  /** 32 bytes derived from this node's key file. They are used if the coordinator proves that it has the same key file. */
+  plotJoinKey?: Uint8Array
+  /**
+   * Reads this machine's join secret. A coordinator writes that secret for workers that run as the same user on the same machine. Called on
+   * each attempt.
+   */
+  hostJoinSecret?: () => Promise<MachineJoinSecret | undefined>
+  /** Port of the challenge server used while joining. Defaults to 8802, or any free port if that is in use. */
+  challengePort?: number
+  /** Address that the challenge server listens on. Defaults to all addresses. */
+  challengeAddress?: string
+  onWaiting?: (waiting: JoinStatus) => void
 }
 
 /** The reason for trusting a coordinator, and the join proof that may be sent to that coordinator. */
@@ -92,6 +103,7 @@ export class EnrolmentClient implements CertificateSource {
   readonly addresses: readonly string[]
   readonly #needs: EnrolmentClientNeeds
   readonly #options: EnrolmentClientOptions
+  readonly #token: JoinToken | undefined
   #challengeServer: ChallengeServer | undefined
   /** The last warning logged, used to suppress repeats. */
   #lastWarning = ''
@@ -101,7 +113,8 @@ export class EnrolmentClient implements CertificateSource {
     this.#needs = needs
     this.#options = options
     this.addresses = options.coordinatorAddresses
-    const { token } = options
+    const token = options.join?.token === undefined ? undefined : parseJoinToken(options.join.token)
+    this.#token = token
     this.token = token && { id: tokenId(token.secret), caFingerprint: token.caFingerprint }
   }
 
@@ -127,7 +140,7 @@ export class EnrolmentClient implements CertificateSource {
     signal: AbortSignal,
     only?: string,
   ): Promise<T> {
-    const known = this.#options.knownCoordinators()
+    const known = this.#options.knownCoordinators?.() ?? []
     const addresses = new Set(only === undefined ? [...this.#options.coordinatorAddresses, ...known] : [only])
     const addressesMax = 2 * addresses.size
     // After a round in which no address worked, the cause may be a slow link.
@@ -262,7 +275,8 @@ export class EnrolmentClient implements CertificateSource {
     requested: RequestedCertificate,
     seen: UnverifiedResponses,
   ): Promise<TrustReason> {
-    const { token, plotJoinKey, hostJoinSecret } = this.#options
+    const { plotJoinKey, hostJoinSecret } = this.#options
+    const token = this.#token
     // Whether the coordinator's root is a trusted root or a successor of a trusted root.
     const chainsToCoordinator = (trusted: string[]): boolean => trustableRoots(seen.trust, trusted).length > 0
     if (requested.current) {
@@ -397,8 +411,8 @@ export class EnrolmentClient implements CertificateSource {
 
   async #challengeListener(): Promise<ChallengeServer> {
     if (this.#challengeServer) return this.#challengeServer
-    const { challengePort: port, challengeAddress: address } = this.#options
-    this.#challengeServer = await this.#needs.listenChallenge({ port, address })
+    const { challengePort: port = CHALLENGE_PORT, challengeAddress: address } = this.#options
+    this.#challengeServer = await (this.#needs.listenChallenge ?? listenChallenge)({ port, address })
     if (this.#challengeServer.port !== port && port !== 0) {
       this.#needs.log.info('Challenge port in use; falling back to another port', {
         taken: port,
@@ -420,7 +434,7 @@ export class EnrolmentClient implements CertificateSource {
   }
 
   #noteChallengeFailure({ message: reason }: PkiError): void {
-    const port = this.#challengeServer?.port ?? this.#options.challengePort
+    const port = this.#challengeServer?.port ?? this.#options.challengePort ?? CHALLENGE_PORT
     this.#warnOnce('challenge', () => this.#options.onWaiting?.({ type: 'challenge-failed', port, reason }))
   }
 

@@ -213,18 +213,14 @@ async function follow(
       .call('POST', `${started.path}/resize`, { query: { w: terminal.columns, h: terminal.rows } })
       .catch(() => {})
   }
-  const aborted = Promise.withResolvers<void>()
-  const onAbort = (): void => aborted.resolve()
-  signal.addEventListener('abort', onAbort)
   try {
-    if (!signal.aborted) await Promise.race([streams.ended, aborted.promise])
+    await untilAborted(streams.ended, signal)
     signal.throwIfAborted()
     return {
       exit: withSignal({ code: await started.exitCode(streams.firstOutput()), signal: null }, true),
       tail: output.log.tail,
     }
   } finally {
-    signal.removeEventListener('abort', onAbort)
     if (signal.aborted) {
       // Docker answers no request about a command that has exited while its output is unread.
       streams.discardOutput()

@@ -21,7 +21,6 @@ import {
   Bans,
   type CertificateAuthority,
   createCertificateAuthority,
-  createCoordinatorCredentials,
   createEnrolment,
   RevocationLog,
 } from '../../../src/pki/coordinator/index.ts'
@@ -32,6 +31,7 @@ import { openSession } from '../../unit/pki/coordinator.ts'
 import { trackBackgroundWork } from './background-work.ts'
 import { Deployments } from './deployments.ts'
 import { Machine } from './machine.ts'
+import { createCoordinatorCredentials } from '../../support/coordinator-credentials.ts'
 
 const COORDINATOR = 'c'
 const TOKEN_MS = 3_600_000

@@ -7,11 +7,7 @@ import { type TestContext, test } from 'node:test'
 import { connect as connectTls, type TLSSocket } from 'node:tls'
 import { WebSocket } from 'ws'
 import type { TlsMaterial } from '../../../src/base/secrets/credentials.ts'
-import {
-  type CertificateAuthority,
-  createCertificateAuthority,
-  createCoordinatorCredentials,
-} from '../../../src/pki/coordinator/index.ts'
+import { type CertificateAuthority, createCertificateAuthority } from '../../../src/pki/coordinator/index.ts'
 import { ACCESS } from '../../../src/access/rights/access-table.ts'
 import { isBuiltInService } from '../../../src/base/services/service-name.ts'
 import { splitCertificates } from '../../../src/pki/x509/pem.ts'
@@ -31,6 +27,7 @@ import { callMethod } from '../support/node-api.ts'
 import { isLeftOut } from '../support/left-out.ts'
 import { freePort, makeHome, p2p, startNode } from '../support/node-process.ts'
 import { KEPT_ALIVE } from '../support/route-walk.ts'
+import { createCoordinatorCredentials } from '../../support/coordinator-credentials.ts'
 
 /** The credentials that a client presents. */
 interface Client {

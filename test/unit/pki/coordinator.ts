@@ -13,7 +13,6 @@ import {
   type CertificateAuthorityOptions,
   createCertificateAuthority,
   createEnrolment,
-  createCoordinatorCredentials,
   type EnrolmentNeeds,
   type EnrolmentOptions,
 } from '../../../src/pki/coordinator/index.ts'
@@ -29,6 +28,7 @@ import { systemRandom } from '../../../src/platform/index.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
 import { RecordingLogger } from '../../support/recording-logger.ts'
+import { createCoordinatorCredentials } from '../../support/coordinator-credentials.ts'
 
 export interface CoordinatorSetup {
   clock?: ManualClock

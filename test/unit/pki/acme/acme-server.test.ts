@@ -16,7 +16,7 @@ import type { AcmeResult } from '../../../../src/pki/contract/acme.ts'
 import { toBase64Url } from '../../../../src/base/binary/bytes.ts'
 import { AcmeProblem } from '../../../../src/pki/acme/problem.ts'
 import type { ChallengeProbes, ChallengeQuestion } from '../../../../src/pki/acme-server/challenge-prover.ts'
-import { createAcmeServer, createCertificateAuthority } from '../../../../src/pki/coordinator/index.ts'
+import { AcmeServer, createCertificateAuthority } from '../../../../src/pki/coordinator/index.ts'
 import { splitCertificates } from '../../../../src/pki/x509/pem.ts'
 import { systemRandom } from '../../../../src/platform/index.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
@@ -64,11 +64,11 @@ async function start(t: TestContext, store = new MemoryStore(), recovery?: { pen
   const needs = { store, clock, random: systemRandom, log }
   const ca = createCertificateAuthority(needs)
   await ca.start(new AbortController().signal)
-  const server = createAcmeServer({ ...needs, ca, probes: network, ...(recovery && { recovery }) })
-  await server.start(new AbortController().signal)
+  const server = new AcmeServer({ ...needs, ca, probes: network, ...(recovery && { recovery }) })
+  await server.start()
   t.after(() => server.stop())
   const credential = (names: string[] = [], uses = 1) =>
-    server.createCredential({ label: 'test', names, uses, ttlMs: 3_600_000 })
+    server.admin.createCredential({ label: 'test', names, uses, ttlMs: 3_600_000 })
   const client = async () => {
     const opened = await AcmeTestClient.create(server)
     assert.equal((await opened.openAccount(await credential())).status, 201)
@@ -266,7 +266,7 @@ test('accepts a request only once, for the signed URL and from the signing accou
   const other = await client()
   const forged = await other.post(path, payload, { header: { kid: opened.kid } })
   assert.equal(typeOf(forged), 'unauthorized')
-  assert.equal((await server.listCredentials()).length, 2)
+  assert.equal((await server.admin.listCredentials()).length, 2)
 })
 
 test('accepts only account key algorithms and prevents key confusion', async (t) => {
@@ -610,10 +610,10 @@ test('revokes the accounts of a revoked credential', async (t) => {
   const one = await credential([], 2)
   const client = await AcmeTestClient.create(server)
   await client.openAccount(one)
-  await server.revokeCredential(one.facts.kid)
+  await server.admin.revokeCredential(one.facts.kid)
   assert.equal(typeOf(await orderFor(client, { type: 'dns', value: 'a.test' })), 'unauthorized')
-  assert.deepEqual(await server.listCredentials(), [])
-  await assert.rejects(server.revokeCredential('nobody'), { code: 'P2P_PKI_REQUEST_UNKNOWN' })
+  assert.deepEqual(await server.admin.listCredentials(), [])
+  await assert.rejects(server.admin.revokeCredential('nobody'), { code: 'P2P_PKI_REQUEST_UNKNOWN' })
 })
 
 test('validates the names, uses and lifetime of a new credential', async (t) => {
@@ -628,7 +628,7 @@ test('validates the names, uses and lifetime of a new credential', async (t) => 
     { ttlMs: 1 },
     { ttlMs: NaN },
   ]) {
-    await assert.rejects(server.createCredential({ ...good, ...change }), { code: 'P2P_RPC_INVALID_PARAMS' })
+    await assert.rejects(server.admin.createCredential({ ...good, ...change }), { code: 'P2P_RPC_INVALID_PARAMS' })
   }
 })
 

@@ -1,6 +1,7 @@
 /* What a server must offer for `copies: 3`. Which copy has which role is decided in deploy/. See ADR 57. */
 import { hash } from 'node:crypto'
 import type { NodeId } from '../../base/cluster/identity.ts'
+import type { LogPosition } from '../contract/replication.ts'
 
 /**
  * The server's library must also define these functions, and its `start` must follow $P2P_PRIMARY_HOST and $P2P_PRIMARY_PORT:
@@ -76,7 +77,7 @@ export interface ServerConnection {
   inspect(): Promise<ServerState>
   survey(): Promise<DataSurvey>
   /** Returns how far a standby's log reaches, once it receives nothing and has replayed all that it has. */
-  finalPosition(): Promise<ServerPosition | undefined>
+  finalPosition(): Promise<LogPosition | undefined>
   /** Returns the earliest position from which a standby can catch up. */
   oldestOffset(): Promise<number>
   promote(): Promise<void>
@@ -92,13 +93,6 @@ export interface ServerConnection {
   setSynchronous(isOn: boolean): Promise<void>
   /** Keeps the log that exactly these standbys still need, up to a limit. */
   keepLogFor(names: readonly string[]): Promise<void>
-}
-
-interface ServerPosition {
-  history?: number | undefined
-  timeline: number
-  offset: number
-  replayed?: number | undefined
 }
 
 export interface ReplicaServer extends Omit<ServerConnection, 'survey' | 'endLog' | 'checkpoint'> {

@@ -7,7 +7,6 @@ import type { Clock } from '../../base/time.ts'
 import type { Deployment, DeployPlan } from '../../deploy/contract/deployment.ts'
 import type { HostRouter } from '../../deploy/contract/host-steps.ts'
 import type { NodeCheck, NodeLoss, ProjectLoss } from '../contract/node-check.ts'
-import type { AssignmentReport, PlanReport } from '../../deploy/model.ts'
 import { storesData } from '../../deploy/plan/data-affinity.ts'
 import { deploymentOf, type ServicePlan } from '../../deploy/plan/index.ts'
 import { isPreview } from '../../deploy/plan/plan-node.ts'
@@ -27,6 +26,7 @@ import { dataSafety, type SafetyFacts } from '../plan/data-safety.ts'
 import type { FileProtection } from './file-protection.ts'
 import { describeLoss, type LossFacts } from './describe-loss.ts'
 import { projectLoss } from './project-loss.ts'
+import { reportsOn } from '../../buckets/plan/bucket-copies.ts'
 
 /** The check yields to the event loop once it has run for this long. */
 const SLICE_MS = 2
@@ -102,7 +102,7 @@ export class ClusterCheck implements NodeCheck {
     const reports = this.#needs.reconciler.reports()
     const predictor = new LossPredictor({
       ...input,
-      copyReports: (service) => ({ report: (nodeId) => reportIn(reports, service, nodeId)?.replica }),
+      copyReports: (service) => ({ report: (nodeId) => reportsOn(service, reports)(nodeId)?.replica }),
     })
     return { facts: { ...input, ...safety, data: safety.directories.filter(({ hasData }) => hasData) }, predictor }
   }
@@ -120,8 +120,7 @@ export class ClusterCheck implements NodeCheck {
     const buckets = new Map<string, BucketStatus>()
     for (const plan of plans) {
       const { service } = plan
-      const reportOf = (nodeId: NodeId): AssignmentReport | undefined => reportIn(reports, service, nodeId)
-      if (plan.replication) copies.set(service, replicationStatus(plan, reportOf, isReporting))
+      if (plan.replication) copies.set(service, replicationStatus(plan, reportsOn(service, reports), isReporting))
       if (deploymentOf(plan).bucket?.copies) buckets.set(service, this.#needs.bucketStatusOf(service))
     }
 
@@ -230,14 +229,6 @@ export class ClusterCheck implements NodeCheck {
     }
     return results
   }
-}
-
-function reportIn(
-  reports: ReadonlyMap<NodeId, PlanReport>,
-  service: string,
-  nodeId: NodeId,
-): AssignmentReport | undefined {
-  return reports.get(nodeId)?.assignments.find((each) => each.service === service)
 }
 
 /** What a prediction depends on. Most deploys change only the code, and need none. */

@@ -1,29 +1,19 @@
-import { constants } from 'node:fs'
+import { constants, existsSync } from 'node:fs'
 import { access, readdir, readFile, stat, statfs } from 'node:fs/promises'
-import { basename, dirname, join } from 'node:path'
+import { basename, join } from 'node:path'
 import { formatBytes } from '../../../base/binary/bytes.ts'
 import { messageOf } from '../../../base/errors.ts'
 import { systemCode } from '../../../base/system/system-errors.ts'
 import type { NodeConfig } from '../../../config/index.ts'
 import { holdsService, whyNoService } from '../../../runtime/index.ts'
 import { type DoctorFinding, ok, problem, skippedFinding, warning } from './finding.ts'
-import { findForeignFiles } from '../system-service/node-files.ts'
+import { findForeignFiles, nearestExisting } from '../system-service/node-files.ts'
 import { commandLine } from '../../../client/run-tool.ts'
 
 const FREE_BYTES_WARNED = 1024 ** 3
 const FREE_BYTES_MIN = 100 * 1024 ** 2
 const STATE_FILES = /^(vault(\.lock)?|operator\.json|host-join\.secret)$/
 const STATE_FOLDERS = ['audit', 'events', 'log-spool', 'logs', 'metrics']
-
-/** Returns the path or its nearest existing ancestor. */
-async function existing(path: string): Promise<string> {
-  const parent = dirname(path)
-  return (await exists(path)) || parent === path ? path : existing(parent)
-}
-
-async function exists(path: string): Promise<boolean> {
-  return (await stat(path).catch(() => undefined)) !== undefined
-}
 
 /** Whether this user lacks access to a parent directory. */
 function isHidden(path: string): Promise<boolean> {
@@ -35,7 +25,7 @@ function isHidden(path: string): Promise<boolean> {
 
 /** Checks that the state directory is writable and has enough free space. */
 export async function checkStateDirectory({ stateDirectory }: NodeConfig): Promise<DoctorFinding[]> {
-  const folder = await existing(stateDirectory)
+  const folder = nearestExisting(stateDirectory)
   const unusable = folder === stateDirectory ? await checkStateEntries(stateDirectory) : []
   return [await checkWritable(folder, stateDirectory), ...unusable, await checkDiskSpace(folder)]
 }
@@ -89,8 +79,8 @@ async function checkDiskSpace(folder: string): Promise<DoctorFinding> {
  * profile protects both files.
  */
 export async function checkSecrets(config: NodeConfig, platform: NodeJS.Platform): Promise<DoctorFinding[]> {
-  const hasVault = await exists(config.storagePath)
-  const hasPlot = await exists(config.plotFile)
+  const hasVault = existsSync(config.storagePath)
+  const hasPlot = existsSync(config.plotFile)
   const findings: DoctorFinding[] = []
   if (hasPlot) findings.push(await checkPrivate('Plot', config.plotFile, platform))
   else if (hasVault) {
@@ -112,7 +102,7 @@ export async function checkSecrets(config: NodeConfig, platform: NodeJS.Platform
 
 async function checkNewPlot(plotFile: string): Promise<DoctorFinding> {
   if (await isHidden(plotFile)) return skippedFinding('Plot', `this user cannot access ${plotFile}`)
-  const { result, detail } = await checkWritable(await existing(plotFile), plotFile)
+  const { result, detail } = await checkWritable(nearestExisting(plotFile), plotFile)
   if (result === 'ok') return ok('Plot', `${plotFile} will be created on first start`)
   return problem(
     'Plot',

@@ -1,5 +1,5 @@
 import { existsSync, lstatSync, readdirSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { dataDirectoryOf, servicesStateOf, volumesFileOf } from '../../../runtime/index.ts'
 
 /**
@@ -29,4 +29,10 @@ export function findForeignFiles(stateDirectory: string, uid: number): string[] 
     skips = skipped('*/data*/*')
   }
   return [stateDirectory, ...skips, ...skipped('builder/*', stateDirectory), '!', '-user', String(uid)]
+}
+
+/** Returns the path or its nearest existing ancestor. */
+export function nearestExisting(path: string): string {
+  const parent = dirname(path)
+  return existsSync(path) || parent === path ? path : nearestExisting(parent)
 }

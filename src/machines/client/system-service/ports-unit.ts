@@ -3,7 +3,8 @@ import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { PORT_TABLE, PORT_TABLE_COMMANDS } from '../../../base/net/port-table.ts'
 import { runTool, tryTool } from '../../../client/run-tool.ts'
 import { SERVICE_NAME } from './systemd-unit.ts'
-import { syncDirectory, writeDurably } from './write-durably.ts'
+import { writeDurably } from './write-durably.ts'
+import { enableAndRestart } from './systemd.ts'
 
 const UNIT = `${SERVICE_NAME}-ports.service`
 export const PORTS_UNIT_FILE = `/etc/systemd/system/${UNIT}`
@@ -46,10 +47,7 @@ export function installPortsUnit(): void {
   if (hasPortsUnit()) return
 
   writeDurably(PORTS_UNIT_FILE, PORTS_UNIT, 0o644)
-  runTool('systemctl', ['daemon-reload'])
-  runTool('systemctl', ['enable', '--quiet', UNIT])
-  syncDirectory('/etc/systemd/system/multi-user.target.wants')
-  runTool('systemctl', ['restart', UNIT])
+  enableAndRestart(UNIT)
 }
 
 /** Removes the unit and its table. */

@@ -19,10 +19,10 @@ export interface SystemServiceState {
 export interface SystemServiceSpec {
   /** Absolute path of the executable and its arguments, without `--config`. */
   command: readonly string[]
-  /** Absolute path. */
+  /** Absolute path. systemd skips the unit while this file is missing or empty. */
   configurationFile: string
   user: string
-  /** Absolute paths of the folders the node writes to. */
+  /** Absolute paths that the node writes to: its state directory, and the directory of its key file. The paths need not exist. */
   writablePaths: readonly string[]
 }
 

@@ -1,4 +1,5 @@
 import { CliError } from '../../../base/errors.ts'
+import type { SystemServiceSpec } from './service-manager.ts'
 
 /** Name of the systemd service: `systemctl status p2p`. */
 export const SERVICE_NAME = 'p2p'
@@ -17,24 +18,9 @@ const LOCAL_SETTINGS =
 /** Earlier releases wrote these. */
 const REMOVED_SETTINGS = ['RestrictSUIDSGID=yes']
 
-export interface SystemdUnitOptions {
-  /** @default "P2P Core node" */
-  description?: string
-  /** Absolute path of the executable and its arguments, without `--config`. */
-  command: readonly string[]
-  /** Absolute path. systemd skips the unit while this file is missing or empty. */
-  configurationFile: string
-  user: string
-  /** @default the user's primary group */
-  group?: string | undefined
-  /** Absolute paths that the node writes to: its state directory, and the directory of its key file. The paths need not exist. */
-  writablePaths: readonly string[]
-  /** @default "/" */
-  workingDirectory?: string
+export interface SystemdUnitOptions extends SystemServiceSpec {
   /** Optional file with secrets such as `P2P_PASSWORD=…`. It has mode 0600 and is read by systemd itself. */
   environmentFile?: string | undefined
-  /** How long the node may take to stop, its services included. @default 300000 */
-  stopTimeoutMs?: number
 }
 
 /**
@@ -45,11 +31,10 @@ export interface SystemdUnitOptions {
  * @see systemd.exec(5), systemd.service(5), systemd.resource-control(5)
  */
 export function systemdUnit(options: SystemdUnitOptions): string {
-  const { command, configurationFile, user, group, writablePaths, environmentFile } = options
-  const { description = 'P2P Core node', workingDirectory = '/', stopTimeoutMs = 300_000 } = options
+  const { command, configurationFile, user, writablePaths, environmentFile } = options
   const secrets = environmentFile === undefined ? '' : `EnvironmentFile=-${specifierFree(environmentFile)}\n`
   return `[Unit]
-Description=${specifierFree(description)}
+Description=P2P Core node
 Wants=network-online.target
 # A container engine, if there is one, starts before the node and stops after it.
 After=network-online.target time-sync.target docker.service podman.socket podman.service
@@ -61,10 +46,10 @@ StartLimitIntervalSec=0
 Type=exec
 ExecStart=${[...command, '--config', configurationFile].map(commandWord).join(' ')}
 ExecReload=${[...command, 'service', 'reload', '--config', configurationFile].map(commandWord).join(' ')}
-WorkingDirectory=${specifierFree(workingDirectory)}
+WorkingDirectory=/
 Environment=${UNIT_VARIABLE}=${UNIT_REVISION}
 User=${user}
-${group === undefined ? '' : `Group=${group}\n`}${secrets}
+${secrets}
 # Do not restart after a requested stop (0, 130), a configuration error (2) or corrupt data (78).
 Restart=on-failure
 RestartSec=5
@@ -75,7 +60,7 @@ KillMode=mixed
 # Containers are outside this cgroup. The node leaves a script that stops them if it dies.
 RuntimeDirectory=%N
 ExecStopPost=-/bin/sh -c '[ ! -e %t/%N/stop-containers ] || exec timeout -s KILL 30 sh %t/%N/stop-containers'
-TimeoutStopSec=${Math.ceil(stopTimeoutMs / 1_000)}
+TimeoutStopSec=300
 
 # Service limits use child cgroups. A service that exceeds its memory limit must not stop the node.
 Delegate=yes

@@ -39,13 +39,7 @@ export const systemd: SystemServiceManager = {
     }
   },
 
-  start() {
-    runTool('systemctl', ['daemon-reload'])
-    runTool('systemctl', ['enable', '--quiet', UNIT])
-    syncDirectory('/etc/systemd/system/multi-user.target.wants')
-    runTool('systemctl', ['restart', UNIT])
-  },
-
+  start: () => enableAndRestart(UNIT),
   stop: () => void runTool('systemctl', ['stop', UNIT]),
   disable: () => void runTool('systemctl', ['disable', '--quiet', UNIT]),
 
@@ -54,4 +48,12 @@ export const systemd: SystemServiceManager = {
     // The result is ignored, because only a failed unit has state to reset.
     tryTool('systemctl', ['reset-failed', UNIT])
   },
+}
+
+/** Makes systemd read a unit's file again, and starts the unit now and at every boot. */
+export function enableAndRestart(unit: string): void {
+  runTool('systemctl', ['daemon-reload'])
+  runTool('systemctl', ['enable', '--quiet', unit])
+  syncDirectory('/etc/systemd/system/multi-user.target.wants')
+  runTool('systemctl', ['restart', unit])
 }

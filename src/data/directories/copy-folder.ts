@@ -1,8 +1,8 @@
 /* Copies a folder that nothing changes from one node to another. */
 import { joinChunks } from '../../bundles/index.ts'
-import { notEnoughSpace } from './data-directories.ts'
+import { spaceCheck } from './data-directories.ts'
 import { readArchive } from './read-archive.ts'
-import { DataReceiver } from './receive-data.ts'
+import { receiveAll } from './receive-data.ts'
 import { directoryItems, writeArchive } from './write-archive.ts'
 
 const CHUNK_BYTES = 64 * 1_024
@@ -19,13 +19,5 @@ export async function receiveFolder(
   folder: string,
   { service, bytesMax }: { service: string; bytesMax: number },
 ): Promise<void> {
-  let neededBytes = 0
-  const onFile = (sizeBytes: number): void => {
-    neededBytes += sizeBytes
-    if (neededBytes > bytesMax) throw notEnoughSpace(service, neededBytes, bytesMax)
-  }
-
-  const receiver = new DataReceiver(folder, () => {}, { isLocal: true })
-  await receiver.position()
-  await receiver.write(readArchive(chunks, 0, onFile))
+  await receiveAll(folder, readArchive(chunks, 0, spaceCheck(service, bytesMax)))
 }

@@ -145,6 +145,15 @@ export function attachedVolumes(directory: string): DeployError {
   return new DeployError('P2P_DEPLOY_INVALID', message)
 }
 
+/** Returns a function that adds up the sizes of files, and throws once they no longer fit. */
+export function spaceCheck(directoryName: string, freeBytes: number): (sizeBytes: number) => void {
+  let neededBytes = 0
+  return (sizeBytes) => {
+    neededBytes += sizeBytes
+    if (neededBytes > freeBytes) throw notEnoughSpace(directoryName, neededBytes, freeBytes)
+  }
+}
+
 /** Creates the error for service data that does not fit on a node. */
 export function notEnoughSpace(
   directoryName: string,

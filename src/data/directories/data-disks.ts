@@ -26,6 +26,12 @@ export async function disksOf(directory: string): Promise<DataDisks> {
   }
 }
 
+/** Whether a directory is on a disk of its own or contains one, so that it cannot be renamed or deleted as a whole. */
+export async function hasDisks(directory: string): Promise<boolean> {
+  const { isAttached, mounts } = await disksOf(directory)
+  return isAttached || mounts.length > 0
+}
+
 async function mountPoints(): Promise<BytePath[]> {
   if (process.platform !== 'linux') return []
   const lines = (await readFile('/proc/self/mountinfo', 'latin1').catch(() => '')).split('\n')

@@ -84,6 +84,11 @@ export async function namesIn(directory: Buffer | string): Promise<BytePath[]> {
     .map(({ name }) => name)
 }
 
+/** The data directory itself is the empty path. */
+export function parentOf(path: BytePath): BytePath {
+  return path.slice(0, Math.max(0, path.lastIndexOf('/')))
+}
+
 export function bytesOf(path: BytePath): Buffer {
   return Buffer.from(path, 'latin1')
 }

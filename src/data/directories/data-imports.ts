@@ -2,12 +2,12 @@ import { lstat, readFile, stat, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { DeployError } from '../../base/errors.ts'
 import { volumesFileOf } from '../../runtime/index.ts'
-import { attachedVolumes, type DataDirectories, notEnoughSpace } from './data-directories.ts'
+import { attachedVolumes, type DataDirectories, spaceCheck } from './data-directories.ts'
 import { disksOf, freeBytesOf } from './data-disks.ts'
 import { namesIn, quote } from './data-entries.ts'
 import { ARRIVING, DELETED, INSIDE, isOfDisk, REPLACED } from './data-names.ts'
 import { readArchive } from './read-archive.ts'
-import { DataReceiver, syncFileSystem } from './receive-data.ts'
+import { receiveAll, syncFileSystem } from './receive-data.ts'
 import { type StoredDirectory, storedDirectories } from './stored-directories.ts'
 import { invalidArchive } from './tar-format.ts'
 
@@ -45,19 +45,9 @@ export interface DataImport {
   discard(): Promise<void>
 }
 
-export interface DataImports {
-  /**
-   * @param copy becomes the new data at `commit`, in place of an archive
-   * @throws {DeployError} P2P_DEPLOY_INVALID if a disk is mounted inside the data directory
-   */
-  beginImport(directoryName: string, copy?: StoredDirectory): Promise<DataImport>
-  /** Completes an import that was committed when the node crashed, or deletes an uncommitted import. Call it before the service starts. */
-  recoverImport(directoryName: string): Promise<void>
-}
+export type DataImports = Omit<ReturnType<typeof createDataImports>, 'finishImport'>
 
-export function createDataImports(
-  directories: DataDirectories,
-): DataImports & { finishImport: (directoryName: string) => Promise<void> } {
+export function createDataImports(directories: DataDirectories) {
   const { files, volumes, directoryOf, siblingPath, inside } = directories
   const { remove, exists, hasVolumes, replace, renumber, putInPlace, install } = directories
 
@@ -75,12 +65,17 @@ export function createDataImports(
     await files.syncDirectory(dirname(marker))
   }
 
+  /** Completes an import that was committed when the node crashed, or deletes an uncommitted import. Call it before the service starts. */
   const recoverImport = async (directoryName: string): Promise<void> => {
     await finishImport(directoryName)
     for (const name of [UNPACKED, DELETED])
       for (const at of [siblingPath, inside]) await remove(at(directoryName, name))
   }
 
+  /**
+   * @param copy becomes the new data at `commit`, in place of an archive
+   * @throws {DeployError} P2P_DEPLOY_INVALID if a disk is mounted inside the data directory
+   */
   const beginImport = async (directoryName: string, copy?: StoredDirectory): Promise<DataImport> => {
     const directory = directoryOf(directoryName)
     const marker = siblingPath(directoryName, IMPORTING)
@@ -122,12 +117,7 @@ export function createDataImports(
       needsStop: isAttached,
       async unpack(archive, nowMs, options) {
         await remove(unpacked)
-        const freeBytes = await freeBytesOf(directory)
-        let neededBytes = 0
-        const onFile = (sizeBytes: number): void => {
-          neededBytes += sizeBytes
-          if (neededBytes > freeBytes) throw notEnoughSpace(directoryName, neededBytes, freeBytes)
-        }
+        const onFile = spaceCheck(directoryName, await freeBytesOf(directory))
         if (volumeNames) {
           await volumes.unpack(archive, unpacked, onFile)
           if ((await namesIn(unpacked)).some((name) => volumeNames.includes(name))) return
@@ -135,9 +125,7 @@ export function createDataImports(
             `it has no directory for any volume of ${directoryName}. Put each volume's files under its name: ${volumeNames.join(', ')}`,
           )
         }
-        const receiver = new DataReceiver(unpacked, () => {}, { isLocal: true })
-        await receiver.position()
-        await receiver.write(readArchive(archive, nowMs, onFile, options?.freesChunks))
+        await receiveAll(unpacked, readArchive(archive, nowMs, onFile, options?.freesChunks))
         const reserved = (await namesIn(unpacked)).find((name) => name.startsWith(INSIDE) && isOfDisk(name))
         if (reserved !== undefined) throw invalidArchive(`the name ${quote(reserved)} is reserved. Remove that entry`)
       },

@@ -1,5 +1,5 @@
 import { DeployError, messageOf } from '../../base/errors.ts'
-import type { BytePath } from './data-entries.ts'
+import { type BytePath, parentOf } from './data-entries.ts'
 import type { DataTree, TreeItem } from './data-tree.ts'
 import { syncFileSystem } from './receive-data.ts'
 import type { TreeEntry } from './tree-program.ts'
@@ -67,8 +67,4 @@ export async function changesSince(tree: DataTree, copied: CopiedEntries): Promi
   const removed = [...copied.keys()].filter((path) => isGone(path) && all.get(parentOf(path))?.kind === 'directory')
   for (const path of removed) add(parentOf(path))
   return { changed: [...all.values()].filter(({ path }) => changed.has(path)), removed }
-}
-
-function parentOf(path: BytePath): BytePath {
-  return path.slice(0, Math.max(0, path.lastIndexOf('/')))
 }

@@ -16,39 +16,19 @@ import { type BytePath, fileError, namesIn, quote } from './data-entries.ts'
 import { ARRIVING, INSIDE, PACKED_VOLUMES } from './data-names.ts'
 import type { DataPosition } from './data-stream.ts'
 import type { LiveData } from './live-data.ts'
-import { DataReceiver, type OnProgress } from './receive-data.ts'
+import { DataReceiver, type OnProgress, receiveAll } from './receive-data.ts'
 
 /** Opens a stream of a service's data at the given position. */
 export type OpenData = (position: DataPosition) => Promise<AsyncIterable<unknown>>
 
-/** The steps of a move on the node that receives the data. */
-export interface IncomingMoves {
-  /**
-   * Fetches the first pass of a move, after which {@link receive} needs only the changes. An interrupted pass is not resumed.
-   * @throws the same errors as `receive`
-   */
-  receiveAhead(
-    directoryName: string,
-    move: DirectoryMove,
-    open: () => ReturnType<OpenData>,
-    onProgress: OnProgress,
-  ): Promise<void>
-  /** Whether the first pass of the move has arrived completely. */
-  hasAhead(directoryName: string, move: DirectoryMove): Promise<boolean>
-  /**
-   * Fetches a service's data, resuming any earlier attempt. The data is moved into place only once all of it is on disk.
-   * @throws {DeployError} P2P_ARTIFACT_NO_ROOM before anything is fetched; errors from {@link DataReceiver.write}
-   */
-  receive(directoryName: string, move: DirectoryMove, open: OpenData, onProgress: OnProgress): Promise<void>
-  /** Deletes the data received for a cancelled move. */
-  discard(directoryName: string): Promise<void>
-}
+export type IncomingMoves = ReturnType<typeof createIncomingMoves>
 
+/** The steps of a move on the node that receives the data. */
 export function createIncomingMoves(
   directories: DataDirectories,
   live: LiveData,
   finishImport: (directoryName: string) => Promise<void>,
-): IncomingMoves {
+) {
   const { files, volumes, directoryOf, siblingPath, inside } = directories
   const { remove, exists, replace, removeAll, renumber, putInPlace, install } = directories
   const aheadName = ({ id }: DirectoryMove): string => `${ARRIVING}-ahead-${id}`
@@ -104,7 +84,16 @@ export function createIncomingMoves(
     if (neededBytes > freeBytes) throw notEnoughSpace(directoryName, neededBytes, freeBytes)
   }
 
-  const receiveAhead: IncomingMoves['receiveAhead'] = async (directoryName, move, open, onProgress) => {
+  /**
+   * Fetches the first pass of a move, after which `receive` needs only the changes. An interrupted pass is not resumed.
+   * @throws the same errors as `receive`
+   */
+  const receiveAhead = async (
+    directoryName: string,
+    move: DirectoryMove,
+    open: () => ReturnType<OpenData>,
+    onProgress: OnProgress,
+  ) => {
     const isAttached = await prepareArrival(directoryName, move)
     const at = isAttached ? inside : siblingPath
     const partial = at(directoryName, `${ARRIVING}-partial-${move.id}`)
@@ -116,11 +105,7 @@ export function createIncomingMoves(
       // Without that program, the second pass could not be applied.
       await (await live.openParent(partial, isArchive))[Symbol.asyncDispose]()
       if (isArchive) await volumes.unpack(bytesIn(rest, onProgress), partial, () => {})
-      else {
-        const receiver = new DataReceiver(partial, onProgress)
-        await receiver.position()
-        await receiver.write(rest)
-      }
+      else await receiveAll(partial, rest, onProgress)
       await replace(partial, at(directoryName, aheadName(move)))
     } finally {
       await close()
@@ -128,7 +113,11 @@ export function createIncomingMoves(
     }
   }
 
-  const receive: IncomingMoves['receive'] = async (directoryName, move, open, onProgress) => {
+  /**
+   * Fetches a service's data, resuming any earlier attempt. The data is moved into place only once all of it is on disk.
+   * @throws {DeployError} P2P_ARTIFACT_NO_ROOM before anything is fetched; errors from {@link DataReceiver.write}
+   */
+  const receive = async (directoryName: string, move: DirectoryMove, open: OpenData, onProgress: OnProgress) => {
     const isAttached = await prepareArrival(directoryName, move)
     const at = isAttached ? inside : siblingPath
     const incoming = at(directoryName, `${ARRIVING}-${move.id}`)
@@ -171,18 +160,17 @@ export function createIncomingMoves(
   }
 
   return {
-    receiveAhead: (...request) =>
-      receiveAhead(...request).catch((error: unknown) => {
-        throw fileError('write', '', error)
-      }),
-    hasAhead: async (directoryName, move) =>
+    receiveAhead: (...request: Parameters<typeof receiveAhead>) => receiveAhead(...request).catch(explain),
+    /** Whether the first pass of the move has arrived completely. */
+    hasAhead: async (directoryName: string, move: DirectoryMove) =>
       (await exists(siblingPath(directoryName, aheadName(move)))) || exists(inside(directoryName, aheadName(move))),
-    receive: (...request) =>
-      receive(...request).catch((error: unknown) => {
-        throw fileError('write', '', error)
-      }),
+    receive: (...request: Parameters<typeof receive>) => receive(...request).catch(explain),
     discard,
   }
+}
+
+function explain(error: unknown): never {
+  throw fileError('write', '', error)
 }
 
 /** Drops the keepalives from a stream of bytes. */

@@ -12,14 +12,10 @@ import { isLeftOver, LOST_AND_FOUND } from './data-names.ts'
 import { DataSnapshot } from './data-snapshot.ts'
 import { DataTree, type TreeItem } from './data-tree.ts'
 import { changesSince, type CopiedEntries, firstPass, listAll } from './first-pass.ts'
-import type { VolumeData } from './volume-data.ts'
 import { writeArchive } from './write-archive.ts'
+import type { DataDirectories } from './data-directories.ts'
 
-export interface LiveDataNeeds {
-  volumes: VolumeData
-  hasVolumes(directoryName: string): Promise<boolean>
-  directoryOf(directoryName: string): string
-}
+type LiveDataNeeds = Pick<DataDirectories, 'volumes' | 'hasVolumes' | 'directoryOf'>
 
 /** A backup's copy of a data directory, of which the first pass is done. */
 export interface Snapshot extends AsyncDisposable {

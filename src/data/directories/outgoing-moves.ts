@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path'
 import { DeployError } from '../../base/errors.ts'
 import { type MoveItem, removedItems } from './copy-ahead.ts'
 import { type DataDirectories, type DirectoryMove, watched } from './data-directories.ts'
-import { disksOf, skipsIn } from './data-disks.ts'
+import { disksOf, hasDisks, skipsIn } from './data-disks.ts'
 import { fileError, quote } from './data-entries.ts'
 import { ARRIVING, ASIDE, PACKED, PACKED_VOLUMES } from './data-names.ts'
 import type { DataPosition } from './data-stream.ts'
@@ -11,26 +11,10 @@ import type { LiveData, MoveChanges } from './live-data.ts'
 import { type SendOptions, sentData } from './send-data.ts'
 import { namesIfAny } from './stored-directories.ts'
 
-/** The steps of a move on the node that the data leaves. */
-export interface OutgoingMoves {
-  /**
-   * Stages the data for transfer. It stays staged until {@link drop} or {@link takeBack} is called. Only volumes take long enough to report progress.
-   * @param isAhead whether the target node has the first pass, so that only the changes need to be sent
-   */
-  setAside(directoryName: string, move: DirectoryMove, onProgress?: () => void, isAhead?: boolean): Promise<void>
-  /** Streams the staged data. */
-  send(
-    directoryName: string,
-    move: DirectoryMove,
-    position: DataPosition,
-    options?: SendOptions,
-  ): AsyncIterable<MoveItem>
-  takeBack(directoryName: string, move: DirectoryMove): Promise<void>
-  /** Deletes the staged data. */
-  drop(directoryName: string, move: DirectoryMove): Promise<void>
-}
+export type OutgoingMoves = ReturnType<typeof createOutgoingMoves>
 
-export function createOutgoingMoves(directories: DataDirectories, live: LiveData): OutgoingMoves {
+/** The steps of a move on the node that the data leaves. */
+export function createOutgoingMoves(directories: DataDirectories, live: LiveData) {
   const { files, volumes, directoryOf, siblingPath, inside } = directories
   const { remove, exists, hasVolumes, replace, putInPlace, empty } = directories
   const asidePath = (directoryName: string, { id }: DirectoryMove): string => siblingPath(directoryName, ASIDE + id)
@@ -58,7 +42,11 @@ export function createOutgoingMoves(directories: DataDirectories, live: LiveData
   }
 
   return {
-    async setAside(directoryName, move, onProgress = () => {}, isAhead = false) {
+    /**
+     * Stages the data for transfer. It stays staged until `drop` or `takeBack` is called. Only volumes take long enough to report progress.
+     * @param isAhead whether the target node has the first pass, so that only the changes need to be sent
+     */
+    async setAside(directoryName: string, move: DirectoryMove, onProgress = () => {}, isAhead = false): Promise<void> {
       const aside = asidePath(directoryName, move)
       const directory = directoryOf(directoryName)
       if (await exists(aside)) return
@@ -78,11 +66,16 @@ export function createOutgoingMoves(directories: DataDirectories, live: LiveData
         // Without this file, packed changes would pass for all of the data.
         await files.syncDirectory(dirname(aside))
       } else if (await hasVolumes(directoryName)) await packArchive(volumes.archive(directory, () => {}))
-      const { isAttached, mounts } = await disksOf(directory)
-      if (isAttached || mounts.length > 0) await writeFile(aside, '')
+      if (await hasDisks(directory)) await writeFile(aside, '')
       else await replace(directory, aside)
     },
-    async *send(directoryName, move, position, options) {
+    /** Streams the staged data. */
+    async *send(
+      directoryName: string,
+      move: DirectoryMove,
+      position: DataPosition,
+      options?: SendOptions,
+    ): AsyncIterable<MoveItem> {
       const aside = asidePath(directoryName, move)
       const root = (await isInPlace(aside)) ? directoryOf(directoryName) : aside
       if (await exists(inside(directoryName, `${ARRIVING}-${move.id}`))) {
@@ -104,12 +97,13 @@ export function createOutgoingMoves(directories: DataDirectories, live: LiveData
         only: changes && new Set(changes.changed),
       })
     },
-    async takeBack(directoryName, move) {
+    async takeBack(directoryName: string, move: DirectoryMove): Promise<void> {
       const aside = asidePath(directoryName, move)
       if (await exists(aside)) await ((await isInPlace(aside)) ? remove(aside) : putInPlace(directoryName, aside))
       await removePacked(directoryName, move)
     },
-    async drop(directoryName, move) {
+    /** Deletes the staged data. */
+    async drop(directoryName: string, move: DirectoryMove): Promise<void> {
       const aside = asidePath(directoryName, move)
       await removePacked(directoryName, move)
       if ((await exists(aside)) && (await isInPlace(aside))) await empty(directoryName)

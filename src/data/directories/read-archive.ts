@@ -1,4 +1,3 @@
-import { posix } from 'node:path'
 import { pipeline, Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'
 import { formatBytes } from '../../base/binary/bytes.ts'
@@ -7,7 +6,7 @@ import { codeOf, messageOf } from '../../base/errors.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
 import { ByteStreamReader } from '../../bundles/index.ts'
 import { freeAfterUse } from './chunks.ts'
-import { type BytePath, quote } from './data-entries.ts'
+import { type BytePath, parentOf, quote } from './data-entries.ts'
 import { type DataItem, FORMAT } from './data-stream.ts'
 import { decodeHeader, decodePax, invalidArchive, TAR_TYPES, type TarEntry, untilNul } from './tar-format.ts'
 
@@ -145,10 +144,6 @@ export function innerPath(path: BytePath): BytePath {
   const names = path.split('/').filter((name) => name !== '' && name !== '.')
   if (!path.startsWith('/') && !names.includes('..')) return names.join('/')
   throw invalidArchive(`${quote(path)} is outside the data directory. Create it with: tar -cf FILE -C DIRECTORY .`)
-}
-
-function parentOf(path: BytePath): BytePath {
-  return path.includes('/') ? posix.dirname(path) : ''
 }
 
 function isZero(bytes: Uint8Array): boolean {

@@ -27,6 +27,13 @@ interface OpenFile {
  */
 export type OnProgress = (storedBytes: number, position: number) => void
 
+/** Writes a whole stream into a new directory. @param onProgress absent if this process makes the stream */
+export async function receiveAll(root: string, items: AsyncIterable<unknown>, onProgress?: OnProgress): Promise<void> {
+  const receiver = new DataReceiver(root, onProgress ?? (() => {}), { isLocal: !onProgress })
+  await receiver.position()
+  await receiver.write(items)
+}
+
 /** Writes a service's data from another node into a directory, resuming any earlier attempt. */
 export class DataReceiver {
   readonly #root: string
@@ -256,12 +263,8 @@ export async function setDirectoryAttributes(
 ): Promise<void> {
   // Windows cannot sync a directory and has no permission modes.
   if (process.platform === 'win32') return lutimes(path, new Date(), timeOf(attributes.modifiedMs))
-  const handle = await open(path)
-  try {
-    await setAttributes(handle, attributes, syncs)
-  } finally {
-    await handle.close()
-  }
+  await using handle = await open(path)
+  await setAttributes(handle, attributes, syncs)
 }
 
 async function setAttributes(handle: FileHandle, { mode, modifiedMs }: Attributes, syncs: boolean): Promise<void> {

@@ -3,7 +3,7 @@ import type { Files } from '../../base/files.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
 import type { EngineFiles } from '../../runtime/index.ts'
 import { createDataDirectories } from './data-directories.ts'
-import { disksOf, freeBytesOf, skipsIn } from './data-disks.ts'
+import { freeBytesOf, hasDisks, skipsIn } from './data-disks.ts'
 import { type BytePath, dataEntries } from './data-entries.ts'
 import { createDataImports, type DataImports } from './data-imports.ts'
 import { DELETED, isLeftOver } from './data-names.ts'
@@ -55,7 +55,7 @@ export function createServiceData(
   const volumes = new VolumeData(engineFiles)
   const directories = createDataDirectories(files, volumes, directoryOf)
   const { siblingPath, inside, remove, hasVolumes, replace, has, empty } = directories
-  const live = new LiveData({ volumes, hasVolumes, directoryOf })
+  const live = new LiveData(directories)
   const { finishImport, ...imports } = createDataImports(directories)
   return {
     ...createOutgoingMoves(directories, live),
@@ -98,10 +98,7 @@ export function createServiceData(
         .catch(() => ({})),
     erase: (directoryName) => remove(dirname(directoryOf(directoryName))),
     async deleteUnused({ directoryName, path, isInside }) {
-      if (path === directoryOf(directoryName)) {
-        const { isAttached, mounts } = await disksOf(path)
-        if (isAttached || mounts.length > 0) return empty(directoryName)
-      }
+      if (path === directoryOf(directoryName) && (await hasDisks(path))) return empty(directoryName)
       // Renaming comes first, so that a crash cannot leave part of the data listed as unused data.
       const deleted = (isInside ? inside : siblingPath)(directoryName, DELETED)
       await replace(path, deleted)

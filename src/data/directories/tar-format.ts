@@ -55,6 +55,11 @@ export function encodeHeaders(entry: TarEntry): Buffer {
   ])
 }
 
+/** Returns the header of a regular file. */
+export function fileHeader(path: BytePath, sizeBytes: number, modifiedMs = 0, mode = 0o600): Buffer {
+  return encodeHeaders({ type: TAR_TYPES.file, path, target: '', mode, sizeBytes, modifiedMs })
+}
+
 /** @returns undefined if the block is not a valid header */
 export function decodeHeader(block: Buffer): TarEntry | undefined {
   const prefix = readField(block, TAR_FIELDS.magic) === USTAR_MAGIC ? readField(block, TAR_FIELDS.prefix) : ''

@@ -5,18 +5,16 @@ import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
 import type { EngineFiles } from '../../runtime/index.ts'
 import { ByteStreamReader } from '../../bundles/index.ts'
-import { disksOf, removeData } from './data-disks.ts'
+import { hasDisks, removeData } from './data-disks.ts'
 import { type BytePath, bytePathOf, namesIn, pathIn, quote } from './data-entries.ts'
 import { archiveError, decompress, headers, innerPath } from './read-archive.ts'
 import { syncFileSystem } from './receive-data.ts'
-import { encodeHeaders, invalidArchive, TAR_TYPES, type TarEntry } from './tar-format.ts'
+import { encodeHeaders, fileHeader, invalidArchive, TAR_TYPES, type TarEntry } from './tar-format.ts'
 
 /** Measuring reads all the data, so it stops early and returns a lower bound. */
 const MEASURE_MS_MAX = 20_000
 const SUPPORTED_TYPES: readonly string[] = [TAR_TYPES.file, TAR_TYPES.directory, TAR_TYPES.link, TAR_TYPES.hardlink]
 const END = Buffer.alloc(2 * TAR_BLOCK_BYTES)
-
-type Owner = Pick<TarEntry, 'uid' | 'gid'>
 
 /**
  * Handles data directories with container volumes, whose files the node has no permission to read or chown. Every operation throws
@@ -63,7 +61,7 @@ export class VolumeData {
     }
     const reader = new ByteStreamReader(this.engine.read(directory))
     try {
-      const ownerOf = (await this.engine.keepsOwners()) ? undefined : visibleOwners(directory)
+      const keepsOwners = await this.engine.keepsOwners()
       const missing = new Set(await namesIn(directory))
       for await (const entry of headers(reader)) {
         const path = inner(entry.path)
@@ -74,7 +72,8 @@ export class VolumeData {
           continue
         }
         const isWanted = only?.includes(path.split('/', 1)[0] as string) ?? true
-        for await (const chunk of copyEntryContent(reader, { ...entry, ...(await ownerOf?.(path)), path, target }))
+        const owner = keepsOwners ? undefined : await visibleOwner(directory, path)
+        for await (const chunk of copyEntryContent(reader, { ...entry, ...owner, path, target }))
           if (isWanted) yield chunk
       }
       for (const name of missing) {
@@ -159,12 +158,7 @@ export class VolumeData {
     } catch (error) {
       const isDenied = systemCode(error) === 'EACCES' || systemCode(error) === 'EPERM'
       // The engine would also empty the disks that are mounted inside.
-      if (
-        !isDenied ||
-        !this.#files ||
-        (await disksOf(path).then(({ isAttached, mounts }) => isAttached || mounts.length > 0))
-      )
-        throw error
+      if (!isDenied || !this.#files || (await hasDisks(path))) throw error
       // The API has no request to delete a directory, but a file can replace it.
       await this.#files.write(dirname(path), emptyFile(basename(path)))
       await unlink(path)
@@ -184,17 +178,14 @@ async function* copyEntryContent(reader: ByteStreamReader, entry: TarEntry): Asy
 }
 
 /** Looks up owners on disk. An entry in a directory that the node cannot enter gets that directory's owner. */
-function visibleOwners(root: string): (path: BytePath) => Promise<Owner> {
-  const ownerOf = async (path: BytePath): Promise<Owner> => {
-    try {
-      const { uid, gid } = await lstat(pathIn(root, path))
-      return { uid, gid }
-    } catch (error) {
-      if (path === '.') throw error
-      return ownerOf(posix.dirname(path))
-    }
+async function visibleOwner(root: string, path: BytePath): Promise<Pick<TarEntry, 'uid' | 'gid'>> {
+  try {
+    const { uid, gid } = await lstat(pathIn(root, path))
+    return { uid, gid }
+  } catch (error) {
+    if (path === '.') throw error
+    return visibleOwner(root, posix.dirname(path))
   }
-  return ownerOf
 }
 
 function failure(error: unknown): unknown {
@@ -205,13 +196,6 @@ function failure(error: unknown): unknown {
 
 /** Creates an archive with one empty file. */
 async function* emptyFile(path: string): AsyncGenerator<Uint8Array> {
-  yield encodeHeaders({
-    type: TAR_TYPES.file,
-    path: bytePathOf(path),
-    target: '',
-    mode: 0o600,
-    sizeBytes: 0,
-    modifiedMs: 0,
-  })
+  yield fileHeader(bytePathOf(path), 0)
   yield END
 }

@@ -7,7 +7,7 @@ import { isoTime } from '../../../base/time.ts'
 import { ByteStreamReader } from '../../../bundles/index.ts'
 import { bytePathOf } from '../../../data/directories/data-entries.ts'
 import { archiveError, headers as tarEntries } from '../../../data/directories/read-archive.ts'
-import { encodeHeaders, invalidArchive, TAR_TYPES } from '../../../data/directories/tar-format.ts'
+import { fileHeader, invalidArchive } from '../../../data/directories/tar-format.ts'
 import type { S3Content } from '../../../s3/index.ts'
 import { type BucketObject, STORED_HEADER } from './object-client.ts'
 import { HEADER_BYTES_MAX } from './s3-connection.ts'
@@ -107,7 +107,7 @@ function jsonEntry(path: string, value: object): AsyncGenerator<Uint8Array> {
 }
 
 async function* entryOf(path: string, sizeBytes: number, content: S3Content): AsyncGenerator<Uint8Array> {
-  yield encodeHeaders({ type: TAR_TYPES.file, path, target: '', mode: 0o644, sizeBytes, modifiedMs: 0 })
+  yield fileHeader(path, sizeBytes, 0, 0o644)
   yield* content
   yield Buffer.alloc(paddingOf(sizeBytes))
 }

@@ -1,12 +1,12 @@
 import { z } from 'zod'
-import { TAR_BLOCK_BYTES } from '../../../base/binary/tar-block.ts'
+import { paddingOf, TAR_BLOCK_BYTES } from '../../../base/binary/tar-block.ts'
 import { messageOf } from '../../../base/errors.ts'
 import type { WriteChunk } from '../../../base/binary/bytes.ts'
 import { type LogDamage, PRUNED_MAX, type TaskOf, type TaskResult } from '../../../backups/contract/backup-task.ts'
 import { essential, expiredPieces, type LogPiece, nextPiece, piecesToReplay, spansOf } from './log-pieces.ts'
 import { factsOf, type ScriptRunner } from '../service-script.ts'
 import { LOG_CHAIN } from '../../../backups/contract/service-backups.ts'
-import { encodeHeaders, TAR_TYPES } from '../../../data/directories/tar-format.ts'
+import { fileHeader } from '../../../data/directories/tar-format.ts'
 import type { RecoveryInput, LogRepository, LogWork, WriteAheadLog } from '../engine.ts'
 import { script } from '../script.ts'
 
@@ -157,9 +157,7 @@ async function storePiece(
 /** Every piece has the history, which recovery needs to follow the timelines, because any other piece may be pruned. */
 function historyArchive(timeline: number, content: Buffer, modifiedMs: number): Buffer {
   const path = `${timeline.toString(16).toUpperCase().padStart(8, '0')}.history`
-  const sizeBytes = content.length
-  const headers = encodeHeaders({ type: TAR_TYPES.file, path, target: '', mode: 0o600, sizeBytes, modifiedMs })
-  return Buffer.concat([headers, content], headers.length + Math.ceil(sizeBytes / TAR_BLOCK_BYTES) * TAR_BLOCK_BYTES)
+  return Buffer.concat([fileHeader(path, content.length, modifiedMs), content, Buffer.alloc(paddingOf(content.length))])
 }
 
 /** Puts a tar header before each segment. The archive gets no end marker, so that several can be joined. */
@@ -174,8 +172,7 @@ function segmentArchive(
     async write(chunk) {
       for (let done = 0; done < chunk.length; ) {
         const path = names[Math.floor(bytes / sizeBytes)] ?? 'surplus'
-        if (bytes % sizeBytes === 0)
-          await to(encodeHeaders({ type: TAR_TYPES.file, path, target: '', mode: 0o600, sizeBytes, modifiedMs }))
+        if (bytes % sizeBytes === 0) await to(fileHeader(path, sizeBytes, modifiedMs))
         const part = chunk.subarray(done, done + sizeBytes - (bytes % sizeBytes))
         await to(part)
         done += part.length

@@ -56,22 +56,13 @@ export class NodeBuckets implements AgentBuckets {
     for (const runner of this.#runners.values()) runner.stop()
   }
 
-  /** Resolves when every write to a bucket through this node's server is on disk. @throws {Error} */
-  async syncWrites(service: string): Promise<void> {
-    await this.#requireRunner(service).syncWrites()
-  }
-
-  /** Syncs this node's copy for the node of another one. @throws {DeployError} P2P_DEPLOY_REFUSED */
-  async syncFor(service: string, nodeId: NodeId, completedKey?: string): Promise<void> {
-    await this.#requireRunner(service).syncFor(nodeId, completedKey)
-  }
-
   /** Returns when the latest multipart upload of an object was completed, if this node knows. */
   completedMsOf(service: string, key: string): number | undefined {
     return this.#runners.get(service)?.uploadTimes.completedMsOf(key)
   }
 
-  #requireRunner(service: string): BucketRunner {
+  /** @throws {DeployError} P2P_DEPLOY_REFUSED */
+  requireRunner(service: string): BucketRunner {
     const runner = this.#runners.get(service)
     if (runner) return runner
     throw new DeployError('P2P_DEPLOY_REFUSED', `${this.#needs.nodeId} has no copy of ${service}`)

@@ -9,6 +9,8 @@ import { ACTIVITY_CALL_MS_MAX, DATABASE_ACTIVITY, END_SCOPE, ENDED_SESSION, SESS
 import { DATABASE_CALL_MS_MAX, DATABASE_CALLS } from '../contract/database-schemas.ts'
 import { DATABASE_WRITES } from '../contract/writes.ts'
 
+const INTERNAL = { public: true, requiredRole: 'admin', timeoutMs: ACTIVITY_CALL_MS_MAX } as const
+
 /** Returns the methods with which the leader asks a database. Such a call is short, so nothing waits for it. */
 export function databaseMethods(
   membership: Membership,
@@ -17,9 +19,8 @@ export function databaseMethods(
 ): ServiceDefinition['methods'] {
   return {
     call_database: method({
+      ...INTERNAL,
       description: "Describes a database on this node, or changes its apps' accounts; called by the leader",
-      public: true,
-      requiredRole: 'admin',
       timeoutMs: DATABASE_CALL_MS_MAX,
       params: z.strictObject({
         service_name: z.string().max(63),
@@ -37,10 +38,8 @@ export function databaseMethods(
     }),
 
     read_activity: method({
+      ...INTERNAL,
       description: 'Reads the sessions, locks and statistics of a database on this node; called by the leader',
-      public: true,
-      requiredRole: 'admin',
-      timeoutMs: ACTIVITY_CALL_MS_MAX,
       params: z.object({
         service_name: z.string().max(63),
         clients: z.array(z.string().max(63)).default([]),
@@ -56,10 +55,8 @@ export function databaseMethods(
     }),
 
     read_writes: method({
+      ...INTERNAL,
       description: 'Counts what has been written to a database on this node; called by the leader',
-      public: true,
-      requiredRole: 'admin',
-      timeoutMs: ACTIVITY_CALL_MS_MAX,
       params: z.object({ service_name: z.string().max(63) }),
       result: DATABASE_WRITES,
       async handler({ service_name: service }, { caller, signal }) {
@@ -69,10 +66,8 @@ export function databaseMethods(
     }),
 
     end_session: method({
+      ...INTERNAL,
       description: 'Ends a session of a database on this node; called by the leader',
-      public: true,
-      requiredRole: 'admin',
-      timeoutMs: ACTIVITY_CALL_MS_MAX,
       params: z.strictObject({ service_name: z.string().max(63), id: SESSION_ID, scope: END_SCOPE.optional() }),
       result: ENDED_SESSION,
       async handler({ service_name: service, id, scope }, { caller, signal }) {

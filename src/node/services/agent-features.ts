@@ -44,8 +44,11 @@ export function agentFeatures(node?: RealNode): AgentFeatures {
         methods: {
           ...backups?.methods,
           ...node?.buildMethods,
-          ...volumeImportMethods({ ...needs, syncWrites: async (service) => buckets?.syncWrites(service) }),
-          ...syncMethods(async (service, caller, completedKey) => buckets?.syncFor(service, caller, completedKey)),
+          ...volumeImportMethods({
+            ...needs,
+            syncWrites: async (service) => buckets?.requireRunner(service).syncWrites(),
+          }),
+          ...syncMethods(async (service, caller, key) => buckets?.requireRunner(service).syncFor(caller, key)),
           ...databaseMethods(needs.membership, databases, new NodeActivity(needs)),
         },
         dumps: databases,

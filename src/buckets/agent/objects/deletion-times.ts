@@ -1,10 +1,8 @@
 import { z } from 'zod'
 import { BUCKET_NAME } from '../../../base/services/buckets.ts'
 import type { ServiceSpec } from '../../../runtime/index.ts'
-import { adminTokenOf } from '../bucket-spec.ts'
-import { GarageAdmin } from '../garage-admin.ts'
 import type { RemovedObject } from './object-archive.ts'
-import { type ListedObject, type ObjectClientNeeds, serverPort } from './object-client.ts'
+import { adminOf, type ListedObject, type ObjectClientNeeds } from './object-client.ts'
 
 /** Each lookup costs the server a password hash. */
 const LOOKUPS_MAX = 200
@@ -24,7 +22,7 @@ export async function* withDeletionTimes(
   let bucketId: string | undefined
 
   async function deletionOf(key: string): Promise<RemovedObject | undefined> {
-    const admin = new GarageAdmin(serverPort(host, spec.name, 'admin'), adminTokenOf(spec), signal)
+    const admin = adminOf(host, spec, signal)
     bucketId ??= (await admin.bucket(BUCKET_NAME))?.id
 
     const endpoint = `InspectObject?bucketId=${bucketId}&key=${encodeURIComponent(key)}`

@@ -4,11 +4,10 @@ import { cutText } from '../../../base/text/cut-text.ts'
 import { type Clock, MINUTE_MS } from '../../../base/time.ts'
 import type { ServiceHost, ServiceSpec } from '../../../runtime/index.ts'
 import { type Manifest, RESTART_DEFAULT } from '../../../service/index.ts'
-import { adminTokenOf, bucketSpec } from '../bucket-spec.ts'
-import { GarageAdmin } from '../garage-admin.ts'
+import { bucketSpec } from '../bucket-spec.ts'
 import { startAlone } from '../garage-layout.ts'
 import { setUpBucket } from '../set-up-bucket.ts'
-import { type BucketObject, ObjectClient, serverPort } from './object-client.ts'
+import { adminOf, type BucketObject, ObjectClient } from './object-client.ts'
 import { ObjectNames } from './object-names.ts'
 import { S3Refusal } from './s3-connection.ts'
 import { uploadAll } from './transfer-objects.ts'
@@ -50,7 +49,7 @@ export async function fillStore(
     await host.deploy(spec, { signal, readyTimeoutMs: START_MS_MAX }).catch((error: unknown) => {
       throw new Error(`A temporary server for ${original.name} did not start: ${messageOf(error)}`, { cause: error })
     })
-    const admin = new GarageAdmin(serverPort(host, name, 'admin'), adminTokenOf(spec), signal)
+    const admin = adminOf(host, spec, signal)
     await startAlone(admin)
     await setUpBucket(admin, spec, true)
 

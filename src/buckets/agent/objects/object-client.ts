@@ -9,6 +9,8 @@ import { ByteStreamReader } from '../../../bundles/index.ts'
 import type { ServiceHost, ServiceSpec } from '../../../runtime/index.ts'
 import { type S3Content, xmlValues } from '../../../s3/index.ts'
 import { S3Connection, S3Refusal, type S3Request, textOf } from './s3-connection.ts'
+import { adminTokenOf } from '../bucket-spec.ts'
+import { GarageAdmin } from '../garage-admin.ts'
 
 /** Parsing a larger page would hold up the event loop. */
 const KEYS_PER_PAGE = 250
@@ -232,7 +234,11 @@ interface ObjectVersion extends Pick<BucketObject, 'key' | 'sizeBytes'> {
 }
 
 /** @throws if the server is not running */
-export function serverPort(host: ObjectClientNeeds['host'], service: string, name: 's3' | 'admin'): number {
+export function adminOf(host: ObjectClientNeeds['host'], spec: ServiceSpec, signal: AbortSignal): GarageAdmin {
+  return new GarageAdmin(serverPort(host, spec.name, 'admin'), adminTokenOf(spec), signal)
+}
+
+function serverPort(host: ObjectClientNeeds['host'], service: string, name: 's3' | 'admin'): number {
   const { instances = [] } = host.stateOf(service) ?? {}
   const port = instances.find(({ state }) => state === 'running')?.ports?.[name]
   if (port === undefined) throw new Error(`The server of ${service} is not running. See: p2p why ${service}`)

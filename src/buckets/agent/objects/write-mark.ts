@@ -1,8 +1,6 @@
 import { hash, randomUUID } from 'node:crypto'
 import type { ServiceSpec } from '../../../runtime/index.ts'
-import { adminTokenOf } from '../bucket-spec.ts'
-import { GarageAdmin } from '../garage-admin.ts'
-import { type ObjectClientNeeds, serverPort } from './object-client.ts'
+import { adminOf, type ObjectClientNeeds } from './object-client.ts'
 
 /** Garage counts every change to an object's entry once it is committed, whichever copy received the request. */
 const OBJECT_METRIC = /^\w*table_(?:internal_update_counter|size)\w*\{.*table_name="object".*$/gm
@@ -13,7 +11,7 @@ export async function writeMarkOf(
   spec: ServiceSpec,
   signal: AbortSignal,
 ): Promise<string> {
-  const admin = new GarageAdmin(serverPort(host, spec.name, 'admin'), adminTokenOf(spec), signal)
+  const admin = adminOf(host, spec, signal)
   const counters = (await admin.metrics()).match(OBJECT_METRIC)
 
   // A server that was built or started without metrics may always have changed.

@@ -3,7 +3,6 @@ import type { Architecture } from '../../../base/system/architecture.ts'
 import { CliError, codeOf, messageOf } from '../../../base/errors.ts'
 import { formatAddress } from '../../../config/index.ts'
 import type { ForeignArchive } from '../../../upgrades/releases/foreign-build.ts'
-import type { CliContext } from '../../../client/context.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { PREPARATION_MS_MAX } from '../../../client/session/deployment-path.ts'
 import { ARCHITECTURES } from './checks.ts'
@@ -15,14 +14,13 @@ import { backupDestination, changedConfig, LOCAL_BACKUPS, newConfig } from './no
 import { coordinatorsToAdd, gatewaysToAdd, needsStart, type SetupPlan } from './plan.ts'
 import type { MachinePlan } from './plan-machine.ts'
 import type { SetupRequest } from './request.ts'
-import type { SetupFacts, SshConnection, SetupStep } from './ssh.ts'
+import type { SetupFacts, SetupStep } from './ssh.ts'
 import type { Repair } from './repair.ts'
+import type { SetupNeeds } from './connections.ts'
 
 const TOKEN_TTL_S = 300
 
-export interface ApplyNeeds {
-  cli: CliContext
-  connectionOf: (machine: Machine) => SshConnection
+export interface ApplyNeeds extends SetupNeeds {
   credentials: SetupCredentials
 }
 

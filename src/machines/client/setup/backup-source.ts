@@ -7,8 +7,9 @@ import { plain } from '../../../client/terminal/style.ts'
 import { askSecret } from '../../../client/prompt.ts'
 import { DATA_DIRECTORY, type Machine } from './machine.ts'
 import { backupDestination, LOCAL_BACKUPS } from './node-settings.ts'
-import { listDirectory, type RepairNeeds } from './repair.ts'
+import { listDirectory } from './repair.ts'
 import { hasS3Credentials, type SetupRequest } from './request.ts'
+import type { SetupNeeds } from './connections.ts'
 
 const KEY_ADVICE = 'Set P2P_RECOVERY_KEY to the recovery key that you got when the cluster was created'
 const ADVICE: Partial<Record<ErrorCode, string>> = {
@@ -24,7 +25,7 @@ const ADVICE: Partial<Record<ErrorCode, string>> = {
  * @throws {CliError} P2P_CLI_USAGE
  */
 export async function fetchBackup(
-  needs: RepairNeeds,
+  needs: SetupNeeds,
   machines: readonly Machine[],
   request: SetupRequest,
 ): Promise<OpenedBackup & { recoveryKey: string; backupTo: string | undefined }> {
@@ -64,7 +65,7 @@ function inBucket(name: string, request: SetupRequest): Found | undefined {
 }
 
 /** Searches all machines, because each leader writes to its own disk unless the directory is shared. */
-async function onMachines(needs: RepairNeeds, machines: readonly Machine[], place: string): Promise<Found> {
+async function onMachines(needs: SetupNeeds, machines: readonly Machine[], place: string): Promise<Found> {
   const [, nodeId] = /^node:(.*)/.exec(place) ?? []
   const holders = machines.filter(({ settings }) => nodeId === undefined || settings?.['node_id'] === nodeId)
   if (holders.length === 0) throw new Error(`None of the machines has the node ${nodeId}. Name its machine too`)

@@ -8,6 +8,11 @@ import { becomeRoot, problemOf } from './become-root.ts'
 import { type Machine, machineOf } from './machine.ts'
 import { SshConnection } from './ssh.ts'
 
+export interface SetupNeeds {
+  cli: CliContext
+  connectionOf: (machine: Machine) => SshConnection
+}
+
 /** Gives `use` a connection to each destination, and closes them afterwards. */
 export async function withConnections<T>(
   cli: CliContext,

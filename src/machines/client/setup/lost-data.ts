@@ -8,7 +8,8 @@ import { followBackup } from '../../../client/session/follow/follow-backup.ts'
 import { followOperation, reportOperation } from '../../../client/session/follow/follow-operation.ts'
 import { type Cluster, waitFor } from './cluster.ts'
 import type { Machine } from './machine.ts'
-import { listDirectory, type RepairNeeds } from './repair.ts'
+import { listDirectory } from './repair.ts'
+import type { SetupNeeds } from './connections.ts'
 
 type Lost = RepairPlan['directories'][number]
 
@@ -19,7 +20,7 @@ export interface DataRepair extends RepairPlan {
 
 /** @param successors by the name of the node */
 export async function planDataRepair(
-  needs: RepairNeeds,
+  needs: SetupNeeds,
   cluster: Pick<Cluster, 'call'>,
   successors: ReadonlyMap<string, Machine>,
 ): Promise<DataRepair> {

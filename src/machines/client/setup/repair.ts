@@ -2,10 +2,9 @@ import { connect } from 'node:tls'
 import { type NodeIdentity, onlyUriOf, parseSpiffeId } from '../../../base/cluster/identity.ts'
 import { isLoopback } from '../../../base/net/is-loopback.ts'
 import { ENGINE_LABEL } from '../../../base/cluster/member.ts'
-import type { CliContext } from '../../../client/context.ts'
 import type { Cluster } from './cluster.ts'
 import type { Machine, Succession } from './machine.ts'
-import type { SshConnection } from './ssh.ts'
+import type { SetupNeeds } from './connections.ts'
 
 const CONNECT_MS_MAX = 4_000
 
@@ -21,11 +20,6 @@ export interface Repair {
   beforeJoining(cluster: Cluster): Promise<void>
   /** Runs when all machines have their roles. @returns what is left for the user */
   finish(cluster: Cluster): Promise<string[]>
-}
-
-export interface RepairNeeds {
-  cli: CliContext
-  connectionOf: (machine: Machine) => Pick<SshConnection, 'step'>
 }
 
 export interface LostNode {
@@ -93,7 +87,7 @@ export async function stillRunning(
   return found.filter((one) => one === found.find(({ nodeId }) => nodeId === one.nodeId))
 }
 
-export async function listDirectory({ connectionOf }: RepairNeeds, machine: Machine, path: string): Promise<string[]> {
+export async function listDirectory({ connectionOf }: SetupNeeds, machine: Machine, path: string): Promise<string[]> {
   const facts = await connectionOf(machine).step('list_directory', { path })
   return facts.get('names')?.split('\n').filter(Boolean) ?? []
 }

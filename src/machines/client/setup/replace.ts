@@ -2,10 +2,10 @@ import { VERSION } from '../../../base/version.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect } from '../../../client/session/connect.ts'
 import type { Cluster, SetupClusterState } from './cluster.ts'
-import { refuse } from './connections.ts'
+import { refuse, type SetupNeeds } from './connections.ts'
 import { type DataRepair, planDataRepair, repairData } from './lost-data.ts'
 import type { Machine, Succession } from './machine.ts'
-import { configuredLabels, pairUp, type Repair, type RepairNeeds, stillRunning } from './repair.ts'
+import { configuredLabels, pairUp, type Repair, stillRunning } from './repair.ts'
 import type { SetupRequest } from './request.ts'
 
 /**
@@ -13,7 +13,7 @@ import type { SetupRequest } from './request.ts'
  * @throws {CliError} P2P_CLI_USAGE
  */
 export async function planReplacement(
-  needs: RepairNeeds,
+  needs: SetupNeeds,
   machines: readonly Machine[],
   { cluster, view }: { cluster: Pick<Cluster, 'call' | 'caCertificate'>; view: SetupClusterState },
   { replace: names = [], withoutData = false, profile }: SetupRequest,

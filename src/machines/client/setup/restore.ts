@@ -4,17 +4,9 @@ import type { Login } from '../../../client/session/sign-in/login-file.ts'
 import { fetchBackup } from './backup-source.ts'
 import { clusterOf } from './checks.ts'
 import { type Cluster, waitFor } from './cluster.ts'
-import { refuse } from './connections.ts'
+import { refuse, type SetupNeeds } from './connections.ts'
 import type { Machine, RestoreNote, Succession } from './machine.ts'
-import {
-  configuredLabels,
-  endpointOf,
-  listDirectory,
-  pairUp,
-  type Repair,
-  type RepairNeeds,
-  stillRunning,
-} from './repair.ts'
+import { configuredLabels, endpointOf, listDirectory, pairUp, type Repair, stillRunning } from './repair.ts'
 import type { SetupRequest } from './request.ts'
 
 /** A restored coordinator dials the nodes that have not found it only after a minute. */
@@ -30,7 +22,7 @@ export interface Restoration extends Repair {
 
 /** Plans `--restore`, or its remainder if a machine has been restored already. @throws {CliError} P2P_CLI_USAGE */
 export async function planRestoration(
-  needs: RepairNeeds,
+  needs: SetupNeeds,
   machines: readonly Machine[],
   request: SetupRequest,
   login: Login | undefined,
@@ -92,7 +84,7 @@ function resumed(machines: readonly Machine[]): Plan | undefined {
 }
 
 async function fromBackup(
-  needs: RepairNeeds,
+  needs: SetupNeeds,
   machines: readonly Machine[],
   request: SetupRequest,
   login: Login | undefined,
@@ -154,7 +146,7 @@ async function fromBackup(
 }
 
 /** What surviving nodes run is newer than the backup, so it is kept. */
-async function confirmState({ cli }: RepairNeeds, cluster: Cluster, survivors: readonly string[]): Promise<void> {
+async function confirmState({ cli }: SetupNeeds, cluster: Cluster, survivors: readonly string[]): Promise<void> {
   if ((await cluster.call('GET /api/recovery')).pending_since === null) return
   if (survivors.length > 0) cli.stderr.write(`Waiting for ${plain(survivors.join(', '))} to reconnect\n`)
   const absentText = async (): Promise<string | undefined> => {

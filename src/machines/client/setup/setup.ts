@@ -21,7 +21,7 @@ import type { Repair } from './repair.ts'
 import type { SetupRequest } from './request.ts'
 import type { SshConnection } from './ssh.ts'
 import { changesOf, planText, summaryText } from './texts.ts'
-import { inspectAll, refuse, withConnections } from './connections.ts'
+import { inspectAll, refuse, type SetupNeeds, withConnections } from './connections.ts'
 import { saveDestinations } from './destinations.ts'
 import { planReplacement } from './replace.ts'
 import { tryMachines } from './trials.ts'
@@ -30,11 +30,6 @@ import { planRestoration } from './restore.ts'
 interface Mode {
   yes?: boolean | undefined
   dryRun?: boolean | undefined
-}
-
-interface SetupNeeds {
-  cli: CliContext
-  connectionOf: (machine: Machine) => SshConnection
 }
 
 interface RunningCluster {

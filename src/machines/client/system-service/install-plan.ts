@@ -6,7 +6,7 @@ import type { NodeConfig } from '../../../config/index.ts'
 import { packageRoot } from '../../../client/package-root.ts'
 import { inaccessibleTo, findUser, type MachineUser } from './machine-user.ts'
 import { isSharedFolder, moveAdvice } from './move-advice.ts'
-import { findForeignFiles } from './node-files.ts'
+import { findForeignFiles, nearestExisting } from './node-files.ts'
 import { tryTool, commandLine } from '../../../client/run-tool.ts'
 import type { SystemServiceSpec } from './service-manager.ts'
 import { SERVICE_USER } from './systemd-unit.ts'
@@ -165,12 +165,6 @@ export function requireReadable(plan: InstallPlan, config: NodeConfig): void {
 
 function filesOf({ service }: InstallPlan, config: NodeConfig): string[] {
   return [service.configurationFile, config.servicesDirectory, config.stateDirectory, config.plotFile]
-}
-
-function nearestExisting(path: string): string {
-  let place = path
-  while (!existsSync(place)) place = dirname(place)
-  return place
 }
 
 function belongsTo({ ids }: MachineUser, { path, isWhole }: HandOver): boolean {

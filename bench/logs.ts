@@ -10,8 +10,8 @@ import type { LogFilter } from '../src/telemetry/contract/log-line.ts'
 import { silentLogger } from '../src/base/logging/log.ts'
 import { createLogCollectorService } from '../src/telemetry/logs/log-collector.ts'
 import { LogMemory } from '../src/telemetry/logs/log-memory.ts'
-import { createLogStore, storeThreads } from '../src/telemetry/coordinator/index.ts'
-import { createLogShipper, createLogSpool, type LogStore } from '../src/telemetry/index.ts'
+import { LogStore, storeThreads } from '../src/telemetry/coordinator/index.ts'
+import { LogShipper, LogSpool } from '../src/telemetry/index.ts'
 import { createTestAuthority } from '../test/unit/transport/certificates.ts'
 import { CLUSTER, createBenchNode, needs } from './support/bench-node.ts'
 
@@ -40,13 +40,13 @@ interface WorkerOrder {
 async function work({ nodeId, material, port, directory }: WorkerOrder): Promise<void> {
   const { identity, peers, membership, manager } = createBenchNode(nodeId, 'worker', material)
   membership.set(identity, [])
-  const spool = createLogSpool({ ...needs, log: () => silentLogger }, { directory, bytesMax: 2 ** 30 })
+  const spool = new LogSpool({ ...needs, log: () => silentLogger }, { directory, bytesMax: 2 ** 30 })
   await spool.start()
   const { signal } = new AbortController()
   for (const component of [peers, manager]) await component.start(signal)
   membership.set({ cluster: CLUSTER, role: 'coordinator', nodeId: 'c1' }, [])
   await peers.open({ nodeId: 'c1', addresses: [`127.0.0.1:${port}`] })
-  await createLogShipper({ ...needs, spool, calls: manager, membership }, { nodeId }).start(signal)
+  await new LogShipper({ ...needs, spool, calls: manager, membership }, { nodeId }).start(signal)
   let rate = 0
   let since = performance.now()
   let ofRate = 0
@@ -210,7 +210,7 @@ async function bench(): Promise<void> {
   const authority = await createTestAuthority(CLUSTER)
   const { signal } = new AbortController()
   const threadUrl = new URL('../src/telemetry/logs/thread/main.ts', import.meta.url)
-  const store = createLogStore(
+  const store = new LogStore(
     { ...needs, openThread: storeThreads(threadUrl) },
     { directory: join(home, 'logs'), retentionMs: 86_400_000, bytesMax: 8 * 2 ** 30 },
   )

@@ -38,12 +38,8 @@ interface GatewayAgentOptions extends Pick<GatewaySettings, 'traceRatio'> {
   softwareVersion: string
 }
 
-export function createGatewayAgent(needs: GatewayAgentNeeds, options: GatewayAgentOptions): GatewayAgent {
-  return new GatewayAgent(needs, options)
-}
-
 /** The gateway component that runs on every node. It is idle until a coordinator makes the node a gateway. */
-class GatewayAgent implements Component {
+export class GatewayAgent implements Component {
   readonly name = 'gateway'
   /** Built-in service, to be registered before the services start. */
   readonly service: ServiceDefinition

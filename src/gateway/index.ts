@@ -1,13 +1,13 @@
 export { isAddressRange } from './address-ranges.ts'
 export { dashboardOrigin, isDashboard } from './dashboard-host.ts'
-export { createGatewayAgent } from './gateway-agent.ts'
+export { GatewayAgent } from './gateway-agent.ts'
 export { GatewayProcess } from './gateway-process.ts'
 export { coversName, formatHost, isAddress, parseHost, requestedName } from './host-name.ts'
 export { HostTable } from './host-table.ts'
 export { hashPassword, matchesPassword, type PasswordHash } from './password-hash.ts'
 export { createSignInRelay, type SignInRelayNeeds } from './sign-in-relay.ts'
 export { OpenTunnels } from './tunnel/open-tunnels.ts'
-export { createTunnelServer } from './tunnel/tunnel-server.ts'
+export { TunnelServer } from './tunnel/tunnel-server.ts'
 export { acceptTunnels } from './tunnel/upgrade-to-tunnels.ts'
 export {
   connectForward,
@@ -16,5 +16,5 @@ export {
   openForward,
   serveForward,
 } from './uses/port-forward.ts'
-export { createUseTunnels, type MethodServer, type PortConnector } from './uses/use-tunnels.ts'
+export { UseTunnels, type MethodServer, type PortConnector } from './uses/use-tunnels.ts'
 export { httpsPortOf } from './https-port.ts'

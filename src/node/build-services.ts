@@ -12,7 +12,7 @@ import {
   systemFiles as files,
   systemRandom as random,
 } from '../platform/index.ts'
-import { createUseTunnels, OpenTunnels, type PortConnector } from '../gateway/index.ts'
+import { UseTunnels, OpenTunnels, type PortConnector } from '../gateway/index.ts'
 import { createLogCollectorService } from '../telemetry/index.ts'
 import type { LazyCoordination } from './control/lazy-coordination.ts'
 import { createDeployments, type DeploymentComponents } from './services/deployments.ts'
@@ -71,8 +71,8 @@ export async function buildServices(
     { clock, random, log, callAs: (...call): Promise<unknown> => services.callAs(...call) },
     { identity, key: await programKeyOf(vault.store) },
   )
-  const uses: ReturnType<typeof createUseTunnels> = await stack.start(
-    createUseTunnels({
+  const uses: UseTunnels = await stack.start(
+    new UseTunnels({
       clock,
       random,
       log,

@@ -7,7 +7,7 @@ import type { StalePart } from '../base/system/stale-part.ts'
 import { explainSystemError } from '../base/system/system-errors.ts'
 import { VERSION } from '../base/version.ts'
 import { reportCrash } from '../platform/os/index.ts'
-import { createLogSpool, LogMemory, type LogSpool, TraceRecorder } from '../telemetry/index.ts'
+import { LogSpool, LogMemory, TraceRecorder } from '../telemetry/index.ts'
 import type { ConfigSources, NodeConfig } from '../config/index.ts'
 import {
   boundLogFile,
@@ -90,7 +90,7 @@ async function runLogged(options: RunNodeOptions): Promise<number> {
   const { config, configSources, findStaleParts, onLine } = options
   const projects = new NodeProjects()
   const logMemory = new LogMemory({ max: config.logEntriesMax, traceId: currentTraceId, projects: projects.known })
-  const logSpool = createLogSpool(
+  const logSpool = new LogSpool(
     {
       clock: systemClock,
       random: systemRandom,

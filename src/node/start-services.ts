@@ -1,7 +1,7 @@
 import { contextOfNode } from '../service/index.ts'
 import { createPathMonitor, createPathOptimiser } from '../network/index.ts'
 import { systemClock as clock, systemRandom as random } from '../platform/index.ts'
-import { createLogShipper } from '../telemetry/index.ts'
+import { LogShipper } from '../telemetry/index.ts'
 import { interfacesOf } from './membership/advertised-addresses.ts'
 import type { BuiltNode } from './build-services.ts'
 import { createCertificatePublisher } from './trust/certificate-publisher.ts'
@@ -27,7 +27,7 @@ export async function startServices(
   const { store } = node.vault
   await stack.start(createKnownPeers({ store, membership: gossip, peers, log }))
   await stack.start(
-    createLogShipper({ clock, random, log, spool: logSpool, calls: services, membership: gossip }, node.identity),
+    new LogShipper({ clock, random, log, spool: logSpool, calls: services, membership: gossip }, node.identity),
   )
   await stack.start(
     createPathOptimiser({

@@ -71,24 +71,7 @@ export interface GatewayAdminNeeds
 }
 
 /** Stores the cluster's gateways and hosts, and sends each gateway its plan. Coordinator only. */
-export function createGatewayAdmin(
-  needs: GatewayAdminNeeds,
-  identity: NodeIdentity,
-): GatewayAdmin &
-  Component & {
-    readonly recovery: HostRecovery
-    readonly zones: ClusterZones
-    onHostsChange(listener: () => void): void
-    limitUses(): LimitUse[]
-    failingRoutes(host: string): ReturnType<typeof collectFailingRoutes>
-    misses(host: string): ReturnType<typeof collectMisses>
-    dominantClient(host: string): ReturnType<typeof findDominantClient>
-    deleteIssuedCertificates(name: string): Promise<void>
-  } {
-  return new StoredGatewayAdmin(needs, identity)
-}
-
-class StoredGatewayAdmin implements GatewayAdmin, Component {
+export class StoredGatewayAdmin implements GatewayAdmin, Component {
   readonly name = 'gateway admin'
   readonly recovery: HostRecovery
   readonly zones: ClusterZones

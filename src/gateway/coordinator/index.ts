@@ -1,4 +1,4 @@
-export { createGatewayAdmin, type GatewayAdminNeeds } from './gateway-admin.ts'
+export { StoredGatewayAdmin, type GatewayAdminNeeds } from './gateway-admin.ts'
 export type { HostProbes } from './host-check.ts'
 export { CodedSignIns } from './host-sign-ins.ts'
 export { createSignInMethods } from './sign-in-methods.ts'

@@ -67,10 +67,6 @@ export interface TunnelServerNeeds {
 
 type TunnelServerOptions = Pick<NodeIdentity, 'cluster' | 'nodeId'>
 
-export function createTunnelServer(needs: TunnelServerNeeds, options: TunnelServerOptions): TunnelServer {
-  return new TunnelServer(needs, options)
-}
-
 /** Accepts tunnels from gateways to this node's services. A service can be reached only if some host routes to it. */
 export class TunnelServer implements Component {
   readonly name = 'tunnels'

@@ -60,13 +60,7 @@ export interface UseTunnelsNeeds
 export type PortConnector = (target: string, nodes: readonly NodeId[]) => Promise<Socket | Http2Stream>
 
 /** Carries the connections of `uses`, at both ends. Start it before the services, so that it stops after them. */
-export function createUseTunnels(
-  needs: UseTunnelsNeeds,
-): UseListeners & Component & Pick<UseTunnels, 'connectToPort' | 'enforceRoutes' | 'addressOf'> {
-  return new UseTunnels(needs)
-}
-
-class UseTunnels implements UseListeners, Component {
+export class UseTunnels implements UseListeners, Component {
   readonly name = 'uses'
   readonly #needs: UseTunnelsNeeds & UseRouterNeeds & UseServerNeeds
   readonly #server: UseServer

@@ -4,15 +4,14 @@ import { VERSION } from '../../base/version.ts'
 import { ArtifactRepository } from '../../bundles/index.ts'
 import { systemClock as clock, systemFiles as files } from '../../platform/index.ts'
 import {
-  createClusterMetrics,
-  createEventStore,
+  ClusterMetrics,
+  EventStore,
   createHistoryCopier,
-  createLogStore,
+  LogStore,
   createMetricsDashboardService,
-  createMetricStore,
+  MetricStore,
   storeThreads,
 } from '../../telemetry/coordinator/index.ts'
-import type { ClusterMetrics, LogStore } from '../../telemetry/index.ts'
 import type { BuiltNode } from '../build-services.ts'
 import type { ComponentStack } from '../lifecycle.ts'
 import type { NodeOptions } from '../options.ts'
@@ -33,7 +32,7 @@ export interface ControlPlaneNeeds {
 /** The stores that every coordinator keeps on its own disk, whether or not it leads. */
 export interface CoordinatorParts {
   logs: LogStore
-  timeline: ReturnType<typeof createEventStore>
+  timeline: EventStore
   metrics: ClusterMetrics
   artifacts: ArtifactRepository
   /** The directory for the checkouts of pushes. */
@@ -49,12 +48,12 @@ export async function startCoordinatorParts(
   const { services, identity } = node
   const needs = { clock, files, log, projects: projects.known, openThread: storeThreads(logStoreThreadUrl()) }
   const directory = (name: string): string => join(config.stateDirectory, name)
-  const timeline = await stack.start(createEventStore(needs, { directory: directory('events') }))
+  const timeline = await stack.start(new EventStore(needs, { directory: directory('events') }))
   const copier = await stack.start(
     createHistoryCopier({ log, membership: node.gossip, spool: logSpool, audit: node.audit, timeline }),
   )
   const logs = await stack.start(
-    createLogStore(
+    new LogStore(
       { ...needs, fileMarked: copier.file },
       {
         directory: directory('logs'),
@@ -70,7 +69,7 @@ export async function startCoordinatorParts(
     usage: metrics.usageHistories,
     hosts: metrics.hostHistories,
   }
-  await stack.start(createMetricStore({ ...needs, histories }, { directory: directory('metrics') }))
+  await stack.start(new MetricStore({ ...needs, histories }, { directory: directory('metrics') }))
   const dashboard = createMetricsDashboardService(
     { clock, calls: services, metrics, nodeId: identity.nodeId },
     { softwareVersion: VERSION },
@@ -88,7 +87,7 @@ export async function startCoordinatorParts(
 /** A standby has no desired state to compare the metrics with. */
 function clusterMetrics({ gossip, control }: BuiltNode, projects: KnownProjects): ClusterMetrics {
   const deployments = () => control.plane?.deployments.admin.deployments
-  return createClusterMetrics({
+  return new ClusterMetrics({
     clock,
     membership: gossip,
     projects,

@@ -10,7 +10,7 @@ import type { HostSignIns } from '../../gateway/contract/host-sign-ins.ts'
 import {
   type CertificateSubject,
   CodedSignIns,
-  createGatewayAdmin,
+  StoredGatewayAdmin,
   createPrivateGateways,
   createSignInMethods,
   type GatewayAdminNeeds,
@@ -38,7 +38,7 @@ const CHECK_MS_MAX = 15_000
 /** The leader's components that manage hosts and gateways. */
 export interface GatewayControl {
   /** Start this after services and gossip. */
-  admin: ReturnType<typeof createGatewayAdmin>
+  admin: StoredGatewayAdmin
   privateGateways: PrivateGateways
   /** Provides the gateways and hosts for which host metrics are calculated. */
   view: NonNullable<ClusterMetricsNeeds['gatewayAdmin']>
@@ -65,7 +65,7 @@ export async function createGatewayControl(
   { config: { acme }, log, projects: { known } }: NodeOptions,
 ): Promise<GatewayControl> {
   const { identity, signer, verifier } = node
-  const admin = createGatewayAdmin(
+  const admin = new StoredGatewayAdmin(
     {
       clock,
       random,

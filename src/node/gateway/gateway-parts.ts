@@ -3,9 +3,9 @@ import type { Component } from '../../base/component.ts'
 import { VERSION } from '../../base/version.ts'
 import type { GatewayTraffic } from '../../gateway/contract/host-traffic.ts'
 import {
-  createGatewayAgent,
+  GatewayAgent,
   createSignInRelay,
-  createTunnelServer,
+  TunnelServer,
   GatewayProcess,
   type OpenTunnels,
   type SignInRelayNeeds,
@@ -49,11 +49,11 @@ export function createGatewayParts(
   const { identity, vault, gossip, transport, verifier, trust, control } = access
   const common = { clock, random, log, store: vault.store, membership: gossip }
   const gatewayProcess = new GatewayProcess({ clock, random, log, shim }, gatewayLaunchCommand(), gatewayInterfaces)
-  const tunnelServer = createTunnelServer(
+  const tunnelServer = new TunnelServer(
     { transport, services: services.host, verifier, open: tunnels, trust, clock, log },
     identity,
   )
-  const agent = createGatewayAgent(
+  const agent = new GatewayAgent(
     {
       ...common,
       files,

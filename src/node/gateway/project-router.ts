@@ -1,13 +1,13 @@
 import type { Clock } from '../../base/time.ts'
 import type { HostRouter, ListedHost } from '../../deploy/contract/host-steps.ts'
-import type { createGatewayAdmin } from '../../gateway/coordinator/index.ts'
+import type { StoredGatewayAdmin } from '../../gateway/coordinator/index.ts'
 import { formatHost, HostTable, parseHost } from '../../gateway/index.ts'
 import { clientRulesOf } from '../../base/net/client-rules.ts'
 import { LastResult } from '../../base/last-result.ts'
 import type { Host } from '../../gateway/contract/gateway-admin.ts'
 
 /** Lets operations change hosts. */
-export function projectRouter(admin: ReturnType<typeof createGatewayAdmin>, clock: Clock): HostRouter {
+export function projectRouter(admin: StoredGatewayAdmin, clock: Clock): HostRouter {
   const find: HostRouter['find'] = (host) => {
     const found = admin.hosts().find((each) => formatHost(each) === host)
     if (found?.service === undefined) return undefined

@@ -20,12 +20,7 @@ import { type ServiceManager, type SandboxFailure, systemTools } from '../../run
 import type { ServiceDefinition } from '../../service/index.ts'
 import type { NodeTasks } from '../../tasks/index.ts'
 import type { MachineReading } from '../../telemetry/contract/dashboard-source.ts'
-import {
-  type ClusterMetrics,
-  createMachineSampler,
-  createMetricsReporter,
-  type MachineSource,
-} from '../../telemetry/index.ts'
+import { type ClusterMetrics, MachineSampler, MetricsReporter, type MachineSource } from '../../telemetry/index.ts'
 
 export interface MetricsNeeds {
   log: Logger
@@ -72,7 +67,7 @@ export function createMetrics(
   }: MetricsNeeds,
   { identity: { nodeId, role }, stateDirectory }: { identity: NodeIdentity; stateDirectory: string },
 ): Metrics {
-  const sampler = createMachineSampler(
+  const sampler = new MachineSampler(
     { clock, log, machine, io: createIoCounters(), openLoopLag: createLoopLagMeter },
     { statePath: stateDirectory },
   )
@@ -85,7 +80,7 @@ export function createMetrics(
     )
     return failure
   }
-  const reporter = createMetricsReporter(
+  const reporter = new MetricsReporter(
     {
       clock,
       random,

@@ -4,7 +4,9 @@ import type { Files } from '../../base/files.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { OpenThread, StoreThread } from './store-thread.ts'
-import type { ReaderCalls, StoreState, WriterCalls } from './thread/messages.ts'
+import type { StoreState } from './thread/messages.ts'
+import type { ReaderCalls } from './thread/reader.ts'
+import type { WriterCalls } from './thread/writer.ts'
 
 export interface LogDatabaseNeeds {
   clock: Clock

@@ -25,11 +25,7 @@ const HOLD = '*'
  * Sends the log lines in the spool to every coordinator. Each of several coordinators has its own sender and its own cursor in the spool, so a
  * coordinator that is down delays no other and catches up when it returns.
  */
-export function createLogShipper(needs: LogShipperNeeds, options: LogShipperOptions): Component {
-  return new LogShipper(needs, options)
-}
-
-class LogShipper implements Component {
+export class LogShipper implements Component {
   readonly name = 'log-shipper'
   readonly #needs: LogShipperNeeds
   readonly #nodeId: NodeId

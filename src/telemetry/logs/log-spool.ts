@@ -55,35 +55,6 @@ export interface SpoolStats {
   lost: number
 }
 
-/** Queue that holds this node's log lines until the coordinator acknowledges them. Each line has a sequence number. */
-export interface LogSpool {
-  /** Sink for `createLogger`. Lines are held in memory until `start` is called. */
-  readonly sink: (entry: LogEntry) => void
-  /**
-   * Loads the lines left on disk before the restart. Never rejects: if the disk fails, lines are held in memory.
-   * @param onLoaded receives the sequence number of the last of those lines, before any further line is written
-   */
-  start(onLoaded?: (last: number) => void): Promise<void>
-  /** Returns the sequence numbers of the last line, and of the last line that a crash of this process would not lose. */
-  positions(): { last: number; stored: number }
-  /** Resolves when all lines are written and synced. Idempotent. */
-  stop(): Promise<void>
-  /** Returns the oldest unacknowledged lines, or undefined if there are none. Must not be called concurrently for one cursor. */
-  read(limits: BatchLimits, cursor?: string): Promise<SpoolBatch | undefined>
-  /** Marks the lines up to this sequence number as stored by a coordinator. Lines are deleted once every cursor has passed them. */
-  acknowledge(seq: number, cursor?: string): void
-  /** Adds a line that carries `copy` to the other coordinators and is not stored as a log line. Log entries cannot imitate such a line. */
-  addMarked(copy: object): void
-  /** Returns the names of the cursors, which survive a restart. There is one for each of several coordinators. */
-  cursors(): string[]
-  /** Replaces the set of cursors. A new cursor starts at the oldest unacknowledged line. */
-  keepCursors(names: readonly string[]): void
-  /** @returns a function that unregisters the listener */
-  onLine(listener: () => void): () => void
-  /** @param cursor counts `waiting` for this cursor only */
-  stats(cursor?: string): SpoolStats
-}
-
 /** Size limit of a single write. */
 const RECORD_LIMITS: BatchLimits = { linesMax: Infinity, charactersMax: 256 * 1_024 }
 /**
@@ -105,11 +76,8 @@ const EPOCH_BYTES = 8
 /** Minimum interval between reports of the lines that services have lost. */
 const REPORT_MS = 10_000
 
-export function createLogSpool(needs: LogSpoolNeeds, options: LogSpoolOptions): LogSpool {
-  return new NumberedSpool(needs, options)
-}
-
-class NumberedSpool implements LogSpool {
+/** Queue that holds this node's log lines until the coordinator acknowledges them. Each line has a sequence number. */
+export class LogSpool {
   readonly #needs: LogSpoolNeeds
   readonly #options: LogSpoolOptions
   readonly #epoch: string
@@ -147,6 +115,7 @@ class NumberedSpool implements LogSpool {
     this.#segmentBytesMax = Math.min(SEGMENT_BYTES_MAX, Math.ceil(options.bytesMax / SEGMENTS_MIN))
   }
 
+  /** Sink for `createLogger`. Lines are held in memory until `start` is called. */
   readonly sink = (entry: LogEntry): void => {
     const service = serviceOfEntry(entry)
     if (service === undefined || this.#shares.hasRoom(service, this.#capacity))
@@ -176,6 +145,7 @@ class NumberedSpool implements LogSpool {
     this.#dropped.clear()
   }
 
+  /** Adds a line that carries `copy` to the other coordinators and is not stored as a log line. Log entries cannot imitate such a line. */
   addMarked(copy: object): void {
     this.#add(JSON.stringify({ timestamp: Math.floor(this.#needs.clock.wallMs()), copy }))
   }
@@ -188,6 +158,7 @@ class NumberedSpool implements LogSpool {
     this.#listeners.emit()
   }
 
+  /** Returns the sequence numbers of the last line, and of the last line that a crash of this process would not lose. */
   positions(): { last: number; stored: number } {
     const last = this.#memory.next - 1
     // Without a working disk, waiting for it would gain nothing.
@@ -195,6 +166,10 @@ class NumberedSpool implements LogSpool {
     return { last, stored: isWriting ? Math.max(this.#unwritten - 1, this.#acknowledged) : last }
   }
 
+  /**
+   * Loads the lines left on disk before the restart. Never rejects: if the disk fails, lines are held in memory.
+   * @param onLoaded receives the sequence number of the last of those lines, before any further line is written
+   */
   async start(onLoaded?: (last: number) => void): Promise<void> {
     const { directory } = this.#options
     if (directory === undefined) return
@@ -224,6 +199,7 @@ class NumberedSpool implements LogSpool {
     await this.#work()
   }
 
+  /** Resolves when all lines are written and synced. Idempotent. */
   async stop(): Promise<void> {
     if (this.#isStopped) return
     this.#reportDropped()
@@ -238,6 +214,7 @@ class NumberedSpool implements LogSpool {
     await this.#cursors.save()
   }
 
+  /** Returns the oldest unacknowledged lines, or undefined if there are none. Must not be called concurrently for one cursor. */
   async read(limits: BatchLimits, cursor?: string): Promise<SpoolBatch | undefined> {
     const desired = this.#positionOf(cursor) + 1
     if (desired < this.#memory.first && this.#segments) {
@@ -249,6 +226,7 @@ class NumberedSpool implements LogSpool {
     return lines.length > 0 ? { epoch: this.#epoch, first, lost: first - desired, lines } : undefined
   }
 
+  /** Marks the lines up to this sequence number as stored by a coordinator. Lines are deleted once every cursor has passed them. */
   acknowledge(seq: number, cursor?: string): void {
     // Shares follow the coordinator that is furthest ahead. Otherwise one that is down would make the others lose lines too.
     this.#shares.release(seq)
@@ -264,10 +242,12 @@ class NumberedSpool implements LogSpool {
     }
   }
 
+  /** Returns the names of the cursors, which survive a restart. There is one for each of several coordinators. */
   cursors(): string[] {
     return [...this.#cursors.positions.keys()]
   }
 
+  /** Replaces the set of cursors. A new cursor starts at the oldest unacknowledged line. */
   keepCursors(names: readonly string[]): void {
     const { positions } = this.#cursors
     if (names.length === positions.size && names.every((name) => positions.has(name))) return
@@ -290,10 +270,12 @@ class NumberedSpool implements LogSpool {
     this.#schedule()
   }
 
+  /** @returns a function that unregisters the listener */
   onLine(listener: () => void): () => void {
     return this.#listeners.add(listener)
   }
 
+  /** @param cursor counts `waiting` for this cursor only */
   stats(cursor?: string): SpoolStats {
     return {
       waiting: this.#memory.next - 1 - this.#positionOf(cursor),

@@ -56,20 +56,6 @@ export interface LogStoreStats {
   isFailing: boolean
 }
 
-/** A coordinator's on-disk store for the logs of all nodes. */
-export interface LogStore extends LogReader, Component {
-  /**
-   * Stores any new lines and resolves when they are on disk. A node's batches are processed one at a time.
-   * @param nodeId the verified sender
-   * @throws {StorageError} P2P_STORAGE_FULL, P2P_STORAGE_FAILED and others; no part of the batch was stored
-   * @throws {RpcError} P2P_RPC_OVERLOADED if too many batches are queued
-   */
-  add(nodeId: NodeId, batch: ReceivedBatch): Promise<{ added: number; total: number }>
-  /** Deletes the lines of one node, or of all nodes. @returns the number of lines deleted */
-  clear(nodeId?: NodeId): Promise<number>
-  stats(): LogStoreStats
-}
-
 /** Maximum number of rows per transaction. Larger transactions would delay other nodes' lines. */
 const COMMIT_ROWS_MAX = 4_000
 const WAITING_CHARACTERS_MAX = 64 * 1_024 * 1_024
@@ -80,10 +66,6 @@ const EXPIRE_EVERY_MS = 60_000
 const EPOCHS_MAX = 16
 const NOTICES_MAX = 1_000
 
-export function createLogStore(needs: LogStoreNeeds, options: LogStoreOptions): LogStore {
-  return new SqliteLogStore(needs, options)
-}
-
 interface WaitingBatch {
   job: Omit<CommitJob, 'rows'>
   /** The lines to store. Their cursors are assigned when they are written. */
@@ -93,7 +75,8 @@ interface WaitingBatch {
   reject: (error: unknown) => void
 }
 
-class SqliteLogStore implements LogStore {
+/** A coordinator's on-disk store for the logs of all nodes. */
+export class LogStore implements LogReader, Component {
   readonly name = 'log-store'
   readonly #needs: LogStoreNeeds
   readonly #options: LogStoreOptions
@@ -162,6 +145,12 @@ class SqliteLogStore implements LogStore {
     await Promise.all([this.#indexing.settled, this.#expiring])
   }
 
+  /**
+   * Stores any new lines and resolves when they are on disk. A node's batches are processed one at a time.
+   * @param nodeId the verified sender
+   * @throws {StorageError} P2P_STORAGE_FULL, P2P_STORAGE_FAILED and others; no part of the batch was stored
+   * @throws {RpcError} P2P_RPC_OVERLOADED if too many batches are queued
+   */
   add(nodeId: NodeId, batch: ReceivedBatch): Promise<{ added: number; total: number }> {
     const chain = this.#chains.get(nodeId) ?? { last: Promise.resolve(), length: 0 }
     if (chain.length >= BATCHES_PER_NODE_MAX || this.#waitingCharacters > WAITING_CHARACTERS_MAX) {
@@ -196,6 +185,7 @@ class SqliteLogStore implements LogStore {
     return this.#tail.follow(filter, after, AbortSignal.any([signal, this.#stopped.signal]))
   }
 
+  /** Deletes the lines of one node, or of all nodes. @returns the number of lines deleted */
   async clear(nodeId?: NodeId): Promise<number> {
     const writer = await this.#database.writer()
     const upTo = this.#tail.latest

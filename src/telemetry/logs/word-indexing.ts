@@ -49,7 +49,7 @@ export class WordIndexing {
       const reader = await database.reader()
       const upTo = latest()
       const beganMs = clock.nowMs()
-      isDone = (await reader.ask('index', null)).isDone
+      isDone = !(await reader.ask('index', null))
       if (isDone) this.#indexedTo = upTo
       else if (isStoring())
         await delay(clock, Math.min((clock.nowMs() - beganMs) * STEP_DELAY.times, STEP_DELAY.msMax), signal)

@@ -39,38 +39,6 @@ export interface ClusterMetricsNeeds extends ReportedProblemsNeeds {
   projects?: KnownProjects
 }
 
-/** Reports and histories of the cluster's machines and services, on a coordinator. */
-export interface ClusterMetrics extends DashboardSource {
-  /** Whether any request to the host has failed in the last few minutes. */
-  hasFailedRequests(host: string): boolean
-  /** For each service that has a host, whether it has had requests in the last few minutes. */
-  visits(): Map<string, boolean>
-  /** Returns the slow routes of each host. A route appears once for each gateway that finds it slow. */
-  slowRoutes(): ReadonlyMap<string, readonly SlowRoute[]>
-  /** Returns the calls and failures of each of a service's methods over the last hour. Tasks count as calls. */
-  methodCalls(service: string): ReadonlyMap<string, readonly RouteSlot[]>
-  /** Returns a service's latest CPU use on each node that has measured it. */
-  cpuUse(service: string): CpuUse[]
-  /** Returns the pending update of Docker in a node's last report. */
-  dockerUpdateOf(nodeId: NodeId): MetricsReport['docker_update']
-  /** Returns the tasks in a node's last report. */
-  taskHoldingsOf(nodeId: NodeId): MetricsReport['task_holdings']
-  /** Returns the free disk space in a node's last report, in bytes. */
-  freeDiskOf(nodeId: NodeId): number | undefined
-  /** Records a node's report. @returns false if the report was discarded because the maximum number of nodes has been reached */
-  report(nodeId: NodeId, report: MetricsReport): boolean
-  /** Deletes the history of one node, or of all nodes and services, including persisted history. @returns the number of nodes cleared */
-  clear(nodeId?: NodeId): Promise<number>
-  /** Histories of machines, by node id. */
-  readonly nodeHistories: HistoryTable<HistoryPoint>
-  /** Call histories, by service. A value is added each time this coordinator records its own report. */
-  readonly serviceHistories: HistoryTable<ServicePoint>
-  /** Resource usage histories of services that have their own processes. */
-  readonly usageHistories: HistoryTable<ServiceUsagePoint>
-  /** Histories of external requests, by host. */
-  readonly hostHistories: HistoryTable<ServicePoint>
-}
-
 /** Each time this many reports have arrived, the nodes that are no longer members are evicted. */
 const SWEEP_EVERY_REPORTS = 64
 /** After the coordinator restarts, a node has this long to reappear as a member. Otherwise its saved history is deleted. */
@@ -81,16 +49,15 @@ const SERVICE_HISTORIES_MAX = MEASURED_SERVICES_MAX
 const FORECAST_EVERY_MS = 600_000
 
 /**
- * Creates the cluster's metrics store, which serves all queries from memory. For each node, it holds the latest report and a history of up to
- * 77 kB.
+ * Reports and histories of the cluster's machines and services, on a coordinator. It serves all queries from memory. For each node, it holds
+ * the latest report and a history of up to 77 kB.
  */
-export function createClusterMetrics(needs: ClusterMetricsNeeds): ClusterMetrics {
-  return new ReportedMetrics(needs)
-}
-
-class ReportedMetrics implements ClusterMetrics {
+export class ClusterMetrics implements DashboardSource {
+  /** Histories of machines, by node id. */
   readonly nodeHistories = new HistoryTable(MACHINE, NODES_MAX)
+  /** Call histories, by service. A value is added each time this coordinator records its own report. */
   readonly serviceHistories = new HistoryTable(CALLS, SERVICE_HISTORIES_MAX, () => this.#projectOf)
+  /** Resource usage histories of services that have their own processes. */
   readonly usageHistories = new HistoryTable(USAGE, SERVICE_HISTORIES_MAX, () => this.#projectOf)
   readonly #needs: ClusterMetricsNeeds
   readonly #projectOf = (service: string): string => (this.#needs.projects?.() ?? ProjectIndex.EMPTY).of(service)
@@ -114,20 +81,24 @@ class ReportedMetrics implements ClusterMetrics {
     this.#startedMs = needs.clock.nowMs()
   }
 
+  /** Histories of external requests, by host. */
   get hostHistories(): HistoryTable<ServicePoint> {
     return this.#hosts.histories
   }
 
+  /** Returns the tasks in a node's last report. */
   taskHoldingsOf(nodeId: NodeId): MetricsReport['task_holdings'] {
     return this.#nodes.get(nodeId)?.report.task_holdings
   }
 
+  /** Returns the free disk space in a node's last report, in bytes. */
   freeDiskOf(nodeId: NodeId): number | undefined {
     const disk = this.#nodes.get(nodeId)?.report.metrics.disk
     // A node that cannot measure its disk reports zeros.
     return disk?.total ? disk.free : undefined
   }
 
+  /** Records a node's report. @returns false if the report was discarded because the maximum number of nodes has been reached */
   report(nodeId: NodeId, report: MetricsReport): boolean {
     if (!this.#nodes.hasCapacityFor(nodeId)) this.#sweep()
     if (!this.#nodes.hasCapacityFor(nodeId)) return false
@@ -151,6 +122,7 @@ class ReportedMetrics implements ClusterMetrics {
     return true
   }
 
+  /** Deletes the history of one node, or of all nodes and services, including persisted history. @returns the number of nodes cleared */
   async clear(nodeId?: NodeId): Promise<number> {
     const cleared = nodeId === undefined ? this.#nodes.size : this.#nodes.has(nodeId) ? 1 : 0
     await this.nodeHistories.clear(nodeId)
@@ -280,6 +252,7 @@ class ReportedMetrics implements ClusterMetrics {
     return this.#hosts.history(host, range, points)
   }
 
+  /** Returns the pending update of Docker in a node's last report. */
   dockerUpdateOf(nodeId: NodeId): MetricsReport['docker_update'] {
     return this.#nodes.get(nodeId)?.report.docker_update
   }
@@ -288,22 +261,27 @@ class ReportedMetrics implements ClusterMetrics {
     return this.#hosts.problemOf(nodeId)
   }
 
+  /** For each service that has a host, whether it has had requests in the last few minutes. */
   visits(): Map<string, boolean> {
     return this.#hosts.visits()
   }
 
+  /** Whether any request to the host has failed in the last few minutes. */
   hasFailedRequests(host: string): boolean {
     return this.#hosts.hasFailures(host)
   }
 
+  /** Returns the slow routes of each host. A route appears once for each gateway that finds it slow. */
   slowRoutes(): ReadonlyMap<string, readonly SlowRoute[]> {
     return this.#hosts.slowRoutes()
   }
 
+  /** Returns the calls and failures of each of a service's methods over the last hour. Tasks count as calls. */
   methodCalls(service: string): ReadonlyMap<string, readonly RouteSlot[]> {
     return this.#methods.of(service)
   }
 
+  /** Returns a service's latest CPU use on each node that has measured it. */
   cpuUse(service: string): CpuUse[] {
     return this.#nodes.alive().flatMap((known): CpuUse[] => {
       const { nodeId, report } = known

@@ -17,7 +17,7 @@ const OUTDATED_MS = 3_600_000
 const ABANDONED_MS = 7 * 24 * 3_600_000
 
 /**
- * A coordinator's metric histories for up to `namesMax` nodes or services, keyed by name. Queries are served from memory; `createMetricStore`
+ * A coordinator's metric histories for up to `namesMax` nodes or services, keyed by name. Queries are served from memory; `MetricStore`
  * persists the data.
  */
 export class HistoryTable<Point> {

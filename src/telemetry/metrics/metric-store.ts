@@ -5,7 +5,7 @@ import { type Clock, DAY_MS, HOUR_MS, MINUTE_MS, type Timer } from '../../base/t
 import type { OpenThread, StoreThread } from '../logs/store-thread.ts'
 import type { HistoryTable, RestoreRow } from './history-table.ts'
 import type { PersistedRing } from './metric-history.ts'
-import type { MetricCalls, MetricColumns, MetricSubject } from './thread/metric-messages.ts'
+import type { MetricCalls, MetricColumns, MetricSubject } from './thread/metric-table.ts'
 
 export interface MetricStoreNeeds {
   clock: Clock
@@ -27,16 +27,6 @@ const RINGS: readonly { ring: PersistedRing; rowMs: number; keptMs: number }[] =
 /** Maximum number of rows per request. A request of this size occupies the shared thread for a few milliseconds. */
 const ROWS_MAX = 2_000
 
-/**
- * Persists a coordinator's metric histories by writing the completed rows every minute. After a restart, the histories are loaded on the first
- * query or before the first write. A power cut loses only a few points. A disk failure is logged once, and pending rows are written when the
- * disk recovers.
- * @param directory the database directory, which is created if it does not exist
- */
-export function createMetricStore(needs: MetricStoreNeeds, options: { directory: string }): Component {
-  return new MetricStore(needs, options)
-}
-
 /** The histories of one kind (such as nodes or services), and how much of them has been written. */
 interface StoredSubject {
   subject: MetricSubject
@@ -47,7 +37,12 @@ interface StoredSubject {
   cleared: Set<string | undefined>
 }
 
-class MetricStore implements Component {
+/**
+ * Persists a coordinator's metric histories by writing the completed rows every minute. After a restart, the histories are loaded on the first
+ * query or before the first write. A power cut loses only a few points. A disk failure is logged once, and pending rows are written when the
+ * disk recovers.
+ */
+export class MetricStore implements Component {
   readonly name = 'metric-store'
   readonly #needs: MetricStoreNeeds
   readonly #directory: string

@@ -14,7 +14,7 @@ import type {
   TimelinePosition,
 } from '../contract/timeline.ts'
 import type { OpenThread, StoreThread } from '../logs/store-thread.ts'
-import type { EventCalls } from './thread/event-messages.ts'
+import type { EventCalls } from './thread/event-table.ts'
 import { type KnownProjects, ProjectIndex } from '../../base/services/project-index.ts'
 import { excessEvents } from './excess-events.ts'
 
@@ -63,11 +63,6 @@ const RETRY_MS = 5_000
 const IDLE_MS = 20_000
 const PENDING_QUERIES_MAX = 64
 const GROUP_MAX = 200
-
-/** @param directory the database directory; created if it does not exist */
-export function createEventStore(needs: EventStoreNeeds, options: { directory: string }): EventStore {
-  return new EventStore(needs, options)
-}
 
 interface Change {
   event: NewTimelineEvent | undefined

@@ -9,8 +9,8 @@ import type { NodeRole } from '../../../src/base/cluster/identity.ts'
 import { silentLogger } from '../../../src/base/logging/log.ts'
 import { type Member, type MemberEvent, type Membership, NODE_FEATURES } from '../../../src/base/cluster/member.ts'
 import type { GatewayPlan, Host } from '../../../src/gateway/contract/gateway-admin.ts'
-import { createGatewayAdmin, type GatewayAdminNeeds } from '../../../src/gateway/coordinator/index.ts'
-import { createGatewayAgent, createTunnelServer, GatewayProcess, OpenTunnels } from '../../../src/gateway/index.ts'
+import { StoredGatewayAdmin, type GatewayAdminNeeds } from '../../../src/gateway/coordinator/index.ts'
+import { GatewayAgent, TunnelServer, GatewayProcess, OpenTunnels } from '../../../src/gateway/index.ts'
 import { createRecordSigner, createRecordVerifier } from '../../../src/network/index.ts'
 import { gatewayAuthority } from '../../../src/node/gateway/gateway-control.ts'
 import { createHostProbes } from '../../../src/node/gateway/host-probes.ts'
@@ -137,7 +137,7 @@ export async function startTestGateway(
     isBlocked: (name: string) => blocked.has(name),
   }
   const verifier = createRecordVerifier({ credentials, revocations, clock })
-  const tunnels = createTunnelServer(
+  const tunnels = new TunnelServer(
     { transport, services, verifier, open, trust: { credentials, revocations }, clock, log },
     { cluster, nodeId: 'edge-1' },
   )
@@ -147,7 +147,7 @@ export async function startTestGateway(
   const paths = { stream: () => Promise.reject(new Error('The node has no channels')) }
   const outdatedPlanPath = join(temporaryDirectory(t, 'p2p-gateway-'), 'gateway-plan-outdated')
   const agentStorage = { store: new MemoryStore(), files: systemFiles, outdatedPlanPath }
-  const agent = createGatewayAgent(
+  const agent = new GatewayAgent(
     { ...agentStorage, clock, recovery, log, membership, revocations, process, tunnels, transport, paths },
     { identity, softwareVersion: '0.0.0' },
   )
@@ -168,7 +168,7 @@ export async function startTestGateway(
       return take.handler(params, context)
     },
   }
-  const door = createGatewayAdmin(
+  const door = new StoredGatewayAdmin(
     {
       store,
       clock,

@@ -11,8 +11,8 @@ import { createLogCollectorService } from '../../../src/telemetry/logs/log-colle
 import { LogMemory } from '../../../src/telemetry/logs/log-memory.ts'
 import { systemClock, systemFiles, systemRandom } from '../../../src/platform/index.ts'
 import { createServiceManager } from '../../../src/runtime/index.ts'
-import { createLogStore, storeThreads } from '../../../src/telemetry/coordinator/index.ts'
-import { createLogShipper, createLogSpool, type LogStore } from '../../../src/telemetry/index.ts'
+import { LogStore, storeThreads } from '../../../src/telemetry/coordinator/index.ts'
+import { LogShipper, LogSpool } from '../../../src/telemetry/index.ts'
 import { createPeers, createTransport } from '../../../src/transport/index.ts'
 import { StubMembership } from '../../unit/service/support/node.ts'
 import { createTestAuthority, TestCredentials, TestRevocations } from '../../unit/transport/certificates.ts'
@@ -59,7 +59,7 @@ interface Order {
 
 async function coordinate({ material, directory }: Order): Promise<void> {
   const { transport, peers, manager } = createNode({ cluster: CLUSTER, role: 'coordinator', nodeId: 'c1' }, material)
-  const store = createLogStore(
+  const store = new LogStore(
     {
       ...needs,
       openThread: storeThreads(new URL('../../../src/telemetry/logs/thread/main.ts', import.meta.url)),
@@ -112,12 +112,12 @@ if (process.argv[2] === '--coordinate') {
     const { peers, membership, manager } = createNode(identity, await authority.issue({ nodeId: 'w1' }))
     membership.port = coordinator.port
     membership.set({ cluster: CLUSTER, role: 'coordinator', nodeId: 'c1' }, [])
-    const spool = createLogSpool(
+    const spool = new LogSpool(
       { ...needs, log: () => silentLogger },
       { directory: join(home, 'spool'), bytesMax: 2 ** 28 },
     )
     await spool.start()
-    const shipper = createLogShipper({ ...needs, spool, calls: manager, membership }, { nodeId: 'w1' })
+    const shipper = new LogShipper({ ...needs, spool, calls: manager, membership }, { nodeId: 'w1' })
     for (const component of [peers, manager, shipper]) await component.start(signal)
     t.after(async () => {
       for (const component of [shipper, manager, peers]) await component.stop()

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { test } from 'node:test'
 import { silentLogger } from '../../../src/base/logging/log.ts'
 import { systemClock, systemFiles } from '../../../src/platform/index.ts'
-import { createLogStore, storeThreads } from '../../../src/telemetry/coordinator/index.ts'
+import { LogStore, storeThreads } from '../../../src/telemetry/coordinator/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 /*
@@ -23,7 +23,7 @@ type Question = { type: 'add'; nodeId: string; first: number } | { type: 'all'; 
 type Answer = { type: 'added'; nodeId: string; last: number } | { type: 'page'; seqs: number[]; next?: number }
 
 async function serve(directory: string): Promise<void> {
-  const store = createLogStore(
+  const store = new LogStore(
     { clock: systemClock, files: systemFiles, log: silentLogger, openThread: storeThreads(THREAD_URL) },
     { directory, retentionMs: 86_400_000, bytesMax: 2 ** 30 },
   )

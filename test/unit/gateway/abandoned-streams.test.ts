@@ -8,7 +8,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { silentLogger } from '../../../src/base/logging/log.ts'
 import { OpenTunnels } from '../../../src/gateway/tunnel/open-tunnels.ts'
 import { DRAINING_PATH, TUNNEL_PATH } from '../../../src/gateway/tunnel/tunnel-protocol.ts'
-import { createTunnelServer, type TunnelServerNeeds } from '../../../src/gateway/tunnel/tunnel-server.ts'
+import { TunnelServer, type TunnelServerNeeds } from '../../../src/gateway/tunnel/tunnel-server.ts'
 import { serveForward } from '../../../src/gateway/uses/port-forward.ts'
 import { takeConnections } from '../../../src/service/web/web-link.ts'
 import { SimulatedClock } from '../../../src/testing/index.ts'
@@ -65,7 +65,7 @@ async function serveGateway(socket: Duplex): Promise<void> {
     clock: new SimulatedClock(),
     log: silentLogger,
   }
-  await createTunnelServer(needs as unknown as TunnelServerNeeds, { cluster: 'shop', nodeId: 'a' }).start()
+  await new TunnelServer(needs as unknown as TunnelServerNeeds, { cluster: 'shop', nodeId: 'a' }).start()
   upgrade?.({} as never, socket, Buffer.alloc(0))
 }
 

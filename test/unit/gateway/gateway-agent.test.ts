@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { jsonValue, put } from '../../../src/base/store/control-store.ts'
 import { silentLogger } from '../../../src/base/logging/log.ts'
-import { createGatewayAgent, type GatewayAgentNeeds } from '../../../src/gateway/gateway-agent.ts'
+import { GatewayAgent, type GatewayAgentNeeds } from '../../../src/gateway/gateway-agent.ts'
 import { MemberTable } from '../../support/member-table.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
 import { callMethod } from '../deploy/agent/node.ts'
@@ -18,7 +18,7 @@ test('only the leader can remove the plan of a gateway', async () => {
     recovery: { backupNumber: 0 },
     process: { ended: Promise.resolve(), applySettings: () => {} },
   }
-  const { service } = createGatewayAgent(needs as unknown as GatewayAgentNeeds, {
+  const { service } = new GatewayAgent(needs as unknown as GatewayAgentNeeds, {
     identity: { cluster: 'test', role: 'worker', nodeId: 'w' },
     softwareVersion: '3.0.0',
   })

@@ -7,7 +7,7 @@ import type { Gateway, GatewayPlan } from '../../../src/gateway/contract/gateway
 import type { GatewaySettings } from '../../../src/gateway/contract/gateway-settings.ts'
 import { PlanRevisions, type PlanRevisionsNeeds } from '../../../src/gateway/coordinator/plan-revisions.ts'
 import { StoredGateways, type StoredGatewaysNeeds } from '../../../src/gateway/coordinator/stored-gateways.ts'
-import { createGatewayAgent, type GatewayAgentNeeds } from '../../../src/gateway/gateway-agent.ts'
+import { GatewayAgent, type GatewayAgentNeeds } from '../../../src/gateway/gateway-agent.ts'
 import { isPermitted, signPermit } from '../../../src/gateway/permit.ts'
 import { systemFiles, systemRandom } from '../../../src/platform/index.ts'
 import { createRecovery } from '../../../src/storage/index.ts'
@@ -51,7 +51,7 @@ async function start(t: TestContext) {
     },
   }
   const options = { identity: IDENTITY, softwareVersion: '3.2.0' }
-  const agent = createGatewayAgent(agentNeeds as unknown as GatewayAgentNeeds, options)
+  const agent = new GatewayAgent(agentNeeds as unknown as GatewayAgentNeeds, options)
   await agent.start()
   const call = (method: string, params: object) =>
     callMethod(agent.service, method.replace('gateway/', ''), params, {

@@ -5,7 +5,7 @@ import { silentLogger } from '../../../src/base/logging/log.ts'
 import type { Gateway, GatewayPlan, Host } from '../../../src/gateway/contract/gateway-admin.ts'
 import type { GatewaySettings } from '../../../src/gateway/contract/gateway-settings.ts'
 import { StoredGateways, type StoredGatewaysNeeds } from '../../../src/gateway/coordinator/stored-gateways.ts'
-import { createGatewayAgent, type GatewayAgentNeeds } from '../../../src/gateway/gateway-agent.ts'
+import { GatewayAgent, type GatewayAgentNeeds } from '../../../src/gateway/gateway-agent.ts'
 import { systemFiles, systemRandom } from '../../../src/platform/index.ts'
 import { routingProblems } from '../../../src/telemetry/problems/host-problems.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
@@ -47,7 +47,7 @@ async function start(t: TestContext) {
       },
     }
     const identity = { cluster: 'test', role: 'worker', nodeId: 'w' } as const
-    const started = createGatewayAgent(needs as unknown as GatewayAgentNeeds, { identity, softwareVersion: '3.1.0' })
+    const started = new GatewayAgent(needs as unknown as GatewayAgentNeeds, { identity, softwareVersion: '3.1.0' })
     await started.start(signal)
     return started
   }

@@ -16,8 +16,8 @@ import { RouteHistory } from '../../../src/gateway/route-history.ts'
 import { systemClock, systemFiles } from '../../../src/platform/index.ts'
 import { previewProjectOf } from '../../../src/pushes/contract/previews.ts'
 import { LogBudget } from '../../../src/runtime/processes/output/log-budget.ts'
-import { createLogStore, storeThreads } from '../../../src/telemetry/coordinator/index.ts'
-import { createLogSpool, LogMemory } from '../../../src/telemetry/index.ts'
+import { LogStore, storeThreads } from '../../../src/telemetry/coordinator/index.ts'
+import { LogSpool, LogMemory } from '../../../src/telemetry/index.ts'
 import { LineWriter } from '../../../src/telemetry/logs/thread/writer.ts'
 import type { LineRow } from '../../../src/telemetry/logs/thread/messages.ts'
 import { CALLS } from '../../../src/telemetry/metrics/call-values.ts'
@@ -74,7 +74,7 @@ eachFlood('the log store deletes only the noisy project’s lines, and says so i
   const warned = new Set<string>()
   const log: Logger = { ...silentLogger, child: (name) => ({ ...silentLogger, warning: () => void warned.add(name) }) }
   const bytesMax = 2 ** 21
-  const store = createLogStore(
+  const store = new LogStore(
     { clock: systemClock, files: systemFiles, log, openThread: THREADS, projects: flood.projects },
     { directory: temporaryDirectory(t, 'p2p-noisy-'), retentionMs: DAY_MS, bytesMax },
   )
@@ -119,7 +119,9 @@ test('a log that an older release has written and pruned is counted before anyth
   let cursor = 0
   const commit = (writer: LineWriter, service: string, count: number) => {
     const rows = times(count, (): LineRow => [++cursor, 'n', cursor, 1, 1, 0, 1, `Service.${service}`, 'x', '{}', ''])
-    return writer.commit([{ nodeId: 'n', epoch: 'a', last: cursor, rows }]).evictions.map((each) => each.service)
+    return writer
+      .commit({ jobs: [{ nodeId: 'n', epoch: 'a', last: cursor, rows }], projects: projects.projects })
+      .evictions.map((each) => each.service)
   }
   const inFile = (sql: string) => {
     using db = new DatabaseSync(path)
@@ -127,7 +129,7 @@ test('a log that an older release has written and pruned is counted before anyth
   }
   const quietLines = () => inFile(`SELECT count(*) AS n FROM lines WHERE logger = 'Service.${QUIET}'`)[0]?.['n']
   const reopened = (bytesMax: number, use: (writer: LineWriter) => void): void => {
-    const writer = Object.assign(new LineWriter(path, bytesMax), { projects })
+    const writer = new LineWriter({ path, bytesMax })
     use(writer)
     writer.close()
   }
@@ -150,7 +152,7 @@ test('a log that an older release has written and pruned is counted before anyth
 eachFlood('during an outage the spool drops only the noisy project’s lines, and reports how many', async (flood) => {
   const { clock, disk, random } = world(flood.seed)
   const needs = { clock, random, files: disk, log: () => silentLogger, projects: flood.projects }
-  const spool = createLogSpool(needs, { directory: '/spool', bytesMax: 2 ** 20 })
+  const spool = new LogSpool(needs, { directory: '/spool', bytesMax: 2 ** 20 })
   await spool.start()
   const count = Math.ceil((3 * 2 ** 20) / flood.characters / 100) * 100
   for (let at = 0; at < count; at++) {
@@ -182,7 +184,7 @@ eachFlood('during an outage the spool drops only the noisy project’s lines, an
 
 test('a coordinator that is down makes the others lose no lines from the spool', async () => {
   const { clock, disk, random } = world(1)
-  const spool = createLogSpool(
+  const spool = new LogSpool(
     { clock, random, files: disk, log: () => silentLogger },
     { directory: '/spool', bytesMax: 2 ** 18 },
   )
@@ -222,7 +224,7 @@ eachFlood('the quiet project keeps its half of a node’s log rate', (flood) => 
 })
 
 eachFlood('the timeline deletes only the noisy project’s events', (flood, t) => {
-  const table = new EventTable(join(temporaryDirectory(t, 'p2p-noisy-'), 'events.db'))
+  const table = new EventTable({ path: join(temporaryDirectory(t, 'p2p-noisy-'), 'events.db') })
   t.after(() => table.close())
   const event = (service?: string) =>
     ({

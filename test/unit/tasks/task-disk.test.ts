@@ -2,15 +2,15 @@ import { test } from 'node:test'
 import { systemFiles, systemRandom } from '../../../src/platform/index.ts'
 import { TaskDisk } from '../../../src/tasks/index.ts'
 import type { TaskThread } from '../../../src/tasks/task-disk.ts'
-import { createHandlers } from '../../../src/telemetry/logs/thread/handlers.ts'
+import { createHandler } from '../../../src/telemetry/logs/thread/handlers.ts'
 import { checkTaskStore } from '../../contract/task-store.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 function openThread(): TaskThread {
-  const handlers = createHandlers('tasks')
+  const handle = createHandler('tasks')
   return {
-    ask: async (type, request) => handlers[type]?.(request) as never,
-    end: async () => void handlers.close?.(null),
+    ask: async (type, request) => handle(type, request) as never,
+    end: async () => void handle('close', null),
   }
 }
 

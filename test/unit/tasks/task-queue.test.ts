@@ -13,7 +13,7 @@ import { sealTask } from '../../../src/tasks/sealed-task.ts'
 import type { TaskRequest } from '../../../src/tasks/task.ts'
 import type { TaskThread } from '../../../src/tasks/task-disk.ts'
 import { ATTEMPTS_MAX, TaskQueue } from '../../../src/tasks/task-queue.ts'
-import { createHandlers } from '../../../src/telemetry/logs/thread/handlers.ts'
+import { createHandler } from '../../../src/telemetry/logs/thread/handlers.ts'
 import { SimulatedClock } from '../../../src/testing/simulated-clock.ts'
 import { call, startNode } from '../service/support/node.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -41,13 +41,13 @@ function queueOf(t: TestContext, answer: (call: Made) => unknown) {
   /** Request types that the disk rejects. */
   const refused = new Set<string>()
   const openThread = (): TaskThread => {
-    const handlers = createHandlers('tasks')
+    const handle = createHandler('tasks')
     return {
       async ask(type, request) {
         if (refused.has(type)) throw new StorageError('P2P_STORAGE_FULL', 'The store failed: the disk is full')
-        return handlers[type]?.(request) as never
+        return handle(type, request) as never
       },
-      end: async () => void handlers.close?.(null),
+      end: async () => void handle('close', null),
     }
   }
   const create = () =>

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import { LOG_LEVELS } from '../../../base/logging/log.ts'
-import type { LogFilter, LogLine, LogPage, LogPageRequest, LogSources } from '../../contract/log-line.ts'
+import type { LogLine } from '../../contract/log-line.ts'
 
 /*
  * Messages between the log store and its two threads. Each request has one response. Lines are sent as rows, because arrays are much cheaper
@@ -54,30 +54,20 @@ export interface CommitResult extends LineCounts {
   evictions: Eviction[]
 }
 
-/** Requests and responses of the writer thread. */
-export type WriterCalls = {
-  open: { request: { path: string; bytesMax: number }; answer: StoreState }
-  /** `projects` has each service's project. If it is omitted, the last one still applies. */
-  commit: { request: { jobs: CommitJob[]; projects?: ReadonlyMap<string, string> }; answer: CommitResult }
-  /** Deletes lines received before the given time, one chunk per request. */
-  expire: { request: { beforeMs: number }; answer: LineCounts & { isDone: boolean } }
-  /** Deletes one chunk per request, like `expire`. */
-  clear: { request: { nodeId: NodeId | undefined; upTo: number }; answer: LineCounts & { isDone: boolean } }
-  close: { request: null; answer: null }
-}
+/**
+ * The requests to a database and their answers, derived from its class. `open` calls the constructor, and is answered by the method
+ * `contents` if there is one. Any other request calls the method of its name.
+ */
+export type CallsOf<Table extends new (request: never) => object> = {
+  open: {
+    request: ConstructorParameters<Table>[0]
+    answer: InstanceType<Table> extends { contents(): infer Contents } ? Contents : undefined
+  }
+} & { [Type in keyof InstanceType<Table>]: CallOf<InstanceType<Table>[Type]> }
 
-/** Requests and responses of the reader thread. */
-export type ReaderCalls = {
-  /** `isAlone` means that no other thread has the file open. This is the case when the disk is too full for writing. */
-  open: { request: { path: string; wordsPath: string; isAlone: boolean }; answer: null }
-  query: { request: { filter: LogFilter; page: LogPageRequest }; answer: Omit<LogPage, 'lines'> & { rows: LineRow[] } }
-  /** Returns the lines after a cursor, oldest first. `end` is the cursor of the last line scanned, whether or not that line matched the filter. */
-  after: { request: { filter: LogFilter; after: number; limit: number }; answer: { rows: LineRow[]; end: number } }
-  sources: { request: { nodeId: NodeId | undefined }; answer: LogSources }
-  /** Runs one step of updating the word index. */
-  index: { request: null; answer: { isDone: boolean } }
-  close: { request: null; answer: null }
-}
+type CallOf<Method> = Method extends (request: infer Request) => infer Answer
+  ? { request: Request; answer: Answer }
+  : never
 
 export type ThreadFailure = { kind: 'full' | 'damaged' | 'failed'; message: string }
 

@@ -9,6 +9,7 @@ import {
 import { MINUTE_MS } from '../../../base/time.ts'
 import {
   type LogFilter,
+  type LogPage,
   type LogPageRequest,
   type LogSources,
   LOG_TOTAL_MAX,
@@ -17,7 +18,7 @@ import {
 import { LOG_LEVELS } from '../../../base/logging/log.ts'
 import { fieldOfHost, loggersOfServices, wordsMatcher, wordsQuery } from '../search-words.ts'
 import { failureOf } from './failure.ts'
-import type { LineRow, ReaderCalls } from './messages.ts'
+import type { CallsOf, LineRow } from './messages.ts'
 import { IS_TRACE_LINE, SERIOUS_RANK, SERVICE_OF_LINE, WORDS_SCHEMA, WORDS_VERSION } from './schema.ts'
 
 /** Number of lines that one indexing step adds to the index or checks for removal. Queries wait for the current step to finish. */
@@ -41,6 +42,16 @@ const COLUMNS = [
 interface Conditions {
   sql: string[]
   values: SQLInputValue[]
+}
+
+export type ReaderCalls = CallsOf<typeof LineReader>
+
+interface ReaderFiles {
+  /** The database of log lines, which the writer thread creates. */
+  path: string
+  wordsPath: string
+  /** Whether no other thread has the file open. This is the case when the disk is too full for writing. */
+  isAlone: boolean
 }
 
 type Order = 'ASC' | 'DESC'
@@ -71,18 +82,17 @@ interface StoredLine {
  * are always complete.
  */
 export class LineReader {
-  readonly #files: ReaderCalls['open']['request']
+  readonly #files: ReaderFiles
   #db: DatabaseSync
   /** Whether searches run without an index because the disk has no space for it. */
   #isWithoutIndex = false
 
-  /** @param files the database files. `path` is the database of log lines, which the writer thread creates. */
-  constructor(files: ReaderCalls['open']['request']) {
+  constructor(files: ReaderFiles) {
     this.#files = files
     this.#db = this.#open()
   }
 
-  query(filter: LogFilter, page: LogPageRequest): { rows: LineRow[]; total: number; latest: number } {
+  query({ filter, page }: { filter: LogFilter; page: LogPageRequest }): Omit<LogPage, 'lines'> & { rows: LineRow[] } {
     const latest = numberFrom(this.#db, 'SELECT coalesce(max(id), 0) FROM store.lines')
     const conditions = this.#conditions(filter)
     if (!conditions) return { rows: [], total: 0, latest }
@@ -109,7 +119,11 @@ export class LineReader {
     return { rows, total: Math.min(total, LOG_TOTAL_MAX), latest }
   }
 
-  after(filter: LogFilter, after: number, limit: number): { rows: LineRow[]; end: number } {
+  /** Returns the lines after a cursor, oldest first. `end` is the cursor of the last line scanned, whether or not that line matched the filter. */
+  after({ filter, after, limit }: { filter: LogFilter; after: number; limit: number }): {
+    rows: LineRow[]
+    end: number
+  } {
     const latest = numberFrom(this.#db, 'SELECT coalesce(max(id), 0) FROM store.lines')
     const conditions = this.#conditions(filter)
     if (!conditions) return { rows: [], end: Math.max(after, latest) }
@@ -127,7 +141,7 @@ export class LineReader {
     return { rows, end: Math.max(after, latest) }
   }
 
-  sources(nodeId: NodeId | undefined): LogSources {
+  sources({ nodeId }: { nodeId: NodeId | undefined }): LogSources {
     const nodes = this.#db.prepare('SELECT name FROM store.nodes WHERE lines > 0 ORDER BY name').all() as {
       name: NodeId
     }[]
@@ -141,7 +155,7 @@ export class LineReader {
   }
 
   /** Indexes the next lines, or removes index entries for deleted lines. @returns whether it did any work */
-  step(): boolean {
+  index(): boolean {
     if (this.#isWithoutIndex) {
       this.#db.close()
       this.#db = this.#open()

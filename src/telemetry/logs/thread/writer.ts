@@ -9,7 +9,7 @@ import {
 } from '../../../base/services/prepare-database.ts'
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import { MINUTE_MS } from '../../../base/time.ts'
-import type { CommitJob, CommitResult, Eviction, LineCounts, LineRow, StoreState } from './messages.ts'
+import type { CallsOf, CommitJob, CommitResult, Eviction, LineCounts, LineRow, StoreState } from './messages.ts'
 import { type LineCondition, LineShares } from './line-shares.ts'
 import { LINES_SCHEMA, ROW_BYTES, SCHEMA_VERSION } from './schema.ts'
 import { excessTraceLines } from './trace-lines.ts'
@@ -26,6 +26,8 @@ const CLEAR_LINES = 10_000
 /** Number of uncounted lines that one step adds to the shares. */
 const COUNT_LINES = 10_000
 
+export type WriterCalls = CallsOf<typeof LineWriter>
+
 interface NodeState {
   id: number
   name: NodeId
@@ -39,7 +41,7 @@ interface NodeState {
  * the project with the most data loses the oldest lines of its largest service. Those that log little therefore keep their history.
  */
 export class LineWriter {
-  projects = ProjectIndex.EMPTY
+  #projects = ProjectIndex.EMPTY
   readonly #shares: LineShares
   readonly #prepare: (sql: string) => StatementSync
   readonly #db: DatabaseSync
@@ -54,7 +56,7 @@ export class LineWriter {
   readonly #putMinute: StatementSync
 
   /** The file must already exist. @throws SQLite errors */
-  constructor(path: string, bytesMax: number) {
+  constructor({ path, bytesMax }: { path: string; bytesMax: number }) {
     this.#bytesMax = bytesMax
     let shares!: LineShares
     this.#db = prepareDatabase(new DatabaseSync(path, { timeout: DATABASE_BUSY_MS }), (db) => {
@@ -85,7 +87,7 @@ export class LineWriter {
     this.#load()
   }
 
-  state(): StoreState {
+  contents(): StoreState {
     const epochs = this.#db
       .prepare('SELECT name AS nodeId, epoch, last FROM epochs JOIN nodes ON nodes.id = node ORDER BY used')
       .all() as StoreState['epochs']
@@ -98,8 +100,10 @@ export class LineWriter {
     return { latest, nodes, epochs: epochs.map((row) => ({ ...row })) }
   }
 
-  /** Stores the lines atomically: either all of them are stored or none are. */
-  commit(jobs: readonly CommitJob[]): CommitResult {
+  /** Stores the lines atomically. `projects` has each service's project. If it is omitted, the last one still applies. */
+  commit({ jobs, projects }: { jobs: CommitJob[]; projects?: ReadonlyMap<string, string> }): CommitResult {
+    if (projects) this.#projects = new ProjectIndex(projects)
+
     const added = jobs.reduce((sum, { rows }) => sum + rows.length, 0)
     const isCounted = this.#transaction(() => {
       for (const job of jobs) this.#store(job)
@@ -112,11 +116,11 @@ export class LineWriter {
   }
 
   /** Deletes one chunk of the lines that are too old or, after those, of the traces that exceed their budget. */
-  expire(beforeMs: number): LineCounts & { isDone: boolean } {
+  expire({ beforeMs }: { beforeMs: number }): LineCounts & { isDone: boolean } {
     const old = this.#removeOld(beforeMs)
     if (!old.isDone) return old
 
-    const excess = excessTraceLines(this.#db, this.projects, this.#bytesMax)
+    const excess = excessTraceLines(this.#db, this.#projects, this.#bytesMax)
     return excess ? { removed: [...old.removed, ...this.#remove(excess)], isDone: false } : old
   }
 
@@ -140,7 +144,7 @@ export class LineWriter {
    * Deletes one chunk of the lines up to a cursor, for one node or all nodes. Each node's last sequence number is retained, so that deleted
    * lines do not reappear if a node sends them again.
    */
-  clear(nodeId: NodeId | undefined, upTo: number): LineCounts & { isDone: boolean } {
+  clear({ nodeId, upTo }: { nodeId: NodeId | undefined; upTo: number }): LineCounts & { isDone: boolean } {
     const nodes = [...this.#nodes.values()].filter((node) => nodeId === undefined || node.name === nodeId)
     for (const node of nodes) {
       const removed = this.#removeOldestOf(node, CLEAR_LINES, upTo)
@@ -198,7 +202,7 @@ export class LineWriter {
     const removed = [] as [NodeId, number][]
     const evictions = [] as Eviction[]
     for (let lines = 0; lines <= added && this.#usedBytes() > this.#bytesMax; ) {
-      const share = this.#shares.largest(this.projects)
+      const share = this.#shares.largest(this.#projects)
       if (!share) break
       const oldest = this.#shares.oldestOf(share, Math.ceil(share.lines / 10))
       const counts = oldest ? this.#remove(oldest.condition) : []

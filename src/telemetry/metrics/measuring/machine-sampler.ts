@@ -39,29 +39,9 @@ export interface MachineSamplerOptions {
   statePath: string
 }
 
-/** Measures the machine on which this node runs. */
-export interface MachineSampler {
-  /** Returns the latest sample, or undefined before the first one. */
-  latest(): MachineMetrics | undefined
-  history(range: HistoryRange, points: number): HistoryPoint[]
-  /** Returns the samples of the last two minutes, one per second. */
-  samples(points: number): HistoryPoint[]
-}
-
 const SAMPLE_EVERY_MS = 1_000
 /** Disk space and disk counters change slowly, so they are read only once per this many samples. */
 const SLOW_EVERY_SAMPLES = 10
-
-/**
- * Creates a sampler that takes one sample per second from values that are quick to read. Slower sources (disk space and I/O counters) are read
- * in the background, one at a time. Each sample uses the last known values from those sources.
- */
-export function createMachineSampler(
-  needs: MachineSamplerNeeds,
-  options: MachineSamplerOptions,
-): MachineSampler & Component {
-  return new TickingSampler(needs, options)
-}
 
 /** The last reading of a pair of counters, and their rates per second. */
 interface Flow {
@@ -72,7 +52,11 @@ interface Flow {
   readMs: number
 }
 
-class TickingSampler implements MachineSampler, Component {
+/**
+ * Measures the machine on which this node runs. It takes one sample per second from values that are quick to read. Slower sources (disk space
+ * and I/O counters) are read in the background, one at a time. Each sample uses the last known values from those sources.
+ */
+export class MachineSampler implements Component {
   readonly name = 'machine-sampler'
   readonly #needs: MachineSamplerNeeds
   readonly #statePath: string
@@ -108,6 +92,7 @@ class TickingSampler implements MachineSampler, Component {
     await this.#reading
   }
 
+  /** Returns the latest sample, or undefined before the first one. */
   latest(): MachineMetrics | undefined {
     return this.#latest
   }
@@ -116,6 +101,7 @@ class TickingSampler implements MachineSampler, Component {
     return this.#history.points(range, this.#needs.clock.wallMs(), points)
   }
 
+  /** Returns the samples of the last two minutes, one per second. */
   samples(points: number): HistoryPoint[] {
     return this.#history.recent(0, points)
   }

@@ -65,22 +65,9 @@ const TRACE_ID_BYTES = 16
 const METHOD = 'metrics_dashboard/report_metrics'
 
 /** Sends this node's metrics to every live coordinator. */
-export interface MetricsReporter {
-  /** The reporter's built-in service. It must be registered before the node starts its services. */
-  readonly service: ServiceDefinition
-  /** Sends a report with the current state, unless reporting is stopped. Never rejects. */
-  reportNow(): Promise<void>
-}
-
-export function createMetricsReporter(
-  needs: MetricsReporterNeeds,
-  options: MetricsReporterOptions,
-): MetricsReporter & Component {
-  return new PeriodicReporter(needs, options)
-}
-
-class PeriodicReporter implements MetricsReporter, Component {
+export class MetricsReporter implements Component {
   readonly name = 'metrics-reporter'
+  /** The reporter's built-in service. It must be registered before the node starts its services. */
   readonly service: ServiceDefinition
   readonly #needs: MetricsReporterNeeds
   readonly #options: MetricsReporterOptions
@@ -123,6 +110,7 @@ class PeriodicReporter implements MetricsReporter, Component {
     await this.#reporting
   }
 
+  /** Sends a report with the current state, unless reporting is stopped. Never rejects. */
   async reportNow(): Promise<void> {
     // A report that is under way has the earlier state.
     await this.#reporting

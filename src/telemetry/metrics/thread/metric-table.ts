@@ -3,7 +3,26 @@ import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
 import { DATABASE_BUSY_MS, inTransaction, prepareDatabase, useSchema } from '../../../base/services/prepare-database.ts'
 import type { PersistedRing } from '../metric-history.ts'
-import type { MetricCalls, MetricColumns, MetricSubject } from './metric-messages.ts'
+import type { CallsOf } from '../../logs/thread/messages.ts'
+
+/** What a history measures: machines, service calls, service resource usage or host requests. */
+export type MetricSubject = 'nodes' | 'services' | 'usage' | 'hosts'
+
+/** Rows in columnar form, which is much cheaper to copy between threads than one object per row. */
+export interface MetricColumns {
+  names: string[]
+  /** Start of each row's period, in Unix milliseconds. */
+  timesMs: Float64Array
+  /** The values of all rows, one row after another. Every row has the same number of values. */
+  values: Float32Array
+}
+
+export type MetricCalls = CallsOf<typeof MetricTable>
+
+interface TableKey {
+  subject: MetricSubject
+  ring: PersistedRing
+}
 
 const SCHEMA_VERSION = 1
 const TABLES = [
@@ -47,8 +66,8 @@ interface PeriodRow {
 export class MetricTable {
   readonly #db: DatabaseSync
 
-  /** @throws SQLite errors */
-  constructor({ directory, isDamaged }: MetricCalls['open']['request']) {
+  /** If `isDamaged` is set, the existing file is moved aside first. @throws SQLite errors */
+  constructor({ directory, isDamaged }: { directory: string; isDamaged: boolean }) {
     mkdirSync(directory, { recursive: true, mode: 0o700 })
     const path = join(directory, 'metrics.db')
     if (isDamaged) quarantine(path)
@@ -64,7 +83,11 @@ export class MetricTable {
     })
   }
 
-  read({ subject, ring, fromMs, nowMs }: MetricCalls['read']['request']): MetricColumns {
+  /**
+   * Returns complete periods from `fromMs` onwards, oldest first; an empty result marks the end. Also deletes rows dated in the future, which
+   * were written while the clock was ahead.
+   */
+  read({ subject, ring, fromMs, nowMs }: TableKey & { fromMs: number; nowMs: number }): MetricColumns {
     const table = tableOf(subject, ring)
     this.#db.prepare(`DELETE FROM ${table} WHERE time > ?`).run(secondsOf(nowMs))
     const names: string[] = []
@@ -89,15 +112,16 @@ export class MetricTable {
     return { names, timesMs: Float64Array.from(timesMs), values: new Float32Array(values.buffer) }
   }
 
-  write({ subject, ring, rows, keepFromMs }: MetricCalls['write']['request']): null {
+  /** Upserts rows by name and time, and deletes rows that start before `keepFromMs`. */
+  write({ subject, ring, rows, keepFromMs }: TableKey & { rows: MetricColumns; keepFromMs: number }): void {
     inTransaction(this.#db, () => {
       this.#insert(subject, ring, rows)
       this.#db.prepare(`DELETE FROM ${tableOf(subject, ring)} WHERE time < ?`).run(secondsOf(keepFromMs))
     })
-    return null
   }
 
-  clear({ subject, names }: MetricCalls['clear']['request']): null {
+  /** Deletes the rows with the given names, or without names all rows of the subject. */
+  clear({ subject, names }: { subject: MetricSubject; names: string[] | undefined }): void {
     inTransaction(this.#db, () => {
       for (const ring of ['hours', 'minutes'] as const) {
         const table = tableOf(subject, ring)
@@ -105,7 +129,6 @@ export class MetricTable {
         else this.#db.exec(`DELETE FROM ${table}`)
       }
     })
-    return null
   }
 
   close(): void {

@@ -5,9 +5,15 @@ import {
   numberFrom,
   prepareDatabase,
 } from '../../../base/services/prepare-database.ts'
-import { EVENT_KINDS, type NewTimelineEvent, type TimelineEvent, type TimelineFilter } from '../../contract/timeline.ts'
-import type { EventCalls, EventRow } from './event-messages.ts'
-import { applySchemaSteps } from './schema-steps.ts'
+import {
+  EVENT_KINDS,
+  type NewTimelineEvent,
+  type TimelineEvent,
+  type TimelineFilter,
+  type TimelinePosition,
+} from '../../contract/timeline.ts'
+import type { CallsOf } from '../../logs/thread/messages.ts'
+import { applySchemaSteps, type EventRow } from './schema-steps.ts'
 import { ProjectIndex } from '../../../base/services/project-index.ts'
 import { excessEvents } from '../excess-events.ts'
 
@@ -18,13 +24,27 @@ const STATES_MAX = 20_000
 /** Excess events are deleted once per this many commits. */
 const TRIM_EVERY = 64
 
+export type EventCalls = CallsOf<typeof EventTable>
+
+interface EventCommit {
+  events: NewTimelineEvent[]
+  states: [key: string, state: string][]
+  /** Each service's project. */
+  projects?: ReadonlyMap<string, string> | undefined
+}
+
+interface EventQuery {
+  filter: TimelineFilter
+  limit: number
+}
+
 /** The timeline database. Data is durable when `commit` returns. */
 export class EventTable {
   readonly #db: DatabaseSync
   #commits = 0
 
   /** @throws SQLite errors */
-  constructor(path: string) {
+  constructor({ path }: { path: string }) {
     this.#db = prepareDatabase(new DatabaseSync(path, { timeout: DATABASE_BUSY_MS }), (db) => {
       // With exclusive access, SQLite needs no disk space for a shared-memory file.
       db.exec(`
@@ -35,7 +55,7 @@ export class EventTable {
     })
   }
 
-  contents(): EventCalls['open']['answer'] {
+  contents(): { latest: number; states: EventCommit['states'] } {
     const states = this.#db.prepare('SELECT key, state FROM states ORDER BY used').all() as {
       key: string
       state: string
@@ -43,7 +63,8 @@ export class EventTable {
     return { latest: this.#latest(), states: states.map(({ key, state }) => [key, state]) }
   }
 
-  commit({ events, states, projects = new Map() }: EventCalls['commit']['request']): EventCalls['commit']['answer'] {
+  /** Stores the events and states atomically. */
+  commit({ events, states, projects = new Map() }: EventCommit): { latest: number } {
     return inTransaction(this.#db, () => {
       const insert = this.#db.prepare(
         'INSERT INTO events (time, kind, severity, node, service, title, detail, trace, type, cause) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)',
@@ -57,7 +78,7 @@ export class EventTable {
     })
   }
 
-  query({ filter, limit, before }: EventCalls['query']['request']): EventCalls['query']['answer'] {
+  query({ filter, limit, before }: EventQuery & { before: TimelinePosition | undefined }) {
     const { sql, values } = conditionsOf(filter)
     if (before) {
       sql.push('(time, id) < (?, ?)')
@@ -69,7 +90,8 @@ export class EventTable {
     return { events: rows.map(eventOf), latest: this.#latest() }
   }
 
-  after({ filter, after, limit }: EventCalls['after']['request']): EventCalls['after']['answer'] {
+  /** Returns the events after an ID, in the order of storage. `end` is the ID of the last event scanned, whether or not it matched. */
+  after({ filter, after, limit }: EventQuery & { after: number }): { events: TimelineEvent[]; end: number } {
     const { sql, values } = conditionsOf(filter)
     const latest = this.#latest()
     const rows = this.#db

@@ -1,8 +1,13 @@
 import type { DatabaseSync } from 'node:sqlite'
 import { causeOfOutput } from '../../../base/services/failure-cause.ts'
 import { useSchema } from '../../../base/services/prepare-database.ts'
-import { EVENT_CAUSES, type EventCause, type EventKind, type EventType } from '../../contract/timeline.ts'
-import type { EventRow } from './event-messages.ts'
+import {
+  EVENT_CAUSES,
+  type EventCause,
+  type EventKind,
+  type EventSeverity,
+  type EventType,
+} from '../../contract/timeline.ts'
 
 /* The migrations of the timeline's database, which run in its thread. `user_version` stays 1, because 3.20 opens no other version. */
 
@@ -16,6 +21,21 @@ CREATE INDEX events_of_kind ON events (kind, id);
 CREATE TABLE states (key TEXT PRIMARY KEY, state TEXT NOT NULL, used INTEGER NOT NULL) STRICT, WITHOUT ROWID;
 PRAGMA user_version = 1;
 `
+
+/** A row of the table. */
+export interface EventRow {
+  id: number
+  time: number
+  kind: EventKind
+  severity: EventSeverity
+  node: string
+  service: string
+  title: string
+  detail: string
+  trace: string
+  type: EventType
+  cause: EventCause | ''
+}
 
 /** Step 1 creates the tables. No step writes to a file that needs none, so that it opens on a full disk. */
 export function applySchemaSteps(db: DatabaseSync): void {

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../../src/base/time.ts'
 import type { UsePermit } from '../../../../src/base/services/uses.ts'
-import { createUseTunnels } from '../../../../src/gateway/index.ts'
+import { UseTunnels } from '../../../../src/gateway/index.ts'
 import type { LocalTargetHost } from '../../../../src/gateway/uses/local-target.ts'
 import { createLocalCertificate } from '../../../../src/pki/index.ts'
 import { systemClock, systemRandom } from '../../../../src/platform/index.ts'
@@ -8,7 +8,7 @@ import { connectLocally } from '../../../../src/platform/os/index.ts'
 import type { InstanceFacts, ServiceState } from '../../../../src/runtime/index.ts'
 import { StubMembers } from '../../deploy/members.ts'
 import type { IssuedLeaf, TestAuthority } from '../../transport/certificates.ts'
-import { NEVER, startTestNode } from '../../transport/nodes.ts'
+import { startTestNode } from '../../transport/nodes.ts'
 
 export type UseNode = Awaited<ReturnType<typeof startUseNode>>
 
@@ -38,7 +38,7 @@ export async function startUseNode(authority: TestAuthority, nodeId: string, opt
     openWeb: (id, output, port = '') =>
       connectLocally(instances.find((one) => one.id === id)?.ports?.[port] ?? 0, output),
   }
-  const tunnels = createUseTunnels({
+  const tunnels = new UseTunnels({
     ...node,
     clock,
     random: systemRandom,
@@ -51,7 +51,7 @@ export async function startUseNode(authority: TestAuthority, nodeId: string, opt
     permits: () => permits,
     targetOf: (id) => ({ nodeId: id, addresses: [addresses.get(id) ?? ''] }),
   })
-  await tunnels.start(NEVER)
+  await tunnels.start()
   const stop = async (): Promise<void> => {
     await tunnels.stop()
     await node.stop()

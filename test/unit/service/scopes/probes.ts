@@ -7,7 +7,7 @@ import { systemFiles, systemRandom } from '../../../../src/platform/index.ts'
 import { defineService, method } from '../../../../src/service/index.ts'
 import type { ServiceEvents } from '../../../../src/service/sdk/index.ts'
 import { NodeTasks, TaskDisk, taskMethods } from '../../../../src/tasks/index.ts'
-import { createHandlers } from '../../../../src/telemetry/logs/thread/handlers.ts'
+import { createHandler } from '../../../../src/telemetry/logs/thread/handlers.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { MemoryNetwork } from '../support/memory-peers.ts'
 import { introduce, startNode, type TestNode, turn } from '../support/node.ts'
@@ -88,10 +88,10 @@ export class Probes {
 }
 
 async function startTasks({ clock, manager, membership, identity }: TestNode, directory: string): Promise<NodeTasks> {
-  const handlers = createHandlers('tasks')
+  const handle = createHandler('tasks')
   const thread = {
-    ask: async (type: string, request: unknown) => handlers[type]?.(request) as never,
-    end: async () => void handlers.close?.(null),
+    ask: async (type: string, request: unknown) => handle(type, request) as never,
+    end: async () => void handle('close', null),
   }
   const key = async () => new Uint8Array(32)
   const disk = new TaskDisk({ files: systemFiles, random: systemRandom, openThread: () => thread, key }, directory)

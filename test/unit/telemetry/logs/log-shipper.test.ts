@@ -5,7 +5,7 @@ import type { Principal } from '../../../../src/base/cluster/identity.ts'
 import type { MemberEvent, MemberStatus } from '../../../../src/base/cluster/member.ts'
 import { RawJson } from '../../../../src/rpc/raw-json.ts'
 import { type Caller } from '../../../../src/service/index.ts'
-import { createLogShipper, createLogSpool } from '../../../../src/telemetry/index.ts'
+import { LogShipper, LogSpool } from '../../../../src/telemetry/index.ts'
 import { SimulatedClock, SimulatedDisk, SimulatedRandom } from '../../../../src/testing/index.ts'
 import { member, membershipOf } from '../../api/support/stub-node.ts'
 import { entry, filesOfProcess, messagesOf } from './support.ts'
@@ -91,9 +91,9 @@ function setUp(options: { role?: 'worker' | 'coordinator'; seed?: number } = {})
       const { files, kill } = filesOfProcess(disk)
       let isKilled = false
       const ownCalls: Caller = { call: (...args) => (isKilled ? new Promise(() => {}) : calls.call(...args)) }
-      const spool = createLogSpool({ clock, random, files, log: () => log }, { directory: '/spool', bytesMax: 2 ** 20 })
+      const spool = new LogSpool({ clock, random, files, log: () => log }, { directory: '/spool', bytesMax: 2 ** 20 })
       await spool.start()
-      const shipper = createLogShipper(
+      const shipper = new LogShipper(
         { clock, random, log, spool, calls: ownCalls, membership },
         { nodeId: role === 'worker' ? 'me' : 'c1' },
       )

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { createLogSpool, type LogSpool } from '../../../../src/telemetry/index.ts'
+import { LogSpool } from '../../../../src/telemetry/index.ts'
 import { SimulatedClock, SimulatedDisk, SimulatedRandom } from '../../../../src/testing/index.ts'
 import { fc } from '../../../support/fast-check.ts'
 import { ALL, entry, filesOfProcess, messagesOf } from './support.ts'
@@ -21,7 +21,7 @@ function machine(seed = 1, bytesMax = 4 * MIB) {
     killLast()
     const { files, kill } = filesOfProcess(disk)
     killLast = kill
-    const spool = createLogSpool({ clock, random, files, log: () => log }, { ...place, bytesMax })
+    const spool = new LogSpool({ clock, random, files, log: () => log }, { ...place, bytesMax })
     await spool.start()
     return spool
   }
@@ -56,7 +56,7 @@ describe('the spool', () => {
 
   test('retains lines logged before it started', async () => {
     const { disk, open, clock, log } = machine()
-    const early = createLogSpool(
+    const early = new LogSpool(
       { clock, random: new SimulatedRandom(9), files: disk, log: () => log },
       { directory: DIRECTORY, bytesMax: MIB },
     )
@@ -221,7 +221,7 @@ describe('the spool', () => {
   test("uses the trace ID from a line's fields, falling back to the current call", async () => {
     const { clock, disk, log } = machine()
     const trace = '0123456789abcdef0123456789abcdef'
-    const spool = createLogSpool(
+    const spool = new LogSpool(
       { clock, random: new SimulatedRandom(1), files: disk, log: () => log, traceId: () => trace },
       { directory: undefined, bytesMax: MIB },
     )

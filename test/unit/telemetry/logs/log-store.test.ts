@@ -8,12 +8,12 @@ import type { Clock } from '../../../../src/base/time.ts'
 import type { LogFilter, LogLine, LogReader } from '../../../../src/telemetry/contract/log-line.ts'
 import { systemClock, systemFiles } from '../../../../src/platform/index.ts'
 import {
-  createLogStore,
+  LogStore,
   type LogStoreOptions,
   type OpenThread,
   storeThreads,
 } from '../../../../src/telemetry/coordinator/index.ts'
-import { lineMatcher, type LogStore, type ReceivedBatch } from '../../../../src/telemetry/index.ts'
+import { lineMatcher, type ReceivedBatch } from '../../../../src/telemetry/index.ts'
 import type { LineRow } from '../../../../src/telemetry/logs/thread/messages.ts'
 import { LineWriter } from '../../../../src/telemetry/logs/thread/writer.ts'
 import { withBadPart } from '../../../support/bad-parts.ts'
@@ -62,7 +62,7 @@ async function openStore(
     ...rest
   } = options
   const clock = { ...systemClock, wallMs: nowMs, ...timers }
-  const store = createLogStore(
+  const store = new LogStore(
     { clock, files: systemFiles, log, openThread },
     { directory: folder(t), retentionMs: 30 * DAY_MS, bytesMax: 2 ** 30, ...rest },
   )
@@ -648,13 +648,13 @@ describe('lines of traces', () => {
 
   test('fill a tenth of the store, and the service with the most loses its oldest', (t) => {
     const path = join(temporaryDirectory(t, 'p2p-log-store-'), 'lines.db')
-    const writer = new LineWriter(path, 4_000_000)
+    const writer = new LineWriter({ path, bytesMax: 4_000_000 })
     t.after(() => writer.close())
     const loggers = ['Service.blog.$span', ...Array(3_000).fill('Service.shop.$span'), 'Service.shop']
     const rows = loggers.map((logger, at): LineRow => [at + 1, 'n1', at + 1, 1, 1, 0, 0, logger, 'Span', '{}', ''])
-    writer.commit([{ nodeId: 'n1', epoch: EPOCH, last: rows.length, rows }])
+    writer.commit({ jobs: [{ nodeId: 'n1', epoch: EPOCH, last: rows.length, rows }] })
 
-    for (let isDone = false; !isDone; ) isDone = writer.expire(0).isDone
+    for (let isDone = false; !isDone; ) isDone = writer.expire({ beforeMs: 0 }).isDone
 
     const db = new DatabaseSync(path, { readOnly: true })
     t.after(() => db.close())

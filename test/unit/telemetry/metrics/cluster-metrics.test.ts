@@ -5,10 +5,10 @@ import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { FEW_RUNS, withBadPart } from '../../../support/bad-parts.ts'
 import { type Caller } from '../../../../src/service/index.ts'
 import { NODE_REPORT, type MetricsReport } from '../../../../src/telemetry/contract/dashboard-schemas.ts'
-import { createClusterMetrics } from '../../../../src/telemetry/metrics/cluster-metrics.ts'
-import { createMachineSampler } from '../../../../src/telemetry/metrics/measuring/machine-sampler.ts'
+import { ClusterMetrics } from '../../../../src/telemetry/metrics/cluster-metrics.ts'
+import { MachineSampler } from '../../../../src/telemetry/metrics/measuring/machine-sampler.ts'
 import { createMetricsDashboardService } from '../../../../src/telemetry/metrics/metrics-dashboard.ts'
-import { createMetricsReporter } from '../../../../src/telemetry/metrics/measuring/metrics-reporter.ts'
+import { MetricsReporter } from '../../../../src/telemetry/metrics/measuring/metrics-reporter.ts'
 import { machineMetrics } from '../../api/support/stub-dashboard.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { ADMIN, countingRandom, StubMembership, TRACE } from '../../service/support/node.ts'
@@ -49,7 +49,7 @@ function startCluster(wanted?: () => Map<string, number>) {
     { name: 'shop', version: '1.0.0', description: 'Sells', health: 'healthy', methods: [] },
   ])
   membership.set(identity('w2', 'worker'), [])
-  const metrics = createClusterMetrics({ clock, membership, ...(wanted && { wanted }) })
+  const metrics = new ClusterMetrics({ clock, membership, ...(wanted && { wanted }) })
   return { clock, membership, metrics }
 }
 
@@ -375,7 +375,7 @@ test('controls a service on the given node, on behalf of the caller', async () =
 function startSampler(clock: ManualClock) {
   const facts = { received: 1_000, disk: async () => ({ totalBytes: 100, freeBytes: 40 }), warnings: [] as string[] }
   const log = { ...silentLogger, warning: (message: string) => void facts.warnings.push(message), child: () => log }
-  const sampler = createMachineSampler(
+  const sampler = new MachineSampler(
     {
       clock,
       log,
@@ -457,7 +457,7 @@ function startReporter(role: NodeRole, calls: Caller) {
   const own: MetricsReport[] = []
   const callers = new Map([['c1', 5]])
   const { sampler } = startSampler(clock)
-  const reporter = createMetricsReporter(
+  const reporter = new MetricsReporter(
     {
       clock,
       random: countingRandom,

@@ -6,14 +6,13 @@ import { test, type TestContext } from 'node:test'
 import { StorageError } from '../../../../src/base/errors.ts'
 import type { HistoryPoint } from '../../../../src/telemetry/contract/machine-metrics.ts'
 import {
-  createClusterMetrics,
-  createMetricStore,
+  ClusterMetrics,
+  MetricStore,
   type OpenThread,
   storeThreads,
 } from '../../../../src/telemetry/coordinator/index.ts'
-import type { ClusterMetrics } from '../../../../src/telemetry/index.ts'
 import { failureOf } from '../../../../src/telemetry/logs/thread/failure.ts'
-import { createHandlers } from '../../../../src/telemetry/logs/thread/handlers.ts'
+import { createHandler } from '../../../../src/telemetry/logs/thread/handlers.ts'
 import { SimulatedClock } from '../../../../src/testing/index.ts'
 import { machineMetrics } from '../../api/support/stub-dashboard.ts'
 import { StubMembership } from '../../service/support/node.ts'
@@ -34,7 +33,7 @@ class Databases {
   open = 0
 
   readonly openThread: OpenThread = (kind) => {
-    const handlers = createHandlers(kind)
+    const handle = createHandler(kind)
     this.open++
     return {
       pending: 0,
@@ -43,7 +42,7 @@ class Databases {
         await this.gate
         if (this.failure) throw this.failure
         try {
-          return handlers[type]?.(request) as never
+          return handle(type, request) as never
         } catch (error) {
           const { kind: why, message } = failureOf(error)
           throw new StorageError(why === 'damaged' ? 'P2P_STORAGE_DAMAGED' : 'P2P_STORAGE_FAILED', message)
@@ -52,7 +51,7 @@ class Databases {
       end: async () => {
         this.open--
         try {
-          handlers['close']?.(null)
+          handle('close', null)
         } catch {
           // Nothing was opened.
         }
@@ -75,14 +74,14 @@ function machine(t: TestContext, nodes = ['w1', 'w2']) {
   for (const nodeId of nodes) membership.set({ cluster: 'blue', role: 'worker', nodeId }, [])
   let reports = 0
   const open = async (openThread = databases.openThread) => {
-    const metrics = createClusterMetrics({ clock, membership })
+    const metrics = new ClusterMetrics({ clock, membership })
     const histories = {
       nodes: metrics.nodeHistories,
       services: metrics.serviceHistories,
       usage: metrics.usageHistories,
       hosts: metrics.hostHistories,
     }
-    const store = createMetricStore({ clock, log, openThread, histories }, { directory })
+    const store = new MetricStore({ clock, log, openThread, histories }, { directory })
     await store.start(new AbortController().signal)
     return { metrics, store }
   }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ClusterProblems, createClusterMetrics, createClusterWhy } from '../../../../src/telemetry/coordinator/index.ts'
+import { ClusterProblems, ClusterMetrics, createClusterWhy } from '../../../../src/telemetry/coordinator/index.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { StubMembership } from '../../service/support/node.ts'
 
@@ -14,7 +14,7 @@ function coordinator(status: object) {
       ['db', 1],
       ['stopped', 0],
     ])
-  const metrics = createClusterMetrics({ clock, membership, wanted })
+  const metrics = new ClusterMetrics({ clock, membership, wanted })
   const deployed = { deployment: { service: 'db' }, wanted: 1, instances: [], problems: [], ...status }
   const needs = {
     clock,

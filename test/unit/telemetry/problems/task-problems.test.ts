@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { nodeRemarks } from '../../../../src/api/cluster/node-view.ts'
 import { NODE_REPORT, type QueueReport } from '../../../../src/telemetry/contract/dashboard-schemas.ts'
 import { TaskProblems } from '../../../../src/telemetry/problems/task-problems.ts'
-import { createClusterMetrics } from '../../../../src/telemetry/metrics/cluster-metrics.ts'
+import { ClusterMetrics } from '../../../../src/telemetry/metrics/cluster-metrics.ts'
 import { whyNode } from '../../../../src/telemetry/timeline/why/why-node.ts'
 import { whyService } from '../../../../src/telemetry/timeline/why/why-service.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
@@ -19,7 +19,7 @@ function findingsFor(tasks: unknown, drained: string[] = []) {
   const membership = new StubMembership('c1')
   membership.set({ cluster: 'blue', role: 'coordinator', nodeId: 'c1' }, [])
   membership.set({ cluster: 'blue', role: 'worker', nodeId: 'w1' }, [])
-  const metrics = createClusterMetrics({ clock, membership, drained: () => new Set(drained) })
+  const metrics = new ClusterMetrics({ clock, membership, drained: () => new Set(drained) })
   const report = { worker_id: 'w1', sent_at: clock.wallMs(), seconds: 4, metrics: machineMetrics(), services: {} }
   metrics.report('w1', NODE_REPORT.parse({ ...report, called_by: {}, tasks }))
   return metrics.findings()

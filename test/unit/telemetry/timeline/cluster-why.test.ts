@@ -1,10 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  type ClusterWhyNeeds,
-  createClusterMetrics,
-  createClusterWhy,
-} from '../../../../src/telemetry/coordinator/index.ts'
+import { type ClusterWhyNeeds, ClusterMetrics, createClusterWhy } from '../../../../src/telemetry/coordinator/index.ts'
 import type { TimelineEvent, TimelineFilter } from '../../../../src/telemetry/contract/timeline.ts'
 import { SimulatedClock } from '../../../../src/testing/index.ts'
 import { machineMetrics } from '../../api/support/stub-dashboard.ts'
@@ -15,7 +11,7 @@ test('reports a service as down and names its nodes when they are all dead', asy
   const clock = new SimulatedClock()
   const membership = new StubMembership('c1')
   membership.set({ cluster: 'blue', role: 'coordinator', nodeId: 'c1' }, [])
-  const metrics = createClusterMetrics({ clock, membership })
+  const metrics = new ClusterMetrics({ clock, membership })
   const shop = { status: 'running', version: '1.0.0', wanted: 1, running: 1, healthy: 1, restarts: 0 }
   const workers = ['w1', 'w2']
   for (const nodeId of workers) {
@@ -74,7 +70,7 @@ test('reports a standby that cannot take over as degraded', async () => {
   const why = createClusterWhy({
     clock,
     membership,
-    metrics: createClusterMetrics({ clock, membership }),
+    metrics: new ClusterMetrics({ clock, membership }),
     problems: clusterProblems([
       {
         id: 'coordinators/c2/etcd',

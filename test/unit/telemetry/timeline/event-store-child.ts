@@ -1,10 +1,10 @@
 import { systemClock, systemFiles } from '../../../../src/platform/index.ts'
-import { createEventStore, storeThreads } from '../../../../src/telemetry/coordinator/index.ts'
+import { EventStore, storeThreads } from '../../../../src/telemetry/coordinator/index.ts'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
 
 /* Stores events as fast as possible and prints the ID of each event that it reads back, until it is killed. */
 
-const store = createEventStore(
+const store = new EventStore(
   {
     clock: systemClock,
     files: systemFiles,

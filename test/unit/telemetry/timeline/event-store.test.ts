@@ -11,12 +11,7 @@ import type {
   TimelineFilter,
 } from '../../../../src/telemetry/contract/timeline.ts'
 import { systemClock, systemFiles } from '../../../../src/platform/index.ts'
-import {
-  createEventStore,
-  type EventStore,
-  type OpenThread,
-  storeThreads,
-} from '../../../../src/telemetry/coordinator/index.ts'
+import { EventStore, type OpenThread, storeThreads } from '../../../../src/telemetry/coordinator/index.ts'
 import { SimulatedClock } from '../../../../src/testing/index.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { RecordingLogger } from '../../../support/recording-logger.ts'
@@ -34,7 +29,7 @@ async function open(
   more: { openThread?: OpenThread; log?: RecordingLogger; clock?: SimulatedClock } = {},
 ): Promise<EventStore> {
   const { openThread = THREADS, log = new RecordingLogger(), clock = systemClock } = more
-  const store = createEventStore({ clock, files: systemFiles, log, openThread }, { directory })
+  const store = new EventStore({ clock, files: systemFiles, log, openThread }, { directory })
   await store.start(new AbortController().signal)
   t.after(() => store.stop())
   return store

@@ -38,12 +38,12 @@ test('converts the timeline of release 3.0.0, whose wording gives the types and 
     released.prepare(RELEASED_INSERT).run(1, kind, 'warning', 'w1', 'web', title, detail, '')
   released.close()
 
-  const first = new EventTable(path)
+  const first = new EventTable({ path })
   const event = { timeMs: 2, kind: 'health', severity: 'error', title: ended, detail: 'health check' } as const
   first.commit({ events: [{ ...event, type: 'service-given-up', cause: 'limit' }], states: [] })
   first.close()
 
-  const table = new EventTable(path)
+  const table = new EventTable({ path })
   t.after(() => table.close())
   const { events } = table.after({ filter: {}, after: 0, limit: 10 })
   assert.deepEqual(

@@ -6,13 +6,8 @@ import type { Component } from '../../../../src/base/component.ts'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { systemClock, systemFiles, systemRandom } from '../../../../src/platform/index.ts'
 import type { NewTimelineEvent } from '../../../../src/telemetry/contract/timeline.ts'
-import {
-  createEventStore,
-  createHistoryCopier,
-  createLogStore,
-  storeThreads,
-} from '../../../../src/telemetry/coordinator/index.ts'
-import { createLogSpool } from '../../../../src/telemetry/index.ts'
+import { EventStore, createHistoryCopier, LogStore, storeThreads } from '../../../../src/telemetry/coordinator/index.ts'
+import { LogSpool } from '../../../../src/telemetry/index.ts'
 import { MemberTable } from '../../../support/member-table.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
@@ -42,15 +37,15 @@ async function coordinator(t: TestContext, membership: MemberTable) {
   }
   const log = silentLogger
   const needs = { clock: systemClock, files: systemFiles, random: systemRandom, log, openThread: storeThreads(THREAD) }
-  const spool = createLogSpool({ ...needs, log: () => log }, { directory: undefined, bytesMax: 2 ** 20 })
+  const spool = new LogSpool({ ...needs, log: () => log }, { directory: undefined, bytesMax: 2 ** 20 })
   started.push({ name: 'spool', start: () => spool.start(), stop: () => spool.stop() })
   const audit = await start(
     createAuditTrail({ ...needs, store: new MemoryStore() }, { directory: join(root, 'audit') }),
   )
-  const timeline = await start(createEventStore(needs, { directory: join(root, 'events') }))
+  const timeline = await start(new EventStore(needs, { directory: join(root, 'events') }))
   const copier = await start(createHistoryCopier({ log, membership, spool, audit, timeline }))
   const limits = { directory: join(root, 'logs'), retentionMs: 2 ** 40, bytesMax: 2 ** 26 }
-  const logs = await start(createLogStore({ ...needs, fileMarked: copier.file }, limits))
+  const logs = await start(new LogStore({ ...needs, fileMarked: copier.file }, limits))
   return {
     spool,
     audit,
